@@ -21,6 +21,7 @@
 -- table latest_producers: for compaction, the newest record of each producer.
 -- table log_segments: stretches of partitions that retention and compaction work on.
 -- table log_upkeep: how far the upkeep of each partition has come.
+-- table member_beats: the latest heartbeat of each member of a group.
 -- table nack_retries: how often records could not be processed; see nack_record().
 -- table node_registrations: broker nodes; see the view nodes.
 -- table object_chunks: the bytes of objects.
@@ -51,6 +52,7 @@
 -- table schema_references: which versions of subjects a schema refers to.
 -- table schema_texts: schemas of records by their ids; see the view schemas.
 -- table spent_transactions: transactions that may have no record left.
+-- table stable_floors: where to begin looking for a partition's undecided transactions.
 -- table staged_records: what publish() has taken and the log does not have yet.
 -- table staging_progress: how far staged records have been moved into the log.
 -- table stream_reservations: events of open transactions.

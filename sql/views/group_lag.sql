@@ -50,6 +50,11 @@ SELECT g.name AS "group",
     SELECT u.first_offset
       FROM pgcursus.transaction_partitions u
      WHERE u.log_id = p.log_id AND u.partition = p.partition AND NOT u.resolved
+       AND u.first_offset >= coalesce((SELECT f.stable_offset
+                                         FROM pgcursus.stable_floors f
+                                        WHERE f.log_id = p.log_id AND f.partition = p.partition
+                                        ORDER BY f.stable_offset DESC
+                                        LIMIT 1), 0)
      ORDER BY u.first_offset
      LIMIT 1) undecided ON true
   LEFT JOIN pgcursus.group_members m

@@ -37,6 +37,11 @@ SELECT t.name AS topic,
     SELECT x.first_offset
       FROM pgcursus.transaction_partitions x
      WHERE x.log_id = p.log_id AND x.partition = p.partition AND NOT x.resolved
+       AND x.first_offset >= coalesce((SELECT f.stable_offset
+                                         FROM pgcursus.stable_floors f
+                                        WHERE f.log_id = p.log_id AND f.partition = p.partition
+                                        ORDER BY f.stable_offset DESC
+                                        LIMIT 1), 0)
      ORDER BY x.first_offset
      LIMIT 1) undecided ON true
   CROSS JOIN LATERAL (

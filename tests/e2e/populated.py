@@ -99,6 +99,9 @@ def populate(node):
         for name, topic, result in (("done", "plain", "commit"), ("undone", "plain", "abort"), ("removed", "numbered", "commit"),
                                     ("open", "plain", None)):
             run_transaction(node, client, name, topic, result)
+        sql(node.dsn, """SET search_path = pgcursus;
+                         SELECT store_beat(group_id, member_id) FROM group_members;
+                         SELECT raise_stable_floor(log_id, 0) FROM topic_definition('plain')""")
         with srwv_wire.Client(node.listen) as waiting:
             transaction = waiting.call("cross_topic_txn_begin", timeout_seconds=900)["transaction_id"]
             waiting.call("cross_topic_txn_add_write", transaction_id=transaction, topic="plain", value=b"waits")

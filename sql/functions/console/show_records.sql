@@ -45,11 +45,8 @@ BEGIN
   END IF;
 
   SELECT array_agg(p.earliest_offset ORDER BY p.partition) AS earliest,
-         array_agg(coalesce((SELECT x.first_offset
-                               FROM transaction_partitions x
-                              WHERE x.log_id = p.log_id AND x.partition = p.partition AND NOT x.resolved
-                              ORDER BY x.first_offset
-                              LIMIT 1), partition_end(p.log_id, p.partition)) ORDER BY p.partition) AS stable
+         array_agg(coalesce((SELECT x.first_offset FROM first_undecided(p.log_id, p.partition) x),
+                            partition_end(p.log_id, p.partition)) ORDER BY p.partition) AS stable
     INTO _places
     FROM partition_states p
    WHERE p.log_id = _found.log_id;

@@ -18,12 +18,7 @@ AS $$
     FROM unnest(_log_ids, _partitions, _times) WITH ORDINALITY AS q (log_id, partition, wanted, place)
     LEFT JOIN partition_states p USING (log_id, partition)
     LEFT JOIN LATERAL (SELECT partition_end(q.log_id, q.partition) AS end_offset) ends ON p.log_id IS NOT NULL
-    LEFT JOIN LATERAL (
-      SELECT x.first_offset
-        FROM transaction_partitions x
-       WHERE x.log_id = q.log_id AND x.partition = q.partition AND NOT x.resolved
-       ORDER BY x.first_offset
-       LIMIT 1) undecided ON true
+    LEFT JOIN LATERAL first_undecided(q.log_id, q.partition) undecided ON true
     LEFT JOIN LATERAL (
       SELECT CASE WHEN q.wanted = 9223372036854775807 THEN offset_of_latest_time(q.log_id, q.partition)
                   -- Behind the last time that a record can have; timestamptz ends somewhere beyond.

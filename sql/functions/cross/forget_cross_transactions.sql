@@ -14,7 +14,7 @@ DECLARE
   _limit   CONSTANT int := 1000;
   _over    text[] := ARRAY(SELECT t.transaction_id
                              FROM cross_transactions t
-                            WHERE t.deadline < clock_timestamp() - interval '1 minute'
+                            WHERE t.deadline < now() - interval '1 minute'
                             ORDER BY t.deadline
                             LIMIT _limit);
   _removed bigint;

@@ -20,7 +20,7 @@ BEGIN
   SELECT g.selector, g.selector_text, array_to_string(g.topics, ','), g.generation,
          (SELECT count(*) FROM group_members c WHERE c.group_id = g.group_id),
          (SELECT sum(c.n) FROM unnest(g.partition_counts) AS c (n)),
-         g.last_rebalance, m.member_id, m.last_heartbeat, p.topic, p.partition
+         g.last_rebalance, m.member_id, last_heard(m), p.topic, p.partition
     FROM group_definitions g
     LEFT JOIN group_members m ON m.group_id = g.group_id
     LEFT JOIN LATERAL positions_of(g.topics, g.partition_counts, m.first_position, m.position_count) p

@@ -5,7 +5,7 @@
 -- Returns:   done  groups that lost members;
 --            more  whether there may be more to do.
 -- Errors:    serialization_failure above READ COMMITTED: try again.
--- Tables:    group_members, group_definitions (written).
+-- Tables:    group_members, group_definitions (written), member_beats (read).
 --
 -- A group's generation rises once, however many it loses. Each group is looked at again under its
 -- lock, so two that sweep at the same time do no harm. A group that is being changed, or held by a
@@ -27,8 +27,8 @@ BEGIN
     SELECT DISTINCT g.name
       FROM group_members m
       JOIN group_definitions g ON g.group_id = m.group_id
-     WHERE m.last_heartbeat < CASE WHEN m.session_timeout_ms IS NULL THEN _before
-                                   ELSE overdue_before(m.session_timeout_ms) END
+     WHERE last_heard(m) < CASE WHEN m.session_timeout_ms IS NULL THEN _before
+                                ELSE overdue_before(m.session_timeout_ms) END
      ORDER BY g.name
   LOOP
     SELECT g.* INTO _group FROM group_definitions g WHERE g.name = _name FOR UPDATE SKIP LOCKED;

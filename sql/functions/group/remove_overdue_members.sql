@@ -4,7 +4,7 @@
 --            _session_timeout_ms  how long a member may be silent that has no timeout of its own.
 -- Returns:   how many were removed; the caller rebalances.
 -- Errors:    none.
--- Tables:    group_members (written).
+-- Tables:    group_members (written), member_beats (read).
 CREATE OR REPLACE FUNCTION pgcursus.remove_overdue_members(_group_id bigint, _session_timeout_ms bigint)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
@@ -16,8 +16,8 @@ DECLARE
 BEGIN
   DELETE FROM group_members m
    WHERE m.group_id = _group_id
-     AND m.last_heartbeat < CASE WHEN m.session_timeout_ms IS NULL THEN _before
-                                 ELSE overdue_before(m.session_timeout_ms) END;
+     AND last_heard(m) < CASE WHEN m.session_timeout_ms IS NULL THEN _before
+                              ELSE overdue_before(m.session_timeout_ms) END;
   GET DIAGNOSTICS _removed = ROW_COUNT;
   RETURN _removed;
 END

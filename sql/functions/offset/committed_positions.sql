@@ -5,7 +5,8 @@
 -- Returns:   a row for each partition that has an offset, by topic and partition. is_staged: an open transaction may
 --            change it when it commits; then there is a row also without an offset.
 -- Errors:    none.
--- Tables:    group_definitions, offset_commits, topic_definitions, transaction_offsets, transaction_states (read).
+-- Tables:    group_definitions, offset_commits, topic_definitions, transaction_offsets, transaction_states,
+--            transaction_cleanup (read).
 CREATE OR REPLACE FUNCTION pgcursus.committed_positions(_group text, _log_ids bigint[], _partitions int[])
 RETURNS TABLE (
   topic text, log_id bigint, partition int, next_offset bigint, leader_epoch int, metadata text, is_staged boolean)
@@ -19,7 +20,7 @@ AS $$
       FROM transaction_states x
       JOIN transaction_offsets o USING (transaction_id)
       JOIN the_group g ON g.group_id = o.group_id
-     WHERE x.state = 'open'
+     WHERE x.state = 'open' AND x.deadline >= (SELECT c.deadline_floor FROM transaction_cleanup c)
   ), wanted AS MATERIALIZED (
     SELECT * FROM unnest(_log_ids, _partitions) AS w (log_id, partition)
      UNION

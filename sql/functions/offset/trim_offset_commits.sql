@@ -9,6 +9,9 @@
 -- Removes those below the partition's current one, and all of an incarnation that is no more. A step
 -- looks at so many rows in the order of the key and remembers where it stopped; the last one is looked
 -- at again, as it may be superseded by the next.
+--
+-- While a snapshot keeps what the last pass removed, no other pass begins: it would walk over all of that again, and
+-- free nothing. The session remembers the last transaction that removed something.
 CREATE OR REPLACE FUNCTION pgcursus.trim_offset_commits()
 RETURNS TABLE (done bigint, more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1
@@ -18,9 +21,14 @@ DECLARE
   _limit CONSTANT int := 4000;
   _from  offset_trim_progress;
   _last  record;
+  _ended xid := nullif(current_setting('pgcursus.offsets_trimmed_by', true), '')::xid;
 BEGIN
   SELECT p.* INTO _from FROM offset_trim_progress p FOR UPDATE SKIP LOCKED;
-  IF NOT FOUND THEN
+  IF NOT FOUND OR _from.group_id = 0 AND age(_ended) >= 0 AND EXISTS (
+       SELECT
+         FROM pg_stat_get_activity(NULL) a
+        WHERE age(a.backend_xmin) >= age(_ended) AND a.pid <> pg_backend_pid() AND a.usesysid IS NOT NULL
+          AND a.datid = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database())) THEN
     done := 0;
     more := false;
     RETURN NEXT;
@@ -55,6 +63,9 @@ BEGIN
                 ORDER BY k.group_id DESC, k.log_id DESC, k.partition DESC, k.next_offset DESC
                 LIMIT 1) l ON true;
   done := _last.removed_count;
+  IF done > 0 THEN
+    PERFORM set_config('pgcursus.offsets_trimmed_by', xid(pg_current_xact_id())::text, false);
+  END IF;
   more := _last.looked_count = _limit;
   IF more THEN
     UPDATE offset_trim_progress

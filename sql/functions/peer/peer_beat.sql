@@ -4,7 +4,7 @@
 -- Returns:   status  NULL: all is well; rebalancing: join again, the heartbeat counts all the same; or as
 --            peer_refusal(); group_id, generation.
 -- Errors:    none.
--- Tables:    group_definitions (read), group_members (written).
+-- Tables:    group_definitions (read), group_members (locked), member_beats (written).
 CREATE OR REPLACE FUNCTION pgcursus.peer_beat(
   _group text, _member text, _instance text, _generation bigint, OUT status text, OUT group_id bigint,
   OUT generation bigint)
@@ -19,8 +19,10 @@ BEGIN
   group_id := _g.group_id;
   generation := _g.generation;
   IF status IS NULL THEN
-    UPDATE group_members m SET last_heartbeat = clock_timestamp()
-     WHERE m.group_id = _g.group_id AND m.member_id = _member;
+    PERFORM FROM group_members m WHERE m.group_id = _g.group_id AND m.member_id = _member FOR NO KEY UPDATE;
+    IF FOUND THEN
+      PERFORM store_beat(_g.group_id, _member);
+    END IF;
     status := CASE WHEN _g.phase = 'joining' THEN 'rebalancing' END;
   END IF;
 END

@@ -7,12 +7,11 @@
 --            _rack_id, _client_id, _client_host  for people;
 --            _session_ms  how long it may be silent.
 -- Returns:   status     NULL: all is well; unknown_group, unknown_member: it has to join; wrong_epoch; inconsistent:
---            the
---                       group is no queue;
+--                       the group is no queue;
 --            epoch      of the queue, which rises with its members and what they read;
 --            topics     those of the worker.
 -- Errors:    serialization_failure: try again.
--- Tables:    group_definitions, group_members, queue_deliveries (written), topic_definitions (read).
+-- Tables:    group_definitions, group_members, member_beats, queue_deliveries (written), topic_definitions (read).
 --
 -- Every worker may have records of all partitions of its topics, so there is nothing to divide and nobody to wait for.
 CREATE OR REPLACE FUNCTION pgcursus.beat_worker(
@@ -61,8 +60,10 @@ BEGIN
     epoch := rebalance_group(_group);
   ELSE
     PERFORM set_config('synchronous_commit', 'off', true);  -- there will be another in some seconds
-    UPDATE group_members m SET last_heartbeat = clock_timestamp()
-     WHERE m.group_id = _g.group_id AND m.member_id = _member;
+    PERFORM FROM group_members m WHERE m.group_id = _g.group_id AND m.member_id = _member FOR NO KEY UPDATE;
+    IF FOUND THEN
+      PERFORM store_beat(_g.group_id, _member);
+    END IF;
     epoch := _g.generation;
   END IF;
 END

@@ -61,9 +61,7 @@ BEGIN
   is_finished := _step.is_complete;
   _upkeep.indexed_offset := coalesce(_upkeep.indexed_offset, _earliest);
   IF _upkeep.pass_end IS NULL AND _upkeep.indexed_offset < _upkeep.active_base THEN
-    _stable := coalesce((SELECT min(x.first_offset)
-                           FROM transaction_partitions x
-                          WHERE x.log_id = _log_id AND x.partition = _partition AND NOT x.resolved),
+    _stable := coalesce((SELECT x.first_offset FROM first_undecided(_log_id, _partition) x),
                         _upkeep.active_base);
     IF _upkeep.indexed_offset < _stable THEN
       _upkeep := index_latest(_upkeep, _stable);

@@ -24,12 +24,7 @@ DECLARE
 BEGIN
   upkeep := _upkeep;
   earliest := _earliest;
-  SELECT x.first_offset INTO _stable
-    FROM transaction_partitions x
-   WHERE x.log_id = upkeep.log_id AND x.partition = upkeep.partition AND NOT x.resolved
-     AND x.first_offset >= _earliest
-   ORDER BY x.first_offset
-   LIMIT 1;
+  SELECT x.first_offset INTO _stable FROM first_undecided(upkeep.log_id, upkeep.partition) x;
   FOR _segment IN
     SELECT s.*
       FROM log_segments s

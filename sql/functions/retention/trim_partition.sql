@@ -34,8 +34,7 @@ BEGIN
   _end := partition_end(_log_id, _partition);
   is_beyond := _offset > _end;
   _to := least(CASE WHEN _offset < 0 THEN _end ELSE _offset END,
-               (SELECT min(x.first_offset) FROM transaction_partitions x
-                 WHERE x.log_id = _log_id AND x.partition = _partition AND NOT x.resolved));
+               (SELECT x.first_offset FROM first_undecided(_log_id, _partition) x));
   IF is_beyond OR _to <= earliest_offset THEN
     RETURN;
   END IF;

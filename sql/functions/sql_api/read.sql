@@ -65,11 +65,7 @@ BEGIN
    ORDER BY b.base_offset DESC
    LIMIT 1;
   IF _committed THEN
-    SELECT x.first_offset INTO _stable
-      FROM transaction_partitions x
-     WHERE x.log_id = _log_id AND x.partition = read.partition AND NOT x.resolved
-     ORDER BY x.first_offset
-     LIMIT 1;
+    SELECT x.first_offset INTO _stable FROM first_undecided(_log_id, read.partition) x;
   END IF;
   _stable := coalesce(_stable, 9223372036854775807);
 

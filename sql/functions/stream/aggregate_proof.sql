@@ -31,11 +31,7 @@ DECLARE
 BEGIN
   PERFORM check_current_log(_log_id);
   SELECT p.earliest_offset,
-         coalesce((SELECT x.first_offset
-                     FROM transaction_partitions x
-                    WHERE x.log_id = _log_id AND x.partition = _partition AND NOT x.resolved
-                    ORDER BY x.first_offset
-                    LIMIT 1),
+         coalesce((SELECT x.first_offset FROM first_undecided(_log_id, _partition) x),
                   (SELECT b.last_offset + 1
                      FROM record_batches b
                     WHERE b.log_id = _log_id AND b.partition = _partition

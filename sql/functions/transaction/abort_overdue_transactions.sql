@@ -14,7 +14,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _after       timestamptz := (SELECT c.overdue_after FROM transaction_cleanup c);
+  _from        transaction_cleanup := (SELECT c FROM transaction_cleanup c);
   _overdue     record;
   _transaction transaction_states;
   _answer      transaction_answer;
@@ -23,14 +23,14 @@ BEGIN
   more := false;
   SELECT t.transactional_id, t.transaction_id, t.deadline INTO _overdue
     FROM transaction_states t
-   WHERE t.deadline > _after
+   WHERE t.deadline > _from.overdue_after AND t.deadline >= _from.deadline_floor
      AND ((t.state = 'open' AND t.deadline <= clock_timestamp())
           OR (t.state IN ('prepare_commit', 'prepare_abort')
               AND t.changed_at < clock_timestamp() - interval '10 seconds'))
    ORDER BY t.deadline
    LIMIT 1;
   IF NOT FOUND THEN
-    UPDATE transaction_cleanup c SET overdue_after = '-infinity' WHERE c.overdue_after > '-infinity';
+    UPDATE transaction_cleanup SET overdue_after = '-infinity' WHERE _from.overdue_after > '-infinity';
     RETURN;
   END IF;
   more := true;

@@ -34,9 +34,9 @@ DECLARE
   _result append_result;
   _begins boolean := _may_begin AND NOT EXISTS (
     SELECT
-      FROM producers p
+      FROM current_producer(_transactional_id) p
       JOIN transaction_states t USING (transactional_id, producer_epoch)
-     WHERE p.transactional_id = _transactional_id AND (t.timed_out OR t.state NOT IN ('committed', 'aborted')));
+     WHERE t.timed_out OR t.state NOT IN ('committed', 'aborted'));
 BEGIN
   IF NOT lock_transaction(_transactional_id, _log_id, _partition, _begins) THEN
     RETURN ROW(20, NULL, NULL, 0, NULL, NULL, NULL)::append_result;
@@ -44,9 +44,9 @@ BEGIN
   SELECT p.producer_id, coalesce(p.session_epoch, p.producer_epoch) AS epoch, t.transaction_id, t.state,
          t.timed_out OR (t.state = 'open' AND t.deadline <= clock_timestamp()) AS is_late
     INTO _known
-    FROM producers p
+    FROM current_producer(_transactional_id) p
     LEFT JOIN transaction_states t USING (transactional_id, producer_epoch)
-   WHERE p.transactional_id = _transactional_id AND NOT p.expired;
+   WHERE NOT p.expired;
   IF producer_number(_known.producer_id)::text IS DISTINCT FROM _producer_id THEN
     _result.status := 10;
   ELSIF _known.epoch % 32768 <> _producer_epoch THEN

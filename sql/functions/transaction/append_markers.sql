@@ -7,7 +7,7 @@
 -- Returns:   the next offset of each partition; 0 when its log is gone, and with it every record.
 -- Errors:    none.
 -- Tables:    topic_definitions, partition_states (read), record_batches (read, written),
---            transaction_partitions (written).
+--            transaction_partitions, stable_floors (written).
 --
 -- Readers make the control fields from what is stored here: the kind, the producer's epoch, which is
 -- the coordinator's too, and the transaction.
@@ -26,6 +26,10 @@ DECLARE
 BEGIN
   FOR _place IN 1 .. cardinality(_log_ids) LOOP
     PERFORM pg_advisory_xact_lock(partition_lock_key(_log_ids[_place], _partitions[_place]));
+    -- One in sixteen will do. By a hash, as clients may write to the partitions in turn.
+    IF hashint8(_transaction.transaction_id) & 15 = 0 THEN
+      PERFORM raise_stable_floor(_log_ids[_place], _partitions[_place]);
+    END IF;
   END LOOP;
   -- One statement, after all locks: it sees what their last holders have committed.
   WITH ends AS MATERIALIZED (

@@ -78,7 +78,7 @@ BEGIN
          d.revision, d.partition_count, d.replication_factor,
          coalesce(d.min_in_sync_replicas, _min_insync) AS minimum, e.end_offset, e.peak_timestamp
     INTO _known
-    FROM producers p
+    FROM current_producer(_transactional_id) p
     LEFT JOIN transaction_states t
       ON t.transactional_id = p.transactional_id AND t.producer_epoch = p.producer_epoch
     LEFT JOIN transaction_requests r
@@ -93,7 +93,7 @@ BEGIN
             LIMIT 1) l ON true
     LEFT JOIN topic_definitions d ON d.log_id = _log_id
     LEFT JOIN LATERAL partition_tail(_log_id, _partition) e ON true
-   WHERE p.transactional_id = _transactional_id AND NOT p.expired;
+   WHERE NOT p.expired;
   IF NOT FOUND THEN
     _status := 10;
   ELSIF _known.producer_id <> _producer_id OR _known.producer_epoch <> _producer_epoch THEN

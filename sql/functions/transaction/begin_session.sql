@@ -22,8 +22,8 @@ BEGIN
   PERFORM pg_advisory_xact_lock(transaction_lock_key(_transactional_id));
   IF _epoch IS NOT NULL THEN
     SELECT p.* INTO _session
-      FROM producers p
-     WHERE p.transactional_id = _transactional_id AND NOT p.expired AND p.previous_epoch % 32768 = _epoch
+      FROM current_producer(_transactional_id) p
+     WHERE NOT p.expired AND p.previous_epoch % 32768 = _epoch
        AND producer_number(p.producer_id) = _producer;
     IF FOUND THEN
       _answer.more := false;
@@ -38,7 +38,7 @@ BEGIN
     _answer.producer_id := producer_number(_answer.producer_id)::text;
     UPDATE producers p
        SET previous_epoch = _session.session_epoch, timeout_ms = _timeout_ms
-     WHERE p.transactional_id = _transactional_id
+     WHERE p.transactional_id = _transactional_id AND p.producer_epoch = _answer.producer_epoch
     RETURNING p.session_epoch % 32768 INTO _answer.producer_epoch;
   END IF;
   RETURN _answer;

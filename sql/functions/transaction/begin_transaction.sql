@@ -26,8 +26,8 @@ BEGIN
       ON CONFLICT (transactional_id, producer_epoch) DO NOTHING;
   IF NOT FOUND THEN
     IF EXISTS (SELECT
-                 FROM producers p
-                WHERE p.transactional_id = _transactional_id AND NOT p.expired
+                 FROM current_producer(_transactional_id) p
+                WHERE NOT p.expired
                   AND p.producer_id = _producer_id AND p.producer_epoch < _producer_epoch) THEN
       PERFORM refuse('epoch_not_found', jsonb_build_object('reason',
         format('epoch %s of transactional id %s has not been initialised', _producer_epoch,

@@ -95,7 +95,11 @@ BEGIN
     done := done + _removed;
   END IF;
   DELETE FROM spent_transactions s WHERE s.transaction_id = ANY (_dead || _alive);
-  UPDATE transaction_cleanup SET records_done = CASE WHEN _looked = _limit THEN _next ELSE 0 END;
+  UPDATE transaction_cleanup SET records_done = CASE WHEN _looked = _limit THEN _next ELSE 0 END
+   WHERE _looked = _limit OR records_done <> 0;
   more := more OR _looked = _limit;
+  IF NOT more THEN
+    PERFORM raise_deadline_floor();
+  END IF;
 END
 $$;

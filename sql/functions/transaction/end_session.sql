@@ -20,8 +20,8 @@ DECLARE
 BEGIN
   PERFORM pg_advisory_xact_lock(transaction_lock_key(_transactional_id));
   SELECT p.* INTO _session
-    FROM producers p
-   WHERE p.transactional_id = _transactional_id AND NOT p.expired AND p.previous_epoch % 32768 = _epoch
+    FROM current_producer(_transactional_id) p
+   WHERE NOT p.expired AND p.previous_epoch % 32768 = _epoch
      AND producer_number(p.producer_id) = _producer;
   IF FOUND THEN
     SELECT t.state INTO _answer.state
@@ -45,6 +45,7 @@ BEGIN
            session_epoch = coalesce(p.session_epoch, p.producer_epoch) + 1,
            producer_epoch = p.producer_epoch + 1, changed_at = clock_timestamp()
      WHERE p.transactional_id = _transactional_id
+       AND p.producer_epoch = (SELECT c.producer_epoch FROM current_producer(_transactional_id) c)
     RETURNING * INTO _session;
   END IF;
   _answer.producer_id := producer_number(_session.producer_id)::text;

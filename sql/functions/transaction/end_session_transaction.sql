@@ -32,9 +32,8 @@ BEGIN
     SELECT CASE WHEN t.timed_out THEN 'transaction_timed_out' WHEN t.state IS NULL THEN 'transaction_not_begun'
                 ELSE 'transaction_aborted' END
       INTO _answer.refusal
-      FROM producers p
-      LEFT JOIN transaction_states t USING (transactional_id, producer_epoch)
-     WHERE p.transactional_id = _transactional_id;
+      FROM current_producer(_transactional_id) p
+      LEFT JOIN transaction_states t USING (transactional_id, producer_epoch);
   END IF;
   RETURN _answer;
 END

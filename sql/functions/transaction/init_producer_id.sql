@@ -25,8 +25,7 @@ DECLARE
 BEGIN
   PERFORM pg_advisory_xact_lock(transaction_lock_key(_transactional_id));
   SELECT p.* INTO _session
-    FROM producers p
-   WHERE p.transactional_id = _transactional_id;
+    FROM current_producer(_transactional_id) p;
   IF NOT FOUND THEN
     _session.producer_id :=
       'txn-' || left(encode(sha256(convert_to(_transactional_id, 'UTF8')), 'hex'), 16);
@@ -58,11 +57,15 @@ BEGIN
         format('there are %s transactional ids already', _max_ids)));
     END IF;
   END IF;
-  INSERT INTO producers AS p (transactional_id, producer_id, producer_epoch, session_epoch)
-  VALUES (_transactional_id, _session.producer_id, _session.producer_epoch, _session.session_epoch)
-      ON CONFLICT (transactional_id)
-      DO UPDATE SET producer_epoch = excluded.producer_epoch, session_epoch = excluded.session_epoch,
-                    previous_epoch = NULL, timeout_ms = NULL, changed_at = excluded.changed_at, expired = false;
+  IF _session.producer_epoch = 0 THEN
+    INSERT INTO producers (transactional_id, producer_id, producer_epoch, session_epoch)
+    VALUES (_transactional_id, _session.producer_id, _session.producer_epoch, _session.session_epoch);
+  ELSE
+    UPDATE producers p
+       SET producer_epoch = _session.producer_epoch, session_epoch = _session.session_epoch, previous_epoch = NULL,
+           timeout_ms = NULL, changed_at = clock_timestamp(), expired = false
+     WHERE p.transactional_id = _transactional_id AND p.producer_epoch = _session.producer_epoch - 1;
+  END IF;
   _answer.more := false;
   _answer.producer_id := _session.producer_id;
   _answer.producer_epoch := _session.producer_epoch;

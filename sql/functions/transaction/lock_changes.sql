@@ -33,9 +33,9 @@ BEGIN
     FROM unnest(_transactional_ids) AS i (id)
    CROSS JOIN LATERAL (
            SELECT t.transaction_id, t.group_name
-             FROM producers c
+             FROM current_producer(i.id) c
              JOIN transaction_states t USING (transactional_id, producer_epoch)
-            WHERE c.transactional_id = i.id AND t.state NOT IN ('committed', 'aborted')
+            WHERE t.state NOT IN ('committed', 'aborted')
               AND (i.id = ANY (_ending) OR t.deadline <= clock_timestamp())
             LIMIT 1) t
     LEFT JOIN LATERAL (

@@ -18,14 +18,14 @@ BEGIN
   UPDATE producers p
      SET producer_epoch = p.producer_epoch + 1, changed_at = clock_timestamp()
    WHERE p.transactional_id = _transactional_id
+     AND p.producer_epoch = (SELECT c.producer_epoch FROM current_producer(_transactional_id) c)
      AND EXISTS (SELECT
                    FROM transaction_states t
                   WHERE t.transactional_id = p.transactional_id AND t.producer_epoch = p.producer_epoch);
   INSERT INTO transaction_states (transactional_id, producer_id, producer_epoch, session_epoch, state, deadline)
   SELECT p.transactional_id, p.producer_id, p.producer_epoch, coalesce(p.session_epoch, p.producer_epoch), 'open',
          clock_timestamp() + coalesce(p.timeout_ms, 60000) * interval '1 millisecond'
-    FROM producers p
-   WHERE p.transactional_id = _transactional_id
+    FROM current_producer(_transactional_id) p
   RETURNING transaction_id INTO _transaction_id;
   RETURN _transaction_id;
 END

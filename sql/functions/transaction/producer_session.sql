@@ -16,7 +16,7 @@ AS $$
 DECLARE
   _session producers;
 BEGIN
-  SELECT p.* INTO _session FROM producers p WHERE p.transactional_id = _transactional_id AND NOT p.expired;
+  SELECT p.* INTO _session FROM current_producer(_transactional_id) p WHERE NOT p.expired;
   IF producer_number(_session.producer_id) IS DISTINCT FROM _producer THEN
     PERFORM refuse('producer_not_found', jsonb_build_object('reason', CASE
       WHEN _session.producer_id IS NULL THEN format('transactional id %s is not initialised', _transactional_id)

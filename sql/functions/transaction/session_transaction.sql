@@ -25,8 +25,8 @@ BEGIN
      AND p.producer_id = _producer_id AND p.producer_epoch = _producer_epoch;
   IF NOT FOUND THEN
     SELECT p.producer_epoch INTO _current_epoch
-      FROM producers p
-     WHERE p.transactional_id = _transactional_id AND NOT p.expired;
+      FROM current_producer(_transactional_id) p
+     WHERE NOT p.expired;
     IF NOT FOUND THEN
       PERFORM refuse('producer_not_found', jsonb_build_object('reason',
         format('transactional id %s is not initialised', _transactional_id)));

@@ -17,8 +17,7 @@ DECLARE
 BEGIN
   PERFORM pg_advisory_xact_lock(transaction_lock_key(_transactional_id));
   SELECT p.* INTO _session
-    FROM producers p
-   WHERE p.transactional_id = _transactional_id;
+    FROM current_producer(_transactional_id) p;
   _transaction := session_transaction(_transactional_id, _session.producer_id,
                                       _session.producer_epoch);
   _answer := end_overdue(_transaction, _batch);

@@ -12,8 +12,12 @@ SELECT is((SELECT array_agg(format('%s %s', b.current_generation, b.is_written))
              FROM beat_members(ARRAY[:g, :g, 999]::bigint[], ARRAY['nobody', :'a', :'a']) b),
           '{" f","2 t"," f"}', 'answers_come_in_order_with_the_current_generation');
 SELECT is((SELECT string_agg(m.member_id, ' ') FROM group_members m
-            WHERE m.last_heartbeat > clock_timestamp() - interval '1 min'), :'a',
+            WHERE last_heard(m) > clock_timestamp() - interval '1 min'), :'a',
           'those_who_beat_are_renewed_and_nobody_else');
 SELECT is((SELECT count(*) FROM beat_members('{}', '{}')), 0::bigint, 'no_heartbeats_no_answers');
+SELECT is((SELECT e.done FROM expire_group_members(30000) e), 1::bigint, 'the_silent_one_expires');
+SELECT is((SELECT string_agg(m.member_id, ' ') FROM group_members m), :'a', 'and_who_has_beaten_stays');
+SELECT leave_group('g', :'a', 't', NULL) \g /dev/null
+SELECT is((SELECT count(*) FROM member_beats), 0::bigint, 'a_heartbeat_goes_with_its_member');
 SELECT * FROM finish();
 ROLLBACK;

@@ -75,7 +75,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
           "4|t", "and_is_written_when_it_comes_again")
 
     # A sweep leaves a group alone that a transaction holds.
-    psql("UPDATE pgcursus.group_members SET last_heartbeat = '2020-01-01'")
+    psql("UPDATE pgcursus.group_members SET last_heartbeat = '2020-01-01'; UPDATE pgcursus.member_beats SET beat_at = '2020-01-01'")
     first.run("BEGIN")
     first.run(commit(a, 4, 0, 12))
     equal(second.run("SELECT done FROM pgcursus.expire_group_members(1000)"), "0", "a_sweep_does_not_wait_for_commits")

@@ -1,0 +1,14 @@
+-- last_heard: when a member last gave a sign of life.
+--
+-- Arguments: _m  the member.
+-- Returns:   the time of its latest heartbeat, or of what it last did in a rebalance.
+-- Errors:    none.
+-- Tables:    member_beats (read).
+CREATE OR REPLACE FUNCTION pgcursus.last_heard(_m pgcursus.group_members)
+RETURNS timestamptz
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+  RETURN greatest(_m.last_heartbeat, (SELECT b.beat_at FROM last_beat(_m.group_id, _m.member_id) b));
+END
+$$;

@@ -1,0 +1,20 @@
+-- store_beat: writes a member's heartbeat down.
+--
+-- Arguments: _group_id, _member  whose row the caller has locked, at READ COMMITTED.
+-- Returns:   nothing.
+-- Errors:    none.
+-- Tables:    member_beats (written).
+CREATE OR REPLACE FUNCTION pgcursus.store_beat(_group_id bigint, _member text)
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+AS $$
+BEGIN
+  UPDATE member_beats b
+     SET beat_at = clock_timestamp()
+   WHERE b.group_id = _group_id AND b.member_id = _member
+     AND b.beat_at = (SELECT l.beat_at FROM last_beat(_group_id, _member) l);
+  IF NOT FOUND THEN
+    INSERT INTO member_beats (group_id, member_id, beat_at) VALUES (_group_id, _member, clock_timestamp());
+  END IF;
+END
+$$;

@@ -1,0 +1,24 @@
+-- first_undecided: where the first transaction of a partition begins that is not decided: its stable offset.
+--
+-- Arguments: _log_id, _partition.
+-- Returns:   the offset; no row when all are decided.
+-- Errors:    none.
+-- Tables:    transaction_partitions, stable_floors (read).
+--
+-- Without settings, so that PostgreSQL puts the query in place of the call. The views partitions and group_lag have
+-- it written out, since a view calls functions with the rights of its reader.
+CREATE OR REPLACE FUNCTION pgcursus.first_undecided(_log_id bigint, _partition int)
+RETURNS TABLE (first_offset bigint)
+LANGUAGE sql STABLE ROWS 1
+AS $$
+  SELECT x.first_offset
+    FROM pgcursus.transaction_partitions x
+   WHERE x.log_id = _log_id AND x.partition = _partition AND NOT x.resolved
+     AND x.first_offset >= coalesce((SELECT f.stable_offset
+                                       FROM pgcursus.stable_floors f
+                                      WHERE f.log_id = _log_id AND f.partition = _partition
+                                      ORDER BY f.stable_offset DESC
+                                      LIMIT 1), 0)
+   ORDER BY x.first_offset
+   LIMIT 1
+$$;

@@ -1,0 +1,85 @@
+#!/usr/bin/env python3
+"""While a snapshot keeps every old row, what is done again and again touches no more pages than it did at first."""
+
+import json
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+from sessions import Session, create_topic, equal, finish, ok, psql
+
+psql(create_topic("t", "_partitions => 1"))
+psql("""
+SET search_path = pgcursus;
+SELECT join_group('g', 'm', 't', 30000);
+CREATE FUNCTION public.begin_one(_id text, _timeout_ms int) RETURNS transaction_answer LANGUAGE plpgsql AS $$
+DECLARE
+  _session transaction_answer := init_producer_id(_id, 100, 200);
+BEGIN
+  PERFORM begin_transaction(_id, _session.producer_id, _session.producer_epoch, _timeout_ms);
+  PERFORM append_transactional((SELECT log_id FROM topic_definitions), NULL, 0, 1, _id, _session.producer_id,
+                               _session.producer_epoch, 0, 1, '{data}', NULL, NULL, NULL, NULL, NULL);
+  RETURN _session;
+END
+$$""")
+GROUP, MEMBER = psql("SELECT group_id, member_id FROM pgcursus.group_members").split("|")
+TIMEOUT_MS = 500
+CALLS = {
+    "a_heartbeat": f"beat_members('{{{GROUP}}}', '{{{MEMBER}}}')",
+    "a_workers_heartbeat": "beat_worker('q', 'w', 1, NULL, NULL, NULL, NULL, 600000)",
+    "a_transaction": f"end_transaction('tx', s.producer_id, s.producer_epoch, true, NULL, 200) FROM begin_one('tx', {TIMEOUT_MS}) s",
+    "a_commit": f"commit_offsets('g', 't', '{MEMBER}', 1, NULL, '{{0}}', ARRAY[partition_end(t.log_id, 0)]) FROM topic_definitions t",
+}
+LOOKS = {
+    "the_look_for_silent_members": "expire_group_members(600000)",
+    "the_look_for_overdue_transactions": "abort_overdue_transactions(200)",
+    "the_look_for_rested_ids": "expire_transactional_ids(604800000)",
+    "the_look_for_superseded_offsets": "trim_offset_commits()",
+    "the_look_for_committed_offsets": "committed_positions('g', ARRAY[t.log_id], '{0}') FROM topic_definitions t",
+    "reading": "read('t', 0, 0, 1)",
+    "the_view_partitions": "* FROM partitions",
+    "the_view_group_lag": "* FROM group_lag",
+}
+
+
+def pages(session, call):
+    """The least of a few, as now and then a page is split."""
+    plans = [json.loads(session.run(f"EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) SELECT {call}"))[0]["Plan"] for _ in range(4)]
+    return min(plan["Shared Hit Blocks"] + plan["Shared Read Blocks"] for plan in plans)
+
+
+def clean_up(session):
+    """As housekeeping has done some minutes later."""
+    session.run(f"SELECT pg_sleep({TIMEOUT_MS / 1000})" + "; SELECT clean_transactions()" * 3)
+
+
+def pages_after(session, rounds):
+    work = "".join(f"PERFORM {call}; " for call in CALLS.values())
+    equal(session.run(f"DO $$ BEGIN FOR i IN 1 .. {rounds} LOOP {work} COMMIT; END LOOP; END $$"), "", "all_is_done")
+    clean_up(session)
+    return {name: pages(session, call) for name, call in (LOOKS | CALLS).items()}
+
+
+with Session() as holder, Session() as node, Session() as other:
+    node.run("SET enable_seqscan = off; SET jit = off; SET plan_cache_mode = force_generic_plan;"
+             " SELECT beat_worker('q', 'w', 0, '{t}', NULL, NULL, NULL, 600000)")
+    holder.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM topic_definitions")
+    early, late = pages_after(node, 500), pages_after(node, 2500)
+    for name in early:
+        ok(late[name] <= early[name] + 10, f"{name}_costs_no_more", f"{early[name]} pages at first, then {late[name]}")
+    holder.run("COMMIT")
+    node.run("SELECT trim_offset_commits()")
+    equal(node.run("SELECT count(*) FROM offset_commits"), "1", "superseded_offsets_go_when_the_snapshot_has_gone")
+
+    # What lets others pass over finished transactions never hides an unfinished one.
+    stable = node.run("SELECT end_offset FROM partitions")
+    node.run("SELECT begin_one('open', 600000)")
+    pages_after(node, 100)
+    equal(node.run("SELECT stable_offset FROM partitions"), stable, "an_open_transaction_holds_readers_back_while_others_end")
+    equal(node.run(f"SELECT count(*) FROM read('t', 0, {stable} + 1)"), "0", "also_those_who_begin_behind_it")
+    other.run("BEGIN; SELECT begin_one('slow', 1)")
+    clean_up(node)
+    other.run("COMMIT")
+    clean_up(node)
+    equal(node.run("SELECT done FROM abort_overdue_transactions(200)"), "1", "one_that_shows_only_after_its_deadline_is_aborted")
+finish()
