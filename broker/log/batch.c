@@ -174,3 +174,79 @@ bool batch_iterator_next(struct batch_iterator *iterator, struct log_record *rec
   iterator->index++;
   return true;
 }
+
+/* ------------------------------------------------------------------ merged rows */
+
+/* Of a merged row, what has not been cut off yet. */
+struct split {
+  struct batch_iterator records;
+  int64_t base_offset;
+  struct db_array columns[COLUMN_COUNT], offset_deltas; /* room for a batch's arrays */
+};
+
+/* The next elements of a column as an array of their own; empty when the row has no such column. */
+static struct slice split_column(struct split *split, int column, uint32_t count) {
+  struct db_array *array = &split->columns[column];
+  if (split->records.batch->columns[column].length == 0) return slice_of(NULL, 0);
+  db_array_begin(array, column_types[column]);
+  for (uint32_t i = 0; i < count; i++) {
+    struct slice value;
+    if (db_array_read_bytes(&split->records.columns[column], &value)) {
+      db_array_add_bytes(array, value);
+    } else {
+      db_array_add_null(array);
+    }
+  }
+  return buffer_slice(&array->bytes);
+}
+
+/* Offsets whose records were removed belong to the batch that follows, or else to the last one. */
+static void split_offsets(struct split *split, struct log_batch *part) {
+  const struct log_batch *row = split->records.batch;
+  part->base_offset = split->base_offset;
+  part->last_offset = part->base_offset + (part->record_count - 1);
+  if (row->offset_deltas.length == 0) return;
+  db_array_begin(&split->offset_deltas, DB_INT4);
+  for (uint32_t i = 0; i < part->record_count; i++) {
+    part->last_offset = row->base_offset + db_array_next_int4(&split->records.offset_deltas);
+    db_array_add_int4(&split->offset_deltas, (int32_t)(part->last_offset - part->base_offset));
+  }
+  part->offset_deltas = buffer_slice(&split->offset_deltas.bytes);
+  if (split->records.index + part->record_count == row->record_count) {
+    part->last_offset = row->last_offset;
+  }
+}
+
+static struct log_batch *split_next(struct split *split, uint32_t count, int64_t delay) {
+  const struct log_batch *row = split->records.batch;
+  struct log_batch part = *row;
+  part.record_count = count;
+  part.appended_at = (int64_t)((uint64_t)row->appended_at + (uint64_t)delay);
+  part.first_sequence = scalar_sequence(row, split->records.index);
+  part.last_sequence = scalar_sequence(row, split->records.index + count - 1);
+  for (int i = 0; i < COLUMN_COUNT; i++) part.columns[i] = split_column(split, i, count);
+  split_offsets(split, &part);
+  split->records.index += count;
+  if (split->records.index < row->record_count) split->base_offset = part.last_offset + 1;
+  return copy_sound(&part);
+}
+
+unsigned log_batch_split(const struct log_batch *row, struct slice delays,
+                         struct log_batch **batches) {
+  if (!log_batch_is_sound(row) || !array_is_sound(delays, row->record_count, DB_INT8)) return 0;
+  struct split split = {.base_offset = row->base_offset};
+  struct cursor cursor;
+  unsigned count = 0;
+  batch_iterator_begin(&split.records, row);
+  db_array_open(&cursor, delays);
+  int64_t delay = db_array_next_int8(&cursor);
+  for (uint32_t end = 1; end <= row->record_count; end++) {
+    int64_t next = db_array_next_int8(&cursor);
+    if (end < row->record_count && next == delay) continue;
+    batches[count++] = split_next(&split, end - split.records.index, delay);
+    delay = next;
+  }
+  for (int i = 0; i < COLUMN_COUNT; i++) db_array_release(&split.columns[i]);
+  db_array_release(&split.offset_deltas);
+  return count;
+}

@@ -59,6 +59,13 @@ bool log_batch_is_sound(const struct log_batch *batch);
 struct log_batch *log_batch_copy(const struct log_batch *source)
     __attribute__((warn_unused_result));
 
+/* Cuts a row that was merged into the batches that were appended, so that nobody else need know of
+ * merging: what is cached and what is read later never overlap. `delays` is the row's
+ * append_delays; `batches` has room for as many as `row` has records. Returns how many there are,
+ * each with one reference; 0 when the row is not sound. */
+unsigned log_batch_split(const struct log_batch *row, struct slice delays,
+                         struct log_batch **batches) __attribute__((warn_unused_result));
+
 /* A batch from finished columns that were appended at `base_offset`. */
 struct log_batch *log_batch_from_columns(const struct columns *columns, int64_t log_id,
                                          int32_t partition, int64_t base_offset,

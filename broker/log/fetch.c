@@ -14,7 +14,7 @@ const struct db_statement read_statements[READ_STATEMENT_COUNT] = {
          "last_offset,"
          " record_count, appended_at, kind, producer_id, producer_epoch, first_sequence,"
          " last_sequence, transaction_id, transaction_state, transactional_id, offset_deltas, "
-         "payloads, keys, timestamps, sequences,"
+         "append_delays, payloads, keys, timestamps, sequences,"
          " producer_ids, producer_epochs, event_types, schema_versions, aggregate_versions,"
          " metadata, event_ids, payload_digests, headers FROM "
          "pgcursus.fetch_batches($1,$2,$3,$4,$5,$6,$7)",
@@ -42,6 +42,7 @@ enum fetch_column {
   FETCH_TRANSACTION_STATE,
   FETCH_TRANSACTIONAL_ID,
   FETCH_OFFSET_DELTAS,
+  FETCH_APPEND_DELAYS,
   FETCH_FIRST_ARRAY, /* then every enum column, in its order */
 };
 
@@ -51,8 +52,19 @@ static enum transaction_decision read_decision(struct slice state) {
   return TRANSACTION_UNDECIDED;
 }
 
-static struct log_batch *read_batch(const PGresult *result, int row, int64_t log_id,
-                                    int32_t partition) {
+/* A merged row makes a batch of each of its delays at most, and each of these takes four bytes at
+ * least. */
+static size_t most_batches(const PGresult *result) {
+  size_t count = 0;
+  for (int row = 0; row < PQntuples(result); row++) {
+    count += 1 + db_get_bytes(result, row, FETCH_APPEND_DELAYS).length / 4;
+  }
+  return count;
+}
+
+/* Returns how many batches the row has; 0 when it is damaged. */
+static unsigned read_batches(const PGresult *result, int row, int64_t log_id, int32_t partition,
+                             struct log_batch **batches) {
   struct log_batch source = {
       .log_id = log_id,
       .partition = partition,
@@ -73,7 +85,10 @@ static struct log_batch *read_batch(const PGresult *result, int row, int64_t log
   for (int i = 0; i < COLUMN_COUNT; i++) {
     source.columns[i] = db_get_bytes(result, row, FETCH_FIRST_ARRAY + i);
   }
-  return log_batch_copy(&source);
+  struct slice delays = db_get_bytes(result, row, FETCH_APPEND_DELAYS);
+  if (delays.length) return log_batch_split(&source, delays, batches);
+  batches[0] = log_batch_copy(&source);
+  return batches[0] != NULL;
 }
 
 void fetch_read_result(const PGresult *result, int64_t log_id, int32_t partition,
@@ -85,16 +100,17 @@ void fetch_read_result(const PGresult *result, int64_t log_id, int32_t partition
   answer->earliest_offset = db_get_int8(result, 0, FETCH_EARLIEST_OFFSET);
   answer->end_offset = db_get_int8(result, 0, FETCH_END_OFFSET);
   answer->stable_offset = db_get_int8(result, 0, FETCH_STABLE_OFFSET);
-  answer->batches = memory_allocate((size_t)rows * sizeof *answer->batches);
+  answer->batches = memory_allocate(most_batches(result) * sizeof *answer->batches);
   for (int row = 0; row < rows; row++) {
     if (db_is_null(result, row, FETCH_BASE_OFFSET)) continue;
-    struct log_batch *batch = read_batch(result, row, log_id, partition);
-    if (batch == NULL) {
+    unsigned count =
+        read_batches(result, row, log_id, partition, answer->batches + answer->batch_count);
+    if (count == 0) {
       answer->malformed = true;
       report_event(REPORT_ERROR, "a row of record_batches is damaged", NULL);
       return;
     }
-    answer->batches[answer->batch_count++] = batch;
+    answer->batch_count += count;
   }
 }
 

@@ -28,7 +28,8 @@ SELECT t.name AS topic,
   FROM pgcursus.topic_definitions t
   JOIN pgcursus.partition_states p USING (log_id)
   LEFT JOIN LATERAL (
-    SELECT b.last_offset, b.appended_at
+    SELECT b.last_offset,
+           b.appended_at + coalesce(b.append_delays[b.record_count], 0) * interval '1 microsecond' AS appended_at
       FROM pgcursus.record_batches b
      WHERE b.log_id = p.log_id AND b.partition = p.partition
      ORDER BY b.base_offset DESC

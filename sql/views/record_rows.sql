@@ -13,9 +13,9 @@ SELECT b.log_id,
        r.payload,
        CASE WHEN r.unix_ms BETWEEN -62135596800000 AND 253402300799999
             THEN timestamptz 'epoch' + r.unix_ms * interval '1 millisecond'
-            ELSE b.appended_at
+            ELSE own.appended_at
        END AS "timestamp",
-       b.appended_at,
+       own.appended_at,
        nullif(CASE WHEN b.producer_ids IS NULL THEN b.producer_id ELSE r.producer_id END, '')
          AS producer_id,
        CASE WHEN b.producer_epochs IS NULL THEN coalesce(x.producer_epoch, b.producer_epoch) ELSE r.producer_epoch END
@@ -34,7 +34,9 @@ SELECT b.log_id,
        CASE WHEN r.schema_version <= 2147483647 THEN r.schema_version::int END AS schema_version,
        r.aggregate_version,
        r.metadata,
-       pgcursus.headers_of(r.headers) AS headers
+       pgcursus.headers_of(r.headers) AS headers,
+       b.append_delays IS NOT NULL AS is_merged,
+       b.appended_at AS row_appended_at
   FROM pgcursus.record_batches b
   LEFT JOIN pgcursus.transaction_states x USING (transaction_id)
  CROSS JOIN LATERAL (
@@ -45,5 +47,7 @@ SELECT b.log_id,
            unnest(b.producer_ids) AS producer_id, unnest(b.producer_epochs) AS producer_epoch,
            unnest(b.sequences) AS sequence, unnest(b.event_types) AS event_type,
            unnest(b.schema_versions) AS schema_version, unnest(b.aggregate_versions) AS aggregate_version,
-           unnest(b.metadata) AS metadata, unnest(b.headers) AS headers
-     LIMIT b.record_count) r;
+           unnest(b.metadata) AS metadata, unnest(b.headers) AS headers, unnest(b.append_delays) AS delay
+     LIMIT b.record_count) r
+ CROSS JOIN LATERAL (
+    SELECT coalesce(b.appended_at + r.delay * interval '1 microsecond', b.appended_at) AS appended_at) own;

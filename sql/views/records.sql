@@ -28,13 +28,21 @@
 --   payload_json       the payload as JSON; NULL: it is none
 --   batch_offset       of the first record that is stored in the same row; conditions on it use the index
 CREATE OR REPLACE VIEW pgcursus.records WITH (security_barrier) AS
-SELECT t.name AS topic,
+WITH retained AS NOT MATERIALIZED (
+  SELECT t.name AS topic, r.*
+    FROM pgcursus.record_rows r
+    JOIN pgcursus.topic_definitions t USING (log_id)
+    JOIN pgcursus.partition_states p
+      ON p.log_id = r.log_id AND p.partition = r.partition AND r."offset" >= p.earliest_offset
+   WHERE pgcursus.sql_may_read(t.name, t.auth_policy, t.read_acl)
+)
+SELECT r.topic,
        r.partition,
        r."offset",
        r.key,
        r.payload,
        r."timestamp",
-       r.appended_at,
+       r.append_time AS appended_at,
        r.producer_id,
        r.producer_epoch,
        r.sequence,
@@ -48,8 +56,7 @@ SELECT t.name AS topic,
        pgcursus.text_of(r.payload) AS payload_text,
        pgcursus.json_of(r.payload) AS payload_json,
        r.base_offset AS batch_offset
-  FROM pgcursus.record_rows r
-  JOIN pgcursus.topic_definitions t USING (log_id)
-  JOIN pgcursus.partition_states p
-    ON p.log_id = r.log_id AND p.partition = r.partition AND r."offset" >= p.earliest_offset
- WHERE pgcursus.sql_may_read(t.name, t.auth_policy, t.read_acl);
+  -- In two parts, so that a condition on appended_at passes over the rows that were not merged without unpacking them.
+  FROM (SELECT o.*, o.row_appended_at AS append_time FROM retained o WHERE NOT o.is_merged
+         UNION ALL
+        SELECT m.*, m.appended_at FROM retained m WHERE m.is_merged) r;

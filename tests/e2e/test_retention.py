@@ -1,8 +1,13 @@
 """Retention and compaction on running brokers: what clients see of records that are gone, and what outlives them."""
 
+import contextlib
+import os
+
 import pytest
 
 import harness
+import kafka_wire
+import srwv_wire
 from crs2client import Batch, BrokerError, Record
 from harness import Load, sql, wait_until
 from refusal import check
@@ -217,3 +222,24 @@ def test_nothing_that_is_retained_is_lost_while_the_keeper_dies(nodes, new_name)
             for name, (place, offset) in load.acked.items():
                 if place == partition:
                     assert stored.get(name) == (offset if offset >= bounds["earliest"] else None)
+
+
+def test_small_rows_that_outlive_their_slice_are_merged_and_no_client_can_tell(database, start_broker):
+    def answers(node):
+        wanted = [dict(topic="kept", partitions=[dict(partition=0, fetch_offset=7, partition_max_bytes=1 << 20)])]
+        with node.client() as own, srwv_wire.Client(node.listen) as srwv, contextlib.closing(kafka_wire.Client(node.listen)) as kafka:
+            return (own.consume("kept", 0, 7).records, srwv.fetch("kept", 7),
+                    kafka.call("fetch", 11, topics=wanted)["responses"][0]["partitions"][0]["records"])
+
+    node = start_broker(database, log_slice_bytes=1 << 20, removal_check_interval_ms=50, log_retention_check_interval_ms=50)
+    with node.client() as client:
+        for topic in "kept", "passing":
+            client.call("CREATE", topic=topic, partitions=1)
+        fill(client, "kept", 0, 30)
+        before = answers(node)
+        assert numbers(before[0]) == list(range(7, 30)) and all(before)
+        client.publish_batch(Batch("passing", records=[Record(os.urandom(1 << 18)) for _ in range(5)]))
+        wait_until(lambda: sql(database, "SELECT pgcursus.shown_slice()") == [["2"]], what="the next slice")
+        client.call("DELETE", topic="passing")
+    wait_until(lambda: sql(database, "SELECT record_count FROM pgcursus.record_batches") == [["30"]], what="one row")
+    assert answers(start_broker(database)) == before

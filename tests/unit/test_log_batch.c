@@ -3,6 +3,7 @@
 #include <endian.h>
 
 #include "base/memory.h"
+#include "db/array.h"
 #include "log_fixture.h"
 #include "unit.h"
 
@@ -164,6 +165,57 @@ static void offset_deltas_place_the_records(void **state) {
   assert_false(batch_iterator_next(&iterator, &record));
   log_batch_release(batch);
   arena_release(&arena);
+}
+
+static void check_split(const int32_t *deltas, bool is_numbered) {
+  static const int64_t delays[RECORDS] = {0, 0, 5, 9, 9};
+  struct arena arena = {0};
+  struct log_record records[RECORDS], record, expected;
+  struct source source;
+  struct db_array array = {0};
+  struct log_batch *batches[RECORDS];
+  make_noise_source(&source, records, &arena, deltas);
+  if (deltas) source.batch.last_offset += 3;
+  if (is_numbered) {
+    source.batch.columns[COLUMN_SEQUENCES] = slice_of(NULL, 0);
+    source.batch.first_sequence = 11;
+    source.batch.last_sequence = 10 + RECORDS;
+  }
+  db_array_begin(&array, DB_INT8);
+  for (unsigned i = 0; i < RECORDS; i++) {
+    assert_int_equal(log_batch_split(&source.batch, buffer_slice(&array.bytes), batches), 0);
+    db_array_add_int8(&array, delays[i]);
+  }
+  assert_int_equal(log_batch_split(&source.batch, buffer_slice(&array.bytes), batches), 3);
+
+  struct batch_iterator whole, part;
+  int64_t next_offset = source.batch.base_offset;
+  batch_iterator_begin(&whole, &source.batch);
+  for (unsigned i = 0; i < 3; i++) {
+    assert_true(log_batch_is_sound(batches[i]));
+    assert_int_equal(batches[i]->base_offset, next_offset);
+    next_offset = batches[i]->last_offset + 1;
+    batch_iterator_begin(&part, batches[i]);
+    while (batch_iterator_next(&part, &record)) {
+      assert_int_equal(batches[i]->appended_at, delays[whole.index]);
+      assert_true(batch_iterator_next(&whole, &expected));
+      assert_int_equal(record.offset, expected.offset);
+      assert_same_record(&record, &expected);
+    }
+    log_batch_release(batches[i]);
+  }
+  assert_int_equal(whole.index, RECORDS);
+  assert_int_equal(next_offset, source.batch.last_offset + 1);
+  db_array_release(&array);
+  release_source(&source);
+  arena_release(&arena);
+}
+
+static void a_merged_row_is_cut_into_what_was_appended(void **state) {
+  (void)state;
+  check_split(NULL, false);
+  check_split(NULL, true);
+  check_split((const int32_t[RECORDS]){1, 2, 5, 7, 40}, false);
 }
 
 /* ---- what is not ---- */
@@ -331,6 +383,7 @@ int main(void) {
       cmocka_unit_test(a_copy_holds_the_records_and_outlives_its_source),
       cmocka_unit_test(appended_columns_make_the_batch_that_would_be_read),
       cmocka_unit_test(offset_deltas_place_the_records),
+      cmocka_unit_test(a_merged_row_is_cut_into_what_was_appended),
       cmocka_unit_test(offsets_that_contradict_each_other_are_refused),
       cmocka_unit_test(offsets_near_the_greatest_number_do_not_overflow),
       cmocka_unit_test(sequences_of_any_two_ends_do_not_overflow),

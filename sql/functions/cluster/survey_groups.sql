@@ -16,11 +16,7 @@ AS $$
          CASE WHEN l.lag > 0
               THEN coalesce(extract(epoch FROM clock_timestamp() -
                      (SELECT b.appended_at
-                        FROM record_batches b
-                       WHERE b.log_id = t.log_id AND b.partition = l.partition
-                         AND b.base_offset <= greatest(l.committed, l.earliest_offset)
-                       ORDER BY b.base_offset DESC
-                       LIMIT 1))::float8, 0)
+                        FROM append_time_at(t.log_id, l.partition, greatest(l.committed, l.earliest_offset)) b))::float8, 0)
               ELSE 0 END,
          l.total
     FROM (SELECT g.*, count(*) OVER () AS total

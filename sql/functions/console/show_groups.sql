@@ -26,11 +26,7 @@ AS $$
       SELECT coalesce(sum(p.lag), 0)::bigint AS lag, max(p.committed_at) AS committed_at,
              min(CASE WHEN p.lag > 0
                       THEN (SELECT b.appended_at
-                              FROM record_batches b
-                             WHERE b.log_id = t.log_id AND b.partition = p.partition
-                               AND b.base_offset <= greatest(p.committed, p.earliest_offset)
-                             ORDER BY b.base_offset DESC
-                             LIMIT 1) END) AS waits_since
+                              FROM append_time_at(t.log_id, p.partition, greatest(p.committed, p.earliest_offset)) b) END) AS waits_since
         FROM group_lag p
         JOIN topic_definitions t ON t.name = p.topic
        WHERE p."group" = g."group") l

@@ -14,7 +14,7 @@ AS $$
     FROM topic_definitions t
     JOIN partition_states p USING (log_id)
    CROSS JOIN LATERAL (
-      SELECT (SELECT b.appended_at
+      SELECT (SELECT append_time(b.appended_at, b.append_delays[1])
                 FROM record_batches b
                WHERE b.log_id = p.log_id AND b.partition = p.partition AND b.last_offset >= p.earliest_offset
                  AND b.base_offset >= coalesce((SELECT f.base_offset
@@ -25,7 +25,7 @@ AS $$
                                                  LIMIT 1), 0)
                ORDER BY b.base_offset
                LIMIT 1) AS oldest_at,
-             (SELECT b.appended_at
+             (SELECT append_time(b.appended_at, b.append_delays[b.record_count])
                 FROM record_batches b
                WHERE b.log_id = p.log_id AND b.partition = p.partition
                ORDER BY b.base_offset DESC

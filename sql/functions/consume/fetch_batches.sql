@@ -35,7 +35,7 @@ RETURNS TABLE (
   transaction_state text, offset_deltas int[], payloads bytea[], keys bytea[],
   timestamps bigint[], sequences bigint[], producer_ids text[], producer_epochs bigint[],
   event_types text[], schema_versions bigint[], aggregate_versions bigint[], event_ids text[],
-  payload_digests text[], metadata text[], transactional_id text, headers bytea[])
+  payload_digests text[], metadata text[], transactional_id text, headers bytea[], append_delays bigint[])
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 8
 SET search_path = pgcursus, pg_catalog, pg_temp
 SET plan_cache_mode = force_generic_plan
@@ -141,7 +141,7 @@ BEGIN
            END,
            b.offset_deltas, b.payloads, b.keys, b.timestamps, b.sequences, b.producer_ids,
            b.producer_epochs, b.event_types, b.schema_versions, b.aggregate_versions, b.event_ids,
-           b.payload_digests, b.metadata, x.transactional_id, b.headers
+           b.payload_digests, b.metadata, x.transactional_id, b.headers, b.append_delays
       FROM newest_batches b
       LEFT JOIN transaction_states x USING (transaction_id)
      WHERE b.log_id = _log_id AND b.partition = _partition
@@ -160,7 +160,7 @@ BEGIN
            END,
            b.offset_deltas, b.payloads, b.keys, b.timestamps, b.sequences, b.producer_ids,
            b.producer_epochs, b.event_types, b.schema_versions, b.aggregate_versions, b.event_ids,
-           b.payload_digests, b.metadata, x.transactional_id, b.headers
+           b.payload_digests, b.metadata, x.transactional_id, b.headers, b.append_delays
       FROM record_batches b
       LEFT JOIN transaction_states x USING (transaction_id)
      WHERE b.log_id = _log_id AND b.partition = _partition

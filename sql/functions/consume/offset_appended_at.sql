@@ -20,13 +20,17 @@ DECLARE
 BEGIN
   WHILE _low < _high LOOP
     _middle := _low + (_high - _low) / 2;
-    SELECT b.base_offset, b.last_offset, b.appended_at INTO _batch
+    SELECT b.base_offset, b.last_offset, b.appended_at, b.append_delays, b.offset_deltas, b.record_count INTO _batch
       FROM record_batches b
      WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset <= _middle
      ORDER BY b.base_offset DESC
      LIMIT 1;
     IF _batch.appended_at >= _time THEN
       _high := greatest(_batch.base_offset, _low);
+    ELSIF append_time(_batch.appended_at, _batch.append_delays[_batch.record_count]) >= _time THEN
+      RETURN (SELECT least(greatest(_batch.base_offset + min(coalesce(r.offset_delta, r.n - 1)), _low), _high)
+                FROM unnest(_batch.append_delays, _batch.offset_deltas) WITH ORDINALITY AS r (delay, offset_delta, n)
+               WHERE append_time(_batch.appended_at, r.delay) >= _time);
     ELSE
       _low := least(greatest(_batch.last_offset, _middle) + 1, _high);
     END IF;

@@ -45,9 +45,10 @@ BEGIN
         FROM record_batches b
        CROSS JOIN LATERAL (
              SELECT e.n::int
-               FROM unnest(coalesce(b.timestamps, ARRAY[NULL::bigint])) WITH ORDINALITY AS e (unix_ms, n)
+               FROM unnest(coalesce(b.timestamps, ARRAY[NULL::bigint]), b.append_delays)
+                    WITH ORDINALITY AS e (unix_ms, delay, n)
               WHERE CASE WHEN e.unix_ms BETWEEN _least_ms AND _most_ms THEN e.unix_ms >= _ms
-                         ELSE b.appended_at >= _time END
+                         ELSE append_time(b.appended_at, e.delay) >= _time END
               ORDER BY e.n
               LIMIT 1) r
        WHERE b.log_id = _log_id AND b.partition = _partition

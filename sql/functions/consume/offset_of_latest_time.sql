@@ -38,8 +38,9 @@ BEGIN
       SELECT r.unix_ms, b.base_offset + coalesce(b.offset_deltas[r.n], r.n - 1) INTO _time, _offset
         FROM record_batches b
        CROSS JOIN LATERAL (
-             SELECT e.n::int, record_time(e.unix_ms, b.appended_at) AS unix_ms
-               FROM unnest(coalesce(b.timestamps, ARRAY[NULL::bigint])) WITH ORDINALITY AS e (unix_ms, n)
+             SELECT e.n::int, record_time(e.unix_ms, append_time(b.appended_at, e.delay)) AS unix_ms
+               FROM unnest(coalesce(b.timestamps, ARRAY[NULL::bigint]), b.append_delays)
+                    WITH ORDINALITY AS e (unix_ms, delay, n)
               ORDER BY 2 DESC, 1
               LIMIT 1) r
        WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset >= _from AND b.base_offset < _end

@@ -9,10 +9,12 @@ RETURNS bigint
 LANGUAGE sql STABLE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
-  SELECT record_time(b.timestamps[coalesce(array_position(b.offset_deltas, (_offset - b.base_offset)::int),
-                                           (_offset - b.base_offset)::int + 1)], b.appended_at)
-    FROM record_batches b
-   WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset <= _offset
-   ORDER BY b.base_offset DESC
-   LIMIT 1
+  SELECT record_time(b.timestamps[b.n], append_time(b.appended_at, b.append_delays[b.n]))
+    FROM (SELECT r.timestamps, r.appended_at, r.append_delays,
+                 coalesce(array_position(r.offset_deltas, (_offset - r.base_offset)::int),
+                          (_offset - r.base_offset)::int + 1) AS n
+            FROM record_batches r
+           WHERE r.log_id = _log_id AND r.partition = _partition AND r.base_offset <= _offset
+           ORDER BY r.base_offset DESC
+           LIMIT 1) b
 $$;

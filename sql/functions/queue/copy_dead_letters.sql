@@ -30,11 +30,11 @@ BEGIN
   END IF;
   FOR _letter IN
     SELECT r.key, r.payload, r.event_type, r.metadata, join_headers(r.headers, _headers) AS headers,
-           record_time(r.unix_ms, b.appended_at) AS unix_ms
+           record_time(r.unix_ms, append_time(b.appended_at, r.delay)) AS unix_ms
       FROM record_batches b
      CROSS JOIN LATERAL (
         SELECT generate_series(1, b.record_count) AS n, unnest(b.payloads) AS payload, unnest(b.keys) AS key,
-               unnest(b.timestamps) AS unix_ms, unnest(b.offset_deltas) AS offset_delta,
+               unnest(b.timestamps) AS unix_ms, unnest(b.offset_deltas) AS offset_delta, unnest(b.append_delays) AS delay,
                unnest(b.event_types) AS event_type, unnest(b.metadata) AS metadata, unnest(b.headers) AS headers) r
      WHERE b.log_id = _log_id AND b.partition = _partition AND b.kind = 0
        AND b.base_offset < upper(_offsets)

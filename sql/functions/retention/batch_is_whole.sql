@@ -16,7 +16,7 @@ AS $$
            cardinality(_batch.offset_deltas), cardinality(_batch.sequences), cardinality(_batch.producer_ids),
            cardinality(_batch.producer_epochs), cardinality(_batch.event_types), cardinality(_batch.schema_versions),
            cardinality(_batch.aggregate_versions), cardinality(_batch.event_ids), cardinality(_batch.payload_digests),
-           cardinality(_batch.metadata), cardinality(_batch.headers)], NULL))
+           cardinality(_batch.metadata), cardinality(_batch.headers), cardinality(_batch.append_delays)], NULL))
      AND CASE WHEN _batch.offset_deltas IS NULL
               THEN _batch.last_offset - _batch.base_offset + 1 = _batch.record_count
               ELSE (SELECT min(d.delta) >= 0 AND max(d.delta) <= _batch.last_offset - _batch.base_offset

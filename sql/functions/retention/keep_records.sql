@@ -36,6 +36,7 @@ AS $$
          event_ids = keep_elements(b.event_ids, _keep),
          payload_digests = keep_elements(b.payload_digests, _keep),
          metadata = keep_elements(b.metadata, _keep),
-         headers = keep_elements(b.headers, _keep)
+         headers = keep_elements(b.headers, _keep),
+         append_delays = keep_elements(b.append_delays, _keep)
    WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset = _base_offset
 $$;

@@ -67,8 +67,9 @@ BEGIN
     UPDATE record_batches b
        SET (record_count, byte_count, payloads, keys, timestamps, offset_deltas, sequences,
             producer_ids, producer_epochs, event_types, schema_versions, aggregate_versions,
-            event_ids, payload_digests, metadata, headers) =
-           (0, 0, '{}', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL)
+            event_ids, payload_digests, metadata, headers, append_delays, appended_at) =
+           (0, 0, '{}', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
+            append_time(b.appended_at, b.append_delays[b.record_count]))
      WHERE b.log_id = upkeep.log_id AND b.partition = upkeep.partition
        AND b.base_offset = _last.base_offset AND b.record_count > 0;
     upkeep.removed_offset := _last.base_offset;

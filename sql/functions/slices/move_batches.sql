@@ -4,9 +4,9 @@
 -- Returns:   the number of rows moved.
 -- Errors:    none.
 -- Tables:    batch_slices, topic_definitions, partition_states (locked), the slice, record_batches (written), and as
---            partitions_of_slice().
+--            partitions_of_slice() and merge_batches().
 --
--- A row is in one of the two tables in every snapshot. Compaction, and who publishes above READ COMMITTED, hold the
+-- A record is in one of the two tables in every snapshot. Compaction, and who publishes above READ COMMITTED, hold the
 -- partition's row in partition_states: such a partition is passed by, and found by the next look at the slice. The topic
 -- keeps its log meanwhile, else a removal of the log that is under way could miss what arrives in record_batches.
 CREATE OR REPLACE FUNCTION pgcursus.move_batches(_slice pgcursus.batch_slices)
@@ -20,6 +20,7 @@ DECLARE
   _deadline  timestamptz := clock_timestamp() + interval '20 ms';
   _place     record;
   _earliest  bigint;
+  _batches   record_batches[];
   _moved     bigint;
   _all_moved bigint := 0::bigint;
 BEGIN
@@ -49,10 +50,12 @@ BEGIN
                               ORDER BY b.base_offset
                               LIMIT 500) c
                       WHERE c.bytes - c.byte_count < 2097152)
-            RETURNING d.*)
-          INSERT INTO record_batches SELECT m.* FROM moved m$sql$, format('record_batches_%s', _slice.slice))
+            RETURNING d.base_offset, d::record_batches AS batch)
+          SELECT array_agg(m.batch ORDER BY m.base_offset) FROM moved m$sql$, format('record_batches_%s', _slice.slice))
+          INTO _batches
           USING _place.log_id, _place.partition, _earliest;
-        GET DIAGNOSTICS _moved = ROW_COUNT;
+        INSERT INTO record_batches SELECT m.* FROM merge_batches(_batches) m;
+        _moved := coalesce(cardinality(_batches), 0)::bigint;
         _all_moved := _all_moved + _moved;
         IF clock_timestamp() > _deadline THEN
           -- What is left of this partition comes next.

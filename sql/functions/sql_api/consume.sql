@@ -42,7 +42,6 @@ DECLARE
   _partition  int;
   _from       bigint;
   _end        bigint;
-  _first_base bigint;  -- of the batch that holds _from
   _count      int := 0;
   _bytes      bigint := 0::bigint;
   _record     log_record;
@@ -69,18 +68,19 @@ BEGIN
     SELECT c.from_offset, c.end_offset INTO _from, _end
       FROM claim_partition(_fence.group_id, _fence.log_id, _partition) c;
     CONTINUE WHEN _from IS NULL;
-    SELECT b.base_offset INTO _first_base
-      FROM record_batches b
-     WHERE b.log_id = _fence.log_id AND b.partition = _partition AND b.base_offset <= _from
-     ORDER BY b.base_offset DESC
-     LIMIT 1;
+    -- One statement finds the first row and reads on: between two, that row might be merged into an earlier one.
     FOR _record IN
       SELECT _topic.name, r.partition, r."offset", r.key, r.payload, r."timestamp", r.appended_at,
              r.producer_id, r.producer_epoch, r.sequence, r.transaction_state, r.is_control,
              r.event_type, r.schema_version, r.aggregate_version, r.metadata, r.headers
         FROM record_rows r
-       WHERE r.log_id = _fence.log_id AND r.partition = _partition
-         AND r.base_offset >= coalesce(_first_base, _from) AND r.base_offset < _end
+       WHERE r.log_id = _fence.log_id AND r.partition = _partition AND r.base_offset < _end
+         AND r.base_offset >= coalesce((SELECT b.base_offset
+                                          FROM record_batches b
+                                         WHERE b.log_id = _fence.log_id AND b.partition = _partition
+                                           AND b.base_offset <= _from
+                                         ORDER BY b.base_offset DESC
+                                         LIMIT 1), _from)
          AND r."offset" >= _from AND r."offset" < _end
          AND NOT r.is_control AND r.transaction_state IS DISTINCT FROM 'aborted'
        ORDER BY r.base_offset, r."offset"

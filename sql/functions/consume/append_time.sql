@@ -1,0 +1,12 @@
+-- append_time: when a record was appended.
+--
+-- Arguments: _appended_at  of its row; _delay  its element of the row's append_delays; NULL: the row has none.
+-- Returns:   the time.
+-- Errors:    none.
+-- Tables:    none.
+CREATE OR REPLACE FUNCTION pgcursus.append_time(_appended_at timestamptz, _delay bigint)
+RETURNS timestamptz
+LANGUAGE sql STABLE
+AS $$
+  SELECT coalesce(_appended_at + _delay * interval '1 microsecond', _appended_at)
+$$;

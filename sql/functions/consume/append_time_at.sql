@@ -1,0 +1,17 @@
+-- append_time_at: when the record at an offset was appended, or the last one before it.
+--
+-- Arguments: _log_id, _partition, _offset.
+-- Returns:   the time; no row when the partition has none that begins there or before.
+-- Errors:    none.
+-- Tables:    record_batches (read).
+CREATE OR REPLACE FUNCTION pgcursus.append_time_at(_log_id bigint, _partition int, _offset bigint)
+RETURNS TABLE (appended_at timestamptz)
+LANGUAGE sql STABLE ROWS 1
+AS $$
+  SELECT pgcursus.append_time(b.appended_at, b.append_delays[coalesce(width_bucket(b.delta, b.offset_deltas), b.delta + 1)])
+    FROM (SELECT r.appended_at, r.append_delays, r.offset_deltas, (least(_offset, r.last_offset) - r.base_offset)::int AS delta
+            FROM pgcursus.record_batches r
+           WHERE r.log_id = _log_id AND r.partition = _partition AND r.base_offset <= _offset
+           ORDER BY r.base_offset DESC
+           LIMIT 1) b
+$$;
