@@ -6,10 +6,18 @@ BEGIN;
 SELECT no_plan();
 
 CREATE FUNCTION pg_temp.verified(_topic text DEFAULT NULL, _only int DEFAULT NULL) RETURNS text LANGUAGE sql AS $$
+  -- A step ends after some time, and the next goes on behind its last row.
+  WITH RECURSIVE steps AS (
+    SELECT f.*, f.ordinality = count(*) OVER () AS ends_step FROM verify_logs(_topic, _only, 0, 0, 0) WITH ORDINALITY f
+     UNION ALL
+    SELECT n.*, n.ordinality = count(*) OVER ()
+      FROM (SELECT * FROM steps s WHERE s.ends_step) s,
+           verify_logs(_topic, _only, s.log_id, s.partition + (s.next_offset IS NULL)::int, coalesce(s.next_offset, 0))
+           WITH ORDINALITY n)
   SELECT concat_ws(' ', sum(v.batch_count), sum(v.byte_count), count(*) FILTER (WHERE v.next_offset IS NULL),
                    string_agg(v.topic, ',' ORDER BY v.topic) FILTER (WHERE v.is_last AND v.next_offset IS NULL),
                    string_agg(v.partition || v.broken_offsets::text || v.broken_bytes::text, ' '))
-    FROM verify_logs(_topic, _only, 0, 0, 0) v
+    FROM steps v
 $$;
 CREATE FUNCTION pg_temp.batches_of(_topic text) RETURNS SETOF record_batches LANGUAGE sql AS $$
   SELECT b.* FROM record_batches b WHERE b.log_id = (SELECT t.log_id FROM topic_definition(_topic) t)
