@@ -17,12 +17,7 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _deletes   boolean := _topic.cleanup_policy <> 'compact';
-  _before    timestamptz := clock_timestamp()  -- a century is for ever
-                            - CASE WHEN _topic.retention_ms IS NULL
-                                   THEN least(coalesce(nullif(_topic.retention_hours, 0), _hours), 876600)
-                                        * interval '1 hour'
-                                   ELSE least(nullif(_topic.retention_ms, -1), 3155760000000)
-                                        * interval '1 millisecond' END;
+  _before    timestamptz := retained_since(_topic.retention_ms, _topic.retention_hours, _hours);
   _max_bytes bigint := coalesce(nullif(_topic.retention_bytes, 0), _bytes);
   _upkeep    log_upkeep;
   _earliest  bigint;
@@ -32,35 +27,6 @@ BEGIN
   done := 0;
   records := 0;
   bytes := 0;
-  -- Without a lock: most partitions have nothing to do.
-  PERFORM
-     FROM partition_states p
-    CROSS JOIN LATERAL (
-          SELECT b.base_offset, b.last_offset, b.record_count
-            FROM record_batches b
-           WHERE b.log_id = p.log_id AND b.partition = p.partition
-           ORDER BY b.base_offset DESC
-           LIMIT 1) l
-     LEFT JOIN log_upkeep u ON u.log_id = p.log_id AND u.partition = p.partition
-     LEFT JOIN LATERAL (
-          SELECT s.last_appended_at
-            FROM log_segments s
-           WHERE s.log_id = p.log_id AND s.partition = p.partition
-             AND s.base_offset >= p.earliest_offset
-           ORDER BY s.base_offset
-           LIMIT 1) oldest ON true
-    WHERE p.log_id = _topic.log_id AND p.partition = _partition
-      AND (u.log_id IS NULL
-           OR l.last_offset >= u.measured_offset
-           OR u.active_since + _roll_ms * interval '1 millisecond' <= clock_timestamp()
-           OR (u.removed_offset < p.earliest_offset
-               AND (l.base_offset > u.removed_offset OR l.record_count > 0))
-           OR (_deletes AND oldest.last_appended_at < _before)
-           OR (_deletes AND oldest.last_appended_at IS NOT NULL AND _max_bytes >= 0
-               AND u.closed_bytes + u.active_bytes > _max_bytes));
-  IF NOT FOUND THEN
-    RETURN;
-  END IF;
   _step := lock_upkeep(_topic.log_id, _partition);
   _upkeep := _step.upkeep;
   _earliest := _step.earliest;
