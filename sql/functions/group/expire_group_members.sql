@@ -27,8 +27,7 @@ BEGIN
     SELECT DISTINCT g.name
       FROM group_members m
       JOIN group_definitions g ON g.group_id = m.group_id
-     WHERE last_heard(m) < CASE WHEN m.session_timeout_ms IS NULL THEN _before
-                                ELSE overdue_before(m.session_timeout_ms) END
+     WHERE is_overdue(m, _before)
      ORDER BY g.name
   LOOP
     SELECT g.* INTO _group FROM group_definitions g WHERE g.name = _name FOR UPDATE SKIP LOCKED;

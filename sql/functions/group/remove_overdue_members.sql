@@ -12,13 +12,14 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _before  timestamptz := overdue_before(_session_timeout_ms);
-  _removed bigint;
+  _member  group_members;
+  _removed bigint := 0::bigint;
 BEGIN
-  DELETE FROM group_members m
-   WHERE m.group_id = _group_id
-     AND last_heard(m) < CASE WHEN m.session_timeout_ms IS NULL THEN _before
-                              ELSE overdue_before(m.session_timeout_ms) END;
-  GET DIAGNOSTICS _removed = ROW_COUNT;
+  FOR _member IN SELECT m.* FROM group_members m WHERE m.group_id = _group_id AND is_overdue(m, _before) FOR UPDATE LOOP
+    -- Again, as who had the row's lock may have written a heartbeat.
+    DELETE FROM group_members m WHERE m.group_id = _group_id AND m.member_id = _member.member_id AND is_overdue(m, _before);
+    _removed := _removed + FOUND::int;
+  END LOOP;
   RETURN _removed;
 END
 $$;

@@ -74,6 +74,16 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     equal(first.run(f"SELECT current_generation, is_written FROM pgcursus.beat_members(ARRAY[{group_id}], ARRAY['{a}'])"),
           "4|t", "and_is_written_when_it_comes_again")
 
+    # One that comes at the last moment counts.
+    psql(join("z", "late"))
+    psql("UPDATE pgcursus.group_members SET last_heartbeat = '2020-01-01' WHERE member_id LIKE 'z-%'")
+    first.run("BEGIN; SELECT beat_members(ARRAY[group_id], ARRAY[member_id]) FROM group_members WHERE member_id LIKE 'z-%'")
+    second.send("SELECT done FROM pgcursus.expire_group_members(600000)")
+    ok(wait_until_blocked(observer, second), "a_sweep_waits_for_a_heartbeat_that_is_being_written")
+    first.run("COMMIT")
+    equal(second.answer(), "0", "and_its_member_stays")
+    psql("DELETE FROM pgcursus.group_members WHERE member_id LIKE 'z-%'; DELETE FROM pgcursus.group_definitions WHERE name = 'late'")
+
     # A sweep leaves a group alone that a transaction holds.
     psql("UPDATE pgcursus.group_members SET last_heartbeat = '2020-01-01'; UPDATE pgcursus.member_beats SET beat_at = '2020-01-01'")
     first.run("BEGIN")
