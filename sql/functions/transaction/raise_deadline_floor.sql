@@ -8,7 +8,7 @@
 -- A transaction whose beginning has not committed yet cannot be seen. So a look notes who is writing to
 -- transaction_states, and its time counts at a later look, when all of these have ended: whoever came after them has
 -- a later deadline. That holds by one clock that goes forward. Another session, which may be on another server,
--- begins anew.
+-- begins anew; and once an hour all are looked at, in case the clock was set back and forth between two looks.
 CREATE OR REPLACE FUNCTION pgcursus.raise_deadline_floor()
 RETURNS void
 LANGUAGE plpgsql VOLATILE
@@ -26,6 +26,9 @@ BEGIN
   IF _last.looked_by = pg_backend_pid() AND _last.looked_at <= _now THEN
     IF _last.writers && _writers THEN
       RETURN;
+    END IF;
+    IF date_trunc('hour', _last.looked_at) < date_trunc('hour', _now) THEN
+      _last.deadline_floor := '-infinity'::timestamptz;
     END IF;
     SELECT least(_last.looked_at, min(t.deadline)) INTO _floor
       FROM transaction_states t
