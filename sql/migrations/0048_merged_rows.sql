@@ -19,3 +19,7 @@ $$;
 
 -- It gets a column, which older nodes do not ask for.
 DROP FUNCTION IF EXISTS pgcursus.fetch_batches(bigint, int, bigint, bigint, bigint, bigint, boolean);
+
+-- They would give all records of a merged row one time, so nothing is merged while one of them serves.
+ALTER TABLE pgcursus.node_registrations ADD COLUMN splits_rows boolean NOT NULL DEFAULT false;
+DROP FUNCTION IF EXISTS pgcursus.register_listening_node(text, text);

@@ -26,7 +26,7 @@
 --   headers            the client's, as an object
 --   payload_text       the payload as text; NULL: it is none, or not UTF-8
 --   payload_json       the payload as JSON; NULL: it is none
---   batch_offset       of the first record that is stored in the same row; conditions on it use the index
+--   batch_offset       of the first record that was appended with it; its own offset once its row has been merged
 CREATE OR REPLACE VIEW pgcursus.records WITH (security_barrier) AS
 WITH retained AS NOT MATERIALIZED (
   SELECT t.name AS topic, r.*
@@ -55,8 +55,8 @@ SELECT r.topic,
        r.headers,
        pgcursus.text_of(r.payload) AS payload_text,
        pgcursus.json_of(r.payload) AS payload_json,
-       r.base_offset AS batch_offset
-  -- In two parts, so that a condition on appended_at passes over the rows that were not merged without unpacking them.
-  FROM (SELECT o.*, o.row_appended_at AS append_time FROM retained o WHERE NOT o.is_merged
+       r.batch_offset
+  -- In two parts, so that conditions on appended_at and batch_offset need unpack only rows that were merged.
+  FROM (SELECT o.*, o.row_appended_at AS append_time, o.base_offset AS batch_offset FROM retained o WHERE NOT o.is_merged
          UNION ALL
-        SELECT m.*, m.appended_at FROM retained m WHERE m.is_merged) r;
+        SELECT m.*, m.appended_at, m."offset" FROM retained m WHERE m.is_merged) r;

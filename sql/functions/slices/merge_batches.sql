@@ -4,7 +4,7 @@
 --                      partition's row in partition_states.
 -- Returns:   rows in their place: small neighbours as one of up to 64 KiB, the others as they are.
 -- Errors:    none.
--- Tables:    topic_definitions, log_upkeep, log_segments (read).
+-- Tables:    topic_definitions, log_upkeep, log_segments, node_registrations (read).
 --
 -- A row of one short record takes more room than the record, and longer to read. Those that move are written anyway,
 -- so merging them costs no write-ahead log; those that go with their slice are not worth it.
@@ -39,10 +39,14 @@ BEGIN
     FROM log_upkeep u
     JOIN topic_definitions t USING (log_id)
    WHERE u.log_id = _last.log_id AND u.partition = _last.partition
-     AND NOT t.event_sourcing AND t.cleanup_policy = 'delete' AND u.indexed_offset IS NULL;
+     AND NOT t.event_sourcing AND t.cleanup_policy = 'delete' AND u.indexed_offset IS NULL
+     AND NOT EXISTS (SELECT FROM node_registrations n WHERE NOT n.splits_rows AND n.lost_at IS NULL);
 
   FOREACH _next IN ARRAY _batches LOOP
-    _bytes := greatest(_next.byte_count, pg_column_size(_next));
+    -- A slice of an array is not compressed.
+    _bytes := greatest(pg_column_size(_next),
+                       _next.byte_count + coalesce(pg_column_size(_next.headers[:]), 0)
+                       + coalesce(pg_column_size(_next.metadata[:]), 0) + coalesce(pg_column_size(_next.event_types[:]), 0));
     _is_fit := _bytes <= _small_bytes AND _next.last_offset < _measured AND _next.record_count > 0
                AND _next.transaction_id IS NULL AND _next.offset_deltas IS NULL AND _next.peak_timestamp IS NOT NULL;
     IF _run IS NOT NULL AND (

@@ -43,9 +43,13 @@ BEGIN
              WHERE d.log_id = $1 AND d.partition = $2 AND d.base_offset >= $3
                AND d.base_offset <= (
                      SELECT max(c.base_offset)
-                       FROM (SELECT b.base_offset, b.byte_count,
-                                    sum(b.byte_count) OVER (ORDER BY b.base_offset) AS bytes
+                       FROM (SELECT b.base_offset, s.byte_count,
+                                    sum(s.byte_count) OVER (ORDER BY b.base_offset) AS bytes
                                FROM %1$I b
+                              CROSS JOIN LATERAL (
+                                    SELECT b.byte_count::bigint + coalesce(pg_column_size(b.headers), 0)
+                                           + coalesce(pg_column_size(b.metadata), 0)
+                                           + coalesce(pg_column_size(b.event_types), 0) AS byte_count) s
                               WHERE b.log_id = $1 AND b.partition = $2 AND b.base_offset >= $3
                               ORDER BY b.base_offset
                               LIMIT 500) c

@@ -5,7 +5,7 @@ BEGIN;
 \ir ../transaction_helpers.sql
 SELECT no_plan();
 \o /dev/null
-SELECT pg_temp.create_topic(t, 1) FROM unnest('{plain,numbered,mixed,segments,late,many,far}'::text[]) t;
+SELECT pg_temp.create_topic(t, 1) FROM unnest('{plain,numbered,mixed,segments,late,many,far,headers}'::text[]) t;
 SELECT pg_temp.create_topic('events', 1, _event_sourcing => true);
 SELECT pg_temp.create_topic('latest', 1, _cleanup_policy => 'compact');
 
@@ -23,6 +23,7 @@ SELECT pg_temp.init('tx');
 SELECT pg_temp.begin_of('tx', 0) \gexec
 SELECT pg_temp.add('tx', 0, 'mixed', 0, 1, 'e'), pg_temp.add('tx', 0, 'mixed', 0, 2, 'f'), pg_temp.finish('tx', 0, false);
 SELECT pg_temp.append('many', ARRAY[repeat('x', 4000)]) FROM generate_series(1, 20);
+SELECT pg_temp.append('headers', '{a}', _headers => ARRAY[jsonb_build_object('h', repeat('x', 50000))]) FROM generate_series(1, 2);
 UPDATE partition_states SET (earliest_offset, end_offset) = (65534, 65534)
  WHERE log_id = (SELECT t.log_id FROM topic_definition('far') t);
 SELECT pg_temp.append(t, '{a}', _keys => '{k}') FROM unnest('{far,late,latest}'::text[]) t, generate_series(1, 4);
@@ -44,11 +45,16 @@ SELECT r.topic, r."offset", to_jsonb(r) - 'batch_offset' AS record, time_of_reco
 SET jit = off;
 CREATE TEMP TABLE before AS TABLE pg_temp.seen;
 
+SELECT register_listening_node('older', 'older:9000');
+SELECT count(*) AS beside_older FROM merge_batches(ARRAY(
+  SELECT b FROM record_batches b JOIN topic_definition('plain') t USING (log_id) ORDER BY b.base_offset)) \gset
+SELECT register_listening_node('older', 'older:9000', true);
 SELECT open_slice(0);
 UPDATE batch_slices SET state = 'leaving' WHERE slice = 1;
 DO $$ BEGIN LOOP PERFORM move_batches(s) FROM batch_slices s WHERE s.state = 'leaving'; EXIT WHEN NOT FOUND; END LOOP; END $$;
 \o
 
+SELECT is(:beside_older, 6, 'nothing_is_merged_while_a_node_of_an_earlier_release_serves');
 SELECT is(pg_temp.batches('plain'), '0-6:7 7-9:3', 'rows_with_times_of_their_own_are_merged_and_those_without');
 SELECT is(pg_temp.batches('numbered'), '0-5:6 6-7:2 8-11:4', 'an_idempotent_row_has_one_producer_and_epoch');
 SELECT is(pg_temp.batches('mixed'), '0-1:2 2-2:1 3-3:1 4-4:1 5-5:1 6-6:1', 'large_rows_and_transactions_stay');
@@ -56,9 +62,11 @@ SELECT is(pg_temp.batches('segments'), '0-1:2 2-3:2 4-5:2', 'a_row_lies_in_one_s
 SELECT is(pg_temp.batches('late'), '0-3:4 4-4:1 5-5:1', 'which_has_been_measured');
 SELECT is(pg_temp.batches('far'), '65534-65535:2 65536-65537:2', 'and_under_one_peak_of_times');
 SELECT is(pg_temp.batches('many'), '0-15:16 16-19:4', 'a_merged_row_is_bounded');
+SELECT is(pg_temp.batches('headers'), '0-0:1 1-1:1', 'headers_count_however_well_they_are_compressed');
 SELECT is(pg_temp.batches('events') || ' ' || pg_temp.batches('latest'), '0-0:1 1-1:1 0-0:1 1-1:1 2-2:1 3-3:1',
           'event_streams_and_compacted_topics_keep_their_rows');
 SELECT bag_eq('TABLE pg_temp.seen', 'TABLE before', 'every_record_is_what_it_was_and_is_found_by_its_times');
+SELECT is((SELECT count(*) FROM records WHERE topic = 'plain' AND batch_offset >= 3), 7::bigint, 'batch_offset_hides_nothing');
 SELECT is((SELECT array_agg(c."offset") FROM consume('workers', 'plain', 2) c), '{2,3}', 'a_worker_goes_on_within_a_row');
 SELECT is(pg_temp.outcome(pg_temp.append('numbered', '{a,b}', 0, 'p', 1, 3, _whole => true)), 'duplicate of 3',
           'a_repetition_is_found');
