@@ -32,6 +32,7 @@
 #include "../client/cli/filler.h"
 
 #define RECORD_BYTES 100
+#define BATCHES_AHEAD 20
 #define PARTITIONS 16 /* at most */
 
 struct worker {
@@ -42,7 +43,6 @@ struct worker {
 
 static atomic_llong delivered, errors;
 static atomic_bool is_over;
-static double begun; /* a consumer's time begins with its first record */
 
 static double now(void) {
   struct timespec time;
@@ -66,53 +66,70 @@ static rd_kafka_t *open_client(rd_kafka_type_t type, rd_kafka_conf_t *conf, cons
   exit(1);
 }
 
-static void on_delivery(rd_kafka_t *client, const rd_kafka_message_t *message, void *owner) {
-  (void)client;
-  (void)owner;
-  atomic_fetch_add(message->err ? &errors : &delivered, 1);
+/* Counts the batches that have been answered. */
+static void take_reports(rd_kafka_queue_t *queue, int wait_ms) {
+  for (rd_kafka_event_t *event; (event = rd_kafka_queue_poll(queue, wait_ms)); wait_ms = 0) {
+    atomic_fetch_add(rd_kafka_event_error(event) ? &errors : &delivered,
+                     (long long)rd_kafka_event_message_count(event));
+    rd_kafka_event_destroy(event);
+  }
 }
 
-/* Each sends to a partition of its own. */
+/* Each sends to a partition of its own. The client shares the processors with what is measured, so
+ * it is used in its cheapest way: by the batch. */
 static void *publish(void *argument) {
   const struct worker *worker = argument;
   rd_kafka_conf_t *conf = rd_kafka_conf_new();
-  rd_kafka_conf_set_dr_msg_cb(conf, on_delivery);
+  rd_kafka_conf_set_events(conf, RD_KAFKA_EVENT_DR);
   set(conf, "acks", "all");
   set(conf, "batch.num.messages", worker->arguments[2]);
-  set(conf, "linger.ms", atoi(worker->arguments[2]) > 1 ? "5" : "0");
-  set(conf, "queue.buffering.max.messages", "20000");
+  set(conf, "linger.ms", "5");
   rd_kafka_t *client = open_client(RD_KAFKA_PRODUCER, conf, worker->arguments[0]);
   rd_kafka_topic_t *topic = rd_kafka_topic_new(client, worker->arguments[1], NULL);
-  static const int count = 1000;
+  rd_kafka_queue_t *reports = rd_kafka_queue_get_main(client);
+  int count = atoi(worker->arguments[2]);
+  rd_kafka_message_t *messages = memory_allocate_zeroed((size_t)count, sizeof *messages);
   uint8_t *payloads = memory_allocate((size_t)count * RECORD_BYTES);
   uint64_t state = 1;
   filler_write(payloads, (size_t)count * RECORD_BYTES, &state);
-  bool is_single = atoi(worker->arguments[2]) == 1;
-  for (int i = 0; !atomic_load(&is_over); i = (i + 1) % count) {
-    if (rd_kafka_produce(topic, worker->number, RD_KAFKA_MSG_F_COPY, payloads + i * RECORD_BYTES,
-                         RECORD_BYTES, NULL, 0, NULL) != 0) {
-      rd_kafka_poll(client, 10);
-    }
-    if (is_single) {
-      while (rd_kafka_outq_len(client) > 0) rd_kafka_poll(client, 10);
-    } else {
-      rd_kafka_poll(client, 0);
-    }
+  for (int i = 0; i < count; i++) {
+    messages[i] = (rd_kafka_message_t){.payload = payloads + i * RECORD_BYTES, .len = RECORD_BYTES};
   }
-  rd_kafka_flush(client, 30000);
+  while (!atomic_load(&is_over)) {
+    atomic_fetch_add(&errors,
+                     count - rd_kafka_produce_batch(topic, worker->number, 0, messages, count));
+    while (rd_kafka_outq_len(client) >= BATCHES_AHEAD * count) take_reports(reports, 10);
+  }
+  while (rd_kafka_outq_len(client) > 0) take_reports(reports, 10);
+  rd_kafka_queue_destroy(reports);
   rd_kafka_topic_destroy(topic);
   rd_kafka_destroy(client);
+  free(messages);
   free(payloads);
   return NULL;
 }
 
-/* One consumer of all partitions; it ends when it has reached the end of each. */
+struct consumed {
+  long long records;
+  bool has_ended;
+};
+
+static void on_record(rd_kafka_message_t *message, void *owner) {
+  struct consumed *consumed = owner;
+  if (message->err == RD_KAFKA_RESP_ERR_NO_ERROR) {
+    consumed->records++;
+    return;
+  }
+  consumed->has_ended = true;
+  if (message->err != RD_KAFKA_RESP_ERR__PARTITION_EOF) atomic_fetch_add(&errors, 1);
+}
+
+/* Each reads a partition of its own to the end. */
 static void *consume(void *argument) {
   const struct worker *worker = argument;
   rd_kafka_conf_t *conf = rd_kafka_conf_new();
-  set(conf, "group.id", "bench");
   set(conf, "enable.partition.eof", "true");
-  set(conf, "enable.auto.commit", "false");
+  set(conf, "enable.auto.offset.store", "false");
   set(conf, "fetch.wait.max.ms", "10"); /* the end is noticed by an empty answer */
   /* With more than this in its queue the client does not ask for anything for up to a second. */
   set(conf, "queued.min.messages", "10000000");
@@ -121,31 +138,13 @@ static void *consume(void *argument) {
   const struct rd_kafka_metadata *metadata;
   rd_kafka_topic_t *topic = rd_kafka_topic_new(client, worker->arguments[1], NULL);
   if (rd_kafka_metadata(client, 0, topic, &metadata, 10000)) exit(1);
-  int partitions = metadata->topics[0].partition_cnt, ended = 0;
-  rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(partitions);
-  for (int i = 0; i < partitions; i++) {
-    rd_kafka_topic_partition_list_add(list, worker->arguments[1], i)->offset = 0;
+  if (rd_kafka_consume_start(topic, worker->number, 0)) exit(1);
+  struct consumed consumed = {0};
+  while (!consumed.has_ended) {
+    if (rd_kafka_consume_callback(topic, worker->number, 1000, on_record, &consumed) < 0) exit(1);
   }
-  rd_kafka_assign(client, list);
-  rd_kafka_queue_t *queue = rd_kafka_queue_get_consumer(client);
-  static rd_kafka_message_t *messages[10000];
-  for (bool has_begun = false; ended < partitions;) {
-    ssize_t count = rd_kafka_consume_batch_queue(queue, 1000, messages, 10000);
-    if (count > 0 && !has_begun) {
-      has_begun = true;
-      begun = now();
-    }
-    for (ssize_t i = 0; i < count; i++) {
-      if (messages[i]->err == RD_KAFKA_RESP_ERR__PARTITION_EOF) {
-        ended++;
-      } else {
-        atomic_fetch_add(messages[i]->err ? &errors : &delivered, 1);
-      }
-      rd_kafka_message_destroy(messages[i]);
-    }
-  }
-  rd_kafka_queue_destroy(queue);
-  rd_kafka_topic_partition_list_destroy(list);
+  atomic_fetch_add(&delivered, consumed.records);
+  rd_kafka_consume_stop(topic, worker->number);
   rd_kafka_metadata_destroy(metadata);
   rd_kafka_topic_destroy(topic);
   rd_kafka_destroy(client);
@@ -383,7 +382,7 @@ int main(int argc, char **argv) {
   const char *const arguments[] = {argv[2], argv[3], argv[5]};
   int count = atoi(argv[4]);
   struct worker workers[256];
-  begun = now();
+  double begun = now();
   if (strcmp(argv[1], "single") == 0) {
     send_singles(argv[2], argv[3], count, atof(argv[6]));
     count = 0;
