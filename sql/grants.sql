@@ -154,7 +154,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 '),
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', '
   pgcursus.read, pgcursus.read_text, pgcursus.read_json, pgcursus.offset_at, pgcursus.read_stream, pgcursus.listen,
-  pgcursus.text_of, pgcursus.json_of
+  pgcursus.records, pgcursus.text_of, pgcursus.json_of
 '),
 -- The views call them.
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus.registered_nodes, pgcursus.headers_of, pgcursus.sql_may_read'),

@@ -1,8 +1,8 @@
 -- records: every retained record of every topic, one row each, whatever its transaction's state.
 --
--- For looking at a whole topic or many. To find an offset or a time use read() and its like, which go by the index:
--- here an offset is known only after its row has been unpacked. What was appended since a time is found by the index too
--- with a condition on topic, partition and batch_offset >= offset_at(...). Markers of transactions are rows with
+-- For looking at a whole topic or many. A condition on an offset reads all of it, as an offset is known only after its
+-- row has been unpacked: the function records() has the same rows, and begins at an offset or a time by the index.
+-- Markers of transactions are rows with
 -- is_control. The first 17 columns are those of the type log_record. Topics that the role may not read are not there; being
 -- a security barrier, the view calls no function of a condition on their records.
 --

@@ -78,7 +78,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     psql(join("z", "late"))
     psql("UPDATE pgcursus.group_members SET last_heartbeat = '2020-01-01' WHERE member_id LIKE 'z-%'")
     first.run("BEGIN; SELECT beat_members(ARRAY[group_id], ARRAY[member_id]) FROM group_members WHERE member_id LIKE 'z-%'")
-    second.send("SELECT done FROM pgcursus.expire_group_members(600000)")
+    second.send("BEGIN ISOLATION LEVEL READ COMMITTED; SELECT done FROM pgcursus.expire_group_members(600000); COMMIT")
     ok(wait_until_blocked(observer, second), "a_sweep_waits_for_a_heartbeat_that_is_being_written")
     first.run("COMMIT")
     equal(second.answer(), "0", "and_its_member_stays")

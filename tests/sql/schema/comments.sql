@@ -32,6 +32,6 @@ SELECT is((SELECT array_agg(p.proname::text) FROM pg_proc p
 SET LOCAL ROLE pgcursus_reader;
 SELECT string_agg(DISTINCT h.name, ' ') AS names FROM pgcursus.help h \gset
 RESET ROLE;
-SELECT is(:'names'::text, 'json_of kv_changes kv_get kv_history kv_listen listen object_get object_parts offset_at read read_json read_stream read_text schema_id_of text_of', 'help_shows_what_the_role_may_call');
+SELECT is(:'names'::text, 'json_of kv_changes kv_get kv_history kv_listen listen object_get object_parts offset_at read read_json read_stream read_text records schema_id_of text_of', 'help_shows_what_the_role_may_call');
 SELECT * FROM finish();
 ROLLBACK;

@@ -31,6 +31,11 @@ SELECT is((SELECT array_agg(r."offset") FROM read_text('t', 0, max_records => 2,
 SELECT is((SELECT array_agg(r."offset") FROM records r WHERE r.topic = 't' AND r.partition = 0
                                                          AND r.batch_offset >= offset_at('t', 0, now() - interval '1 hour')), '{6,7}',
           'and_with_the_view');
+SELECT bag_eq($$SELECT to_jsonb(r) FROM records('t') r$$, $$SELECT to_jsonb(r) - 'batch_offset' FROM records r$$,
+              'the_function_has_the_rows_of_the_view');
+SELECT is((SELECT array_agg(r."offset") FROM records('t', since => now() - interval '1 hour') r), '{6,7}', 'from_a_time_on');
+SELECT is((SELECT array_agg(r."offset") FROM records('t', 0, 3, max_records => 2) r), '{3,4}', 'or_an_offset');
+SELECT is((SELECT count(*) FROM records('t', from_offset => 99)), 0::bigint, 'behind_the_end_there_is_nothing');
 SELECT throws_ok(r.statement, r.state::char(5), NULL, r.name)
   FROM (VALUES ($$SELECT offset_at('nope', 0, now())$$, '42704', 'an_unknown_topic_is_refused'),
                ($$SELECT offset_at('t', 1, now())$$, '22023', 'a_partition_that_is_not_there_is_refused'),

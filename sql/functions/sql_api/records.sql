@@ -1,0 +1,31 @@
+-- records: what the view records has of a topic from an offset or a time on, found by the index.
+--
+-- Arguments: topic;
+--            partition    NULL: all;
+--            from_offset  the first offset wanted;
+--            since        only what was appended then or later; NULL: any time;
+--            max_records  at most this many of each partition; NULL: all. LIMIT saves no work here.
+-- Returns:   the columns of the view but batch_offset, by partition and offset, whatever their transaction's state.
+-- Example:   SELECT * FROM pgcursus.records('orders', since => now() - interval '10 minutes');
+-- Errors:    as read(); a partition that ends before from_offset has no rows.
+-- Tables:    as read().
+CREATE OR REPLACE FUNCTION pgcursus.records(
+  topic text, partition int DEFAULT NULL, from_offset bigint DEFAULT 0, since timestamptz DEFAULT NULL,
+  max_records int DEFAULT NULL)
+RETURNS TABLE (
+  topic text, partition int, "offset" bigint, key bytea, payload bytea, "timestamp" timestamptz,
+  appended_at timestamptz, producer_id text, producer_epoch bigint, sequence bigint, transaction_state text,
+  is_control boolean, event_type text, schema_version int, aggregate_version bigint, metadata text, headers jsonb,
+  payload_text text, payload_json jsonb)
+LANGUAGE sql STABLE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+SET jit = off
+AS $$
+  SELECT r.*, text_of(r.payload), json_of(r.payload)
+    FROM readable_topic(records.topic, records.partition) t,
+         generate_series(coalesce(records.partition, 0), coalesce(records.partition, t.partition_count - 1)) AS p (n),
+         read(t.name, p.n,
+              greatest(least(coalesce(records.from_offset, 0), partition_end(t.log_id, p.n)),
+                       CASE WHEN records.since IS NOT NULL THEN offset_at(t.name, p.n, records.since) END),
+              coalesce(records.max_records, 2147483647), 'read_uncommitted') r
+$$;
