@@ -52,7 +52,7 @@ static int send_step(struct bench *bench, struct bench_connection *connection) {
   struct txn_run *run = bench->own;
   struct producer *producer = &run->producers[connection->index];
   const char *topic = bench->options.topic;
-  char number[32], partition[24];
+  char number[48], partition[24];
   snprintf(partition, sizeof partition, "%" PRId64,
            (int64_t)connection->index % bench->options.partitions);
   switch (producer->step) {
@@ -73,7 +73,8 @@ static int send_step(struct bench *bench, struct bench_connection *connection) {
       return send(bench, connection, "TXN_PUBLISH", fields, 7);
     }
     case STEP_OFFSETS: {
-      snprintf(number, sizeof number, "P0:%" PRId64, producer->offset + 1);
+      /* Of its own partition, which surely has as many records. */
+      snprintf(number, sizeof number, "P%s:%" PRId64, partition, producer->offset + 1);
       const struct pgcursus_field fields[] = {SESSION(producer),
                                               FIELD("topic", topic),
                                               FIELD("group", producer->id),
