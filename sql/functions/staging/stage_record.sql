@@ -3,7 +3,7 @@
 -- Arguments: as publish(), with key and payload as bytes.
 -- Returns:   the record's number in staged_records.
 -- Errors:    as publish().
--- Tables:    topic_definitions, drainer_rests (read), staged_records (written).
+-- Tables:    topic_definitions, acl_entries, drainer_rests (read), staged_records (written).
 --
 -- Applications call it once a record, so it has as few statements as it can: each costs as much as the insert of a row.
 CREATE OR REPLACE FUNCTION pgcursus.stage_record(
@@ -13,12 +13,24 @@ RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-  _found topic_definitions := publishable_topic(_topic, _partition, sql_role());
-  _block bytea := CASE WHEN _headers IS NOT NULL THEN header_block(_headers) END;
-  _bytes int;
-  _id    bigint;
-  _tells boolean;
+  _log_id      bigint;
+  _partitioner text;
+  _partitions  int;
+  _block       bytea;
+  _bytes       int;
+  _id          bigint;
 BEGIN
+  -- Most topics are open to everybody. About all others publishable_topic() decides, and says why not.
+  SELECT t.log_id, t.partitioner, t.partition_count INTO _log_id, _partitioner, _partitions
+    FROM topic_definitions t
+   WHERE t.name = _topic AND t.auth_policy = 'open' AND NOT t.aggregate_replay AND NOT EXISTS (SELECT FROM acl_entries);
+  IF NOT FOUND OR _partition < 0 OR _partition >= _partitions THEN
+    SELECT t.log_id, t.partitioner, t.partition_count INTO _log_id, _partitioner, _partitions
+      FROM publishable_topic(_topic, _partition, sql_role()) t;
+  END IF;
+  IF _headers IS NOT NULL THEN
+    _block := header_block(_headers);
+  END IF;
   _bytes := coalesce(octet_length(_payload), 0) + coalesce(octet_length(_key), 0)
             + coalesce(octet_length(_event_type), 0) + coalesce(octet_length(_metadata), 0)
             + coalesce(octet_length(_block), 0);
@@ -29,15 +41,14 @@ BEGIN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = 'an idempotency_key may have at most 255 bytes';
   END IF;
+  _partition := choose_partition(_partitioner, _partitions, _partition, _key);
   INSERT INTO staged_records (
     xid, log_id, partition, byte_count, created_at, key, payload, event_type, metadata, headers, idempotency_key)
   VALUES (
-    pg_current_xact_id(), _found.log_id,
-    choose_partition(_found.partitioner, _found.partition_count, _partition, _key), _bytes,
-    floor(extract(epoch FROM _created_at) * 1000)::bigint, _key, _payload, _event_type, _metadata, _block,
-    _idempotency_key)
-  RETURNING id, (SELECT r.last_value = 1 FROM drainer_rests r) INTO _id, _tells;
-  IF _tells THEN
+    pg_current_xact_id(), _log_id, _partition, _bytes, floor(extract(epoch FROM _created_at) * 1000)::bigint, _key,
+    _payload, _event_type, _metadata, _block, _idempotency_key)
+  RETURNING id INTO _id;
+  IF pg_sequence_last_value('drainer_rests') = 1 THEN
     PERFORM tell_drainer();
   END IF;
   RETURN _id;
