@@ -6,8 +6,11 @@
 -- Tables:    as partition_tail() and older_tail().
 CREATE OR REPLACE FUNCTION pgcursus.partition_end(_log_id bigint, _partition int)
 RETURNS bigint
-LANGUAGE sql STABLE
+LANGUAGE plpgsql STABLE
+SET enable_seqscan = off  -- its plan is kept, however small the tables were
 AS $$
-  SELECT coalesce((SELECT t.end_offset FROM pgcursus.partition_tail(_log_id, _partition) t),
-                  (pgcursus.older_tail(_log_id, _partition)).end_offset)
+BEGIN
+  RETURN coalesce((SELECT t.end_offset FROM pgcursus.partition_tail(_log_id, _partition) t),
+                  (pgcursus.older_tail(_log_id, _partition)).end_offset);
+END
 $$;

@@ -6,11 +6,15 @@
 -- Tables:    offset_commits (read).
 CREATE OR REPLACE FUNCTION pgcursus.committed_offset(_group_id bigint, _log_id bigint, _partition int)
 RETURNS bigint
-LANGUAGE sql STABLE
+LANGUAGE plpgsql STABLE
+SET enable_seqscan = off  -- its plan is kept, however small the tables were
 AS $$
-  SELECT o.next_offset
-    FROM pgcursus.offset_commits o
-   WHERE o.group_id = _group_id AND o.log_id = _log_id AND o.partition = _partition
-   ORDER BY o.next_offset DESC
-   LIMIT 1
+BEGIN
+  RETURN (
+    SELECT o.next_offset
+      FROM pgcursus.offset_commits o
+     WHERE o.group_id = _group_id AND o.log_id = _log_id AND o.partition = _partition
+     ORDER BY o.next_offset DESC
+     LIMIT 1);
+END
 $$;

@@ -7,7 +7,7 @@
 -- Tables:    group_definitions, offset_commits (read), and as queue_start().
 --
 -- Where consumers of a node begin: one query for all that ask at the same time. It looks for itself, since
--- PostgreSQL would plan committed_offset() anew in each.
+-- committed_offset() would be a query for each.
 CREATE OR REPLACE FUNCTION pgcursus.committed_offsets(
   _groups text[], _log_ids bigint[], _partitions int[])
 RETURNS SETOF bigint

@@ -5,9 +5,11 @@
 --            key is never mistaken for a long one, since the lengths differ.
 -- Errors:    none.
 -- Tables:    none.
+--
+-- Not declared STRICT, though it is: PostgreSQL would then parse it in every query that calls it.
 CREATE OR REPLACE FUNCTION pgcursus.short_key(_key bytea)
 RETURNS bytea
-LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE
+LANGUAGE sql IMMUTABLE PARALLEL SAFE
 AS $$
   SELECT CASE WHEN octet_length(_key) < 1000 THEN _key
               ELSE substr(_key, 1, 968) || sha256(_key) END
