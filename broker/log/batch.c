@@ -124,6 +124,7 @@ void log_batch_release(struct log_batch *batch) {
 void batch_iterator_begin(struct batch_iterator *iterator, const struct log_batch *batch) {
   iterator->batch = batch;
   iterator->index = 0;
+  iterator->blank = (struct log_record){0};
   for (int i = 0; i < COLUMN_COUNT; i++) db_array_open(&iterator->columns[i], batch->columns[i]);
   db_array_open(&iterator->offsets, batch->offsets);
   db_array_open(&iterator->offset_deltas, batch->offset_deltas);
@@ -153,7 +154,8 @@ static void next_producer(struct batch_iterator *iterator, struct log_record *re
 bool batch_iterator_next(struct batch_iterator *iterator, struct log_record *record) {
   const struct log_batch *batch = iterator->batch;
   if (iterator->index >= batch->record_count) return false;
-  memset(record, 0, sizeof *record);
+  /* Not memset(), of which compilers make an instruction that takes as long as all the rest. */
+  *record = iterator->blank;
   struct cursor *columns = iterator->columns;
   db_array_read_bytes(&columns[COLUMN_PAYLOADS], &record->payload);
   db_array_read_bytes(&columns[COLUMN_KEYS], &record->key);

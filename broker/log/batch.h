@@ -86,6 +86,7 @@ struct batch_iterator {
   struct cursor columns[COLUMN_COUNT];
   struct cursor offset_deltas;
   struct cursor offsets;
+  struct log_record blank; /* what every record begins as */
 };
 
 void batch_iterator_begin(struct batch_iterator *iterator, const struct log_batch *batch);
