@@ -9,14 +9,20 @@
 
 #define MOST_QUESTIONS 256u
 
-struct bucket_lookups {
-  struct db_batch batch; /* first: callbacks get it */
-  struct lane *lane;
+/* The questions of one query. */
+struct lookup_round {
   struct bucket_lookup *asked[MOST_QUESTIONS];
   struct bucket_entry answers[MOST_QUESTIONS]; /* their values are cut out of `values` */
   struct buffer values;
   unsigned asked_count;
   bool is_answered;
+};
+
+struct bucket_lookups {
+  struct db_batch batch; /* first: callbacks get it */
+  struct lane *lane;
+  struct lookup_round rounds[2]; /* PostgreSQL works on one while the other's answers leave */
+  unsigned current;
   struct db_array buckets, keys;
   union db_scalar longest;
   struct db_parameter parameters[3];
@@ -32,18 +38,18 @@ static const struct db_statement statements[] = {
 
 static bool bucket_lookups_send(void *owner, struct db_connection *session) {
   struct bucket_lookups *lookups = owner;
+  struct lookup_round *round = &lookups->rounds[lookups->current];
   db_array_begin(&lookups->buckets, DB_TEXT);
   db_array_begin(&lookups->keys, DB_BYTEA);
   struct lane_item *queued;
-  while (lookups->asked_count < MOST_QUESTIONS &&
-         (queued = lane_next(lookups->lane, NULL)) != NULL) {
+  while (round->asked_count < MOST_QUESTIONS && (queued = lane_next(lookups->lane, NULL)) != NULL) {
     struct bucket_lookup *lookup = (struct bucket_lookup *)queued;
     lane_take(lookups->lane, queued);
-    lookups->asked[lookups->asked_count++] = lookup;
+    round->asked[round->asked_count++] = lookup;
     db_array_add_bytes(&lookups->buckets, lookup->bucket);
     db_array_add_bytes(&lookups->keys, lookup->key);
   }
-  if (lookups->asked_count == 0) return false;
+  if (round->asked_count == 0) return false;
   lookups->parameters[0] = db_array_parameter(&lookups->buckets);
   lookups->parameters[1] = db_array_parameter(&lookups->keys);
   lookups->parameters[2] = db_int4(&lookups->longest, BUCKET_SHARED_VALUE);
@@ -56,33 +62,34 @@ static void bucket_lookups_on_result(struct db_batch *batch, unsigned call,
                                      const PGresult *result) {
   enum { HAS_BUCKET, REVISION, CREATED_AT, BYTE_COUNT, VALUE };
   struct bucket_lookups *lookups = (struct bucket_lookups *)batch;
+  struct lookup_round *round = &lookups->rounds[lookups->current];
   (void)call;
-  if (PQntuples(result) != (int)lookups->asked_count) return;
-  lookups->is_answered = true;
-  for (unsigned i = 0; i < lookups->asked_count; i++) {
+  if (PQntuples(result) != (int)round->asked_count) return;
+  round->is_answered = true;
+  for (unsigned i = 0; i < round->asked_count; i++) {
     int row = (int)i;
     struct slice value = db_get_bytes(result, row, VALUE);
-    lookups->answers[i] =
+    round->answers[i] =
         (struct bucket_entry){.has_bucket = db_get_bool(result, row, HAS_BUCKET),
                               .revision = db_get_int8(result, row, REVISION),
                               .created_us = db_get_int8(result, row, CREATED_AT) + DB_EPOCH_US,
                               .length = (size_t)db_get_int4(result, row, BYTE_COUNT)};
-    buffer_append_slice(&lookups->values, value);
+    buffer_append_slice(&round->values, value);
   }
 }
 
 /* The buffer of the values has its place only when all are in it. */
-static void bucket_lookups_answer(struct bucket_lookups *lookups) {
+static void bucket_lookups_answer(struct lookup_round *round) {
   static const struct control_result found = {.status = CONTROL_OK, .code = "", .detail = ""};
   size_t place = 0;
-  for (unsigned i = 0; i < lookups->asked_count; i++) {
-    struct bucket_entry *entry = &lookups->answers[i];
+  for (unsigned i = 0; i < round->asked_count; i++) {
+    struct bucket_entry *entry = &round->answers[i];
     if (entry->length <= BUCKET_SHARED_VALUE) {
       entry->value =
-          slice_of(entry->length ? (void *)(lookups->values.data + place) : "", entry->length);
+          slice_of(entry->length ? (void *)(round->values.data + place) : "", entry->length);
       place += entry->length;
     }
-    lookups->asked[i]->on_done(lookups->asked[i], &found, entry);
+    round->asked[i]->on_done(round->asked[i], &found, entry);
   }
 }
 
@@ -90,6 +97,7 @@ static void bucket_lookups_answer(struct bucket_lookups *lookups) {
 static void bucket_lookups_on_done(struct db_batch *batch, enum db_outcome outcome,
                                    const struct db_failure *failure) {
   struct bucket_lookups *lookups = (struct bucket_lookups *)batch;
+  struct lookup_round *round = &lookups->rounds[lookups->current];
   struct control_result result = {.status = CONTROL_UNAVAILABLE, .code = "no answer", .detail = ""};
   if (outcome == DB_REFUSED) {
     report_event(REPORT_WARN, "PostgreSQL refused to tell entries of key-value buckets", "sqlstate",
@@ -97,11 +105,15 @@ static void bucket_lookups_on_done(struct db_batch *batch, enum db_outcome outco
     result.code = failure->message;
     if (!db_fault_may_pass(failure->fault)) result.status = CONTROL_FAILED;
   }
-  if (outcome == DB_COMMITTED && lookups->is_answered) {
-    bucket_lookups_answer(lookups);
+  db_array_release(&lookups->buckets);
+  db_array_release(&lookups->keys);
+  lookups->current = !lookups->current;
+  if (outcome == DB_COMMITTED && round->is_answered) {
+    lane_proceed(lookups->lane);
+    bucket_lookups_answer(round);
   } else {
-    for (unsigned i = 0; i < lookups->asked_count; i++) {
-      struct bucket_lookup *lookup = lookups->asked[i];
+    for (unsigned i = 0; i < round->asked_count; i++) {
+      struct bucket_lookup *lookup = round->asked[i];
       if (outcome == DB_UNKNOWN) {
         lane_put_back(lookups->lane, &lookup->queued);
       } else {
@@ -109,11 +121,9 @@ static void bucket_lookups_on_done(struct db_batch *batch, enum db_outcome outco
       }
     }
   }
-  lookups->asked_count = 0;
-  lookups->is_answered = false;
-  buffer_release(&lookups->values);
-  db_array_release(&lookups->buckets);
-  db_array_release(&lookups->keys);
+  round->asked_count = 0;
+  round->is_answered = false;
+  buffer_release(&round->values);
   lane_proceed(lookups->lane);
 }
 
