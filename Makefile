@@ -13,7 +13,7 @@ endif
 # ---------------------------------------------------------------- packages
 # Everything the project needs on Debian 12.  `make deps` installs what is missing.
 PACKAGES := build-essential pkg-config libev-dev libpq-dev libssl-dev zlib1g-dev liblz4-dev libsnappy-dev libzstd-dev \
-            libjson-c-dev libpcre2-dev uthash-dev libyaml-dev libmicrohttpd-dev libisal-dev libcmocka-dev \
+            libjson-c-dev libpcre2-dev uthash-dev libyaml-dev libmicrohttpd-dev libisal-dev esbuild libcmocka-dev \
             postgresql-15 postgresql-client-15 postgresql-15-pgtap postgresql-15-plpgsql-check libtap-parser-sourcehandler-pgtap-perl \
             python3 python3-pytest python3-pytest-xdist util-linux procps git curl
 TEST_PACKAGES := haproxy pgbouncer kcat python3-psycopg python3-venv
@@ -67,7 +67,7 @@ CLI_SOURCES    := $(wildcard client/cli/*.c)
 UNIT_SOURCES   := $(wildcard tests/unit/test_*.c)
 UNIT_SUPPORT   := $(filter-out $(UNIT_SOURCES) tests/unit/append_fixture.c,$(wildcard tests/unit/*.c))
 SQL_FILES      := $(shell find sql -name '*.sql' | LC_ALL=C sort)
-PAGE_FILES     := $(shell cd console && find . -type f | sed 's:^\./::' | LC_ALL=C sort)
+PAGE_FILES     := index.html $(addprefix assets/,icon.svg main.js style.css theme.js)
 
 # Protocols with a table of their messages: structs and layouts are made of it.
 MESSAGES       := $(patsubst broker/%/wire/messages.tsv,%_messages.h,$(wildcard broker/*/wire/messages.tsv))
@@ -103,11 +103,17 @@ $(BUILD)/gen/sql_files.c: tools/embed-sql tools/embed-files tools/sql-comments $
 	$(call say,SQL,$@)mkdir -p $(@D)
 	$(Q)tools/embed-sql sql > $@.tmp && mv $@.tmp $@
 
-# The console's pages.
-$(BUILD)/gen/pages.c: tools/embed-files $(addprefix console/,$(PAGE_FILES)) $(shell find console -type d)
+# The console's pages. Its modules become one file: a browser takes longer to ask for eighteen than to run them.
+$(BUILD)/console/assets/main.js: $(wildcard console/assets/*.js)
+	$(call say,JS,$@)esbuild console/assets/main.js --bundle --format=esm --log-level=warning --outfile=$@
+
+$(BUILD)/console/%: console/%
+	$(Q)install -D -m 644 $< $@
+
+$(BUILD)/gen/pages.c: tools/embed-files $(addprefix $(BUILD)/console/,$(PAGE_FILES))
 	$(call say,PAGES,$@)mkdir -p $(@D)
 	$(Q)(echo '#include "http/pages.h"'; echo 'const struct embedded_file embedded_pages[] = {'; \
-	  cd console && ../tools/embed-files $(PAGE_FILES); echo '};'; \
+	  cd $(BUILD)/console && "$(CURDIR)"/tools/embed-files $(PAGE_FILES); echo '};'; \
 	  echo 'const size_t embedded_page_count = sizeof embedded_pages / sizeof *embedded_pages;') > $@.tmp
 	$(Q)mv $@.tmp $@
 

@@ -104,9 +104,13 @@ function render(view, found) {
 }
 
 export function open(view) {
-  view.every(5, async () => {
+  let isFirst = true;
+  const refresh = view.every(5, async () => {
     const found = await view.get('/overview', { after: past.times[past.times.length - 1] });
     remember(found.history);
     render(view, found);
+    // While nobody looks the broker counts once a minute. This question has made it count anew.
+    if (isFirst && !(found.totals?.seconds_old < 5)) setTimeout(refresh, 1000);
+    isFirst = false;
   });
 }

@@ -3,7 +3,6 @@
 import itertools
 import json
 import random
-import re
 import threading
 
 import pytest
@@ -11,7 +10,7 @@ import pytest
 pytest.importorskip("selenium")
 
 from browser import Browser  # noqa: E402
-from harness import ROOT, SqlSession, sql, wait_until  # noqa: E402
+from harness import SqlSession, sql, wait_until  # noqa: E402
 
 USERS = json.dumps([{"principal": "boss", "token": "secret", "permissions": ["*"]}])
 PAGES = ["", "topics", "topics/orders", "records", "records?topic=orders", "groups", "groups/billing", "holdups"]
@@ -179,12 +178,6 @@ def test_without_postgresql_it_says_so_and_shows_what_was_known(browser, make_cl
     cluster.start()
     browser.see("Nobody reads yet")
     assert "cannot be asked" not in browser.text()
-
-
-def test_no_module_has_to_be_loaded_to_learn_of_the_next():
-    page = (ROOT / "console/index.html").read_text()
-    modules = {file.name for file in (ROOT / "console/assets").glob("*.js")} - {"main.js", "theme.js"}
-    assert modules == set(re.findall(r'rel="modulepreload" href="/console/assets/([^"]+)"', page))
 
 
 def test_every_page_fits_a_telephone_and_names_its_controls(browser, broker, shop):
