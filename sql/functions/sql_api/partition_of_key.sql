@@ -13,15 +13,21 @@ RETURNS int
 LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE
 AS $$
 DECLARE
-  _high    bigint := x'cbf29ce4'::bigint;  -- of the offset basis 14695981039346656037
-  _low     bigint := x'84222325'::bigint;
-  _product bigint;
+  _low  bigint := x'84222325'::bigint;  -- of the offset basis 14695981039346656037
+  _high bigint;
 BEGIN
+  -- Modulo a power of two the low half decides alone.
+  IF _partition_count & (_partition_count - 1) = 0 THEN
+    FOR _i IN 0 .. octet_length(_key) - 1 LOOP
+      _low := ((_low # get_byte(_key, _i)) * 435) & x'ffffffff'::bigint;
+    END LOOP;
+    RETURN (_low % _partition_count)::int;
+  END IF;
+  _high := x'cbf29ce4'::bigint;
   FOR _i IN 0 .. octet_length(_key) - 1 LOOP
     _low := _low # get_byte(_key, _i);
-    _product := _low * 435;
-    _high := (_high * 435 + (_product >> 32) + (_low << 8)) & x'ffffffff'::bigint;
-    _low := _product & x'ffffffff'::bigint;
+    _high := (_high * 435 + ((_low * 435) >> 32) + (_low << 8)) & x'ffffffff'::bigint;
+    _low := (_low * 435) & x'ffffffff'::bigint;
   END LOOP;
   RETURN (((_high % _partition_count) * (4294967296 % _partition_count) + _low) % _partition_count)::int;
 END
