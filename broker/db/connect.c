@@ -161,16 +161,18 @@ static const char keep_payloads_out_of_log[] =
 /* What all sessions have in common. The planner's settings are for functions that find every row by
  * an index: plans are made once a session, maybe while a table is still tiny, and must still be
  * right when it has grown; and a plan for the values of one call costs more than most calls do.
+ * A bitmap scan fetches every old version of a row where the last in the index is wanted.
  * Functions that judge others by their silence look at contact_since: this node must have been in
  * contact for a while itself (sql/functions/group/overdue_before.sql). Nodes of earlier releases
  * lack knows_refusals (sql/functions/refusal/refusal_for_session.sql). */
 static bool run_common_setup(PGconn *pg, int64_t statement_timeout_ms,
                              const struct db_patience *patience) {
-  char sql[512];
+  char sql[640];
   snprintf(sql, sizeof sql,
            "SELECT set_config('statement_timeout', '%lld', false),"
            " set_config('default_transaction_isolation', 'read committed', false),"
            " set_config('jit', 'off', false), set_config('enable_seqscan', 'off', false),"
+           " set_config('enable_bitmapscan', 'off', false),"
            " set_config('plan_cache_mode', 'force_generic_plan', false),"
            " set_config('pgcursus.contact_since', clock_timestamp()::text, false),"
            " set_config('pgcursus.knows_refusals', 'on', false)",

@@ -7,7 +7,9 @@
 CREATE OR REPLACE FUNCTION pgcursus.partition_end(_log_id bigint, _partition int)
 RETURNS bigint
 LANGUAGE plpgsql STABLE
-SET enable_seqscan = off  -- its plan is kept, however small the tables were
+-- Its plan is kept, however small the tables were.
+SET enable_seqscan = off
+SET enable_bitmapscan = off
 AS $$
 BEGIN
   RETURN coalesce((SELECT t.end_offset FROM pgcursus.partition_tail(_log_id, _partition) t),

@@ -7,7 +7,9 @@
 CREATE OR REPLACE FUNCTION pgcursus.committed_offset(_group_id bigint, _log_id bigint, _partition int)
 RETURNS bigint
 LANGUAGE plpgsql STABLE
-SET enable_seqscan = off  -- its plan is kept, however small the tables were
+-- Its plan is kept, however small the tables were.
+SET enable_seqscan = off
+SET enable_bitmapscan = off
 AS $$
 BEGIN
   RETURN (

@@ -14,7 +14,9 @@ CREATE OR REPLACE FUNCTION pgcursus.offset_refusal(
 RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus, pg_catalog, pg_temp
-SET enable_seqscan = off  -- its plan is kept, however small the tables were
+-- Its plan is kept, however small the tables were.
+SET enable_seqscan = off
+SET enable_bitmapscan = off
 AS $$
 BEGIN
   RETURN (

@@ -61,7 +61,7 @@ def pages_after(session, rounds):
 
 
 with Session() as holder, Session() as node, Session() as other:
-    node.run("SET enable_seqscan = off; SET jit = off; SET plan_cache_mode = force_generic_plan;"
+    node.run("SET enable_seqscan = off; SET enable_bitmapscan = off; SET jit = off; SET plan_cache_mode = force_generic_plan;"
              " SELECT beat_worker('q', 'w', 0, '{t}', NULL, NULL, NULL, 600000)")
     holder.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM topic_definitions")
     early, late = pages_after(node, 500), pages_after(node, 2500)
