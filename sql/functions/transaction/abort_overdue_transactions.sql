@@ -24,9 +24,9 @@ BEGIN
   SELECT t.transactional_id, t.transaction_id, t.deadline INTO _overdue
     FROM transaction_states t
    WHERE t.deadline > _from.overdue_after AND t.deadline >= _from.deadline_floor
-     AND ((t.state = 'open' AND t.deadline <= clock_timestamp())
-          OR (t.state IN ('prepare_commit', 'prepare_abort')
-              AND t.changed_at < clock_timestamp() - interval '10 seconds'))
+     AND t.state IN ('open', 'prepare_commit', 'prepare_abort')  -- as the index has it
+     AND CASE WHEN t.state = 'open' THEN t.deadline <= clock_timestamp()
+              ELSE t.changed_at < clock_timestamp() - interval '10 seconds' END
    ORDER BY t.deadline
    LIMIT 1;
   IF NOT FOUND THEN
