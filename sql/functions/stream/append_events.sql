@@ -42,6 +42,7 @@ SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET enable_sort = off
+SET jit = off
 AS $$
 DECLARE
   _count    int := cardinality(_keys);
@@ -66,7 +67,8 @@ BEGIN
   END IF;
 
   IF _event_ids IS NULL THEN
-    SELECT array_agg(d.status), array_agg(d.value), (count(*) FILTER (WHERE d.status = 0))::int
+    SELECT array_agg(d.status ORDER BY d.n), array_agg(d.value ORDER BY d.n),
+           (count(*) FILTER (WHERE d.status = 0))::int
       INTO _statuses, _values, _accepted
       FROM (SELECT CASE WHEN r.transaction_id IS NOT NULL THEN 14
                         WHEN h.partition <> _partition THEN 10
@@ -76,8 +78,9 @@ BEGIN
                    CASE WHEN r.transaction_id IS NOT NULL THEN r.transaction_id
                         WHEN h.partition <> _partition THEN h.partition::bigint
                         ELSE coalesce(h.version, 0)
-                   END AS value
-              FROM unnest(_keys, _versions) AS e (key, version)
+                   END AS value,
+                   e.n
+              FROM unnest(_keys, _versions) WITH ORDINALITY AS e (key, version, n)
               LEFT JOIN LATERAL (
                 SELECT v.version, v.partition
                   FROM stream_versions v
