@@ -4,7 +4,7 @@
 #include "db_fixture.h"
 #include "log_fixture.h"
 
-enum { FETCH_COLUMNS = 29 };
+enum { FETCH_COLUMNS = 31 };
 
 PGresult *fetch_rows(void) {
   return db_fixture_result(FETCH_COLUMNS);
@@ -25,7 +25,7 @@ void fetch_set_batch(PGresult *rows, int row, enum batch_kind kind, const char *
   db_fixture_set_int4(rows, row, 6, (int32_t)records);
   db_fixture_set_int8(rows, row, 7, 0);
   db_fixture_set_int2(rows, row, 8, (int16_t)kind);
-  db_fixture_set_bytes(rows, row, 17, buffer_slice(&columns->arrays[COLUMN_PAYLOADS]));
+  db_fixture_set_bytes(rows, row, 18, buffer_slice(&columns->arrays[COLUMN_PAYLOADS]));
   columns_free(columns);
   if (state == NULL) return;
   db_fixture_set_int8(rows, row, 13, 7);
