@@ -46,8 +46,8 @@ enum kafka_error share_session_change(struct share_session *session, struct shar
                                       unsigned added_count, struct share_place *removed,
                                       unsigned removed_count) {
   if (added_count == 0 && removed_count == 0) return KAFKA_NONE;
-  qsort(added, added_count, sizeof *added, share_place_compare);
-  qsort(removed, removed_count, sizeof *removed, share_place_compare);
+  if (added_count) qsort(added, added_count, sizeof *added, share_place_compare);
+  if (removed_count) qsort(removed, removed_count, sizeof *removed, share_place_compare);
   struct share_place *places =
       memory_allocate_zeroed(session->place_count + added_count + 1, sizeof *places);
   unsigned count = 0;

@@ -6,17 +6,20 @@
 #include "base/arena.h"
 #include "unit.h"
 
+static struct ev_loop *loop;
 static struct quotas *quotas;
 
 static int open_quotas(void **state) {
   (void)state;
-  quotas = quotas_open(ev_loop_new(EVFLAG_AUTO), NULL);
+  loop = ev_loop_new(EVFLAG_AUTO);
+  quotas = quotas_open(loop, NULL);
   return 0;
 }
 
 static int close_quotas(void **state) {
   (void)state;
   quotas_close(quotas);
+  ev_loop_destroy(loop);
   return 0;
 }
 
