@@ -16,7 +16,8 @@ def install():
     """Makes the libraries importable and returns their folder; skips the test where they cannot be had."""
     version = f"python{sys.version_info[0]}.{sys.version_info[1]}"
     folder = harness.BUILD / f"kafka-clients-{version}"
-    done = subprocess.run([harness.ROOT / "tools/python-environment", sys.executable, folder, REQUIREMENTS],
+    # Files of tests run side by side, and several want it.
+    done = subprocess.run(["flock", f"{folder}.lock", harness.ROOT / "tools/python-environment", sys.executable, folder, REQUIREMENTS],
                           capture_output=True, text=True)
     if done.returncode == 3:
         pytest.skip("the Python package index is out of reach, and with it Kafka's clients")

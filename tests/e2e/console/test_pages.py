@@ -181,6 +181,7 @@ def test_without_postgresql_it_says_so_and_shows_what_was_known(browser, make_cl
 
 
 def test_every_page_fits_a_telephone_and_names_its_controls(browser, broker, shop):
+    browser.driver.get("about:blank")  # the last test's page goes on asking a broker that has ended
     browser.complaints()
     for theme, width in (("dark", 400), ("light", 1200)):
         browser.resize(width, 760, theme)
