@@ -9,6 +9,7 @@ import re
 import shutil
 import signal
 import tempfile
+import threading
 
 import pytest
 
@@ -21,7 +22,8 @@ def pytest_configure(config):
     def interrupt(*_):
         raise KeyboardInterrupt
 
-    signal.signal(signal.SIGTERM, interrupt)
+    if threading.current_thread() is threading.main_thread():  # now and then xdist runs a worker on another
+        signal.signal(signal.SIGTERM, interrupt)
 
 
 @pytest.fixture(scope="session")
