@@ -47,6 +47,7 @@
 -- table record_batches_7: a slice of the records; see batch_slices.
 -- table record_batches_8: a slice of the records; see batch_slices.
 -- table removed_logs: records of topics that were deleted or truncated, until they are removed.
+-- table retention_agenda: when retention is to look at which partition.
 -- table schema_files: the functions, views and privileges that have been applied.
 -- table schema_migrations: the migrations that have been applied; the greatest version is the schema's.
 -- table schema_references: which versions of subjects a schema refers to.

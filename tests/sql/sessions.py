@@ -4,6 +4,7 @@ A script gets the URI of a database of its own in PGCURSUS_TEST_URI and the daem
 none), and prints TAP.
 """
 
+import json
 import os
 import pathlib
 import subprocess
@@ -106,6 +107,12 @@ def wait_until_blocked(observer, session):
             return True
         time.sleep(0.01)
     return False
+
+
+def pages(session, query):
+    """How many pages a query touches: the least of a few runs, as the first is planned and now and then a page is split."""
+    plans = [json.loads(session.run(f"EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) {query}"))[0]["Plan"] for _ in range(4)]
+    return min(plan["Shared Hit Blocks"] + plan["Shared Read Blocks"] for plan in plans)
 
 
 def psql(statements, uri=None):

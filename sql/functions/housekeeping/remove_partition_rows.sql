@@ -4,7 +4,7 @@
 -- Returns:   number of rows removed, about 500 at most of each kind; 0 when nothing is left.
 -- Errors:    none.
 -- Tables:    producer_states, latest_keys, latest_producers, log_segments, log_upkeep, queue_positions,
---            queue_deliveries, nack_retries, stable_floors (written).
+--            queue_deliveries, nack_retries, stable_floors, retention_agenda (written).
 CREATE OR REPLACE FUNCTION pgcursus.remove_partition_rows(_log_id bigint, _partition int)
 RETURNS bigint
 LANGUAGE sql VOLATILE
@@ -50,6 +50,10 @@ AS $$
     DELETE FROM log_upkeep u
      WHERE u.log_id = _log_id AND u.partition = _partition
     RETURNING 1
+  ), agenda AS (
+    DELETE FROM retention_agenda a
+     WHERE a.log_id = _log_id AND a.partition = _partition
+    RETURNING 1
   ), floors AS (
     DELETE FROM stable_floors f
      WHERE f.log_id = _log_id AND f.partition = _partition
@@ -85,4 +89,5 @@ AS $$
   SELECT (SELECT count(*) FROM producers) + (SELECT count(*) FROM keys) + (SELECT count(*) FROM anchors)
          + (SELECT count(*) FROM segments) + (SELECT count(*) FROM upkeep) + (SELECT count(*) FROM positions)
          + (SELECT count(*) FROM deliveries) + (SELECT count(*) FROM nacks) + (SELECT count(*) FROM floors)
+         + (SELECT count(*) FROM agenda)
 $$;

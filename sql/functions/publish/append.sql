@@ -31,7 +31,7 @@
 --            {"current", "expected"}; invalid_parameter_value when _payloads has not _record_count
 --            elements, or the log or the partition is NULL.
 -- Tables:    topic_definitions, partition_states, producer_states (read), newest_batches (read, written),
---            record_batches (read).
+--            record_batches (read), retention_agenda (written after a pause).
 --
 -- VOLATILE and at READ COMMITTED every statement has its own snapshot, so what follows the lock
 -- sees what its last holder committed. The lock is held until the commit is visible: offsets are
@@ -65,6 +65,7 @@ DECLARE
   _known_sequence   bigint;
   _keep             boolean[];
   _peak_timestamp   bigint;
+  _last_at          timestamptz;
 BEGIN
   IF cardinality(_payloads) IS DISTINCT FROM _record_count OR _record_count < 1 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
@@ -79,8 +80,8 @@ BEGIN
   END IF;
 
   SELECT t.revision, t.partition_count, t.replication_factor,
-         coalesce(t.min_in_sync_replicas, _min_insync), l.end_offset, l.peak_timestamp
-    INTO _current_revision, _partitions, _replicas, _minimum, _base_offset, _peak_timestamp
+         coalesce(t.min_in_sync_replicas, _min_insync), l.end_offset, l.peak_timestamp, l.appended_at
+    INTO _current_revision, _partitions, _replicas, _minimum, _base_offset, _peak_timestamp, _last_at
     FROM topic_definitions t
     LEFT JOIN LATERAL partition_tail(_log_id, _partition) l ON true
    WHERE t.log_id = _log_id;
@@ -192,6 +193,9 @@ BEGIN
   END IF;
   _last_offset := _base_offset + _record_count - 1;
   _appended_at := clock_timestamp();
+  IF is_pause(_last_at, _appended_at) THEN
+    PERFORM remind_retention(_log_id, _partition);
+  END IF;
   IF _max_timestamp IS NULL THEN
     _max_timestamp := CASE WHEN _timestamps IS NULL THEN floor(extract(epoch FROM _appended_at) * 1000)::bigint
                            ELSE max_timestamp_of(_timestamps, _appended_at) END;

@@ -55,6 +55,7 @@ BEGIN
     _upkeep := _step.upkeep;
     IF _step.is_complete AND _upkeep.active_since < _asked_at THEN
       _upkeep := close_segment(_upkeep);
+      PERFORM remind_retention(next_log_id, next_partition);
     END IF;
     PERFORM store_upkeep(_upkeep);
     _step := compact_partition(next_log_id, next_partition, 0, _segment_bytes, _roll_ms,

@@ -6,7 +6,11 @@
 -- Returns:   done  rows removed; more  whether the pass through the partitions goes on;
 --            records, bytes  what was in these rows.
 -- Errors:    none.
--- Tables:    upkeep_passes (written), topic_definitions (read), and as partitions_to_retain() and retain_partition().
+-- Tables:    upkeep_passes (written), topic_definitions (read), and as retention_needs(), retain_partition() and
+--            plan_retention().
+--
+-- A pass goes through what is due in retention_agenda. It reviews all partitions instead when the broker's limits have
+-- changed, and once a day, as the agenda counts on a clock that goes forward.
 --
 -- A step ends after some milliseconds, at the latest after one chunk of one partition. It takes no lock
 -- that an append, a read or a commit of offsets needs, and waits for none: a partition that somebody else
@@ -19,12 +23,17 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
+SET plan_cache_mode = force_generic_plan
 AS $$
 DECLARE
-  _deadline  timestamptz := clock_timestamp() + interval '20 ms';
+  _now       CONSTANT timestamptz := clock_timestamp();
+  _limits    CONSTANT bigint[] := ARRAY[_hours, _bytes, _roll_ms];
   _has_begun boolean := false;  -- however late it is, a step does something
   _pass      upkeep_passes;
-  _is_due    boolean;
+  _held      bigint[];
+  _places    refcursor;
+  _place     record;
+  _due_at    timestamptz;
   _topic     topic_definitions;
   _step      record;
 BEGIN
@@ -37,15 +46,40 @@ BEGIN
     RETURN;
   END IF;
   PERFORM set_config('synchronous_commit', 'off', true);
+  IF _pass.reviewed_limits IS DISTINCT FROM _limits OR _pass.reviewed_at NOT BETWEEN _now - interval '1 day' AND _now THEN
+    UPDATE upkeep_passes p
+       SET (due_at, log_id, partition, reviewed_at, reviewed_limits) = (NULL, 0, 0, _now, _limits)
+     WHERE p.task = 'retention'
+    RETURNING p.* INTO _pass;
+  END IF;
+  -- An append that the queries below do not see has one of these locks, or comes after _now and knows of the pause.
+  _held := ARRAY(SELECT l.classid::bigint << 32 | l.objid::bigint FROM pg_locks l WHERE l.locktype = 'advisory');
+  IF _pass.due_at IS NULL THEN
+    OPEN _places NO SCROLL FOR
+    SELECT NULL::timestamptz AS due_at, p.log_id, p.partition, n.*
+      FROM partition_states p, retention_needs(p.log_id, p.partition, _hours, _bytes, _roll_ms) n
+     WHERE (p.log_id, p.partition) >= (_pass.log_id, _pass.partition)
+     ORDER BY p.log_id, p.partition;
+  ELSE
+    OPEN _places NO SCROLL FOR
+    SELECT a.due_at, a.log_id, a.partition, n.*
+      FROM retention_agenda a, retention_needs(a.log_id, a.partition, _hours, _bytes, _roll_ms) n
+     WHERE (a.due_at, a.log_id, a.partition) >= (_pass.due_at, _pass.log_id, _pass.partition) AND a.due_at <= _now
+     ORDER BY a.due_at, a.log_id, a.partition;
+  END IF;
   <<partitions>>
-  FOR _pass.log_id, _pass.partition, _is_due IN
-    SELECT p.log_id, p.partition, p.is_due FROM partitions_to_retain(_pass.log_id, _pass.partition, _hours, _bytes, _roll_ms) p
   LOOP
+    FETCH _places INTO _place;
+    EXIT WHEN NOT FOUND;
+    CONTINUE WHEN _place.due_at > _place.planned[1];  -- it has had its turn
+    _pass.due_at := _place.due_at;
+    _pass.log_id := _place.log_id;
+    _pass.partition := _place.partition;
     LOOP
-      more := _has_begun AND clock_timestamp() > _deadline;
+      more := _has_begun AND clock_timestamp() > _now + interval '20 ms';
       EXIT partitions WHEN more;
       _has_begun := true;
-      EXIT WHEN NOT _is_due;
+      EXIT WHEN (_place.work_at <= _now) IS NOT TRUE;
       SELECT t.* INTO _topic FROM topic_definitions t WHERE t.log_id = _pass.log_id;
       EXIT WHEN NOT FOUND;
       _step := retain_partition(_topic, _pass.partition, _hours, _bytes, _segment_bytes, _roll_ms);
@@ -54,7 +88,14 @@ BEGIN
       bytes := bytes + _step.bytes;
       EXIT WHEN _step.is_finished;
     END LOOP;
+    _due_at := CASE WHEN _place.work_at <= _now OR NOT is_pause(_place.appended_at, _now)
+                         OR partition_lock_key(_pass.log_id, _pass.partition) = ANY (_held)
+                    THEN '-infinity' ELSE _place.work_at END;
+    IF _place.planned <> array_remove(ARRAY[_due_at], NULL) THEN
+      PERFORM plan_retention(_pass.log_id, _pass.partition, _place.planned, _due_at);
+    END IF;
   END LOOP;
+  CLOSE _places;
   PERFORM store_pass(_pass, more);
 END
 $$;

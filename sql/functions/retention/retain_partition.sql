@@ -17,7 +17,7 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _deletes   boolean := _topic.cleanup_policy <> 'compact';
-  _before    timestamptz := retained_since(_topic.retention_ms, _topic.retention_hours, _hours);
+  _before    timestamptz := clock_timestamp() - retention_period(_topic.retention_ms, _topic.retention_hours, _hours);
   _max_bytes bigint := coalesce(nullif(_topic.retention_bytes, 0), _bytes);
   _upkeep    log_upkeep;
   _earliest  bigint;

@@ -7,12 +7,16 @@
 -- Tables:    upkeep_passes (written).
 CREATE OR REPLACE FUNCTION pgcursus.store_pass(_pass pgcursus.upkeep_passes, _more boolean)
 RETURNS void
-LANGUAGE sql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql VOLATILE
 AS $$
+BEGIN
+  IF _more IS NOT TRUE THEN
+    _pass.due_at := '-infinity'::timestamptz;
+    _pass.log_id := 0;
+    _pass.partition := 0;
+  END IF;
   UPDATE upkeep_passes p
-     SET (log_id, partition) = (n.log_id, n.partition)
-    FROM (SELECT CASE WHEN _more THEN _pass.log_id ELSE 0 END,
-                 CASE WHEN _more THEN _pass.partition ELSE 0 END) AS n (log_id, partition)
-   WHERE p.task = _pass.task AND (p.log_id, p.partition) <> (n.log_id, n.partition)
+     SET (due_at, log_id, partition) = (_pass.due_at, _pass.log_id, _pass.partition)
+   WHERE p.task = _pass.task AND p IS DISTINCT FROM _pass;
+END
 $$;

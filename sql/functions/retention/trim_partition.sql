@@ -81,5 +81,6 @@ BEGIN
   END IF;
   earliest_offset := _to;
   PERFORM store_upkeep(raise_earliest(_upkeep, _to));
+  PERFORM remind_retention(_log_id, _partition);
 END
 $$;

@@ -14,13 +14,13 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   IF _slice.witnesses && snapshot_holders() THEN
-    UPDATE batch_slices s SET due_at = clock_timestamp() + interval '1 second' WHERE s.slice = _slice.slice;
+    PERFORM put_off_slice(_slice, interval '1 second');
     RETURN;
   END IF;
   EXECUTE format('TRUNCATE ONLY record_batches_%s', _slice.slice);
   DELETE FROM batch_slices s WHERE s.slice = _slice.slice;
   INSERT INTO batch_slices (slice) VALUES (_slice.slice);
 EXCEPTION WHEN lock_not_available THEN
-  UPDATE batch_slices s SET due_at = clock_timestamp() + interval '5 seconds' WHERE s.slice = _slice.slice;
+  PERFORM put_off_slice(_slice, interval '5 seconds');
 END
 $$;

@@ -5,7 +5,7 @@
 -- Returns:   the definition as stored: a new topic has its log, an existing one the next revision.
 -- Errors:    serialization_failure when another session created the topic meanwhile (possible
 --            only where the caller's snapshot is older than its wait for the creators' lock).
--- Tables:    topic_definitions (written).
+-- Tables:    topic_definitions, retention_agenda (written).
 CREATE OR REPLACE FUNCTION pgcursus.store_topic_definition(
   _wanted pgcursus.topic_definitions, _is_new boolean)
 RETURNS pgcursus.topic_definitions
@@ -16,6 +16,11 @@ DECLARE
   _stored topic_definitions;
 BEGIN
   IF NOT _is_new THEN
+    PERFORM remind_retention(t.log_id, p)
+       FROM topic_definitions t, generate_series(0, t.partition_count - 1) p
+      WHERE t.topic_id = _wanted.topic_id
+        AND (t.cleanup_policy, t.retention_hours, t.retention_ms, t.retention_bytes) IS DISTINCT FROM
+            (_wanted.cleanup_policy, _wanted.retention_hours, _wanted.retention_ms, _wanted.retention_bytes);
     UPDATE topic_definitions t
        SET (partition_count, min_in_sync_replicas, cleanup_policy, retention_hours,
             retention_ms, retention_bytes, max_batch_bytes, stamps_on_append, max_ahead_ms, delete_retention_ms,

@@ -7,7 +7,7 @@
 -- Returns:   the next offset of each partition; 0 when its log is gone, and with it every record.
 -- Errors:    none.
 -- Tables:    topic_definitions, partition_states (read), record_batches (read, written),
---            transaction_partitions, stable_floors (written).
+--            transaction_partitions, stable_floors, retention_agenda (written).
 --
 -- Readers make the control fields from what is stored here: the kind, the producer's epoch, which is
 -- the coordinator's too, and the transaction.
@@ -23,6 +23,7 @@ DECLARE
                               _transaction.producer_epoch,
                               CASE WHEN _commit THEN 'commit' ELSE 'abort' END);
   _end_offsets bigint[];
+  _paused      int[];  -- places in the arrays
 BEGIN
   FOR _place IN 1 .. cardinality(_log_ids) LOOP
     PERFORM pg_advisory_xact_lock(partition_lock_key(_log_ids[_place], _partitions[_place]));
@@ -41,7 +42,7 @@ BEGIN
            CASE WHEN l.end_offset IS NULL THEN (older_tail(u.log_id, u.partition)).peak_timestamp
                 ELSE l.peak_timestamp
            END AS peak_timestamp,
-           clock_timestamp() AS appended_at
+           clock_timestamp() AS appended_at, l.appended_at AS last_at
       FROM unnest(_log_ids, _partitions) WITH ORDINALITY AS u (log_id, partition, place)
       LEFT JOIN LATERAL partition_tail(u.log_id, u.partition) l ON true),
   markers AS (
@@ -63,7 +64,13 @@ BEGIN
       FROM ends e
      WHERE p.transaction_id = _transaction.transaction_id AND p.log_id = e.log_id
        AND p.partition = e.partition)
-  SELECT array_agg(e.marker_offset + 1 ORDER BY e.place) INTO _end_offsets FROM ends e;
+  SELECT array_agg(e.marker_offset + 1 ORDER BY e.place),
+         array_agg(e.place::int) FILTER (WHERE e.marker_offset >= 0 AND is_pause(e.last_at, e.appended_at))
+    INTO _end_offsets, _paused
+    FROM ends e;
+  IF _paused IS NOT NULL THEN
+    PERFORM remind_retention(_log_ids[p], _partitions[p]) FROM unnest(_paused) p;
+  END IF;
   RETURN _end_offsets;
 END
 $$;

@@ -25,7 +25,7 @@
 --            partition: try again.
 -- Tables:    producers, transaction_states, topic_definitions, partition_states (read), record_batches,
 --            transaction_requests, transaction_partitions, stream_reservations (read, written),
---            stream_versions (read).
+--            stream_versions (read), retention_agenda (written after a pause).
 --
 -- The transaction cannot end meanwhile: that takes its advisory lock exclusively, this takes it shared.
 -- The stored sequence counts the transaction's records of the partition, under the partition's lock.
@@ -76,7 +76,7 @@ BEGIN
   SELECT p.producer_id, p.producer_epoch, t.transaction_id, t.state, t.deadline,
          r.partition AS request_partition, r.record_offset AS request_offset, l.sequence, l.byte_total,
          d.revision, d.partition_count, d.replication_factor,
-         coalesce(d.min_in_sync_replicas, _min_insync) AS minimum, e.end_offset, e.peak_timestamp
+         coalesce(d.min_in_sync_replicas, _min_insync) AS minimum, e.end_offset, e.peak_timestamp, e.appended_at
     INTO _known
     FROM current_producer(_transactional_id) p
     LEFT JOIN transaction_states t
@@ -173,6 +173,9 @@ BEGIN
   END IF;
   _offset := _known.end_offset;
   _appended_at := clock_timestamp();
+  IF is_pause(_known.appended_at, _appended_at) THEN
+    PERFORM remind_retention(_log_id, _partition);
+  END IF;
   _max_timestamp := max_timestamp_of(NULL, _appended_at);
   INSERT INTO newest_batches (
     log_id, base_offset, last_offset, appended_at, partition, record_count, byte_count, kind,

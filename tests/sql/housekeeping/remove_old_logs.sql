@@ -73,7 +73,7 @@ BEGIN
   END LOOP;
 END
 $$;
-SELECT is((SELECT r.removed FROM pg_temp.remove_everything() r), (2100 - 500 + 1800 + 1202 + 32 + 3 + 1200 + 600 + 1800 + 3)::bigint,
+SELECT is((SELECT r.removed FROM pg_temp.remove_everything() r), (2100 - 500 + 1800 + 1202 + 32 + 3 + 1200 + 600 + 1800 + 3 + 3)::bigint,
           'steps_remove_and_count_everything_else');
 SELECT is(pg_temp.rows_of(:old), '0 0 0 0 0 0 0 0 0', 'nothing_of_the_removed_log_is_left');
 SELECT is(pg_temp.rows_of(:kept), '1 1800 1200 30 1 1200 600 1800 3', 'another_log_keeps_all_it_has');

@@ -1,12 +1,11 @@
 #!/usr/bin/env python3
 """While a snapshot keeps every old row, what is done again and again touches no more pages than it did at first."""
 
-import json
 import os
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
-from sessions import Session, create_topic, equal, finish, ok, psql
+from sessions import Session, create_topic, equal, finish, ok, pages, psql
 
 psql(create_topic("t", "_partitions => 1"))
 psql("""
@@ -42,12 +41,6 @@ LOOKS = {
 }
 
 
-def pages(session, call):
-    """The least of a few, as now and then a page is split."""
-    plans = [json.loads(session.run(f"EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) SELECT {call}"))[0]["Plan"] for _ in range(4)]
-    return min(plan["Shared Hit Blocks"] + plan["Shared Read Blocks"] for plan in plans)
-
-
 def clean_up(session):
     """As housekeeping has done some minutes later."""
     session.run(f"SELECT pg_sleep({TIMEOUT_MS / 1000})" + "; SELECT clean_transactions()" * 3)
@@ -57,7 +50,7 @@ def pages_after(session, rounds):
     work = "".join(f"PERFORM {call}; " for call in CALLS.values())
     equal(session.run(f"DO $$ BEGIN FOR i IN 1 .. {rounds} LOOP {work} COMMIT; END LOOP; END $$"), "", "all_is_done")
     clean_up(session)
-    return {name: pages(session, call) for name, call in (LOOKS | CALLS).items()}
+    return {name: pages(session, f"SELECT {call}") for name, call in (LOOKS | CALLS).items()}
 
 
 with Session() as holder, Session() as node, Session() as other:

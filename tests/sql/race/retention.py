@@ -1,12 +1,11 @@
 #!/usr/bin/env python3
 """Retention and compaction beside appends, readers, old snapshots, other janitors, removals and crashes."""
 
-import json
 import os
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
-from sessions import Session, append, create_topic, equal, finish, ok, psql, wait_until_blocked
+from sessions import Session, append, create_topic, equal, finish, ok, pages, psql, wait_until_blocked
 
 COMPACT = "SELECT run_steps('compact_logs(0.1, 10, 604800000)')"
 
@@ -41,13 +40,6 @@ def rows(topic):
 def fill(topic, count, size=10):
     psql(f"SELECT count(pgcursus.publish_now('{topic}', 'k', convert_to(repeat('x', {size - 1}), 'UTF8'), 0))"
          f" FROM generate_series(1, {count})")
-
-
-def pages(session, query):
-    """How many buffers a query touches; it has run before, so that planning does not count."""
-    session.run(query)
-    plan = json.loads(session.run(f"EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) {query}"))[0]["Plan"]
-    return plan["Shared Hit Blocks"] + plan["Shared Read Blocks"]
 
 
 psql(RUN_STEPS)

@@ -116,6 +116,10 @@ with Session() as writer, Session() as reader, Session() as janitor:
     first = "SELECT state FROM batch_slices WHERE slice = 1"
     equal(janitor.run(first), "released", "nobody_needs_the_first_any_more")
     equal(reader.run("SELECT count(*) FROM read('one', 0)"), "1", "but_an_old_snapshot_has_everything")
+    kept_for = "UPDATE batch_slices SET (due_at, kept_since) = (now(), now() - interval '{} s') WHERE slice = 1; " + STEPS
+    ok(f"transactions end: pid {reader.pid} (" in janitor.run(kept_for.format(299)),
+       "who_keeps_it_is_named_after_five_minutes")
+    ok("WARNING" not in janitor.run(kept_for.format(400)), "and_not_at_every_try")
     reader.run("COMMIT")
     janitor.run("UPDATE batch_slices SET due_at = '-infinity' WHERE due_at < 'infinity'; " + STEPS)
     equal(janitor.run(first), "empty", "it_is_emptied_when_that_is_gone")

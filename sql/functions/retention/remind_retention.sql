@@ -1,0 +1,16 @@
+-- remind_retention: makes the next pass of retention look at a partition.
+--
+-- Arguments: _log_id, _partition.
+-- Returns:   nothing.
+-- Errors:    none.
+-- Tables:    retention_agenda (written).
+CREATE OR REPLACE FUNCTION pgcursus.remind_retention(_log_id bigint, _partition int)
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+AS $$
+BEGIN
+  INSERT INTO retention_agenda (log_id, partition, due_at)
+  VALUES (_log_id, _partition, clock_timestamp())
+      ON CONFLICT DO NOTHING;
+END
+$$;

@@ -1,0 +1,47 @@
+-- retention_needs: when retention has something to do in a partition, if nobody appends to it.
+--
+-- Arguments: _log_id, _partition; _hours, _bytes, _roll_ms  as retain_logs() has them.
+-- Returns:   one row: work_at  -infinity: at once; NULL: never;
+--            appended_at  of its last row; NULL: it has none, or is no topic's;
+--            planned      its times in the agenda.
+-- Errors:    none.
+-- Tables:    partition_states, topic_definitions, record_batches, log_upkeep, log_segments, retention_agenda (read).
+--
+-- To begin a query costs many times more than to look at a partition. So it has no settings, and PostgreSQL makes it a
+-- part of the caller's query for all of them.
+CREATE OR REPLACE FUNCTION pgcursus.retention_needs(
+  _log_id bigint, _partition int, _hours bigint, _bytes bigint, _roll_ms bigint)
+RETURNS TABLE (work_at timestamptz, appended_at timestamptz, planned timestamptz[])
+LANGUAGE sql STABLE ROWS 1
+AS $$
+  SELECT min(CASE WHEN u.log_id IS NULL
+                    OR l.last_offset >= u.measured_offset
+                    OR (u.removed_offset < p.earliest_offset AND (l.base_offset > u.removed_offset OR l.record_count > 0))
+                    OR (oldest.last_appended_at IS NOT NULL
+                        AND coalesce(nullif(t.retention_bytes, 0), _bytes) BETWEEN 0 AND u.closed_bytes + u.active_bytes - 1)
+                  THEN '-infinity'
+                  ELSE least(u.active_since + _roll_ms * interval '1 millisecond',
+                             oldest.last_appended_at + pgcursus.retention_period(t.retention_ms, t.retention_hours, _hours))
+             END),
+         max(l.appended_at),
+         ARRAY(SELECT a.due_at
+                 FROM pgcursus.retention_agenda a
+                WHERE a.log_id = _log_id AND a.partition = _partition
+                ORDER BY a.due_at)
+    FROM pgcursus.partition_states p
+    JOIN pgcursus.topic_definitions t USING (log_id)
+   CROSS JOIN (
+         SELECT b.base_offset, b.last_offset, b.record_count, b.appended_at
+           FROM pgcursus.record_batches b
+          WHERE b.log_id = _log_id AND b.partition = _partition
+          ORDER BY b.base_offset DESC
+          LIMIT 1) l
+    LEFT JOIN pgcursus.log_upkeep u ON u.log_id = _log_id AND u.partition = _partition
+    LEFT JOIN LATERAL (
+         SELECT s.last_appended_at
+           FROM pgcursus.log_segments s
+          WHERE s.log_id = _log_id AND s.partition = _partition AND s.base_offset >= p.earliest_offset
+          ORDER BY s.base_offset
+          LIMIT 1) oldest ON t.cleanup_policy <> 'compact'
+   WHERE p.log_id = _log_id AND p.partition = _partition
+$$;

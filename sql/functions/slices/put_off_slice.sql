@@ -1,0 +1,32 @@
+-- put_off_slice: leaves a slice that cannot be emptied for later, and says every five minutes who keeps it.
+--
+-- Arguments: _slice  its row of batch_slices, in state released;
+--            _pause  until the next try, at least.
+-- Returns:   nothing.
+-- Errors:    a warning, which nodes write to their log: the disk grows meanwhile.
+-- Tables:    batch_slices (written).
+--
+-- Tries become rarer, up to one a minute: each leaves a version of the row, which the same old snapshot keeps.
+CREATE OR REPLACE FUNCTION pgcursus.put_off_slice(_slice pgcursus.batch_slices, _pause interval)
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+  _now   CONSTANT timestamptz := clock_timestamp();
+  _since CONSTANT timestamptz := coalesce(_slice.kept_since, _now);
+  _next  CONSTANT timestamptz := _now + least(greatest(_pause, (_now - _since) / 16), interval '1 minute');
+  _table CONSTANT regclass := format('record_batches_%s', _slice.slice)::regclass;
+BEGIN
+  IF date_bin('5 minutes', _next, _since) > greatest(_slice.due_at, _since) THEN
+    RAISE WARNING '% (%) cannot be emptied before these transactions end: %', _table, pg_size_pretty(_slice.byte_count), (
+      SELECT string_agg(DISTINCT coalesce('pid ' || l.pid || ' (' || concat_ws(', ', a.usename, nullif(a.application_name, '')) || ')',
+                                          'a prepared one'), ', ')
+        FROM pg_locks l
+        LEFT JOIN pg_stat_activity a USING (pid)
+       WHERE l.pid IS DISTINCT FROM pg_backend_pid()
+         AND (l.virtualtransaction = ANY (_slice.witnesses)
+              OR l.relation = _table AND l.database = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database())));
+  END IF;
+  UPDATE batch_slices s SET (due_at, kept_since) = (_next, _since) WHERE s.slice = _slice.slice;
+END
+$$;

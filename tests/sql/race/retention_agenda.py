@@ -1,0 +1,104 @@
+#!/usr/bin/env python3
+"""Retention passes by partitions that have a pause, and hears of everything that gives it something to do there."""
+
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+from sessions import Session, append, create_topic, equal, finish, ok, pages, psql
+
+LIMITS = "168, -1, 10, 604800000"
+
+
+def log(topic):
+    return f"(SELECT log_id FROM topic_definitions WHERE name = '{topic}')"
+
+
+def retain(limits=LIMITS):
+    """Two passes: one does what there is to do, the next finds nothing."""
+    assert not janitor.run(f"DO $$ BEGIN WHILE (retain_logs({limits})).more LOOP COMMIT; END LOOP; END $$;" * 2)
+
+
+def let_pass(time):
+    for table, columns in {"record_batches": ["appended_at"], "log_segments": ["last_appended_at"],
+                           "log_upkeep": ["active_since", "last_appended_at"], "retention_agenda": ["due_at"]}.items():
+        psql(f"UPDATE pgcursus.{table} SET " + ", ".join(f"{column} = {column} - interval '{time}'" for column in columns))
+    retain()
+
+
+def with_pause(topic, *settings):
+    """Two closed segments and the active one, of a record each."""
+    psql(create_topic(topic, "; ".join(["_partitions => 1", *settings])))
+    for key in "abc":
+        client.run(f"SELECT publish_now('{topic}', '{key}', '123456789')")
+    let_pass("2 minutes")
+    assert due(topic) == "0"
+
+
+def due(topic):
+    return janitor.run(f"SELECT count(*) FROM retention_agenda WHERE log_id = {log(topic)} AND due_at <= now()")
+
+
+def after_retention(column, topic):
+    retain()
+    return janitor.run(f"SELECT {column} FROM log_upkeep JOIN partition_states USING (log_id) WHERE log_id = {log(topic)}")
+
+
+with Session() as janitor, Session() as client:
+    with_pause("t")
+    few = pages(janitor, f"SELECT retain_logs({LIMITS})")
+    psql(create_topic("many", "_partitions => 100"))
+    client.run("SELECT publish_now('many', 'k', 'x', p) FROM generate_series(0, 99) p")
+    let_pass("2 minutes")
+    many = pages(janitor, f"SELECT retain_logs({LIMITS})")
+    ok(many <= few + 10, "partitions_with_a_pause_cost_nothing", f"{few} pages, then {many}")
+
+    client.run(append("t", "x"))
+    client.run(append("t", "x"))
+    equal(due("t"), "1", "only_the_first_append_after_a_pause_writes_a_reminder")
+    equal(after_retention("measured_offset", "t"), "5", "which_retention_follows")
+    client.run(append("t", "x"))
+    equal(after_retention("measured_offset", "t"), "6", "and_it_goes_on_watching")
+    client.run("BEGIN; " + append("t", "x"))
+    let_pass("2 minutes")
+    client.run("COMMIT")
+    equal(after_retention("measured_offset", "t"), "7", "an_append_that_commits_late_is_no_pause")
+
+    with_pause("transacted")
+    producer = client.run("SELECT format('%L, %L, %s', 'tx', producer_id, producer_epoch) FROM init_producer_id('tx', 100, 200)")
+    client.run(f"SELECT begin_transaction({producer}, 600000);"
+               f" SELECT append_transactional({log('transacted')}, NULL, 0, 1, {producer}, 0, 1, '{{x}}', NULL, NULL, NULL, NULL, NULL)")
+    equal(after_retention("measured_offset", "transacted"), "4", "a_transactions_record_ends_a_pause")
+    let_pass("2 minutes")
+    client.run(f"SELECT end_transaction({producer}, true, NULL, 200)")
+    equal(after_retention("measured_offset", "transacted"), "5", "and_so_does_its_marker")
+
+    with_pause("trimmed")
+    client.run(f"SELECT trim_partition({log('trimmed')}, 0, 2)")
+    equal(after_retention("removed_offset", "trimmed"), "2", "what_is_trimmed_is_removed")
+
+    with_pause("changed")
+    client.run("BEGIN; " + create_topic("changed", "_partitions => 1; _retention_bytes => 10"))
+    janitor.run(f"SELECT remind_retention({log('changed')}, 0)")
+    equal(after_retention("earliest_offset", "changed"), "0", "a_topics_limit_is_being_changed")
+    client.run("COMMIT")
+    equal(after_retention("earliest_offset", "changed"), "2", "it_counts_although_retention_came_in_between")
+
+    with_pause("aged", "_retention_hours => 1", "_cleanup_policy => 'delete,compact'")
+    let_pass("1 hour")
+    equal(after_retention("earliest_offset", "aged"), "2", "segments_go_when_their_time_has_come")
+    client.run("SELECT compact_now(0, 0, 0, 10, 604800000)")
+    equal(after_retention("earliest_offset", "aged"), "3", "also_one_that_was_closed_for_compaction")
+    let_pass("7 days")
+    equal(after_retention("earliest_offset", "t"), "7", "and_the_active_one_is_closed_in_its_time")
+    equal(janitor.run("SELECT count(*) FROM retention_agenda"), "0", "nothing_is_planned_for_what_has_no_records")
+
+    with_pause("limited")
+    retain("168, 10, 10, 604800000")
+    equal(after_retention("earliest_offset", "limited"), "2", "other_limits_of_the_broker_count_at_once")
+
+    client.run(append("limited", "x") + "; DELETE FROM retention_agenda")
+    equal(after_retention("measured_offset", "limited"), "3", "what_the_agenda_has_missed")
+    client.run("UPDATE upkeep_passes SET reviewed_at = reviewed_at - interval '1 day'")
+    equal(after_retention("measured_offset", "limited"), "4", "is_found_by_the_daily_review")
+finish()
