@@ -162,9 +162,15 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 -- consume() and take() also ask for the right to read().
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '
   pgcursus.publish, pgcursus.publish_batch, pgcursus.publish_now, pgcursus.publish_batch_now,
-  pgcursus.outbox, pgcursus.remove_outbox, pgcursus.check_outbox, pgcursus.publish_rows,
+  pgcursus.outbox, pgcursus.remove_outbox,
   pgcursus.commit_offset, pgcursus.append_stream, pgcursus.consume, pgcursus.project,
   pgcursus.take, pgcursus.acknowledge, pgcursus.release, pgcursus.reject, pgcursus.extend
+'),
+-- Those that take values of any type, or make triggers, run with their caller's rights and call these.
+('pgcursus_writer', 'EXECUTE', 'FUNCTION', '
+  pgcursus.bytes_of, pgcursus.bytes_of_each, pgcursus.stage_record, pgcursus.stage_batch, pgcursus.append_now,
+  pgcursus.append_batch_now, pgcursus.append_to_stream, pgcursus.put_value,
+  pgcursus.check_outbox, pgcursus.collect_rows, pgcursus.publish_rows
 ')
 ), roles (role, wanted) AS (
   SELECT r.rolname, 'pgcursus' || right(r.rolname, -length(p.prefix))

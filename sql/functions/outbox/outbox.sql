@@ -11,7 +11,7 @@
 -- Example:   SELECT pgcursus.outbox('shop.orders', 'orders', events => '{insert,update,delete}');
 -- Errors:    insufficient_privilege when the caller may not create triggers on the table, or its owner not publish;
 --            undefined_column; undefined_object for an unknown topic; invalid_parameter_value for other events.
--- Tables:    the source gets a trigger for each event.
+-- Tables:    the source gets two triggers for each event, which fire in the order of their names.
 --
 -- It runs with the rights of the caller, as CREATE TRIGGER does.
 CREATE OR REPLACE FUNCTION pgcursus.outbox(
@@ -22,6 +22,7 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
+  _mark  CONSTANT text := left(md5(outbox.topic), 8);
   _key   text := outbox.key;
   _table regclass;
   _event text;
@@ -49,10 +50,13 @@ BEGIN
     FOREACH _event IN ARRAY outbox.events LOOP
       EXECUTE format(
         'CREATE TRIGGER %I AFTER %s ON %s REFERENCING %s TABLE AS changed_rows FOR EACH STATEMENT'
-        ' EXECUTE FUNCTION pgcursus.publish_rows(%L, %L, %L, %L)',
-        format('pgcursus_%s_%s', _event, left(md5(outbox.topic), 8)), _event, _table,
-        CASE _event WHEN 'delete' THEN 'OLD' ELSE 'NEW' END, outbox.topic, coalesce(_key, ''),
-        coalesce(outbox.payload, ''), coalesce(outbox.headers, ''));
+        ' EXECUTE FUNCTION pgcursus.collect_rows(%L, %L, %L, %L)',
+        format('pgcursus_collect_%s_%s', _event, _mark), _event, _table, CASE _event WHEN 'delete' THEN 'OLD' ELSE 'NEW' END,
+        outbox.topic, coalesce(_key, ''), coalesce(outbox.payload, ''), coalesce(outbox.headers, ''));
+      EXECUTE format(
+        'CREATE TRIGGER %I AFTER %s ON %s FOR EACH STATEMENT EXECUTE FUNCTION pgcursus.publish_rows(%L, %L, %L, %L)',
+        format('pgcursus_%s_%s', _event, _mark), _event, _table,
+        outbox.topic, coalesce(_key, ''), coalesce(outbox.payload, ''), coalesce(outbox.headers, ''));
     END LOOP;
   END LOOP;
 END

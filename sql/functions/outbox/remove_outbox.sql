@@ -19,7 +19,7 @@ BEGIN
   FOR _trigger IN
     SELECT t.tgname, t.tgrelid::regclass AS source
       FROM pg_trigger t
-     WHERE t.tgfoid = 'pgcursus.publish_rows()'::regprocedure
+     WHERE t.tgfoid IN ('pgcursus.collect_rows()'::regprocedure, 'pgcursus.publish_rows()'::regprocedure)
        AND (t.tgrelid = remove_outbox.source
             OR t.tgrelid IN (SELECT p.relid FROM pg_partition_tree(remove_outbox.source) p))
        AND (remove_outbox.topic IS NULL OR t.tgname ~ ('_' || left(md5(remove_outbox.topic), 8) || '$'))

@@ -8,7 +8,8 @@ CREATE OR REPLACE FUNCTION pgcursus.append_now(
   _topic text, _key bytea, _payload bytea, _partition int, _event_type text, _metadata text,
   _created_at timestamptz, _headers jsonb)
 RETURNS bigint
-LANGUAGE plpgsql VOLATILE
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _is_read_committed CONSTANT boolean := current_setting('transaction_isolation') = 'read committed';

@@ -6,9 +6,11 @@
 --            row, a list for an array.
 -- Errors:    none.
 -- Tables:    none.
+--
+-- It calls the casts that a type's owner has given it, so it must run with the rights of who brings the value.
 CREATE OR REPLACE FUNCTION pgcursus.bytes_of(_value anyelement)
 RETURNS bytea
 LANGUAGE sql STABLE
 AS $$
-  SELECT pg_catalog.convert_to(pg_catalog.to_jsonb(_value) #>> '{}', 'UTF8')
+  SELECT pg_catalog.convert_to(pg_catalog.to_jsonb(_value) OPERATOR(pg_catalog.#>>) '{}', 'UTF8')
 $$;

@@ -3,5 +3,5 @@ CREATE OR REPLACE FUNCTION pgcursus.bytes_of(_value json)
 RETURNS bytea
 LANGUAGE sql STABLE
 AS $$
-  SELECT pg_catalog.convert_to(_value::text, 'UTF8')
+  SELECT pg_catalog.convert_to(_value::pg_catalog.text, 'UTF8')
 $$;

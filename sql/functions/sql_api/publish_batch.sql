@@ -14,21 +14,10 @@ CREATE OR REPLACE FUNCTION pgcursus.publish_batch(
   metadata text[] DEFAULT NULL, created_at timestamptz[] DEFAULT NULL, headers jsonb[] DEFAULT NULL,
   idempotency_keys text[] DEFAULT NULL)
 RETURNS bigint
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql VOLATILE
 AS $$
-DECLARE
-  _ids bigint[] := stage_records(
-    publishable_topic(publish_batch.topic, publish_batch.partition, sql_role()),
-    CASE WHEN publish_batch.keys IS NOT NULL
-         THEN ARRAY(SELECT bytes_of(k.value) FROM unnest(publish_batch.keys) WITH ORDINALITY AS k (value, place)
-                     ORDER BY k.place) END,
-    ARRAY(SELECT bytes_of(p.value) FROM unnest(publish_batch.payloads) WITH ORDINALITY AS p (value, place)
-           ORDER BY p.place),
-    publish_batch.partition, publish_batch.event_types, publish_batch.metadata, publish_batch.created_at,
-    publish_batch.headers, publish_batch.idempotency_keys);
 BEGIN
-  PERFORM tell_drainer();
-  RETURN coalesce(cardinality(_ids), 0)::bigint;
+  RETURN pgcursus.stage_batch(topic, pgcursus.bytes_of_each(keys), pgcursus.bytes_of_each(payloads), partition, event_types,
+                              metadata, created_at, headers, idempotency_keys);
 END
 $$;

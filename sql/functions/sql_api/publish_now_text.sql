@@ -3,12 +3,10 @@ CREATE OR REPLACE FUNCTION pgcursus.publish_now(
   topic text, key anycompatible, payload text, partition int DEFAULT NULL, event_type text DEFAULT NULL,
   metadata text DEFAULT NULL, created_at timestamptz DEFAULT NULL, headers jsonb DEFAULT NULL)
 RETURNS bigint
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  RETURN append_now(
-    publish_now.topic, bytes_of(publish_now.key), bytes_of(publish_now.payload), publish_now.partition,
-    publish_now.event_type, publish_now.metadata, publish_now.created_at, publish_now.headers);
+  RETURN pgcursus.append_now(topic, pgcursus.bytes_of(key), pgcursus.bytes_of(payload), partition, event_type, metadata,
+                             created_at, headers);
 END
 $$;

@@ -4,12 +4,10 @@ CREATE OR REPLACE FUNCTION pgcursus.publish(
   metadata text DEFAULT NULL, created_at timestamptz DEFAULT NULL, headers jsonb DEFAULT NULL,
   idempotency_key text DEFAULT NULL)
 RETURNS bigint
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  RETURN stage_record(
-    publish.topic, bytes_of(publish.key), bytes_of(publish.payload), publish.partition, publish.event_type,
-    publish.metadata, publish.created_at, publish.headers, publish.idempotency_key);
+  RETURN pgcursus.stage_record(topic, pgcursus.bytes_of(key), pgcursus.bytes_of(payload), partition, event_type, metadata,
+                               created_at, headers, idempotency_key);
 END
 $$;

@@ -10,7 +10,8 @@ CREATE OR REPLACE FUNCTION pgcursus.stage_record(
   _topic text, _key bytea, _payload bytea, _partition int, _event_type text, _metadata text,
   _created_at timestamptz, _headers jsonb, _idempotency_key text)
 RETURNS bigint
-LANGUAGE plpgsql VOLATILE
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _log_id      bigint;

@@ -6,7 +6,7 @@ import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
-from sessions import DAEMON, URI, Session, create_topic, database, equal, finish, ok, psql, wait_until_blocked
+from sessions import DAEMON, ROOT, URI, Session, create_topic, database, equal, finish, ok, psql, wait_until_blocked
 
 SNAPSHOT = ("SELECT md5(string_agg(t::text, ',' ORDER BY t::text)) FROM (SELECT version::text, checksum, applied_at"
             " FROM pgcursus.schema_migrations UNION ALL SELECT name, checksum, applied_at FROM pgcursus.schema_files) t")
@@ -196,6 +196,23 @@ for what in "installs", "and_changes_nothing_the_second_time":
 before = psql(SNAPSHOT, by_hand)
 status, output = migrate(by_hand)
 equal((status, psql(SNAPSHOT, by_hand)), (0, before), "the_migrator_finds_nothing_to_do")
+
+# An outbox with one trigger an event and a role that may call publish() alone, as there were before version 50.
+early = fresh("early")
+migrate(early)
+psql(create_topic("t0", "_partitions => 1") + """;
+    CREATE TABLE "it's" ("größe 0" int PRIMARY KEY);
+    SELECT pgcursus.outbox('"it''s"', 't0', events => '{insert,delete}');
+    DROP FUNCTION pgcursus.collect_rows CASCADE;
+    CREATE ROLE publisher;
+    GRANT USAGE ON SCHEMA pgcursus TO publisher;
+    GRANT EXECUTE ON FUNCTION pgcursus.publish(text, anycompatible, text, int, text, text, timestamptz, jsonb, text) TO publisher;
+    SET ROLE pgcursus_owner;
+    DELETE FROM pgcursus.schema_files;""" + (ROOT / "sql/migrations/0050_callers_types.sql").read_text(), early)
+migrate(early)
+psql("""INSERT INTO "it's" VALUES (7); DELETE FROM "it's"; SET ROLE publisher; SELECT pgcursus.publish('t0', 8, 'x')""", early)
+equal(psql("SELECT pgcursus.text_of(key), pgcursus.text_of(payload) FROM pgcursus.staged_records ORDER BY id", early),
+      '7|{"größe 0": 7}\n7|\n8|x', "earlier_outboxes_and_grants_go_on_working")
 
 # An installation that shared its roles gets its own.
 psql("CREATE ROLE pgcursus_apart_owner; ALTER SCHEMA pgcursus OWNER TO pgcursus_apart_owner", by_hand)

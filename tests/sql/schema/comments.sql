@@ -22,7 +22,8 @@ SELECT is((SELECT array_agg(a.attrelid::regclass || '.' || a.attname) FROM pg_cl
 SELECT is((SELECT array_agg(p.proname::text) FROM pg_proc p
             WHERE p.pronamespace = 'pgcursus'::regnamespace
               AND has_function_privilege('pgcursus_writer', p.oid, 'EXECUTE')
-              AND p.proname NOT IN ('check_outbox', 'publish_rows')  -- outbox() needs them
+              -- Helpers of those that run with their caller's rights.
+              AND p.prorettype <> 'trigger'::regtype AND NOT starts_with(coalesce(p.proargnames[1], ''), '_')
               AND obj_description(p.oid, 'pg_proc') !~ 'Example:'), NULL, 'functions_for_writers_without_an_example');
 SELECT is((SELECT array_agg(p.proname::text) FROM pg_proc p
             WHERE p.pronamespace = 'pgcursus'::regnamespace

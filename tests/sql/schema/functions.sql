@@ -5,7 +5,8 @@ SELECT no_plan();
 
 CREATE VIEW pg_temp.ours AS
 SELECT p.oid, p.oid::regprocedure AS name, p.proname, l.lanname, p.prosecdef, p.proconfig, p.proowner,
-       p.proacl, p.prorettype
+       p.proacl, p.prorettype,
+       EXISTS (SELECT FROM pg_type t WHERE t.oid = ANY (p.proargtypes) AND t.typtype = 'p') AS takes_any_type
   FROM pg_proc p JOIN pg_language l ON l.oid = p.prolang
  WHERE p.pronamespace = 'pgcursus'::regnamespace;
 
@@ -29,8 +30,11 @@ SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o WHERE o.proacl IS NULL),
 SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o, aclexplode(o.proacl) a
             WHERE NOT o.prosecdef AND a.grantee <> o.proowner
               -- They run a function of their caller's, make triggers on his tables, and commit.
-              AND o.proname NOT IN ('project', 'outbox', 'remove_outbox', 'drain_outbox')), NULL,
+              AND o.proname NOT IN ('project', 'outbox', 'remove_outbox', 'collect_rows', 'drain_outbox')
+              AND o.proname NOT IN (SELECT f.proname FROM pg_temp.ours f WHERE f.takes_any_type)), NULL,
           'only_security_definer_functions_are_granted');
+SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o WHERE o.prosecdef AND o.takes_any_type), NULL,
+          'no_cast_of_a_caller_s_type_runs_as_the_owner');
 SELECT is((SELECT array_agg(c.relname::text ORDER BY c.relname) FROM pg_class c
             WHERE c.relnamespace = 'pgcursus'::regnamespace AND c.relkind IN ('r', 'v', 'S')
               AND c.relowner <> 'pgcursus_owner'::regrole), NULL, 'the_owner_owns_every_relation');

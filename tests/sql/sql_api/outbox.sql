@@ -60,6 +60,16 @@ INSERT INTO pg_temp.visits_2 VALUES ('c', '2026-02-02');
 SELECT is(pg_temp.published(), 'a={"at": "2026-01-01", "page": "a"}; b={"at": "2026-02-01", "page": "b"}; '
                                'c={"at": "2026-02-02", "page": "c"}', 'rows_of_partitions_are_published_once');
 
+CREATE TABLE pg_temp.stock (c int PRIMARY KEY);
+SELECT outbox('pg_temp.stock', 't', events => '{insert,update}') \g /dev/null
+SELECT set_config('pgcursus.rows_' || md5('t'), '[{"c": 666}]', true) \g /dev/null
+INSERT INTO pg_temp.stock VALUES (1);
+SELECT is(pg_temp.published(), '1={"c": 1}', 'who_writes_cannot_slip_in_other_rows');
+INSERT INTO pg_temp.stock VALUES (1), (2) ON CONFLICT (c) DO UPDATE SET c = 3;
+SELECT is(pg_temp.published(), '3={"c": 3}; 2={"c": 2}', 'one_statement_may_update_and_insert');
+SELECT format('DROP TRIGGER pgcursus_collect_insert_%s ON pg_temp.stock', left(md5('t'), 8)) \gexec
+SELECT throws_ok('INSERT INTO pg_temp.stock VALUES (4)', '55000', NULL, 'half_an_outbox_loses_nothing_in_silence');
+
 -- Who may do it.
 CREATE FUNCTION pg_temp.refusal_of(_role text, _call text) RETURNS text LANGUAGE plpgsql AS $$
 BEGIN

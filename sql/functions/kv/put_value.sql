@@ -1,0 +1,15 @@
+-- put_value: what kv_put() does, for bytes.
+--
+-- Arguments: as kv_put(), none with a default.
+-- Returns:   as kv_put().
+-- Errors:    as kv_put().
+-- Tables:    as change_key().
+CREATE OR REPLACE FUNCTION pgcursus.put_value(_bucket text, _key text, _value bytea, _expected_revision bigint)
+RETURNS bigint
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+BEGIN
+  RETURN change_key(_bucket, _key, _value, 0, _expected_revision);
+END
+$$;

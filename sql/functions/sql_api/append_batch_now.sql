@@ -1,0 +1,53 @@
+-- append_batch_now: what publish_batch_now() does, for bytes.
+--
+-- Arguments: as publish_batch_now(), none with a default.
+-- Returns:   as publish_batch_now().
+-- Errors:    as publish_batch_now().
+-- Tables:    as publish_batch_now().
+CREATE OR REPLACE FUNCTION pgcursus.append_batch_now(
+  _topic text, _keys bytea[], _payloads bytea[], _partition int, _event_types text[], _metadata text[],
+  _created_at timestamptz[], _headers jsonb[])
+RETURNS TABLE (record_partition int, record_offset bigint)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _found   CONSTANT topic_definitions := publishable_topic(_topic, _partition, sql_role());
+  _ids     CONSTANT bigint[] := stage_records(_found, _keys, _payloads, _partition, _event_types, _metadata, _created_at,
+                                              _headers, NULL);
+  _part    record;
+  _end     bigint;
+  _moved   bigint[];
+  _parts   int[];
+  _offsets bigint[];
+BEGIN
+  IF current_setting('transaction_isolation') <> 'read committed' THEN
+    PERFORM FROM topic_definitions t WHERE t.topic_id = _found.topic_id FOR KEY SHARE;  -- append_now() says why
+  END IF;
+  FOR _part IN
+    SELECT s.partition, count(*)::int AS size, array_agg(s.id ORDER BY s.id) AS ids
+      FROM staged_records s
+     WHERE s.id = ANY (_ids)
+     GROUP BY s.partition
+     ORDER BY s.partition
+  LOOP
+    PERFORM lock_partition(_found.log_id, _part.partition);
+    PERFORM check_snapshot(_found.log_id, _part.partition);
+    SELECT max(m.end_offset) INTO _end FROM move_staged_records(_part.ids) m;
+    IF _end IS NULL THEN
+      RAISE unique_violation;
+    END IF;
+    _moved := _moved || _part.ids;
+    _parts := _parts || array_fill(_part.partition, ARRAY[_part.size]);
+    _offsets := _offsets || ARRAY(SELECT generate_series(_end - _part.size, _end - 1));
+  END LOOP;
+  RETURN QUERY
+  SELECT m.record_partition, m.record_offset
+    FROM unnest(_moved, _parts, _offsets) AS m (id, record_partition, record_offset)
+   ORDER BY m.id;
+EXCEPTION WHEN unique_violation THEN
+  RAISE EXCEPTION USING ERRCODE = 'serialization_failure',
+    MESSAGE = format('topic %s was changed or appended to at the same time', _found.name),
+    HINT = 'Run the transaction again.';
+END
+$$;
