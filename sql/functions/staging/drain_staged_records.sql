@@ -33,9 +33,6 @@ DECLARE
   _from           staging_progress;
   _look           record;
   _chunk          record;
-  _part           record;
-  _free           bigint[];  -- records whose partitions this transaction has
-  _patience       int := 5;  -- milliseconds in all, for partitions that a node is appending to
 BEGIN
   _from := staging_position();
   IF _from.position = _everything THEN
@@ -89,39 +86,18 @@ BEGIN
 
   PERFORM pg_advisory_xact_lock(1885823843, 5);  -- for outlast_drain()
   more := _chunk.found_count > coalesce(cardinality(_chunk.ids), 0);
-  FOR _part IN
-    SELECT s.log_id, s.partition, array_agg(s.id) AS ids
-      FROM staged_records s
-     WHERE s.id = ANY (_chunk.ids)
-     GROUP BY s.log_id, s.partition
-     ORDER BY s.log_id, s.partition
-  LOOP
-    log_id := _part.log_id;
-    partition := _part.partition;
-    record_count := 0;
-    is_held := EXISTS (SELECT FROM staged_records s
-                        WHERE s.log_id = _part.log_id AND s.partition = _part.partition AND s.is_held);
-    WHILE NOT is_held AND NOT pg_try_advisory_xact_lock(partition_lock_key(_part.log_id, _part.partition)) LOOP
-      is_held := _patience <= 0;
-      _patience := _patience - 1;
-      PERFORM pg_sleep(0.001) WHERE NOT is_held;
-    END LOOP;
-    IF is_held THEN
-      UPDATE staged_records s SET is_held = true WHERE s.id = ANY (_part.ids);
-      RETURN NEXT;
-    ELSE
-      _free := _free || _part.ids;
-    END IF;
-  END LOOP;
-  RETURN QUERY
-  SELECT m.log_id, m.partition, max(m.end_offset), sum(m.record_count)::int, false, more
-    FROM move_staged_records(_free) m
-   GROUP BY m.log_id, m.partition;
   IF _may_note THEN
     INSERT INTO staging_progress (system_id, seen, position)
     VALUES (_from.system_id, _chunk.seen, CASE WHEN more THEN _chunk.last_id ELSE _everything END);
     DELETE FROM staging_progress p WHERE p.id = _from.id;
     PERFORM set_config('pgcursus.staging_seen', _chunk.seen::text, false);
+  END IF;
+  RETURN QUERY
+  SELECT m.log_id, m.partition, max(m.end_offset), sum(m.record_count)::int, bool_or(m.is_held), more
+    FROM move_staged_records(_chunk.ids, false) m
+   GROUP BY m.log_id, m.partition;
+  IF more AND NOT FOUND THEN  -- all were repetitions
+    RETURN QUERY SELECT NULL::bigint, NULL::int, NULL::bigint, 0, false, true;
   END IF;
 END
 $$;

@@ -1,52 +1,84 @@
 -- move_staged_records: moves staged records into the log.
 --
--- Arguments: _ids  of the records; the caller has locked their partitions.
--- Returns:   a row for each that the log gets, in the order of partitions and offsets: log_id, partition;
---            end_offset    what the partition reaches then; NULL: nothing was appended, as the log is no topic's any more;
---            record_count  how many records were appended.
+-- Arguments: _ids         of the records;
+--            _are_locked  the caller has locked their partitions. Else records stay behind as held where somebody else
+--                         has the partition, or earlier ones are held.
+-- Returns:   a row for each that the log is to get, in the order of partitions and offsets: log_id, partition;
+--            end_offset    what the partition reaches then; NULL: nothing was appended;
+--            record_count  how many records were appended;
+--            is_held       they have stayed behind.
 -- Errors:    none.
--- Tables:    staged_records, and as append() and drop_repetitions() (written).
+-- Tables:    staged_records, published_keys, and as append() (written).
 --
--- A truncation or deletion that came before would have removed them from the log, so they are dropped. The log gets
--- rows of some 256 KiB, as from the nodes.
-CREATE OR REPLACE FUNCTION pgcursus.move_staged_records(_ids bigint[])
-RETURNS TABLE (log_id bigint, partition int, end_offset bigint, record_count int)
+-- Records with an idempotency key that another one had are dropped. So are those of a topic that was truncated or deleted,
+-- which would have removed them from the log. The log gets rows of some 256 KiB, as from the nodes. Making these is most of
+-- the work, so it comes before the locks, for which the nodes' appends wait.
+CREATE OR REPLACE FUNCTION pgcursus.move_staged_records(_ids bigint[], _are_locked boolean DEFAULT true)
+RETURNS TABLE (log_id bigint, partition int, end_offset bigint, record_count int, is_held boolean)
 LANGUAGE plpgsql VOLATILE
 AS $$
 #variable_conflict use_column
 DECLARE
-  _batch  record;
-  _result append_result;
+  _batch    record;
+  _result   append_result;
+  _patience int := 5;  -- milliseconds in all, for partitions that a node is appending to
 BEGIN
-  IF EXISTS (SELECT FROM staged_records s WHERE s.id = ANY (_ids) AND s.idempotency_key IS NOT NULL) THEN
-    PERFORM drop_repetitions(_ids);
-  END IF;
+  is_held := false;
   FOR _batch IN
     WITH taken AS (
       DELETE FROM staged_records s WHERE s.id = ANY (_ids) RETURNING s.*
+    ), first_ones AS (
+      INSERT INTO published_keys (log_id, idempotency_key, record_id)
+      SELECT u.log_id, u.idempotency_key, u.id FROM taken u WHERE u.idempotency_key IS NOT NULL ORDER BY u.id
+          ON CONFLICT DO NOTHING
+      RETURNING record_id
     )
-    SELECT t.log_id, t.partition, count(*)::int AS record_count,
+    -- The arrays have the order of the subquery: to sort for each of them would cost more than all the rest.
+    SELECT t.log_id, t.partition, t.batch = 0 AS is_first, count(*)::int AS record_count,
            sum(coalesce(octet_length(t.payload), 0) + coalesce(octet_length(t.key), 0))::int AS byte_count,
-           array_agg(t.payload ORDER BY t.id) AS payloads,
-           CASE WHEN count(t.key) > 0 THEN array_agg(t.key ORDER BY t.id) END AS keys,
-           CASE WHEN count(t.created_at) > 0 THEN array_agg(t.created_at ORDER BY t.id) END AS timestamps,
-           CASE WHEN count(t.event_type) > 0 THEN array_agg(t.event_type ORDER BY t.id) END AS event_types,
-           CASE WHEN count(t.metadata) > 0 THEN array_agg(t.metadata ORDER BY t.id) END AS metadata,
-           CASE WHEN count(t.headers) > 0 THEN array_agg(t.headers ORDER BY t.id) END AS headers
+           array_agg(t.id) AS ids, array_agg(t.byte_count) AS sizes, array_agg(t.payload) AS payloads,
+           CASE WHEN count(t.key) > 0 THEN array_agg(t.key) END AS keys,
+           CASE WHEN count(t.created_at) > 0 THEN array_agg(t.created_at) END AS timestamps,
+           CASE WHEN count(t.event_type) > 0 THEN array_agg(t.event_type) END AS event_types,
+           CASE WHEN count(t.metadata) > 0 THEN array_agg(t.metadata) END AS metadata,
+           CASE WHEN count(t.headers) > 0 THEN array_agg(t.headers) END AS headers,
+           EXISTS (SELECT FROM staged_records s
+                    WHERE s.log_id = t.log_id AND s.partition = t.partition AND s.is_held) AS has_held
       FROM (SELECT u.*, (sum(u.byte_count) OVER (PARTITION BY u.log_id, u.partition ORDER BY u.id) - u.byte_count)
                         / 262144 AS batch
-              FROM taken u) t
+              FROM taken u
+             WHERE u.idempotency_key IS NULL OR u.id IN (SELECT f.record_id FROM first_ones f)
+             ORDER BY u.log_id, u.partition, batch, u.id) t
      GROUP BY t.log_id, t.partition, t.batch
      ORDER BY t.log_id, t.partition, t.batch
   LOOP
-    _result := append(
-      _batch.log_id, NULL, _batch.partition, _batch.record_count, _batch.byte_count, false, false, 1, false,
-      NULL, NULL, NULL, NULL, _batch.payloads, _batch.keys, _batch.timestamps, NULL, NULL, NULL,
-      _batch.event_types, NULL, NULL, _batch.metadata, NULL, NULL, _headers => _batch.headers);
     log_id := _batch.log_id;
     partition := _batch.partition;
-    end_offset := _result.last_offset + 1;
-    record_count := _result.appended_count;
+    IF _batch.is_first AND NOT _are_locked THEN
+      is_held := _batch.has_held;
+      WHILE NOT is_held AND NOT pg_try_advisory_xact_lock(partition_lock_key(log_id, partition)) LOOP
+        is_held := _patience <= 0;
+        _patience := _patience - 1;
+        PERFORM pg_sleep(0.001) WHERE NOT is_held;
+      END LOOP;
+    END IF;
+    IF is_held THEN
+      -- Without their idempotency keys, which they have used.
+      INSERT INTO staged_records (xid, log_id, partition, is_held, id, byte_count, created_at, key, payload, event_type,
+                                  metadata, headers) OVERRIDING SYSTEM VALUE
+      SELECT pg_current_xact_id(), _batch.log_id, _batch.partition, true, r.*
+        FROM unnest(_batch.ids, _batch.sizes, _batch.timestamps, _batch.keys, _batch.payloads, _batch.event_types,
+                    _batch.metadata, _batch.headers) r;
+      end_offset := NULL;
+      record_count := 0;
+    ELSE
+      _result := append(
+        log_id, NULL, partition, _batch.record_count, _batch.byte_count, false, false, 1, false,
+        NULL, NULL, NULL, NULL, _batch.payloads, _batch.keys, _batch.timestamps, NULL, NULL, NULL,
+        _batch.event_types, NULL, NULL, _batch.metadata, NULL, NULL, _headers => _batch.headers);
+      end_offset := _result.last_offset + 1;
+      record_count := _result.appended_count;
+    END IF;
     RETURN NEXT;
   END LOOP;
 END

@@ -64,6 +64,17 @@ with Session() as one, Session() as two, Session() as drainer:
     equal(drainer.run(held), "", "and_none_is_held_any_more")
     ok(drainer.run(LOG.format("t")).endswith("second held x1 x2"), "in_order")
 
+    # Large enough for several rows, all of which stay behind.
+    psql(create_topic("full", "_partitions => 1"))
+    one.run("BEGIN; SELECT publish_now('full', 'k', 'held')")
+    psql("""SELECT pgcursus.publish('full', n, repeat('x', 200000), NULL, 'e', 'm', 'epoch', '{"h": "v"}', (n % 3)::text)
+              FROM generate_series(1, 4) n""")
+    drainer.run(DRAIN)
+    one.run("ROLLBACK")
+    drainer.run(held)
+    equal(drainer.run("SELECT text_of(key), length(payload), event_type, metadata, timestamp = 'epoch', headers FROM read('full', 0)"),
+          "\n".join(f'{n}|200000|e|m|t|{{"h": "v"}}' for n in (1, 2, 3)), "held_records_keep_all_they_have_and_come_once")
+
     # At once, in the order of everybody.
     one.run("BEGIN; SELECT * FROM publish_batch_now('t', ARRAY['order-123', 'b'], ARRAY['n1', 'n2'])")
     two.send("SELECT count(*) FROM publish_batch_now('t', ARRAY['b', 'order-123'], ARRAY['n3', 'n4'])")

@@ -28,6 +28,9 @@ SELECT is(forget_published_keys(0)::text, '(3,f)', 'and_then_forgotten');
 SELECT publish('u', 6, 6, idempotency_key => 'a') \g /dev/null
 SELECT is(pg_temp.drain(), 1::bigint, 'so_that_it_may_come_again');
 
+SELECT publish('u', n, n, idempotency_key => 'a') FROM generate_series(1, 2001) n \g /dev/null
+SELECT is((SELECT bool_or(d.more) FROM drain_staged_records() d), true, 'a_step_of_nothing_but_repetitions_is_not_the_last');
+
 -- Topics that are not what they were.
 SELECT publish('u', 7, 7), publish('t', 8, 8, 0) \g /dev/null
 SELECT count(*) FROM truncate_topic('u', NULL) \g /dev/null
