@@ -14,7 +14,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _from        transaction_cleanup := (SELECT c FROM transaction_cleanup c);
+  _from        transaction_cleanup := (SELECT c FROM latest_cleanup() c);
   _overdue     record;
   _transaction transaction_states;
   _answer      transaction_answer;

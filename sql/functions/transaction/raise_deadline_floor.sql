@@ -22,7 +22,7 @@ DECLARE
   _last    transaction_cleanup;
   _floor   timestamptz := '-infinity'::timestamptz;
 BEGIN
-  SELECT c.* INTO _last FROM transaction_cleanup c;
+  SELECT c.* INTO _last FROM latest_cleanup() c;
   IF _last.looked_by = pg_backend_pid() AND _last.looked_at <= _now THEN
     IF _last.writers && _writers THEN
       RETURN;
