@@ -13,14 +13,17 @@
 --   value_json  the value as JSON; NULL: it is none
 CREATE OR REPLACE VIEW pgcursus.kv WITH (security_barrier) AS
 SELECT b.name AS bucket,
-       convert_from(coalesce(e.whole_key, e.key), 'UTF8') AS key,
-       e.value,
+       convert_from(c.key, 'UTF8') AS key,
+       c.value,
        e.revision,
        e.created_at,
-       pgcursus.text_of(e.value) AS value_text,
-       pgcursus.json_of(e.value) AS value_json
+       pgcursus.text_of(c.value) AS value_text,
+       pgcursus.json_of(c.value) AS value_json
   FROM pgcursus.kv_buckets b
   JOIN pgcursus.kv_entries e USING (bucket_id)
+ CROSS JOIN LATERAL (  -- records.sql says why
+   SELECT CASE WHEN b.bucket_id = e.bucket_id THEN coalesce(e.whole_key, e.key) END AS key,
+          CASE WHEN b.bucket_id = e.bucket_id THEN e.value END AS value) c
  WHERE pgcursus.sql_may_read('_kv_' || b.name, 'open', NULL)
    AND e.operation = 0
    AND (b.ttl IS NULL OR e.created_at > statement_timestamp() - b.ttl)

@@ -29,7 +29,16 @@
 --   batch_offset       of the first record that was appended with it; its own offset once its row has been merged
 CREATE OR REPLACE VIEW pgcursus.records WITH (security_barrier) AS
 WITH retained AS NOT MATERIALIZED (
-  SELECT t.name AS topic, r.*
+  -- Comparisons pass the barrier, and EXPLAIN ANALYZE counts what they let through. So what a record says depends on the
+  -- row of its topic, and cannot be looked at before that has been let through.
+  SELECT t.name AS topic, r.partition, r.base_offset, r."offset", r."timestamp", r.appended_at, r.producer_id,
+         r.producer_epoch, r.sequence, r.transaction_state, r.is_control, r.schema_version, r.aggregate_version,
+         r.is_merged, r.row_appended_at,
+         CASE WHEN t.log_id = r.log_id THEN r.key END AS key,
+         CASE WHEN t.log_id = r.log_id THEN r.payload END AS payload,
+         CASE WHEN t.log_id = r.log_id THEN r.event_type END AS event_type,
+         CASE WHEN t.log_id = r.log_id THEN r.metadata END AS metadata,
+         CASE WHEN t.log_id = r.log_id THEN r.headers END AS headers
     FROM pgcursus.record_rows r
     JOIN pgcursus.topic_definitions t USING (log_id)
     JOIN pgcursus.partition_states p

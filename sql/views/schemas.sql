@@ -20,7 +20,7 @@ SELECT v.subject::text AS subject,
                     WHERE n.subject = v.subject AND n.version > v.version AND NOT n.is_deleted) AS is_latest,
        v.schema_id,
        t.schema_type,
-       t.schema_text,
+       CASE WHEN v.schema_id = t.schema_id THEN t.schema_text END AS schema_text,  -- records.sql says why
        r.refers_to,
        v.registered_at,
        t.guid

@@ -15,7 +15,8 @@
 --   log_id            the topic's
 CREATE OR REPLACE VIEW pgcursus.streams WITH (security_barrier) AS
 SELECT t.name AS topic,
-       coalesce(b.keys[v.record_offset - v.base_offset + 1], v.stream_key) AS aggregate,
+       CASE WHEN t.log_id = v.log_id  -- records.sql says why
+            THEN coalesce(b.keys[v.record_offset - v.base_offset + 1], v.stream_key) END AS aggregate,
        v.version,
        v.partition,
        b.appended_at AS last_event_at,

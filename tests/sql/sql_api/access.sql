@@ -92,5 +92,25 @@ SELECT count(*) FROM pgcursus.records WHERE public.peek(key) \g /dev/null
 SELECT count(*) FROM pgcursus.streams WHERE public.peek(aggregate) \g /dev/null
 RESET ROLE;
 SELECT is(current_setting('test.seen'), ' k k k k k k', 'conditions_see_readable_records_only');
+
+-- Comparisons do pass a security barrier, and EXPLAIN ANALYZE tells how many rows they let through.
+SELECT publish_now('closed', 'secret', 'secret', NULL, 'secret', 'secret'), append_stream('closed', 'secret', 1, 'e', 'x'),
+       create_bucket('open'), kv_put('open', 'k', 'v'), create_bucket('closed'), kv_put('closed', 'secret', 'secret'),
+       add_acl_entries('{topic}', '{_kv_closed}', '{literal}', '{User:somebody}', '{*}', '{all}', '{allow}') \g /dev/null
+CREATE FUNCTION pg_temp.counted(_query text, _guess text) RETURNS jsonb LANGUAGE plpgsql
+SET role = test_user SET enable_nestloop = off SET enable_mergejoin = off SET jit = off
+SET join_collapse_limit = 1 SET from_collapse_limit = 1
+AS $$
+DECLARE
+  _plan jsonb;
+BEGIN
+  EXECUTE format('EXPLAIN (ANALYZE, FORMAT JSON) SELECT FROM pgcursus.%s = %L', _query, _guess) INTO _plan;
+  RETURN jsonb_path_query_array(_plan, 'strict $.**."Actual Rows"');
+END
+$$;
+SELECT is(pg_temp.counted(q, 'secret'), pg_temp.counted(q, 'wrong'), 'a_guess_is_not_confirmed: ' || q)
+  FROM unnest(ARRAY['records WHERE key', 'records WHERE payload', 'records WHERE payload_text', 'records WHERE metadata',
+                    'records WHERE event_type', 'streams WHERE aggregate', 'kv WHERE key', 'kv WHERE value',
+                    'kv WHERE value_text']) q;
 SELECT * FROM finish();
 ROLLBACK;
