@@ -53,7 +53,10 @@ BEGIN
     RETURNING p.* INTO _pass;
   END IF;
   -- An append that the queries below do not see has one of these locks, or comes after _now and knows of the pause.
-  _held := ARRAY(SELECT l.classid::bigint << 32 | l.objid::bigint FROM pg_locks l WHERE l.locktype = 'advisory');
+  _held := ARRAY(SELECT l.classid::bigint << 32 | l.objid::bigint
+                   FROM pg_locks l
+                  WHERE l.locktype = 'advisory'
+                    AND l.database = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database()));
   IF _pass.due_at IS NULL THEN
     OPEN _places NO SCROLL FOR
     SELECT NULL::timestamptz AS due_at, p.log_id, p.partition, n.*
