@@ -51,23 +51,30 @@ DECLARE
 BEGIN
   SET LOCAL ROLE NONE;
   FOR _trigger IN
-    SELECT t.tgrelid::regclass AS source, replace(t.tgname, 'pgcursus_', 'pgcursus_collect_') AS name, t.tgenabled,
-           split_part(t.tgname, '_', 2) AS event,
+    SELECT t.tgrelid::regclass AS source, c.relnamespace::regnamespace, c.relowner, t.tgenabled IN ('A', 'R') AS is_for_replicas,
+           -- Triggers fire in the order of their names.
+           CASE WHEN t.tgname < 'pgcursus_d' THEN '0_' ELSE '' END || 'pgcursus_collect_' || t.oid AS name,
+           CASE t.tgtype WHEN 4 THEN 'insert' WHEN 8 THEN 'delete' ELSE 'update' END AS event,
            (SELECT string_agg(quote_literal(convert_from(decode(a.hex[1], 'hex'), getdatabaseencoding())), ', ' ORDER BY a.place)
               FROM regexp_matches(encode(t.tgargs, 'hex'), '((?:..)*?)00', 'g') WITH ORDINALITY AS a (hex, place)) AS arguments
       FROM pg_trigger t
       JOIN pg_class c ON c.oid = t.tgrelid AND c.relpersistence <> 't'
-     WHERE t.tgfoid = to_regprocedure('pgcursus.publish_rows()') AND t.tgname ~ '^pgcursus_(insert|update|delete)_'
+     WHERE t.tgfoid = to_regprocedure('pgcursus.publish_rows()') AND t.tgtype IN (4, 8, 16)
+       AND 'changed_rows' IN (t.tgoldtable, t.tgnewtable)
   LOOP
-    IF NOT has_table_privilege(_trigger.source, 'TRIGGER') THEN
+    IF _trigger.is_for_replicas AND NOT pg_has_role(_trigger.relowner, 'USAGE') THEN
       RAISE EXCEPTION USING ERRCODE = 'insufficient_privilege',
-        MESSAGE = format('the outbox of %1$s needs another trigger: let its owner GRANT TRIGGER ON %1$s TO %2$I',
-                         _trigger.source, session_user);
+        MESSAGE = format('the outbox of %s needs another trigger that fires on replicas: migrate as a member of %s',
+                         _trigger.source, _trigger.relowner::regrole);
+    ELSIF NOT (has_table_privilege(_trigger.source, 'TRIGGER') AND has_schema_privilege(_trigger.relnamespace, 'USAGE')) THEN
+      RAISE EXCEPTION USING ERRCODE = 'insufficient_privilege',
+        MESSAGE = format('the outbox of %1$s needs another trigger: GRANT TRIGGER ON %1$s TO %2$I;'
+                         ' GRANT USAGE ON SCHEMA %3$s TO %2$I', _trigger.source, session_user, _trigger.relnamespace);
     END IF;
     EXECUTE format('CREATE TRIGGER %I AFTER %s ON %s REFERENCING %s TABLE AS changed_rows'
                    ' FOR EACH STATEMENT EXECUTE FUNCTION pgcursus.collect_rows(%s)', _trigger.name, _trigger.event,
                    _trigger.source, CASE _trigger.event WHEN 'delete' THEN 'OLD' ELSE 'NEW' END, _trigger.arguments);
-    IF _trigger.tgenabled IN ('A', 'R') THEN
+    IF _trigger.is_for_replicas THEN
       EXECUTE format('ALTER TABLE %s ENABLE ALWAYS TRIGGER %I', _trigger.source, _trigger.name);
     END IF;
   END LOOP;

@@ -12,10 +12,23 @@ RETURNS trigger
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 SET bytea_output = hex
+SET debug_print_plan = off  -- it would show the rows to whoever asks for it
 AS $$
 DECLARE
   _rows json;
 BEGIN
+  -- Where no second trigger takes them away, the role could see them, which may not be allowed to read the table.
+  IF EXISTS (
+    SELECT
+      FROM pg_trigger t
+     WHERE t.tgrelid = TG_RELID AND t.tgname = TG_NAME
+       AND NOT EXISTS (SELECT
+                         FROM pg_trigger o
+                        WHERE (o.tgrelid, o.tgtype, o.tgargs) = (t.tgrelid, t.tgtype, t.tgargs) AND o.tgname > t.tgname
+                          AND o.tgenabled IN ('A', CASE current_setting('session_replication_role')
+                                                   WHEN 'replica' THEN 'R' ELSE 'O' END::"char"))) THEN
+    RETURN NULL;
+  END IF;
   SELECT json_agg(CASE WHEN TG_OP = 'DELETE'
                        THEN json_build_object(TG_ARGV[1], r.content -> TG_ARGV[1], TG_ARGV[3], r.content -> TG_ARGV[3])
                        ELSE r.content END)

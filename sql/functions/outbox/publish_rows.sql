@@ -11,6 +11,7 @@ CREATE OR REPLACE FUNCTION pgcursus.publish_rows()
 RETURNS trigger
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
+SET debug_print_plan = off  -- it would show the rows to whoever asks for it
 AS $$
 DECLARE
   _key_kind     CONSTANT text := outbox_column_kind(TG_RELID, TG_ARGV[1]);
@@ -19,7 +20,16 @@ DECLARE
   _collected    CONSTANT json := nullif(current_setting(_setting, true), '')::json;
   _rows         record;
 BEGIN
-  IF _collected IS NULL THEN
+  -- Anybody can write the setting: it counts only behind the first trigger.
+  IF _collected IS NULL OR EXISTS (
+    SELECT
+      FROM pg_trigger t
+     WHERE t.tgrelid = TG_RELID AND t.tgname = TG_NAME
+       AND NOT EXISTS (SELECT
+                         FROM pg_trigger o
+                        WHERE (o.tgrelid, o.tgtype, o.tgargs) = (t.tgrelid, t.tgtype, t.tgargs) AND o.tgname < t.tgname
+                          AND o.tgenabled IN ('A', CASE current_setting('session_replication_role')
+                                                   WHEN 'replica' THEN 'R' ELSE 'O' END::"char"))) THEN
     RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
       MESSAGE = format('table %s lacks one of the triggers that publish it', TG_RELID::regclass),
       HINT = 'Call pgcursus.outbox() for it again.';

@@ -202,8 +202,13 @@ early = fresh("early")
 migrate(early)
 psql(create_topic("t0", "_partitions => 1") + """;
     CREATE TABLE "it's" ("größe 0" int PRIMARY KEY);
-    SELECT pgcursus.outbox('"it''s"', 't0', events => '{insert,delete}');
-    DROP FUNCTION pgcursus.collect_rows CASCADE;
+    CREATE TRIGGER renamed AFTER INSERT ON "it's" REFERENCING NEW TABLE AS changed_rows
+      EXECUTE FUNCTION pgcursus.publish_rows('t0', 'größe 0', '', '');
+    CREATE TRIGGER also_renamed AFTER DELETE ON "it's" REFERENCING OLD TABLE AS changed_rows
+      EXECUTE FUNCTION pgcursus.publish_rows('t0', 'größe 0', '', '');
+    CREATE VIEW obstacle AS SELECT 1;
+    CREATE TRIGGER pgcursus_insert_x AFTER INSERT ON obstacle EXECUTE FUNCTION pgcursus.publish_rows();
+    DROP FUNCTION pgcursus.collect_rows;
     CREATE ROLE publisher;
     GRANT USAGE ON SCHEMA pgcursus TO publisher;
     GRANT EXECUTE ON FUNCTION pgcursus.publish(text, anycompatible, text, int, text, text, timestamptz, jsonb, text) TO publisher;
@@ -213,6 +218,11 @@ migrate(early)
 psql("""INSERT INTO "it's" VALUES (7); DELETE FROM "it's"; SET ROLE publisher; SELECT pgcursus.publish('t0', 8, 'x')""", early)
 equal(psql("SELECT pgcursus.text_of(key), pgcursus.text_of(payload) FROM pgcursus.staged_records ORDER BY id", early),
       '7|{"größe 0": 7}\n7|\n8|x', "earlier_outboxes_and_grants_go_on_working")
+with Session(early) as curious:
+    told = curious.run("""SET client_min_messages = log; SET debug_print_plan = on; SET debug_pretty_print = off;
+                          \\set VERBOSITY default
+                          INSERT INTO "it's" VALUES (123456)""")
+    ok("PLANNEDSTMT" in told and "49 50 51 52 53 54" not in " ".join(told.split()), "an_outbox_shows_no_rows_in_plans")
 
 # An installation that shared its roles gets its own.
 psql("CREATE ROLE pgcursus_apart_owner; ALTER SCHEMA pgcursus OWNER TO pgcursus_apart_owner", by_hand)

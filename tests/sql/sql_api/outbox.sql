@@ -68,7 +68,14 @@ SELECT is(pg_temp.published(), '1={"c": 1}', 'who_writes_cannot_slip_in_other_ro
 INSERT INTO pg_temp.stock VALUES (1), (2) ON CONFLICT (c) DO UPDATE SET c = 3;
 SELECT is(pg_temp.published(), '3={"c": 3}; 2={"c": 2}', 'one_statement_may_update_and_insert');
 SELECT format('DROP TRIGGER pgcursus_collect_insert_%s ON pg_temp.stock', left(md5('t'), 8)) \gexec
-SELECT throws_ok('INSERT INTO pg_temp.stock VALUES (4)', '55000', NULL, 'half_an_outbox_loses_nothing_in_silence');
+SELECT set_config('pgcursus.rows_' || md5('t'), '[{"c": 666}]', true) \g /dev/null
+SELECT throws_ok('INSERT INTO pg_temp.stock VALUES (4)', '55000', NULL, 'half_an_outbox_takes_nobody_s_word');
+SELECT format('ALTER TRIGGER pgcursus_update_%s ON pg_temp.stock RENAME TO renamed', left(md5('t'), 8)) \gexec
+ALTER TABLE pg_temp.stock DISABLE TRIGGER renamed;
+UPDATE pg_temp.stock SET c = c + 770;
+SELECT unalike(current_setting('pgcursus.rows_' || md5('t')), '%773%', 'the_other_half_leaves_no_rows_to_be_seen');
+SELECT remove_outbox('pg_temp.stock', 't') \g /dev/null
+SELECT is((SELECT count(*) FROM pg_trigger t WHERE t.tgrelid = 'pg_temp.stock'::regclass), 0::bigint, 'names_do_not_matter');
 
 -- Who may do it.
 CREATE FUNCTION pg_temp.refusal_of(_role text, _call text) RETURNS text LANGUAGE plpgsql AS $$
