@@ -89,8 +89,7 @@ with Session() as first, Session() as second, Session() as janitor, Session() as
     for what, query in {"the_end": f"SELECT end_offset FROM partition_ends(ARRAY[{log}]::bigint[], '{{0}}')",
                         "a_fetch": f"SELECT end_offset FROM fetch_batches({log}, 0, 5000, 10, 1000)",
                         "an_append": "SELECT publish_now('old', NULL, 'x', 0)"}.items():
-        # A plan may be made anew, which reads the catalogue.
-        touched = min(pages(observer, query) for _ in range(3))
+        touched = pages(observer, query)
         ok(touched < 60, f"{what}_does_not_walk_over_what_is_gone", touched)
     first.run("COMMIT")
 
