@@ -33,7 +33,7 @@ BEGIN
           ON CONFLICT DO NOTHING
       RETURNING record_id
     )
-    -- The arrays have the order of the subquery: to sort for each of them would cost more than all the rest.
+    -- The arrays have the order of the subquery, so that there is one sort and not one for each.
     SELECT t.log_id, t.partition, t.batch = 0 AS is_first, count(*)::int AS record_count,
            sum(coalesce(octet_length(t.payload), 0) + coalesce(octet_length(t.key), 0))::int AS byte_count,
            array_agg(t.id) AS ids, array_agg(t.byte_count) AS sizes, array_agg(t.payload) AS payloads,
