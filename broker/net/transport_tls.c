@@ -171,12 +171,6 @@ static void refuse_renegotiation(struct tls_state *tls) {
   if (tls->renegotiates && !tls->has_failed) report_failure(tls, "renegotiation is not allowed");
 }
 
-static void note_progress(struct tls_state *tls) {
-  if (tls->is_secure || !SSL_is_init_finished(tls->ssl)) return;
-  tls->is_secure = true;
-  count_handshake("ok");
-}
-
 /* Refuses a client without TLS by its first byte. OpenSSL would wait for five and then speak of a
  * wrong version number. */
 static void look_at_beginning(struct tls_state *tls, int fd) {
@@ -208,7 +202,6 @@ static ssize_t tls_read(int fd, void *state, void *data, size_t length) {
   do {
     ERR_clear_error();
     int result = SSL_read_ex(tls->ssl, (uint8_t *)data + total, length - total, &count);
-    note_progress(tls);
     if (result != 1) {
       tls->read_needs_write = note_result(tls, result) == SSL_ERROR_WANT_WRITE;
       count = 0;
@@ -258,7 +251,6 @@ static ssize_t tls_write(int fd, void *state, const struct iovec *parts, size_t 
     size_t written = 0;
     ERR_clear_error();
     int result = SSL_write_ex(tls->ssl, record.data, record.length, &written);
-    note_progress(tls);
     if (result != 1) {
       tls->write_needs_read = note_result(tls, result) == SSL_ERROR_WANT_READ;
       break;
@@ -359,6 +351,12 @@ static void on_event(const SSL *ssl, int where, int value) {
   struct tls_state *tls = SSL_get_app_data(ssl);
   if (where == SSL_CB_WRITE_ALERT && (value & 0xff) == SSL_AD_NO_RENEGOTIATION) {
     tls->renegotiates = true;
+  }
+  /* Only here is it certain: the call that ends the handshake goes on to the first record, and
+   * after a bad one OpenSSL no longer says that the handshake was done. */
+  if (where == SSL_CB_HANDSHAKE_DONE && !tls->is_secure) {
+    tls->is_secure = true;
+    count_handshake("ok");
   }
 }
 

@@ -268,7 +268,8 @@ def test_a_health_check_that_connects_and_goes_is_not_logged(tls_broker):
 class InMemory:
     """A TLS client whose records pass through our hands."""
 
-    def __init__(self, broker, context):
+    def __init__(self, broker, context, hasty=False):
+        """`hasty`: the end of the handshake goes with the first record."""
         self.sock = raw_socket(broker)
         self.incoming, self.outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
         self.tls = context.wrap_bio(self.incoming, self.outgoing, server_hostname="localhost")
@@ -279,7 +280,8 @@ class InMemory:
             except ssl.SSLWantReadError:
                 self.sock.sendall(self.outgoing.read())
                 self.incoming.write(self.sock.recv(65536))
-        self.sock.sendall(self.outgoing.read())
+        if not hasty:
+            self.sock.sendall(self.outgoing.read())
 
     def record_of(self, data):
         self.tls.write(data)
@@ -298,7 +300,7 @@ def test_a_close_inside_a_record_is_logged_with_its_peer(bystander, tls_broker, 
 
 
 def test_a_record_that_was_tampered_with_ends_its_connection(bystander, tls_broker, authority):
-    client = InMemory(tls_broker, context_for(authority))
+    client = InMemory(tls_broker, context_for(authority), hasty=True)
     name = client.sock.getsockname()
     record = bytearray(client.record_of(crs2.encode_frame(1, 46, 0, 0, crs2.negotiation_payload())))
     record[-1] ^= 1
