@@ -406,8 +406,10 @@ def test_whoever_sends_more_than_the_quota_waits(nodes, new_name):
         return answer["throttle_time_ms"]
 
     wait_until(lambda: send(50_000) > 0, what="the quota")
-    throttle, start = send(20_000), time.monotonic()
-    assert throttle >= 150
+    admin.call("metadata", 12, topics=[])  # that wait is over
+    start = time.monotonic()
+    throttle = send(200_000)
+    assert throttle >= 900
     admin.call("metadata", 12, topics=[])
     assert time.monotonic() - start >= throttle / 1000 - 0.01
     admin.call("alter_client_quotas", 1, entries=[{"entity": entity, "ops": [{"key": "producer_byte_rate", "remove": True}]}])

@@ -8,6 +8,7 @@ Prints what happened and `N passed, N failed`. README.md says more.
 """
 
 import collections
+import threading
 import time
 
 import queue_rules as rules
@@ -74,6 +75,7 @@ class Hand(Party):
     """A worker: takes, works for a moment, acknowledges; now and then gives some back, or walks away."""
 
     worker = None
+    sleeper = threading.Lock()
 
     def join(self):
         self.worker = Worker(self.connection, GROUP, TOPIC)
@@ -97,11 +99,18 @@ class Hand(Party):
                 runs = [(partition, offsets[0], offsets[-1], [outcome])]
 
             def work():
+                self.worker.connection = self.connection
                 error = self.worker.settle(*runs)[partition]
                 if error:
                     raise Refused(error)
 
             self.attempt("ACK" if outcome == ACCEPT else "RELEASE", work, jobs=own)
+
+    def oversleep(self, jobs):
+        """Acknowledges what others have been given since, until that is refused. Chance alone does not bring it about in a short run."""
+        while not was_anybody_late(self.world) and not self.world.stopping.wait(0.2):
+            self.settle({place: jobs[place] for take in self.world.history.of("TAKE")
+                         for place in take.jobs.keys() & jobs.keys() if take.jobs[place] > jobs[place]}, ACCEPT)
 
     def run(self):
         while not self.world.stopping.is_set():
@@ -114,7 +123,9 @@ class Hand(Party):
             if taken.outcome != "OK" or not taken.jobs:
                 continue
             luck = self.random.random()
-            if luck < 0.03:  # with what it has
+            if self.sleeper.acquire(blocking=False):  # the first that gets any
+                self.oversleep(taken.jobs)
+            elif luck < 0.03:  # with what it has
                 self.drop()
                 self.worker = None
             elif luck < 0.1:
@@ -127,13 +138,17 @@ class Hand(Party):
         self.drop()
 
 
+def was_anybody_late(world):
+    return bool(world.history.of("ACK", outcome=16))
+
+
 def work(world):
     with world.nodes[0].client() as client:
         client.call("CREATE", topic=TOPIC, partitions=PARTITIONS)
     hands, producer = [Hand(world, f"w{n}") for n in range(world.options.workers)], Producer(world, "p")
     threads, producing = world.start([hand.run for hand in hands]), world.start([producer.run])
     aging = world.start([lambda: age(world)])
-    world.torment(lambda: len(world.kills) == 3, ["nodes", "sessions", "connections"])
+    world.torment(lambda: len(world.kills) == 3 and was_anybody_late(world), ["nodes", "sessions", "connections"])
     world.join(producing)
     left = lambda: harness.sql(world.dsn, f"SELECT sum(lag) FROM pgcursus.group_lag WHERE topic = '{TOPIC}'")
 
@@ -172,7 +187,7 @@ def age(world):
 
 def check_volume(world, places):
     assert len(places) >= world.options.records, len(places)
-    assert world.history.of("ACK", outcome=16), "nobody was late"
+    assert was_anybody_late(world), "nobody was late"
     assert len(world.kills) == 3, world.kills
 
 
