@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/buffer.h"
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/report.h"
@@ -280,43 +281,66 @@ static bool apply_migration(struct migration *migration, const struct embedded_f
              values, 3);
 }
 
+/* In a pipeline: there are hundreds, each a statement, and publishers wait for the migrations'
+ * locks meanwhile. */
+static bool apply_functions(struct migration *migration) {
+  PGconn *pg = migration->pg;
+  bool is_sent = PQenterPipelineMode(pg);
+  for (size_t i = 0; is_sent && i < embedded_function_count; i++) {
+    is_sent = PQsendQueryParams(pg, embedded_functions[i].text, 0, NULL, NULL, NULL, NULL, 0);
+  }
+  if (!is_sent || !PQpipelineSync(pg)) return fail_with(migration, "sending the functions", NULL);
+  bool done = true;
+  for (size_t i = 0; i < embedded_function_count; i++) {
+    PGresult *result = PQgetResult(pg);
+    if (done && PQresultStatus(result) != PGRES_COMMAND_OK) {
+      done = fail_with(migration, embedded_functions[i].name, result);
+    }
+    PQclear(result);
+    PQclear(PQgetResult(pg)); /* the statement's end */
+  }
+  PQclear(PQgetResult(pg)); /* the pipeline's */
+  PQexitPipelineMode(pg);   /* if that fails, so does the next statement */
+  return done;
+}
+
 static bool is_view(const struct embedded_file *file) {
   return strncmp(file->name, "views/", 6) == 0;
 }
 
-static bool apply_file(struct migration *migration, const struct history *history,
-                       const struct embedded_file *file, bool all_views) {
-  char checksum[SCHEMA_CHECKSUM_SIZE];
-  schema_file_checksum(file, checksum);
-  const char *const values[] = {file->name, checksum};
-  /* Replacing a view waits for those who read it, a pg_dump for instance: only when it must be. */
-  bool is_done = file == &embedded_roles || file == &embedded_grants ||
-                 (is_view(file) && !all_views && file_is_applied(history, file));
-  return (is_done || execute_file(migration, file)) &&
-         record(migration, "INSERT INTO pgcursus.schema_files (name, checksum) VALUES ($1, $2)",
-                values, 2);
-}
-
-static bool apply_files(struct migration *migration, const struct history *history,
-                        bool all_views) {
-  if (!execute(migration,
-               "SET LOCAL check_function_bodies = off; DELETE FROM pgcursus.schema_files",
-               "replacing functions and views")) {
-    return false;
-  }
-  for (size_t i = 0; i < schema_current_count(); i++) {
-    if (!apply_file(migration, history, schema_current_file(i), all_views)) return false;
+/* Replacing a view waits for those who read it, a pg_dump for instance: only when it must be. */
+static bool apply_views(struct migration *migration, const struct history *history, bool all) {
+  for (size_t i = 0; i < embedded_view_count; i++) {
+    const struct embedded_file *file = &embedded_views[i];
+    if (is_view(file) && !all && file_is_applied(history, file)) continue;
+    if (!execute_file(migration, file)) return false;
   }
   return true;
 }
 
+static bool apply_files(struct migration *migration, const struct history *history,
+                        bool all_views) {
+  static const char what[] = "replacing functions and views";
+  char *applied = schema_current_history();
+  bool done = execute(migration, "SET LOCAL check_function_bodies = off", what) &&
+              apply_functions(migration) && apply_views(migration, history, all_views) &&
+              execute(migration, applied, what);
+  free(applied);
+  return done;
+}
+
 static bool apply_grants(struct migration *migration) {
   PGresult *missing = query(migration, embedded_grants.text, embedded_grants.name);
-  for (int row = 0; row < PQntuples(missing) && migration->error[0] == '\0'; row++) {
-    execute(migration, PQgetvalue(missing, row, 0), embedded_grants.name);
+  if (missing == NULL) return false;
+  struct buffer sql = {0};
+  for (int row = 0; row < PQntuples(missing); row++) {
+    buffer_append_format(&sql, "%s;\n", PQgetvalue(missing, row, 0));
   }
+  buffer_append_u8(&sql, '\0');
   PQclear(missing);
-  return migration->error[0] == '\0';
+  bool done = execute(migration, (const char *)sql.data, embedded_grants.name);
+  buffer_release(&sql);
+  return done;
 }
 
 static bool is_missing(const struct history *history, const struct embedded_file *file) {

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/buffer.h"
+
 void schema_file_checksum(const struct embedded_file *file, char checksum[SCHEMA_CHECKSUM_SIZE]) {
   unsigned char digest[EVP_MAX_MD_SIZE];
   unsigned length = 0;
@@ -32,4 +34,19 @@ const struct embedded_file *schema_current_file(size_t index) {
   if (index < embedded_function_count) return &embedded_functions[index];
   index -= embedded_function_count;
   return index < embedded_view_count ? &embedded_views[index] : &embedded_grants;
+}
+
+char *schema_current_history(void) {
+  struct buffer sql = {0};
+  buffer_append_text(&sql,
+                     "DELETE FROM pgcursus.schema_files;\n"
+                     "INSERT INTO pgcursus.schema_files (name, checksum) VALUES");
+  for (size_t i = 0; i < schema_current_count(); i++) {
+    const struct embedded_file *file = schema_current_file(i);
+    char checksum[SCHEMA_CHECKSUM_SIZE];
+    schema_file_checksum(file, checksum);
+    buffer_append_format(&sql, "%s\n  ('%s', '%s')", i ? "," : "", file->name, checksum);
+  }
+  buffer_append(&sql, ";", sizeof ";");
+  return (char *)sql.data;
 }

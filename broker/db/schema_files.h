@@ -25,4 +25,7 @@ int schema_newest_version(void);
 size_t schema_current_count(void);
 const struct embedded_file *schema_current_file(size_t index);
 
+/* The statements that note these files as applied. The caller frees them. */
+char *schema_current_history(void);
+
 #endif

@@ -3,6 +3,7 @@
 #include "db/schema_script.h"
 
 #include <stdbool.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "db/schema_files.h"
@@ -88,17 +89,18 @@ static void print_grants(FILE *out) {
           length, text);
 }
 
-static void print_history(FILE *out) {
-  fputs(
-      "\nDELETE FROM pgcursus.schema_files;\n"
-      "INSERT INTO pgcursus.schema_files (name, checksum) VALUES",
-      out);
+/* In one block, which is one round trip: the migrations' locks are held meanwhile. */
+static void print_current_files(FILE *out) {
+  fputs("\nDO " BLOCK_QUOTE "\nBEGIN\n", out);
   for (size_t i = 0; i < schema_current_count(); i++) {
-    char checksum[SCHEMA_CHECKSUM_SIZE];
-    schema_file_checksum(schema_current_file(i), checksum);
-    fprintf(out, "%s\n  ('%s', '%s')", i ? "," : "", schema_current_file(i)->name, checksum);
+    const struct embedded_file *file = schema_current_file(i);
+    if (file == &embedded_roles || file == &embedded_grants) continue;
+    print_title(out, file);
+    fputs(file->text, out);
   }
-  fputs(";\n", out);
+  char *history = schema_current_history();
+  fprintf(out, "\n%s\nEND\n" BLOCK_QUOTE ";\n", history);
+  free(history);
 }
 
 void schema_script_print(FILE *out) {
@@ -109,13 +111,7 @@ void schema_script_print(FILE *out) {
   fputs(as_owner, out);
   for (size_t i = 0; i < embedded_migration_count; i++)
     print_migration(out, &embedded_migrations[i]);
-  for (size_t i = 0; i < schema_current_count(); i++) {
-    const struct embedded_file *file = schema_current_file(i);
-    if (file == &embedded_roles || file == &embedded_grants) continue;
-    print_title(out, file);
-    fputs(file->text, out);
-  }
+  print_current_files(out);
   print_grants(out);
-  print_history(out);
   fputs(end, out);
 }

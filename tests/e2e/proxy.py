@@ -4,6 +4,8 @@ import contextlib
 import socket
 import threading
 
+READY_IN_TRANSACTION = b"Z\0\0\0\5T"  # PostgreSQL has answered, and waits for more
+
 
 class Proxy:
     """Forwards TCP connections of 127.0.0.1 to PostgreSQL until it is told what to lose."""
@@ -13,6 +15,7 @@ class Proxy:
         self.connect, self.sockets, self.is_mute, self.trigger = connect, set(), False, None
         self.losses = set()  # an event a connection: its answers do not arrive any more
         self.triggered = threading.Event()
+        self.round_trips = 0  # within transactions
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.port = self.listener.getsockname()[1]
         threading.Thread(target=self._accept, daemon=True).start()
@@ -68,6 +71,8 @@ class Proxy:
                     self.trigger, self.is_mute = None, True
                     lost.set()
                     self.triggered.set()
+                if not watched:
+                    self.round_trips += data.count(READY_IN_TRANSACTION)
                 if watched or not lost.is_set():
                     target.sendall(data)
         for one in (source, target):

@@ -7,21 +7,24 @@ public.obstacle makes its last function fail.
 
 import lzma
 import os
+import re
 import shutil
+import socket
 import subprocess
 
 import pytest
 
 import populated
 from crs2client import Batch, Record
-from harness import BROKER, ROOT, SANITIZED, SANITIZER_REPORT, SLOWNESS, Load, sql
+from harness import BROKER, ROOT, SANITIZED, SANITIZER_REPORT, SLOWNESS, Load, dsn_with, sql
+from proxy import Proxy
 
 PREVIOUS = ROOT / "tests" / "vectors" / "schema-19.sql.xz"
 
 ADDED = {
     "migrations/9000_nothing.sql": "-- Only a later number.\n",
     "migrations/9001_column.sql": "ALTER TABLE pgcursus.record_batches ADD COLUMN later int;\n",
-    "functions/zz_last.sql": "SELECT 1 / (to_regclass('public.obstacle') IS NULL)::int;\n",
+    "functions/zz_last.sql": "DO $$ BEGIN ASSERT to_regclass('public.obstacle') IS NULL; END $$;\n",
     "functions/consume/partition_ends_later.sql":
         "CREATE OR REPLACE FUNCTION pgcursus.partition_ends(_log_ids bigint[], _partitions int[], _later int)"
         " RETURNS int LANGUAGE sql SECURITY DEFINER SET search_path = pgcursus, pg_catalog, pg_temp"
@@ -36,7 +39,7 @@ def later_release(scratch):
     for name, text in ADDED.items():
         (folder / name).write_text(text)
     body = folder / "functions" / "topic" / "list_topics.sql"
-    body.write_text(body.read_text() + "COMMENT ON FUNCTION pgcursus.list_topics IS 'later';\n")
+    body.write_text(body.read_text().replace("AS $$", "AS $$ -- later"))
     daemon = scratch / "pgcursusd-later"
     subprocess.run(["make", "-s", "-C", ROOT, f"SANITIZE={int(SANITIZED)}", "next-release", f"FOLDER={folder}",
                     f"OUTPUT={daemon}"], check=True, timeout=600)
@@ -75,6 +78,7 @@ def test_an_upgrade_is_all_or_nothing_and_old_nodes_go_on(start_broker, database
     load.verify(nodes[1])
     assert sql(database, "SELECT count(*), bool_and(has_function_privilege('pgcursus_broker', oid, 'EXECUTE'))"
                          " FROM pg_proc WHERE proname = 'partition_ends'") == [["2", "t"]]
+    assert sql(database, "SELECT prosrc LIKE '%-- later%' FROM pg_proc WHERE proname = 'list_topics'") == [["t"]]
     status, output = migrate(BROKER, database)
     assert status != 0 and "newer than this pgcursusd" in output
 
@@ -104,6 +108,24 @@ def test_an_upgrade_that_has_to_wait_for_a_dump_stops_nobody(start_broker, datab
     late = times[len(times) * 99 // 100]
     print(f"{len(times)} publishes, 99 % of them within {late * 1000:.0f} ms, all within {times[-1] * 1000:.0f} ms")
     assert late < 0.5 * SLOWNESS
+
+
+@pytest.mark.parametrize("way", ["migrate", "script"])
+def test_an_upgrade_holds_its_locks_for_few_round_trips(database, later_release, way):
+    """Publishers wait meanwhile, and the database may be some milliseconds away."""
+    assert migrate(BROKER, database)[0] == 0
+    sql(database, "REVOKE ALL ON ALL FUNCTIONS IN SCHEMA pgcursus FROM pgcursus_broker")  # as if they were new
+    port = int(re.search(r":(\d+)/", database).group(1))
+    with Proxy(lambda: socket.create_connection(("127.0.0.1", port))) as proxy:
+        distant = dsn_with(database, host="127.0.0.1", port=proxy.port, sslmode="disable")
+        if way == "migrate":
+            assert migrate(later_release, distant)[0] == 0
+            expected = len(list(ROOT.glob("sql/views/*.sql")))
+        else:
+            script = subprocess.run([later_release, "migrate", "--print"], check=True, capture_output=True).stdout
+            subprocess.run(["psql", "-Xq1", "-v", "ON_ERROR_STOP=1", "-f", "-", distant], input=script, check=True)
+            expected = len(list(ROOT.glob("sql/migrations/*.sql")))  # those that are passed over, before any lock
+    assert 0 < proxy.round_trips < expected + 25
 
 
 def restore_previous(cluster):
