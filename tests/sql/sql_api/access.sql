@@ -97,6 +97,9 @@ SELECT is(current_setting('test.seen'), ' k k k k k k', 'conditions_see_readable
 SELECT publish_now('closed', 'secret', 'secret', NULL, 'secret', 'secret'), append_stream('closed', 'secret', 1, 'e', 'x'),
        create_bucket('open'), kv_put('open', 'k', 'v'), create_bucket('closed'), kv_put('closed', 'secret', 'secret'),
        add_acl_entries('{topic}', '{_kv_closed}', '{literal}', '{User:somebody}', '{*}', '{all}', '{allow}') \g /dev/null
+SELECT register_schema(s, c.revision, 'AVRO', s, s::bytea, '{}', '{}', '{}')
+  FROM unnest('{open,secret}'::text[]) s, schemas_to_compare(s, NULL, NULL) c \g /dev/null
+SELECT add_acl_entries('{topic}', '{_schema_secret}', '{literal}', '{User:somebody}', '{*}', '{all}', '{allow}') \g /dev/null
 CREATE FUNCTION pg_temp.counted(_query text, _guess text) RETURNS jsonb LANGUAGE plpgsql
 SET role = test_user SET enable_nestloop = off SET enable_mergejoin = off SET jit = off
 SET join_collapse_limit = 1 SET from_collapse_limit = 1
@@ -111,6 +114,6 @@ $$;
 SELECT is(pg_temp.counted(q, 'secret'), pg_temp.counted(q, 'wrong'), 'a_guess_is_not_confirmed: ' || q)
   FROM unnest(ARRAY['records WHERE key', 'records WHERE payload', 'records WHERE payload_text', 'records WHERE metadata',
                     'records WHERE event_type', 'streams WHERE aggregate', 'kv WHERE key', 'kv WHERE value',
-                    'kv WHERE value_text']) q;
+                    'kv WHERE value_text', 'schemas WHERE schema_text']) q;
 SELECT * FROM finish();
 ROLLBACK;
