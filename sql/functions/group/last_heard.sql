@@ -8,7 +8,13 @@ CREATE OR REPLACE FUNCTION pgcursus.last_heard(_m pgcursus.group_members)
 RETURNS timestamptz
 LANGUAGE plpgsql STABLE
 AS $$
+DECLARE
+  _beat_at timestamptz;
 BEGIN
-  RETURN greatest(_m.last_heartbeat, (SELECT b.beat_at FROM last_beat(_m.group_id, _m.member_id) b));
+  SELECT b.beat_at INTO _beat_at FROM last_beat(_m.group_id, _m.member_id, _if_recent => true) b;
+  IF NOT FOUND THEN
+    SELECT b.beat_at INTO _beat_at FROM last_beat(_m.group_id, _m.member_id) b;
+  END IF;
+  RETURN greatest(_m.last_heartbeat, _beat_at);
 END
 $$;

@@ -9,10 +9,12 @@ RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  UPDATE member_beats b
-     SET beat_at = clock_timestamp()
-   WHERE b.group_id = _group_id AND b.member_id = _member
-     AND b.beat_at = (SELECT l.beat_at FROM last_beat(_group_id, _member) l);
+  UPDATE member_beats b SET beat_at = clock_timestamp()
+   WHERE b.ctid = (SELECT l.place FROM last_beat(_group_id, _member, _if_recent => true) l);
+  IF NOT FOUND THEN
+    UPDATE member_beats b SET beat_at = clock_timestamp()
+     WHERE b.ctid = (SELECT l.place FROM last_beat(_group_id, _member) l);
+  END IF;
   IF NOT FOUND THEN
     INSERT INTO member_beats (group_id, member_id, beat_at) VALUES (_group_id, _member, clock_timestamp());
   END IF;
