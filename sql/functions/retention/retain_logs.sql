@@ -22,6 +22,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
+SET enable_memoize = off  -- no partition comes twice
 SET jit = off
 SET plan_cache_mode = force_generic_plan
 AS $$

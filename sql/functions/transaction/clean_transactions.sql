@@ -27,7 +27,7 @@ DECLARE
 BEGIN
   done := 0;
   more := false;
-  SELECT c.* INTO _from FROM transaction_cleanup c FOR UPDATE SKIP LOCKED;
+  SELECT c.* INTO _from FROM transaction_cleanup c ORDER BY c.looked_at DESC LIMIT 1 FOR UPDATE SKIP LOCKED;
   IF NOT FOUND THEN
     RETURN;
   END IF;
@@ -63,7 +63,7 @@ BEGIN
                          JOIN partition_states q USING (log_id, partition)
                         WHERE x.transaction_id = s.transaction_id AND x.marker_offset >= q.earliest_offset)
         ON CONFLICT DO NOTHING;
-    UPDATE transaction_cleanup SET requests_done = _next;
+    UPDATE transaction_cleanup SET requests_done = _next WHERE looked_at = _from.looked_at;
     _from.requests_done := _next;
     more := _looked = _limit;
   END IF;
@@ -96,7 +96,7 @@ BEGIN
   END IF;
   DELETE FROM spent_transactions s WHERE s.transaction_id = ANY (_dead || _alive);
   UPDATE transaction_cleanup SET records_done = CASE WHEN _looked = _limit THEN _next ELSE 0 END
-   WHERE _looked = _limit OR records_done <> 0;
+   WHERE (_looked = _limit OR _from.records_done <> 0) AND looked_at = _from.looked_at;
   more := more OR _looked = _limit;
   IF NOT more THEN
     PERFORM raise_deadline_floor();

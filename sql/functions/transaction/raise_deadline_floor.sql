@@ -36,6 +36,7 @@ BEGIN
        AND t.deadline >= _last.deadline_floor AND t.deadline < _last.looked_at;
   END IF;
   UPDATE transaction_cleanup
-     SET (deadline_floor, looked_at, looked_by, writers) = (_floor, _now, pg_backend_pid(), _writers);
+     SET (deadline_floor, looked_at, looked_by, writers) = (_floor, _now, pg_backend_pid(), _writers)
+   WHERE looked_at = _last.looked_at;
 END
 $$;

@@ -60,6 +60,10 @@ with Session() as holder, Session() as node, Session() as other:
     early, late = pages_after(node, 500), pages_after(node, 2500)
     for name in early:
         ok(late[name] <= early[name] + 10, f"{name}_costs_no_more", f"{early[name]} pages at first, then {late[name]}")
+    early = pages(node, "SELECT clean_transactions()")
+    node.run("DO $$ BEGIN FOR i IN 1 .. 1440 LOOP PERFORM clean_transactions(); COMMIT; END LOOP; END $$")  # a day's
+    late = pages(node, "SELECT clean_transactions()")
+    ok(late <= early + 10, "cleaning_costs_no_more", f"{early} pages at first, then {late}")
     holder.run("COMMIT")
     node.run("SELECT trim_offset_commits()")
     equal(node.run("SELECT count(*) FROM offset_commits"), "1", "superseded_offsets_go_when_the_snapshot_has_gone")
