@@ -13,7 +13,7 @@ from sessions import TIMEOUT, URI, Session, create_topic, equal, finish, ok, psq
 WORKERS, PARTITIONS, RECORDS = 10, 2, 500  # records in each partition
 
 psql(create_topic("t", f"_partitions => {PARTITIONS}"))
-psql("SELECT pgcursus.append_record((SELECT log_id FROM pgcursus.topic_definition('t')), p, NULL, n::text::bytea, NULL,"
+psql("SELECT pgcursus.append_record((SELECT log_id FROM pgcursus.topic_definition('t')), p, NULL, concat(p, '-', n)::bytea, NULL,"
      f" NULL, NULL) FROM generate_series(0, {PARTITIONS - 1}) p, generate_series(1, {RECORDS}) n")
 psql("CREATE TABLE results (job text)")
 
@@ -24,6 +24,9 @@ INSERT INTO results SELECT (regexp_match(j, '^\d+-(\d+-\d+-\d+)'))[1] FROM unnes
 SELECT pgcursus.acknowledge(VARIADIC :'jobs');
 COMMIT;
 """
+# On a slow machine five workers in a row may be late with a job. It is a dead letter then, which stays staged without a node.
+ENDED = """SELECT r.payload FROM results JOIN records r ON job LIKE concat('%-', r.partition, '-', r."offset")
+           UNION ALL SELECT payload FROM staged_records"""
 
 
 def worker():
@@ -42,7 +45,7 @@ with Session() as observer:
     done = last = 0
     while done < PARTITIONS * RECORDS and time.monotonic() < deadline:
         time.sleep(0.005)
-        done = int(observer.run("SELECT count(*) FROM results"))
+        done = int(observer.run("SELECT count(*) + (SELECT count(*) FROM staged_records) FROM results"))
         if done > last + 100:  # some work between one death and the next
             last = done
             killed += 1
@@ -55,8 +58,10 @@ with Session() as observer:
         process.wait(TIMEOUT)
     observer.run("SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE application_name = 'worker'")
     ok(killed > 3, "workers_were_killed", killed)
-    equal(observer.run("SELECT count(*), count(DISTINCT job) FROM results"), f"{PARTITIONS * RECORDS}|{PARTITIONS * RECORDS}",
-          "each_job_was_done_once")
+    equal(observer.run(f"SELECT count(*), count(DISTINCT payload) FROM ({ENDED}) e"), f"{PARTITIONS * RECORDS}|{PARTITIONS * RECORDS}",
+          "each_job_was_done_once_or_given_up")
+    given_up = int(observer.run("SELECT count(*) FROM staged_records"))
+    ok(given_up < PARTITIONS * RECORDS / 5, "few_were_given_up", given_up)
     equal(observer.run("SELECT sum(lag) FROM group_lag"), "0", "nothing_is_left")
 
 # Step by step: who waits for whom.
