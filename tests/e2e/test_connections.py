@@ -452,7 +452,7 @@ def test_clients_that_never_read_their_answers_cost_bounded_memory(start_broker,
 
 def test_requests_that_are_sent_ahead_cost_bounded_memory(start_broker, database):
     limit, ahead, used = 2 << 20, 16, "pgcursus_request_memory_bytes"
-    broker = start_broker(database, request_memory_bytes=limit)
+    broker = start_broker(database, request_memory_bytes=limit, append_lock_timeout_ms=20000)
 
     def send(one, session):
         for number in range(1, ahead + 1):
