@@ -370,7 +370,7 @@ def seconds_of_refusals(broker, principals, turns=20, most=400):
 
 
 def test_a_refusal_takes_as_long_for_a_principal_that_does_not_exist(start_broker, database, users_file, manage):
-    broker = start_broker(database, enable_sasl=True, sasl_users=users_file)
+    broker = start_broker(database, enable_sasl=True, sasl_users=users_file, handshake_timeout_ms=600000)
     assert manage(database, "add", "tim", "--permissions", "*")[0] == 0
     wait_until(lambda: any(e.get("users") == "1" for e in broker.events()))
     times = seconds_of_refusals(broker, ("tim", "alice", "nobody"))

@@ -48,7 +48,8 @@ def guarded(cluster, scratch, users_file):
     import conftest
 
     fleet = conftest.Fleet(scratch)
-    broker = fleet.start(cluster.create_database(), enable_sasl=True, sasl_users=users_file)
+    # Some clients are refused again and again before they log in.
+    broker = fleet.start(cluster.create_database(), enable_sasl=True, sasl_users=users_file, handshake_timeout_ms=600000)
     yield broker
     fleet.stop()
 

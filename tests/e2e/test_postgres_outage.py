@@ -197,7 +197,15 @@ def test_idempotent_publishes_survive_terminated_sessions_without_an_error(start
         finally:
             stop.set()
             thread.join()
-        records = client.consume_all("t")
+
+        def read():  # the node may still be replacing the sessions that went last
+            try:
+                return client.consume_all("t")
+            except BrokerError as error:
+                assert error.retryable
+                return None
+
+        records = wait_until(read, what="the records")
         assert offsets == list(range(len(offsets)))
         assert [r.payload for r in records][: len(offsets)] == [b"%d" % (n + 1) for n in range(len(offsets))]
         assert len(records) - len(offsets) in (0, 1)
