@@ -40,12 +40,7 @@ SELECT g.name AS "group",
       FROM pgcursus.partition_states s
      WHERE s.log_id = t.log_id AND s.partition = x.partition
      LIMIT 1) p
- CROSS JOIN LATERAL (
-    SELECT coalesce((SELECT b.last_offset + 1
-                       FROM pgcursus.record_batches b
-                      WHERE b.log_id = p.log_id AND b.partition = p.partition
-                      ORDER BY b.base_offset DESC
-                      LIMIT 1), p.end_offset) AS end_offset) bounds
+ CROSS JOIN LATERAL pgcursus.partition_end(p.log_id, p.partition) AS bounds (end_offset)
   LEFT JOIN LATERAL (
     SELECT u.first_offset
       FROM pgcursus.transaction_partitions u

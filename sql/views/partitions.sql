@@ -28,8 +28,7 @@ SELECT t.name AS topic,
   FROM pgcursus.topic_definitions t
   JOIN pgcursus.partition_states p USING (log_id)
   LEFT JOIN LATERAL (
-    SELECT b.last_offset,
-           b.appended_at + coalesce(b.append_delays[b.record_count], 0) * interval '1 microsecond' AS appended_at
+    SELECT b.appended_at + coalesce(b.append_delays[b.record_count], 0) * interval '1 microsecond' AS appended_at
       FROM pgcursus.record_batches b
      WHERE b.log_id = p.log_id AND b.partition = p.partition
      ORDER BY b.base_offset DESC
@@ -45,5 +44,4 @@ SELECT t.name AS topic,
                                         LIMIT 1), 0)
      ORDER BY x.first_offset
      LIMIT 1) undecided ON true
-  CROSS JOIN LATERAL (
-    SELECT coalesce(last_batch.last_offset + 1, p.end_offset) AS end_offset) bounds;
+ CROSS JOIN LATERAL pgcursus.partition_end(p.log_id, p.partition) AS bounds (end_offset);

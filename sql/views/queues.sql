@@ -11,11 +11,7 @@ CREATE OR REPLACE VIEW pgcursus.queues AS
 SELECT g.name AS "group",
        t.name AS topic,
        p.partition,
-       greatest(coalesce((SELECT b.last_offset + 1
-                            FROM pgcursus.record_batches b
-                           WHERE b.log_id = p.log_id AND b.partition = p.partition
-                           ORDER BY b.base_offset DESC
-                           LIMIT 1), p.end_offset)
+       greatest(pgcursus.partition_end(p.log_id, p.partition)
                   - greatest((SELECT q.next_offset
                                 FROM pgcursus.queue_positions q
                                WHERE q.log_id = p.log_id AND q.partition = p.partition AND q.group_id = g.group_id

@@ -10,11 +10,7 @@ LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT t.name, p.partition, p.leader_epoch, p.preferred_node,
-         coalesce((SELECT b.last_offset + 1
-                     FROM record_batches b
-                    WHERE b.log_id = p.log_id AND b.partition = p.partition
-                    ORDER BY b.base_offset DESC
-                    LIMIT 1), p.end_offset)
+         (SELECT e.end_offset FROM partition_tail(p.log_id, p.partition) e)
     FROM topic_definitions t
     JOIN partition_states p USING (log_id)
    ORDER BY (t.name || '-' || p.partition) COLLATE "C"

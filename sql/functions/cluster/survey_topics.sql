@@ -24,29 +24,15 @@ AS $$
          nullif(t.retention_bytes, 0)
     FROM topic_definitions t
    CROSS JOIN LATERAL (
-      SELECT sum(ends.end_offset - p.earliest_offset)::bigint AS records,
+      SELECT sum(tail.end_offset - p.earliest_offset)::bigint AS records,
              sum(coalesce(u.closed_bytes + u.active_bytes, 0)
-                 + greatest(ends.end_offset - coalesce(u.measured_offset, p.earliest_offset), 0)
+                 + greatest(tail.end_offset - coalesce(u.measured_offset, p.earliest_offset), 0)
                    * coalesce(tail.record_bytes, 0))::bigint AS bytes,
-             sum(ends.end_offset)::bigint AS appended,
+             sum(tail.end_offset)::bigint AS appended,
              coalesce(avg(tail.record_bytes), 0) AS record_bytes
         FROM partition_states p
         LEFT JOIN log_upkeep u USING (log_id, partition)
-        LEFT JOIN LATERAL (
-             -- Mostly there is one in the newest slice, and the others need no look.
-             (SELECT b.last_offset, b.byte_count::float8 / (b.last_offset - b.base_offset + 1) AS record_bytes
-                FROM newest_batches b
-               WHERE b.log_id = p.log_id AND b.partition = p.partition
-               ORDER BY b.base_offset DESC
-               LIMIT 1)
-             UNION ALL
-             (SELECT b.last_offset, b.byte_count::float8 / (b.last_offset - b.base_offset + 1)
-                FROM record_batches b
-               WHERE b.log_id = p.log_id AND b.partition = p.partition
-               ORDER BY b.base_offset DESC
-               LIMIT 1)
-             LIMIT 1) tail ON true
-       CROSS JOIN LATERAL (SELECT coalesce(tail.last_offset + 1, p.end_offset) AS end_offset) ends
+       CROSS JOIN LATERAL partition_tail(p.log_id, p.partition) tail
        WHERE p.log_id = t.log_id) s
    ORDER BY t.name
 $$;

@@ -22,13 +22,8 @@ BEGIN
              FROM offset_commits o
             WHERE o.group_id = _group_id AND o.log_id = _log_id AND o.partition = _partition
             ORDER BY o.next_offset DESC
-            LIMIT 1)) INTO from_offset
-    FROM partition_states p
-   WHERE p.log_id = _log_id AND p.partition = _partition;
-  SELECT t.end_offset INTO end_offset FROM partition_tail(_log_id, _partition) t;
-  IF NOT FOUND THEN
-    end_offset := (older_tail(_log_id, _partition)).end_offset;
-  END IF;
+            LIMIT 1)), p.end_offset INTO from_offset, end_offset
+    FROM partition_tail(_log_id, _partition) p;
   SELECT least(end_offset, min(x.first_offset)) INTO end_offset
     FROM transaction_partitions x
    WHERE x.log_id = _log_id AND x.partition = _partition AND NOT x.resolved AND x.first_offset >= from_offset;

@@ -53,12 +53,7 @@ DECLARE
   _batches    refcursor;
   _is_newest  boolean;
 BEGIN
-  SELECT true, p.earliest_offset,
-         (SELECT b.last_offset + 1
-            FROM newest_batches b
-           WHERE b.log_id = _log_id AND b.partition = _partition
-           ORDER BY b.base_offset DESC
-           LIMIT 1),
+  SELECT true, p.earliest_offset, p.end_offset,
          (SELECT x.first_offset
             FROM transaction_partitions x
            WHERE x.log_id = _log_id AND x.partition = _partition AND NOT x.resolved
@@ -67,12 +62,9 @@ BEGIN
            LIMIT 1)
     INTO log_is_current, earliest_offset, end_offset, stable_offset
     FROM topic_definitions t
-    LEFT JOIN partition_states p ON p.log_id = t.log_id AND p.partition = _partition
+    LEFT JOIN partition_tail(_log_id, _partition) p ON true
    WHERE t.log_id = _log_id;
   log_is_current := coalesce(log_is_current, false);
-  IF end_offset IS NULL AND earliest_offset IS NOT NULL THEN
-    end_offset := (older_tail(_log_id, _partition)).end_offset;
-  END IF;
   stable_offset := coalesce(stable_offset, end_offset);
   _limit := CASE WHEN _committed THEN stable_offset ELSE end_offset END;
 

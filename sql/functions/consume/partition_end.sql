@@ -1,18 +1,21 @@
--- partition_end: the next offset that a partition will give out.
+-- partition_end: the log end offset of a partition, which is the offset of its next record.
 --
 -- Arguments: _log_id, _partition.
--- Returns:   the offset; NULL when there is no such partition.
+-- Returns:   the offset; NULL when the partition does not exist.
 -- Errors:    none.
--- Tables:    as partition_tail() and older_tail().
+-- Tables:    as partition_tail().
+--
+-- SECURITY DEFINER and granted to readers because the public views call it.
 CREATE OR REPLACE FUNCTION pgcursus.partition_end(_log_id bigint, _partition int)
 RETURNS bigint
-LANGUAGE plpgsql STABLE
--- Its plan is kept, however small the tables were.
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+-- The plan is cached, and may have been made while the tables were small.
 SET enable_seqscan = off
 SET enable_bitmapscan = off
+SET plan_cache_mode = force_generic_plan
 AS $$
 BEGIN
-  RETURN coalesce((SELECT t.end_offset FROM pgcursus.partition_tail(_log_id, _partition) t),
-                  (pgcursus.older_tail(_log_id, _partition)).end_offset);
+  RETURN (SELECT t.end_offset FROM partition_tail(_log_id, _partition) t);
 END
 $$;

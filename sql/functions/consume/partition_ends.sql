@@ -14,20 +14,10 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT w.log_id, w.partition,
          CASE WHEN EXISTS (SELECT FROM topic_definitions t WHERE t.log_id = w.log_id)
-              THEN coalesce((SELECT b.last_offset + 1
-                               FROM newest_batches b
-                              WHERE b.log_id = w.log_id AND b.partition = w.partition
-                              ORDER BY b.base_offset DESC
-                              LIMIT 1),
-                            (SELECT b.last_offset + 1
-                               FROM record_batches b
-                              WHERE b.log_id = w.log_id AND b.partition = w.partition
-                              ORDER BY b.base_offset DESC
-                              LIMIT 1), p.end_offset)
+              THEN (SELECT p.end_offset FROM partition_tail(w.log_id, w.partition) p)
               ELSE (SELECT coalesce((SELECT t.revision FROM kv_tail(b.bucket_id) t), 0) + 1
                       FROM kv_buckets b
                      WHERE b.bucket_id = w.log_id)
           END
     FROM unnest(_log_ids, _partitions) AS w (log_id, partition)
-    LEFT JOIN partition_states p ON p.log_id = w.log_id AND p.partition = w.partition
 $$;

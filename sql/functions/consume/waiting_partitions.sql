@@ -5,8 +5,6 @@
 --            be undecided transactions, or in the hands of others.
 -- Errors:    none.
 -- Tables:    partition_states, offset_commits, newest_batches, record_batches (read).
---
--- Costs two looks at indexes for each partition.
 CREATE OR REPLACE FUNCTION pgcursus.waiting_partitions(_group_id bigint, _log_id bigint, _mine int)
 RETURNS SETOF int
 LANGUAGE plpgsql STABLE
@@ -25,17 +23,8 @@ BEGIN
            ORDER BY o.next_offset DESC
            LIMIT 1) done ON true
    WHERE p.log_id = _log_id
-     AND greatest(done.next_offset, p.earliest_offset) <= coalesce(
-           (SELECT b.last_offset
-              FROM newest_batches b
-             WHERE b.log_id = p.log_id AND b.partition = p.partition
-             ORDER BY b.base_offset DESC
-             LIMIT 1),
-           (SELECT b.last_offset
-              FROM record_batches b
-             WHERE b.log_id = p.log_id AND b.partition = p.partition
-             ORDER BY b.base_offset DESC
-             LIMIT 1))
+     AND greatest(done.next_offset, p.earliest_offset)
+         < (SELECT t.end_offset FROM partition_tail(p.log_id, p.partition) t)
    ORDER BY p.partition = _mine DESC NULLS LAST, done.committed_at NULLS FIRST, p.partition;
 END
 $$;

@@ -28,11 +28,7 @@ BEGIN
      WHERE NOT EXISTS (SELECT FROM offset_commits o
                         WHERE o.group_id = _group_id AND o.log_id = _log_id
                           AND o.partition = _partition AND o.next_offset >= _offset)
-       AND _offset <= (SELECT b.last_offset + 1
-                         FROM newest_batches b
-                        WHERE b.log_id = _log_id AND b.partition = _partition
-                        ORDER BY b.base_offset DESC
-                        LIMIT 1)
+       AND _offset <= (SELECT t.end_offset FROM partition_tail(_log_id, _partition) t)
     ON CONFLICT DO NOTHING;
     IF FOUND THEN
       RETURN NULL;

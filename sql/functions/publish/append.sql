@@ -29,7 +29,7 @@
 --            Checks are made in the order 19, 2, 3, 4, 9, then 5 to 8.
 -- Errors:    PC002 for any status but 0, 1 and 19 when _strict: MESSAGE = status, DETAIL = JSON
 --            {"current", "expected"}; invalid_parameter_value when _payloads has not _record_count
---            elements, or the log or the partition is NULL.
+--            elements, or the log or the partition is NULL; as fail_below_log_start().
 -- Tables:    topic_definitions, partition_states, producer_states (read), newest_batches (read, written),
 --            record_batches (read), retention_agenda (written after a pause).
 --
@@ -66,6 +66,7 @@ DECLARE
   _keep             boolean[];
   _peak_timestamp   bigint;
   _last_at          timestamptz;
+  _earliest_offset  bigint;
 BEGIN
   IF cardinality(_payloads) IS DISTINCT FROM _record_count OR _record_count < 1 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
@@ -80,8 +81,10 @@ BEGIN
   END IF;
 
   SELECT t.revision, t.partition_count, t.replication_factor,
-         coalesce(t.min_in_sync_replicas, _min_insync), l.end_offset, l.peak_timestamp, l.appended_at
-    INTO _current_revision, _partitions, _replicas, _minimum, _base_offset, _peak_timestamp, _last_at
+         coalesce(t.min_in_sync_replicas, _min_insync), l.end_offset, l.peak_timestamp, l.appended_at,
+         l.earliest_offset
+    INTO _current_revision, _partitions, _replicas, _minimum, _base_offset, _peak_timestamp, _last_at,
+         _earliest_offset
     FROM topic_definitions t
     LEFT JOIN LATERAL partition_tail(_log_id, _partition) l ON true
    WHERE t.log_id = _log_id;
@@ -187,9 +190,8 @@ BEGIN
     RETURN ROW(_status, NULL, _last_offset, 0, NULL, _current_value, _expected_value)::append_result;
   END IF;
 
-  IF _base_offset IS NULL THEN
-    SELECT o.end_offset, o.peak_timestamp INTO STRICT _base_offset, _peak_timestamp
-      FROM older_tail(_log_id, _partition) o;
+  IF _base_offset < _earliest_offset THEN
+    PERFORM fail_below_log_start(_log_id, _partition, _base_offset, _earliest_offset);
   END IF;
   _last_offset := _base_offset + _record_count - 1;
   _appended_at := clock_timestamp();

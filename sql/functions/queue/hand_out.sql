@@ -30,14 +30,9 @@ DECLARE
   _seen     record;
 BEGIN
   SELECT q.* INTO _old FROM queue_position(_group_id, _log_id, _partition) q;
-  SELECT p.earliest_offset, t.end_offset INTO _earliest, _end
-    FROM partition_states p
-    LEFT JOIN LATERAL partition_tail(_log_id, _partition) t ON true
-   WHERE p.log_id = _log_id AND p.partition = _partition;
+  SELECT t.earliest_offset, t.end_offset INTO _earliest, _end FROM partition_tail(_log_id, _partition) t;
   IF NOT FOUND THEN
     RETURN;  -- a topic that was deleted or truncated
-  ELSIF _end IS NULL THEN
-    _end := (older_tail(_log_id, _partition)).end_offset;
   END IF;
   _new := _old;
   IF _old.version IS NULL THEN

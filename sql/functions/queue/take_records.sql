@@ -38,16 +38,7 @@ BEGIN
   FOR _place IN
     SELECT w.place::int AS place, w.log_id, w.partition, p.next_expiry,
            p.version IS NULL OR p.next_expiry <= _now
-             OR p.next_offset <= coalesce((SELECT b.last_offset
-                                             FROM newest_batches b
-                                            WHERE b.log_id = w.log_id AND b.partition = w.partition
-                                            ORDER BY b.base_offset DESC
-                                            LIMIT 1),
-                                          (SELECT b.last_offset
-                                             FROM record_batches b
-                                            WHERE b.log_id = w.log_id AND b.partition = w.partition
-                                            ORDER BY b.base_offset DESC
-                                            LIMIT 1))
+             OR p.next_offset < (SELECT e.end_offset FROM partition_tail(w.log_id, w.partition) e)
              OR EXISTS (SELECT FROM queue_deliveries d
                          WHERE d.log_id = w.log_id AND d.partition = w.partition AND d.group_id = _group_id
                            AND d.leased_until IS NULL) AS has_records

@@ -31,16 +31,9 @@ DECLARE
 BEGIN
   PERFORM check_current_log(_log_id);
   SELECT p.earliest_offset,
-         coalesce((SELECT x.first_offset FROM first_undecided(_log_id, _partition) x),
-                  (SELECT b.last_offset + 1
-                     FROM record_batches b
-                    WHERE b.log_id = _log_id AND b.partition = _partition
-                    ORDER BY b.base_offset DESC
-                    LIMIT 1),
-                  p.end_offset)
+         coalesce((SELECT x.first_offset FROM first_undecided(_log_id, _partition) x), p.end_offset)
     INTO _earliest, _proof.proof_hwm
-    FROM partition_states p
-   WHERE p.log_id = _log_id AND p.partition = _partition;
+    FROM partition_tail(_log_id, _partition) p;
   _proof.event_count := 0;
 
   FOR _event IN

@@ -17,16 +17,10 @@ LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT t.*, p.partition, p.leader_epoch, p.earliest_offset,
-         coalesce(last_batch.last_offset + 1, p.end_offset), p.preferred_node
+         (SELECT e.end_offset FROM partition_tail(p.log_id, p.partition) e), p.preferred_node
     FROM topic_definition(describe_topic._topic) t
     LEFT JOIN partition_states p
       ON p.log_id = t.log_id
      AND (describe_topic._partition IS NULL OR p.partition = describe_topic._partition)
-    LEFT JOIN LATERAL (
-      SELECT b.last_offset
-        FROM record_batches b
-       WHERE b.log_id = p.log_id AND b.partition = p.partition
-       ORDER BY b.base_offset DESC
-       LIMIT 1) last_batch ON true
    ORDER BY p.partition
 $$;

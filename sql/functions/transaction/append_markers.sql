@@ -5,7 +5,7 @@
 --            _commit    else abort;
 --            _resolved  the transaction ends with these markers.
 -- Returns:   the next offset of each partition; 0 when its log is gone, and with it every record.
--- Errors:    none.
+-- Errors:    as fail_below_log_start().
 -- Tables:    topic_definitions, partition_states (read), record_batches (read, written),
 --            transaction_partitions, stable_floors, retention_agenda (written).
 --
@@ -35,14 +35,12 @@ BEGIN
   -- One statement, after all locks: it sees what their last holders have committed.
   WITH ends AS MATERIALIZED (
     SELECT u.place, u.log_id, u.partition,
-           CASE WHEN (SELECT t.log_id FROM topic_definitions t WHERE t.log_id = u.log_id) IS NOT NULL
-                THEN coalesce(l.end_offset, (older_tail(u.log_id, u.partition)).end_offset)
-                ELSE -1
+           CASE WHEN (SELECT t.log_id FROM topic_definitions t WHERE t.log_id = u.log_id) IS NULL THEN -1
+                WHEN l.end_offset < l.earliest_offset
+                THEN fail_below_log_start(u.log_id, u.partition, l.end_offset, l.earliest_offset)
+                ELSE l.end_offset
            END AS marker_offset,
-           CASE WHEN l.end_offset IS NULL THEN (older_tail(u.log_id, u.partition)).peak_timestamp
-                ELSE l.peak_timestamp
-           END AS peak_timestamp,
-           clock_timestamp() AS appended_at, l.appended_at AS last_at
+           l.peak_timestamp, clock_timestamp() AS appended_at, l.appended_at AS last_at
       FROM unnest(_log_ids, _partitions) WITH ORDINALITY AS u (log_id, partition, place)
       LEFT JOIN LATERAL partition_tail(u.log_id, u.partition) l ON true),
   markers AS (

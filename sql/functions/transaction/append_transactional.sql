@@ -76,7 +76,8 @@ BEGIN
   SELECT p.producer_id, p.producer_epoch, t.transaction_id, t.state, t.deadline,
          r.partition AS request_partition, r.record_offset AS request_offset, l.sequence, l.byte_total,
          d.revision, d.partition_count, d.replication_factor,
-         coalesce(d.min_in_sync_replicas, _min_insync) AS minimum, e.end_offset, e.peak_timestamp, e.appended_at
+         coalesce(d.min_in_sync_replicas, _min_insync) AS minimum, e.end_offset, e.peak_timestamp, e.appended_at,
+         e.earliest_offset
     INTO _known
     FROM current_producer(_transactional_id) p
     LEFT JOIN transaction_states t
@@ -167,9 +168,8 @@ BEGIN
     RETURN ROW(_status, NULL, NULL, 0, NULL, _current, _expected)::append_result;
   END IF;
 
-  IF _known.end_offset IS NULL THEN
-    SELECT o.end_offset, o.peak_timestamp INTO STRICT _known.end_offset, _known.peak_timestamp
-      FROM older_tail(_log_id, _partition) o;
+  IF _known.end_offset < _known.earliest_offset THEN
+    PERFORM fail_below_log_start(_log_id, _partition, _known.end_offset, _known.earliest_offset);
   END IF;
   _offset := _known.end_offset;
   _appended_at := clock_timestamp();
