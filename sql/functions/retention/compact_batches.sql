@@ -49,7 +49,7 @@ BEGIN
                   min(r.deleted_at) FILTER (WHERE r.is_newest AND r.deleted_at >= _before) AS deleted_since
              FROM (SELECT e.n, coalesce(octet_length(e.payload), 0) + octet_length(e.key) AS byte_count,
                           k.record_key, k.deleted_at, k.record_offset = o.record_offset AS is_newest,
-                          coalesce(e.key <> '' AND p.record_offset IS DISTINCT FROM o.record_offset
+                          coalesce(e.key IS NOT NULL AND p.record_offset IS DISTINCT FROM o.record_offset
                                    AND (k.record_offset > o.record_offset
                                         OR x.state IN ('prepare_abort', 'aborted')
                                         OR (k.record_offset = o.record_offset AND k.deleted_at < _before
@@ -63,7 +63,7 @@ BEGIN
                     CROSS JOIN LATERAL (SELECT b.base_offset + coalesce(e.offset_delta, e.n - 1) AS record_offset) o
                      LEFT JOIN latest_keys k
                        ON k.log_id = _upkeep.log_id AND k.partition = _upkeep.partition
-                      AND e.key <> '' AND k.record_key = short_key(e.key)
+                      AND k.record_key = short_key(e.key)
                      LEFT JOIN latest_producers p
                        ON p.log_id = _upkeep.log_id AND p.partition = _upkeep.partition
                       AND p.producer_key = short_key(convert_to(

@@ -24,7 +24,7 @@ BEGIN
               FROM record_batches b
              CROSS JOIN LATERAL unnest(b.keys) AS e (key)
              WHERE b.log_id = _upkeep.log_id AND b.partition = _upkeep.partition
-               AND b.base_offset >= _from AND b.base_offset < _to AND e.key <> '') r
+               AND b.base_offset >= _from AND b.base_offset < _to AND e.key IS NOT NULL) r
      WHERE k.log_id = _upkeep.log_id AND k.partition = _upkeep.partition
        AND k.record_key = r.record_key AND k.record_offset < _to
     RETURNING k.byte_count

@@ -25,10 +25,10 @@ BEGIN
   WITH records AS MATERIALIZED (
     SELECT b.base_offset + coalesce(r.offset_delta, r.n - 1) AS record_offset,
            coalesce(octet_length(r.payload), 0) + coalesce(octet_length(r.key), 0) AS byte_count,
-           CASE WHEN (b.transaction_id IS NULL OR b.idempotent) AND r.key <> '' THEN short_key(r.key) END AS record_key,
+           CASE WHEN (b.transaction_id IS NULL OR b.idempotent) THEN short_key(r.key) END AS record_key,
            coalesce(x.state, '') NOT IN ('prepare_abort', 'aborted') AS is_valid,
            r.payload IS NULL AS is_deletion,
-           b.transaction_id IS NOT NULL AND NOT b.idempotent AND r.key <> '' AS stays,
+           b.transaction_id IS NOT NULL AND NOT b.idempotent AND r.key IS NOT NULL AS stays,
            CASE WHEN NOT b.idempotent OR (b.transaction_id IS NULL AND b.producer_id !~ '^producer [0-9]+$')
                 THEN short_key(convert_to(nullif(CASE WHEN b.producer_ids IS NULL THEN b.producer_id
                                                       ELSE r.producer_id END, ''), 'UTF8')) END AS producer_key

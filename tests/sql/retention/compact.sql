@@ -30,12 +30,12 @@ CREATE FUNCTION pg_temp.shown(_topic text, _partition int DEFAULT 0) RETURNS tex
     FROM pgcursus.records r WHERE r.topic = _topic AND r.partition = _partition AND octet_length(r.payload) < 1000
 $$;
 SELECT count(*) FROM pg_temp.create_topic('t', 1, _cleanup_policy => 'compact') \g /dev/null
-SELECT pg_temp.keyed('t', '{a=1,b=1,-=1,a=2,=x,=y,-=2,b=,c=1}') \g /dev/null
+SELECT pg_temp.keyed('t', '{a=1,b=1,-=1,a=2,-=x,-=y,-=2,b=,c=1}') \g /dev/null
 SELECT is(pg_temp.compacted(0.01, 1000), '0 0 0', 'the_active_segment_is_never_compacted');
 SELECT pg_temp.close('t') \g /dev/null
 SELECT pg_temp.append('t', '{late}', _keys => '{c}') \g /dev/null
 SELECT is(pg_temp.compacted(0.001, 900), '2 2 4', 'superseded_records_go');
-SELECT is(pg_temp.shown('t'), '2:-=1 3:a=2 4:=x 5:=y 6:-=2 7:b= 8:c=1 10:c=late',
+SELECT is(pg_temp.shown('t'), '2:-=1 3:a=2 4:-=x 5:-=y 6:-=2 7:b= 8:c=1 10:c=late',
           'keyless_ones_stay_and_an_empty_payload_is_a_value_and_what_is_active_supersedes_nothing');
 SELECT is(pg_temp.bounds('t'), '0-11', 'the_bounds_do_not_move');
 SELECT is(pg_temp.batches('t'), '2-2:1 3-3:1 4-4:1 5-5:1 6-6:1 7-7:1 8-8:1 9-9:1 10-10:1', 'empty_rows_go');
@@ -48,7 +48,7 @@ SELECT is((SELECT array_agg(s.byte_count ORDER BY s.base_offset) FROM log_segmen
             WHERE s.log_id = (SELECT log_id FROM topic_definition('t'))), '{9,1000}', 'sizes_are_what_is_stored');
 SELECT pg_temp.close('t') \g /dev/null
 SELECT is(pg_temp.compacted(0.001, 900), '1 1 2', 'once_closed_it_does');
-SELECT is(pg_temp.shown('t'), '2:-=1 3:a=2 4:=x 5:=y 6:-=2 7:b= 10:c=late', 'across_segments');
+SELECT is(pg_temp.shown('t'), '2:-=1 3:a=2 4:-=x 5:-=y 6:-=2 7:b= 10:c=late', 'across_segments');
 
 -- Producers: the newest record of each is kept as an anchor.
 SELECT count(*) FROM pg_temp.create_topic('p', 1, _cleanup_policy => 'compact') \g /dev/null
@@ -161,6 +161,19 @@ SELECT is((SELECT (u.keyed_bytes, u.latest_bytes, u.deleted_since)::text FROM lo
             WHERE u.log_id = (SELECT log_id FROM topic_definition('g'))), '(2,2,)', 'the_sums_are_those_of_what_is_left');
 SELECT is(pg_temp.bounds('g'), '0-6', 'and_the_end_is_where_it_was');
 
+-- An empty key is a key, as in Kafka. (CRS2 stores its empty key as NULL.)
+SELECT count(*) FROM pg_temp.create_topic('e', 1, _cleanup_policy => 'delete,compact') \g /dev/null
+SELECT pg_temp.keyed('e', '{=1,-=2,=3,a=4,=5}'), pg_temp.close('e') \g /dev/null
+SELECT pg_temp.compacted(0.001, 900) \g /dev/null
+SELECT is(pg_temp.shown('e'), '1:-=2 3:a=4 4:=5', 'only_the_newest_record_with_the_empty_key_stays');
+SELECT pg_temp.append('e', '{NULL}', _keys => '{""}'), pg_temp.close('e') \g /dev/null
+SELECT pg_temp.compacted(0.0001, 900) \g /dev/null
+SELECT is(pg_temp.shown('e'), '1:-=2 3:a=4', 'a_tombstone_deletes_the_empty_key');
+SELECT pg_temp.close('e') \g /dev/null
+SELECT pg_temp.retained(_bytes => 1000, _segment_bytes => 900) \g /dev/null
+SELECT is((SELECT count(*) FROM latest_keys k WHERE k.log_id = (SELECT log_id FROM topic_definition('e'))),
+          0::bigint, 'retention_removes_the_empty_key_from_the_index');
+
 -- Transactions whose records carry sequences, as Kafka's do: what was committed counts, what was aborted goes.
 SELECT count(*) FROM pg_temp.create_topic('k', 1, _cleanup_policy => 'compact') \g /dev/null
 SELECT pg_temp.init('s') \g /dev/null
@@ -234,7 +247,7 @@ SELECT c.partition, c."offset", c.payload
           FROM records r
           JOIN topic_definition('any') t ON t.topic = r.topic
           JOIN log_upkeep u ON u.log_id = t.log_id AND u.partition = r.partition) c
- WHERE (c.is_closed AND c.key <> '' AND c.transaction_state IS NULL AND c.newer_of_key > 1
+ WHERE (c.is_closed AND c.key IS NOT NULL AND c.transaction_state IS NULL AND c.newer_of_key > 1
             AND (c.producer_id IS NULL OR c.newer_of_producer > 1)) IS NOT TRUE;
 SELECT cmp_ok((SELECT count(*) FROM expected), '<', (SELECT count(*) / 2 FROM records WHERE topic = 'any'),
               'much_can_go');
@@ -275,14 +288,14 @@ CREATE FUNCTION pg_temp.faults() RETURNS text LANGUAGE sql AS $$
                FROM record_rows r
                JOIN partition_states p USING (log_id, partition)
               WHERE r.log_id = u.log_id AND r.partition = u.partition AND r."offset" >= p.earliest_offset
-                AND r."offset" < u.indexed_offset AND r.key <> '' AND r.transaction_state IS NULL)),
+                AND r."offset" < u.indexed_offset AND r.key IS NOT NULL AND r.transaction_state IS NULL)),
     (SELECT 'keys: ' || count(*)
        FROM (SELECT log_id, partition, record_key, record_offset FROM latest_keys) k
        FULL JOIN (SELECT r.log_id, r.partition, short_key(r.key) AS record_key, max(r."offset") AS record_offset
                     FROM record_rows r
                     JOIN partition_states p USING (log_id, partition)
                     JOIN log_upkeep u USING (log_id, partition)
-                   WHERE r."offset" >= p.earliest_offset AND r."offset" < u.indexed_offset AND r.key <> ''
+                   WHERE r."offset" >= p.earliest_offset AND r."offset" < u.indexed_offset AND r.key IS NOT NULL
                      AND r.transaction_state IS NULL
                    GROUP BY 1, 2, 3) n USING (log_id, partition, record_key, record_offset)
       WHERE k.record_key IS NULL OR n.record_key IS NULL

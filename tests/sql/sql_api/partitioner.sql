@@ -30,5 +30,7 @@ SELECT is((SELECT array_agg(murmur2(convert_to(k, 'UTF8')) % 12 ORDER BY n)
           '{9,4,2,3,8,0,3,0,3}'::bigint[], 'the_published_examples_of_murmur2');
 SELECT is((SELECT array_agg(choose_partition('murmur2', 12, NULL, convert_to(k, 'UTF8')) ORDER BY n)
              FROM unnest('{a,ab,abc}'::text[]) WITH ORDINALITY u (k, n)), '{4,2,3}', 'publish_keeps_to_it');
+SELECT is((SELECT array_agg(DISTINCT choose_partition('murmur2', 12, NULL, '')) FROM generate_series(1, 20)), '{9}',
+          'murmur2_hashes_the_empty_key_as_the_java_producer_does');
 SELECT * FROM finish();
 ROLLBACK;
