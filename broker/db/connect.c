@@ -13,6 +13,7 @@
 #include "db/hosts.h"
 #include "db/patience.h"
 #include "db/race.h"
+#include "db/session_settings.h"
 
 char *db_one_line(const char *text) {
   char *copy = memory_copy_text(text), *end = copy;
@@ -107,7 +108,9 @@ static bool identify(PGconn *pg, const struct db_patience *patience,
 static const char *find_objection(PGconn *pg, const struct db_host *host,
                                   const struct db_patience *patience, struct primary *primary,
                                   struct db_server_identity *server) {
-  if (!identify(pg, patience, server)) return PQerrorMessage(pg);
+  if (!run_sql(pg, session_settings_sql, patience) || !identify(pg, patience, server)) {
+    return PQerrorMessage(pg);
+  }
   char *name = db_host_name(host);
   bool is_primary = primary_admit(primary, *server, name);
   free(name);
@@ -117,7 +120,7 @@ static const char *find_objection(PGconn *pg, const struct db_host *host,
          "stop it, or restart this node if it is meant";
 }
 
-/* With a `primary` only a session with it will do. */
+/* With a `primary` only a session with it will do, and its settings are pinned. */
 static PGconn *find_session(struct db_hosts *hosts, const struct db_patience *patience,
                             struct primary *primary, struct db_server_identity *server,
                             char **error) {
@@ -170,9 +173,9 @@ static bool run_common_setup(PGconn *pg, int64_t statement_timeout_ms,
   char sql[640];
   snprintf(sql, sizeof sql,
            "SELECT set_config('statement_timeout', '%lld', false),"
-           " set_config('default_transaction_isolation', 'read committed', false),"
            " set_config('jit', 'off', false), set_config('enable_seqscan', 'off', false),"
            " set_config('enable_bitmapscan', 'off', false),"
+           " set_config('enable_indexscan', 'on', false),"
            " set_config('plan_cache_mode', 'force_generic_plan', false),"
            " set_config('pgcursus.contact_since', clock_timestamp()::text, false),"
            " set_config('pgcursus.knows_refusals', 'on', false)",
@@ -185,8 +188,6 @@ static bool set_up(const struct db_connect *connect, PGconn *pg, int lost_proces
   const struct db_patience patience = {
       .deadline_us = clock_monotonic_us() + connect->database->connect_timeout_ms * 1000,
       .pool = connect->database->connect_workers};
-  /* A warning tells that the wait for a standby was cut short: it must not be suppressed. */
-  if (!run_sql(pg, "SET client_min_messages = warning", &patience)) return false;
   if (!run_sql(pg, keep_payloads_out_of_log, &patience)) return false;
   if (!end_abandoned_wait(pg, lost_process, &patience)) return false;
   if (!run_common_setup(pg, connect->database->statement_timeout_ms, &patience)) return false;

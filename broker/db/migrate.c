@@ -25,6 +25,7 @@
 #include "db/lock_wait.h"
 #include "db/schema_files.h"
 #include "db/server.h"
+#include "db/session_settings.h"
 
 enum { CONNECT_TIMEOUT_MS = 10000, ERROR_SIZE = 2048, TURN_MS = 200 };
 
@@ -383,10 +384,27 @@ static PGconn *open_session(struct migration *migration, const char *conninfo) {
   char *problem;
   PGconn *pg = db_open_session(conninfo, "pgcursusd migrate", CONNECT_TIMEOUT_MS, &problem);
   if (pg) return pg;
-  fail(migration, "cannot connect to PostgreSQL: %s%s", problem,
-       *conninfo ? "" : ". Name the database with --database or $PGCURSUS_DATABASE");
+  const char *hint = "";
+  if (*conninfo == '\0') {
+    hint = ". Name the database with --database or $PGCURSUS_DATABASE";
+  } else if (strstr(problem, "read-only")) {
+    hint = ". The server is a standby, or default_transaction_read_only is on";
+  }
+  fail(migration, "cannot connect to PostgreSQL: %s%s", problem, hint);
   free(problem);
   return NULL;
+}
+
+static bool pin_settings(struct migration *migration, PGconn *pg) {
+  PGresult *result = PQexec(pg, session_settings_sql);
+  if (PQresultStatus(result) != PGRES_COMMAND_OK) {
+    const char *message = PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY);
+    const char *hint = PQresultErrorField(result, PG_DIAG_MESSAGE_HINT);
+    fail(migration, "%s%s%s", message ? message : PQerrorMessage(pg), hint ? ". " : "",
+         hint ? hint : "");
+  }
+  PQclear(result);
+  return migration->error[0] == '\0';
 }
 
 static bool open_sessions(struct migration *migration, const char *conninfo) {
@@ -399,16 +417,13 @@ static bool open_sessions(struct migration *migration, const char *conninfo) {
     return false;
   }
   PQsetNoticeReceiver(migration->pg, log_notice, NULL);
-  /* A role's or database's own defaults must not change what the files mean. */
-  PGresult *process =
-      query(migration,
-            "SET lock_timeout = '60s'; SET statement_timeout = 0;"
-            "SET idle_session_timeout = 0; SET idle_in_transaction_session_timeout = 0;"
-            "SET search_path = pg_catalog; SET default_transaction_isolation = 'read committed';"
-            "SET client_min_messages = notice;"
-            "SELECT pg_backend_pid(), 'lz4' = ANY (enumvals)"
-            "  FROM pg_settings WHERE name = 'default_toast_compression'",
-            "preparing the session");
+  if (!pin_settings(migration, migration->pg)) return false;
+  server_warn_of_settings(migration->pg);
+  PGresult *process = query(migration,
+                            "SET lock_timeout = '60s'; SET client_min_messages = notice;"
+                            "SELECT pg_backend_pid(), 'lz4' = ANY (enumvals)"
+                            "  FROM pg_settings WHERE name = 'default_toast_compression'",
+                            "preparing the session");
   if (process) {
     migration->wait.process = atoi(PQgetvalue(process, 0, 0));
     migration->has_lz4 = PQgetvalue(process, 0, 1)[0] == 't';
@@ -486,6 +501,7 @@ static bool bring_up_to_date(struct migration *migration, const char *conninfo,
     if (migration->wait.observer == NULL) {
       migration->wait.observer = open_session(migration, conninfo);
       if (migration->wait.observer == NULL) return false;
+      if (!pin_settings(migration, migration->wait.observer)) return false;
     }
     if (apply_all(migration, history)) return true;
     if (!may_try_again(migration)) return false;

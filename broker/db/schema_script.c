@@ -7,10 +7,14 @@
 #include <string.h>
 
 #include "db/schema_files.h"
+#include "db/session_settings.h"
 
 /* The tags of dollar quotes that no file uses. */
 #define FILE_QUOTE "$pgcursus_file$"
 #define BLOCK_QUOTE "$pgcursus_block$"
+
+#define SET(name, value) "SET " name " = " value ";\n"
+#define RESET(name, value) "RESET " name ";\n"
 
 static const char beginning[] =
     "-- The schema of pgcursus, version %d: installs it, or upgrades any earlier version.\n"
@@ -20,12 +24,12 @@ static const char beginning[] =
     "-- While others hold what it needs, a pg_dump for instance, it fails soon, so that nobody "
     "waits\n"
     "-- behind it. Try again then.\n\n"
-    "SET search_path = pg_catalog;\n"
+    SESSION_SYNTAX_SETTINGS(SET)
     "SET lock_timeout = '1s';\n"
     "SET check_function_bodies = off;\n\n"
     "DO " BLOCK_QUOTE
     "\n"
-    "BEGIN\n"
+    "BEGIN\n" SESSION_ENCODING_CHECK
     "  PERFORM pg_advisory_xact_lock(1885823843, 1);  -- as nodes do that migrate\n"
     "  IF to_regclass('pgcursus.schema_migrations') IS NOT NULL THEN\n"
     "    IF EXISTS (SELECT FROM pgcursus.schema_migrations WHERE version > %d) THEN\n"
@@ -44,8 +48,7 @@ static const char as_owner[] = "DO " BLOCK_QUOTE
 static const char end[] =
     "\nRESET ROLE;\n"
     "RESET check_function_bodies;\n"
-    "RESET lock_timeout;\n"
-    "RESET search_path;\n";
+    "RESET lock_timeout;\n" SESSION_SYNTAX_SETTINGS(RESET);
 
 static void print_title(FILE *out, const struct embedded_file *file) {
   fprintf(out, "\n-- %s\n\n", file->name);

@@ -39,6 +39,23 @@ static void warn_of_version(PGconn *pg) {
                "version", PQparameterStatus(pg, "server_version"), NULL);
 }
 
+/* ------------------------------------------------------------------ settings */
+
+void server_warn_of_settings(PGconn *pg) {
+  static const char sql[] =
+      "SELECT name || ' is off: ' || consequence FROM (VALUES"
+      " ('fsync', 'a power failure can lose acknowledged data and corrupt the database'),"
+      " ('full_page_writes', 'a power failure can corrupt the database'),"
+      " ('track_activities', 'the sessions of a frozen broker cannot be found and terminated')"
+      ") s (name, consequence) WHERE current_setting(name) = 'off'";
+  PGresult *found = PQexec(pg, sql);
+  for (int row = 0; row < PQntuples(found); row++) {
+    report_event(REPORT_WARN, "a PostgreSQL setting is unsafe", "reason", PQgetvalue(found, row, 0),
+                 NULL);
+  }
+  PQclear(found);
+}
+
 /* ------------------------------------------------------------------ pooling */
 
 static const char advice[] =

@@ -14,4 +14,8 @@
  * matters here is only warned of, in the log. */
 char *server_find_problem(PGconn *pg, const char *conninfo) __attribute__((warn_unused_result));
 
+/* Logs a warning for each server setting that endangers data and that a session cannot change.
+ * Blocks. `pg` is outside a transaction and has its settings pinned (db/session_settings.h). */
+void server_warn_of_settings(PGconn *pg);
+
 #endif

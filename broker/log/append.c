@@ -354,8 +354,6 @@ static void register_metrics(struct append *append) {
 
 static void prepare_setup(struct append *append) {
   const struct append_options *options = &append->options;
-  static const char *const durability[LANE_KINDS] = {
-      "SET synchronous_commit = local", "SET synchronous_commit = on", /* by each group: */ NULL};
   /* A third of what a request has, so that more partitions than there are sessions get a turn. */
   const int64_t timeouts[2] = {options->lock_timeout_ms,
                                options->database->statement_timeout_ms / 3};
@@ -368,7 +366,8 @@ static void prepare_setup(struct append *append) {
     *setup++ = append->lock_timeout[kind == LANE_WAITING];
     *setup++ =
         "SET pgcursus.busy_partition = 'none'"; /* sql/functions/publish/lock_partition.sql */
-    *setup++ = durability[kind];
+    /* The others keep the session's default; keep_partition() lowers it for a group. */
+    *setup++ = kind == LANE_LOCAL ? "SET synchronous_commit = local" : NULL;
   }
 }
 

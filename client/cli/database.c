@@ -4,6 +4,7 @@
 #include <json-c/json.h>
 #include <string.h>
 
+#include "db/session_settings.h"
 #include "settings.h"
 
 static void ignore_notice(void *context, const char *message) {
@@ -17,7 +18,12 @@ PGconn *database_connect(struct cli *cli, int *status) {
   PGconn *database = PQconnectdb(cli->database ? cli->database : "");
   if (PQstatus(database) == CONNECTION_OK) {
     PQsetNoticeProcessor(database, ignore_notice, NULL);
-    return database;
+    PGresult *result = PQexec(database, session_settings_sql);
+    if (PQresultStatus(result) != PGRES_COMMAND_OK) *status = database_report(database, result);
+    PQclear(result);
+    if (*status == EXIT_DONE) return database;
+    PQfinish(database);
+    return NULL;
   }
   char *message = PQerrorMessage(database);
   message[strcspn(message, "\n")] = '\0';

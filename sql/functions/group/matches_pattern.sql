@@ -8,5 +8,5 @@ CREATE OR REPLACE FUNCTION pgcursus.matches_pattern(_name text, _pattern text)
 RETURNS boolean
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
 AS $$
-  SELECT _name LIKE translate(regexp_replace(_pattern, '([\\%_])', '\\\1', 'g'), '*?', '%_')
+  SELECT _name LIKE translate(regexp_replace(_pattern, E'([\\\\%_])', E'\\\\\\1', 'g'), '*?', '%_')
 $$;

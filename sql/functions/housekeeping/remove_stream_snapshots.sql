@@ -14,7 +14,7 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   -- A key with a zero byte behind it is the next one that there can be.
-  SELECT c.stream_key || '\x00'::bytea INTO next_key
+  SELECT c.stream_key || E'\\x00'::bytea INTO next_key
     FROM (SELECT s.stream_key, octet_length(s.payload) AS byte_count,
                  sum(octet_length(s.payload)) OVER (ORDER BY s.stream_key) AS bytes
             FROM stream_snapshots s

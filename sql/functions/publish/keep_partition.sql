@@ -17,6 +17,8 @@ BEGIN
   PERFORM pg_advisory_xact_lock(partition_lock_key(_log_id, _partition));
   PERFORM pg_advisory_unlock(partition_lock_key(_log_id, _partition));
   PERFORM set_config('idle_session_timeout', '0', false);
-  PERFORM set_config('synchronous_commit', CASE WHEN _wait_for_replicas THEN 'on' ELSE 'local' END, true);
+  IF NOT _wait_for_replicas THEN
+    PERFORM set_config('synchronous_commit', 'local', true);
+  END IF;
 END
 $$;

@@ -23,7 +23,7 @@ BEGIN
     RETURN;
   END IF;
   -- 'FIRST 2 (a, b, c)', 'ANY 2 (a, b, c)', '2 (a, b, c)'; a plain list asks for one.
-  _needed := coalesce(substring(_names FROM '^\s*(?:(?:[Ff][Ii][Rr][Ss][Tt]|[Aa][Nn][Yy])\s+)?(\d+)\s*\(')::int, 1);
+  _needed := coalesce(substring(_names FROM E'^\\s*(?:(?:[Ff][Ii][Rr][Ss][Tt]|[Aa][Nn][Yy])\\s+)?(\\d+)\\s*\\(')::int, 1);
   IF in_sync_replicas() - 1 < _needed THEN
     PERFORM set_config('pgcursus.standby_is_missing', 'on', true);
   END IF;

@@ -32,14 +32,14 @@ BEGIN
   IF current_setting('pgcursus.knows_refusals', true) = 'on' THEN
     RETURN;
   END IF;
-  _called := substring(current_query() FROM 'pgcursus\.(\w+)');
+  _called := substring(current_query() FROM E'pgcursus\\.(\\w+)');
   refusal := coalesce(_codes ->> (_called || ' ' || _refusal), _codes ->> _refusal, _refusal);
   IF _refusal = 'topic_needed' THEN
     fields := jsonb_build_object('command', upper(_called));
   ELSIF _refusal = 'transaction_committing' THEN
     fields := jsonb_build_object('reason', 'the last transaction is being committed; retry END_TXN');
   ELSIF _refusal = 'commit_refused' THEN
-    _cause := substring(_fields ->> 'reason' FROM '^\w+');
+    _cause := substring(_fields ->> 'reason' FROM E'^\\w+');
     fields := _fields || jsonb_build_object('reason', coalesce(_codes ->> _cause, _cause)
                                                       || substr(_fields ->> 'reason', length(_cause) + 1));
   END IF;

@@ -7,10 +7,18 @@
 -- Errors:    none.
 -- Tables:    none.
 --
--- It calls the casts that a type's owner has given it, so it must run with the rights of who brings the value.
+-- It calls the casts that a type's owner has given it, so it must run with the rights of who brings the value. The output
+-- formats are pinned: the bytes of a key choose its partition, and must not depend on the session.
 CREATE OR REPLACE FUNCTION pgcursus.bytes_of(_value anyelement)
 RETURNS bytea
-LANGUAGE sql STABLE
+LANGUAGE plpgsql STABLE
+SET TimeZone = 'UTC'
+SET DateStyle = 'ISO, MDY'
+SET IntervalStyle = postgres
+SET extra_float_digits = 1
+SET bytea_output = hex
 AS $$
-  SELECT pg_catalog.convert_to(pg_catalog.to_jsonb(_value) OPERATOR(pg_catalog.#>>) '{}', 'UTF8')
+BEGIN
+  RETURN pg_catalog.convert_to(pg_catalog.to_jsonb(_value) OPERATOR(pg_catalog.#>>) '{}', 'UTF8');
+END
 $$;

@@ -15,7 +15,7 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   RETURN QUERY
-  SELECT r."offset", r."timestamp", coalesce(text_of(r.key), '\x' || encode(r.key, 'hex')), j.payload, r.event_type, r.headers,
+  SELECT r."offset", r."timestamp", coalesce(text_of(r.key), E'\\x' || encode(r.key, 'hex')), j.payload, r.event_type, r.headers,
          CASE WHEN j.payload IS NULL THEN r.payload END
     FROM read(read_json.topic, read_json.partition,
               CASE WHEN read_json.since IS NULL THEN read_json.from_offset

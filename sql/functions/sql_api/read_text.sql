@@ -16,7 +16,7 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   RETURN QUERY
-  SELECT r."offset", r."timestamp", coalesce(text_of(r.key), '\x' || encode(r.key, 'hex')), t.payload,
+  SELECT r."offset", r."timestamp", coalesce(text_of(r.key), E'\\x' || encode(r.key, 'hex')), t.payload,
          r.event_type, r.headers, CASE WHEN t.payload IS NULL THEN r.payload END
     FROM read(read_text.topic, read_text.partition,
               CASE WHEN read_text.since IS NULL THEN read_text.from_offset

@@ -53,5 +53,9 @@ SELECT is((SELECT array_agg(c.relname::text) FROM pg_class c
 SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o JOIN pg_proc p USING (oid)
             WHERE p.prosrc ~ '<< *16' AND o.proname <> 'partition_lock_key'), NULL,
           'only_partition_lock_key_makes_keys_of_partitions');  -- two kinds of key would keep nobody apart
+-- A body is parsed in the caller's session, where standard_conforming_strings may be off.
+SELECT is((SELECT array_agg(DISTINCT o.proname::text) FROM pg_temp.ours o JOIN pg_proc p USING (oid),
+                  regexp_matches(p.prosrc, $$--[^\n]*|\mE'(?:[^'\\]|\\.|'')*'|'(?:[^']|'')*'$$, 'g') AS m (token)
+            WHERE m.token[1] ~ $$^'.*\\$$), NULL, 'backslashes_are_only_in_escape_strings');
 SELECT * FROM finish();
 ROLLBACK;

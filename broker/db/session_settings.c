@@ -1,0 +1,49 @@
+/* The SQL that pins a session's settings. Data only. */
+#include "db/session_settings.h"
+
+#define SET(name, value) "SET " name " = " value ";"
+
+/* clang-format off */
+const char session_settings_sql[] =
+    /* SET takes no snapshot, so this transaction works under any default isolation level. */
+    "BEGIN;"
+    SET("statement_timeout", "0")
+    SET("lock_timeout", "0")
+    SET("idle_session_timeout", "0")
+    SET("idle_in_transaction_session_timeout", "0")
+    SET("exit_on_error", "off")
+    SET("default_transaction_isolation", "'read committed'")
+    SET("default_transaction_deferrable", "off")
+    /* PostgreSQL reports a cancelled wait for a synchronous standby only as a warning. */
+    SET("client_min_messages", "warning")
+    /* The server drops a client that is unreachable or does not read, and with it its locks. */
+    SET("tcp_keepalives_idle", "4")
+    SET("tcp_keepalives_interval", "1")
+    SET("tcp_keepalives_count", "4")
+    SET("tcp_user_timeout", "8000")
+    SESSION_SYNTAX_SETTINGS(SET)
+    "COMMIT;"
+    "DO $$ BEGIN\n"
+    SESSION_ENCODING_CHECK
+    /* remote_apply is the only level that is stronger than on. */
+    "  PERFORM set_config('synchronous_commit', CASE current_setting('synchronous_commit')"
+    "    WHEN 'remote_apply' THEN 'remote_apply' ELSE 'on' END, false);"
+    /* PostgreSQL 17 and later. */
+    "  IF current_setting('transaction_timeout', true) IS NOT NULL THEN"
+    "    PERFORM set_config('transaction_timeout', '0', false);"
+    "  END IF;"
+    /* The value replica disables foreign keys, including their ON DELETE CASCADE. */
+    "  IF has_parameter_privilege('session_replication_role', 'SET') THEN"
+    "    PERFORM set_config('session_replication_role', 'origin', false);"
+    "  ELSIF current_setting('session_replication_role') = 'replica' THEN"
+    "    RAISE EXCEPTION USING"
+    "      MESSAGE = 'session_replication_role is replica, but pgcursus needs origin',"
+    "      HINT = format('Run as a superuser: ALTER ROLE %I SET session_replication_role = origin',"
+    "                    session_user);"
+    "  END IF;"
+    /* Sessions of a frozen broker are recognized in pg_stat_activity. */
+    "  IF has_parameter_privilege('track_activities', 'SET') THEN"
+    "    PERFORM set_config('track_activities', 'on', false);"
+    "  END IF;"
+    "END $$";
+/* clang-format on */
