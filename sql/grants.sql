@@ -160,7 +160,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus.records, pgcursus.text_of, pgcursus.json_of
 '),
 -- The views call them.
-('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus.registered_nodes, pgcursus.headers_of, pgcursus.sql_may_read'),
+('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus.registered_nodes, pgcursus.other_headers, pgcursus.sql_may_read'),
 
 -- consume() and take() also ask for the right to read().
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '

@@ -42,7 +42,7 @@ static struct slice metadata_of(const struct log_record *record, struct buffer *
     return record->metadata;
   }
   json->length = 0;
-  headers_to_json(record->headers, json);
+  headers_to_json(record, json);
   bool fits = log_record_bytes(record) + json->length <= FRAME_SAFE_PAYLOAD;
   return fits ? buffer_slice(json) : record->metadata;
 }

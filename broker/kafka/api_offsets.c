@@ -115,7 +115,8 @@ static void list_offsets_fill(const struct kafka_call *call, const PGresult *row
   } else if (wanted == WANTED_EARLIEST || wanted == WANTED_EARLIEST_LOCAL) {
     answer->offset = db_get_int8(rows, row, BOUNDS_EARLIEST);
   } else if (!PQgetisnull(rows, row, BOUNDS_OFFSET) &&
-             db_get_int8(rows, row, BOUNDS_OFFSET) < end) {
+             db_get_int8(rows, row, BOUNDS_OFFSET) < end &&
+             (wanted == WANTED_GREATEST_TIME || db_get_int8(rows, row, BOUNDS_TIME) >= wanted)) {
     answer->offset = db_get_int8(rows, row, BOUNDS_OFFSET);
     answer->timestamp = db_get_int8(rows, row, BOUNDS_TIME);
   }
@@ -158,9 +159,9 @@ static void list_offsets_on_topics(struct request *base) {
       row->partition_index = wanted->partition_index;
       row->error_code = (int16_t)error;
       if (error || wanted->timestamp <= WANTED_LATEST_TIERED) continue; /* there are no tiers */
-      /* The greatest number stands for the greatest time; nothing is as late as a client's. */
+      /* The greatest number finds the greatest time. That also serves a client that asks for this
+       * very number, because list_offsets_fill() compares the result. */
       int64_t time = wanted->timestamp == WANTED_GREATEST_TIME ? INT64_MAX : wanted->timestamp;
-      if (wanted->timestamp == INT64_MAX) time--;
       row->timestamp = wanted->timestamp;
       offsets_add(offsets, topic->topic, wanted->partition_index, time >= 0 ? &time : NULL, row);
     }

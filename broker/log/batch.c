@@ -119,6 +119,21 @@ void log_batch_release(struct log_batch *batch) {
   free(batch);
 }
 
+struct log_batch_timestamps log_batch_find_timestamps(const struct log_batch *batch) {
+  struct cursor cursor;
+  uint32_t count = db_array_open(&cursor, batch->columns[COLUMN_TIMESTAMPS]);
+  int64_t appended_ms = batch->appended_at / 1000, first = appended_ms;
+  db_array_read_int8(&cursor, &first);
+  struct log_batch_timestamps found = {first, first, first};
+  for (uint32_t i = 1; i < count; i++) {
+    int64_t timestamp = appended_ms;
+    db_array_read_int8(&cursor, &timestamp);
+    if (timestamp < found.min) found.min = timestamp;
+    if (timestamp > found.max) found.max = timestamp;
+  }
+  return found;
+}
+
 /* ------------------------------------------------------------------ iterating */
 
 void batch_iterator_begin(struct batch_iterator *iterator, const struct log_batch *batch) {

@@ -79,6 +79,13 @@ static inline bool log_batch_is_undecided(const struct log_batch *batch) {
   return batch->transaction_id != 0 && batch->decision == TRANSACTION_UNDECIDED;
 }
 
+/* Unix milliseconds. A record without a timestamp has the time of appending. */
+struct log_batch_timestamps {
+  int64_t first, min, max;
+};
+
+struct log_batch_timestamps log_batch_find_timestamps(const struct log_batch *batch);
+
 /* Walks the records of a batch in order of offset. */
 struct batch_iterator {
   const struct log_batch *batch;

@@ -8,11 +8,6 @@
 #include "base/memory.h"
 #include "db/array.h"
 
-/* The years 1 to 9999 in Unix milliseconds. A time outside was written by mistake: the time of
- * appending counts instead (max_timestamp_of.sql). */
-#define FIRST_TIMESTAMP (-62135596800000)
-#define LAST_TIMESTAMP 253402300799999
-
 const uint32_t column_types[COLUMN_COUNT] = {
     [COLUMN_PAYLOADS] = DB_BYTEA,          [COLUMN_KEYS] = DB_BYTEA,
     [COLUMN_TIMESTAMPS] = DB_INT8,         [COLUMN_SEQUENCES] = DB_INT8,
@@ -167,10 +162,10 @@ static void add_producer(struct columns *columns, struct slice producer_id, int6
 
 /* ------------------------------------------------------------------ records */
 
+/* At least -1, as max_timestamp_of.sql. */
 static void raise_max_timestamp(struct columns *columns, int64_t timestamp) {
-  if (columns->record_count == 0 || timestamp > columns->max_timestamp) {
-    columns->max_timestamp = timestamp;
-  }
+  if (columns->record_count == 0) columns->max_timestamp = -1;
+  if (timestamp > columns->max_timestamp) columns->max_timestamp = timestamp;
 }
 
 void columns_add(struct columns *columns, const struct log_record *record) {
@@ -181,9 +176,7 @@ void columns_add(struct columns *columns, const struct log_record *record) {
   add_nullable_bytes(columns, COLUMN_KEYS, record->key);
   add_optional_number(columns, COLUMN_TIMESTAMPS, record->has_timestamp, record->timestamp);
   raise_max_timestamp(columns, record->timestamp);
-  columns->lacks_timestamp = columns->lacks_timestamp || !record->has_timestamp ||
-                             record->timestamp < FIRST_TIMESTAMP ||
-                             record->timestamp > LAST_TIMESTAMP;
+  columns->lacks_timestamp = columns->lacks_timestamp || !record->has_timestamp;
   add_optional_bytes(columns, COLUMN_EVENT_TYPES, record->event_type);
   add_optional_number(columns, COLUMN_SCHEMA_VERSIONS, record->schema_version != 0,
                       record->schema_version);

@@ -46,7 +46,7 @@ struct columns {
   size_t byte_count;     /* payload and key bytes */
   size_t stored_bytes;   /* likewise, and the other texts */
   int64_t max_timestamp; /* the greatest of COLUMN_TIMESTAMPS, unless `lacks_timestamp` */
-  bool lacks_timestamp;  /* a record has none, or one outside the years 1 to 9999 */
+  bool lacks_timestamp;  /* a record has none, so the time of appending counts */
   struct buffer arrays[COLUMN_COUNT]; /* empty: the column is NULL */
   struct buffer producer_id;          /* of every record, unless COLUMN_PRODUCER_IDS is used */
   int64_t producer_epoch;             /* likewise */

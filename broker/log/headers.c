@@ -40,17 +40,23 @@ static char *key_to_text(struct slice key) {
   return is_text(key) ? memory_copy_slice(key) : encode_base64(key);
 }
 
-void headers_to_json(struct slice block, struct buffer *out) {
+void headers_to_json(const struct log_record *record, struct buffer *out) {
   struct json_object *object = json_object_new_object();
-  struct cursor cursor = cursor_over(block);
+  struct cursor cursor = cursor_over(record->headers);
   struct slice key, value;
   cursor_u32(&cursor);
   while (!cursor_is_finished(&cursor) && record_header_next(&cursor, &key, &value)) {
     char *name = key_to_text(key);
-    json_object_object_add(object, name, value_to_json(value));
+    if (record_header_is_field(key, value, record)) {
+      json_object_object_del(object, name);
+    } else {
+      json_object_object_add(object, name, value_to_json(value));
+    }
     free(name);
   }
-  buffer_append_text(out, json_object_to_json_string_ext(
-                              object, JSON_C_TO_STRING_PLAIN | JSON_C_TO_STRING_NOSLASHESCAPE));
+  if (json_object_object_length(object) > 0) {
+    buffer_append_text(out, json_object_to_json_string_ext(
+                                object, JSON_C_TO_STRING_PLAIN | JSON_C_TO_STRING_NOSLASHESCAPE));
+  }
   json_object_put(object);
 }

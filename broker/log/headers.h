@@ -5,10 +5,12 @@
 #define PGCURSUS_LOG_HEADERS_H
 
 #include "base/buffer.h"
-#include "base/slice.h"
+#include "log/record.h"
 
-/* Appends them as a JSON object, the one that the column `headers` of the view records shows: texts
- * for values, null, or {"base64": "..."} for bytes that are no text; of equal keys the last. */
-void headers_to_json(struct slice block, struct buffer *out);
+/* Appends the record's headers as a JSON object, the one that the column `headers` of the view
+ * records shows: texts for values, null, or {"base64": "..."} for bytes that are no text; of equal
+ * keys the last. A header that repeats a field of the record is left out, and nothing is appended
+ * when no header remains. */
+void headers_to_json(const struct log_record *record, struct buffer *out);
 
 #endif

@@ -7,38 +7,45 @@
 bool record_header_next(struct cursor *block, struct slice *key, struct slice *value) {
   *key = cursor_bytes(block);
   uint32_t length = cursor_u32(block);
-  *value = length == UINT32_MAX ? slice_of(NULL, 0) : cursor_take(block, length);
+  *value = length > INT32_MAX ? slice_of(NULL, 0) : cursor_take(block, length);
   return !block->failed;
 }
 
-static bool read_number(struct slice text, uint64_t greatest, int64_t *number) {
+/* The value of a decimal number; 0 when the text is none or the number is above `max`. */
+static int64_t read_number(struct slice text, uint64_t max) {
   uint64_t value = 0;
   for (size_t i = 0; i < text.length; i++) {
     unsigned digit = text.data[i] - (unsigned)'0';
-    if (digit > 9 || value > (greatest - digit) / 10) return false;
+    if (digit > 9 || value > (max - digit) / 10) return 0;
     value = value * 10 + digit;
   }
-  *number = (int64_t)value;
-  return value > 0;
+  return (int64_t)value;
 }
 
-bool record_header_take(struct slice key, struct slice value, struct log_record *record) {
+void record_header_to_field(struct slice key, struct slice value, struct log_record *record) {
   static const char prefix[] = "cursus-";
-  if (key.length < sizeof prefix || memcmp(key.data, prefix, sizeof prefix - 1) != 0) return false;
-  if (value.length == 0 || !text_is_utf8(value) || memchr(value.data, 0, value.length))
-    return false;
+  if (key.length < sizeof prefix || memcmp(key.data, prefix, sizeof prefix - 1) != 0) return;
+  if (value.length == 0 || !text_is_utf8(value) || memchr(value.data, 0, value.length)) return;
   if (slice_equals_text(key, "cursus-event-type")) {
     record->event_type = value;
   } else if (slice_equals_text(key, "cursus-metadata")) {
     record->metadata = value;
   } else if (slice_equals_text(key, "cursus-schema-version")) {
-    return read_number(value, UINT32_MAX, &record->schema_version);
+    int64_t version = read_number(value, UINT32_MAX);
+    if (version) record->schema_version = version;
   } else if (slice_equals_text(key, "cursus-aggregate-version")) {
-    return read_number(value, INT64_MAX, &record->aggregate_version);
-  } else {
-    return false;
+    int64_t version = read_number(value, INT64_MAX);
+    if (version) record->aggregate_version = version;
   }
-  return true;
+}
+
+bool record_header_is_field(struct slice key, struct slice value, const struct log_record *record) {
+  struct log_record named = {0};
+  record_header_to_field(key, value, &named);
+  return (named.event_type.length && slice_equals(named.event_type, record->event_type)) ||
+         (named.metadata.length && slice_equals(named.metadata, record->metadata)) ||
+         (named.schema_version && named.schema_version == record->schema_version) ||
+         (named.aggregate_version && named.aggregate_version == record->aggregate_version);
 }
 
 static void add_own(struct record_own_headers *own, const char *key, struct slice value) {
@@ -54,12 +61,35 @@ static void add_number(struct record_own_headers *own, const char *key, int64_t 
   add_own(own, key, slice_text(text));
 }
 
+/* Adds the four fields that a header can set, except those that the stored headers do set. */
+static void add_settable_fields(const struct log_record *record, struct record_own_headers *own) {
+  struct log_record sent = {0};
+  struct cursor block = cursor_over(record->headers);
+  struct slice key, value;
+  for (uint32_t left = cursor_u32(&block); left && record_header_next(&block, &key, &value);
+       left--) {
+    record_header_to_field(key, value, &sent);
+  }
+  if (!slice_equals(record->event_type, sent.event_type)) {
+    add_own(own, "cursus-event-type", record->event_type);
+  }
+  if (record->schema_version != sent.schema_version) {
+    add_number(own, "cursus-schema-version", record->schema_version, own->numbers[0]);
+  }
+  if (record->aggregate_version != sent.aggregate_version) {
+    add_number(own, "cursus-aggregate-version", record->aggregate_version, own->numbers[1]);
+  }
+  if (!slice_equals(record->metadata, sent.metadata)) {
+    add_own(own, "cursus-metadata", record->metadata);
+  }
+}
+
 void record_headers_of_fields(const struct log_record *record, struct record_own_headers *own) {
   own->count = 0;
-  add_own(own, "cursus-event-type", record->event_type);
-  add_number(own, "cursus-schema-version", record->schema_version, own->numbers[0]);
-  add_number(own, "cursus-aggregate-version", record->aggregate_version, own->numbers[1]);
-  add_own(own, "cursus-metadata", record->metadata);
+  if (record->event_type.length || record->schema_version || record->aggregate_version ||
+      record->metadata.length) {
+    add_settable_fields(record, own);
+  }
   add_own(own, "cursus-event-id", record->event_id);
   add_own(own, "cursus-payload-digest", record->payload_digest);
 }

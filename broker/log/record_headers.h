@@ -1,6 +1,6 @@
-/* The headers that a record has for clients who know no other fields: those that it came with
- * (log/headers.h), and what other protocols keep beside a record, which travels as headers with
- * names of its own. Pure functions over bytes. */
+/* The mapping between headers (log/headers.h) and the fields that CRS2 and SQL have beside them.
+ * A header block is stored as it was sent. Valid cursus-* headers in it also set their fields, and
+ * fields that the block does not contain are returned as additional headers. Pure functions. */
 #ifndef PGCURSUS_LOG_RECORD_HEADERS_H
 #define PGCURSUS_LOG_RECORD_HEADERS_H
 
@@ -13,11 +13,15 @@
  * `data` NULL. False: the block is cut short. */
 bool record_header_next(struct cursor *block, struct slice *key, struct slice *value);
 
-/* Takes a header into its field if it is one of our names and valid there. False: it is a header
- * like any other. */
-bool record_header_take(struct slice key, struct slice value, struct log_record *record);
+/* Sets the field of `record` that a cursus-* header names, if the value is valid for that field.
+ * The field views `value`. Called for each header in order, so the last valid one wins. */
+void record_header_to_field(struct slice key, struct slice value, struct log_record *record);
 
-/* The fields that are set, as headers; the numbers are kept here. */
+/* True when the header only repeats a field of `record`. */
+bool record_header_is_field(struct slice key, struct slice value, const struct log_record *record);
+
+/* Headers for the fields that are set and that the record's own headers do not already yield. The
+ * text of the numbers is kept here. */
 struct record_own_headers {
   unsigned count;
   struct {

@@ -112,7 +112,8 @@ static void list_offsets_on_bounds(struct request *base, const struct control_re
   response->offset = end;
   if (request->timestamp == WANTED_EARLIEST) {
     response->offset = db_get_int8(rows, 0, BOUNDS_EARLIEST);
-  } else if (!PQgetisnull(rows, 0, BOUNDS_OFFSET) && db_get_int8(rows, 0, BOUNDS_OFFSET) < end) {
+  } else if (!PQgetisnull(rows, 0, BOUNDS_OFFSET) && db_get_int8(rows, 0, BOUNDS_OFFSET) < end &&
+             db_get_int8(rows, 0, BOUNDS_TIME) >= request->timestamp) {
     response->offset = db_get_int8(rows, 0, BOUNDS_OFFSET);
   }
   srwv_answer(call);
@@ -124,9 +125,8 @@ static void list_offsets_on_topic(struct srwv_call *call, struct topic *topic) {
     srwv_fail(call, SRWV_INVALID_REQUEST, "%lld is no time", (long long)request->timestamp);
     return;
   }
-  /* The greatest number stands for the latest time in that question. */
-  int64_t time = request->timestamp - (request->timestamp == INT64_MAX);
-  if (time < 0) time = NO_NUMBER;
+  /* INT64_MAX finds the greatest time, so list_offsets_on_bounds() compares the result. */
+  int64_t time = request->timestamp < 0 ? NO_NUMBER : request->timestamp;
   struct db_value values[PARTITION_QUESTION_VALUES];
   partition_questions_encode(&(struct partition_question){topic->log_id, request->partition, time},
                              1, &call->arena, values);

@@ -12,7 +12,6 @@
 struct produced {
   struct produce; /* first */
   struct srwv_call *call;
-  struct arena arena; /* touched by one thread at a time */
   bool is_malformed;
 };
 
@@ -138,7 +137,7 @@ static void produce_build(struct produce *produce) {
   char producer[24];
   snprintf(producer, sizeof producer, "%lld", (long long)produced->call->session.producer);
   for (int32_t i = 0; i < request->record_count; i++) {
-    if (!srwv_record_read(&cursor, &produced->arena, &record)) {
+    if (!srwv_record_read(&cursor, &record)) {
       produced->is_malformed = true;
       return;
     }
@@ -169,7 +168,6 @@ static bool produce_on_built(struct produce *produce) {
 static void produce_free(struct srwv_call *call) {
   struct produced *produced = call->state;
   columns_free_list(produced->item.rows);
-  arena_release(&produced->arena);
 }
 
 static void produce_on_topic(struct srwv_call *call, struct topic *topic) {

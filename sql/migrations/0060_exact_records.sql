@@ -7,3 +7,10 @@ UPDATE pgcursus.log_upkeep u
        (p.earliest_offset, 0, 0, NULL, NULL, NULL, NULL)
   FROM pgcursus.partition_states p
  WHERE (p.log_id, p.partition) = (u.log_id, u.partition) AND u.indexed_offset IS NOT NULL;
+
+-- Dead letters pass through staged_records, and keep every field of the original record.
+ALTER TABLE pgcursus.staged_records
+  ADD COLUMN schema_version    bigint,
+  ADD COLUMN aggregate_version bigint,
+  ADD COLUMN event_id          text,
+  ADD COLUMN payload_digest    text;

@@ -2,7 +2,8 @@
 --
 -- For records and read(), which have what users see; nobody else may use it. A schema_version above
 -- the range of int shows as NULL, and a timestamp outside the years 1 to 9999, which a client may have
--- written by mistake, as the time of appending: one odd record must not break everyone's query.
+-- written by mistake, as the time of appending: one odd record must not break everyone's query. So does -1, which
+-- in Kafka means that the record has no timestamp.
 CREATE OR REPLACE VIEW pgcursus.record_rows AS
 SELECT b.log_id,
        b.partition,
@@ -11,8 +12,9 @@ SELECT b.log_id,
        b.base_offset + coalesce(r.offset_delta, r.n - 1) AS "offset",
        r.key,
        r.payload,
-       CASE WHEN r.unix_ms BETWEEN -62135596800000 AND 253402300799999
-            THEN timestamptz 'epoch' + r.unix_ms * interval '1 millisecond'
+       CASE WHEN r.unix_ms BETWEEN -62135596800000 AND 253402300799999 AND r.unix_ms <> -1
+            -- In two steps: the product is a float8, which cannot hold every millisecond of these years.
+            THEN timestamptz 'epoch' + r.unix_ms / 1000 * interval '1 second' + r.unix_ms % 1000 * interval '1 millisecond'
             ELSE own.appended_at
        END AS "timestamp",
        own.appended_at,
@@ -34,7 +36,9 @@ SELECT b.log_id,
        CASE WHEN r.schema_version <= 2147483647 THEN r.schema_version::int END AS schema_version,
        r.aggregate_version,
        r.metadata,
-       pgcursus.headers_of(r.headers) AS headers,
+       CASE WHEN r.headers IS NOT NULL
+            THEN pgcursus.other_headers(r.headers, r.event_type, r.schema_version, r.aggregate_version, r.metadata)
+       END AS headers,
        b.append_delays IS NOT NULL AS is_merged,
        b.appended_at AS row_appended_at
   FROM pgcursus.record_batches b

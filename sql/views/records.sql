@@ -12,7 +12,7 @@
 --   offset             its place in the partition
 --   key                the bytes by which records belong together; NULL: none
 --   payload            what it says, as bytes; NULL: nothing, which deletes the key in a compacted topic
---   timestamp          the record's own time, else when it was appended
+--   timestamp          the record's own time; when it was appended if it has none (-1), or one outside the years 1 to 9999
 --   appended_at        when it was appended
 --   producer_id        who sent it, as far as it is known
 --   producer_epoch     of that producer
@@ -23,7 +23,7 @@
 --   schema_version     of the payload
 --   aggregate_version  of an event, in its stream
 --   metadata           the client's
---   headers            the client's, as an object
+--   headers            the client's, as an object, without the cursus-* headers that are shown as columns
 --   payload_text       the payload as text; NULL: it is none, or not UTF-8
 --   payload_json       the payload as JSON; NULL: it is none
 --   batch_offset       of the first record that was appended with it; its own offset once its row has been merged

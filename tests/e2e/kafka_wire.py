@@ -246,7 +246,7 @@ def decode_record(reader, batch):
     timestamp = batch["base_timestamp"] + reader.varint()
     record = dict(offset=batch["base_offset"] + reader.varint(), key=data(), value=data(),
                   timestamp=batch["max_timestamp"] if batch["attributes"] & 8 else timestamp)
-    headers = [[bytes.fromhex(data()).decode(), data()] for _ in range(reader.varint())]
+    headers = [[bytes.fromhex(data()).decode(errors="surrogateescape"), data()] for _ in range(reader.varint())]
     assert reader.at == end
     return dict(record, headers=headers) if headers else record
 

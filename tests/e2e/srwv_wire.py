@@ -146,14 +146,15 @@ def encode_records(records):
     for key, value, *headers in records:
         pairs = headers[0] if headers else []
         out += sized(key) + sized(value) + struct.pack(">i", len(pairs))
-        out += b"".join(sized(name.encode()) + sized(text) for name, text in pairs)
+        out += b"".join(sized(name.encode(errors="surrogateescape")) + sized(text) for name, text in pairs)
     return out
 
 
 def decode_record(reader, has_headers=True):
     record = dict(offset=reader.number("q"), timestamp=reader.number("q"), key=reader.sized(), value=reader.sized())
     if has_headers:
-        record["headers"] = [(reader.sized().decode(), reader.sized()) for _ in range(reader.number("i"))]
+        record["headers"] = [(reader.sized().decode(errors="surrogateescape"), reader.sized())
+                             for _ in range(reader.number("i"))]
     return record
 
 

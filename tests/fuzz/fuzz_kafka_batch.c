@@ -31,7 +31,7 @@ static void check_again(const struct log_batch *stored, const struct log_record 
     FUZZ_CHECK(slice_equals(record.event_type, records[i].event_type));
     FUZZ_CHECK(slice_equals(record.metadata, records[i].metadata));
     FUZZ_CHECK(record.schema_version == records[i].schema_version);
-    FUZZ_CHECK(!records[i].has_timestamp || record.timestamp == records[i].timestamp);
+    FUZZ_CHECK(record.timestamp == records[i].timestamp);
   }
   FUZZ_CHECK(record_batch_is_read(&reader));
   buffer_release(&out);

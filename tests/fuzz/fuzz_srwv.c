@@ -27,20 +27,18 @@ static void check_message(const struct message_layout *layout, struct slice byte
 }
 
 static void check_records(struct slice bytes) {
-  struct arena arena = {0};
   struct log_record record, again;
   struct cursor cursor = cursor_over(bytes);
-  while (srwv_record_read(&cursor, &arena, &record)) {
+  while (srwv_record_read(&cursor, &record)) {
     struct buffer out = {0};
     srwv_record_append(&record, 0, &out);
     struct cursor written = cursor_over(slice_of(out.data + 16, out.length - 16));
-    FUZZ_CHECK(srwv_record_read(&written, &arena, &again));
+    FUZZ_CHECK(srwv_record_read(&written, &again));
     FUZZ_CHECK(cursor_is_finished(&written));
     FUZZ_CHECK(slice_equals(again.payload, record.payload));
     FUZZ_CHECK(slice_equals(again.headers, record.headers));
     buffer_release(&out);
   }
-  arena_release(&arena);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {

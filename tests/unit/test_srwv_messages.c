@@ -34,11 +34,9 @@ static const struct message_layout *find_layout(const char *title) {
 
 static void check_records(const char *name, struct slice records, int32_t count) {
   struct cursor cursor = cursor_over(records);
-  struct arena arena = {0};
   struct log_record record;
-  for (int32_t i = 0; i < count; i++) CHECK(name, srwv_record_read(&cursor, &arena, &record));
+  for (int32_t i = 0; i < count; i++) CHECK(name, srwv_record_read(&cursor, &record));
   CHECK(name, cursor_is_finished(&cursor));
-  arena_release(&arena);
 }
 
 /* Fields at the end that a peer may leave out are always written. */
@@ -150,13 +148,12 @@ static void a_claimed_size_reserves_no_memory(void **state) {
   assert_int_equal(out.capacity, 0);
 }
 
-/* What other protocols keep beside a record leaves the headers, and is among them again later. */
+/* cursus-* headers set their fields and stay where they are. */
 static void fields_travel_as_headers(void **state) {
   (void)state;
   static const char *const headers[][2] = {
       {"a", "1"}, {"cursus-event-type", "Paid"}, {"cursus-schema-version", "7"}, {"b", ""}};
   struct buffer in = {0}, out = {0};
-  struct arena arena = {0};
   struct log_record record, again;
   buffer_append_u32(&in, UINT32_MAX); /* no key */
   buffer_append_string(&in, slice_text("value"));
@@ -166,22 +163,21 @@ static void fields_travel_as_headers(void **state) {
     buffer_append_string(&in, slice_text(headers[i][1]));
   }
   struct cursor cursor = cursor_over(buffer_slice(&in));
-  assert_true(srwv_record_read(&cursor, &arena, &record));
+  assert_true(srwv_record_read(&cursor, &record));
   assert_null(record.key.data);
   assert_slice_text(record.event_type, "Paid");
   assert_int_equal(record.schema_version, 7);
-  assert_int_equal(record.headers.length, 4 + 8 + 2 + 8 + 1);
+  assert_slices(record.headers, slice_of(in.data + 13, in.length - 13)); /* behind key and value */
 
   srwv_record_append(&record, 1700000000000, &out);
   cursor = cursor_over(slice_of(out.data + 16, out.length - 16)); /* behind offset and time */
-  assert_true(srwv_record_read(&cursor, &arena, &again));
+  assert_true(srwv_record_read(&cursor, &again));
   assert_true(cursor_is_finished(&cursor));
   assert_true(slice_equals(again.headers, record.headers));
   assert_slice_text(again.event_type, "Paid");
   assert_int_equal(again.schema_version, 7);
   buffer_release(&in);
   buffer_release(&out);
-  arena_release(&arena);
 }
 
 int main(void) {

@@ -3,7 +3,6 @@
 #include "kafka/wire/record_batch.h"
 
 #include "base/crc32c.h"
-#include "base/text.h"
 #include "log/record_headers.h"
 
 /* Offsets in the header. */
@@ -132,12 +131,11 @@ static void read_headers(struct record_batch_reader *reader, struct cursor *curs
   if (count == 0) return;
   uint8_t *block = arena_allocate(reader->arena, 4 + 8 * (size_t)count + cursor_remaining(cursor));
   uint8_t *at = block + 4;
-  uint32_t kept = 0;
   for (int32_t i = 0; i < count; i++) {
     struct slice key = read_bytes(cursor), value = read_bytes(cursor);
-    if (key.data == NULL || !text_is_utf8(key)) cursor->failed = true;
+    if (key.data == NULL) cursor->failed = true;
     if (cursor->failed) return;
-    if (record_header_take(key, value, record)) continue;
+    record_header_to_field(key, value, record);
     uint32_t key_length = htobe32((uint32_t)key.length);
     uint32_t value_length = value.data ? htobe32((uint32_t)value.length) : UINT32_MAX;
     memcpy(at, &key_length, 4);
@@ -145,11 +143,10 @@ static void read_headers(struct record_batch_reader *reader, struct cursor *curs
     memcpy(at + 4 + key.length, &value_length, 4);
     if (value.data) memcpy(at + 8 + key.length, value.data, value.length);
     at += 8 + key.length + value.length;
-    kept++;
   }
-  uint32_t stored = htobe32(kept);
+  uint32_t stored = htobe32((uint32_t)count);
   memcpy(block, &stored, 4);
-  if (kept) record->headers = slice_of(block, (size_t)(at - block));
+  record->headers = slice_of(block, (size_t)(at - block));
 }
 
 bool record_batch_next(struct record_batch_reader *reader, struct log_record *record) {
@@ -166,11 +163,9 @@ bool record_batch_next(struct record_batch_reader *reader, struct log_record *re
   record->key = read_bytes(&body);
   record->payload = read_bytes(&body);
   read_headers(reader, &body, read_varint32(&body), record);
-  if (batch->base_timestamp >= 0) {
-    record->has_timestamp =
-        !__builtin_add_overflow(batch->base_timestamp, timestamp_delta, &record->timestamp) &&
-        record->timestamp >= 0;
-  }
+  /* Every value is kept, also -1 (no timestamp). The sum wraps around, as it does in Java. */
+  record->has_timestamp = true;
+  record->timestamp = (int64_t)((uint64_t)batch->base_timestamp + (uint64_t)timestamp_delta);
   if (!cursor_is_finished(&body)) cursor->failed = true;
   reader->index++;
   return !cursor->failed;
@@ -252,30 +247,27 @@ static void append_marker(const struct log_batch *batch, struct buffer *out) {
 static int64_t append_records(const struct log_batch *batch, int64_t first_offset,
                               int64_t last_offset, int64_t base_timestamp, int64_t appended_ms,
                               struct buffer *out, uint32_t *count) {
-  bool has_timestamps = batch->columns[COLUMN_TIMESTAMPS].length > 0;
   int64_t greatest = base_timestamp;
   struct batch_iterator iterator;
   struct log_record record;
   batch_iterator_begin(&iterator, batch);
   while (batch_iterator_next(&iterator, &record) && record.offset <= last_offset) {
     if (record.offset < first_offset) continue;
-    int64_t timestamp = !has_timestamps        ? base_timestamp
-                        : record.has_timestamp ? record.timestamp
-                                               : appended_ms;
-    if (timestamp > greatest) greatest = timestamp;
+    int64_t timestamp = record.has_timestamp ? record.timestamp : appended_ms;
+    if (*count == 0 || timestamp > greatest) greatest = timestamp;
     append_record(&record, timestamp - base_timestamp, record.offset - first_offset, out);
     (*count)++;
   }
   return greatest;
 }
 
-static int64_t first_timestamp(const struct log_batch *batch, int64_t appended_ms) {
-  struct batch_iterator iterator;
-  struct log_record record;
-  if (batch->columns[COLUMN_TIMESTAMPS].length == 0) return appended_ms;
-  batch_iterator_begin(&iterator, batch);
-  bool is_there = batch_iterator_next(&iterator, &record) && record.has_timestamp;
-  return is_there ? record.timestamp : appended_ms;
+/* The first record's timestamp, or 0 when another one is too far from it for a 64-bit delta. */
+static int64_t choose_base_timestamp(const struct log_batch *batch) {
+  struct log_batch_timestamps timestamps = log_batch_find_timestamps(batch);
+  int64_t delta;
+  bool overflows = __builtin_sub_overflow(timestamps.min, timestamps.first, &delta) ||
+                   __builtin_sub_overflow(timestamps.max, timestamps.first, &delta);
+  return overflows ? 0 : timestamps.first;
 }
 
 void record_batch_encode(const struct log_batch *batch, struct buffer *out) {
@@ -288,7 +280,7 @@ void record_batch_encode_some(const struct log_batch *batch, int64_t first_offse
   bool is_marker = batch->kind != BATCH_DATA;
   bool has_timestamps = batch->columns[COLUMN_TIMESTAMPS].length > 0;
   int64_t appended_ms = batch->appended_at / 1000;
-  int64_t base_timestamp = is_marker ? appended_ms : first_timestamp(batch, appended_ms);
+  int64_t base_timestamp = is_marker ? appended_ms : choose_base_timestamp(batch);
   unsigned attributes = (is_marker ? RECORD_BATCH_CONTROL : 0u) |
                         (batch->transaction_id ? RECORD_BATCH_TRANSACTIONAL : 0u) |
                         (has_timestamps || is_marker ? 0u : RECORD_BATCH_LOG_TIME);

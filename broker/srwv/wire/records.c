@@ -5,7 +5,6 @@
 #include <endian.h>
 #include <string.h>
 
-#include "base/text.h"
 #include "log/record_headers.h"
 
 /* ------------------------------------------------------------------ from producers */
@@ -16,52 +15,24 @@ static struct slice read_bytes(struct cursor *cursor) {
   return length < 0 ? slice_of(NULL, 0) : cursor_take(cursor, (size_t)length);
 }
 
-/* Walks over the headers and tells whether there are fields of other protocols among them. */
-static bool read_headers(struct cursor *cursor, uint32_t count, struct log_record *record) {
-  bool has_fields = false;
-  for (uint32_t i = 0; i < count && !cursor->failed; i++) {
-    int32_t key_length = (int32_t)cursor_u32(cursor);
-    if (key_length < 0) cursor->failed = true;
-    struct slice key = cursor_take(cursor, cursor->failed ? 0 : (size_t)key_length);
-    struct slice value = read_bytes(cursor);
-    if (!text_is_utf8(key)) cursor->failed = true;
-    if (!cursor->failed && record_header_take(key, value, record)) has_fields = true;
+/* Steps over the headers, and sets the fields that they name. */
+static void read_headers(struct cursor *cursor, uint32_t count, struct log_record *record) {
+  struct slice key, value;
+  for (uint32_t i = 0; i < count && record_header_next(cursor, &key, &value); i++) {
+    record_header_to_field(key, value, record);
   }
-  return has_fields;
 }
 
-/* The block without the headers that are kept as fields. */
-static struct slice copy_other_headers(struct slice block, struct arena *arena) {
-  uint8_t *copy = arena_allocate(arena, block.length), *at = copy + 4;
-  struct cursor cursor = cursor_over(block);
-  uint32_t count = cursor_u32(&cursor), kept = 0;
-  for (uint32_t i = 0; i < count; i++) {
-    struct log_record ignored;
-    const uint8_t *start = cursor.position;
-    struct slice key, value;
-    if (!record_header_next(&cursor, &key, &value)) break;
-    if (record_header_take(key, value, &ignored)) continue;
-    size_t length = (size_t)(cursor.position - start);
-    memcpy(at, start, length);
-    at += length;
-    kept++;
-  }
-  uint32_t stored = htobe32(kept);
-  memcpy(copy, &stored, sizeof stored);
-  return kept ? slice_of(copy, (size_t)(at - copy)) : slice_of(NULL, 0);
-}
-
-bool srwv_record_read(struct cursor *cursor, struct arena *arena, struct log_record *record) {
+bool srwv_record_read(struct cursor *cursor, struct log_record *record) {
   *record = (struct log_record){0};
   record->key = read_bytes(cursor);
   record->payload = read_bytes(cursor);
   const uint8_t *block = cursor->position;
   int32_t count = (int32_t)cursor_u32(cursor);
   if (count > 0) {
-    bool has_fields = read_headers(cursor, (uint32_t)count, record);
+    read_headers(cursor, (uint32_t)count, record);
     if (cursor->failed) return false;
     record->headers = slice_of(block, (size_t)(cursor->position - block));
-    if (has_fields) record->headers = copy_other_headers(record->headers, arena);
   }
   return !cursor->failed;
 }

@@ -5,14 +5,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/arena.h"
 #include "base/buffer.h"
 #include "base/cursor.h"
 #include "log/record.h"
 
-/* Reads the next record of a Produce, viewing the input. Headers that are fields of other protocols
- * become these, and those that are left are then in the arena. False: the bytes are no record. */
-bool srwv_record_read(struct cursor *cursor, struct arena *arena, struct log_record *record)
+/* Reads the next record of a Produce, viewing the input. Its cursus-* headers also set their fields
+ * (log/record_headers.h). False: the bytes are no record. */
+bool srwv_record_read(struct cursor *cursor, struct log_record *record)
     __attribute__((warn_unused_result));
 
 /* Appends a record as Fetch answers it, with `appended_ms` when it has no time of its own. */

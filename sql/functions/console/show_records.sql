@@ -99,7 +99,9 @@ BEGIN
   SELECT CASE WHEN _is_back THEN p.beyond ELSE array_to_string(_starts, ',') END,
          CASE WHEN _is_back THEN array_to_string(_starts, ',') ELSE p.beyond END, p.searched, p.is_end,
          (SELECT coalesce(json_agg(json_build_object(
-                   'partition', r.partition, 'offset', r."offset", 'timestamp', r."timestamp",
+                   'partition', r.partition, 'offset', r."offset",
+                   -- In UTC: browsers cannot parse the historical offsets of other time zones, which have seconds.
+                   'timestamp', to_char(r."timestamp" AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"+00:00"'),
                    'appended_at', r.appended_at, 'key', bytes_to_show(r.key, _shown),
                    'payload', bytes_to_show(r.payload, _shown), 'payload_bytes', octet_length(r.payload),
                    'headers', CASE WHEN length(r.headers::text) <= _room THEN r.headers END,

@@ -21,9 +21,7 @@ AS $$
     LEFT JOIN LATERAL first_undecided(q.log_id, q.partition) undecided ON true
     LEFT JOIN LATERAL (
       SELECT CASE WHEN q.wanted = 9223372036854775807 THEN offset_of_latest_time(q.log_id, q.partition)
-                  -- Behind the last time that a record can have; timestamptz ends somewhere beyond.
-                  ELSE offset_at_time(q.log_id, q.partition, to_timestamp(least(q.wanted, 253402300800000) / 1000.0))
-                  END AS found_offset
+                  ELSE offset_at_timestamp(q.log_id, q.partition, q.wanted) END AS found_offset
        WHERE q.wanted IS NOT NULL AND p.log_id IS NOT NULL) found ON true
    ORDER BY q.place
 $$;

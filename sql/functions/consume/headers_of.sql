@@ -7,7 +7,7 @@
 -- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus.headers_of(_block bytea)
 RETURNS jsonb
-LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE SECURITY DEFINER
+LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE

@@ -1,67 +1,13 @@
--- offset_at_time: the first record of a partition whose time is not before another.
+-- offset_at_time: offset_at_timestamp() for a timestamptz.
 --
 -- Arguments: _log_id, _partition, _time.
--- Returns:   its offset; NULL when there is none, or no such partition. A record's time is its own, else when it
---            was appended, as the view records shows it. Markers of transactions do not count.
+-- Returns:   as offset_at_timestamp().
 -- Errors:    none.
--- Tables:    partition_states, record_batches (read).
---
--- Times of records need not rise with their offsets, so halving would not find the place. But the last row of
--- each 65536 offsets knows the greatest time among them (peak_timestamp), and one look at the index passes over
--- them all. Rows from before 0020 do not know it: they are looked into.
+-- Tables:    as offset_at_timestamp().
 CREATE OR REPLACE FUNCTION pgcursus.offset_at_time(_log_id bigint, _partition int, _time timestamptz)
 RETURNS bigint
-LANGUAGE plpgsql STABLE STRICT SECURITY DEFINER
+LANGUAGE sql STABLE STRICT SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
--- However small the planner believes the table to be.
-SET enable_seqscan = off
-SET enable_bitmapscan = off
 AS $$
-DECLARE
-  -- The years in which a record's own time counts; _time may be infinite.
-  _least_ms CONSTANT bigint := -62135596800000;
-  _most_ms  CONSTANT bigint := 253402300799999;
-  _ms    bigint := ceil(greatest(least(extract(epoch FROM _time) * 1000, _most_ms + 1), _least_ms))::bigint;
-  _end   bigint := partition_end(_log_id, _partition);
-  _from  bigint;
-  _next  bigint;
-  _peak  bigint;
-  _found bigint;
-BEGIN
-  SELECT p.earliest_offset INTO _from
-    FROM partition_states p
-   WHERE p.log_id = _log_id AND p.partition = _partition;
-  WHILE _from < _end LOOP
-    _next := (_from | 65535) + 1;
-    SELECT b.peak_timestamp INTO _peak
-      FROM record_batches b
-     WHERE b.log_id = _log_id AND b.partition = _partition
-       AND b.base_offset >= _from AND b.base_offset < _next
-     ORDER BY b.base_offset DESC
-     LIMIT 1;
-    -- What was appended within a millisecond may be later than the millisecond says, hence one less.
-    IF FOUND AND (_peak >= _ms - 1) IS NOT FALSE THEN
-      SELECT b.base_offset + coalesce(b.offset_deltas[r.n], r.n - 1) INTO _found
-        FROM record_batches b
-       CROSS JOIN LATERAL (
-             SELECT e.n::int
-               FROM unnest(coalesce(b.timestamps, ARRAY[NULL::bigint]), b.append_delays)
-                    WITH ORDINALITY AS e (unix_ms, delay, n)
-              WHERE CASE WHEN e.unix_ms BETWEEN _least_ms AND _most_ms THEN e.unix_ms >= _ms
-                         ELSE append_time(b.appended_at, e.delay) >= _time END
-              ORDER BY e.n
-              LIMIT 1) r
-       WHERE b.log_id = _log_id AND b.partition = _partition
-         AND b.base_offset >= _from AND b.base_offset < _next
-         AND (b.max_timestamp >= _ms - 1) IS NOT FALSE AND b.kind = 0 AND b.record_count > 0
-       ORDER BY b.base_offset
-       LIMIT 1;
-      IF FOUND THEN
-        RETURN _found;
-      END IF;
-    END IF;
-    _from := _next;
-  END LOOP;
-  RETURN NULL;
-END
+  SELECT offset_at_timestamp(_log_id, _partition, extract(epoch FROM _time) * 1000)
 $$;

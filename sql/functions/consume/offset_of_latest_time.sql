@@ -6,7 +6,7 @@
 -- Tables:    partition_states, record_batches (read).
 --
 -- From the end on: what lies before has mostly been earlier, and peak_timestamp says so of 65536 offsets at a time, see
--- offset_at_time().
+-- offset_at_timestamp().
 CREATE OR REPLACE FUNCTION pgcursus.offset_of_latest_time(_log_id bigint, _partition int)
 RETURNS bigint
 LANGUAGE plpgsql STABLE

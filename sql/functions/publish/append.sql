@@ -11,7 +11,7 @@
 --                            fails: for one client batch that spans several rows;
 --            _whole          the batch is a duplicate as a whole or not at all, and sequences go on with 1 after
 --                            2147483648 (whole_batch.sql);
---            _max_timestamp  the greatest of _timestamps when all are there and usual; NULL: work it out;
+--            _max_timestamp  the greatest of _timestamps when all are there; NULL: work it out;
 --            the rest        the columns of record_batches of the same names.
 -- Returns:   status  0 appended: base_offset, last_offset, appended_count, appended_at;
 --                    1 duplicate, nothing appended: last_offset is the original of the last record;

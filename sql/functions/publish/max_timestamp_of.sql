@@ -1,9 +1,8 @@
 -- max_timestamp_of: the greatest time of the records of a batch, as record_batches.max_timestamp has it.
 --
 -- Arguments: _timestamps   as record_batches has them;
---            _appended_at  counts for records without a time of their own, and for those whose time is outside
---                          the years 1 to 9999: a client wrote it by mistake.
--- Returns:   Unix milliseconds.
+--            _appended_at  counts for records without a time of their own.
+-- Returns:   Unix milliseconds; at least -1, as in Kafka, so that the present can be subtracted without overflow.
 -- Errors:    none.
 -- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus.max_timestamp_of(_timestamps bigint[], _appended_at timestamptz)
@@ -16,7 +15,6 @@ BEGIN
   IF _timestamps IS NULL THEN
     RETURN _appended_ms;
   END IF;
-  RETURN (SELECT max(CASE WHEN t BETWEEN -62135596800000 AND 253402300799999 THEN t ELSE _appended_ms END)
-            FROM unnest(_timestamps) AS t);
+  RETURN (SELECT greatest(max(coalesce(t, _appended_ms)), -1) FROM unnest(_timestamps) AS t);
 END
 $$;

@@ -7,7 +7,7 @@
 -- Errors:    as dead_letter_topic().
 -- Tables:    record_batches, drainer_rests (read), staged_records (written), and as dead_letter_topic() and append().
 --
--- Key, payload, headers and time stay. The copies are there if, and only if, the caller's transaction commits. They take
+-- A copy keeps everything but the offset and the producer. It is there if, and only if, the caller's transaction commits. Copies take
 -- the way of publish(), so that nobody has to wait for the partition of the dead letters. A node whose transaction ends
 -- at once (pgcursus.ends_soon) appends them itself when nobody else is appending there: its client may look for them.
 CREATE OR REPLACE FUNCTION pgcursus.copy_dead_letters(
@@ -30,12 +30,16 @@ BEGIN
   END IF;
   FOR _letter IN
     SELECT r.key, r.payload, r.event_type, r.metadata, join_headers(r.headers, _headers) AS headers,
+           r.schema_version, r.aggregate_version, r.event_id, r.payload_digest,
+           coalesce(octet_length(r.payload), 0) + coalesce(octet_length(r.key), 0) AS byte_count,
            record_time(r.unix_ms, append_time(b.appended_at, r.delay)) AS unix_ms
       FROM record_batches b
      CROSS JOIN LATERAL (
         SELECT generate_series(1, b.record_count) AS n, unnest(b.payloads) AS payload, unnest(b.keys) AS key,
                unnest(b.timestamps) AS unix_ms, unnest(b.offset_deltas) AS offset_delta, unnest(b.append_delays) AS delay,
-               unnest(b.event_types) AS event_type, unnest(b.metadata) AS metadata, unnest(b.headers) AS headers) r
+               unnest(b.event_types) AS event_type, unnest(b.metadata) AS metadata, unnest(b.headers) AS headers,
+               unnest(b.schema_versions) AS schema_version, unnest(b.aggregate_versions) AS aggregate_version,
+               unnest(b.event_ids) AS event_id, unnest(b.payload_digests) AS payload_digest) r
      WHERE b.log_id = _log_id AND b.partition = _partition AND b.kind = 0
        AND b.base_offset < upper(_offsets)
        AND b.base_offset >= coalesce((SELECT f.base_offset
@@ -48,17 +52,23 @@ BEGIN
      ORDER BY b.base_offset, r.n
   LOOP
     IF _is_now THEN
-      PERFORM append_record(_target, 0, _letter.key, _letter.payload, _letter.event_type, _letter.metadata,
-                            timestamptz 'epoch' + _letter.unix_ms * interval '1 millisecond', _letter.headers);
+      PERFORM append(
+        _target, NULL, 0, 1, _letter.byte_count, false, false, 1, false, NULL, NULL, NULL, NULL, ARRAY[_letter.payload],
+        nullif(ARRAY[_letter.key], '{NULL}'), ARRAY[_letter.unix_ms], NULL, NULL, NULL,
+        nullif(ARRAY[_letter.event_type], '{NULL}'), nullif(ARRAY[_letter.schema_version], '{NULL}'),
+        nullif(ARRAY[_letter.aggregate_version], '{NULL}'), nullif(ARRAY[_letter.metadata], '{NULL}'),
+        nullif(ARRAY[_letter.event_id], '{NULL}'), nullif(ARRAY[_letter.payload_digest], '{NULL}'),
+        _headers => ARRAY[_letter.headers]);
     ELSE
       INSERT INTO staged_records (
-        xid, log_id, partition, byte_count, created_at, key, payload, event_type, metadata, headers)
+        xid, log_id, partition, byte_count, created_at, key, payload, event_type, metadata, headers, schema_version,
+        aggregate_version, event_id, payload_digest)
       VALUES (
         pg_current_xact_id(), _target, 0,
-        coalesce(octet_length(_letter.payload), 0) + coalesce(octet_length(_letter.key), 0)
-          + coalesce(octet_length(_letter.event_type), 0) + coalesce(octet_length(_letter.metadata), 0)
+        _letter.byte_count + coalesce(octet_length(_letter.event_type), 0) + coalesce(octet_length(_letter.metadata), 0)
           + octet_length(_letter.headers),
-        _letter.unix_ms, _letter.key, _letter.payload, _letter.event_type, _letter.metadata, _letter.headers);
+        _letter.unix_ms, _letter.key, _letter.payload, _letter.event_type, _letter.metadata, _letter.headers,
+        _letter.schema_version, _letter.aggregate_version, _letter.event_id, _letter.payload_digest);
     END IF;
   END LOOP;
   IF NOT _is_now AND (SELECT r.last_value = 1 FROM drainer_rests r) THEN

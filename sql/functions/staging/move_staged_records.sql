@@ -42,6 +42,10 @@ BEGIN
            CASE WHEN count(t.event_type) > 0 THEN array_agg(t.event_type) END AS event_types,
            CASE WHEN count(t.metadata) > 0 THEN array_agg(t.metadata) END AS metadata,
            CASE WHEN count(t.headers) > 0 THEN array_agg(t.headers) END AS headers,
+           CASE WHEN count(t.schema_version) > 0 THEN array_agg(t.schema_version) END AS schema_versions,
+           CASE WHEN count(t.aggregate_version) > 0 THEN array_agg(t.aggregate_version) END AS aggregate_versions,
+           CASE WHEN count(t.event_id) > 0 THEN array_agg(t.event_id) END AS event_ids,
+           CASE WHEN count(t.payload_digest) > 0 THEN array_agg(t.payload_digest) END AS payload_digests,
            EXISTS (SELECT FROM staged_records s
                     WHERE s.log_id = t.log_id AND s.partition = t.partition AND s.is_held) AS has_held
       FROM (SELECT u.*, (sum(u.byte_count) OVER (PARTITION BY u.log_id, u.partition ORDER BY u.id) - u.byte_count)
@@ -65,17 +69,20 @@ BEGIN
     IF is_held THEN
       -- Without their idempotency keys, which they have used.
       INSERT INTO staged_records (xid, log_id, partition, is_held, id, byte_count, created_at, key, payload, event_type,
-                                  metadata, headers) OVERRIDING SYSTEM VALUE
+                                  metadata, headers, schema_version, aggregate_version, event_id, payload_digest)
+      OVERRIDING SYSTEM VALUE
       SELECT pg_current_xact_id(), _batch.log_id, _batch.partition, true, r.*
         FROM unnest(_batch.ids, _batch.sizes, _batch.timestamps, _batch.keys, _batch.payloads, _batch.event_types,
-                    _batch.metadata, _batch.headers) r;
+                    _batch.metadata, _batch.headers, _batch.schema_versions, _batch.aggregate_versions, _batch.event_ids,
+                    _batch.payload_digests) r;
       end_offset := NULL;
       record_count := 0;
     ELSE
       _result := append(
         log_id, NULL, partition, _batch.record_count, _batch.byte_count, false, false, 1, false,
         NULL, NULL, NULL, NULL, _batch.payloads, _batch.keys, _batch.timestamps, NULL, NULL, NULL,
-        _batch.event_types, NULL, NULL, _batch.metadata, NULL, NULL, _headers => _batch.headers);
+        _batch.event_types, _batch.schema_versions, _batch.aggregate_versions, _batch.metadata, _batch.event_ids,
+        _batch.payload_digests, _headers => _batch.headers);
       end_offset := _result.last_offset + 1;
       record_count := _result.appended_count;
     END IF;

@@ -30,12 +30,11 @@ SELECT is(offset_at_time(:log, 0, 'infinity'), NULL, 'none_is_after_infinity');
 SELECT is(ARRAY[pg_temp.at(0, 1), pg_temp.at(0, 99), offset_at_time(-1, 0, now())], '{NULL,NULL,NULL}'::bigint[],
           'an_empty_or_unknown_partition_has_none');
 
--- A client that counts nanoseconds: in 9999 nobody asks for its records, nor does it hide those of others.
-SELECT pg_temp.append('t', '{x,y}', 1, _timestamps => '{1700000000000000000,5000}') \g /dev/null
-SELECT is((SELECT offset_at_time(:log, 1, b.appended_at + interval '1 ms') FROM record_batches b WHERE b.partition = 1),
-          NULL, 'a_time_that_cannot_be_counts_as_that_of_appending');
-SELECT is((SELECT b.max_timestamp = floor(extract(epoch FROM b.appended_at) * 1000) FROM record_batches b
-            WHERE b.partition = 1), true, 'nor_is_it_the_greatest_of_the_row');
+-- Every timestamp counts as it is, as in Kafka: nanoseconds by mistake, and -1 for none.
+SELECT pg_temp.append('t', '{w,x,y}', 1, _timestamps => '{-1,1700000000000000001,5000}') \g /dev/null
+SELECT is(ARRAY[offset_at_timestamp(:log, 1, 0), offset_at_timestamp(:log, 1, 1700000000000000001),
+                offset_at_timestamp(:log, 1, 1700000000000000002)], '{1,1,NULL}'::bigint[],
+          'an_unusual_timestamp_is_not_replaced_by_the_time_of_appending');
 
 -- What is gone, or is no record.
 UPDATE record_batches SET offset_deltas = '{0,2}', payloads = '{a,c}', timestamps = '{1000,2000}', record_count = 2
