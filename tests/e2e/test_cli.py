@@ -48,6 +48,7 @@ def test_consuming_starts_and_stops_where_it_was_told(cli, topic):
     assert cli("consume", topic, "-p", 0, "-o", 2, "-n", 3)[1] == b"2\n3\n4\n"
     assert cli("consume", topic, "-p", 0, "-o", -2, "-e")[1] == b"8\n9\n"
     assert cli("consume", topic, "-p", 0, "-o", "latest", "-e")[1] == b""
+    assert [len(cli("consume", topic, "-o", time, "-e")[1].split()) for time in ("@10m", "@2100-03-01 14:00")] == [10, 0]
 
 
 def test_json_output_is_one_object_a_record(cli, topic):

@@ -8,7 +8,7 @@ import urllib.parse
 
 import pytest
 
-from harness import SqlSession, sql, wait_until
+from harness import SqlSession, metric_of, sql, wait_until
 
 USERS = json.dumps([{"principal": "boss", "token": "secret", "permissions": ["*"]},
                     {"principal": "reader", "token": "other", "permissions": ["topic.read"]}])
@@ -74,6 +74,11 @@ def test_users_have_the_rights_that_they_have_everywhere(start_broker, database)
     assert api.post("/topics", {"topic": "pay", "auth_policy": "acl", "read_acl": ["boss"]})[0] == 204
     assert api.post("/topics", {"topic": "news"})[0] == 204
     assert api.get("/topics")["total"] == 2
+    other = start_broker(database, enable_sasl=True, sasl_users=USERS, console_url="https://console.example.com")
+    assert Api(other, **api.headers).get("/topics")["total"] == 2, "every broker takes the cookie"
+    proxied = Api(broker, Host="10.0.0.7:9080").ask("POST", "/api/v1/session", {"principal": "boss", "token": "secret"},
+                                                    X_Forwarded_Host="console.example.com")
+    assert "; Secure" in proxied[2]["Set-Cookie"]
     forged = api.headers["Cookie"][:-1] + ("0" if api.headers["Cookie"][-1] != "0" else "1")
     assert api.ask("GET", "/api/v1/topics", Cookie=forged)[0] == 401
 
@@ -84,6 +89,18 @@ def test_users_have_the_rights_that_they_have_everywhere(start_broker, database)
     assert reader.ask("GET", "/api/v1/topics/news/records")[0] == 200
     assert reader.ask("DELETE", "/api/v1/topics/news")[0] == 403
     assert reader.ask("GET", "/api/v1/obstacles")[0] == 403
+
+
+def test_console_registry_and_names_in_metrics_can_be_switched_off(start_broker, database, api):
+    broker = start_broker(database, enable_console=False, enable_schema_registry=False, metrics_max_series=0)
+    for path in "/console/topics", "/api/v1/topics", "/subjects":
+        assert (api.ask("GET", path)[0], Api(broker).ask("GET", path)[0]) == (200, 404)
+    sql(database, "SELECT pgcursus.create_topic('hush'); SELECT pgcursus.publish_now('hush', 'k', 'v');"
+                  "SELECT pgcursus.commit_offset('hush', 'hush', 0, 0)")
+    broker.stop()
+    broker = start_broker(database, metrics_max_series=0)  # its first survey sees the topic
+    wait_until(lambda: metric_of(broker, "pgcursus_survey_left_out"), what="a survey")
+    assert b"hush" not in Api(broker).ask("GET", "/metrics")[1]
 
 
 def test_another_token_ends_what_was_logged_in_with_the_old_one(start_broker, database):

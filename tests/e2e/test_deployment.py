@@ -10,6 +10,7 @@ import time
 import pytest
 
 import deployment
+import srwv_wire
 from crs2client import BrokerError
 from deployment import (
     HAProxy, PgBouncer, Producers, Standby, dsn_of_both, listening_socket, make_synchronous, port_of_dsn,
@@ -248,6 +249,8 @@ def test_without_its_standby_replicated_publishes_wait_and_everything_else_goes_
             assert [r.payload for r in other.consume("t", partition).records] == [b"free"]
         assert other.consume("t", 0).records == [], "what waits for the standby cannot be read yet"
         assert status_of(broker, "/ready") == 200
+        with srwv_wire.Client(broker.listen) as srwv:
+            assert srwv.refusal("produce", topic="two", records=[(None, b"y")]) != 0, "SRWV has no acks, and produces as acks=all"
         replicated.standby.start()
         for producer in waiting:
             assert producer.answer(command="PUBLISH").json["last_offset"] == 0

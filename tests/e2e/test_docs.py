@@ -15,6 +15,7 @@ import pytest
 import conftest
 import kafka_clients
 from harness import BUILD, ROOT, SANITIZED, SLOWNESS, make, sql, wait_until
+from test_schemas import Registry
 
 DOCS = ROOT / "docs"
 
@@ -81,6 +82,60 @@ def test_what_a_page_has_pasted_prints_what_it_shows(checkout, page):
     for language, code, shown in box.findall((DOCS / page).read_text()):
         if language in checkout.entered:
             assert cells(checkout.enter(language, code)) == cells(shown), code
+
+
+def indented(page, heading):
+    """The lines of the indented examples in one section."""
+    section = (ROOT / page).read_text().partition(f"# {heading}\n")[2].partition("\n## ")[0]
+    return [line[4:] for line in section.splitlines() if line.startswith("    ")]
+
+
+def run_lines(checkout, lines):
+    """What each line prints. All must succeed."""
+    printed = [checkout.enter("sh", f"{line}\necho $?\n").splitlines() for line in lines]
+    assert [line for line, output in zip(lines, printed) if output[-1] != "0"] == []
+    return [output[:-1] for output in printed]
+
+
+def test_the_tour_of_the_readme_shows_the_same_records_everywhere(checkout):
+    lines = [line for line in indented("README.md", "Five minutes") if "bench" not in line]
+    _, _, _, own, kcat, _, in_sql, _, afterwards, *_ = run_lines(checkout, ["shopt -s expand_aliases", *lines])
+    assert len(own) == 3 and sorted(own) == sorted(kcat) and "(3 rows)" in in_sql
+    assert "carol  cherries" in afterwards
+
+
+def test_the_examples_of_event_streams_work(checkout):
+    run_lines(checkout, ["build/" + line for line in indented("docs/event-streams.md", "Event streams")])
+    sql(checkout.dsn, "\n".join(indented("docs/event-streams.md", "In SQL")))
+    assert sql(checkout.dsn, "SELECT max(version) FROM pgcursus.read_stream('order-events', 'order-123')") == [["3"]]
+
+
+def test_the_import_script_copies_a_registry_and_may_be_repeated(start_broker, cluster):
+    old, new = (Registry(start_broker(cluster.create_database())) for _ in range(2))
+    for subject, kind in ("b", "int"), ("a", "string"), ("b", "long"):
+        old.register(subject, f'"{kind}"')
+    old.ask("DELETE", "/subjects/a")
+    script = "\n".join(indented("docs/schemas.md", "Moving from another registry"))
+    script = script.replace("registry:8081", old.address).replace("127.0.0.1:9080", new.address)
+    for _ in range(2):
+        assert "error_code" not in subprocess.check_output(["bash", "-c", script], text=True)
+        for path in "/schemas/ids/1", "/schemas/ids/2", "/schemas/ids/3", "/subjects/b/versions", "/mode":
+            assert new.get(path) == old.get(path)
+
+
+def test_the_statements_of_the_security_guide_leave_a_working_broker(start_broker, database):
+    start_broker(database).stop()
+    page = (DOCS / "security.md").read_text()
+    sql(database, re.search(r"(?s)DO \$\$.*?END \$\$;", page)[0] + re.search("`(UPDATE pgcursus.cluster_settings .*?)`", page)[1])
+    sql(database, "CREATE ROLE security_admin;" + "".join(re.findall("GRANT .* TO security_admin;", page)))
+    with pytest.raises(RuntimeError, match="permission denied"):
+        sql(database, "SET ROLE security_admin; SELECT pg_advisory_lock(1)")
+    assert sql(database, """SET ROLE security_admin;
+                            SELECT FROM pgcursus.set_user('ann', '{group}', repeat('s', 16)::bytea, 4096, sha256(''), true) \\g /dev/null
+                            SELECT count(*) FROM pgcursus.list_users()""") == [["1"]]
+    with start_broker(database).client() as client:
+        client.call("CREATE", topic="t", partitions=1)
+        assert client.publish("t", "x")["last_offset"] == 0
 
 
 # ---- SQL -------------------------------------------------------------------------------------------

@@ -200,6 +200,29 @@ def test_settings_are_shown_and_only_shown(first, topic):
     assert first.refusal("plugins") == 90
 
 
+def test_the_settings_for_surgewave_clients_take_effect(start_broker, database):
+    def is_compressed(client, topic):
+        client.call("produce", topic=topic, records=[(None, bytes(5000))])
+        client.begin("fetch", topic=topic, max_wait_ms=30000)
+        return len(client.frame()[-1]) < 5000
+
+    with Client(start_broker(database, default_partitions=2).listen) as client:
+        assert client.refusal("produce", topic="t", partition=1, records=[(None, b"x")]) == 0
+        assert not is_compressed(client, "t")
+    broker = start_broker(database, auto_create_topics=False, srwv_compression="always", srwv_max_subscriptions=1, nack_max_retries=1)
+    with Client(broker.listen) as client:
+        assert client.refusal("produce", topic="u", records=[(None, b"x")]) == 3
+        assert is_compressed(client, "t")
+        assert [client.call("nack", topic="t", offset=0)["routed_to_dlq"] for _ in range(2)] == [False, True]
+        assert [client.refusal("subscribe", subscription_id=name, topic="t") == 0 for name in "ab"] == [True, False]
+
+
+def test_an_opcode_that_is_not_served_leaves_the_connection_open(first):
+    first.socket.sendall(struct.pack(">BBIHi", 0, 0, 1000, 0x1000, 0))
+    assert first.frame()[4] == 2
+    assert first.refusal("ping") == 0
+
+
 def test_topics_are_compacted_and_checked_when_somebody_asks(first, second, new_name):
     topic = new_name()
     first.call("create_topic", name=topic, partitions=2, configs=[{"key": "cleanup.policy", "value": "compact"}])

@@ -437,6 +437,22 @@ def test_a_bad_new_certificate_leaves_the_old_one_in_force(start_broker, databas
 # ---- starting -------------------------------------------------------------------------------------
 
 
+def test_a_certificate_that_expires_within_30_days_is_warned_of(start_broker, database, authority):
+    certificate, key = authority.issue("localhost", days=29, into="expiring")
+    assert "expires soon" in start_broker(database, use_tls=True, tls_cert_path=certificate, tls_key_path=key).log_text()
+
+
+@pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3], ids=lambda version: version.name)
+def test_sessions_are_not_resumed(shared_tls, authority, version):
+    context, session = context_for(authority, maximum_version=version), None
+    host, _, port = shared_tls.listen.rpartition(":")
+    for _ in range(2):
+        with context.wrap_socket(socket.create_connection((host, int(port))), server_hostname=host, session=session) as connection:
+            connection.sendall(b"SRWV\x01")
+            assert connection.recv(1) and not connection.session_reused  # a ticket would have come before the answer
+            session = connection.session
+
+
 def test_files_that_cannot_be_used_stop_the_start(start_broker, database, authority, server_files, tmp_path):
     wrong = authority.issue("localhost", into="another")
     rubbish = tmp_path / "rubbish.pem"

@@ -53,6 +53,8 @@ SELECT lives_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('bob', 4))$$, 'wh
 SELECT extend('1 h', VARIADIC pg_temp.receipts('eve', 6)) \g /dev/null
 SELECT is(pg_temp.got('ann', 1), '2:c:3', 'what_was_kept_for_too_long_goes_to_others');
 SELECT is(pg_temp.got('ann', 9), '5:f:2 7:h:1', 'but_not_what_was_extended');
+SELECT extend('1 ms', VARIADIC pg_temp.receipts('eve', 6)), pg_sleep(0.01) \g /dev/null
+SELECT is(pg_temp.got('ann', 9), NULL, 'extend_never_shortens_a_lease');
 SELECT throws_ok($$SELECT extend('1 h', VARIADIC pg_temp.receipts('eve', 5))$$, '55000', NULL, 'too_late_to_extend');
 SELECT is(pg_temp.got('ann', 9), NULL, 'nothing_is_left');
 
@@ -64,6 +66,13 @@ SELECT is((SELECT string_agg(convert_from(s.payload, 'UTF8') || headers_of(s.hea
              FROM staged_records s JOIN topic_definitions t USING (log_id) WHERE t.name = 't.dlq'),
           'c{"delivery-count": "5"} g{"delivery-count": "1"}', 'what_was_given_up_or_rejected_is_copied');
 SELECT is((SELECT (partition_count, retention_hours)::text FROM topic_definition('t.dlq')), '(1,168)', 'to_a_topic_made_for_it');
+SELECT create_topic('closed', 1, '{"auth_policy": "acl", "read_acl": ["ann"], "write_acl": ["bob"]}'::jsonb),
+       add_acl_entries('{topic}', '{closed}', '{literal}', '{User:eve}', '{*}', '{read}', '{deny}') \g /dev/null
+SELECT dead_letter_topic(t.log_id, '.dlq') FROM topic_definition('closed') t \g /dev/null
+SELECT is((SELECT (t.auth_policy, t.read_acl, t.write_acl, a.principal, a.permission)::text
+             FROM topic_definitions t JOIN acl_entries a ON a.resource_name = t.name WHERE t.name = 'closed.dlq'),
+          '(acl,{ann},{bob},User:eve,deny)', 'the_dead_letter_topic_inherits_policy_and_acl_entries');
+DELETE FROM acl_entries;
 SELECT pg_temp.create_topic(rpad('', 248, 'l') || n, 1) FROM generate_series(1, 2) n \g /dev/null
 SELECT is(count(DISTINCT dead_letter_topic(t.log_id, '.dlq')), 2::bigint, 'no_two_topics_share_one')
   FROM topic_definitions t WHERE t.name ~ '^l*[12]$';

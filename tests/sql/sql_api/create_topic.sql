@@ -16,5 +16,11 @@ SELECT throws_ok(format('SELECT create_topic(%L, %s, %L)', name, partitions, set
   FROM (VALUES ('a b', 1, '{}', 'a name that clients cannot use'), ('x', 0, '{}', 'no partitions'),
                ('x', 1, '{"colour": "red"}', 'an unknown setting'), ('x', 1, '{"retention_ms": "long"}', 'a number that is none')
        ) AS v (name, partitions, settings, reason);
+
+GRANT EXECUTE ON FUNCTION create_topic(text, int, jsonb, boolean) TO pgcursus_writer;
+SET LOCAL ROLE pgcursus_writer;
+SELECT pgcursus.create_topic('granted') AS is_new \gset
+RESET ROLE;
+SELECT ok(:'is_new', 'the_function_can_be_granted');
 SELECT * FROM finish();
 ROLLBACK;
