@@ -129,6 +129,33 @@ def test_a_transactional_id_has_one_producer_in_all_protocols(broker, topic):
     kafka.close()
 
 
+def test_transactions_of_version_2_go_on_when_the_epoch_is_exhausted(broker, topic):
+    client = kafka_wire.Client(broker.listen)
+    first = client.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=60000)["producer_id"]
+    sql(broker.dsn, f"UPDATE pgcursus.producers SET session_epoch = 32765 WHERE transactional_id = '{topic}'")
+
+    def produce(value, producer_id, producer_epoch):
+        batch = dict(records=[[None, value]], base_sequence=0, attributes=16, producer_id=producer_id, producer_epoch=producer_epoch)
+        answer = client.call("produce", 12, transactional_id=topic, acks=-1, timeout_ms=10000, topic_data=[
+            {"name": topic, "partition_data": [{"records": batch}]}])
+        return answer["responses"][0]["partition_responses"][0]["error_code"]
+
+    sessions = [(first, 32765)]
+    for commit in (True, False, True, False):
+        producer_id, epoch = sessions[-1]
+        assert produce(str(commit), producer_id, epoch) == 0
+        answer, retry = (client.call("end_txn", 5, transactional_id=topic, producer_id=producer_id, producer_epoch=epoch,
+                                     committed=commit) for _ in range(2))
+        assert answer["error_code"] == 0 and retry == answer
+        sessions.append((answer["producer_id"], answer["producer_epoch"]))
+    second = sessions[-1][0]
+    assert second != first and sessions[1:] == [(first, 32766), (second, 0), (second, 1), (second, 2)]
+    assert produce("zombie", first, 2) == 49  # INVALID_PRODUCER_ID_MAPPING
+    assert client.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=60000, producer_id=first,
+                       producer_epoch=2)["error_code"] == 90  # PRODUCER_FENCED
+    client.close()
+
+
 def test_an_open_transaction_is_found(broker, topic):
     client = kafka_wire.Client(broker.listen)
     session = client.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=70000)

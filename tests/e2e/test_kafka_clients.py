@@ -2,6 +2,7 @@
 Kafka share records, groups and offsets."""
 
 import json
+import logging
 import subprocess
 
 import pytest
@@ -134,6 +135,43 @@ def test_a_killed_node_costs_an_idempotent_producer_nothing(libraries, database,
     assert producer.flush(10 * SLOWNESS) == 0
     assert set(stored) == {None}
     assert kcat(nodes[1], "-C", "-t", topic, "-e", "-q").split() == [str(n) for n in range(number)]
+
+
+def test_a_transactional_producer_goes_on_when_its_epoch_is_exhausted(libraries, broker, topic, caplog):
+    from confluent_kafka import KafkaException, Producer
+
+    def start():
+        producer = Producer({"bootstrap.servers": broker.listen, "transactional.id": topic, "message.max.bytes": 4 << 20,
+                             "logger": logging.getLogger()})
+        producer.init_transactions(10 * SLOWNESS)
+        return producer
+
+    def write(producer, value):
+        producer.begin_transaction()
+        producer.produce(topic, value, partition=0)
+        producer.flush(10 * SLOWNESS)
+
+    zombie = start()
+    write(zombie, b"zombie")
+    sql(broker.dsn, f"UPDATE pgcursus.producers SET session_epoch = 32765 WHERE transactional_id = '{topic}'")
+    producer = start()
+    write(producer, b"before")
+    producer.commit_transaction(10 * SLOWNESS)
+    # A batch that is rejected as too large leaves a gap in the sequence numbers, and the client bumps its own epoch (KIP-360).
+    write(producer, b"aborted")
+    producer.produce(topic, bytes(2 << 20), partition=0)
+    producer.flush(10 * SLOWNESS)
+    producer.abort_transaction(10 * SLOWNESS)
+    producer.begin_transaction()
+    producer.produce(topic, b"behind the gap", partition=0)
+    wait_until(lambda: producer.poll(0) >= 0 and "requires epoch bump" in caplog.text, what="an abortable error")
+    producer.abort_transaction(10 * SLOWNESS)
+    write(producer, b"after")
+    assert sql(broker.dsn, f"SELECT epoch FROM pgcursus.describe_sessions(ARRAY['{topic}'])") == [["0"]], "as the zombie's"
+    with pytest.raises(KafkaException):
+        zombie.commit_transaction(10 * SLOWNESS)
+    producer.commit_transaction(10 * SLOWNESS)
+    assert kcat(broker, "-C", "-t", topic, "-e", "-q", "-X", "isolation.level=read_committed") == "before\nafter\n"
 
 
 def avro(registry):

@@ -3,10 +3,11 @@
 -- Arguments: _retention_ms  since the last member went and the last offset was committed.
 -- Returns:   done  groups removed; more  whether there may be others.
 -- Errors:    none.
--- Tables:    group_definitions (written), group_members, offset_commits (read).
+-- Tables:    group_definitions (written), group_members, offset_commits, transaction_states,
+--            transaction_offsets (read).
 --
 -- Only those whose members choose what they read: the others were registered and stay. One that is being used is
--- left for the next time.
+-- left for the next time, and so is one whose offsets an open transaction may still commit.
 CREATE OR REPLACE FUNCTION pgcursus.expire_groups(_retention_ms bigint, OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
@@ -31,7 +32,11 @@ BEGIN
        FROM group_definitions g
       WHERE g.name = _group.name AND g.emptied_at < _before
         AND NOT EXISTS (SELECT FROM group_members m WHERE m.group_id = g.group_id)
-        AND NOT EXISTS (SELECT FROM offset_commits o WHERE o.group_id = g.group_id AND o.committed_at >= _before);
+        AND NOT EXISTS (SELECT FROM offset_commits o WHERE o.group_id = g.group_id AND o.committed_at >= _before)
+        AND NOT EXISTS (SELECT
+                          FROM transaction_states x
+                          JOIN transaction_offsets o USING (transaction_id)
+                         WHERE x.state = 'open' AND o.group_id = g.group_id);
     CONTINUE WHEN NOT FOUND;
     PERFORM retire_group(_group.name);
     done := done + 1;

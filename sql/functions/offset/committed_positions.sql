@@ -20,7 +20,7 @@ AS $$
       FROM transaction_states x
       JOIN transaction_offsets o USING (transaction_id)
       JOIN the_group g ON g.group_id = o.group_id
-     WHERE x.state = 'open' AND x.deadline >= (SELECT c.deadline_floor FROM latest_cleanup() c)
+     WHERE x.state = 'open' AND x.transaction_id > (SELECT c.finished_up_to FROM latest_cleanup() c)
   ), wanted AS MATERIALIZED (
     SELECT * FROM unnest(_log_ids, _partitions) AS w (log_id, partition)
      UNION

@@ -1,15 +1,19 @@
 -- abort_overdue_transactions: a step of housekeeping: ends one transaction that nobody ends.
 --
 -- Arguments: _batch  as decide_transaction().
--- Returns:   done  1 when one was ended, or more of it; more  whether there may be another.
+-- Returns:   done  1 when one was ended, or more of it; more  whether there may be another;
+--            aborted_id, abort_reason  as force_abort().
 -- Errors:    none.
--- Tables:    transaction_states (read), transaction_cleanup (read, written), and as decide_transaction().
+-- Tables:    transaction_states, transaction_cleanup (read, written), and as decide_transaction().
 --
 -- An open transaction past its deadline is aborted; one whose end was decided is driven to it, after a
 -- grace, as a node is at it normally. One that cannot be had, as somebody holds it or a partition of it, is left
 -- for the next pass, so that it does not hold up the others.
+--
+-- A transaction that began in the future shows that the clock was set back. Its timeout restarts, so that it does not
+-- block read_committed consumers until the clock has caught up.
 CREATE OR REPLACE FUNCTION pgcursus.abort_overdue_transactions(
-  _batch int, OUT done bigint, OUT more boolean)
+  _batch int, OUT done bigint, OUT more boolean, OUT aborted_id text, OUT abort_reason text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
@@ -23,14 +27,21 @@ BEGIN
   more := false;
   SELECT t.transactional_id, t.transaction_id, t.deadline INTO _overdue
     FROM transaction_states t
-   WHERE t.deadline > _from.overdue_after AND t.deadline >= _from.deadline_floor
+   WHERE t.deadline > _from.overdue_after AND t.transaction_id > _from.finished_up_to
      AND t.state IN ('open', 'prepare_commit', 'prepare_abort')  -- as the index has it
      AND CASE WHEN t.state = 'open' THEN t.deadline <= clock_timestamp()
-              ELSE t.changed_at < clock_timestamp() - interval '10 seconds' END
+              ELSE t.changed_at NOT BETWEEN clock_timestamp() - interval '10 seconds' AND clock_timestamp() END
    ORDER BY t.deadline
    LIMIT 1;
   IF NOT FOUND THEN
     UPDATE transaction_cleanup SET overdue_after = '-infinity' WHERE _from.overdue_after > '-infinity';
+    UPDATE transaction_states t
+       SET begun_at = now(), deadline = now() + (t.deadline - t.begun_at)
+     WHERE t.transaction_id = ANY (ARRAY(SELECT s.transaction_id
+                                           FROM transaction_states s
+                                          WHERE s.state = 'open' AND s.transaction_id > _from.finished_up_to
+                                            AND s.begun_at > clock_timestamp()
+                                            FOR UPDATE SKIP LOCKED));
     RETURN;
   END IF;
   more := true;
@@ -50,6 +61,8 @@ BEGIN
     IF _answer.state IS NOT NULL THEN
       done := 1;
     END IF;
+    aborted_id := _answer.aborted_id;
+    abort_reason := _answer.abort_reason;
   EXCEPTION WHEN lock_not_available THEN
     UPDATE transaction_cleanup SET overdue_after = _overdue.deadline;
   END;

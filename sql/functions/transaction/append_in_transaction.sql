@@ -41,17 +41,17 @@ BEGIN
   IF NOT lock_transaction(_transactional_id, _log_id, _partition, _begins) THEN
     RETURN ROW(20, NULL, NULL, 0, NULL, NULL, NULL)::append_result;
   END IF;
-  SELECT p.producer_id, coalesce(p.session_epoch, p.producer_epoch) AS epoch, t.transaction_id, t.state,
+  SELECT p.producer_id, coalesce(p.session_epoch, p.producer_epoch) AS epoch, p.fenced, t.transaction_id, t.state,
          t.timed_out OR (t.state = 'open' AND t.deadline <= clock_timestamp()) AS is_late
     INTO _known
     FROM current_producer(_transactional_id) p
     LEFT JOIN transaction_states t USING (transactional_id, producer_epoch)
    WHERE NOT p.expired;
-  IF producer_number(_known.producer_id)::text IS DISTINCT FROM _producer_id THEN
+  IF producer_number(_known.producer_id, _known.epoch)::text IS DISTINCT FROM _producer_id THEN
     _result.status := 10;
-  ELSIF _known.epoch % 32768 <> _producer_epoch THEN
+  ELSIF _known.fenced OR _known.epoch % 32768 <> _producer_epoch THEN
     _result.status := 11;
-    _result.current_value := _known.epoch % 32768;
+    _result.current_value := CASE WHEN _known.fenced THEN next_session_epoch(_known.epoch) ELSE _known.epoch END % 32768;
   ELSIF _known.is_late THEN
     _result.status := 13;
   ELSIF _begins AND coalesce(_known.state, 'committed') IN ('committed', 'aborted') THEN

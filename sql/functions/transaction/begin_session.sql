@@ -4,7 +4,7 @@
 --            _producer, _epoch  of the client's last session, as producer_session(); NULL: it knows of none;
 --            _timeout_ms  from the beginning of each transaction until it is aborted;
 --            _max_ids, _batch  as init_producer_id().
--- Returns:   as init_producer_id(), with the producer's number as its id, and the session's epoch modulo 32768.
+-- Returns:   as init_producer_id(), with the producer id and epoch that producer_session() takes.
 -- Errors:    as init_producer_id(); PC001 producer_fenced, producer_not_found as producer_session().
 -- Tables:    producers (written), and as init_producer_id().
 --
@@ -21,25 +21,25 @@ DECLARE
 BEGIN
   PERFORM pg_advisory_xact_lock(transaction_lock_key(_transactional_id));
   IF _epoch IS NOT NULL THEN
-    SELECT p.* INTO _session
-      FROM current_producer(_transactional_id) p
-     WHERE NOT p.expired AND p.previous_epoch % 32768 = _epoch
-       AND producer_number(p.producer_id) = _producer;
-    IF FOUND THEN
+    SELECT p.* INTO _session FROM bumped_session(_transactional_id, _producer, _epoch) p;
+    IF NOT FOUND THEN
+      _session := producer_session(_transactional_id, _producer, _epoch);
+    ELSIF NOT _session.fenced THEN
       _answer.more := false;
-      _answer.producer_id := producer_number(_session.producer_id)::text;
+      _answer.producer_id := producer_number(_session.producer_id, _session.session_epoch)::text;
       _answer.producer_epoch := _session.session_epoch % 32768;
       RETURN _answer;
     END IF;
-    _session := producer_session(_transactional_id, _producer, _epoch);
   END IF;
-  _answer := init_producer_id(_transactional_id, _max_ids, _batch);
+  _answer := init_producer_id(_transactional_id, _max_ids, _batch, NULL);
+  UPDATE producers p
+     SET previous_epoch = _session.session_epoch, timeout_ms = _timeout_ms
+   WHERE p.transactional_id = _transactional_id
+     AND p.producer_epoch = (SELECT c.producer_epoch FROM current_producer(_transactional_id) c)
+  RETURNING p.* INTO _session;
   IF NOT _answer.more THEN
-    _answer.producer_id := producer_number(_answer.producer_id)::text;
-    UPDATE producers p
-       SET previous_epoch = _session.session_epoch, timeout_ms = _timeout_ms
-     WHERE p.transactional_id = _transactional_id AND p.producer_epoch = _answer.producer_epoch
-    RETURNING p.session_epoch % 32768 INTO _answer.producer_epoch;
+    _answer.producer_id := producer_number(_session.producer_id, _session.session_epoch)::text;
+    _answer.producer_epoch := _session.session_epoch % 32768;
   END IF;
   RETURN _answer;
 END

@@ -7,9 +7,9 @@
 --            transaction_states, spent_transactions (read, written), producers, partition_states, topic_definitions (read).
 --
 -- First what only an unfinished transaction needs: what was accepted, and the staged offsets. It goes in
--- the order of beginning, up to the first that is not finished or not a minute old: by then whoever got
--- a lower number has committed its beginning. Then transactions none of whose records is stored any more, unless
--- they are their id's latest: until then readers need the decision. Those that may be such are in
+-- the order of beginning, up to the first that is not finished (raise_finished_floor()). Then transactions none of whose
+-- records is stored any more: until then readers need the decision. A transaction also stays while its producer may retry
+-- its end: the latest of its id, and the one whose end bumped the epoch (end_session()). Those that may be such are in
 -- spent_transactions: what removes a marker, a transaction's last record in a partition, puts them there, and the
 -- first part those that have none.
 CREATE OR REPLACE FUNCTION pgcursus.clean_transactions(OUT done bigint, OUT more boolean)
@@ -27,23 +27,20 @@ DECLARE
 BEGIN
   done := 0;
   more := false;
-  SELECT c.* INTO _from FROM transaction_cleanup c ORDER BY c.looked_at DESC LIMIT 1 FOR UPDATE SKIP LOCKED;
+  PERFORM FROM transaction_cleanup c ORDER BY c.looked_at DESC LIMIT 1 FOR UPDATE SKIP LOCKED;
   IF NOT FOUND THEN
     RETURN;
   END IF;
   PERFORM set_config('synchronous_commit', 'off', true);
+  _from := raise_finished_floor();
 
-  SELECT max(l.transaction_id) FILTER (WHERE l.all_finished), count(*) FILTER (WHERE l.all_finished)
+  SELECT max(t.transaction_id), count(*)
     INTO _next, _looked
-    FROM (SELECT t.transaction_id,
-                 bool_and(t.state IN ('committed', 'aborted')
-                          AND t.begun_at < clock_timestamp() - interval '1 minute')
-                   OVER (ORDER BY t.transaction_id) AS all_finished
-            FROM (SELECT s.transaction_id, s.state, s.begun_at
-                    FROM transaction_states s
-                   WHERE s.transaction_id > _from.requests_done
-                   ORDER BY s.transaction_id
-                   LIMIT _limit) t) l;
+    FROM (SELECT s.transaction_id
+            FROM transaction_states s
+           WHERE s.transaction_id > _from.requests_done AND s.transaction_id <= _from.finished_up_to
+           ORDER BY s.transaction_id
+           LIMIT _limit) t;
   IF _next IS NOT NULL THEN
     DELETE FROM transaction_requests r
      WHERE r.transaction_id > _from.requests_done AND r.transaction_id <= _next;
@@ -81,8 +78,11 @@ BEGIN
                             AND x.marker_offset >= q.earliest_offset) AS has_records,
                  EXISTS (SELECT
                            FROM transaction_states u
-                           JOIN producers p USING (transactional_id, producer_epoch)
-                          WHERE u.transaction_id = s.transaction_id AND NOT p.expired) AS is_latest
+                          CROSS JOIN current_producer(u.transactional_id) p
+                          WHERE u.transaction_id = s.transaction_id AND NOT p.expired
+                            AND (u.producer_epoch = p.producer_epoch
+                                 OR (u.producer_epoch = p.producer_epoch - 1
+                                     AND u.session_epoch = p.previous_epoch))) AS is_latest
             FROM (SELECT u.transaction_id
                     FROM spent_transactions u
                    WHERE u.transaction_id > _from.records_done AND u.transaction_id <= _from.requests_done
@@ -98,8 +98,5 @@ BEGIN
   UPDATE transaction_cleanup SET records_done = CASE WHEN _looked = _limit THEN _next ELSE 0 END
    WHERE (_looked = _limit OR _from.records_done <> 0) AND looked_at = _from.looked_at;
   more := more OR _looked = _limit;
-  IF NOT more THEN
-    PERFORM raise_deadline_floor();
-  END IF;
 END
 $$;

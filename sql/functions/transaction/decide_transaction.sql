@@ -20,6 +20,9 @@
 -- state and the release of all partitions, so that readers see all of it or nothing. The offsets go with
 -- the decision: nobody can then read the same input again while markers are written, and what was made of
 -- it is behind the stable end of its partitions until all of it can be read.
+--
+-- Another caller may finish an abort that takes several steps. So the first step sets timed_out, and the session can begin
+-- no further transaction until its producer has received the outcome of an abort (end_session_transaction()).
 CREATE OR REPLACE FUNCTION pgcursus.decide_transaction(
   _transaction pgcursus.transaction_states, _commit boolean, _batch int)
 RETURNS pgcursus.transaction_answer
@@ -88,6 +91,7 @@ BEGIN
   END IF;
   UPDATE transaction_states t
      SET state = _answer.state, changed_at = clock_timestamp(),
+         timed_out = t.timed_out OR _answer.state = 'prepare_abort',
          message_count = CASE WHEN t.state <> 'open' THEN t.message_count
                               ELSE (SELECT count(*) FROM transaction_requests r
                                      WHERE r.transaction_id = _transaction.transaction_id) END,

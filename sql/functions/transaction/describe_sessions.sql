@@ -13,7 +13,8 @@ RETURNS TABLE (
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
-  SELECT p.transactional_id, producer_number(p.producer_id), coalesce(p.session_epoch, p.producer_epoch) % 32768,
+  SELECT p.transactional_id, producer_number(p.producer_id, coalesce(p.session_epoch, p.producer_epoch)),
+         coalesce(p.session_epoch, p.producer_epoch) % 32768,
          coalesce(t.state, 'empty'), p.timeout_ms, t.begun_at, x.topics, x.partitions
     FROM producers p
     LEFT JOIN transaction_states t USING (transactional_id, producer_epoch)

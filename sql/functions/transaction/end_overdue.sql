@@ -1,7 +1,7 @@
 -- end_overdue: aborts a transaction whose deadline has passed, as everything that touches it must first.
 --
 -- Arguments: _transaction  its row, under the exclusive lock of its id, or all NULL; _batch: as decide_transaction().
--- Returns:   as decide_transaction(), or NULL when there was nothing to do. A transaction that is
+-- Returns:   as force_abort(), or NULL when there was nothing to do. A transaction that is
 --            being aborted already is continued.
 -- Errors:    none of its own.
 -- Tables:    as decide_transaction().
@@ -14,8 +14,7 @@ DECLARE
   _answer transaction_answer;
 BEGIN
   IF _transaction.state = 'open' AND _transaction.deadline <= clock_timestamp() THEN
-    UPDATE transaction_states t SET timed_out = true WHERE t.transaction_id = _transaction.transaction_id;
-    _answer := decide_transaction(_transaction, false, _batch);
+    _answer := force_abort(_transaction, 'timeout', _batch);
   ELSIF _transaction.state = 'prepare_abort' THEN
     _answer := decide_transaction(_transaction, false, _batch);
   END IF;

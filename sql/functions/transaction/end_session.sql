@@ -7,7 +7,8 @@
 -- Tables:    producers, transaction_states (read, written), and as end_session_transaction().
 --
 -- For clients whose every transaction has an epoch of its own, so that nothing late can get into the next one. One that
--- does not hear the answer asks again with the epoch that it knows, and is told the same.
+-- does not hear the answer asks again with the epoch that it knows, and is told the same. If the end takes
+-- several commits, the first one fences that epoch for everything but such a retry (KIP-890).
 CREATE OR REPLACE FUNCTION pgcursus.end_session(
   _transactional_id text, _producer bigint, _epoch bigint, _commit boolean, _principal text, _batch int)
 RETURNS pgcursus.transaction_answer
@@ -19,11 +20,8 @@ DECLARE
   _answer  transaction_answer;
 BEGIN
   PERFORM pg_advisory_xact_lock(transaction_lock_key(_transactional_id));
-  SELECT p.* INTO _session
-    FROM current_producer(_transactional_id) p
-   WHERE NOT p.expired AND p.previous_epoch % 32768 = _epoch
-     AND producer_number(p.producer_id) = _producer;
-  IF FOUND THEN
+  SELECT p.* INTO _session FROM bumped_session(_transactional_id, _producer, _epoch) p;
+  IF FOUND AND NOT _session.fenced THEN
     SELECT t.state INTO _answer.state
       FROM transaction_states t
      WHERE t.transactional_id = _transactional_id AND t.producer_epoch = _session.producer_epoch - 1
@@ -36,19 +34,30 @@ BEGIN
       RETURN _answer;
     END IF;
   ELSE
-    _answer := end_session_transaction(_transactional_id, _producer, _epoch, _commit, _principal, _batch);
+    IF _session.fenced THEN
+      _answer := end_transaction(_transactional_id, _session.producer_id, _session.producer_epoch, _commit, _principal,
+                                 _batch);
+    ELSE
+      _answer := end_session_transaction(_transactional_id, _producer, _epoch, _commit, _principal, _batch);
+    END IF;
+    IF _answer.more THEN
+      UPDATE producers p
+         SET fenced = true, previous_epoch = p.session_epoch
+       WHERE p.transactional_id = _transactional_id AND NOT p.fenced
+         AND p.producer_epoch = (SELECT c.producer_epoch FROM current_producer(_transactional_id) c);
+    END IF;
     IF _answer.more OR _answer.refusal IS NOT NULL THEN
       RETURN _answer;
     END IF;
     UPDATE producers p
-       SET previous_epoch = coalesce(p.session_epoch, p.producer_epoch),
-           session_epoch = coalesce(p.session_epoch, p.producer_epoch) + 1,
+       SET previous_epoch = coalesce(p.session_epoch, p.producer_epoch), fenced = false,
+           session_epoch = next_session_epoch(coalesce(p.session_epoch, p.producer_epoch)),
            producer_epoch = p.producer_epoch + 1, changed_at = clock_timestamp()
      WHERE p.transactional_id = _transactional_id
        AND p.producer_epoch = (SELECT c.producer_epoch FROM current_producer(_transactional_id) c)
     RETURNING * INTO _session;
   END IF;
-  _answer.producer_id := producer_number(_session.producer_id)::text;
+  _answer.producer_id := producer_number(_session.producer_id, _session.session_epoch)::text;
   _answer.producer_epoch := _session.session_epoch % 32768;
   RETURN _answer;
 END

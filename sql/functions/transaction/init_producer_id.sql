@@ -2,18 +2,19 @@
 --
 -- Arguments: _transactional_id;
 --            _max_ids  transactional ids that may be known at a time;
---            _batch    as decide_transaction().
+--            _batch    as decide_transaction();
+--            _max_epoch  the greatest producer_epoch that the client's protocol can carry; NULL: any.
 -- Returns:   producer_id, producer_epoch; or more, while a transaction of the last session is being
 --            aborted; and the partitions that this has touched.
 -- Errors:    PC001: producer_refused {reason}; transaction_committing {transactional_id}: its
 --            commit must be asked for again.
--- Tables:    producers (read, written), and as decide_transaction().
+-- Tables:    producers (read, written), and as force_abort().
 --
--- Whoever holds an older epoch is fenced when this has committed: appends to its transaction took the
--- same lock, and find it ended. The epoch rises only when this succeeds; an id that is known again
--- after it has expired goes on counting.
+-- The previous producer is fenced by the first commit, also when aborting its transaction takes several: it can neither
+-- add to that transaction nor begin another, even if this call is never repeated. The epoch rises with the last commit. An
+-- id that is known again after it has expired goes on counting.
 CREATE OR REPLACE FUNCTION pgcursus.init_producer_id(
-  _transactional_id text, _max_ids bigint, _batch int)
+  _transactional_id text, _max_ids bigint, _batch int, _max_epoch bigint DEFAULT 2147483647)
 RETURNS pgcursus.transaction_answer
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
@@ -37,20 +38,24 @@ BEGIN
      WHERE t.transactional_id = _transactional_id AND t.producer_epoch = _session.producer_epoch;
     IF _transaction.state = 'prepare_commit' THEN
       PERFORM refuse('transaction_committing', jsonb_build_object('transactional_id', _transactional_id));
-    ELSIF _transaction.state IN ('open', 'prepare_abort') THEN
+    ELSIF _session.producer_epoch >= _max_epoch THEN
+      PERFORM refuse('producer_refused', jsonb_build_object('reason',
+        'the epochs of this transactional id are used up'));
+    ELSIF _transaction.state = 'open' THEN
+      _answer := force_abort(_transaction, 'init_producer_id', _batch);
+    ELSIF _transaction.state = 'prepare_abort' THEN
       _answer := decide_transaction(_transaction, false, _batch);
-      IF _answer.more THEN
-        RETURN _answer;
-      END IF;
     END IF;
-    _session.session_epoch := coalesce(_session.session_epoch, _session.producer_epoch) + 1;
+    IF _answer.more THEN
+      UPDATE producers p
+         SET fenced = true, previous_epoch = NULL
+       WHERE p.transactional_id = _transactional_id AND p.producer_epoch = _session.producer_epoch;
+      RETURN _answer;
+    END IF;
+    _session.session_epoch := next_session_epoch(coalesce(_session.session_epoch, _session.producer_epoch));
     _session.producer_epoch := _session.producer_epoch + 1;
   END IF;
 
-  IF _session.producer_epoch > 2147483647 THEN
-    PERFORM refuse('producer_refused', jsonb_build_object('reason',
-      'the epochs of this transactional id are used up'));
-  END IF;
   IF _session.expired IS DISTINCT FROM false THEN
     IF (SELECT count(*) FROM producers p WHERE NOT p.expired) >= _max_ids THEN
       PERFORM refuse('producer_refused', jsonb_build_object('reason',
@@ -63,7 +68,7 @@ BEGIN
   ELSE
     UPDATE producers p
        SET producer_epoch = _session.producer_epoch, session_epoch = _session.session_epoch, previous_epoch = NULL,
-           timeout_ms = NULL, changed_at = clock_timestamp(), expired = false
+           timeout_ms = NULL, changed_at = clock_timestamp(), expired = false, fenced = false
      WHERE p.transactional_id = _transactional_id AND p.producer_epoch = _session.producer_epoch - 1;
   END IF;
   _answer.more := false;

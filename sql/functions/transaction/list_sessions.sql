@@ -16,13 +16,14 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   RETURN QUERY
-  SELECT p.transactional_id, producer_number(p.producer_id), coalesce(t.state, 'empty'),
-         coalesce(p.session_epoch, p.producer_epoch) % 32768
+  SELECT p.transactional_id, producer_number(p.producer_id, coalesce(p.session_epoch, p.producer_epoch)),
+         coalesce(t.state, 'empty'), coalesce(p.session_epoch, p.producer_epoch) % 32768
     FROM producers p
     LEFT JOIN transaction_states t USING (transactional_id, producer_epoch)
    WHERE NOT p.expired
      AND (_states IS NULL OR coalesce(t.state, 'empty') = ANY (_states))
-     AND (_producers IS NULL OR producer_number(p.producer_id) = ANY (_producers))
+     AND (_producers IS NULL
+          OR producer_number(p.producer_id, coalesce(p.session_epoch, p.producer_epoch)) = ANY (_producers))
      AND (_least_age_ms IS NULL
           OR (t.state NOT IN ('committed', 'aborted')
               AND t.begun_at <= clock_timestamp() - least(_least_age_ms, 3153600000000) * interval '1 millisecond'))

@@ -23,10 +23,10 @@ BEGIN
      ORDER BY b.producer_id
      LIMIT 1;
     EXIT WHEN NOT FOUND;
-    producer := producer_number(_producer_id);
-    CONTINUE WHEN producer IS NULL;
-    SELECT b.producer_epoch % 32768, b.last_sequence, b.appended_at, b.transaction_id
-      INTO epoch, last_sequence, appended_at, _transaction_id
+    CONTINUE WHEN producer_number(_producer_id) IS NULL;
+    SELECT producer_number(_producer_id, b.producer_epoch), b.producer_epoch % 32768, b.last_sequence, b.appended_at,
+           b.transaction_id
+      INTO producer, epoch, last_sequence, appended_at, _transaction_id
       FROM newest_batches b
      WHERE b.log_id = _log_id AND b.partition = _partition AND b.producer_id = _producer_id AND b.idempotent
      ORDER BY b.producer_epoch DESC, b.last_sequence DESC

@@ -1,18 +1,21 @@
--- producer_number: a producer's id for clients that know producers by numbers.
+-- producer_number: the numeric producer id that Kafka and SRWV clients see.
 --
--- Arguments: _producer_id.
--- Returns:   its number, not negative; NULL: it has none, as somebody has chosen it.
+-- Arguments: _producer_id;
+--            _session_epoch  of a transactional producer.
+-- Returns:   its number, not negative; NULL: it has none, as a client has chosen the id.
 -- Errors:    none.
 -- Tables:    none.
 --
--- Of a transactional producer 63 bits of the digits in its id, so that it is the same for ever; of others the number that
--- a broker has given out.
-CREATE OR REPLACE FUNCTION pgcursus.producer_number(_producer_id text)
+-- A transactional producer's number is 63 bits of the digits in its id, changed each time the 16-bit epoch is exhausted
+-- (next_session_epoch()), so that no pair of number and epoch is given out twice. Other producers have the number that a
+-- broker has given out.
+CREATE OR REPLACE FUNCTION pgcursus.producer_number(_producer_id text, _session_epoch bigint DEFAULT 0)
 RETURNS bigint
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
 AS $$
   SELECT CASE WHEN _producer_id ~ '^txn-[0-9a-f]{16}$'
-              THEN ('x' || substr(_producer_id, 5))::bit(64)::bigint & 9223372036854775807
-              WHEN _producer_id ~ '^producer [0-9]{1,18}$' THEN substr(_producer_id, 10)::bigint
+              THEN (('x' || substr(_producer_id, 5))::bit(64)::bigint & 9223372036854775807) # (_session_epoch / 32768)
+              WHEN _producer_id ~ '^producer [0-9]{1,19}$'
+              THEN CASE WHEN substr(_producer_id, 10)::numeric <= 9223372036854775807 THEN substr(_producer_id, 10)::bigint END
          END
 $$;

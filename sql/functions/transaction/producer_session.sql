@@ -1,7 +1,7 @@
 -- producer_session: the session of a transactional id, for a client that knows it by numbers.
 --
 -- Arguments: _transactional_id;
---            _producer  producer_number() of its producer;
+--            _producer  producer_number() of its producer in this session;
 --            _epoch     session_epoch modulo 32768.
 -- Returns:   the row of producers.
 -- Errors:    PC001: producer_not_found {reason}, producer_fenced {transactional_id, current_epoch, requested_epoch}.
@@ -17,16 +17,17 @@ DECLARE
   _session producers;
 BEGIN
   SELECT p.* INTO _session FROM current_producer(_transactional_id) p WHERE NOT p.expired;
-  IF producer_number(_session.producer_id) IS DISTINCT FROM _producer THEN
+  _session.session_epoch := coalesce(_session.session_epoch, _session.producer_epoch);
+  IF producer_number(_session.producer_id, _session.session_epoch) IS DISTINCT FROM _producer THEN
     PERFORM refuse('producer_not_found', jsonb_build_object('reason', CASE
       WHEN _session.producer_id IS NULL THEN format('transactional id %s is not initialised', _transactional_id)
       ELSE format('transactional id %s has another producer', _transactional_id) END));
   END IF;
-  _session.session_epoch := coalesce(_session.session_epoch, _session.producer_epoch);
-  IF _session.session_epoch % 32768 <> _epoch THEN
+  IF _session.fenced OR _session.session_epoch % 32768 <> _epoch THEN
     PERFORM refuse('producer_fenced', jsonb_build_object(
-      'transactional_id', _transactional_id, 'current_epoch', _session.session_epoch % 32768,
-      'requested_epoch', _epoch));
+      'transactional_id', _transactional_id, 'requested_epoch', _epoch,
+      'current_epoch', CASE WHEN _session.fenced THEN next_session_epoch(_session.session_epoch)
+                            ELSE _session.session_epoch END % 32768));
   END IF;
   RETURN _session;
 END

@@ -22,11 +22,10 @@ BEGIN
 END
 $$""")
 GROUP, MEMBER = psql("SELECT group_id, member_id FROM pgcursus.group_members").split("|")
-TIMEOUT_MS = 500
 CALLS = {
     "a_heartbeat": f"beat_members('{{{GROUP}}}', '{{{MEMBER}}}')",
     "a_workers_heartbeat": "beat_worker('q', 'w', 1, NULL, NULL, NULL, NULL, 600000)",
-    "a_transaction": f"end_transaction('tx', s.producer_id, s.producer_epoch, true, NULL, 200) FROM begin_one('tx', {TIMEOUT_MS}) s",
+    "a_transaction": "end_transaction('tx', s.producer_id, s.producer_epoch, true, NULL, 200) FROM begin_one('tx', 600000) s",
     "a_commit": f"commit_offsets('g', 't', '{MEMBER}', 1, NULL, '{{0}}', ARRAY[partition_end(t.log_id, 0)]) FROM topic_definitions t",
 }
 LOOKS = {
@@ -43,7 +42,7 @@ LOOKS = {
 
 def clean_up(session):
     """As housekeeping has done some minutes later."""
-    session.run(f"SELECT pg_sleep({TIMEOUT_MS / 1000})" + "; SELECT clean_transactions()" * 3)
+    session.run("; ".join(["SELECT clean_transactions()"] * 3))
 
 
 def pages_after(session, rounds):
@@ -74,7 +73,9 @@ with Session() as holder, Session() as node, Session() as other:
     pages_after(node, 100)
     equal(node.run("SELECT stable_offset FROM partitions"), stable, "an_open_transaction_holds_readers_back_while_others_end")
     equal(node.run(f"SELECT count(*) FROM read('t', 0, {stable} + 1)"), "0", "also_those_who_begin_behind_it")
-    other.run("BEGIN; SELECT begin_one('slow', 1)")
+    node.run("SELECT init_producer_id('open', 100, 200); SELECT init_producer_id('slow', 100, 200)")
+    other.run("BEGIN; SELECT begin_transaction('slow', p.producer_id, p.producer_epoch, 1) FROM current_producer('slow') p")
+    node.run(f"SELECT {CALLS['a_transaction']}")  # a later id, which is visible earlier
     clean_up(node)
     other.run("COMMIT")
     clean_up(node)

@@ -10,7 +10,7 @@ CREATE FUNCTION pg_temp.said(_answer transaction_answer) RETURNS text LANGUAGE s
                                                (_answer).producer_epoch, (_answer).offsets))
 $$;
 CREATE FUNCTION pg_temp.number(_id text DEFAULT 'tx') RETURNS bigint LANGUAGE sql AS $$
-  SELECT producer_number(pg_temp.producer(_id))
+  SELECT producer_number(pg_temp.producer(_id), coalesce((SELECT p.session_epoch FROM current_producer(_id) p), 0))
 $$;
 CREATE FUNCTION pg_temp.session(_epoch bigint DEFAULT NULL, _id text DEFAULT 'tx') RETURNS text LANGUAGE sql AS $$
   SELECT pg_temp.said(begin_session(_id, pg_temp.number(_id), _epoch, 60000, 100, 200))
@@ -53,7 +53,7 @@ SELECT is(pg_temp.refusal('SELECT pg_temp.session(1)') ->> 'code', 'producer_fen
 SELECT is(pg_temp.init('tx'), pg_temp.producer('tx') || ' 4', 'a_client_with_a_transaction_a_session_counts_on');
 SELECT is(pg_temp.epochs(), '4 of session 3', 'and_ends_the_other_session');
 UPDATE producers SET session_epoch = 32767;
-SELECT is(pg_temp.session(32767), '0', 'after_32767_clients_count_from_0_again');
+SELECT is(pg_temp.session(32767), '0', 'after_32767_the_epoch_is_0_with_a_new_producer_id');
 SELECT is(pg_temp.next(0), 'open', 'which_is_not_the_first_session');
 
 -- Too late.

@@ -1,0 +1,24 @@
+-- force_abort: aborts an open transaction without its producer having asked for it.
+--
+-- Arguments: _transaction, _batch  as decide_transaction();
+--            _reason  timeout, or init_producer_id.
+-- Returns:   as decide_transaction(). If the transaction has records, also aborted_id and abort_reason, which the broker
+--            logs and counts.
+-- Errors:    none of its own.
+-- Tables:    as decide_transaction().
+CREATE OR REPLACE FUNCTION pgcursus.force_abort(_transaction pgcursus.transaction_states, _reason text, _batch int)
+RETURNS pgcursus.transaction_answer
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+  _answer transaction_answer;
+BEGIN
+  UPDATE transaction_states t SET timed_out = true WHERE t.transaction_id = _transaction.transaction_id;
+  _answer := decide_transaction(_transaction, false, _batch);
+  IF _answer.participants > 0 THEN
+    _answer.aborted_id := _transaction.transactional_id;
+    _answer.abort_reason := _reason;
+  END IF;
+  RETURN _answer;
+END
+$$;
