@@ -5,20 +5,35 @@
 -- Errors:    none.
 -- Tables:    cross_transactions, cross_writes (read, written).
 --
--- A minute later, so that whoever is a little late hears why. Nothing can be added to them any more.
+-- A minute later, so that whoever is a little late hears why. An open one is first marked as timed out, under its lock: a
+-- commit that is still running, or that comes after the clock was set back, must not find only some of its writes.
 CREATE OR REPLACE FUNCTION pgcursus.forget_cross_transactions(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _limit   CONSTANT int := 1000;
-  _over    text[] := ARRAY(SELECT t.transaction_id
-                             FROM cross_transactions t
-                            WHERE t.deadline < now() - interval '1 minute'
-                            ORDER BY t.deadline
-                            LIMIT _limit);
-  _removed bigint;
+  _limit     CONSTANT int := 1000;
+  _max_locks CONSTANT int := 50;
+  _over      text[];
+  _id        text;
+  _marked    int := 0;
+  _removed   bigint;
 BEGIN
+  FOR _id IN
+    SELECT t.transaction_id
+      FROM cross_transactions t
+     WHERE t.deadline < now() - interval '1 minute' AND t.state = 'open'
+     LIMIT _max_locks
+  LOOP
+    CONTINUE WHEN NOT pg_try_advisory_xact_lock(transaction_lock_key(_id));
+    PERFORM cross_transaction_state(_id);
+    _marked := _marked + 1;
+  END LOOP;
+  _over := ARRAY(SELECT t.transaction_id
+                   FROM cross_transactions t
+                  WHERE t.deadline < now() - interval '1 minute' AND t.state <> 'open'
+                  ORDER BY t.deadline
+                  LIMIT _limit);
   DELETE FROM cross_writes w
    WHERE (w.transaction_id, w.number) IN (SELECT o.transaction_id, o.number
                                             FROM cross_writes o
@@ -30,7 +45,7 @@ BEGIN
     DELETE FROM cross_transactions t WHERE t.transaction_id = ANY (_over);
     GET DIAGNOSTICS _removed = ROW_COUNT;
     done := done + _removed;
-    more := _removed = _limit;
+    more := _removed = _limit OR _marked = _max_locks;
   END IF;
 END
 $$;
