@@ -3,8 +3,9 @@
 -- Arguments: _object_id  from begin_object();
 --            _byte_count  how long it is: the position behind its last piece.
 -- Returns:   when that was.
--- Errors:    object_not_found when it was given up; serialization_failure above READ COMMITTED.
--- Tables:    object_versions (written).
+-- Errors:    object_not_found when it was given up; object_refused when a piece is missing; serialization_failure above
+--            READ COMMITTED.
+-- Tables:    object_versions (written), object_chunks (read).
 --
 -- The second time it changes nothing and says the same. Who reads the old one has a minute to end.
 CREATE OR REPLACE FUNCTION pgcursus.finish_object(_object_id bigint, _byte_count bigint)
@@ -14,12 +15,18 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _version object_versions;
+  _stored  bigint;
 BEGIN
   SELECT v.* INTO _version FROM object_versions v WHERE v.object_id = _object_id FOR UPDATE;
-  IF NOT FOUND THEN
+  IF NOT FOUND OR _version.state = 'removing' THEN
     PERFORM refuse('object_not_found', jsonb_build_object('object', _object_id));
   ELSIF _version.state <> 'written' THEN
     RETURN _version.touched_at;
+  END IF;
+  SELECT coalesce(sum(octet_length(c.data)), 0) INTO _stored FROM object_chunks c WHERE c.object_id = _object_id;
+  IF _stored <> _byte_count THEN
+    PERFORM refuse('object_refused', jsonb_build_object('reason',
+      format('upload of object "%s" is incomplete: %s of %s bytes are stored', _version.name, _stored, _byte_count)));
   END IF;
   FOR _attempt IN 1 .. 10 LOOP
     UPDATE object_versions v

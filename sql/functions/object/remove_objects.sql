@@ -5,6 +5,9 @@
 -- Returns:   done  rows removed; more  whether there may be more.
 -- Errors:    none.
 -- Tables:    object_versions, object_chunks (written).
+--
+-- An object that takes more than one step is marked as `removing` by the first. It cannot be appended to, finished or
+-- read from then on, and is due whatever the clock says.
 CREATE OR REPLACE FUNCTION pgcursus.remove_objects(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
@@ -33,7 +36,10 @@ BEGIN
     GET DIAGNOSTICS _count = ROW_COUNT;
     done := done + _count;
     _left := _left - _count;
-    EXIT WHEN _left = 0;
+    IF _left = 0 THEN
+      UPDATE object_versions v SET state = 'removing', touched_at = '-infinity' WHERE v.object_id = _object_id;
+      EXIT;
+    END IF;
     DELETE FROM object_versions v WHERE v.object_id = _object_id;
     done := done + 1;
   END LOOP;

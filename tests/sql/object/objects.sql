@@ -59,6 +59,28 @@ SELECT object_put('s', 'large', convert_to(repeat('x', 8500000), 'UTF8')), objec
 UPDATE object_versions v SET touched_at = v.touched_at - interval '2 minutes' WHERE v.state = 'replaced';
 SELECT is(pg_temp.steps(), '64 2 0 ', 'a_large_one_in_parts');
 
+-- Between two steps of its removal an object has a hole.
+SELECT object_begin('s', 'resumed') AS resumed \gset
+SELECT count(object_append(:resumed, 'x')) FROM generate_series(1, 70) \g /dev/null
+UPDATE object_versions v SET touched_at = v.touched_at - interval '61 minutes' WHERE v.object_id = :resumed;
+SELECT is(remove_objects()::text, '(64,t)', 'the_removal_of_an_idle_upload_begins');
+SELECT throws_ok(format('SELECT object_append(%s, %L)', :resumed, 'x'), '42704', NULL, 'it_cannot_be_resumed_in_sql');
+SELECT is(ARRAY[pg_temp.refusal(format('SELECT append_to_object(%s, 70, %L)', :resumed, 'x')) ->> 'code',
+                pg_temp.refusal(format('SELECT finish_object(%s, 70)', :resumed)) ->> 'code'],
+          '{object_not_found,object_not_found}', 'nor_by_a_broker');
+SELECT is(pg_temp.steps(), '7 0 ', 'its_removal_goes_on');
+SELECT object_begin('s', 'read') AS being_read \gset
+SELECT count(object_append(:being_read, 'x')) FROM generate_series(1, 70) \g /dev/null
+SELECT object_finish(:being_read), object_delete('s', 'read') \g /dev/null
+UPDATE object_versions v SET touched_at = v.touched_at - interval '2 minutes' WHERE v.object_id = :being_read;
+SELECT is((SELECT count(*) FROM read_object(:being_read, 10, 4)), 4::bigint, 'a_deleted_object_can_be_read_to_its_end');
+SELECT remove_objects() \g /dev/null
+SELECT is((SELECT count(*) FROM read_object(:being_read, 14, 4)), 0::bigint, 'until_its_removal_has_begun');
+SELECT begin_object('s', 'gap', NULL) AS gap \gset
+SELECT append_to_object(:gap, 3, 'two') \g /dev/null
+SELECT is(pg_temp.refusal(format('SELECT finish_object(%s, 6)', :gap)) ->> 'code', 'object_refused',
+          'an_upload_that_lost_a_piece_cannot_be_finished');
+
 CREATE ROLE object_user IN ROLE pgcursus_reader, pgcursus_writer;
 SELECT add_acl_entries('{topic}', '{_obj_s}', '{literal}', '{User:role:object_user}', '{*}', '{read}', '{allow}') \g /dev/null
 SET ROLE object_user;
