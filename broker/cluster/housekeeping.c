@@ -70,6 +70,7 @@ struct housekeeping {
   struct task_state *running;
   int64_t rows_done, records_removed, bytes_removed; /* of the step in flight; count once it is
                                                         committed */
+  PGresult *rows;                                    /* likewise, for on_committed */
   bool is_more;
   bool got_lock;
   struct metric_series *active;
@@ -215,6 +216,10 @@ static void housekeeping_on_result(struct db_batch *batch, unsigned call, const 
   } else if (housekeeping->activity == STEPPING) {
     housekeeping->rows_done = db_get_int8(result, 0, 0);
     housekeeping->is_more = db_get_bool(result, 0, 1);
+    if (housekeeping->running->task->on_committed) {
+      PQclear(housekeeping->rows);
+      housekeeping->rows = PQcopyResult(result, PG_COPYRES_TUPLES);
+    }
     if (!housekeeping->running->task->counts_removed) return;
     housekeeping->records_removed = db_get_int8(result, 0, 2);
     housekeeping->bytes_removed = db_get_int8(result, 0, 3);
@@ -254,9 +259,12 @@ static void finish_step(struct housekeeping *housekeeping, enum db_outcome outco
     metric_add(state->rows, (double)housekeeping->rows_done);
     if (state->records) metric_add(state->records, (double)housekeeping->records_removed);
     if (state->bytes) metric_add(state->bytes, (double)housekeeping->bytes_removed);
+    if (housekeeping->rows) state->task->on_committed(housekeeping->rows);
     /* With more to do it is due after the rest: a task that is due by then already comes first. */
     state->due_us = now + (housekeeping->is_more ? rest : interval_us(housekeeping, state));
   }
+  PQclear(housekeeping->rows);
+  housekeeping->rows = NULL;
   housekeeping->rest_until_us = now + rest;
   housekeeping->running = NULL;
 }
@@ -376,6 +384,7 @@ void housekeeping_close(struct housekeeping *housekeeping) {
   housekeeping->closing = true;
   ev_timer_stop(housekeeping->options.database->loop, &housekeeping->timer);
   db_connection_close(housekeeping->connection);
+  PQclear(housekeeping->rows);
   free(housekeeping->statements);
   free(housekeeping->tasks);
   free(housekeeping);

@@ -30,6 +30,7 @@
 #ifndef PGCURSUS_CLUSTER_HOUSEKEEPING_H
 #define PGCURSUS_CLUSTER_HOUSEKEEPING_H
 
+#include <libpq-fe.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -55,6 +56,7 @@ struct housekeeping_task {
   struct housekeeping_setting parameters[HOUSEKEEPING_MAX_PARAMETERS]; /* $1, $2, ... */
   bool is_serializable; /* the functions it competes with count on SERIALIZABLE */
   bool counts_removed;  /* the statement has all four columns */
+  void (*on_committed)(const PGresult *rows); /* gets the result of each step; may be NULL */
 };
 
 /* housekeeping_tasks.c */

@@ -1,6 +1,7 @@
 /* The table of housekeeping tasks. Data only; housekeeping.h says how to add a row. */
 #include "cluster/housekeeping.h"
 #include "db/values.h"
+#include "log/transactions.h"
 
 #define TYPE(value) _Generic((value), int64_t : DB_INT8, double : DB_FLOAT8, char * : DB_TEXT)
 #define SETTING(member) \
@@ -51,8 +52,10 @@ const struct housekeeping_task housekeeping_tasks[] = {
      .statement = "SELECT done, more FROM pgcursus.trim_offset_commits()",
      .interval = SETTING(offset_trim_interval_ms)},
     {.name = "overdue_transactions",
-     .statement = "SELECT done, more FROM pgcursus.abort_overdue_transactions(200)",
-     .interval = SETTING(transaction_check_interval_ms)},
+     .statement = "SELECT done, more, aborted_id, abort_reason FROM "
+                  "pgcursus.abort_overdue_transactions(200)",
+     .interval = SETTING(transaction_check_interval_ms),
+     .on_committed = transaction_report_abort},
     {.name = "forgotten_cross_transactions",
      .statement = "SELECT done, more FROM pgcursus.forget_cross_transactions()",
      .interval = SETTING(transaction_check_interval_ms)},

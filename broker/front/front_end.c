@@ -7,6 +7,7 @@
 
 #include "base/memory.h"
 #include "front/client.h"
+#include "log/transactions.h"
 
 void news_tell(const struct news *news, void *owner, const char *text) {
   for (; news && news->word; news++) {
@@ -17,6 +18,7 @@ void news_tell(const struct news *news, void *owner, const char *text) {
 
 void front_ends_open(struct front_ends *front_ends, const struct protocol *const protocols[],
                      const struct parts *parts) {
+  transaction_register_metrics();
   unsigned count = 0;
   while (protocols[count]) count++;
   front_ends->doors = memory_allocate_zeroed(count + 1, sizeof *front_ends->doors);

@@ -1,6 +1,8 @@
 /* Knows what the functions of transactions have in common, and nothing of who calls them. */
 #include "log/transactions.h"
 
+#include "base/metrics.h"
+#include "base/report.h"
 #include "log/announce.h"
 
 static CONTROL_STATEMENT(lock_changes, .sql = "SELECT pgcursus.lock_changes($1,$2,$3)",
@@ -11,7 +13,8 @@ static CONTROL_STATEMENT(lock_changes, .sql = "SELECT pgcursus.lock_changes($1,$
 #define LOCKS(...) .lock = &lock_changes, .locks = {__VA_ARGS__}
 #define SELECT_ANSWER                                                                   \
   "SELECT refusal, refusal_fields, more, producer_id, producer_epoch, state, messages," \
-  " participants, offsets, log_ids, partitions, end_offsets FROM pgcursus."
+  " participants, offsets, log_ids, partitions, end_offsets, aborted_id, abort_reason"  \
+  " FROM pgcursus."
 
 CONTROL_STATEMENT(transaction_init_producer, .sql = SELECT_ANSWER "init_producer_id($1,$2,$3)",
                   .types = {DB_TEXT, DB_INT8, DB_INT4}, .isolation = CONTROL_READ_COMMITTED,
@@ -54,10 +57,36 @@ CONTROL_STATEMENT(session_end, .sql = SELECT_ANSWER "end_session($1,$2,$3,$4,$5,
                   .types = {DB_TEXT, DB_INT8, DB_INT8, DB_BOOL, DB_TEXT, DB_INT4},
                   .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, LOCKS(1, 1));
 
+static struct metric_series *forced_aborts(const char *reason) {
+  static struct metric *counter;
+  if (counter == NULL) {
+    counter = metric_counter("pgcursus_transactions_force_aborted_total",
+                             "Transactions whose records were discarded by a timeout or by a new "
+                             "InitProducerId.",
+                             "reason", NULL);
+  }
+  return metric_with(counter, reason, NULL);
+}
+
+void transaction_register_metrics(void) {
+  forced_aborts("timeout");
+  forced_aborts("init_producer_id");
+}
+
+void transaction_report_abort(const PGresult *rows) {
+  int id_column = PQfnumber(rows, "aborted_id");
+  if (id_column < 0 || db_is_null(rows, 0, id_column)) return;
+  const char *reason = PQgetvalue(rows, 0, PQfnumber(rows, "abort_reason"));
+  metric_add(forced_aborts(reason), 1);
+  report_event(REPORT_WARN, "transaction aborted, its records are discarded", "transactional_id",
+               PQgetvalue(rows, 0, id_column), "reason", reason, NULL);
+}
+
 bool transaction_take_step(struct control_call *call, struct control_result *result,
                            struct announce *announce) {
   const PGresult *rows = result->rows;
   if (result->status != CONTROL_OK || call->statement->lock != &lock_changes) return false;
+  transaction_report_abort(rows);
   /* When it took several database transactions their ends were known before the last one released
    * them, so readers look whatever they know. */
   announce_ends(announce, db_get_bytes(rows, 0, TRANSACTION_LOG_IDS),

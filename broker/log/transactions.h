@@ -44,4 +44,11 @@ enum transaction_column {
 bool transaction_take_step(struct control_call *call, struct control_result *result,
                            struct announce *announce);
 
+/* Logs and counts the abort that a committed call reports in the columns aborted_id and
+ * abort_reason of its first row, if there is one (force_abort.sql). */
+void transaction_report_abort(const PGresult *rows);
+
+/* Registers that counter, so that it is shown before the first abort. */
+void transaction_register_metrics(void);
+
 #endif
