@@ -75,6 +75,9 @@ static void produce_on_appended(struct append_item *item, const struct append_re
       result->status == APPEND_TOO_FEW_REPLICAS) {
     call->outcome = "availability";
   }
+  if (error == SRWV_NONE && call->client && call->session.transactional_id.length) {
+    srwv_client_of(call)->binding.is_open = true;
+  }
   if (error) {
     produce_fail(call, error, produce_describe(result));
   } else if (produce_is_batch(call)) {
@@ -179,7 +182,7 @@ static void produce_on_topic(struct srwv_call *call, struct topic *topic) {
                                         .deadline_us = call->deadline_us,
                                         .wait_for_replicas = true,
                                         .session = call->session.transactional_id,
-                                        .may_begin = true,
+                                        .may_begin = call->may_begin,
                                         .on_done = produce_on_appended};
   produced->topics = call->front_end->topics;
   produced->append = call->front_end->append;
@@ -202,6 +205,7 @@ void srwv_handle_produce(struct srwv_call *call) {
   } else if (id.length && !srwv_may_use_transaction(call, id)) {
     produce_fail(call, SRWV_AUTHORIZATION_FAILED, "the client may not use its transactional id");
   } else {
+    if (call->client) srwv_client_of(call)->binding.has_sent = true;
     srwv_find_topic(call, request->topic, USE_WRITE, true, produce_on_topic);
   }
 }

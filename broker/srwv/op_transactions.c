@@ -1,8 +1,11 @@
 /* InitProducerId and what follows it in a transaction (front/producer_session.h).
  *
- * The protocol's records do not say to which transaction they belong. So their connection does:
- * once InitProducerId has succeeded with a transactional id, whatever is produced on it belongs to
- * that id's transaction, and begins one where none is open (op_produce.c). */
+ * Produce does not name a transaction, so the connection does. InitProducerId, AddPartitionsToTxn
+ * and AddOffsetsToTxn bind it to a transactional id, and what is produced on it then belongs to
+ * that id's transaction (op_produce.c). EndTxn ends the binding, and later records are plain.
+ *
+ * A binding covers one transaction: once that has begun, records cannot begin another. The requests
+ * that change a binding run alone on their connection (opcodes.c). */
 #include <stdlib.h>
 
 #include "base/memory.h"
@@ -37,24 +40,71 @@ static void txn_answer(struct srwv_call *call, enum srwv_error error) {
   }
 }
 
-static void txn_on_done(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
-  txn_answer(call, txn_error(call, result));
-}
-
 bool srwv_may_use_transaction(const struct srwv_call *call, struct slice id) {
   return access_has(&call->request, CONFIG_PERMISSION_TRANSACTION) &&
          access_allows_use(&call->request, ACL_TRANSACTIONAL_ID, id, ACL_WRITE);
 }
 
-/* ------------------------------------------------------------------ InitProducerId */
+/* ------------------------------------------------------------------ the binding */
+
+static bool binding_is_to(const struct srwv_binding *binding, struct slice id) {
+  return id.length > 0 && slice_equals(binding->session.transactional_id, id);
+}
+
+static bool binding_has_session(const struct srwv_binding *binding,
+                                const struct producer_session *session) {
+  return binding_is_to(binding, session->transactional_id) &&
+         binding->session.producer == session->producer && binding->session.epoch == session->epoch;
+}
+
+static bool binding_is_open_for_another(const struct srwv_call *call, struct slice id) {
+  if (call->client == NULL) return false;
+  const struct srwv_binding *binding = &srwv_client_of(call)->binding;
+  return binding->is_open && !binding_is_to(binding, id);
+}
 
 void srwv_bind(struct srwv_client *client, const struct producer_session *session) {
-  free((void *)client->session.transactional_id.data);
-  client->session = *session;
-  if (session->transactional_id.length == 0) return;
-  client->session.transactional_id = slice_text(memory_copy_slice(session->transactional_id));
+  struct srwv_binding *binding = &client->binding;
+  struct slice old_id = binding->session.transactional_id, id = session->transactional_id;
+  if (old_id.length == 0 && id.length == 0) return;
+  *binding = (struct srwv_binding){.follows_another = old_id.length > 0 && id.length > 0 &&
+                                                      !slice_equals(old_id, id)};
+  free((void *)old_id.data);
+  if (id.length == 0) return;
+  binding->session = *session;
+  binding->session.transactional_id = slice_text(memory_copy_slice(id));
 }
+
+/* Binds the connection to a transaction that AddPartitionsToTxn or AddOffsetsToTxn has begun.
+ * Returns the request's error. */
+static enum srwv_error binding_take_begun(struct srwv_call *call,
+                                          const struct producer_session *session,
+                                          const struct control_result *result) {
+  enum srwv_error error = txn_error(call, result);
+  if (error || call->client == NULL) return error;
+  if (binding_is_open_for_another(call, session->transactional_id)) return SRWV_INVALID_TXN_STATE;
+  struct srwv_client *client = srwv_client_of(call);
+  if (!binding_has_session(&client->binding, session)) srwv_bind(client, session);
+  client->binding.is_open = true;
+  return SRWV_NONE;
+}
+
+/* Applies an EndTxn to the binding, whatever its outcome will be. False: the client may believe
+ * that records belong to this transaction which were sent outside it. */
+static bool binding_end(struct srwv_client *client, const struct producer_session *session) {
+  struct srwv_binding *binding = &client->binding;
+  if (binding_has_session(binding, session)) {
+    srwv_bind(client, &(struct producer_session){0});
+  } else if (binding->follows_another && binding->has_sent) {
+    return false;
+  }
+  if (binding->session.transactional_id.length == 0) {
+    *binding = (struct srwv_binding){.follows_another = true};
+  }
+  return true;
+}
+
+/* ------------------------------------------------------------------ InitProducerId */
 
 static void init_answer(struct srwv_call *call, const struct producer_session *session) {
   struct srwv_init_producer_id_response *response = call->response;
@@ -90,26 +140,58 @@ static void init_number(struct srwv_call *call) {
   }
 }
 
-void srwv_handle_init_producer_id(struct srwv_call *call) {
+static void init_begin(struct srwv_call *call) {
   const struct srwv_init_producer_id_request *request = call->body;
   const struct producer_session last = {request->transactional_id, request->producer_id,
                                         request->producer_epoch};
   int64_t timeout_ms = request->timeout_ms, most_ms = call->config->transaction_max_timeout_ms;
+  if (timeout_ms <= 0) timeout_ms = call->config->transaction_timeout_ms;
+  producer_session_begin(&call->request, &last, timeout_ms < most_ms ? timeout_ms : most_ms,
+                         init_on_begun);
+}
+
+static void init_on_bound_session(struct request *base, const struct control_result *result) {
+  struct srwv_call *call = (struct srwv_call *)base;
+  const PGresult *rows = result->rows;
+  if (result->status != CONTROL_OK) {
+    txn_answer(call, txn_error(call, result));
+  } else if (PQntuples(rows) == 1 &&
+             db_get_int8(rows, 0, SESSION_PRODUCER) == call->session.producer &&
+             db_get_int8(rows, 0, SESSION_EPOCH) == call->session.epoch &&
+             slice_equals_text(db_get_bytes(rows, 0, SESSION_STATE), "open")) {
+    txn_answer(call, SRWV_INVALID_TXN_STATE);
+  } else {
+    init_begin(call);
+  }
+}
+
+/* The connection's transaction may have timed out, or have been ended from another connection. */
+static void init_check_bound_session(struct srwv_call *call) {
+  struct db_array ids = {0};
+  db_array_begin(&ids, DB_TEXT);
+  db_array_add_bytes(&ids, call->session.transactional_id);
+  struct slice asked = db_array_keep(&ids, &call->arena);
+  request_ask(&call->request, &producer_session_details, DB_VALUES(db_text(asked)),
+              init_on_bound_session);
+}
+
+void srwv_handle_init_producer_id(struct srwv_call *call) {
+  const struct srwv_init_producer_id_request *request = call->body;
   if (request->transactional_id.length == 0) {
     init_number(call);
     return;
   }
-  enum srwv_error error = txn_look(call, last.transactional_id);
-  if (error == SRWV_NONE && (last.producer == -1) != (last.epoch == -1)) {
+  enum srwv_error error = txn_look(call, request->transactional_id);
+  if (error == SRWV_NONE && (request->producer_id == -1) != (request->producer_epoch == -1)) {
     error = SRWV_INVALID_PRODUCER_EPOCH;
   }
   if (error) {
     txn_answer(call, error);
-    return;
+  } else if (binding_is_open_for_another(call, request->transactional_id)) {
+    init_check_bound_session(call);
+  } else {
+    init_begin(call);
   }
-  if (timeout_ms <= 0) timeout_ms = call->config->transaction_timeout_ms;
-  producer_session_begin(&call->request, &last, timeout_ms < most_ms ? timeout_ms : most_ms,
-                         init_on_begun);
 }
 
 /* ------------------------------------------------------------------ requests by partition */
@@ -174,9 +256,12 @@ static void txn_check_partitions(struct srwv_call *call) {
 
 /* ------------------------------------------------------------------ AddPartitionsToTxn */
 
-static void add_partitions_on_begun(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
-  txn_answer_partitions(call, txn_error(call, result));
+static void add_partitions_on_begun(struct request *base, const struct control_result *result) {
+  struct srwv_call *call = (struct srwv_call *)base;
+  const struct srwv_add_partitions_to_txn_request *request = call->body;
+  const struct producer_session session = {request->transactional_id, request->producer_id,
+                                           request->producer_epoch};
+  txn_answer_partitions(call, binding_take_begun(call, &session, result));
 }
 
 /* The log itself knows to which partitions a transaction has written. So this only begins it. */
@@ -210,6 +295,14 @@ void srwv_handle_add_partitions_to_txn(struct srwv_call *call) {
 
 /* ------------------------------------------------------------------ AddOffsetsToTxn */
 
+static void add_offsets_on_begun(struct request *base, const struct control_result *result) {
+  struct srwv_call *call = (struct srwv_call *)base;
+  const struct srwv_add_offsets_to_txn_request *request = call->body;
+  const struct producer_session session = {request->transactional_id, request->producer_id,
+                                           request->producer_epoch};
+  txn_answer(call, binding_take_begun(call, &session, result));
+}
+
 void srwv_handle_add_offsets_to_txn(struct srwv_call *call) {
   const struct srwv_add_offsets_to_txn_request *request = call->body;
   const struct producer_session session = {request->transactional_id, request->producer_id,
@@ -219,23 +312,37 @@ void srwv_handle_add_offsets_to_txn(struct srwv_call *call) {
   if (error) {
     txn_answer(call, error);
   } else {
-    producer_session_begin_transaction(&call->request, &session, txn_on_done);
+    producer_session_begin_transaction(&call->request, &session, add_offsets_on_begun);
   }
 }
 
 /* ------------------------------------------------------------------ TxnOffsetCommit */
 
+/* The connection's binding, if it is to the session that the request names; else NULL. */
+static struct srwv_binding *stage_binding(const struct srwv_call *call) {
+  const struct srwv_txn_offset_commit_request *request = call->body;
+  const struct producer_session session = {request->transactional_id, request->producer_id,
+                                           request->producer_epoch};
+  if (call->client == NULL) return NULL;
+  struct srwv_binding *binding = &srwv_client_of(call)->binding;
+  return binding_has_session(binding, &session) ? binding : NULL;
+}
+
 static void stage_on_done(struct request *request, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_binding *binding = stage_binding(call);
+  if (binding && result->status == CONTROL_OK) binding->is_open = true;
   parked_end(request->state);
   txn_answer_partitions(call, txn_error(call, result));
 }
 
 static void stage_ask(struct request *base) {
-  const struct srwv_txn_offset_commit_request *request = ((struct srwv_call *)base)->body;
+  const struct srwv_call *call = (struct srwv_call *)base;
+  const struct srwv_txn_offset_commit_request *request = call->body;
   const struct producer_session session = {request->transactional_id, request->producer_id,
                                            request->producer_epoch};
-  producer_session_stage(base, &session, true, base->state, stage_on_done);
+  const struct srwv_binding *binding = stage_binding(call);
+  producer_session_stage(base, &session, !binding || !binding->is_open, base->state, stage_on_done);
 }
 
 static void stage_on_given_up(struct request *request, enum peer_status status) {
@@ -302,6 +409,9 @@ void srwv_handle_end_txn(struct srwv_call *call) {
   const struct producer_session session = {request->transactional_id, request->producer_id,
                                            request->producer_epoch};
   enum srwv_error error = txn_look(call, session.transactional_id);
+  if (error == SRWV_NONE && call->client && !binding_end(srwv_client_of(call), &session)) {
+    error = SRWV_INVALID_TXN_STATE;
+  }
   if (error) {
     txn_answer(call, error);
   } else {

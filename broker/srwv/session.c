@@ -174,9 +174,11 @@ static void srwv_on_decompressed(struct worker_job *job) {
 
 /* The client may go, and what it has sent still belongs to its transaction. */
 static void srwv_take_session(struct srwv_call *call) {
-  struct slice id = srwv_client_of(call)->session.transactional_id;
+  const struct srwv_binding *binding = &srwv_client_of(call)->binding;
+  struct slice id = binding->session.transactional_id;
   if (id.length == 0) return;
-  call->session = srwv_client_of(call)->session;
+  call->session = binding->session;
+  call->may_begin = !binding->is_open;
   call->session.transactional_id = slice_text(arena_copy_text(&call->arena, id));
 }
 

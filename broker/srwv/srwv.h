@@ -49,10 +49,18 @@ extern const unsigned srwv_opcode_count;
 /* NULL: it is not served. */
 const struct srwv_opcode *srwv_find_opcode(uint16_t number);
 
+/* The transactional id that a connection's records belong to; see op_transactions.c. */
+struct srwv_binding {
+  struct producer_session session; /* without an id: the connection is not bound */
+  bool is_open;                    /* the session's transaction has begun */
+  bool follows_another;            /* an earlier binding was ended by EndTxn, or replaced */
+  bool has_sent;                   /* there was a Produce since this struct was last reset */
+};
+
 struct srwv_client {
-  struct client;                           /* first */
-  bool takes_compressed;                   /* it has sent a compressed frame */
-  struct producer_session session;         /* of what is produced; see op_transactions.c */
+  struct client;         /* first */
+  bool takes_compressed; /* it has sent a compressed frame */
+  struct srwv_binding binding;
   struct srwv_follower *followers;         /* of Fetches that may go on, see op_fetch.c */
   struct srwv_subscription *subscriptions; /* see op_subscribe.c */
   struct srwv_watch *watches;              /* see op_kv_watch.c */
@@ -71,8 +79,9 @@ struct srwv_call {
   void *response;             /* likewise; fields that nobody sets are 0 or empty */
   enum srwv_error error;
   struct producer_session session; /* of what it produces; none: without an id */
-  struct topic_set topics;         /* found for it */
-  bool needs_partition;            /* this one */
+  bool may_begin;          /* that session's transaction had not begun when the request arrived */
+  struct topic_set topics; /* found for it */
+  bool needs_partition;    /* this one */
   int32_t partition;
   void (*on_found)(struct srwv_call *call, struct topic *topic);
   /* Answers in place of srwv_fail() when there is no topic; may be NULL. */

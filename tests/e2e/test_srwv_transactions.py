@@ -6,7 +6,7 @@ import signal
 import pytest
 
 import kafka_wire
-from harness import SqlSession, sql, wait_until
+from harness import SqlSession, metric_of, sql, wait_until
 from srwv_wire import Client
 
 FENCED, UNKNOWN, NOT_OPEN, TIMED_OUT = 30, 31, 32, 35
@@ -38,9 +38,13 @@ def errors(answer):
 
 
 def test_a_connection_carries_one_transaction_after_another(first, second, make_topic, new_name):
-    """Nothing but the first request names it; the requests of each leave without waiting for answers."""
+    """InitProducerId, AddPartitionsToTxn and AddOffsetsToTxn each bind it; requests leave without waiting for answers."""
     topic, group, session = make_topic(2), new_name(), begin(first, new_name())
     for number, commit in enumerate((True, False, True)):
+        if number == 1:
+            first.begin("add_partitions_to_txn", **session, topics=[{"topic": topic, "partitions": [0]}])
+        elif number == 2:
+            first.begin("add_offsets_to_txn", **session, group_id=group)
         sent = [first.begin("produce", topic=topic, partition=p, records=[(None, b"%d%d" % (number, p))]) for p in (0, 1, 0)]
         sent += [first.begin("txn_offset_commit", **session, **stage(number + 1, topic, group))]
         assert [first.finish(request) for request in sent][3]["topics"][0]["partitions"] == [{"partition": 0, "error_code": 0}]
@@ -52,9 +56,70 @@ def test_a_connection_carries_one_transaction_after_another(first, second, make_
         assert first.finish(end) == {"error_code": 0} and first.finish(after)
         assert second.call("fetch_offset", group_id=group, topic=topic, partition=0)["offset"] == (3 if number == 2 else 1)
     assert [seen(second, topic, p) for p in (0, 1)] == [[b"00", b"00", b"20", b"20"], [b"01", b"0", b"21", b"2"]]
+    begin(first, new_name())
     first.call("init_producer_id", producer_id=-1, producer_epoch=-1)
     put(first, topic, b"alone")
     assert seen(second, topic)[-1] == b"alone", "without a transactional id there is no transaction"
+
+
+@pytest.mark.parametrize("commit", [True, False])
+def test_records_sent_after_end_txn_are_plain(first, second, topic, new_name, commit):
+    session = begin(first, new_name())
+    put(first, topic, b"in")
+    ends = [first.begin("end_txn", commit=commit, **session) for _ in range(2)]
+    plain = first.begin("produce", topic=topic, records=[(None, b"plain")])
+    assert [first.finish(end) for end in ends] == [{"error_code": 0}] * 2, "the second is a repetition"
+    first.finish(plain)
+    assert seen(second, topic) == [b"in"] * commit + [b"plain"]
+    assert [first.refusal("end_txn", commit=again, **session) for again in (True, False)] == [NOT_OPEN] * 2, "it is in no transaction"
+    session = begin(first, session["transactional_id"])
+    put(first, topic, b"next")
+    first.call("end_txn", commit=True, **session)
+    assert seen(second, topic) == [b"in"] * commit + [b"plain", b"next"]
+
+
+def test_a_connection_has_one_open_transaction(broker, first, second, topic, new_name):
+    other = begin(second, new_name())
+    session = begin(first, new_name())
+    put(first, topic, b"one")
+    assert first.refusal("init_producer_id", **other) == NOT_OPEN
+    assert first.refusal("add_offsets_to_txn", group_id="g", **other) == NOT_OPEN
+    put(first, topic, b"two")
+    first.call("end_txn", commit=True, **session)
+    assert seen(second, topic) == [b"one", b"two"]
+
+    replaced, latest = begin(first, new_name()), begin(first, new_name())
+    put(first, topic, b"three")
+    assert first.refusal("end_txn", commit=True, **replaced) == NOT_OPEN, "the record belongs to the latest id"
+    second.call("end_txn", commit=False, **latest)
+    assert first.refusal("produce", topic=topic, records=[(None, b"rest")]) == NOT_OPEN, "it was aborted from another connection"
+    assert errors(first.call("txn_offset_commit", **latest, **stage(1, topic, "g"))) == [[NOT_OPEN]]
+    begin(first, new_name())
+
+
+def test_aborts_that_discard_records_are_logged_and_counted(database, start_broker):
+    broker = start_broker(database, transaction_check_interval_ms=50)
+
+    def counts():
+        return [metric_of(broker, f'pgcursus_transactions_force_aborted_total{{reason="{reason}"}}')
+                for reason in ("init_producer_id", "timeout")]
+
+    assert counts() == [0, 0]
+    with Client(broker.listen) as client:
+        client.call("add_offsets_to_txn", group_id="g", **begin(client, "replaced"))
+        session = begin(client, "replaced")  # without records
+        put(client, "t", b"given up")
+        client.call("end_txn", commit=False, **session)
+        begin(client, "replaced")
+        put(client, "t", b"discarded")
+        client.call("end_txn", commit=True, **begin(client, "replaced"))
+        begin(client, "late")
+        put(client, "t", b"discarded")
+    sql(database, "UPDATE pgcursus.transaction_states SET deadline = now() WHERE state = 'open'")
+    wait_until(lambda: counts()[1], what="the timeout")
+    assert counts() == [1, 1]
+    assert [(event["transactional_id"], event["reason"]) for event in broker.events() if "transactional_id" in event] == [
+        ("replaced", "init_producer_id"), ("late", "timeout")]
 
 
 def test_who_begins_a_session_locks_out_the_one_before(broker, first, second, topic, new_name):
@@ -95,6 +160,7 @@ def test_what_is_wrong_with_a_transaction_is_told(broker, first, topic, new_name
     assert first.refusal("end_txn", commit=True, **session) == TIMED_OUT
     assert first.call("end_txn", commit=False, **session) == {"error_code": 0}, "its owner has heard"
     assert first.refusal("end_txn", commit=True, **session) == NOT_OPEN, "it was aborted"
+    first.call("add_offsets_to_txn", group_id=group, **session)
     put(first, topic, b"next")
     assert first.call("end_txn", commit=True, **session) == {"error_code": 0}
     assert seen(first, topic) == [b"next"]
