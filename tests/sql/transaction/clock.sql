@@ -57,7 +57,8 @@ UPDATE cross_transactions SET deadline = deadline + interval '1 hour';
 SELECT is((commit_cross_transaction(:'late', NULL, 1)).state, 'timed_out', 'its_transaction_stays_timed_out_after_a_step_back');
 
 -- Queue leases.
-SELECT pg_temp.create_topic('jobs', 1), publish_now('jobs', NULL::text, 'a', 0), publish_now('jobs', NULL::text, 'b', 0) \g /dev/null
+SELECT count(*) FROM pg_temp.create_topic('jobs', 1) \g /dev/null
+SELECT publish_now('jobs', NULL::text, 'a', 0), publish_now('jobs', NULL::text, 'b', 0) \g /dev/null
 SELECT receipt AS first_receipt FROM take('workers', 'jobs', 1, lease => '1 minute') \gset
 UPDATE queue_deliveries SET leased_until = leased_until + interval '1 day';
 UPDATE queue_positions SET next_expiry = next_expiry + interval '1 day';
