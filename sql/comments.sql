@@ -71,6 +71,7 @@
 -- table upkeep_passes: how far retention and compaction have come in their passes.
 -- table users: who may log in, with hashes of tokens; see list_users().
 --
+-- sequence commit_barrier: written by transactions that must wait for the standby; see force_synchronous_commit().
 -- sequence drainer_rests: whether the node that moves staged records wants to be told of them.
 -- sequence group_ids: numbers of groups, a new one each time that a name is registered.
 -- sequence log_ids: numbers of logs; a topic gets a new one when it is truncated.

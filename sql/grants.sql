@@ -79,6 +79,9 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus.expire_groups, pgcursus.trim_partitions, pgcursus.partition_sizes
 '),
 
+-- Transactions that must wait for the synchronous standbys.
+('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus.begin_durable_change, pgcursus.begin_durable_appends'),
+
 -- Upkeep that somebody has asked for.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus.compact_now, pgcursus.compaction_status, pgcursus.verify_logs

@@ -17,7 +17,8 @@
 
 static CONTROL_STATEMENT(register_configured_group,
                          .sql = "SELECT pgcursus.register_configured_group($1,$2,$3)",
-                         .types = {DB_TEXT, DB_TEXT_ARRAY, DB_INT4_ARRAY}, .is_repeatable = true);
+                         .types = {DB_TEXT, DB_TEXT_ARRAY, DB_INT4_ARRAY}, .is_repeatable = true,
+                         .skips_standby = true);
 
 enum state { WAITING, IN_FLIGHT, REGISTERED, REFUSED };
 

@@ -21,9 +21,10 @@
 #define CROWDED_PERCENT 80
 
 /* A session that has been silent for long belongs to a node that is frozen or cut off: it loses its
- * place. */
+ * place. A broker registers again after a failover, so it does not wait for a standby. */
 static const char *const setup[] = {"SET statement_timeout = '5s'", "SET lock_timeout = '1s'",
-                                    "SET idle_session_timeout = '10s'", NULL};
+                                    "SET idle_session_timeout = '10s'",
+                                    "SET synchronous_commit = local", NULL};
 
 /* What node_list_read() wants, and what stands behind it in the session's own list. */
 #define NODE_COLUMNS "node_id, address, started_at, last_seen, is_alive"

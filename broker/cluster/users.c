@@ -30,7 +30,7 @@ static CONTROL_STATEMENT(
         " LEFT JOIN (pgcursus.login_users() u FULL JOIN pgcursus.login_tokens() t USING "
         "(principal))"
         " ON true",
-    .types = {DB_BOOL}, .is_read_only = true,
+    .types = {DB_BOOL}, .is_repeatable = true, .skips_standby = true,
     /* twice does the same as once */);
 enum user_column {
   USER_PRINCIPAL,

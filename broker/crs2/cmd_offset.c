@@ -100,7 +100,7 @@ static void submit_commit(struct call *call, const int32_t *partitions, const in
 static CONTROL_STATEMENT(validate_commit,
                          .sql = "SELECT pgcursus.validate_commit($1,$2,$3,$4,$5,$6,$7)",
                          .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_INT8, DB_INT4, DB_INT8},
-                         .is_read_only = true);
+                         .is_repeatable = true, .skips_standby = true);
 
 static void answer_validated(struct call *call, const PGresult *rows) {
   (void)rows;

@@ -16,23 +16,33 @@
 extern const struct control_statement first_statement[] __asm__("__start_control_statements");
 extern const struct control_statement end_of_statements[] __asm__("__stop_control_statements");
 
+CONTROL_STATEMENT(control_barrier, .sql = "SELECT", .isolation = CONTROL_READ_COMMITTED,
+                  .is_repeatable = true);
+static CONTROL_STATEMENT(begin_durable_change, .sql = "SELECT pgcursus.begin_durable_change()");
+
 /* What a session runs in one transaction: mostly one call; several where they say what they lock,
  * so that all of it can be taken before the first of them, in the order that is the same
  * everywhere. */
 struct control_batch {
   struct db_batch sent; /* first: callbacks get it */
   struct control_pool *pool;
+  struct db_connection *session;
   struct control_batch *prev, *next; /* of those that run */
   unsigned count;
   struct control_call *members[CONTROL_BATCH_MAX];
-  struct db_call calls[CONTROL_BATCH_MAX + 1]; /* the members', perhaps behind one that locks */
+  /* The members', perhaps behind begin_durable_change and one that locks. */
+  struct db_call calls[CONTROL_BATCH_MAX + 2];
   unsigned call_count;
+  bool is_durable; /* its commit waits for the synchronous standbys */
+  /* The refusal of its only member, while a second transaction waits for the standbys. */
+  char *refusal_code, *refusal_detail;
   struct db_array locks[CONTROL_LOCK_KINDS];
   struct db_parameter lock_parameters[CONTROL_LOCK_KINDS];
 };
 
 struct control_pool {
   struct lane *lane;
+  unsigned sessions;
   struct control_batch *running; /* utlist */
   struct metric_series *retries_total;
 };
@@ -117,7 +127,7 @@ static void control_encode_locks(struct control_batch *batch) {
 static void control_on_result(struct db_batch *sent, unsigned index, const PGresult *result) {
   struct control_batch *batch = (struct control_batch *)sent;
   unsigned first = batch->call_count - batch->count;
-  if (index < first) return;
+  if (index < first || batch->refusal_code) return;
   struct control_call *call = batch->members[index - first];
   PQclear(call->rows);
   call->rows = PQcopyResult(result, PG_COPYRES_ATTRS | PG_COPYRES_TUPLES);
@@ -130,6 +140,7 @@ static bool control_send_batch(void *owner, struct db_connection *session) {
   struct control_pool *pool = owner;
   struct control_batch *batch = memory_allocate_zeroed(1, sizeof *batch);
   batch->pool = pool;
+  batch->session = session;
   DL_APPEND(pool->running, batch); /* at once: its members exclude each other */
   control_choose_calls(batch);
   if (batch->count == 0) {
@@ -140,6 +151,11 @@ static bool control_send_batch(void *owner, struct db_connection *session) {
   batch->sent.on_result = control_on_result;
   batch->sent.on_done = control_on_done;
   batch->sent.results_on_worker = true; /* copying a large one would hold the loop */
+  for (unsigned i = 0; i < batch->count; i++) {
+    const struct control_statement *statement = batch->members[i]->statement;
+    if (!statement->is_read_only && !statement->skips_standby) batch->is_durable = true;
+  }
+  if (batch->is_durable) control_add_call(batch, &begin_durable_change, NULL);
   if (batch->count > 1) control_encode_locks(batch);
   for (unsigned i = 0; i < batch->count; i++) {
     control_add_call(batch, batch->members[i]->statement, batch->members[i]->parameters);
@@ -202,14 +218,39 @@ static void control_conclude_call(struct control_pool *pool, struct control_call
   }
 }
 
+/* A refusal rolls back, and a rollback waits for no standby. So an empty transaction follows, in
+ * the same session: another one might be with a new primary, which lacks what the refusal saw. */
+static void control_confirm_refusal(struct control_batch *batch, const struct db_failure *failure) {
+  batch->refusal_code = memory_copy_text(failure->message);
+  batch->refusal_detail = memory_copy_text(failure->detail);
+  batch->call_count = 0;
+  control_add_call(batch, &begin_durable_change, NULL);
+  db_connection_send(batch->session, &batch->sent, batch->calls, batch->call_count);
+}
+
 static void control_on_done(struct db_batch *sent, enum db_outcome outcome,
                             const struct db_failure *failure) {
   struct control_batch *batch = (struct control_batch *)sent;
   struct control_pool *pool = batch->pool;
-  DL_DELETE(pool->running, batch);
-  for (unsigned i = 0; i < batch->count; i++) {
-    control_conclude_call(pool, batch->members[i], batch->count == 1, outcome, failure);
+  bool is_unconfirmed = batch->is_durable && batch->count == 1 && outcome == DB_REFUSED &&
+                        failure->fault == DB_FAULT_REFUSAL && !batch->refusal_code;
+  if (is_unconfirmed && db_connection_can_send(batch->session)) {
+    control_confirm_refusal(batch, failure);
+    return;
   }
+  DL_DELETE(pool->running, batch);
+  if (batch->refusal_code && outcome == DB_COMMITTED) {
+    control_finish_call(batch->members[0], CONTROL_REFUSED, batch->refusal_code,
+                        batch->refusal_detail);
+  } else if (is_unconfirmed || (batch->refusal_code && outcome == DB_UNKNOWN)) {
+    lane_put_back(pool->lane, &batch->members[0]->queued); /* it has changed nothing */
+  } else {
+    for (unsigned i = 0; i < batch->count; i++) {
+      control_conclude_call(pool, batch->members[i], batch->count == 1, outcome, failure);
+    }
+  }
+  free(batch->refusal_code);
+  free(batch->refusal_detail);
   for (unsigned kind = 0; kind < CONTROL_LOCK_KINDS; kind++) db_array_release(&batch->locks[kind]);
   free(batch);
   lane_proceed(pool->lane);
@@ -224,13 +265,27 @@ static void control_on_end(void *owner, struct lane_item *queued, enum lane_end 
 
 /* ------------------------------------------------------------------ life */
 
+/* A standby that is connected but silent keeps changes in their commit. When they occupy all
+ * SERIALIZABLE sessions, reads go to the read-only ones, so that metadata is still served. */
+static struct control_pool *control_choose_pool(struct control *control,
+                                                const struct control_statement *statement) {
+  struct control_pool *pool = &control->pools[statement->isolation];
+  struct control_pool *readers = &control->pools[CONTROL_SNAPSHOT];
+  if (statement->isolation != CONTROL_SERIALIZABLE || !statement->is_read_only) return pool;
+  unsigned changes = 0;
+  const struct control_batch *batch;
+  DL_FOREACH(pool->running, batch) changes += batch->is_durable;
+  return changes == pool->sessions && readers->sessions > 0 ? readers : pool;
+}
+
 void control_submit(struct control *control, struct control_call *call,
                     const struct db_value *values) {
   for (unsigned i = 0; values && call->statement->types[i]; i++) {
     call->parameters[i] = db_encode(&call->scalars[i], call->statement->types[i], values[i]);
   }
   call->rows = NULL;
-  lane_submit(control->pools[call->statement->isolation].lane, &call->queued, call->deadline_us);
+  lane_submit(control_choose_pool(control, call->statement)->lane, &call->queued,
+              call->deadline_us);
 }
 
 static void control_open_pool(struct control_pool *pool, const struct control_options *options,
@@ -245,6 +300,7 @@ static void control_open_pool(struct control_pool *pool, const struct control_op
       [CONTROL_SNAPSHOT] =
           "SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL REPEATABLE "
           "READ, READ ONLY"};
+  pool->sessions = options->connections[isolation];
   pool->retries_total = metric_with(
       metric_counter("pgcursus_control_retries_total",
                      "Control-plane transactions repeated after a conflict.", NULL, NULL),

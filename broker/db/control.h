@@ -5,7 +5,12 @@
  * The rule for outcomes: what may have been committed is never called anything else. Once the
  * answer to an attempt that changes something was lost, the caller is told CONTROL_OK, when a
  * repetition says so, or CONTROL_UNKNOWN. A deadline that passes then, a server that is away and a
- * refusal of the repetition say nothing about the first attempt. */
+ * refusal of the repetition say nothing about the first attempt.
+ *
+ * The rule for durability: CONTROL_OK and CONTROL_REFUSED are reported only when the synchronous
+ * standbys have everything that the call wrote or saw. A retry that finds its work done writes
+ * nothing, and a client may take "already exists" for success, so both wait like a change. A
+ * statement opts out with is_read_only or skips_standby. */
 #ifndef PGCURSUS_DB_CONTROL_H
 #define PGCURSUS_DB_CONTROL_H
 
@@ -40,6 +45,9 @@ struct control_statement {
    * the second run leaves everything as it is and says what the first one said. */
   bool is_read_only;
   bool is_repeatable;
+  /* It may write, but its result acknowledges nothing that a failover must keep: a heartbeat, a
+   * lease. It runs while a standby is missing, so it should lower synchronous_commit itself. */
+  bool skips_standby;
   /* Calls whose first parameter is the same run one after another on this node: they would conflict
    * anyway. */
   bool is_exclusive;
@@ -60,6 +68,9 @@ struct control_statement {
 #define CONTROL_STATEMENT(symbol, ...)  \
   const struct control_statement symbol \
       __attribute__((section("control_statements"), aligned(8))) = {.name = #symbol, __VA_ARGS__}
+
+/* Does nothing, durably: for a request that found its work done by a read-only statement. */
+extern const struct control_statement control_barrier;
 
 enum control_status {
   CONTROL_OK,

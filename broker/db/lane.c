@@ -78,6 +78,11 @@ static void lane_insert(struct lane *lane, struct lane_item *item) {
 }
 
 void lane_put_back(struct lane *lane, struct lane_item *item) {
+  /* It may leave again at once, so the sweep would never find it in the queue. */
+  if (item->deadline_us <= clock_monotonic_us()) {
+    lane->options.end(lane->options.owner, item, LANE_OVERDUE, "the request's time ran out");
+    return;
+  }
   item->not_before_us = 0;
   lane_insert(lane, item);
 }

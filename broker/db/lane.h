@@ -60,7 +60,8 @@ struct lane_item *lane_next(const struct lane *lane, const struct lane_item *aft
 void lane_take(struct lane *lane, struct lane_item *item);
 
 /* Puts an item that was taken back to its place: to leave with the next batch, or after a pause
- * that grows with each time. Once the lane closes it ends instead. */
+ * that grows with each time. Once the lane closes it ends instead, and lane_put_back() also
+ * ends an item that is overdue. */
 void lane_put_back(struct lane *lane, struct lane_item *item);
 void lane_retry(struct lane *lane, struct lane_item *item);
 

@@ -26,6 +26,7 @@
 #include "db/schema_files.h"
 #include "db/server.h"
 #include "db/session_settings.h"
+#include "db/sqlstate.h"
 
 enum { CONNECT_TIMEOUT_MS = 10000, ERROR_SIZE = 2048, TURN_MS = 200 };
 
@@ -69,8 +70,12 @@ static bool fail(struct migration *migration, const char *format, ...) {
 
 /* Warnings, and what the schema's own statements have to say; not what PostgreSQL adds, such as
  * that something is not there to be dropped. */
-static void log_notice(void *unused, const PGresult *result) {
-  (void)unused;
+static void log_notice(void *migration, const PGresult *result) {
+  if (db_is_cancelled_wait(result)) {
+    fail(migration,
+         "the wait for a synchronous standby was cancelled: the schema has changed on the primary, "
+         "but a failover may undo that");
+  }
   const char *severity = PQresultErrorField(result, PG_DIAG_SEVERITY_NONLOCALIZED);
   const char *origin = PQresultErrorField(result, PG_DIAG_SOURCE_FUNCTION);
   bool is_warning = severity && strcmp(severity, "WARNING") == 0;
@@ -416,7 +421,7 @@ static bool open_sessions(struct migration *migration, const char *conninfo) {
     free(problem);
     return false;
   }
-  PQsetNoticeReceiver(migration->pg, log_notice, NULL);
+  PQsetNoticeReceiver(migration->pg, log_notice, migration);
   if (!pin_settings(migration, migration->pg)) return false;
   server_warn_of_settings(migration->pg);
   PGresult *process = query(migration,

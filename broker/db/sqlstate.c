@@ -25,6 +25,12 @@ static const struct {
     {"00000", DB_FAULT_LOST}, /* libpq's own errors have no code */
 };
 
+/* The warning has no code of its own and its text is translated, so its source identifies it. */
+bool db_is_cancelled_wait(const PGresult *notice) {
+  const char *function = PQresultErrorField(notice, PG_DIAG_SOURCE_FUNCTION);
+  return function != NULL && strcmp(function, "SyncRepWaitForLSN") == 0;
+}
+
 enum db_fault db_fault_of(const char *sqlstate) {
   for (size_t i = 0; i < sizeof faults / sizeof *faults; i++) {
     if (strncmp(sqlstate, faults[i].prefix, strlen(faults[i].prefix)) == 0) return faults[i].fault;

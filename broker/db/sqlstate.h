@@ -3,6 +3,7 @@
 #ifndef PGCURSUS_DB_SQLSTATE_H
 #define PGCURSUS_DB_SQLSTATE_H
 
+#include <libpq-fe.h>
 #include <stdbool.h>
 
 enum db_fault {
@@ -16,6 +17,10 @@ enum db_fault {
   DB_FAULT_OUTDATED,  /* the session's statements no longer fit the database: a new one's will */
   DB_FAULT_LOST,      /* the connection broke, and with it the answer */
 };
+
+/* True for the warning with which a commit reports success although its wait for a synchronous
+ * standby was cancelled. Only the primary may have that commit, so it must not be acknowledged. */
+bool db_is_cancelled_wait(const PGresult *notice);
 
 /* Never fails: what the table does not name is a mistake. */
 enum db_fault db_fault_of(const char *sqlstate);

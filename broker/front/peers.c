@@ -50,7 +50,8 @@ static CONTROL_STATEMENT(peer_beat,
                              "SELECT status, group_id, generation FROM "
                              "pgcursus.peer_beat($1, $2, $3, $4)",
                          .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8},
-                         .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
+                         .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true,
+                         .skips_standby = true);
 static CONTROL_STATEMENT(peer_leave, .sql = "SELECT pgcursus.peer_leave($1, $2, $3)",
                          .types = {DB_TEXT, DB_TEXT_ARRAY, DB_TEXT_ARRAY},
                          .isolation = CONTROL_READ_COMMITTED, .is_exclusive = true);

@@ -44,8 +44,39 @@ void topic_set_release(struct topic_set *set) {
 
 /* ------------------------------------------------------------------ finding */
 
+struct topic_set_barrier {
+  struct control_call call; /* first */
+  struct topic_set *set;
+};
+
+static bool topic_set_is_unknown(const struct topic_set_item *item) {
+  const struct topic_set_errors *errors = item->set->errors;
+  return item->error == (item->id ? errors->unknown_id : errors->unknown);
+}
+
+static void topic_set_on_barrier(struct control_call *call, const struct control_result *result) {
+  struct topic_set *set = ((struct topic_set_barrier *)call)->set;
+  for (unsigned i = 0; i < set->count && result->status != CONTROL_OK; i++) {
+    if (topic_set_is_unknown(&set->items[i])) set->items[i].error = set->error_while_away;
+  }
+  set->on_done(set->request);
+}
+
+/* A client that retries a deletion takes "unknown topic" for success, so that answer to a change
+ * waits until the synchronous standbys have the deletion. */
 static void topic_set_settle(struct topic_set *set) {
-  if (--set->pending == 0) set->on_done(set->request);
+  if (--set->pending > 0) return;
+  for (unsigned i = 0; i < set->count && set->use == USE_CHANGE; i++) {
+    if (!topic_set_is_unknown(&set->items[i])) continue;
+    struct topic_set_barrier *barrier = arena_allocate(&set->request->arena, sizeof *barrier);
+    *barrier = (struct topic_set_barrier){.call = {.statement = &control_barrier,
+                                                   .deadline_us = set->request->deadline_us,
+                                                   .on_done = topic_set_on_barrier},
+                                          .set = set};
+    control_submit(set->request->front_end->control, &barrier->call, NULL);
+    return;
+  }
+  set->on_done(set->request);
 }
 
 static void topic_set_take(struct topic_set_item *item, struct topic *topic) {

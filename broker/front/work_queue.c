@@ -32,7 +32,8 @@ static CONTROL_STATEMENT(
         "pgcursus.take_for_worker($1, $2, $3, $4, $5, $6, $7, $8, $9) ORDER BY 1, 2, 4",
     .types = {DB_TEXT, DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT4, DB_INT8, DB_INT8, DB_BOOL,
               DB_INT4},
-    .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true);
+    .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true,
+    .skips_standby = true);
 enum take_column {
   TAKE_LOG,
   TAKE_PARTITION,
@@ -61,7 +62,7 @@ static CONTROL_STATEMENT(queue_beat,
                          .types = {DB_TEXT, DB_TEXT, DB_INT8, DB_TEXT_ARRAY, DB_TEXT, DB_TEXT,
                                    DB_TEXT, DB_INT4},
                          .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true,
-                         .is_exclusive = true);
+                         .is_exclusive = true, .skips_standby = true);
 CONTROL_STATEMENT(queue_workers,
                   .sql =
                       "SELECT name, member_id, rack_id, client_id, client_host, topics, epoch "

@@ -19,7 +19,8 @@ const struct db_statement append_statements[APPEND_STATEMENT_COUNT] = {
                                  "$15,$16,$17,$18,$19,$20,$21,$22,$23,$24,$25,"
                                  "_headers => $26, _max_timestamp => $27, _whole => $28)",
                           .types = {APPEND_TYPES}},
-    [STATEMENT_NOTE_STANDBYS] = {.name = "note_standbys", .sql = "SELECT pgcursus.note_standbys()"},
+    [STATEMENT_NOTE_STANDBYS] = {.name = "begin_durable_appends",
+                                 .sql = "SELECT pgcursus.begin_durable_appends()"},
     [STATEMENT_APPEND_TRANSACTIONAL] =
         {.name = "append_transactional",
          .sql = "SELECT status, base_offset, last_offset, appended_count, appended_at, "
@@ -239,6 +240,7 @@ void append_group_encode(struct append_group *group, const struct append_lock *l
   build_rows(group);
   group->calls = memory_resize(group->calls, (group->row_count + 2) * sizeof *group->calls);
   group->call_count = 0;
+  group->standby_is_missing = false;
   if (lock) add_lock_call(group, lock, wait_for_replicas);
   if (wait_for_replicas) {
     group->calls[group->call_count++] = (struct db_call){.statement = STATEMENT_NOTE_STANDBYS};
@@ -252,7 +254,12 @@ void append_group_encode(struct append_group *group, const struct append_lock *l
 }
 
 void append_group_take_result(struct append_group *group, unsigned call, const PGresult *result) {
-  if (call < group->first_row_call) return;
+  if (call < group->first_row_call) {
+    if (group->calls[call].statement == STATEMENT_NOTE_STANDBYS) {
+      group->standby_is_missing = !db_get_bool(result, 0, 0);
+    }
+    return;
+  }
   call -= group->first_row_call;
   if (call >= group->row_count || PQntuples(result) != 1) return;
   struct append_row *row = &group->rows[call];

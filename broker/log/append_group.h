@@ -72,6 +72,7 @@ struct append_group {
   struct db_call *calls;
   unsigned call_count;
   unsigned first_row_call;
+  bool standby_is_missing; /* so the commit of a group with acks=all has not waited for it */
   struct db_parameter lock_parameters[3];
   union db_scalar lock_scalars[3];
 };

@@ -68,6 +68,13 @@ static void note_missing_standby(struct append *append) {
                NULL);
 }
 
+/* True for an answer that depends on stored records or transactions, such as a duplicate or a
+ * version conflict. It is valid only once the synchronous standbys have them. */
+static bool needs_standby(enum append_status status) {
+  return status != APPEND_TOO_FEW_REPLICAS && status != APPEND_NO_PARTITION &&
+         status != APPEND_STALE && status != APPEND_BUSY && status != APPEND_ENDING;
+}
+
 /* Does the answer mean that the item has to go again, at its place? */
 static bool goes_again(struct append_item *item, enum append_status status, int64_t current) {
   switch (status) {
@@ -167,6 +174,9 @@ static unsigned answer_items(struct append_lane *lane, const struct append_row *
     struct append_item *item = items[rows->first_item + i];
     struct append_result result = shared;
     if (rows->event_answers) result = append_event_result(&rows->event_answers[i]);
+    if (lane->group.standby_is_missing && needs_standby(result.status)) {
+      result.status = APPEND_HELD_BACK;
+    }
     if (goes_again(item, result.status, result.current)) {
       item->met = result.status;
       items[again++] = item;
@@ -308,7 +318,7 @@ static void group_unknown(struct append_lane *lane, const struct db_failure *fai
   for (unsigned i = 0; i < group->item_count; i++) {
     struct append_item *item = group->items[i];
     item->maybe_appended = true;
-    if (item->may_repeat && !lane->append->closing) {
+    if (item->may_repeat && !lane->append->closing && clock_monotonic_us() < item->deadline_us) {
       group->items[kept++] = item;
     } else {
       append_answer_failure(lane->append, item, APPEND_UNKNOWN, failure->message);

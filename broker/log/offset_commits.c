@@ -26,7 +26,7 @@ struct offset_commits {
   struct db_batch batch; /* first: callbacks get it */
   struct lane *lane;
   struct offset_commit *items[GROUP_MAX_ITEMS]; /* in flight, in order of groups */
-  struct db_call calls[GROUP_MAX_ITEMS];
+  struct db_call calls[1 + GROUP_MAX_ITEMS];    /* begin_durable_change, then the items */
   struct answer answers[GROUP_MAX_ITEMS];
   struct arena arena; /* of what is in flight */
   unsigned item_count;
@@ -34,10 +34,15 @@ struct offset_commits {
   struct metric_series *retries_total;
 };
 
+enum { STATEMENT_BEGIN, STATEMENT_COMMIT };
+
+/* A repeated commit writes nothing, and must still wait for the synchronous standbys. */
 static const struct db_statement statements[] = {
-    {"commit_offsets",
-     "SELECT status, code, fields FROM pgcursus.commit_offsets($1,$2,$3,$4,$5,$6,$7)",
-     {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_INT8, DB_INT4_ARRAY, DB_INT8_ARRAY}},
+    [STATEMENT_BEGIN] = {"begin_durable_change", "SELECT pgcursus.begin_durable_change()", {0}},
+    [STATEMENT_COMMIT] =
+        {"commit_offsets",
+         "SELECT status, code, fields FROM pgcursus.commit_offsets($1,$2,$3,$4,$5,$6,$7)",
+         {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_INT8, DB_INT4_ARRAY, DB_INT8_ARRAY}},
 };
 
 /* ------------------------------------------------------------------ items */
@@ -119,12 +124,13 @@ static bool offset_commits_send_group(void *owner, struct db_connection *session
   struct offset_commits *commits = owner;
   offset_commits_choose_items(commits);
   if (commits->item_count == 0) return false;
+  commits->calls[0] = (struct db_call){.statement = STATEMENT_BEGIN};
   for (unsigned i = 0; i < commits->item_count; i++) {
     offset_commits_encode_item(commits->items[i]);
-    commits->calls[i] =
-        (struct db_call){.statement = 0, .parameters = commits->items[i]->parameters};
+    commits->calls[1 + i] = (struct db_call){.statement = STATEMENT_COMMIT,
+                                             .parameters = commits->items[i]->parameters};
   }
-  db_connection_send(session, &commits->batch, commits->calls, commits->item_count);
+  db_connection_send(session, &commits->batch, commits->calls, 1 + commits->item_count);
   return true;
 }
 
@@ -133,8 +139,8 @@ static bool offset_commits_send_group(void *owner, struct db_connection *session
 static void offset_commits_on_result(struct db_batch *batch, unsigned call,
                                      const PGresult *result) {
   struct offset_commits *commits = (struct offset_commits *)batch;
-  if (call >= commits->item_count || PQntuples(result) != 1) return;
-  struct answer *given = &commits->answers[call];
+  if (call == 0 || call > commits->item_count || PQntuples(result) != 1) return;
+  struct answer *given = &commits->answers[call - 1];
   given->given = true;
   given->status = db_get_int4(result, 0, 0);
   if (given->status != STATUS_REFUSED) return;
@@ -164,7 +170,7 @@ static void group_committed(struct offset_commits *commits) {
  * made it, or, when it would meet everybody, of all. */
 static void group_refused(struct offset_commits *commits, const struct db_failure *failure) {
   bool conflict = db_fault_is_conflict(failure->fault);
-  bool is_known = failure->call < commits->item_count;
+  bool is_known = failure->call > 0 && failure->call <= commits->item_count;
   if (!conflict) {
     report_event(REPORT_WARN, "PostgreSQL refused offset commits", "sqlstate", failure->sqlstate,
                  "reason", failure->message, NULL);
@@ -173,7 +179,7 @@ static void group_refused(struct offset_commits *commits, const struct db_failur
     struct offset_commit *item = commits->items[i];
     if (!conflict && db_fault_may_pass(failure->fault)) {
       offset_commits_answer_item(item, CONTROL_UNAVAILABLE, failure->message, "");
-    } else if (!conflict && (commits->item_count == 1 || (is_known && i == failure->call))) {
+    } else if (!conflict && (commits->item_count == 1 || (is_known && 1 + i == failure->call))) {
       offset_commits_answer_item(item, CONTROL_FAILED, failure->message, "");
     } else {
       if (!conflict && !is_known) item->alone = true;

@@ -54,6 +54,11 @@ CONTROL_STATEMENT(set_subject_settings,
                   .sql = "SELECT * FROM pgcursus.set_subject_settings($1,$2::jsonb)",
                   .types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED);
 
+/* Finding a schema acknowledges its registration, so this is not marked as read-only. */
+static CONTROL_STATEMENT(find_registered_schema,
+                         .sql = "SELECT * FROM pgcursus.find_schema($1,$2,$3,$4)",
+                         .types = {DB_TEXT, DB_INT4, DB_BYTEA, DB_BOOL},
+                         .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
 static CONTROL_STATEMENT(register_schema,
                          .sql = "SELECT * FROM pgcursus.register_schema($1,$2,$3,$4,$5,$6,$7,$8)",
                          .types = {DB_TEXT, DB_INT8, DB_TEXT, DB_TEXT, DB_BYTEA, DB_TEXT_ARRAY,
@@ -384,7 +389,7 @@ static void registry_on_found(struct request *request, const struct control_resu
 
 static void registry_look_for_same(struct request *request) {
   const struct registry_draft *draft = request->state;
-  request_ask(request, &find_schema,
+  request_ask(request, draft->is_new ? &find_registered_schema : &find_schema,
               DB_VALUES(db_text(draft->subject), DB_NULL,
                         db_text(slice_of(draft->fingerprint, sizeof draft->fingerprint)),
                         db_number(draft->with_deleted)),

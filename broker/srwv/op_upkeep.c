@@ -11,7 +11,7 @@ static CONTROL_STATEMENT(compact_now,
                              "SELECT next_log_id, next_partition, more, records, bytes, segments "
                              "FROM pgcursus.compact_now($1, $2, $3, $4, $5)",
                          .types = {DB_INT8, DB_INT4, DB_INT8, DB_INT8, DB_INT8},
-                         .isolation = CONTROL_READ_COMMITTED);
+                         .isolation = CONTROL_READ_COMMITTED, .skips_standby = true);
 enum step_column { STEP_LOG, STEP_PARTITION, STEP_MORE, STEP_RECORDS, STEP_BYTES, STEP_SEGMENTS };
 static CONTROL_STATEMENT(compaction_status,
                          .sql =

@@ -89,7 +89,7 @@ static int seek(struct cli *cli, const struct seek *options, const char *group, 
                           target,
                           options->is_forced ? "t" : "f",
                           options->is_dry ? "t" : "f"};
-  PGresult *result = PQexecParams(database, seek_statement, 6, NULL, values, NULL, NULL, 0);
+  PGresult *result = database_change(database, seek_statement, 6, values, NULL, NULL);
   if (PQresultStatus(result) != PGRES_TUPLES_OK) {
     status = database_report(database, result);
   } else if (PQntuples(result) == 0) {
@@ -167,8 +167,8 @@ int cmd_group_delete(struct cli *cli, int argc, char **argv) {
   if (!database) return status;
   for (int i = 0; i < words && status == EXIT_DONE; i++) {
     const char *values[] = {argv[i]};
-    PGresult *result = PQexecParams(database, "SELECT pgcursus.remove_group($1::text)", 1, NULL,
-                                    values, NULL, NULL, 0);
+    PGresult *result =
+        database_change(database, "SELECT pgcursus.remove_group($1::text)", 1, values, NULL, NULL);
     if (PQresultStatus(result) == PGRES_TUPLES_OK) {
       status = print_deleted(cli, argv[i]);
     } else {

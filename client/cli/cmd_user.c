@@ -136,10 +136,10 @@ static PGresult *store_user(PGconn *database, const char *principal, const struc
                           add->replace || add->keep_token ? "t" : "f"};
   const int lengths[] = {0, 0, sizeof salt, 0, sizeof hash, 0};
   const int formats[] = {0, 0, 1, 0, 1, 0};
-  PGresult *result = PQexecParams(database,
-                                  "SELECT pgcursus.set_user($1::text, $2::text[], $3::bytea, "
-                                  "$4::int, $5::bytea, $6::boolean)",
-                                  6, NULL, values, lengths, formats, 0);
+  PGresult *result = database_change(database,
+                                     "SELECT pgcursus.set_user($1::text, $2::text[], $3::bytea, "
+                                     "$4::int, $5::bytea, $6::boolean)",
+                                     6, values, lengths, formats);
   buffer_release(&permissions);
   return result;
 }
@@ -228,8 +228,8 @@ int cmd_user_remove(struct cli *cli, int argc, char **argv) {
   PGconn *database = database_connect(cli, &status);
   if (!database) return status;
   const char *values[] = {argv[0]};
-  PGresult *result = PQexecParams(database, "SELECT pgcursus.remove_user($1::text)", 1, NULL,
-                                  values, NULL, NULL, 0);
+  PGresult *result =
+      database_change(database, "SELECT pgcursus.remove_user($1::text)", 1, values, NULL, NULL);
   if (PQresultStatus(result) != PGRES_TUPLES_OK) {
     status = database_report(database, result);
   } else if (strcmp(PQgetvalue(result, 0, 0), "t") != 0) {

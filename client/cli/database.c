@@ -5,11 +5,23 @@
 #include <string.h>
 
 #include "db/session_settings.h"
+#include "db/sqlstate.h"
 #include "settings.h"
 
-static void ignore_notice(void *context, const char *message) {
-  (void)context;
-  (void)message;
+/* `was_cancelled` is a bool, or NULL to ignore all notices. */
+static void take_notice(void *was_cancelled, const PGresult *notice) {
+  if (was_cancelled && db_is_cancelled_wait(notice)) *(bool *)was_cancelled = true;
+}
+
+PGresult *database_change(PGconn *database, const char *sql, int count, const char *const values[],
+                          const int lengths[], const int formats[]) {
+  bool was_cancelled = false;
+  PQsetNoticeReceiver(database, take_notice, &was_cancelled);
+  PGresult *result = PQexecParams(database, sql, count, NULL, values, lengths, formats, 0);
+  PQsetNoticeReceiver(database, take_notice, NULL);
+  if (!was_cancelled) return result;
+  PQclear(result);
+  return NULL;
 }
 
 PGconn *database_connect(struct cli *cli, int *status) {
@@ -17,7 +29,7 @@ PGconn *database_connect(struct cli *cli, int *status) {
   if (*status != EXIT_DONE) return NULL;
   PGconn *database = PQconnectdb(cli->database ? cli->database : "");
   if (PQstatus(database) == CONNECTION_OK) {
-    PQsetNoticeProcessor(database, ignore_notice, NULL);
+    PQsetNoticeReceiver(database, take_notice, NULL);
     PGresult *result = PQexec(database, session_settings_sql);
     if (PQresultStatus(result) != PGRES_COMMAND_OK) *status = database_report(database, result);
     PQclear(result);
@@ -53,6 +65,12 @@ static int report_refusal(const char *word, const char *detail) {
 }
 
 int database_report(const PGconn *database, const PGresult *result) {
+  if (result == NULL && *PQerrorMessage(database) == '\0') {
+    (void)cli_complain(
+        "the wait for a synchronous standby was cancelled: the change was made on the primary, but "
+        "a failover may undo it");
+    return EXIT_UNUSABLE;
+  }
   /* Bad arguments, a user that exists, one that does not, an unknown topic or group, a group that
    * has members, no time. */
   static const char refusals[] = "22023 23505 P0002 42704 55006 22007";

@@ -151,8 +151,7 @@ static void kinds_of_durability_have_lanes_of_their_own(void **state) {
     }
     const char *const *setup = lane->options.setup;
     while (setup[1]) setup++;
-    assert_string_equal(*setup,
-                        waits ? "SET synchronous_commit = on" : "SET synchronous_commit = local");
+    assert_int_equal(strcmp(*setup, "SET synchronous_commit = local") == 0, !waits);
     commit();
   }
   assert_int_equal(answers, 6);

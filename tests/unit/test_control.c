@@ -11,19 +11,27 @@
 
 enum { CALLS = 16, LONG_AGO = 1 };
 
-static CONTROL_STATEMENT(changes, .types = {DB_TEXT});
-static CONTROL_STATEMENT(repeatable, .types = {DB_TEXT}, .is_repeatable = true);
+static CONTROL_STATEMENT(durable, .types = {DB_TEXT});
+/* The others skip the standby, so that a transaction has only the calls that a test is about. */
+static CONTROL_STATEMENT(changes, .types = {DB_TEXT}, .skips_standby = true);
+static CONTROL_STATEMENT(repeatable, .types = {DB_TEXT}, .is_repeatable = true,
+                         .skips_standby = true);
 static CONTROL_STATEMENT(reading, .types = {DB_TEXT}, .is_read_only = true);
-static CONTROL_STATEMENT(exclusive, .types = {DB_TEXT}, .is_exclusive = true);
-static CONTROL_STATEMENT(waits_for_locks, .types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED);
-static CONTROL_STATEMENT(large, .types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT);
+static CONTROL_STATEMENT(exclusive, .types = {DB_TEXT}, .is_exclusive = true,
+                         .skips_standby = true);
+static CONTROL_STATEMENT(waits_for_locks, .types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
+                         .skips_standby = true);
+static CONTROL_STATEMENT(large, .types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT,
+                         .skips_standby = true);
 static CONTROL_STATEMENT(locks, .types = {DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY});
-static CONTROL_STATEMENT(shares, .types = {DB_TEXT}, .lock = &locks, .locks = {1});
+static CONTROL_STATEMENT(shares, .types = {DB_TEXT}, .lock = &locks, .locks = {1},
+                         .skips_standby = true);
 static CONTROL_STATEMENT(shares_in_order, .types = {DB_TEXT}, .is_exclusive = true, .lock = &locks,
-                         .locks = {1});
-static CONTROL_STATEMENT(shares_and_ends, .types = {DB_TEXT}, .lock = &locks, .locks = {1, 1});
+                         .locks = {1}, .skips_standby = true);
+static CONTROL_STATEMENT(shares_and_ends, .types = {DB_TEXT}, .lock = &locks, .locks = {1, 1},
+                         .skips_standby = true);
 static CONTROL_STATEMENT(shares_two, .types = {DB_TEXT, DB_TEXT}, .lock = &locks,
-                         .locks = {1, 0, 2});
+                         .locks = {1, 0, 2}, .skips_standby = true);
 
 /* Sessions know statements by their place among all. */
 extern const struct control_statement all_statements[] __asm__("__start_control_statements");
@@ -226,6 +234,53 @@ static void errors_that_pass_are_told_from_those_that_do_not(void **state) {
   }
 }
 
+/* ---- durability ---- */
+
+static void assert_begins_durably(unsigned calls) {
+  assert_int_equal(session->in_flight, 1);
+  assert_int_equal(session->sent[0].count, calls);
+  assert_string_equal(all_statements[session->sent[0].calls[0].statement].name,
+                      "begin_durable_change");
+}
+
+static void a_refusal_is_reported_once_the_standby_has_what_it_saw(void **state) {
+  (void)state;
+  struct caller *caller = submit(&durable);
+  turn();
+  assert_begins_durably(2);
+  db_fixture_refuse(session, 1, "PC001", "topic_exists", "{}");
+  assert_begins_durably(1);
+  assert_int_equal(caller->answers, 0);
+  commit(session, 0);
+  assert_told(caller, CONTROL_REFUSED);
+  assert_int_equal(caller->rows, -1);
+  assert_string_equal(caller->code, "topic_exists");
+  assert_string_equal(caller->detail, "{}");
+}
+
+static void a_refusal_that_cannot_be_confirmed_is_decided_again(void **state) {
+  (void)state;
+  struct caller *caller = submit(&durable);
+  turn();
+  db_fixture_refuse(session, 1, "PC001", "topic_exists", "{}");
+  db_fixture_lose(session);
+  db_fixture_make_ready(session);
+  assert_begins_durably(2);
+  PGresult *rows[] = {NULL, db_fixture_result(1)};
+  db_fixture_commit(session, rows, 2);
+  assert_told(caller, CONTROL_OK);
+}
+
+static void reads_do_not_queue_behind_changes_that_wait_for_a_standby(void **state) {
+  (void)state;
+  submit(&durable);
+  turn();
+  struct caller *reader = submit(&reading);
+  turn();
+  commit(db_fixture[CONTROL_SNAPSHOT], 1);
+  assert_told(reader, CONTROL_OK);
+}
+
 /* ---- isolation ---- */
 
 static void each_isolation_level_has_sessions_of_its_own(void **state) {
@@ -262,7 +317,8 @@ static void calls_that_exclude_each_other_run_one_after_another(void **state) {
 
 static void values_are_encoded_as_the_statement_says(void **state) {
   (void)state;
-  static CONTROL_STATEMENT(typed, .types = {DB_INT8, DB_INT4, DB_BOOL, DB_TEXT, DB_TEXT, DB_INT8});
+  static CONTROL_STATEMENT(typed, .types = {DB_INT8, DB_INT4, DB_BOOL, DB_TEXT, DB_TEXT, DB_INT8},
+                           .skips_standby = true);
   struct caller *caller = &callers[used++];
   caller->call =
       (struct control_call){.statement = &typed, .deadline_us = INT64_MAX, .on_done = on_done};
@@ -541,6 +597,9 @@ int main(void) {
       ONE(conflicts_are_tried_again_until_they_pass),
       ONE(conflicts_end_at_the_deadline),
       ONE(errors_that_pass_are_told_from_those_that_do_not),
+      ONE(a_refusal_is_reported_once_the_standby_has_what_it_saw),
+      ONE(a_refusal_that_cannot_be_confirmed_is_decided_again),
+      EACH(reads_do_not_queue_behind_changes_that_wait_for_a_standby),
       EACH(each_isolation_level_has_sessions_of_its_own),
       TWO(calls_that_exclude_each_other_run_one_after_another),
       TWO(calls_that_exclude_each_other_may_share_a_transaction),

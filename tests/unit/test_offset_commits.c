@@ -66,6 +66,13 @@ static PGresult *said(int32_t status, const char *code, const char *detail) {
   return result;
 }
 
+/* The results of the items; the call before them has none. */
+static void commit(PGresult **results, unsigned count) {
+  PGresult *all[1 + ITEMS] = {NULL};
+  for (unsigned i = 0; i < count; i++) all[1 + i] = results[i];
+  db_fixture_commit(session, all, 1 + count);
+}
+
 static void assert_told(const struct request *request, enum control_status status) {
   assert_int_equal(request->answers, 1);
   assert_int_equal(request->status, status);
@@ -78,25 +85,25 @@ static void those_that_arrive_together_share_a_transaction_in_order_of_groups(vo
   submit(2, "c", 3);
   turn();
   assert_int_equal(session->in_flight, 1);
-  assert_int_equal(session->sent[0].count, 3);
-  assert_slice_text(db_fixture_bytes(&session->sent[0], 0, 0), "a");
-  assert_slice_text(db_fixture_bytes(&session->sent[0], 1, 0), "b");
-  assert_slice_text(db_fixture_bytes(&session->sent[0], 2, 0), "c");
-  assert_int_equal(db_fixture_number(&session->sent[0], 0, 3), 3);
-  assert_true(db_fixture_is_null(&session->sent[0], 0, 4));
+  assert_int_equal(session->sent[0].count, 1 + 3);
+  assert_slice_text(db_fixture_bytes(&session->sent[0], 1, 0), "a");
+  assert_slice_text(db_fixture_bytes(&session->sent[0], 2, 0), "b");
+  assert_slice_text(db_fixture_bytes(&session->sent[0], 3, 0), "c");
+  assert_int_equal(db_fixture_number(&session->sent[0], 1, 3), 3);
+  assert_true(db_fixture_is_null(&session->sent[0], 1, 4));
   submit(3, "a", 9); /* waits for the next */
   turn();
   assert_int_equal(session->in_flight, 1);
   PGresult *results[] = {said(0, NULL, NULL), said(1, "NOT_OWNER", "{}"), said(0, NULL, NULL)};
-  db_fixture_commit(session, results, 3);
+  commit(results, 3);
   assert_told(&requests[1], CONTROL_OK);
   assert_told(&requests[0], CONTROL_REFUSED);
   assert_string_equal(requests[0].code, "NOT_OWNER");
   assert_string_equal(requests[0].detail, "{}");
   assert_told(&requests[2], CONTROL_OK);
-  assert_int_equal(session->sent[0].count, 1);
+  assert_int_equal(session->sent[0].count, 1 + 1);
   PGresult *last[] = {said(0, NULL, NULL)};
-  db_fixture_commit(session, last, 1);
+  commit(last, 1);
   assert_told(&requests[3], CONTROL_OK);
 }
 
@@ -106,7 +113,7 @@ static void nothing_is_said_before_the_commit(void **state) {
   turn();
   assert_int_equal(request->answers, 0);
   PGresult *results[] = {said(0, NULL, NULL)};
-  db_fixture_commit(session, results, 1);
+  commit(results, 1);
   assert_told(request, CONTROL_OK);
 }
 
@@ -115,12 +122,12 @@ static void a_group_that_is_busy_is_asked_again(void **state) {
   struct request *request = submit(0, "g", 1);
   turn();
   PGresult *results[] = {said(2, NULL, NULL)};
-  db_fixture_commit(session, results, 1);
+  commit(results, 1);
   assert_int_equal(request->answers, 0);
   run_until(session->in_flight);
   assert_int_equal(session->in_flight, 1);
   PGresult *again[] = {said(0, NULL, NULL)};
-  db_fixture_commit(session, again, 1);
+  commit(again, 1);
   assert_told(request, CONTROL_OK);
 }
 
@@ -133,9 +140,9 @@ static void a_lost_answer_is_asked_for_again_and_a_refusal_then_says_nothing(voi
   assert_int_equal(first->answers + second->answers, 0);
   db_fixture_make_ready(session);
   turn();
-  assert_int_equal(session->sent[0].count, 2);
+  assert_int_equal(session->sent[0].count, 1 + 2);
   PGresult *results[] = {said(0, NULL, NULL), said(1, "GEN_MISMATCH", "{}")};
-  db_fixture_commit(session, results, 2);
+  commit(results, 2);
   assert_told(first, CONTROL_OK);
   assert_told(second, CONTROL_UNKNOWN);
 }
@@ -144,12 +151,12 @@ static void an_error_is_that_of_its_item_and_the_others_go_again(void **state) {
   (void)state;
   struct request *first = submit(0, "a", 1), *bad = submit(1, "b", 2);
   turn();
-  db_fixture_refuse(session, 1, "22021", "bad text", "");
+  db_fixture_refuse(session, 2, "22021", "bad text", "");
   assert_told(bad, CONTROL_FAILED);
   assert_int_equal(first->answers, 0);
-  assert_int_equal(session->sent[0].count, 1);
+  assert_int_equal(session->sent[0].count, 1 + 1);
   PGresult *results[] = {said(0, NULL, NULL)};
-  db_fixture_commit(session, results, 1);
+  commit(results, 1);
   assert_told(first, CONTROL_OK);
 }
 
@@ -157,7 +164,7 @@ static void trouble_of_the_server_is_everybody_s(void **state) {
   (void)state;
   struct request *first = submit(0, "a", 1), *second = submit(1, "b", 2);
   turn();
-  db_fixture_refuse(session, 0, "53100", "disk full", "");
+  db_fixture_refuse(session, 1, "53100", "disk full", "");
   assert_told(first, CONTROL_UNAVAILABLE);
   assert_told(second, CONTROL_UNAVAILABLE);
 }
@@ -184,7 +191,7 @@ static void a_transaction_has_at_most_256(void **state) {
   (void)state;
   for (unsigned i = 0; i < ITEMS; i++) submit(i, "g", i);
   turn();
-  assert_int_equal(session->sent[0].count, 256);
+  assert_int_equal(session->sent[0].count, 1 + 256);
 }
 
 static void closing_answers_everybody(void **state) {

@@ -17,6 +17,7 @@ AS $$
 DECLARE
   _beat record;
 BEGIN
+  PERFORM set_config('synchronous_commit', 'off', true);  -- a lost heartbeat is harmless: see overdue_before()
   FOR _beat IN
     SELECT b.group_id, b.member_id,
            (SELECT g.generation

@@ -30,6 +30,7 @@ BEGIN
   ELSIF _expected IS NOT NULL THEN
     PERFORM lock_bucket(_found.bucket_id, NULL);
     IF _expected <> coalesce((SELECT e.revision FROM kv_entry(_found.bucket_id, _found.ttl, short_key(_bytes)) e), 0) THEN
+      PERFORM force_synchronous_commit();  -- the newer revision may be that of the caller's own first attempt
       RETURN NULL;
     END IF;
   END IF;

@@ -22,6 +22,7 @@ DECLARE
   _bucket_id  bigint;
   _expires_at timestamptz;
 BEGIN
+  PERFORM force_synchronous_commit();
   IF octet_length(create_bucket.bucket) NOT BETWEEN 1 AND 1000 OR create_bucket.bucket IS NULL THEN
     PERFORM refuse('bucket_refused', jsonb_build_object('reason', 'a bucket''s name has 1 to 1,000 bytes'));
   ELSIF create_bucket.max_history < 1 OR create_bucket.max_value_bytes < 0 OR create_bucket.ttl <= interval '0' THEN

@@ -13,6 +13,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
+  PERFORM force_synchronous_commit();
   IF coalesce(octet_length(create_object_store.store), 0) NOT BETWEEN 1 AND 1000 THEN
     PERFORM refuse('object_refused', jsonb_build_object('reason', 'a store''s name has 1 to 1,000 bytes'));
   END IF;

@@ -14,6 +14,7 @@ AS $$
 DECLARE
   _g group_definitions;
 BEGIN
+  PERFORM set_config('synchronous_commit', 'off', true);  -- a lost heartbeat is harmless: see overdue_before()
   SELECT g.* INTO _g FROM group_definitions g WHERE g.name = _group;
   status := peer_refusal(_g, _member, _instance, _generation);
   group_id := _g.group_id;

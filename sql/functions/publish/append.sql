@@ -154,11 +154,7 @@ BEGIN
           _status := CASE WHEN _last_offset IS NULL THEN 8 ELSE 1 END;
         END IF;
       END IF;
-      IF _status = 1 AND _require_isr THEN
-        -- The original may be on this server only: its wait for the standby may have been cut short. With
-        -- something of its own to commit, this transaction waits until the standby has both.
-        PERFORM pg_logical_emit_message(true, 'pgcursus', '');
-      ELSIF _status = 0 THEN
+      IF _status = 0 THEN
         -- What is appended follows what is stored without a gap, so two numbers describe it.
         _first_sequence := _known_sequence + 1;
         _last_sequence := _known_sequence + _appended_count;

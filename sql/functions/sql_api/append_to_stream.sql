@@ -64,6 +64,7 @@ BEGIN
   IF _result.status = 0 AND _result.event_statuses IS NULL THEN
     RETURN _result.base_offset;
   ELSIF _result.event_statuses[1] = 1 THEN
+    PERFORM force_synchronous_commit();
     RETURN _result.event_values[1];
   END IF;
   PERFORM fail_append_stream(_result, _expected_version, _topic.name);

@@ -31,6 +31,7 @@ DECLARE
   _refusal    jsonb;
   _is_read_committed CONSTANT boolean := current_setting('transaction_isolation') = 'read committed';
 BEGIN
+  PERFORM force_synchronous_commit();
   _topic := readable_topic(commit_offset.topic, coalesce(commit_offset.partition, -1));
   IF commit_offset.next_offset IS NULL OR commit_offset.next_offset < 0 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',

@@ -23,6 +23,7 @@ DECLARE
   _most   CONSTANT bigint := 2147483647::bigint;
   _detail text;
 BEGIN
+  PERFORM force_synchronous_commit();
   IF if_not_exists AND EXISTS (SELECT FROM topic_definitions t WHERE t.name = create_topic.topic) THEN
     RETURN false;
   END IF;

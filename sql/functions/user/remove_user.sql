@@ -12,6 +12,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
+  PERFORM force_synchronous_commit();
   DELETE FROM users u WHERE u.principal = _principal;
   IF NOT FOUND THEN
     RETURN false;
