@@ -68,3 +68,22 @@ unsigned broker_settings_list(struct request *request, struct broker_setting **s
   *settings = list;
   return count;
 }
+
+const char *broker_settings_topic_default(struct request *request,
+                                          const struct topic_config *config) {
+  const struct config *broker = request->config;
+  const struct {
+    const char *name;
+    int64_t value;
+  } inherited[] = {{"retention.ms", broker->log_retention_hours * 3600000},
+                   {"retention.bytes", broker->log_retention_bytes},
+                   {"segment.ms", broker->log_segment_roll_ms},
+                   {"segment.bytes", broker->log_segment_bytes},
+                   {"min.insync.replicas", broker->min_insync_replicas}};
+  for (size_t i = 0; i < sizeof inherited / sizeof *inherited; i++) {
+    if (strcmp(config->name, inherited[i].name) != 0) continue;
+    return arena_format(&request->arena, "%lld", (long long)inherited[i].value);
+  }
+  if (strcmp(config->name, "min.cleanable.dirty.ratio") != 0) return config->initial;
+  return arena_format(&request->arena, "%g", broker->log_min_cleanable_dirty_ratio);
+}

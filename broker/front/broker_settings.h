@@ -19,4 +19,9 @@ struct broker_setting {
 /* All of them; how many they are. They live as long as the request. */
 unsigned broker_settings_list(struct request *request, struct broker_setting **settings);
 
+/* The value of a config for a topic that does not set it: this broker's setting, or Kafka's
+ * default. */
+const char *broker_settings_topic_default(struct request *request,
+                                          const struct topic_config *config);
+
 #endif

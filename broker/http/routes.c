@@ -31,10 +31,13 @@ static CONTROL_STATEMENT(show_obstacles, .sql = "SELECT * FROM pgcursus.show_obs
 #define GIVEN(title, text, ...) \
   { .name = title, .help = text, __VA_ARGS__ }
 
-#define TOPIC_SETTINGS                                                                          \
-  "The body may also have `partitions`, `cleanup_policy` (`delete`, `compact` or "              \
-  "`delete,compact`), `retention_ms` (-1: for ever), `retention_bytes` (of a partition), "      \
-  "`min_in_sync_replicas`, `auth_policy`, and the lists `read_acl` and `write_acl`. `null` is " \
+#define TOPIC_SETTINGS                                                                           \
+  "The body may also have `partitions`, `cleanup_policy` (`delete`, `compact` or "               \
+  "`delete,compact`), `retention_ms` (-1: for ever), `retention_bytes` (of a partition), "       \
+  "`min_in_sync_replicas`, `segment_ms`, `segment_bytes`, `segment_jitter_ms`, "                 \
+  "`min_compaction_lag_ms`, "                                                                    \
+  "`max_compaction_lag_ms`, `min_cleanable_dirty_ratio`, `delete_retention_ms`, `auth_policy`, " \
+  "and the lists `read_acl` and `write_acl`. `null` is "                                         \
   "the broker's own."
 
 static const struct api_route api_routes[] = {

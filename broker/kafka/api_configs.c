@@ -44,7 +44,6 @@ static void add_config(struct kafka_call *call, struct describe_configs_response
       &result->configs.items[result->configs.count++];
   row->name = slice_text(name);
   row->value = value;
-  row->read_only = source == KAFKA_SOURCE_BROKER;
   row->config_source = (int8_t)source;
   row->config_type = types[type];
   if (!request->include_synonyms) return;
@@ -54,19 +53,11 @@ static void add_config(struct kafka_call *call, struct describe_configs_response
   row->synonyms.items->source = (int8_t)source;
 }
 
-static struct slice number_text(struct kafka_call *call, int64_t number) {
-  return slice_text(arena_format(&call->arena, "%lld", (long long)number));
-}
-
 /* ------------------------------------------------------------------ topics */
 
 /* What a topic has that does not set it. */
 static struct slice initial_value(struct kafka_call *call, const struct topic_config *config) {
-  if (config->initial) return slice_text(config->initial);
-  if (strcmp(config->name, "retention.ms") == 0) {
-    return number_text(call, call->config->log_retention_hours * 3600000);
-  }
-  return number_text(call, call->config->min_insync_replicas);
+  return slice_text(broker_settings_topic_default(&call->request, config));
 }
 
 /* What a topic sets itself; without data when it does not. */
@@ -111,8 +102,10 @@ static void describe_topic(struct kafka_call *call, const PGresult *rows,
     if (value.data) {
       add_config(call, result, config->name, value, config->type, KAFKA_SOURCE_TOPIC);
     } else {
-      add_config(call, result, config->name, initial_value(call, config), config->type,
-                 config->initial ? KAFKA_SOURCE_DEFAULT : KAFKA_SOURCE_BROKER);
+      value = initial_value(call, config);
+      add_config(
+          call, result, config->name, value, config->type,
+          slice_equals_text(value, config->initial) ? KAFKA_SOURCE_DEFAULT : KAFKA_SOURCE_BROKER);
     }
   }
   describe_unknown(call, rows, set, resource, result);
@@ -321,8 +314,8 @@ static enum kafka_error alter_add(
   const struct topic_config *config = topic_config_find(change->name);
   bool resets = change->config_operation == ALTER_RESET;
   struct slice value = resets ? slice_of(NULL, 0) : change->value;
-  *reason = arena_format(&call->arena, "%.*s: no such config, or a value that it cannot have",
-                         SLICE_PRINT(change->name));
+  *reason =
+      arena_format(&call->arena, "unrecognized topic config \"%.*s\"", SLICE_PRINT(change->name));
   if (config == NULL) {
     /* What another protocol has set can be taken away. */
     const struct topic_config unknown = {.name = arena_copy_text(&call->arena, change->name)};
@@ -335,10 +328,12 @@ static enum kafka_error alter_add(
     return KAFKA_INVALID_REQUEST;
   }
   if (change->config_operation > ALTER_RESET) {
+    *reason = arena_format(&call->arena, "topic config \"%s\" is not a list", config->name);
     if (config->type != TOPIC_CONFIG_LIST) return KAFKA_INVALID_CONFIG;
     value = alter_edit(call, topic, config, value, change->config_operation == ALTER_SUBTRACT);
   }
-  if (value.data && !topic_config_accepts(config, value)) return KAFKA_INVALID_CONFIG;
+  *reason = value.data ? topic_config_check(config, value, &call->arena) : NULL;
+  if (*reason) return KAFKA_INVALID_CONFIG;
   topic_config_append(config, value, columns, others);
   return KAFKA_NONE;
 }

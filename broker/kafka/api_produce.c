@@ -40,6 +40,8 @@ struct produced {
   struct arena arena;       /* touched by one thread at a time */
   struct buffer plain;      /* the batch's records, decompressed; likewise */
   bool needs_keys;          /* the topic is compacted */
+  size_t max_record_bytes;  /* max.decompressed.message.bytes */
+  int64_t earliest_time;    /* milliseconds; no record may be older */
   int64_t latest_time;      /* milliseconds; no record may be from later */
   bool is_stamped;          /* records get the time of their appending */
   enum kafka_error refusal; /* found while its rows were built */
@@ -165,6 +167,8 @@ static enum produce_verdict produce_check(struct produce *produce, const struct 
   int64_t now_ms = clock_wall_us() / 1000;
   part->needs_keys = strstr(topic->cleanup_policy, "compact") != NULL;
   part->is_stamped = topic->stamps_on_append;
+  part->max_record_bytes = (size_t)topic->max_record_bytes;
+  part->earliest_time = now_ms - topic->max_behind_ms;
   part->latest_time =
       topic->max_ahead_ms < INT64_MAX - now_ms ? now_ms + topic->max_ahead_ms : INT64_MAX;
   if (error == KAFKA_NONE) return PRODUCE_PASSED;
@@ -193,7 +197,8 @@ static void produce_on_no_topic(struct produce *produce, enum control_status sta
 }
 
 /* Whatever is wrong with single records is said of each, and none is stored. */
-static void produce_judge(struct produced *part, int32_t index, const struct log_record *record) {
+static void produce_judge(struct produced *part, int32_t index, const struct log_record *record,
+                          size_t encoded_bytes) {
   const char *text = NULL;
   enum kafka_error error = KAFKA_NONE;
   if (part->needs_keys && record->key.data == NULL) {
@@ -201,7 +206,13 @@ static void produce_judge(struct produced *part, int32_t index, const struct log
     text = "records of a compacted topic need a key";
   } else if (record->has_timestamp && record->timestamp > part->latest_time) {
     error = KAFKA_INVALID_TIMESTAMP;
-    text = "the record's time is too far ahead";
+    text = "the record's timestamp is further ahead than message.timestamp.after.max.ms allows";
+  } else if (record->has_timestamp && record->timestamp < part->earliest_time) {
+    error = KAFKA_INVALID_TIMESTAMP;
+    text = "the record's timestamp is older than message.timestamp.before.max.ms allows";
+  } else if (part->plain.length > 0 && encoded_bytes > part->max_record_bytes) {
+    error = KAFKA_INVALID_RECORD;
+    text = "the decompressed record is larger than max.decompressed.message.bytes";
   }
   if (error == KAFKA_NONE) return;
   if (part->refusal == KAFKA_NONE) {
@@ -243,7 +254,7 @@ static void produce_read_records(struct produced *part) {
       record.sequence = ((batch->base_sequence + (int64_t)reader.index - 1) & INT32_MAX) + 1;
     }
     if (part->is_stamped) record.has_timestamp = false;
-    produce_judge(part, reader.index - 1, &record);
+    produce_judge(part, reader.index - 1, &record, reader.record_bytes);
     if (*last && !columns_have_room(*last, log_record_bytes(&record))) last = &(*last)->next;
     if (*last == NULL) *last = produce_begin_row(part);
     columns_add(*last, &record);
@@ -291,8 +302,8 @@ static enum kafka_error produce_look(struct produced *part, const struct topic *
     *reason = "acks are -1, 0 or 1";
     return KAFKA_INVALID_REQUIRED_ACKS;
   }
-  size_t most =
-      topic && topic->max_batch_bytes ? (size_t)topic->max_batch_bytes : DEFAULT_MAX_BATCH_BYTES;
+  size_t most = topic && topic->max_batch_bytes >= 0 ? (size_t)topic->max_batch_bytes
+                                                     : DEFAULT_MAX_BATCH_BYTES;
   enum kafka_error error =
       record_batch_open(part->bytes, call->version, most, &part->batch, reason);
   if (error) return error;

@@ -134,12 +134,15 @@ static enum kafka_error create_check(struct kafka_call *call, const struct wante
   if (topic->replication_factor == 0 || topic->replication_factor < -1) {
     return KAFKA_INVALID_REPLICATION_FACTOR;
   }
-  *reason = "unknown config, or a value that it cannot have";
   for (int32_t i = 0; i < topic->configs.count; i++) {
-    const struct topic_config *config = topic_config_find(topic->configs.items[i].name);
-    struct slice value = topic->configs.items[i].value;
-    if (!config || (value.data && !topic_config_accepts(config, value)))
-      return KAFKA_INVALID_CONFIG;
+    struct slice name = topic->configs.items[i].name, value = topic->configs.items[i].value;
+    const struct topic_config *config = topic_config_find(name);
+    if (config == NULL) {
+      *reason = arena_format(&call->arena, "unrecognized topic config \"%.*s\"", SLICE_PRINT(name));
+    } else {
+      *reason = value.data ? topic_config_check(config, value, &call->arena) : NULL;
+    }
+    if (*reason) return KAFKA_INVALID_CONFIG;
   }
   *reason = NULL;
   return KAFKA_NONE;

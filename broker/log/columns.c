@@ -168,6 +168,11 @@ static void raise_max_timestamp(struct columns *columns, int64_t timestamp) {
   if (timestamp > columns->max_timestamp) columns->max_timestamp = timestamp;
 }
 
+void columns_drop_timestamps(struct columns *columns) {
+  buffer_release(&columns->arrays[COLUMN_TIMESTAMPS]);
+  columns->lacks_timestamp = true;
+}
+
 void columns_add(struct columns *columns, const struct log_record *record) {
   if (columns->record_count == 0 && !is_used(columns, COLUMN_PAYLOADS)) {
     begin_column(columns, COLUMN_PAYLOADS, 0);

@@ -58,6 +58,9 @@ struct columns {
 struct columns *columns_create(void) __attribute__((returns_nonnull, warn_unused_result));
 void columns_free(struct columns *columns);
 
+/* Removes the timestamps of the records, so that each has the time of its append. */
+void columns_drop_timestamps(struct columns *columns);
+
 /* Frees a list linked by `next`. */
 void columns_free_list(struct columns *columns);
 

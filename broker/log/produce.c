@@ -29,7 +29,8 @@ static struct produce *produce_of_job(struct worker_job *job) {
 static void produce_build_rows(struct worker_job *job) {
   struct produce *produce = produce_of_job(job);
   produce->build(produce);
-  for (const struct columns *row = produce->item.rows; row; row = row->next) {
+  for (struct columns *row = produce->item.rows; row; row = row->next) {
+    if (produce->drops_timestamps) columns_drop_timestamps(row);
     produce->item.bytes += columns_memory(row);
     produce->item.row_count++;
   }
@@ -48,6 +49,7 @@ static void produce_build_and_append(struct produce *produce, const struct topic
   enum produce_verdict verdict = produce_check_topic(produce, topic);
   if (verdict == PRODUCE_DOUBTFUL) produce_load_topic(produce);
   if (verdict != PRODUCE_PASSED) return;
+  produce->drops_timestamps = topic->stamps_on_append;
   produce->job.run = produce_build_rows;
   produce->job.done = produce_append_rows;
   if (produce->is_large) {

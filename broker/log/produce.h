@@ -33,6 +33,7 @@ struct produce {
   void (*on_no_topic)(struct produce *produce, enum control_status status, const char *reason);
   bool is_fresh; /* the definition was read for this item */
   /* private to log/produce.c */
+  bool drops_timestamps; /* message.timestamp.type is LogAppendTime */
   struct topic_load load;
   struct worker_job job;
 };

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "base/text.h"
 
@@ -14,8 +15,17 @@ CONTROL_STATEMENT(topic_configs_read,
                       "LEFT JOIN LATERAL (SELECT * FROM (VALUES "
                       "('cleanup.policy', nullif(t.cleanup_policy, 'delete')), "
                       "('retention.ms', coalesce(t.retention_ms, "
-                      "nullif(t.retention_hours, 0) * 3600000)::text), "
-                      "('retention.bytes', nullif(t.retention_bytes, 0)::text), "
+                      "nullif(least(t.retention_hours, 2562047788015), 0) * 3600000)::text), "
+                      "('retention.bytes', CASE WHEN t.retention_bytes <> 0 "
+                      "OR t.retention_bytes_is_floor THEN t.retention_bytes::text END), "
+                      "('segment.ms', t.segment_ms::text), "
+                      "('segment.bytes', t.segment_bytes::text), "
+                      "('segment.jitter.ms', t.segment_jitter_ms::text), "
+                      "('min.compaction.lag.ms', t.min_compaction_lag_ms::text), "
+                      "('max.compaction.lag.ms', t.max_compaction_lag_ms::text), "
+                      "('min.cleanable.dirty.ratio', t.min_cleanable_dirty_ratio::text), "
+                      "('max.decompressed.message.bytes', t.max_record_bytes::text), "
+                      "('message.timestamp.before.max.ms', t.max_behind_ms::text), "
                       "('min.insync.replicas', t.min_in_sync_replicas::text), "
                       "('max.message.bytes', t.max_batch_bytes::text), "
                       "('message.timestamp.type', "
@@ -30,53 +40,72 @@ CONTROL_STATEMENT(topic_configs_set,
                   .sql = "SELECT pgcursus.set_topic_configs($1, $2::jsonb, $3::jsonb, $4, $5, $6)",
                   .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL, DB_BOOL});
 
-/* Those with a column have an effect here. The others are kept and shown, since tools set them;
- * most are about files and replicas, which are PostgreSQL's business. */
-const struct topic_config topic_configs[] = {
-    {"cleanup.policy", TOPIC_CONFIG_LIST, "delete", "delete,compact", "cleanup_policy"},
-    {"retention.ms", TOPIC_CONFIG_LONG, NULL, NULL, "retention_ms"},
-    {"retention.bytes", TOPIC_CONFIG_LONG, "-1", NULL, "retention_bytes"},
-    {"min.insync.replicas", TOPIC_CONFIG_INT, NULL, NULL, "min_in_sync_replicas"},
-    {"max.message.bytes", TOPIC_CONFIG_INT, "1048588", NULL, "max_batch_bytes"},
-    {"message.timestamp.type", TOPIC_CONFIG_STRING, "CreateTime", "CreateTime,LogAppendTime",
-     "stamps_on_append"},
-    {"message.timestamp.after.max.ms", TOPIC_CONFIG_LONG, "3600000", NULL, "max_ahead_ms"},
-    {"compression.type", TOPIC_CONFIG_STRING, "producer",
-     "producer,uncompressed,gzip,snappy,lz4,zstd", NULL},
-    {"delete.retention.ms", TOPIC_CONFIG_LONG, "86400000", NULL, "delete_retention_ms"},
+#define MAX_NUMBER_LENGTH 31
+#define LONG_MAX_TEXT "9223372036854775807"
+#define CONFIG(name_, effect_, type_, ...) \
+  { .name = name_, .effect = effect_, .type = TOPIC_CONFIG_##type_, .initial = __VA_ARGS__ }
+#define ENFORCED(name, type, ...) CONFIG(name, TOPIC_CONFIG_ENFORCED, type, __VA_ARGS__)
+#define DEFAULT_ONLY(name, type, ...) CONFIG(name, TOPIC_CONFIG_DEFAULT_ONLY, type, __VA_ARGS__)
+#define STORAGE_ONLY(name, type, ...) CONFIG(name, TOPIC_CONFIG_STORAGE_ONLY, type, __VA_ARGS__)
 
-    {"segment.bytes", TOPIC_CONFIG_INT, "1073741824", NULL, NULL},
-    {"segment.ms", TOPIC_CONFIG_LONG, "604800000", NULL, NULL},
-    {"segment.jitter.ms", TOPIC_CONFIG_LONG, "0", NULL, NULL},
-    {"segment.index.bytes", TOPIC_CONFIG_INT, "10485760", NULL, NULL},
-    {"index.interval.bytes", TOPIC_CONFIG_INT, "4096", NULL, NULL},
-    {"flush.messages", TOPIC_CONFIG_LONG, "9223372036854775807", NULL, NULL},
-    {"flush.ms", TOPIC_CONFIG_LONG, "9223372036854775807", NULL, NULL},
-    {"file.delete.delay.ms", TOPIC_CONFIG_LONG, "60000", NULL, NULL},
-    {"preallocate", TOPIC_CONFIG_BOOLEAN, "false", NULL, NULL},
-    {"min.cleanable.dirty.ratio", TOPIC_CONFIG_DOUBLE, "0.5", NULL, NULL},
-    {"min.compaction.lag.ms", TOPIC_CONFIG_LONG, "0", NULL, NULL},
-    {"max.compaction.lag.ms", TOPIC_CONFIG_LONG, "9223372036854775807", NULL, NULL},
-    {"message.timestamp.before.max.ms", TOPIC_CONFIG_LONG, "9223372036854775807", NULL, NULL},
-    {"unclean.leader.election.enable", TOPIC_CONFIG_BOOLEAN, "false", NULL, NULL},
-    {"compression.gzip.level", TOPIC_CONFIG_INT, "-1", NULL, NULL},
-    {"compression.lz4.level", TOPIC_CONFIG_INT, "9", NULL, NULL},
-    {"compression.zstd.level", TOPIC_CONFIG_INT, "3", NULL, NULL},
-    {"leader.replication.throttled.replicas", TOPIC_CONFIG_LIST, "", NULL, NULL},
-    {"follower.replication.throttled.replicas", TOPIC_CONFIG_LIST, "", NULL, NULL},
-    {"remote.storage.enable", TOPIC_CONFIG_BOOLEAN, "false", "false", NULL},
-    {"local.retention.ms", TOPIC_CONFIG_LONG, "-2", NULL, NULL},
-    {"local.retention.bytes", TOPIC_CONFIG_LONG, "-2", NULL, NULL},
-    {"remote.copy.lag.ms", TOPIC_CONFIG_LONG, "0", NULL, NULL},
-    {"remote.copy.lag.bytes", TOPIC_CONFIG_LONG, "-1", NULL, NULL},
-    {"remote.log.copy.disable", TOPIC_CONFIG_BOOLEAN, "false", NULL, NULL},
-    {"remote.log.delete.on.disable", TOPIC_CONFIG_BOOLEAN, "false", NULL, NULL},
-    {"errors.deadletterqueue.group.enable", TOPIC_CONFIG_BOOLEAN, "false", NULL, NULL},
-    {"max.decompressed.message.bytes", TOPIC_CONFIG_INT, "2147483639", NULL, NULL},
-    /* Older ones, which tools still bring along. */
-    {"message.format.version", TOPIC_CONFIG_STRING, "", NULL, NULL},
-    {"message.downconversion.enable", TOPIC_CONFIG_BOOLEAN, "true", NULL, NULL},
-    {"message.timestamp.difference.max.ms", TOPIC_CONFIG_LONG, "9223372036854775807", NULL, NULL},
+/* The topic configs of Kafka 4, and three of Kafka 3 that replication tools still copy.
+ * docs/kafka.md has the same table. */
+const struct topic_config topic_configs[] = {
+    ENFORCED("cleanup.policy", LIST, "delete", .choices = "delete,compact",
+             .column = "cleanup_policy"),
+    ENFORCED("retention.ms", LONG, "604800000", .min = -1, .column = "retention_ms"),
+    ENFORCED("retention.bytes", LONG, "-1", .min = -1, .column = "retention_bytes"),
+    ENFORCED("segment.ms", LONG, "604800000", .min = 1, .column = "segment_ms"),
+    ENFORCED("segment.jitter.ms", LONG, "0", .column = "segment_jitter_ms"),
+    /* The minimum is that of Kafka 3. */
+    ENFORCED("segment.bytes", INT, "1073741824", .min = 14, .column = "segment_bytes"),
+    ENFORCED("min.compaction.lag.ms", LONG, "0", .column = "min_compaction_lag_ms"),
+    ENFORCED("max.compaction.lag.ms", LONG, LONG_MAX_TEXT, .min = 1,
+             .column = "max_compaction_lag_ms"),
+    ENFORCED("min.cleanable.dirty.ratio", DOUBLE, "0.5", .column = "min_cleanable_dirty_ratio"),
+    ENFORCED("delete.retention.ms", LONG, "86400000", .column = "delete_retention_ms"),
+    ENFORCED("min.insync.replicas", INT, "1", .min = 1, .column = "min_in_sync_replicas"),
+    ENFORCED("max.message.bytes", INT, "1048588", .column = "max_batch_bytes"),
+    ENFORCED("max.decompressed.message.bytes", INT, "2147483639", .min = 1,
+             .column = "max_record_bytes"),
+    ENFORCED("message.timestamp.type", STRING, "CreateTime", .choices = "CreateTime,LogAppendTime",
+             .column = "stamps_on_append"),
+    ENFORCED("message.timestamp.after.max.ms", LONG, "3600000", .column = "max_ahead_ms"),
+    ENFORCED("message.timestamp.before.max.ms", LONG, LONG_MAX_TEXT, .column = "max_behind_ms"),
+
+    DEFAULT_ONLY("remote.storage.enable", BOOLEAN, "false",
+                 .hint = "tiered storage is not supported"),
+    DEFAULT_ONLY("errors.deadletterqueue.group.enable", BOOLEAN, "false",
+                 .hint = "share groups always write dead letters to TOPIC.dlq"),
+    DEFAULT_ONLY("message.timestamp.difference.max.ms", LONG, LONG_MAX_TEXT,
+                 .hint = "use message.timestamp.before.max.ms and message.timestamp.after.max.ms"),
+
+    /* Every append is flushed before it is acknowledged, which satisfies any value. */
+    STORAGE_ONLY("flush.messages", LONG, LONG_MAX_TEXT, .min = 1),
+    STORAGE_ONLY("flush.ms", LONG, LONG_MAX_TEXT),
+    /* PostgreSQL decides how records are stored. */
+    STORAGE_ONLY("compression.type", STRING, "producer",
+                 .choices = "producer,uncompressed,gzip,snappy,lz4,zstd"),
+    STORAGE_ONLY("compression.gzip.level", INT, "-1", .min = -1, .max = 9),
+    STORAGE_ONLY("compression.lz4.level", INT, "9", .min = 1, .max = 17),
+    STORAGE_ONLY("compression.zstd.level", INT, "3", .min = -131072, .max = 22),
+    STORAGE_ONLY("segment.index.bytes", INT, "10485760", .min = 4),
+    STORAGE_ONLY("index.interval.bytes", INT, "4096"),
+    STORAGE_ONLY("file.delete.delay.ms", LONG, "60000"),
+    STORAGE_ONLY("preallocate", BOOLEAN, "false"),
+    STORAGE_ONLY("message.format.version", STRING, ""),
+    STORAGE_ONLY("message.downconversion.enable", BOOLEAN, "true"),
+    /* Replication and failover are PostgreSQL's. */
+    STORAGE_ONLY("unclean.leader.election.enable", BOOLEAN, "false"),
+    STORAGE_ONLY("leader.replication.throttled.replicas", LIST, ""),
+    STORAGE_ONLY("follower.replication.throttled.replicas", LIST, ""),
+    /* Kafka, too, ignores these without remote.storage.enable (KIP-405). */
+    STORAGE_ONLY("local.retention.ms", LONG, "-2", .min = -2),
+    STORAGE_ONLY("local.retention.bytes", LONG, "-2", .min = -2),
+    STORAGE_ONLY("remote.copy.lag.ms", LONG, "0", .min = -1),
+    STORAGE_ONLY("remote.copy.lag.bytes", LONG, "-1", .min = -1),
+    STORAGE_ONLY("remote.log.copy.disable", BOOLEAN, "false"),
+    STORAGE_ONLY("remote.log.delete.on.disable", BOOLEAN, "false"),
 };
 const unsigned topic_config_count = sizeof topic_configs / sizeof *topic_configs;
 
@@ -87,10 +116,11 @@ const struct topic_config *topic_config_find(struct slice name) {
   return NULL;
 }
 
+/* Kafka ignores white space around values and around the items of a list. */
 static bool is_among(struct slice value, struct slice choices) {
   struct slice choice;
   while (text_take_item(&choices, ',', &choice)) {
-    if (slice_equals(value, choice)) return true;
+    if (slice_equals(text_trim(value), text_trim(choice))) return true;
   }
   return false;
 }
@@ -103,23 +133,71 @@ static bool are_among(struct slice list, struct slice choices) {
   return are;
 }
 
-bool topic_config_accepts(const struct topic_config *config, struct slice value) {
-  char text[32], *end;
-  if (config->type == TOPIC_CONFIG_LIST)
-    return !config->choices || are_among(value, slice_text(config->choices));
-  if (config->choices) return is_among(value, slice_text(config->choices));
-  if (config->type == TOPIC_CONFIG_STRING) return true;
-  if (config->type == TOPIC_CONFIG_BOOLEAN) return is_among(value, slice_text("true,false"));
-  if (value.length == 0 || value.length >= sizeof text) return false;
-  snprintf(text, sizeof text, "%.*s", SLICE_PRINT(value));
+/* The functions below return what was expected instead of `text`, or NULL if it is valid. */
+
+static const char *check_integer(const struct topic_config *config, const char *text,
+                                 struct arena *arena) {
+  int64_t max = config->type == TOPIC_CONFIG_INT ? INT32_MAX : INT64_MAX;
+  if (config->max) max = config->max;
+  char *end;
   errno = 0;
-  if (config->type == TOPIC_CONFIG_DOUBLE) {
-    double number = strtod(text, &end);
-    return *end == '\0' && number >= 0 && number <= 1;
-  }
   long long number = strtoll(text, &end, 10);
-  return *end == '\0' && errno == 0 && number >= -2 &&
-         (config->type == TOPIC_CONFIG_LONG || number <= INT32_MAX);
+  if (end > text && *end == '\0' && errno == 0 && number >= config->min && number <= max)
+    return NULL;
+  return arena_format(arena, "an integer between %lld and %lld", (long long)config->min,
+                      (long long)max);
+}
+
+static const char *check_ratio(const char *text) {
+  char *end;
+  errno = 0;
+  double number = strtod(text, &end);
+  bool is_decimal = end > text && *end == '\0' && text[strspn(text, "0123456789.eE+-")] == '\0';
+  return is_decimal && errno == 0 && number >= 0 && number <= 1 ? NULL : "a number between 0 and 1";
+}
+
+static const char *check_type(const struct topic_config *config, const char *text,
+                              struct arena *arena) {
+  switch (config->type) {
+    case TOPIC_CONFIG_BOOLEAN:
+      return strcasecmp(text, "true") == 0 || strcasecmp(text, "false") == 0 ? NULL
+                                                                             : "true or false";
+    case TOPIC_CONFIG_STRING:
+      if (!config->choices || is_among(slice_text(text), slice_text(config->choices))) return NULL;
+      return arena_format(arena, "one of %s", config->choices);
+    case TOPIC_CONFIG_LIST:
+      if (!config->choices || are_among(slice_text(text), slice_text(config->choices))) return NULL;
+      return arena_format(arena, "one or more of %s", config->choices);
+    case TOPIC_CONFIG_DOUBLE:
+      return check_ratio(text);
+    default:
+      return check_integer(config, text, arena);
+  }
+}
+
+const char *topic_config_check(const struct topic_config *config, struct slice value,
+                               struct arena *arena) {
+  if (!text_is_utf8(value) || (value.length && memchr(value.data, 0, value.length))) {
+    return arena_format(arena,
+                        "invalid value for topic config \"%s\": expected UTF-8 text without NUL",
+                        config->name);
+  }
+  const char *text = arena_copy_text(arena, text_trim(value));
+  if (strlen(text) > MAX_NUMBER_LENGTH && config->type != TOPIC_CONFIG_STRING &&
+      config->type != TOPIC_CONFIG_LIST) {
+    return arena_format(arena, "invalid value for topic config \"%s\": it is too long",
+                        config->name);
+  }
+  const char *expected = check_type(config, text, arena);
+  if (expected) {
+    return arena_format(arena, "invalid value \"%s\" for topic config \"%s\": expected %s",
+                        strlen(text) > 100 ? "..." : text, config->name, expected);
+  }
+  if (config->effect == TOPIC_CONFIG_DEFAULT_ONLY && strcasecmp(text, config->initial) != 0) {
+    return arena_format(arena, "unsupported value \"%s\" for topic config \"%s\": %s", text,
+                        config->name, config->hint);
+  }
+  return NULL;
 }
 
 static void append_member(struct buffer *object, const char *name, struct slice value,
@@ -130,7 +208,7 @@ static void append_member(struct buffer *object, const char *name, struct slice 
   if (value.data == NULL) {
     buffer_append_text(object, "null");
   } else if (is_number) { /* JSON knows no "+7" and no "007" */
-    char text[32];
+    char text[MAX_NUMBER_LENGTH + 1];
     snprintf(text, sizeof text, "%.*s", SLICE_PRINT(value));
     buffer_append_format(object, "%lld", strtoll(text, NULL, 10));
   } else {
@@ -144,12 +222,20 @@ void topic_config_append(const struct topic_config *config, struct slice value,
     append_member(others, config->name, value, false);
     return;
   }
-  /* Two orders, one meaning. */
-  if (slice_equals_text(value, "compact,delete")) value = slice_text("delete,compact");
-  if (config->type == TOPIC_CONFIG_STRING && value.data) { /* the default is no, the other yes */
+  if (value.data == NULL) {
+    append_member(columns, config->column, value, false);
+    return;
+  }
+  value = text_trim(value);
+  if (config->type == TOPIC_CONFIG_LIST) { /* cleanup.policy, in any order and with repetitions */
+    bool deletes = is_among(slice_text("delete"), value);
+    bool compacts = is_among(slice_text("compact"), value);
+    value = slice_text(!compacts ? "delete" : deletes ? "delete,compact" : "compact");
+  } else if (config->type == TOPIC_CONFIG_STRING) { /* the default is no, the other yes */
     value = slice_text(slice_equals_text(value, config->initial) ? "0" : "1");
   }
-  append_member(columns, config->column, value, config->type != TOPIC_CONFIG_LIST);
+  append_member(columns, config->column, value,
+                config->type != TOPIC_CONFIG_LIST && config->type != TOPIC_CONFIG_DOUBLE);
 }
 
 struct slice topic_config_end(struct buffer *members, struct arena *arena) {

@@ -1,9 +1,9 @@
-/* The names by which tools set how a topic keeps and takes records, with their types and defaults.
- */
+/* Kafka's topic configs: their types, defaults and valid values, and what each does here. */
 #ifndef PGCURSUS_LOG_TOPIC_CONFIGS_H
 #define PGCURSUS_LOG_TOPIC_CONFIGS_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #include "base/arena.h"
 #include "base/buffer.h"
@@ -24,12 +24,22 @@ enum topic_config_type {
 extern const struct control_statement topic_configs_read, topic_configs_set;
 enum topic_configs_column { SETTING_TOPIC, SETTING_NAME, SETTING_VALUE };
 
+/* A config that makes a promise about records is either enforced or rejected. */
+enum topic_config_effect {
+  TOPIC_CONFIG_ENFORCED = 1, /* stored in a column of the topic, and acted on */
+  TOPIC_CONFIG_DEFAULT_ONLY, /* any value but the default is rejected */
+  TOPIC_CONFIG_STORAGE_ONLY, /* concerns only Kafka's files and replicas: stored and described */
+};
+
 struct topic_config {
   const char *name;
+  enum topic_config_effect effect;
   enum topic_config_type type;
-  const char *initial; /* NULL: the broker's, retention.ms and min.insync.replicas */
+  const char *initial; /* Kafka's default; see broker_settings_topic_default() */
   const char *choices; /* of a string or a list, separated by commas; NULL: any */
-  const char *column;  /* of set_topic_configs(), where the log acts on it; else NULL */
+  int64_t min, max;    /* of an integer; max 0: that of its type */
+  const char *column;  /* ENFORCED: its name for set_topic_configs() */
+  const char *hint;    /* DEFAULT_ONLY: why other values are rejected */
 };
 
 extern const struct topic_config topic_configs[];
@@ -38,7 +48,10 @@ extern const unsigned topic_config_count;
 /* NULL: there is none of this name. */
 const struct topic_config *topic_config_find(struct slice name);
 
-bool topic_config_accepts(const struct topic_config *config, struct slice value);
+/* Validates a value for a config. Returns NULL if it is accepted, else an error message in `arena`
+ * that names both. */
+const char *topic_config_check(const struct topic_config *config, struct slice value,
+                               struct arena *arena);
 
 /* Adds a config to the JSON objects that set_topic_configs() takes, columns and others. A value
  * without data is null, the default. */

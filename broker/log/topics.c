@@ -118,6 +118,8 @@ struct topic *topic_from_row(const PGresult *rows, int row) {
   topic->max_batch_bytes = (int32_t)db_array_next_int8(&rules);
   topic->max_ahead_ms = db_array_next_int8(&rules);
   topic->stamps_on_append = db_array_next_int8(&rules) != 0;
+  topic->max_behind_ms = db_array_next_int8(&rules);
+  topic->max_record_bytes = (int32_t)db_array_next_int8(&rules);
   buffer_append_slice(&topic->preferred, db_get_bytes(rows, row, TOPIC_PREFERRED_NODES));
   topic->places_by_murmur2 = strcmp(topic->partitioner, "murmur2") == 0;
   topic->places_by_key = topic->places_by_murmur2 || strcmp(topic->partitioner, "hash_key") == 0;

@@ -86,7 +86,9 @@ struct topic {
   char *write_acl;
   int64_t revision;
   int64_t lifecycle_epoch;
-  int32_t max_batch_bytes; /* what one request may bring for a partition; 0: unset */
+  int32_t max_batch_bytes;  /* what one request may bring for a partition; -1: unset */
+  int32_t max_record_bytes; /* of one record of a compressed batch, after decompression */
+  int64_t max_behind_ms;   /* a record's timestamp may be this much older than the broker's clock */
   int64_t max_ahead_ms;    /* a record's own time may be so far ahead of ours */
   bool stamps_on_append;   /* ... and does not count at all */
   struct buffer preferred; /* an array of text, see preferred_nodes.sql; empty: none */

@@ -7,16 +7,21 @@
 #include "srwv/handlers.h"
 #include "srwv/srwv.h"
 
-void srwv_configs_add(struct srwv_configs *configs, struct slice name, struct slice value) {
-  if (name.length == 0) return;
+void srwv_configs_add(struct srwv_call *call, struct srwv_configs *configs, struct slice name,
+                      struct slice value) {
+  if (name.length == 0 || configs->error) return;
   if (value.data == NULL) value = slice_text("");
   const struct topic_config *known = topic_config_find(name);
   bool is_text = peers_name_is_valid(name) && text_is_utf8(value) &&
                  (value.length == 0 || memchr(value.data, 0, value.length) == NULL);
-  if (!is_text || (known && !topic_config_accepts(known, value))) {
-    if (configs->refused.data == NULL) configs->refused = name;
-    return;
+  if (!is_text) {
+    configs->error =
+        arena_format(&call->arena, "invalid topic config \"%.*s\": expected UTF-8 text without NUL",
+                     SLICE_PRINT(name));
+  } else if (known) {
+    configs->error = topic_config_check(known, value, &call->arena);
   }
+  if (configs->error) return;
   if (slice_equals_text(name, "storage.mode") && !slice_equals_text(value, "replicated")) {
     configs->is_unreplicated = true;
   }
@@ -34,13 +39,12 @@ void srwv_configs_add(struct srwv_configs *configs, struct slice name, struct sl
 bool srwv_configs_end(struct srwv_call *call, struct srwv_configs *configs) {
   configs->columns = topic_config_end(&configs->column_members, &call->arena);
   configs->others = topic_config_end(&configs->other_members, &call->arena);
-  if (configs->refused.data) {
-    srwv_fail(call, SRWV_INVALID_CONFIG, "%.*s cannot have this value",
-              SLICE_PRINT(configs->refused));
+  if (configs->error) {
+    srwv_fail(call, SRWV_INVALID_CONFIG, "%s", configs->error);
   } else if (configs->is_unreplicated) {
     srwv_fail(call, SRWV_INVALID_REQUEST, "storage.mode is always replicated here");
   }
-  return !configs->refused.data && !configs->is_unreplicated;
+  return !configs->error && !configs->is_unreplicated;
 }
 
 /* ------------------------------------------------------------------ AlterConfig */
@@ -59,7 +63,8 @@ static void alter_on_topic(struct srwv_call *call, struct topic *topic) {
   const struct srwv_alter_config_request *request = call->body;
   struct srwv_configs configs = {0};
   for (int32_t i = 0; i < request->configs.count; i++) {
-    srwv_configs_add(&configs, request->configs.items[i].key, request->configs.items[i].value);
+    srwv_configs_add(call, &configs, request->configs.items[i].key,
+                     request->configs.items[i].value);
   }
   if (!srwv_configs_end(call, &configs)) return;
   request_ask(

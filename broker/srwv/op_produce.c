@@ -101,7 +101,7 @@ enum srwv_error srwv_check_append(const struct srwv_call *call, const struct top
   *reason = "events of this topic are appended to streams only";
   if (topic->aggregate_replay) return SRWV_INVALID_REQUEST;
   *reason = "the records are larger than the topic's max.message.bytes";
-  if (topic->max_batch_bytes && bytes > (size_t)topic->max_batch_bytes) {
+  if (topic->max_batch_bytes >= 0 && bytes > (size_t)topic->max_batch_bytes) {
     return SRWV_MESSAGE_TOO_LARGE;
   }
   return SRWV_NONE;

@@ -34,7 +34,8 @@ void srwv_handle_create_topic(struct srwv_call *call) {
     return;
   }
   for (int32_t i = 0; i < request->configs.count; i++) {
-    srwv_configs_add(&configs, request->configs.items[i].key, request->configs.items[i].value);
+    srwv_configs_add(call, &configs, request->configs.items[i].key,
+                     request->configs.items[i].value);
   }
   if (!srwv_configs_end(call, &configs)) return;
   create_topic(&call->request, request->name, request->partitions, request->replication_factor,

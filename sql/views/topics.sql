@@ -13,7 +13,8 @@
 --   min_in_sync_replicas  how many standbys acks=all needs; NULL: as the brokers are configured
 --   cleanup_policy        delete (by age and size), compact (by key), or both
 --   retention_hours       how long records are kept, unless retention_ms says it; 0: as the brokers are configured
---   retention_bytes       how much a partition may hold; 0: as the brokers are configured; -1: any size
+--   retention_bytes       how much a partition may hold; 0: as the brokers are configured, unless the topic config
+--                         retention.bytes is 0; -1: any size
 --   partitioner           hash_key, murmur2: equal keys share a partition; round_robin: any
 --   auth_policy           open, deny_write, deny_read, or acl: by the two lists
 --   read_acl              who may read it: principals, role:NAME for a role of the database, or *

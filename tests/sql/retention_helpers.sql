@@ -80,3 +80,24 @@ LANGUAGE sql AS $$
    WHERE b.log_id = (SELECT t.log_id FROM pgcursus.topic_definition(_topic) t)
      AND b.partition = _partition
 $$;
+
+-- Moves every stored time back, as if that much time had passed. A negative interval is a clock that steps back.
+CREATE FUNCTION pg_temp.let_pass(_time interval) RETURNS void
+LANGUAGE sql AS $$
+  UPDATE pgcursus.record_batches SET appended_at = appended_at - _time,
+                                     max_timestamp = max_timestamp - extract(epoch FROM _time) * 1000;
+  UPDATE pgcursus.log_segments SET last_appended_at = last_appended_at - _time, ahead_since = ahead_since - _time;
+  UPDATE pgcursus.log_upkeep SET active_since = active_since - _time, last_appended_at = last_appended_at - _time,
+                                 deleted_since = deleted_since - _time, last_deleted_at = last_deleted_at - _time;
+  UPDATE pgcursus.latest_keys SET deleted_at = deleted_at - _time;
+  UPDATE pgcursus.retention_agenda SET due_at = due_at - _time;
+  UPDATE pgcursus.upkeep_passes SET reviewed_at = reviewed_at - _time;
+$$;
+
+-- A topic of one partition as CreateTopics makes it, and a change of its configs.
+CREATE FUNCTION pg_temp.make(_topic text, _columns jsonb DEFAULT '{}') RETURNS void
+LANGUAGE sql AS $$
+  SELECT FROM pgcursus.make_topic(_topic, 1, 1, _columns, '{}', false, 1, 'delete', 1000, 10, 1000)
+$$;
+CREATE FUNCTION pg_temp.alter(_topic text, _columns jsonb) RETURNS void
+LANGUAGE sql AS $$ SELECT pgcursus.set_topic_configs(_topic, _columns, '{}', 'delete', false, false) $$;

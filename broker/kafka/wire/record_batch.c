@@ -168,6 +168,7 @@ bool record_batch_next(struct record_batch_reader *reader, struct log_record *re
   record->timestamp = (int64_t)((uint64_t)batch->base_timestamp + (uint64_t)timestamp_delta);
   if (!cursor_is_finished(&body)) cursor->failed = true;
   reader->index++;
+  reader->record_bytes = (size_t)length;
   return !cursor->failed;
 }
 

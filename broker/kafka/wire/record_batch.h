@@ -52,7 +52,8 @@ enum kafka_error record_batch_decompress(struct record_batch *batch, uint32_t mo
 struct record_batch_reader {
   const struct record_batch *batch;
   struct cursor cursor;
-  int32_t index; /* of the next record */
+  int32_t index;       /* of the next record */
+  size_t record_bytes; /* the encoded size of the record that was read last */
   struct arena *arena;
 };
 

@@ -3,7 +3,9 @@
 -- Arguments: _topic;
 --            _is_new    it must not exist yet; else it must;
 --            _settings  an object with some of: partitions, cleanup_policy, retention_ms, retention_bytes,
---              min_in_sync_replicas, auth_policy, read_acl, write_acl. null: the broker's own; what is left out stays;
+--              min_in_sync_replicas, segment_ms, segment_bytes, segment_jitter_ms, min_compaction_lag_ms,
+--              max_compaction_lag_ms, min_cleanable_dirty_ratio, delete_retention_ms,
+--              auth_policy, read_acl, write_acl. null: the broker's own; what is left out stays;
 --            the others  as create_topic() has them.
 -- Returns:   nothing.
 -- Errors:    PC001 topic_exists {topic}, topic_not_found {topic}, topic_refused {topic, reason},
@@ -17,7 +19,9 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _configs CONSTANT text[] := ARRAY['cleanup_policy', 'retention_ms', 'retention_bytes', 'min_in_sync_replicas'];
+  _configs CONSTANT text[] := ARRAY['cleanup_policy', 'retention_ms', 'retention_bytes', 'min_in_sync_replicas',
+                                    'segment_ms', 'segment_bytes', 'segment_jitter_ms', 'min_compaction_lag_ms',
+                                    'max_compaction_lag_ms', 'min_cleanable_dirty_ratio', 'delete_retention_ms'];
   _others  CONSTANT text[] := ARRAY['partitions', 'auth_policy', 'read_acl', 'write_acl'];
   _unknown text;
 BEGIN
@@ -50,6 +54,10 @@ BEGIN
     CASE WHEN _settings ? 'read_acl' THEN ARRAY(SELECT jsonb_array_elements_text(_settings -> 'read_acl')) END,
     CASE WHEN _settings ? 'write_acl' THEN ARRAY(SELECT jsonb_array_elements_text(_settings -> 'write_acl')) END,
     _default_replication_factor, _default_cleanup_policy, _max_topics, _max_partitions_per_topic, _max_partitions);
+  UPDATE topic_definitions t SET uses_configs = true WHERE t.name = _topic AND _is_new;
+  IF (_settings ->> 'retention_bytes')::bigint = 0 THEN
+    _settings := _settings || '{"retention_bytes": null}';  -- the broker's limit, as in the view topics
+  END IF;
   PERFORM set_topic_configs(_topic, _settings - _others, '{}', _default_cleanup_policy, false, false);
 EXCEPTION WHEN data_exception THEN
   PERFORM refuse('invalid_topic_policy', jsonb_build_object('reason', SQLERRM));

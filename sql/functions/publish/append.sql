@@ -67,6 +67,7 @@ DECLARE
   _peak_timestamp   bigint;
   _last_at          timestamptz;
   _earliest_offset  bigint;
+  _is_stamped       boolean;
 BEGIN
   IF cardinality(_payloads) IS DISTINCT FROM _record_count OR _record_count < 1 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
@@ -82,9 +83,9 @@ BEGIN
 
   SELECT t.revision, t.partition_count, t.replication_factor,
          coalesce(t.min_in_sync_replicas, _min_insync), l.end_offset, l.peak_timestamp, l.appended_at,
-         l.earliest_offset
+         l.earliest_offset, t.stamps_on_append
     INTO _current_revision, _partitions, _replicas, _minimum, _base_offset, _peak_timestamp, _last_at,
-         _earliest_offset
+         _earliest_offset, _is_stamped
     FROM topic_definitions t
     LEFT JOIN LATERAL partition_tail(_log_id, _partition) l ON true
    WHERE t.log_id = _log_id;
@@ -193,6 +194,11 @@ BEGIN
   _appended_at := clock_timestamp();
   IF is_pause(_last_at, _appended_at) THEN
     PERFORM remind_retention(_log_id, _partition);
+  END IF;
+  -- LogAppendTime. A broker, which passes a revision, has dropped the timestamps itself: it caches what it sent.
+  IF _is_stamped AND _revision IS NULL THEN
+    _timestamps := NULL;
+    _max_timestamp := NULL;
   END IF;
   IF _max_timestamp IS NULL THEN
     _max_timestamp := CASE WHEN _timestamps IS NULL THEN floor(extract(epoch FROM _appended_at) * 1000)::bigint

@@ -13,9 +13,9 @@ BEGIN
   IF _upkeep.active_since IS NULL THEN
     RETURN _upkeep;
   END IF;
-  INSERT INTO log_segments (log_id, partition, base_offset, end_offset, byte_count, last_appended_at)
+  INSERT INTO log_segments (log_id, partition, base_offset, end_offset, byte_count, last_appended_at, timestamp_lead_ms)
   VALUES (_upkeep.log_id, _upkeep.partition, _upkeep.active_base, _upkeep.measured_offset,
-          _upkeep.active_bytes, _upkeep.last_appended_at);
+          _upkeep.active_bytes, _upkeep.last_appended_at, _upkeep.timestamp_lead_ms);
   _upkeep.closed_bytes := _upkeep.closed_bytes + _upkeep.active_bytes;
   _upkeep.active_base := _upkeep.measured_offset;
   _upkeep.active_bytes := 0;

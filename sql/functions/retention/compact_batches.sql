@@ -9,9 +9,12 @@
 --            transaction_states (read), and as keep_producers().
 --
 -- Of the records with a key that index_latest() knows go those that are not the newest of their key, or whose
--- transaction was aborted; newest among the closed segments. So does the newest, if it has no payload and everybody has
--- had the time to read it: the pass has just removed what it deletes. The newest of its producer stays.
--- The partition's last row always stays, as the end is found by it. A row that keeps some of its records keeps its place,
+-- transaction was aborted; newest among the closed segments. The newest of its producer stays.
+--
+-- A tombstone is removed when delete.retention.ms has passed since the last older record of its key was removed: a
+-- consumer that has read such a record has that long to reach the tombstone.
+--
+-- The partition's last record always stays, so that consumers reach the end offset. A row that keeps some of its records keeps its place,
 -- its last offset and the range of its sequences: that is what finds it, and what tells the offset of a duplicate.
 CREATE OR REPLACE FUNCTION pgcursus.compact_batches(
   _upkeep pgcursus.log_upkeep, _before timestamptz, OUT upkeep pgcursus.log_upkeep, OUT done bigint, OUT records bigint,
@@ -21,9 +24,9 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _segment log_segments := segment_at(_upkeep.log_id, _upkeep.partition, _upkeep.pass_offset);
-  _to      bigint := coalesce(chunk_end(_upkeep.log_id, _upkeep.partition, _upkeep.pass_offset,
-                                        _segment.end_offset, 1000), _segment.end_offset);
-  _last    bigint := (SELECT b.base_offset
+  _end     bigint := least(_segment.end_offset, _upkeep.pass_end);
+  _to      bigint := coalesce(chunk_end(_upkeep.log_id, _upkeep.partition, _upkeep.pass_offset, _end, 1000), _end);
+  _last    bigint := (SELECT b.base_offset + coalesce(b.offset_deltas[b.record_count], b.record_count - 1)
                         FROM record_batches b
                        WHERE b.log_id = _upkeep.log_id AND b.partition = _upkeep.partition
                        ORDER BY b.base_offset DESC
@@ -36,6 +39,18 @@ BEGIN
   done := 0;
   records := 0;
   bytes := 0;
+  IF coalesce(upkeep.deleted_since, upkeep.last_deleted_at) IS NOT NULL THEN
+    UPDATE latest_keys k
+       SET deleted_at = clock_timestamp()
+      FROM (SELECT short_key(e.key) AS record_key, min(b.base_offset + coalesce(e.offset_delta, e.n - 1)) AS record_offset
+              FROM record_batches b
+             CROSS JOIN LATERAL unnest(b.keys, b.offset_deltas) WITH ORDINALITY AS e (key, offset_delta, n)
+             WHERE b.log_id = _upkeep.log_id AND b.partition = _upkeep.partition
+               AND b.base_offset >= _upkeep.pass_offset AND b.base_offset < _to AND e.key IS NOT NULL
+             GROUP BY 1) r
+     WHERE k.log_id = _upkeep.log_id AND k.partition = _upkeep.partition AND k.record_key = r.record_key
+       AND k.deleted_at IS NOT NULL AND k.record_offset > r.record_offset;
+  END IF;
   FOR _batch IN
     SELECT b.base_offset, j.*
       FROM record_batches b
@@ -46,10 +61,13 @@ BEGIN
                   count(*) FILTER (WHERE r.goes) AS removed_count,
                   sum(r.byte_count) FILTER (WHERE r.goes) AS removed_bytes,
                   array_agg(r.record_key) FILTER (WHERE r.goes AND r.is_newest) AS forgotten,
-                  min(r.deleted_at) FILTER (WHERE r.is_newest AND r.deleted_at >= _before) AS deleted_since
+                  min(r.deleted_at) FILTER (WHERE r.is_newest AND NOT r.is_last AND r.deleted_at >= _before) AS deleted_since,
+                  min(r.deleted_at) FILTER (WHERE r.is_newest AND r.is_last) AS last_deleted_at
              FROM (SELECT e.n, coalesce(octet_length(e.payload), 0) + octet_length(e.key) AS byte_count,
                           k.record_key, k.deleted_at, k.record_offset = o.record_offset AS is_newest,
-                          coalesce(e.key IS NOT NULL AND p.record_offset IS DISTINCT FROM o.record_offset
+                          o.record_offset = _last AS is_last,
+                          coalesce(e.key IS NOT NULL AND o.record_offset <> _last
+                                   AND p.record_offset IS DISTINCT FROM o.record_offset
                                    AND (k.record_offset > o.record_offset
                                         OR x.state IN ('prepare_abort', 'aborted')
                                         OR (k.record_offset = o.record_offset AND k.deleted_at < _before
@@ -70,11 +88,12 @@ BEGIN
                             CASE WHEN b.producer_ids IS NULL THEN b.producer_id
                                  ELSE e.producer_id END, 'UTF8'))) r) j
      WHERE b.log_id = _upkeep.log_id AND b.partition = _upkeep.partition
-       AND b.base_offset >= _upkeep.pass_offset AND b.base_offset < _to AND b.base_offset <> _last
+       AND b.base_offset >= _upkeep.pass_offset AND b.base_offset < _to
        AND b.kind = 0 AND (b.transaction_id IS NULL OR b.idempotent) AND b.keys IS NOT NULL
-       AND (j.removed_count > 0 OR j.deleted_since IS NOT NULL)
+       AND (j.removed_count > 0 OR j.deleted_since IS NOT NULL OR j.last_deleted_at IS NOT NULL)
   LOOP
     upkeep.pass_deleted_since := least(upkeep.pass_deleted_since, _batch.deleted_since);
+    upkeep.last_deleted_at := coalesce(_batch.last_deleted_at, upkeep.last_deleted_at);
     CONTINUE WHEN _batch.removed_count = 0;
     IF _batch.forgotten IS NOT NULL THEN
       WITH gone AS (
@@ -113,6 +132,7 @@ BEGIN
     upkeep.keyed_bytes := upkeep.keyed_bytes - bytes;
     PERFORM announce_trimmed(upkeep.log_id, upkeep.partition, _to);
   END IF;
+  upkeep.cleaned_offset := greatest(upkeep.cleaned_offset, _to);
   IF _to < upkeep.pass_end THEN
     upkeep.pass_offset := _to;
   ELSE

@@ -2,7 +2,7 @@
 --
 -- Arguments: _dirty_ratio  the share of removable bytes in the closed segments of a partition that makes a
 --                          pass through it worthwhile;
---            _segment_bytes, _roll_ms  when a segment closes.
+--            _segment_bytes, _roll_ms  when a segment closes. A topic's own configs override all three.
 -- Returns:   done  rows rewritten or removed; more  whether the pass through the partitions goes on;
 --            records, bytes  that were removed.
 -- Errors:    none.
@@ -49,8 +49,7 @@ BEGIN
       _pass.log_id := _topic.log_id;
       _pass.partition := 0;
     END IF;
-    _step := compact_partition(_topic.log_id, _pass.partition, _dirty_ratio, _segment_bytes, _roll_ms,
-                               coalesce(_topic.delete_retention_ms, 86400000));
+    _step := compact_partition(_topic, _pass.partition, _dirty_ratio, _segment_bytes, _roll_ms);
     done := done + _step.done;
     records := records + _step.records;
     bytes := bytes + _step.bytes;

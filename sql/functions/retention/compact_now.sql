@@ -10,7 +10,8 @@
 -- Tables:    topic_definitions, log_segments (read), and as compact_partition().
 --
 -- Whatever can go does, also of the active segment, which is closed for it. As careful as compact_logs(); but a
--- partition that somebody else works on is tried again in the next step.
+-- partition that somebody else works on is tried again in the next step. The dirty ratio is ignored, but
+-- min.compaction.lag.ms and delete.retention.ms are not.
 CREATE OR REPLACE FUNCTION pgcursus.compact_now(
   _log_id bigint, _partition int, _age_ms bigint, _segment_bytes bigint, _roll_ms bigint,
   OUT next_log_id bigint, OUT next_partition int, OUT more boolean, OUT records bigint, OUT bytes bigint,
@@ -51,15 +52,15 @@ BEGIN
     END IF;
     SELECT (l.upkeep).* INTO _upkeep FROM lock_upkeep(next_log_id, next_partition) l;
     EXIT WHEN _upkeep.log_id IS NULL;
-    _step := measure_segments(_upkeep, _segment_bytes, _roll_ms);
+    _step := measure_segments(_topic, _upkeep, _segment_bytes, _roll_ms);
     _upkeep := _step.upkeep;
     IF _step.is_complete AND _upkeep.active_since < _asked_at THEN
       _upkeep := close_segment(_upkeep);
       PERFORM remind_retention(next_log_id, next_partition);
     END IF;
     PERFORM store_upkeep(_upkeep);
-    _step := compact_partition(next_log_id, next_partition, 0, _segment_bytes, _roll_ms,
-                               coalesce(_topic.delete_retention_ms, 86400000));
+    _topic.min_cleanable_dirty_ratio := NULL;
+    _step := compact_partition(_topic, next_partition, 0, _segment_bytes, _roll_ms);
     records := records + _step.records;
     bytes := bytes + _step.bytes;
     IF _step.is_finished THEN

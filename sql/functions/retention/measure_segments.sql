@@ -1,29 +1,36 @@
 -- measure_segments: walks over rows that were appended since the last walk, and closes segments.
 --
--- Arguments: _upkeep         the row of lock_upkeep();
+-- Arguments: _topic; _upkeep  the row of lock_upkeep();
 --            _segment_bytes  a row that would make a segment larger begins the next one;
---            _roll_ms        a segment whose first row is older is closed, also when nothing follows.
+--            _roll_ms        a segment whose first row is older is closed, also when nothing follows. Both are
+--                            the broker's, used where the topic has no segment.bytes or segment.ms.
 -- Returns:   upkeep, changed, for store_upkeep(); is_complete  no row is left to measure.
 -- Errors:    none.
 -- Tables:    record_batches (read), log_segments (written).
 --
 -- Rows become visible in the order of their offsets, so what is seen is a prefix of the log and nobody
 -- needs to be kept from appending.
+--
+-- A record timestamp counts up to message.timestamp.after.max.ms ahead of its append. Only Kafka producers are held
+-- to that limit, and one wrong timestamp from another client must not block retention.
 CREATE OR REPLACE FUNCTION pgcursus.measure_segments(
-  _upkeep pgcursus.log_upkeep, _segment_bytes bigint, _roll_ms bigint,
+  _topic pgcursus.topic_definitions, _upkeep pgcursus.log_upkeep, _segment_bytes bigint, _roll_ms bigint,
   OUT upkeep pgcursus.log_upkeep, OUT is_complete boolean)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _limit CONSTANT int := 1000;
-  _roll   interval := _roll_ms * interval '1 millisecond';
   _looked int := 0;
   _batch  record;
+  _roll_at timestamptz := roll_time(_topic, _upkeep, _roll_ms);
 BEGIN
   upkeep := _upkeep;
   FOR _batch IN
-    SELECT b.last_offset, b.byte_count, b.appended_at
+    SELECT b.last_offset, b.byte_count, b.appended_at,
+           CASE WHEN b.timestamps IS NOT NULL AND b.max_timestamp IS NOT NULL
+                THEN least(b.max_timestamp - (date_part('epoch', b.appended_at) * 1000)::bigint,
+                           coalesce(_topic.max_ahead_ms, 3600000)) END AS lead_ms
       FROM record_batches b
      WHERE b.log_id = upkeep.log_id AND b.partition = upkeep.partition
        AND b.base_offset >= upkeep.measured_offset
@@ -31,17 +38,28 @@ BEGIN
      LIMIT _limit
   LOOP
     _looked := _looked + 1;
-    IF upkeep.active_bytes + _batch.byte_count > _segment_bytes
-       OR _batch.appended_at >= upkeep.active_since + _roll THEN
+    IF upkeep.active_bytes + _batch.byte_count > coalesce(_topic.segment_bytes, _segment_bytes)
+       OR _batch.appended_at >= _roll_at THEN
       upkeep := close_segment(upkeep);
     END IF;
-    upkeep.active_since := coalesce(upkeep.active_since, _batch.appended_at);
+    IF upkeep.active_since IS NULL THEN
+      upkeep.active_since := _batch.appended_at;
+      upkeep.last_appended_at := _batch.appended_at;
+      upkeep.timestamp_lead_ms := 0;
+      _roll_at := roll_time(_topic, upkeep, _roll_ms);
+    END IF;
     upkeep.active_bytes := upkeep.active_bytes + _batch.byte_count;
+    IF upkeep.timestamp_lead_ms > 0 OR _batch.lead_ms > 0 THEN
+      upkeep.timestamp_lead_ms := greatest(
+        0, _batch.lead_ms,
+        upkeep.timestamp_lead_ms - greatest(0, unix_ms(_batch.appended_at) - unix_ms(upkeep.last_appended_at)));
+    END IF;
     upkeep.last_appended_at := greatest(upkeep.last_appended_at, _batch.appended_at);
     upkeep.measured_offset := _batch.last_offset + 1;
   END LOOP;
   is_complete := _looked < _limit;
-  IF is_complete AND upkeep.active_since + _roll <= clock_timestamp() THEN
+  -- A segment with an append in the future ends here, so that note_clock_step() can deal with it.
+  IF is_complete AND (_roll_at <= clock_timestamp() OR upkeep.last_appended_at > clock_timestamp()) THEN
     upkeep := close_segment(upkeep);
   END IF;
 END

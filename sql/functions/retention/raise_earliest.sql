@@ -20,6 +20,7 @@ BEGIN
   IF _upkeep.indexed_offset < _earliest THEN
     _upkeep.indexed_offset := _earliest;
   END IF;
+  _upkeep.cleaned_offset := greatest(_upkeep.cleaned_offset, _earliest);
   IF _upkeep.pass_end <= _earliest THEN
     _upkeep.pass_offset := NULL;
     _upkeep.pass_end := NULL;

@@ -2,7 +2,7 @@
 --
 -- Arguments: _hours, _bytes  how long a closed segment is kept and what a partition may have, where the
 --                            topic does not say; negative bytes: any;
---            _segment_bytes, _roll_ms  when a segment closes.
+--            _segment_bytes, _roll_ms  when a segment closes, likewise.
 -- Returns:   done  rows removed; more  whether the pass through the partitions goes on;
 --            records, bytes  what was in these rows.
 -- Errors:    none.
@@ -61,13 +61,13 @@ BEGIN
   IF _pass.due_at IS NULL THEN
     OPEN _places NO SCROLL FOR
     SELECT NULL::timestamptz AS due_at, p.log_id, p.partition, n.*
-      FROM partition_states p, retention_needs(p.log_id, p.partition, _hours, _bytes, _roll_ms) n
+      FROM partition_states p, retention_needs(p.log_id, p.partition, _hours, _bytes, _roll_ms, _now) n
      WHERE (p.log_id, p.partition) >= (_pass.log_id, _pass.partition)
      ORDER BY p.log_id, p.partition;
   ELSE
     OPEN _places NO SCROLL FOR
     SELECT a.due_at, a.log_id, a.partition, n.*
-      FROM retention_agenda a, retention_needs(a.log_id, a.partition, _hours, _bytes, _roll_ms) n
+      FROM retention_agenda a, retention_needs(a.log_id, a.partition, _hours, _bytes, _roll_ms, _now) n
      WHERE (a.due_at, a.log_id, a.partition) >= (_pass.due_at, _pass.log_id, _pass.partition) AND a.due_at <= _now
      ORDER BY a.due_at, a.log_id, a.partition;
   END IF;

@@ -16,9 +16,6 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _deletes   boolean := _topic.cleanup_policy <> 'compact';
-  _before    timestamptz := clock_timestamp() - retention_period(_topic.retention_ms, _topic.retention_hours, _hours);
-  _max_bytes bigint := coalesce(nullif(_topic.retention_bytes, 0), _bytes);
   _upkeep    log_upkeep;
   _earliest  bigint;
   _step      record;
@@ -34,15 +31,13 @@ BEGIN
     RETURN;
   END IF;
 
-  _step := measure_segments(_upkeep, _segment_bytes, _roll_ms);
+  _step := measure_segments(_topic, _upkeep, _segment_bytes, _roll_ms);
   _upkeep := _step.upkeep;
   is_finished := _step.is_complete;
-  IF _deletes THEN
-    _step := retire_segments(_upkeep, _earliest, _before, _max_bytes);
-    _upkeep := _step.upkeep;
-    _earliest := _step.earliest;
-    is_finished := is_finished AND NOT _step.more;
-  END IF;
+  _step := retire_segments(_topic, _upkeep, _earliest, _hours, _bytes, _step.is_complete);
+  _upkeep := _step.upkeep;
+  _earliest := _step.earliest;
+  is_finished := is_finished AND NOT _step.more;
   IF _upkeep.removed_offset < _earliest THEN
     _step := remove_retired_batches(_upkeep, _earliest);
     _upkeep := _step.upkeep;

@@ -1,6 +1,6 @@
 -- retention_needs: when retention has something to do in a partition, if nobody appends to it.
 --
--- Arguments: _log_id, _partition; _hours, _bytes, _roll_ms  as retain_logs() has them.
+-- Arguments: _log_id, _partition; _hours, _bytes, _roll_ms  as retain_logs() has them; _now.
 -- Returns:   one row: work_at  -infinity: at once; NULL: never;
 --            appended_at  of its last row; NULL: it has none, or is no topic's;
 --            planned      its times in the agenda.
@@ -10,18 +10,21 @@
 -- To begin a query costs many times more than to look at a partition. So it has no settings, and PostgreSQL makes it a
 -- part of the caller's query for all of them.
 CREATE OR REPLACE FUNCTION pgcursus.retention_needs(
-  _log_id bigint, _partition int, _hours bigint, _bytes bigint, _roll_ms bigint)
+  _log_id bigint, _partition int, _hours bigint, _bytes bigint, _roll_ms bigint, _now timestamptz)
 RETURNS TABLE (work_at timestamptz, appended_at timestamptz, planned timestamptz[])
 LANGUAGE sql STABLE ROWS 1
 AS $$
   SELECT min(CASE WHEN u.log_id IS NULL
                     OR l.last_offset >= u.measured_offset
                     OR (u.removed_offset < p.earliest_offset AND (l.base_offset > u.removed_offset OR l.record_count > 0))
-                    OR (oldest.last_appended_at IS NOT NULL
-                        AND coalesce(nullif(t.retention_bytes, 0), _bytes) BETWEEN 0 AND u.closed_bytes + u.active_bytes - 1)
+                    OR (u.active_since IS NOT NULL AND u.last_appended_at > _now)
+                    OR (oldest.byte_count IS NOT NULL
+                        AND (pgcursus.is_surplus(u.closed_bytes + u.active_bytes, oldest.byte_count, r.size_limit, r.size_is_floor)
+                             OR pgcursus.has_clock_stepped(oldest.segment, _now)))
                   THEN '-infinity'
-                  ELSE least(u.active_since + _roll_ms * interval '1 millisecond',
-                             oldest.last_appended_at + pgcursus.retention_period(t.retention_ms, t.retention_hours, _hours))
+                  ELSE least(pgcursus.roll_time(t, u, _roll_ms),
+                             pgcursus.active_expiry(u, r.period, r.by_record_time, r.size_limit, r.size_is_floor),
+                             pgcursus.segment_time(oldest.segment, r.by_record_time, _now) + r.period)
              END),
          max(l.appended_at),
          ARRAY(SELECT a.due_at
@@ -37,8 +40,9 @@ AS $$
           ORDER BY b.base_offset DESC
           LIMIT 1) l
     LEFT JOIN pgcursus.log_upkeep u ON u.log_id = _log_id AND u.partition = _partition
+    LEFT JOIN LATERAL pgcursus.retention_rules(t, _hours, _bytes) r ON true
     LEFT JOIN LATERAL (
-         SELECT s.last_appended_at
+         SELECT s AS segment, s.byte_count
            FROM pgcursus.log_segments s
           WHERE s.log_id = _log_id AND s.partition = _partition AND s.base_offset >= p.earliest_offset
           ORDER BY s.base_offset

@@ -1,29 +1,40 @@
--- retire_segments: gives up the closed segments that retention has no room for.
+-- retire_segments: gives up the segments that exceed the topic's retention limits.
 --
--- Arguments: _upkeep     the row of lock_upkeep();
+-- Arguments: _topic; _upkeep  the row of lock_upkeep();
 --            _earliest   the partition's earliest offset;
---            _before     a segment whose last row was appended before goes;
---            _max_bytes  the oldest goes while the partition has more; negative: any size will do.
+--            _hours, _bytes  as retention_rules() has them;
+--            _is_measured  measure_segments() has reached the end of the partition.
 -- Returns:   upkeep, changed, for store_upkeep(); earliest  the earliest offset from now on;
 --            more  there may be other segments to give up.
 -- Errors:    none.
--- Tables:    log_segments (written), transaction_partitions (read), and as raise_earliest().
+-- Tables:    log_segments (written), transaction_partitions (read), and as raise_earliest() and note_clock_step().
 --
--- Oldest first, and never past the last stable offset.
+-- Oldest first, and never past the last stable offset. Where the limits are topic configs, the active segment is closed
+-- when it is due as a whole, and then removed like the others.
 CREATE OR REPLACE FUNCTION pgcursus.retire_segments(
-  _upkeep pgcursus.log_upkeep, _earliest bigint, _before timestamptz, _max_bytes bigint,
-  OUT upkeep pgcursus.log_upkeep, OUT earliest bigint, OUT more boolean)
+  _topic pgcursus.topic_definitions, _upkeep pgcursus.log_upkeep, _earliest bigint, _hours bigint, _bytes bigint,
+  _is_measured boolean, OUT upkeep pgcursus.log_upkeep, OUT earliest bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _limit CONSTANT int := 200;
+  _now   CONSTANT timestamptz := clock_timestamp();
+  _rules   record;
   _retired int := 0;
   _stable  bigint;
   _segment log_segments;
 BEGIN
   upkeep := _upkeep;
   earliest := _earliest;
+  more := false;
+  SELECT r.* INTO _rules FROM retention_rules(_topic, _hours, _bytes) r;
+  IF NOT FOUND THEN
+    RETURN;
+  END IF;
+  IF _is_measured AND active_expiry(upkeep, _rules.period, _rules.by_record_time, _rules.size_limit, _rules.size_is_floor) < _now THEN
+    upkeep := close_segment(upkeep);
+  END IF;
   SELECT x.first_offset INTO _stable FROM first_undecided(upkeep.log_id, upkeep.partition) x;
   FOR _segment IN
     SELECT s.*
@@ -33,9 +44,13 @@ BEGIN
      ORDER BY s.base_offset
      LIMIT _limit
   LOOP
-    EXIT WHEN _segment.end_offset > _stable
-           OR (_segment.last_appended_at >= _before
-               AND (_max_bytes < 0 OR upkeep.closed_bytes + upkeep.active_bytes <= _max_bytes));
+    IF _segment.end_offset > _stable
+       OR (segment_time(_segment, _rules.by_record_time, _now) + _rules.period >= _now
+           AND NOT is_surplus(upkeep.closed_bytes + upkeep.active_bytes, _segment.byte_count,
+                              _rules.size_limit, _rules.size_is_floor)) THEN
+      PERFORM note_clock_step(_segment);
+      EXIT;
+    END IF;
     _retired := _retired + 1;
     earliest := _segment.end_offset;
     upkeep.closed_bytes := upkeep.closed_bytes - _segment.byte_count;

@@ -3,7 +3,9 @@
 -- Arguments: topic;
 --            partitions;
 --            settings  an object with some of: cleanup_policy ('delete', 'compact' or 'delete,compact'), retention_ms,
---              retention_bytes (of a partition), min_in_sync_replicas, auth_policy, read_acl, write_acl;
+--              retention_bytes (of a partition), min_in_sync_replicas, segment_ms, segment_bytes, segment_jitter_ms,
+--              min_compaction_lag_ms, max_compaction_lag_ms, min_cleanable_dirty_ratio, delete_retention_ms, which act
+--              as the Kafka topic configs of the same names; auth_policy, read_acl, write_acl;
 --            if_not_exists  leave one that exists as it is.
 -- Returns:   whether it is new.
 -- Example:   SELECT pgcursus.create_topic('orders', 4, '{"retention_ms": 604800000}');

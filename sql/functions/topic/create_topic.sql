@@ -61,6 +61,7 @@ BEGIN
   _wanted.retention_hours := coalesce(_retention_hours, _current.retention_hours, 0);
   _wanted.retention_ms := CASE WHEN _retention_hours IS NULL THEN _current.retention_ms END;
   _wanted.retention_bytes := coalesce(_retention_bytes, _current.retention_bytes, 0);
+  _wanted.retention_bytes_is_floor := _retention_bytes IS NULL AND _current.retention_bytes_is_floor;
   _wanted.partitioner := coalesce(_partitioner, _current.partitioner, 'hash_key');
   _wanted.auth_policy := coalesce(_auth_policy, _current.auth_policy, 'open');
   _wanted.read_acl := coalesce(_read_acl, _current.read_acl, '{}');

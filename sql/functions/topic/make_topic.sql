@@ -28,6 +28,7 @@ BEGIN
     PERFORM FROM create_topic(_topic, _partitions, _replication_factor, NULL, NULL, NULL, NULL, NULL, NULL, NULL, 'murmur2',
                               NULL, NULL, NULL, _default_replication_factor, _default_cleanup_policy, _max_topics,
                               _max_partitions_per_topic, _max_partitions);
+    UPDATE topic_definitions t SET uses_configs = true WHERE t.name = _topic;
     PERFORM set_topic_configs(_topic, _columns, _configs, _default_cleanup_policy, false, false);
     RETURN QUERY SELECT d.* FROM topic_definition(_topic) d;
     IF _is_trial THEN

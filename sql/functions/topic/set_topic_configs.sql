@@ -4,12 +4,15 @@
 --            _columns  an object of what to change among
 --              cleanup_policy        null: _default_cleanup_policy;
 --              retention_ms          null: as the broker says; -1: for ever. Instead of retention_hours;
---              retention_bytes       null: as the broker says; -1: any size;
+--              retention_bytes       null: as the broker says; -1: any size; 0: nothing is kept;
 --              min_in_sync_replicas  null: as the broker says;
 --              max_batch_bytes       null: no limit of its own;
 --              stamps_on_append      null: false;
 --              max_ahead_ms          null: an hour;
+--              max_behind_ms, max_record_bytes, max_compaction_lag_ms  null: no limit;
 --              delete_retention_ms   null: a day;
+--              segment_ms, segment_bytes, min_cleanable_dirty_ratio  null: as the broker says;
+--              segment_jitter_ms, min_compaction_lag_ms  null: 0;
 --            _configs  an object of other configs, texts by their names; null removes one;
 --            _default_cleanup_policy  the broker's;
 --            _replace  what is not given goes back to its default, and other configs are removed;
@@ -29,7 +32,10 @@ AS $$
 DECLARE
   _defaults CONSTANT jsonb := jsonb '{"cleanup_policy": null, "retention_ms": null, "retention_bytes": null,
                                       "min_in_sync_replicas": null, "max_batch_bytes": null,
-                                      "stamps_on_append": null, "max_ahead_ms": null, "delete_retention_ms": null}';
+                                      "stamps_on_append": null, "max_ahead_ms": null, "delete_retention_ms": null,
+                                      "max_behind_ms": null, "max_record_bytes": null, "segment_ms": null,
+                                      "segment_bytes": null, "segment_jitter_ms": null, "min_compaction_lag_ms": null,
+                                      "max_compaction_lag_ms": null, "min_cleanable_dirty_ratio": null}';
   _current  topic_definitions;
   _wanted   topic_definitions;
   _reason   text;
@@ -48,6 +54,9 @@ BEGIN
   END IF;
   _wanted := jsonb_populate_record(_current, _columns);
   _wanted.cleanup_policy := coalesce(_wanted.cleanup_policy, _default_cleanup_policy);
+  IF _columns ? 'retention_bytes' THEN
+    _wanted.retention_bytes_is_floor := _wanted.retention_bytes IS NOT NULL;
+  END IF;
   _wanted.retention_bytes := coalesce(_wanted.retention_bytes, 0);
   _wanted.stamps_on_append := coalesce(_wanted.stamps_on_append, false);
   IF _columns ? 'retention_ms' THEN
@@ -58,16 +67,27 @@ BEGIN
     PERFORM refuse('invalid_min_in_sync_replicas', jsonb_build_object(
       'value', _wanted.min_in_sync_replicas, 'replication_factor', _wanted.replication_factor));
   END IF;
+  SELECT format('%s must be at least %s, not %s', c.name, c.minimum, c.value) INTO _reason
+    FROM (VALUES ('retention_ms', _wanted.retention_ms, -1), ('retention_bytes', _wanted.retention_bytes, -1),
+                 ('max_batch_bytes', _wanted.max_batch_bytes, 0), ('max_record_bytes', _wanted.max_record_bytes, 1),
+                 ('max_ahead_ms', _wanted.max_ahead_ms, 0), ('max_behind_ms', _wanted.max_behind_ms, 0),
+                 ('delete_retention_ms', _wanted.delete_retention_ms, 0), ('segment_ms', _wanted.segment_ms, 1),
+                 ('segment_bytes', _wanted.segment_bytes, 14), ('segment_jitter_ms', _wanted.segment_jitter_ms, 0),
+                 ('min_compaction_lag_ms', _wanted.min_compaction_lag_ms, 0),
+                 ('max_compaction_lag_ms', _wanted.max_compaction_lag_ms, 1)) AS c (name, value, minimum)
+   WHERE c.value < c.minimum;
   _reason := CASE
+    WHEN _reason IS NOT NULL THEN _reason
     WHEN _wanted.cleanup_policy NOT IN ('delete', 'compact', 'delete,compact') THEN
       'cleanup_policy must be delete, compact or both'
     WHEN _wanted.event_sourcing AND _wanted.cleanup_policy <> 'delete' THEN
       'cleanup_policy of an event_sourcing topic must be delete'
-    WHEN _wanted.retention_ms < -1 THEN 'retention_ms must be -1 or more'
-    WHEN _wanted.retention_bytes < -1 THEN 'retention_bytes must be -1 or more'
-    WHEN _wanted.max_batch_bytes < 0 THEN 'max_batch_bytes must not be negative'
-    WHEN _wanted.max_ahead_ms < 0 THEN 'max_ahead_ms must not be negative'
-    WHEN _wanted.delete_retention_ms < 0 THEN 'delete_retention_ms must not be negative'
+    WHEN _wanted.min_cleanable_dirty_ratio NOT BETWEEN 0 AND 1 OR scale(_wanted.min_cleanable_dirty_ratio) > 100 THEN
+      format('min_cleanable_dirty_ratio must be between 0 and 1 with at most 100 decimal places, not %s',
+             _wanted.min_cleanable_dirty_ratio)
+    WHEN _wanted.min_compaction_lag_ms > _wanted.max_compaction_lag_ms THEN
+      format('min.compaction.lag.ms (%s) must not be greater than max.compaction.lag.ms (%s)',
+             _wanted.min_compaction_lag_ms, _wanted.max_compaction_lag_ms)
     WHEN octet_length(_configs::text) > 65536
          OR EXISTS (SELECT FROM jsonb_object_keys(_configs) AS c (key) WHERE octet_length(c.key) NOT BETWEEN 1 AND 249) THEN
       'configs have names of 1 to 249 bytes, and 64 KiB in all' END;

@@ -19,15 +19,22 @@ BEGIN
     PERFORM remind_retention(t.log_id, p)
        FROM topic_definitions t, generate_series(0, t.partition_count - 1) p
       WHERE t.topic_id = _wanted.topic_id
-        AND (t.cleanup_policy, t.retention_hours, t.retention_ms, t.retention_bytes) IS DISTINCT FROM
-            (_wanted.cleanup_policy, _wanted.retention_hours, _wanted.retention_ms, _wanted.retention_bytes);
+        AND (t.cleanup_policy, t.retention_hours, t.retention_ms, t.retention_bytes, t.retention_bytes_is_floor,
+             t.segment_ms, t.segment_jitter_ms, t.max_compaction_lag_ms) IS DISTINCT FROM
+            (_wanted.cleanup_policy, _wanted.retention_hours, _wanted.retention_ms, _wanted.retention_bytes,
+             _wanted.retention_bytes_is_floor, _wanted.segment_ms, _wanted.segment_jitter_ms, _wanted.max_compaction_lag_ms);
     UPDATE topic_definitions t
        SET (partition_count, min_in_sync_replicas, cleanup_policy, retention_hours,
             retention_ms, retention_bytes, max_batch_bytes, stamps_on_append, max_ahead_ms, delete_retention_ms,
+            retention_bytes_is_floor, max_behind_ms, max_record_bytes, segment_ms, segment_bytes, segment_jitter_ms,
+            min_compaction_lag_ms, max_compaction_lag_ms, min_cleanable_dirty_ratio,
             partitioner, auth_policy, read_acl, write_acl, revision) =
            (_wanted.partition_count, _wanted.min_in_sync_replicas, _wanted.cleanup_policy,
             _wanted.retention_hours, _wanted.retention_ms, _wanted.retention_bytes, _wanted.max_batch_bytes,
             _wanted.stamps_on_append, _wanted.max_ahead_ms, _wanted.delete_retention_ms,
+            _wanted.retention_bytes_is_floor, _wanted.max_behind_ms, _wanted.max_record_bytes, _wanted.segment_ms,
+            _wanted.segment_bytes, _wanted.segment_jitter_ms, _wanted.min_compaction_lag_ms,
+            _wanted.max_compaction_lag_ms, _wanted.min_cleanable_dirty_ratio,
             _wanted.partitioner, _wanted.auth_policy, _wanted.read_acl, _wanted.write_acl, t.revision + 1)
      WHERE t.topic_id = _wanted.topic_id
     RETURNING t.* INTO STRICT _stored;

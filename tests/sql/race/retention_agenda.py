@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Retention passes by partitions that have a pause, and hears of everything that gives it something to do there."""
 
+import json
 import os
 import sys
 
@@ -20,7 +21,7 @@ def retain(limits=LIMITS):
 
 
 def let_pass(time):
-    for table, columns in {"record_batches": ["appended_at"], "log_segments": ["last_appended_at"],
+    for table, columns in {"record_batches": ["appended_at"], "log_segments": ["last_appended_at", "ahead_since"],
                            "log_upkeep": ["active_since", "last_appended_at"], "retention_agenda": ["due_at"]}.items():
         psql(f"UPDATE pgcursus.{table} SET " + ", ".join(f"{column} = {column} - interval '{time}'" for column in columns))
     retain()
@@ -33,6 +34,11 @@ def with_pause(topic, *settings):
         client.run(f"SELECT publish_now('{topic}', '{key}', '123456789')")
     let_pass("2 minutes")
     assert due(topic) == "0"
+
+
+def configure(topic, columns):
+    client.run(f"SELECT set_topic_configs('{topic}', '{json.dumps(columns)}', '{{}}', 'delete', false, false)")
+    retain()
 
 
 def due(topic):
@@ -101,4 +107,28 @@ with Session() as janitor, Session() as client:
     equal(after_retention("measured_offset", "limited"), "3", "what_the_agenda_has_missed")
     client.run("UPDATE upkeep_passes SET reviewed_at = reviewed_at - interval '1 day'")
     equal(after_retention("measured_offset", "limited"), "4", "is_found_by_the_daily_review")
+
+    with_pause("configured")
+    configure("configured", {"retention_bytes": 15})
+    equal(after_retention("earliest_offset", "configured"), "1", "retention_bytes_acts_on_a_quiet_topic")
+    equal(due("configured"), "0", "a_partition_that_stays_above_retention_bytes_is_not_due")
+    configure("configured", {"retention_ms": 3600000})
+    let_pass("1 hour")
+    equal(after_retention("earliest_offset", "configured"), "3", "retention_ms_acts_on_a_quiet_topic")
+    client.run(append("configured", "x"))
+    let_pass("2 minutes")
+    let_pass("1 hour")
+    equal(after_retention("earliest_offset", "configured"), "4", "the_expiry_of_the_active_segment_is_planned")
+    for config in ("segment_ms", "max_compaction_lag_ms"):
+        with_pause(config, "_cleanup_policy => 'compact'")
+        configure(config, {config: 3600000})
+        let_pass("1 hour")
+        equal(after_retention("active_base", config), "3", f"{config}_closes_the_segment_of_a_quiet_topic")
+
+    with_pause("stepped", "_retention_hours => 1")
+    client.run("UPDATE upkeep_passes SET reviewed_at = reviewed_at + interval '1 year'")
+    let_pass("-1 year")
+    equal(after_retention("earliest_offset", "stepped"), "0", "a_clock_that_steps_back_removes_nothing")
+    let_pass("61 minutes")
+    equal(after_retention("earliest_offset", "stepped"), "3", "and_does_not_stop_retention")
 finish()

@@ -1,0 +1,13 @@
+-- has_clock_stepped: whether note_clock_step() has to update a segment.
+--
+-- Arguments: _segment; _now.
+-- Returns:   true when its last append is in the future and ahead_since does not say since when, or the reverse.
+-- Errors:    none.
+-- Tables:    none.
+CREATE OR REPLACE FUNCTION pgcursus.has_clock_stepped(_segment pgcursus.log_segments, _now timestamptz)
+RETURNS boolean
+LANGUAGE sql IMMUTABLE
+AS $$
+  SELECT CASE WHEN _segment.last_appended_at > _now THEN (_segment.ahead_since <= _now) IS NOT TRUE
+              ELSE _segment.ahead_since IS NOT NULL END
+$$;

@@ -1,0 +1,102 @@
+-- The topic configs for compaction, with Kafka's meaning. The broker's segments never close by themselves.
+BEGIN;
+\ir ../helpers.sql
+\ir ../retention_helpers.sql
+SELECT no_plan();
+
+-- One batch: 'k=v' is a record, 'k' a tombstone.
+CREATE FUNCTION pg_temp.put(_topic text, VARIADIC _records text[]) RETURNS void LANGUAGE sql AS $$
+  SELECT pg_temp.append(_topic, array_agg(nullif(split_part(r, '=', 2), '')), _keys => array_agg(split_part(r, '=', 1)))
+    FROM unnest(_records) r
+$$;
+CREATE FUNCTION pg_temp.shown(_topic text) RETURNS text LANGUAGE sql AS $$
+  SELECT string_agg(concat_ws('=', convert_from(r.key, 'UTF8'), convert_from(r.payload, 'UTF8')), ' ' ORDER BY r."offset")
+    FROM records r WHERE r.topic = _topic
+$$;
+CREATE FUNCTION pg_temp.after(_time interval, _topic text) RETURNS text LANGUAGE sql AS $$
+  SELECT pg_temp.let_pass(_time);
+  SELECT pg_temp.compacted(0.5, 1000000);
+  SELECT pg_temp.shown(_topic);
+$$;
+CREATE FUNCTION pg_temp.forced(_topic text) RETURNS text LANGUAGE plpgsql AS $$
+DECLARE
+  _step record := compact_now(0, 0, 0, 1000000, 604800000);
+BEGIN
+  WHILE _step.more LOOP
+    _step := compact_now(_step.next_log_id, _step.next_partition, 0, 1000000, 604800000);
+  END LOOP;
+  RETURN pg_temp.shown(_topic);
+END
+$$;
+CREATE FUNCTION pg_temp.make_compacted(_topic text, _columns jsonb) RETURNS void LANGUAGE sql AS $$
+  SELECT pg_temp.make(_topic, '{"cleanup_policy": "compact", "segment_ms": 60000}' || _columns)
+$$;
+
+-- min.compaction.lag.ms
+SELECT pg_temp.make_compacted('lag', '{"min_compaction_lag_ms": 3600000}'), pg_temp.put('lag', 'k=1'), pg_temp.put('lag', 'k=2') \g /dev/null
+SELECT is(pg_temp.after('50 minutes', 'lag'), 'k=1 k=2', 'records_younger_than_the_lag_stay');
+SELECT is(pg_temp.forced('lag'), 'k=1 k=2', 'compact_now_respects_the_lag');
+SELECT pg_temp.put('lag', 'k=3', 'k=4') \g /dev/null
+SELECT is(pg_temp.after('20 minutes', 'lag'), 'k=2 k=3 k=4', 'older_segments_are_compacted_without_the_young_ones');
+SELECT pg_temp.alter('lag', '{"min_compaction_lag_ms": null}') \g /dev/null
+SELECT is(pg_temp.after('0', 'lag'), 'k=4', 'deleting_the_lag_acts_at_once');
+
+SELECT pg_temp.make_compacted('raised', '{"min_cleanable_dirty_ratio": 1}'), pg_temp.put('raised', 'a=1', 'a=2') \g /dev/null
+SELECT pg_temp.after('2 hours', 'raised'), pg_temp.put('raised', 'k=1', 'k=2') \g /dev/null
+SELECT is(pg_temp.after('2 minutes', 'raised'), 'a=1 a=2 k=1 k=2', 'a_dirty_ratio_of_1_is_never_exceeded');
+SELECT pg_temp.alter('raised', '{"min_compaction_lag_ms": 3600000}') \g /dev/null
+SELECT is(pg_temp.forced('raised'), 'a=2 k=1 k=2', 'a_raised_lag_protects_records_that_are_already_indexed');
+SELECT pg_temp.alter('raised', '{"min_cleanable_dirty_ratio": 0}') \g /dev/null
+SELECT is(pg_temp.after('1 hour', 'raised'), 'a=2 k=2', 'until_they_are_old_enough');
+
+SELECT pg_temp.make_compacted('dated', '{"min_compaction_lag_ms": 600000}') \g /dev/null
+SELECT pg_temp.append('dated', '{1,2}', _keys => '{k,k}', _timestamps => array_fill(unix_ms(now() + '30 minutes'), '{2}')) \g /dev/null
+SELECT is(pg_temp.after('35 minutes', 'dated'), 'k=1 k=2', 'the_lag_counts_from_a_later_record_timestamp');
+SELECT is(pg_temp.after('10 minutes', 'dated'), 'k=2', 'and_then_ends');
+SELECT pg_temp.put('dated', 'k=3', 'k=4'), pg_temp.after('2 minutes', 'dated') \g /dev/null
+SELECT is(pg_temp.after('-1 year', 'dated'), 'k=2 k=3 k=4', 'a_clock_that_steps_back_does_not_end_the_lag');
+SELECT is(pg_temp.after('45 minutes', 'dated'), 'k=4', 'nor_does_it_stop_compaction');
+SELECT pg_temp.let_pass('1 year') \g /dev/null
+
+-- min.cleanable.dirty.ratio is the share of bytes that have not been compacted yet.
+SELECT pg_temp.make_compacted('ratio', '{"min_cleanable_dirty_ratio": 0.3}'),
+       pg_temp.put('ratio', 'a=1', 'b=1', 'c=1', 'd=1', 'e=1', 'a=2') \g /dev/null
+SELECT is(pg_temp.after('2 minutes', 'ratio'), 'b=1 c=1 d=1 e=1 a=2', 'a_new_log_is_dirty_however_little_can_be_removed');
+SELECT pg_temp.put('ratio', 'b=2', 'c=2') \g /dev/null
+SELECT is(pg_temp.after('2 minutes', 'ratio'), 'b=1 c=1 d=1 e=1 a=2 b=2 c=2', 'below_the_ratio_no_pass_runs');
+SELECT pg_temp.put('ratio', 'f=1') \g /dev/null
+SELECT is(pg_temp.after('2 minutes', 'ratio'), 'd=1 e=1 a=2 b=2 c=2 f=1', 'above_it_one_does');
+
+-- max.compaction.lag.ms closes the active segment and overrides the ratio.
+SELECT pg_temp.make('erase', '{"cleanup_policy": "compact", "max_compaction_lag_ms": 3600000, "min_cleanable_dirty_ratio": 1,
+                               "delete_retention_ms": 7200000}'),
+       pg_temp.put('erase', 'bob=1', 'ann=personal', 'ann') \g /dev/null
+SELECT is(pg_temp.after('50 minutes', 'erase'), 'bob=1 ann=personal ann', 'before_the_maximum_lag_nothing_is_forced');
+SELECT is(pg_temp.after('11 minutes', 'erase'), 'bob=1 ann', 'the_maximum_lag_erases_a_value_in_the_last_batch_of_a_quiet_topic');
+SELECT is(pg_temp.after('5 hours', 'erase') || ' ' || pg_temp.bounds('erase'), 'bob=1 ann 0-3', 'the_last_record_stays');
+SELECT pg_temp.put('erase', 'eve=1') \g /dev/null
+SELECT is(pg_temp.after('61 minutes', 'erase'), 'bob=1 eve=1', 'until_another_follows');
+SELECT is(pg_temp.refusal($$SELECT pg_temp.alter('erase', '{"min_compaction_lag_ms": 3600001}')$$) ->> 'code',
+          'invalid_topic_policy', 'the_minimum_lag_may_not_exceed_the_maximum');
+
+-- delete.retention.ms counts from the removal of the deleted value: a consumer may have read that just before.
+SELECT pg_temp.make_compacted('late', '{"delete_retention_ms": 3600000, "min_cleanable_dirty_ratio": 1}'),
+       pg_temp.put('late', 'k=1'), pg_temp.put('late', 'k', 'z=1'), pg_temp.after('2 minutes', 'late') \g /dev/null
+SELECT is(pg_temp.after('3 hours', 'late'), 'k z=1', 'a_tombstone_is_not_removed_together_with_its_value');
+SELECT pg_temp.put('late', 'z=2'), pg_temp.let_pass('50 minutes') \g /dev/null
+SELECT is(pg_temp.forced('late'), 'k z=2', 'it_stays_for_delete_retention_ms_after_that');
+SELECT is(pg_temp.after('2 hours', 'late'), 'z=2', 'and_is_then_removed');
+
+-- cleanup.policy, changed on a quiet topic.
+SELECT pg_temp.make('changed', '{"retention_ms": 3600000, "segment_ms": 60000}'), pg_temp.put('changed', 'k=1', 'k=2'),
+       pg_temp.append('changed', '{keyless}'), pg_temp.let_pass('2 minutes'), pg_temp.retain(), pg_temp.retain(),
+       pg_temp.alter('changed', '{"cleanup_policy": "compact"}') \g /dev/null
+SELECT is(pg_temp.after('0', 'changed'), 'k=2 keyless', 'compaction_covers_earlier_records_and_keeps_those_without_a_key');
+SELECT pg_temp.let_pass('2 hours'), pg_temp.retain() \g /dev/null
+SELECT is(pg_temp.shown('changed'), 'k=2 keyless', 'compact_alone_ignores_retention_ms');
+SELECT pg_temp.alter('changed', '{"cleanup_policy": "delete,compact"}'), pg_temp.retain() \g /dev/null
+SELECT is(pg_temp.bounds('changed'), '3-3', 'with_delete_even_the_newest_record_of_a_key_expires');
+SELECT pg_temp.put('changed', 'k=3', 'k=4'), pg_temp.retain() \g /dev/null
+SELECT is(pg_temp.after('2 minutes', 'changed'), 'k=4', 'and_compaction_continues');
+SELECT * FROM finish();
+ROLLBACK;
