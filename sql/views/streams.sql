@@ -30,5 +30,7 @@ SELECT t.name AS topic,
   LEFT JOIN pgcursus.record_batches b
     ON b.log_id = v.log_id AND b.partition = v.partition AND b.base_offset = v.base_offset
    AND b.record_count > 0
+   AND b.base_offset >= (SELECT p.earliest_offset FROM pgcursus.partition_states p
+                          WHERE p.log_id = v.log_id AND p.partition = v.partition)
   LEFT JOIN pgcursus.stream_snapshots s ON s.log_id = v.log_id AND s.stream_key = v.stream_key
  WHERE pgcursus.sql_may_read(t.name, t.auth_policy, t.read_acl);

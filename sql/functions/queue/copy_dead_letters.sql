@@ -5,7 +5,7 @@
 --            _headers  what their headers get more, as header_block() makes it.
 -- Returns:   nothing. What was removed meanwhile is not copied.
 -- Errors:    as dead_letter_topic().
--- Tables:    record_batches, drainer_rests (read), staged_records (written), and as dead_letter_topic() and append().
+-- Tables:    record_batches, partition_states, drainer_rests (read), staged_records (written), and as dead_letter_topic() and append().
 --
 -- A copy keeps everything but the offset and the producer. It is there if, and only if, the caller's transaction commits. Copies take
 -- the way of publish(), so that nobody has to wait for the partition of the dead letters. A node whose transaction ends
@@ -42,6 +42,7 @@ BEGIN
                unnest(b.event_ids) AS event_id, unnest(b.payload_digests) AS payload_digest) r
      WHERE b.log_id = _log_id AND b.partition = _partition AND b.kind = 0
        AND b.base_offset < upper(_offsets)
+       AND b.base_offset >= (SELECT p.earliest_offset FROM partition_states p WHERE p.log_id = _log_id AND p.partition = _partition)
        AND b.base_offset >= coalesce((SELECT f.base_offset
                                         FROM record_batches f
                                        WHERE f.log_id = _log_id AND f.partition = _partition

@@ -9,7 +9,7 @@
 --            next_offset   all below has been looked at;
 --            byte_count    about what they have, as their rows do on average.
 -- Errors:    none.
--- Tables:    record_batches, transaction_states (read). No record is touched.
+-- Tables:    record_batches, partition_states, transaction_states (read). No record is touched.
 CREATE OR REPLACE FUNCTION pgcursus.visible_offsets(
   _log_id bigint, _partition int, _from bigint, _end bigint, _most bigint, _most_bytes bigint,
   OUT offsets int8multirange, OUT next_offset bigint, OUT byte_count bigint)
@@ -39,11 +39,14 @@ BEGIN
       FROM record_batches b
       LEFT JOIN transaction_states x USING (transaction_id)
      WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset < _end
-       AND b.base_offset >= coalesce((SELECT f.base_offset
-                                        FROM record_batches f
-                                       WHERE f.log_id = _log_id AND f.partition = _partition AND f.base_offset <= _from
-                                       ORDER BY f.base_offset DESC
-                                       LIMIT 1), _from)
+       -- Expired rows stay in their slice until it is truncated.
+       AND b.base_offset >= greatest(
+             (SELECT p.earliest_offset FROM partition_states p WHERE p.log_id = _log_id AND p.partition = _partition),
+             coalesce((SELECT f.base_offset
+                         FROM record_batches f
+                        WHERE f.log_id = _log_id AND f.partition = _partition AND f.base_offset <= _from
+                        ORDER BY f.base_offset DESC
+                        LIMIT 1), _from))
      ORDER BY b.base_offset
   LOOP
     CONTINUE WHEN _batch.last_offset < _from;

@@ -1,0 +1,29 @@
+-- Expired records stay in their slice until it is truncated. No reader may return them meanwhile.
+BEGIN;
+\ir ../helpers.sql
+\ir ../retention_helpers.sql
+SELECT no_plan();
+
+UPDATE batch_slices SET opened_at = clock_timestamp() WHERE state = 'newest';
+SELECT pg_temp.make('t'), (SELECT count(*) FROM pg_temp.create_topic('e', 1, _event_sourcing => true)) \g /dev/null
+SELECT publish_now('t', 'k', 'expired') FROM generate_series(1, 3) \g /dev/null
+SELECT append_stream('e', 'k', 1, 'T', 'expired') \g /dev/null
+SELECT release(t.receipt) FROM take('released', 't') t \g /dev/null
+SELECT t.receipt FROM take('rejected', 't') t \gset
+SELECT pg_temp.alter(t, '{"retention_ms": 60000}') FROM unnest('{t,e}'::text[]) t \g /dev/null
+SELECT pg_temp.let_pass('2 minutes'), pg_temp.retain(), publish_now('t', 'k', 'kept') \g /dev/null
+SELECT is((SELECT count(*) FROM record_batches b WHERE b.payloads = '{expired}'), 4::bigint, 'the_rows_are_still_stored');
+
+SELECT is((SELECT array_agg(r."offset") FROM records r), '{3}', 'the_view_records');
+SELECT is((SELECT array_agg(r."offset") FROM read('t', 0, 0) r), '{3}', 'read');
+SELECT is((SELECT array_agg(r."offset") FROM read_json('t', 0, since => '2000-01-01') r), '{3}', 'read_json_by_time');
+SELECT is((SELECT array_agg(r."offset") FROM consume('g', 't') r), '{3}', 'consume');
+SELECT is((SELECT f.payloads FROM fetch_batches((SELECT log_id FROM topic_definition('t')), 0, 0, 9, 999) f), NULL, 'fetch');
+SELECT is((SELECT json_array_length(s.records) FROM show_records('t', 0, '0', NULL, false, 9, NULL, NULL, 99) s), 1, 'the_console');
+SELECT is((SELECT array_agg(r."offset") FROM take('released', 't', 9) r), '{3}', 'the_redelivery_of_a_queue');
+SELECT reject(:'receipt') \g /dev/null
+SELECT is((SELECT count(*) FROM staged_records), 0::bigint, 'dead_letters');
+SELECT is((SELECT count(*) FROM read_stream('e', 'k')), 0::bigint, 'read_stream');
+SELECT is((SELECT (s.version, s.last_event_at)::text FROM streams s), '(1,)', 'the_view_streams');
+SELECT * FROM finish();
+ROLLBACK;
