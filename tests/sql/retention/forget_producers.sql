@@ -9,8 +9,22 @@ SELECT l, p, i, 1, 1, 1, now() - a * interval '1 hour'
   FROM generate_series(1, 2) l, generate_series(0, 1) p, generate_series(0, 1) a,
        unnest(ARRAY['producer 1' || a, 'pgcursus-cli-00000000000000a' || a, 'orders' || a, 'producer-1' || a,
                     'pgcursus-cli-mine' || a, 'producer x' || a]) i;
-SELECT is(forget_producers(7200000)::text, '(0,f)', 'the_young_stay');
-SELECT is(forget_producers(1800000)::text, '(8,f)', 'the_old_go_in_every_partition');
+-- A whole pass, which takes several steps on a slow machine.
+CREATE FUNCTION pg_temp.forgotten(_ttl_ms bigint) RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE
+  _step record;
+  _done bigint := 0;
+BEGIN
+  LOOP
+    _step := forget_producers(_ttl_ms);
+    _done := _done + _step.done;
+    EXIT WHEN NOT _step.more;
+  END LOOP;
+  RETURN _done;
+END
+$$;
+SELECT is(pg_temp.forgotten(7200000), 0::bigint, 'the_young_stay');
+SELECT is(pg_temp.forgotten(1800000), 8::bigint, 'the_old_go_in_every_partition');
 SELECT is((SELECT string_agg(DISTINCT s.producer_id, ' ' ORDER BY s.producer_id) FROM producer_states s
             WHERE s.kept_at < now()),
           'orders1 pgcursus-cli-mine1 producer x1 producer-11', 'who_has_a_name_of_its_own_stays');
