@@ -20,6 +20,9 @@
 /* What a batch may have when the topic says nothing else. */
 #define DEFAULT_MAX_BATCH_BYTES 1048588u
 
+/* A record with this timestamp has none, and passes any limit. */
+#define NO_TIMESTAMP (-1)
+
 /* The first version that knows a storage error. */
 #define KNOWS_STORAGE_ERROR 4
 /* Topics are named by id from then on. */
@@ -168,7 +171,8 @@ static enum produce_verdict produce_check(struct produce *produce, const struct 
   part->needs_keys = strstr(topic->cleanup_policy, "compact") != NULL;
   part->is_stamped = topic->stamps_on_append;
   part->max_record_bytes = (size_t)topic->max_record_bytes;
-  part->earliest_time = now_ms - topic->max_behind_ms;
+  part->earliest_time =
+      topic->max_behind_ms < INT64_MAX ? now_ms - topic->max_behind_ms : INT64_MIN;
   part->latest_time =
       topic->max_ahead_ms < INT64_MAX - now_ms ? now_ms + topic->max_ahead_ms : INT64_MAX;
   if (error == KAFKA_NONE) return PRODUCE_PASSED;
@@ -207,7 +211,8 @@ static void produce_judge(struct produced *part, int32_t index, const struct log
   } else if (record->has_timestamp && record->timestamp > part->latest_time) {
     error = KAFKA_INVALID_TIMESTAMP;
     text = "the record's timestamp is further ahead than message.timestamp.after.max.ms allows";
-  } else if (record->has_timestamp && record->timestamp < part->earliest_time) {
+  } else if (record->has_timestamp && record->timestamp != NO_TIMESTAMP &&
+             record->timestamp < part->earliest_time) {
     error = KAFKA_INVALID_TIMESTAMP;
     text = "the record's timestamp is older than message.timestamp.before.max.ms allows";
   } else if (part->plain.length > 0 && encoded_bytes > part->max_record_bytes) {

@@ -119,6 +119,7 @@ def test_producers_are_held_to_the_limits_of_the_topic(kafka, new_name):
     kafka.create(topic, {"message.timestamp.before.max.ms": "3600000", "max.decompressed.message.bytes": "100"})
     assert kafka.produce(topic, ["k", "v"], base_timestamp=now - 7200000) == INVALID_TIMESTAMP
     assert kafka.produce(topic, ["k", "v" * 200], base_timestamp=now - 60000) == 0
+    assert kafka.produce(topic, ["k", "v"], base_timestamp=-1) == 0
     for size, code in ((200, INVALID_RECORD), (50, 0)):
         body = gzip.compress(kafka_wire.encode_batch([["k", "v" * size]])[61:])
         assert kafka.produce(topic, body=body, record_count=1, last_offset_delta=0, attributes=1) == code

@@ -84,8 +84,9 @@ $$;
 -- Moves every stored time back, as if that much time had passed. A negative interval is a clock that steps back.
 CREATE FUNCTION pg_temp.let_pass(_time interval) RETURNS void
 LANGUAGE sql AS $$
-  UPDATE pgcursus.record_batches SET appended_at = appended_at - _time,
-                                     max_timestamp = max_timestamp - extract(epoch FROM _time) * 1000;
+  UPDATE pgcursus.record_batches SET appended_at = appended_at - _time;
+  UPDATE pgcursus.record_batches SET max_timestamp = max_timestamp - extract(epoch FROM _time) * 1000
+   WHERE max_timestamp BETWEEN 0 AND 1e15;
   UPDATE pgcursus.log_segments SET last_appended_at = last_appended_at - _time, ahead_since = ahead_since - _time;
   UPDATE pgcursus.log_upkeep SET active_since = active_since - _time, last_appended_at = last_appended_at - _time,
                                  deleted_since = deleted_since - _time, last_deleted_at = last_deleted_at - _time;

@@ -28,7 +28,7 @@ BEGIN
   upkeep := _upkeep;
   FOR _batch IN
     SELECT b.last_offset, b.byte_count, b.appended_at,
-           CASE WHEN b.timestamps IS NOT NULL AND b.max_timestamp IS NOT NULL
+           CASE WHEN b.timestamps IS NOT NULL AND b.max_timestamp > 0
                 THEN least(b.max_timestamp - (date_part('epoch', b.appended_at) * 1000)::bigint,
                            coalesce(_topic.max_ahead_ms, 3600000)) END AS lead_ms
       FROM record_batches b

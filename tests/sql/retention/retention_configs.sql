@@ -26,8 +26,8 @@ SELECT pg_temp.make('largest', (SELECT jsonb_object_agg(c, 9223372036854775807) 
                 delete_retention_ms,max_ahead_ms,max_behind_ms}'::text[]) c)),
        (SELECT count(*) FROM pg_temp.create_topic('hours', 1, _retention_hours => 9223372036854775807, _retention_bytes => 9223372036854775807)),
        pg_temp.make('forever', '{"retention_ms": -1, "retention_bytes": -1, "segment_ms": 1}') \g /dev/null
-SELECT pg_temp.append(t, '{1,2}', _keys => '{k,k}', _timestamps => '{0,253402300799999}')
-  FROM unnest('{largest,hours,forever}'::text[]) t \g /dev/null
+SELECT pg_temp.append(t, '{1,2}', _keys => '{k,k}', _timestamps => ARRAY[ms, ms])
+  FROM unnest('{largest,hours,forever}'::text[]) t, unnest('{-9223372036854775808,9223372036854775807}'::bigint[]) ms \g /dev/null
 
 -- retention.ms
 SELECT pg_temp.make('quiet', '{"retention_ms": 3600000}'), pg_temp.fill('quiet', 1) \g /dev/null
@@ -115,7 +115,7 @@ SELECT is(pg_temp.after('40 minutes', 'ahead'), '2-2', 'records_from_the_future_
 SELECT is(pg_temp.bounds('crs2'), '1-1', 'also_in_crs2_topics');
 
 SELECT pg_temp.after('50 years', 'largest'), pg_temp.compacted(0) \g /dev/null
-SELECT is((SELECT count(*) FROM records r WHERE r.topic IN ('largest', 'hours', 'forever')), 6::bigint,
+SELECT is((SELECT count(*) FROM records r WHERE r.topic IN ('largest', 'hours', 'forever')), 12::bigint,
           'the_largest_values_keep_everything');
 SELECT lives_ok($$SELECT survey_topics(), show_topic('hours')$$, 'the_largest_hours_can_be_shown');
 SELECT * FROM finish();
