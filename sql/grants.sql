@@ -21,8 +21,8 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 
 ('pgcursus_broker', 'SELECT', 'TABLE', 'pgcursus.schema_migrations, pgcursus.schema_files'),
 
--- The public views call it.
-('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus.partition_end'),
+-- The public views call them.
+('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus.partition_end, pgcursus.check_slice_snapshot'),
 
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus.append, pgcursus.note_standbys, pgcursus.fetch_batches, pgcursus.partition_ends, pgcursus.offset_at_time,

@@ -123,11 +123,11 @@ DECLARE
   _object record;
 BEGIN
   FOR _object IN
-    SELECT format('%s %s', CASE c.relkind WHEN 'v' THEN 'VIEW' WHEN 'S' THEN 'SEQUENCE'
+    SELECT format('%s %s', CASE c.relkind WHEN 'v' THEN 'VIEW' WHEN 'm' THEN 'MATERIALIZED VIEW' WHEN 'S' THEN 'SEQUENCE'
                                           WHEN 'c' THEN 'TYPE' ELSE 'TABLE' END, c.oid::regclass) AS name
       FROM pg_class c
      WHERE c.relnamespace = to_regnamespace('pgcursus')
-       AND c.relkind IN ('r', 'p', 'v', 'S', 'c') AND c.relowner <> _owner
+       AND c.relkind IN ('r', 'p', 'v', 'm', 'S', 'c') AND c.relowner <> _owner
        AND NOT EXISTS (SELECT FROM pg_depend d  -- owned sequences follow their table
                         WHERE d.classid = 'pg_class'::regclass AND d.objid = c.oid
                           AND d.deptype IN ('a', 'i') AND c.relkind = 'S')

@@ -71,4 +71,4 @@ SELECT g.name AS "group",
       WHERE q.log_id = p.log_id AND q.partition = p.partition AND q.group_id = g.group_id
       ORDER BY q.version DESC
       LIMIT 1)) done ON true
- WHERE g.registered;
+ WHERE g.registered AND EXISTS (SELECT FROM pgcursus.batch_slice_guard);

@@ -44,4 +44,5 @@ SELECT t.name AS topic,
                                         LIMIT 1), 0)
      ORDER BY x.first_offset
      LIMIT 1) undecided ON true
- CROSS JOIN LATERAL pgcursus.partition_end(p.log_id, p.partition) AS bounds (end_offset);
+ CROSS JOIN LATERAL pgcursus.partition_end(p.log_id, p.partition) AS bounds (end_offset)
+ WHERE EXISTS (SELECT FROM pgcursus.batch_slice_guard);

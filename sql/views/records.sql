@@ -43,7 +43,7 @@ WITH retained AS NOT MATERIALIZED (
     JOIN pgcursus.topic_definitions t USING (log_id)
     JOIN pgcursus.partition_states p
       ON p.log_id = r.log_id AND p.partition = r.partition AND r."offset" >= p.earliest_offset
-   WHERE pgcursus.sql_may_read(t.name, t.auth_policy, t.read_acl)
+   WHERE pgcursus.sql_may_read(t.name, t.auth_policy, t.read_acl) AND EXISTS (SELECT FROM pgcursus.batch_slice_guard)
 )
 SELECT r.topic,
        r.partition,

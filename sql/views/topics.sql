@@ -59,4 +59,5 @@ SELECT t.name AS topic,
          WHERE p.log_id = t.log_id) AS bytes,
        t.retention_ms,
        t.max_batch_bytes
-  FROM pgcursus.topic_definitions t;
+  FROM pgcursus.topic_definitions t
+ WHERE EXISTS (SELECT FROM pgcursus.batch_slice_guard);

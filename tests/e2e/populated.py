@@ -134,7 +134,7 @@ def public_columns(dsn):
           FROM pg_class c
           JOIN pg_attribute a ON a.attrelid = c.oid
          WHERE c.relnamespace = 'pgcursus'::regnamespace AND c.relkind = 'v' AND a.attname <> 'age'
-           AND c.relname NOT IN ('newest_batches', 'nodes', 'partition_holders', 'record_rows', 'stream_event_rows')
+           AND c.relname NOT IN ('batch_slice_guard', 'newest_batches', 'nodes', 'partition_holders', 'record_rows', 'stream_event_rows')
          GROUP BY c.relname"""))
 
 

@@ -2,8 +2,8 @@
 --
 -- Arguments: _topic, _partition (NULL: only the topic must exist).
 -- Returns:   the topic's row.
--- Errors:    as topic_with_partition(); insufficient_privilege when sql_may_read() says no.
--- Tables:    topic_definitions (read).
+-- Errors:    as topic_with_partition(); insufficient_privilege when sql_may_read() says no; as check_slice_snapshot().
+-- Tables:    topic_definitions, batch_slice_guard (read).
 CREATE OR REPLACE FUNCTION pgcursus.readable_topic(_topic text, _partition int)
 RETURNS pgcursus.topic_definitions
 LANGUAGE plpgsql STABLE
@@ -23,6 +23,7 @@ BEGIN
                WHEN _found.auth_policy = 'acl' THEN format('An administrator may add role:%s to its read_acl.', sql_role())
                ELSE 'It denies that to everybody until an administrator changes it.' END;
   END IF;
+  PERFORM FROM batch_slice_guard;
   RETURN _found;
 END
 $$;

@@ -15,7 +15,7 @@
 --            partition. stable_offset is the first offset of an undecided transaction, else end_offset.
 --            transaction_state is open, committed or aborted, and NULL without a transaction; with one producer_epoch is
 --            the transaction's.
--- Errors:    none.
+-- Errors:    as check_slice_snapshot().
 -- Tables:    topic_definitions, partition_states, newest_batches, record_batches, transaction_states,
 --            transaction_partitions (read).
 --
@@ -53,6 +53,9 @@ DECLARE
   _batches    refcursor;
   _is_newest  boolean;
 BEGIN
+  IF pg_is_in_recovery() OR current_setting('transaction_isolation') <> 'read committed' THEN
+    PERFORM FROM batch_slice_guard;
+  END IF;
   SELECT true, p.earliest_offset, p.end_offset,
          (SELECT x.first_offset
             FROM transaction_partitions x

@@ -29,7 +29,7 @@
 --            Checks are made in the order 19, 2, 3, 4, 9, then 5 to 8.
 -- Errors:    PC002 for any status but 0, 1 and 19 when _strict: MESSAGE = status, DETAIL = JSON
 --            {"current", "expected"}; invalid_parameter_value when _payloads has not _record_count
---            elements, or the log or the partition is NULL; as fail_below_log_start().
+--            elements, or the log or the partition is NULL; as fail_below_log_start() and fail_disk_full().
 -- Tables:    topic_definitions, partition_states, producer_states (read), newest_batches (read, written),
 --            record_batches (read), retention_agenda (written after a pause).
 --
@@ -187,6 +187,9 @@ BEGIN
     RETURN ROW(_status, NULL, _last_offset, 0, NULL, _current_value, _expected_value)::append_result;
   END IF;
 
+  IF to_regclass('pgcursus.disk_reserve') IS NULL THEN
+    PERFORM fail_disk_full();
+  END IF;
   IF _base_offset < _earliest_offset THEN
     PERFORM fail_below_log_start(_log_id, _partition, _base_offset, _earliest_offset);
   END IF;

@@ -2,7 +2,7 @@
 --
 -- Arguments: _log_id, _partition.
 -- Returns:   at most one row. It need not be the end of the partition: a later row may have been removed with its slice.
--- Errors:    none.
+-- Errors:    on a standby, as check_slice_snapshot().
 -- Tables:    record_batches (read).
 --
 -- A function rather than a subquery, so that the older slices are locked and scanned only when the newest slice has no
@@ -16,6 +16,9 @@ SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$
 BEGIN
+  IF pg_is_in_recovery() THEN
+    PERFORM FROM batch_slice_guard;
+  END IF;
   RETURN QUERY
   SELECT b.base_offset, b.last_offset, b.byte_count, b.peak_timestamp
     FROM record_batches b

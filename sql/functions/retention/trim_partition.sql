@@ -2,7 +2,8 @@
 --
 -- Arguments: _log_id, _partition;
 --            _offset  the first that stays; -1: the next to come, so that nothing does.
--- Returns:   earliest_offset  from now on; NULL when there is no such partition;
+-- Returns:   earliest_offset  from now on, which on a full disk may be the start of the row that contains _offset;
+--            NULL when there is no such partition;
 --            is_beyond  _offset lies behind the end: nothing was done.
 -- Errors:    none.
 -- Tables:    partition_states (locked), topic_definitions, transaction_partitions (read), log_segments, record_batches
@@ -46,9 +47,20 @@ BEGIN
    ORDER BY b.base_offset DESC
    LIMIT 1;
   IF _batch.last_offset >= _to THEN
-    _upkeep := forget_latest(_upkeep, _batch.base_offset, _to);
-    PERFORM keep_producers(_log_id, _partition, ARRAY[_batch.base_offset]);
-    PERFORM cut_batch(_log_id, _partition, _batch.base_offset, _to);
+    DECLARE
+      _uncut CONSTANT log_upkeep := _upkeep;
+    BEGIN
+      _upkeep := forget_latest(_upkeep, _batch.base_offset, _to);
+      PERFORM keep_producers(_log_id, _partition, ARRAY[_batch.base_offset]);
+      PERFORM cut_batch(_log_id, _partition, _batch.base_offset, _to);
+    EXCEPTION WHEN disk_full THEN
+      -- Cutting rewrites the row. Deleting the rows before it needs no space, and may free some.
+      IF _batch.base_offset <= earliest_offset THEN
+        RAISE;
+      END IF;
+      _upkeep := _uncut;
+      _to := _batch.base_offset;
+    END;
   END IF;
 
   FOR _segment IN

@@ -1,11 +1,14 @@
--- empty_slice: empties a released slice, unless somebody may still need it.
+-- empty_slice: truncates a released slice, unless a snapshot may still need it or a transaction has locked it.
 --
 -- Arguments: _slice  its row of batch_slices, in state released.
 -- Returns:   nothing.
 -- Errors:    none.
--- Tables:    batch_slices (written), the slice (emptied).
+-- Tables:    batch_slices (written), the slice (truncated), and as lock_slice_guard().
 --
--- TRUNCATE waits for whoever is reading, and new readers wait behind it: up to the lock_timeout of
+-- The first attempt sets released_xid and released_at. A row that was restored from a dump may have values from the
+-- future of this server; they are replaced, or the slice would wait until the server had caught up.
+--
+-- TRUNCATE waits for the brokers' running queries, and new ones wait behind it, up to the lock_timeout of
 -- recycle_slices(). Then it is tried again later; a pg_dump may hold its locks for hours.
 CREATE OR REPLACE FUNCTION pgcursus.empty_slice(_slice pgcursus.batch_slices)
 RETURNS void
@@ -13,13 +16,17 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
-  IF _slice.witnesses && snapshot_holders() THEN
+  _slice.released_xid := least(_slice.released_xid, pg_current_xact_id()::text::bigint);
+  _slice.released_at := least(_slice.released_at, clock_timestamp());
+  IF EXISTS (SELECT FROM old_snapshots(_slice)) THEN
     PERFORM put_off_slice(_slice, interval '1 second');
-    RETURN;
+  ELSIF NOT lock_slice_guard() THEN
+    PERFORM put_off_slice(_slice, interval '1 second');
+  ELSE
+    EXECUTE format('TRUNCATE ONLY record_batches_%s', _slice.slice);
+    DELETE FROM batch_slices s WHERE s.slice = _slice.slice;
+    INSERT INTO batch_slices (slice) VALUES (_slice.slice);
   END IF;
-  EXECUTE format('TRUNCATE ONLY record_batches_%s', _slice.slice);
-  DELETE FROM batch_slices s WHERE s.slice = _slice.slice;
-  INSERT INTO batch_slices (slice) VALUES (_slice.slice);
 EXCEPTION WHEN lock_not_available THEN
   PERFORM put_off_slice(_slice, interval '5 seconds');
 END

@@ -52,7 +52,6 @@ BEGIN
   _slice.page := _end;
   IF _end = _pages THEN
     _slice.state := 'released';
-    _slice.witnesses := snapshot_holders();
   END IF;
   PERFORM store_slice(_slice);
 END

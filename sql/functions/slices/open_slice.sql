@@ -1,14 +1,16 @@
 -- open_slice: lets an empty slice take the place of the newest, if that is large enough.
 --
--- Arguments: _slice_bytes  as recycle_slices() has it.
+-- Arguments: _slice_bytes  as recycle_slices() has it;
+--            _force  ignore the share of the newest slice.
 -- Returns:   whether another slice is the newest now.
 -- Errors:    none.
--- Tables:    batch_slices (read, written), and as show_newest_slice().
+-- Tables:    batch_slices (read, written), and as lock_slice_guard() and show_newest_slice().
 --
 -- All slices get about the same size, whatever is written and however long it is kept: the newest grows until it
 -- has its share of all that there is. Appends that are under way keep the view locked; they are waited for, and
--- other appends wait meanwhile, up to the lock_timeout of recycle_slices().
-CREATE OR REPLACE FUNCTION pgcursus.open_slice(_slice_bytes bigint)
+-- other appends wait meanwhile, up to the lock_timeout of recycle_slices(). SQL sessions keep the view locked for
+-- longer, so they are drained first.
+CREATE OR REPLACE FUNCTION pgcursus.open_slice(_slice_bytes bigint, _force boolean DEFAULT false)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
@@ -19,15 +21,19 @@ DECLARE
   _next   int;
 BEGIN
   SELECT s.* INTO STRICT _newest FROM batch_slices s WHERE s.state = 'newest';
-  _newest.byte_count := pg_total_relation_size(format('record_batches_%s', _newest.slice)::regclass);
+  _newest.byte_count := slice_size(_newest.slice);
   IF _newest.slice <> _shown THEN
     _next := _shown;
   ELSIF _newest.byte_count >= _slice_bytes THEN
     SELECT min(s.slice) FILTER (WHERE s.state = 'empty') INTO _next
       FROM batch_slices s
-    HAVING _newest.byte_count * (count(*) - 1) >= sum(s.byte_count) + _newest.byte_count;
+    HAVING _force OR _newest.byte_count * (count(*) - 1) >= sum(s.byte_count) + _newest.byte_count;
   END IF;
   IF _next IS NULL THEN
+    RETURN false;
+  END IF;
+  -- Only if necessary: pg_dump holds the guard, but does not prevent replacing the view.
+  IF lock_holders('newest_batches') && lock_holders('batch_slice_guard') AND NOT lock_slice_guard() THEN
     RETURN false;
   END IF;
   _newest.state := 'closed';

@@ -19,14 +19,17 @@ DECLARE
 BEGIN
   IF date_bin('5 minutes', _next, _since) > greatest(_slice.due_at, _since) THEN
     RAISE WARNING '% (%) cannot be emptied before these transactions end: %', _table, pg_size_pretty(_slice.byte_count), (
-      SELECT string_agg(DISTINCT coalesce('pid ' || l.pid || ' (' || concat_ws(', ', a.usename, nullif(a.application_name, '')) || ')',
-                                          'a prepared one'), ', ')
-        FROM pg_locks l
-        LEFT JOIN pg_stat_activity a USING (pid)
-       WHERE l.pid IS DISTINCT FROM pg_backend_pid()
-         AND (l.virtualtransaction = ANY (_slice.witnesses)
-              OR l.relation = _table AND l.database = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database())));
+      SELECT string_agg(h.holder, ', ')
+        FROM (SELECT old_snapshots(_slice)
+               UNION
+              SELECT coalesce('pid ' || l.pid || ' (' || concat_ws(', ', a.usename, nullif(a.application_name, '')) || ')',
+                              'a prepared one')
+                FROM pg_locks l
+                LEFT JOIN pg_stat_activity a USING (pid)
+               WHERE l.virtualtransaction = ANY (lock_holders(_table) || lock_holders('batch_slice_guard'))) AS h (holder));
   END IF;
-  UPDATE batch_slices s SET (due_at, kept_since) = (_next, _since) WHERE s.slice = _slice.slice;
+  UPDATE batch_slices s
+     SET (due_at, kept_since, released_xid, released_at) = (_next, _since, _slice.released_xid, _slice.released_at)
+   WHERE s.slice = _slice.slice;
 END
 $$;

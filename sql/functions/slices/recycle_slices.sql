@@ -5,7 +5,7 @@
 --            the rest  as retain_logs() has them.
 -- Returns:   done  rows that went with their slice, or were moved out of one; more  whether to go on at once;
 --            records, bytes  what was in the rows that went.
--- Errors:    none.
+-- Errors:    disk_full, when releasing the disk reserve has not made enough room.
 -- Tables:    upkeep_passes, batch_slices (read, written), and as the functions it calls.
 --
 -- The life of a slice: empty, newest, closed. As time passes its records are given up. When few are needed and
@@ -15,6 +15,9 @@
 --
 -- Retention passes by whenever a slice has been closed, and not only as often as it is told to: however fast
 -- records come, there is never much more than is to be kept.
+--
+-- A step that fails on a full disk releases the disk reserve and is repeated; see free_disk_space(). A move that is too
+-- large for the reserve is postponed instead.
 CREATE OR REPLACE FUNCTION pgcursus.recycle_slices(
   _slice_bytes bigint, _retention_ms bigint, _hours bigint, _bytes bigint, _segment_bytes bigint, _roll_ms bigint,
   OUT done bigint, OUT more boolean, OUT records bigint, OUT bytes bigint)
@@ -23,7 +26,8 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 SET lock_timeout = '100ms'
 AS $$
 DECLARE
-  _slice batch_slices;
+  _slice         batch_slices;
+  _is_large_move boolean;
 BEGIN
   done := 0;
   records := 0;
@@ -34,35 +38,57 @@ BEGIN
     RETURN;
   END IF;
   PERFORM set_config('synchronous_commit', 'off', true);
-  IF open_slice(_slice_bytes) THEN
-    more := true;
-    RETURN;
-  END IF;
-
-  SELECT s.* INTO _slice
-    FROM batch_slices s
-   WHERE s.due_at <= clock_timestamp()
-   ORDER BY s.due_at
-   LIMIT 1;
-  IF NOT FOUND THEN
-    RETURN;
-  END IF;
-  IF _slice.state = 'closed' AND _slice.needed_bytes IS NULL THEN
-    SELECT r.* INTO done, more, records, bytes FROM retain_logs(_hours, _bytes, _segment_bytes, _roll_ms) r;
-    IF more THEN
+  BEGIN
+    IF open_slice(_slice_bytes) THEN
+      more := true;
       RETURN;
     END IF;
-  END IF;
-  CASE _slice.state
-  WHEN 'closed' THEN
-    PERFORM look_at_slice(_slice, 2 * _retention_ms * interval '1 millisecond');
-  WHEN 'leaving' THEN
-    done := move_batches(_slice);
-  WHEN 'spent' THEN
-    SELECT k.done, k.records, k.bytes INTO done, records, bytes FROM keep_of_slice(_slice) k;
-  WHEN 'released' THEN
-    PERFORM empty_slice(_slice);
-  END CASE;
-  more := true;
+
+    -- Moves come last, the smallest first: they need the disk space that the other steps free.
+    SELECT s.* INTO _slice
+      FROM batch_slices s
+     WHERE s.due_at <= clock_timestamp()
+     ORDER BY CASE WHEN s.state = 'leaving' THEN s.needed_bytes END NULLS FIRST, s.due_at
+     LIMIT 1;
+    IF NOT FOUND THEN
+      more := free_disk_space();
+      RETURN;
+    END IF;
+    IF _slice.state = 'closed' AND _slice.needed_bytes IS NULL THEN
+      SELECT r.* INTO done, more, records, bytes FROM retain_logs(_hours, _bytes, _segment_bytes, _roll_ms) r;
+      IF more THEN
+        RETURN;
+      END IF;
+    END IF;
+    _is_large_move := _slice.state = 'leaving' AND _slice.needed_bytes > disk_reserve_capacity();
+    CASE _slice.state
+    WHEN 'closed' THEN
+      PERFORM look_at_slice(_slice, 2 * _retention_ms * interval '1 millisecond');
+    WHEN 'leaving' THEN
+      IF _is_large_move AND to_regclass('disk_reserve') IS NULL THEN
+        RAISE disk_full USING MESSAGE = 'the disk reserve is too small';
+      END IF;
+      done := move_batches(_slice);
+    WHEN 'spent' THEN
+      SELECT k.done, k.records, k.bytes INTO done, records, bytes FROM keep_of_slice(_slice) k;
+    WHEN 'released' THEN
+      PERFORM empty_slice(_slice);
+    END CASE;
+    more := true;
+  EXCEPTION WHEN disk_full THEN
+    done := 0;
+    records := 0;
+    bytes := 0;
+    more := CASE WHEN _is_large_move THEN false ELSE release_disk_reserve() END;
+    IF more THEN
+      RETURN;
+    ELSIF _slice.state IS DISTINCT FROM 'leaving' THEN
+      RAISE;
+    END IF;
+    RAISE WARNING 'could not move the retained records out of table "record_batches_%": %', _slice.slice, SQLERRM;
+    UPDATE batch_slices s
+       SET (state, due_at, log_id, partition) = ('closed', clock_timestamp() + interval '1 minute', 0, -1)
+     WHERE s.slice = _slice.slice;
+  END;
 END
 $$;

@@ -13,7 +13,7 @@ AS $$
               ELSE greatest(0, max(n.byte_count) - (sum(s.byte_count) + max(n.byte_count)) / count(*))::bigint
          END
     FROM batch_slices s
-   CROSS JOIN (SELECT pg_total_relation_size(format('record_batches_%s', w.slice)::regclass) AS byte_count
+   CROSS JOIN (SELECT slice_size(w.slice) AS byte_count
                  FROM batch_slices w
                 WHERE w.state = 'newest') n
 $$;

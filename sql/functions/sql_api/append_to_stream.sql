@@ -17,6 +17,7 @@ DECLARE
   _bytes     int;
   _result    append_events_result;
 BEGIN
+  PERFORM FROM batch_slice_guard;
   _topic := writable_topic(_topic_name, NULL);
   IF NOT _topic.event_sourcing THEN
     RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',

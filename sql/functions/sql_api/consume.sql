@@ -21,7 +21,7 @@
 -- What is returned counts as consumed, whatever the statement does with it: it belongs into FROM, without a LIMIT.
 --
 -- Members, who join by the protocol, and workers exclude each other: nobody joins until all workers' transactions have
--- ended, then the workers are refused until the last member has left. Workers never wait. While the group is being
+-- ended, then the workers are refused until the last member has left. Workers never wait for each other. While the group is being
 -- registered or changed by somebody else they get nothing.
 CREATE OR REPLACE FUNCTION pgcursus.consume(
   "group" text, topic text, max_records int DEFAULT 100, max_bytes bigint DEFAULT 16777216)

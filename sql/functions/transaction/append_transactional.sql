@@ -168,6 +168,9 @@ BEGIN
     RETURN ROW(_status, NULL, NULL, 0, NULL, _current, _expected)::append_result;
   END IF;
 
+  IF to_regclass('pgcursus.disk_reserve') IS NULL THEN
+    PERFORM fail_disk_full();
+  END IF;
   IF _known.end_offset < _known.earliest_offset THEN
     PERFORM fail_below_log_start(_log_id, _partition, _known.end_offset, _known.earliest_offset);
   END IF;

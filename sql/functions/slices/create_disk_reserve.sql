@@ -1,0 +1,27 @@
+-- create_disk_reserve: creates disk_reserve, or replaces it with one of another size.
+--
+-- Arguments: _bytes  its size.
+-- Returns:   false when the disk has no room for it or the old one is locked; nothing is changed then.
+-- Errors:    none.
+-- Tables:    disk_reserve (created).
+--
+-- The reserve is disk space that housekeeping can release (free_disk_space()). It is a materialized view because
+-- pg_dump and logical replication do not copy its contents, and because dropping it needs no free space, which TRUNCATE
+-- does. The fill factor gives each short row a page of its own, so it writes little WAL.
+CREATE OR REPLACE FUNCTION pgcursus.create_disk_reserve(_bytes bigint)
+RETURNS boolean
+LANGUAGE plpgsql VOLATILE
+SET search_path = pgcursus, pg_catalog, pg_temp
+SET default_tablespace = ''
+AS $$
+BEGIN
+  IF to_regclass('disk_reserve') IS NOT NULL THEN
+    DROP MATERIALIZED VIEW disk_reserve;
+  END IF;
+  EXECUTE format('CREATE MATERIALIZED VIEW disk_reserve WITH (fillfactor = 10, autovacuum_enabled = off) AS'
+                 ' SELECT %L::char(420) AS filler FROM generate_series(1, %s)', '', _bytes / 8192);
+  RETURN true;
+EXCEPTION WHEN disk_full OR lock_not_available THEN
+  RETURN false;
+END
+$$;

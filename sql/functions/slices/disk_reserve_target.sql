@@ -1,0 +1,13 @@
+-- disk_reserve_target: the size that disk_reserve should have.
+--
+-- Arguments: none.
+-- Returns:   bytes: a sixteenth of the largest slice, rounded down to a power of two, from 2 MiB to 64 MiB.
+-- Errors:    none.
+-- Tables:    batch_slices (read).
+CREATE OR REPLACE FUNCTION pgcursus.disk_reserve_target()
+RETURNS bigint
+LANGUAGE sql VOLATILE
+AS $$
+  SELECT 1::bigint << least(26, floor(log(2, greatest(2097152, max(pgcursus.slice_size(s.slice)) / 16)))::int)
+    FROM pgcursus.batch_slices s
+$$;

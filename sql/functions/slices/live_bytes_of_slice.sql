@@ -1,0 +1,49 @@
+-- live_bytes_of_slice: the space needed to move the retained records out of a slice.
+--
+-- Arguments: _slice  its number;
+--            _limit  stop counting above this.
+-- Returns:   bytes, approximately; NULL when they exceed _limit.
+-- Errors:    none.
+-- Tables:    the slice (read), and as partitions_of_slice().
+--
+-- Unlike look_at_slice() it counts rows, so it does not depend on retention having measured them.
+CREATE OR REPLACE FUNCTION pgcursus.live_bytes_of_slice(_slice int, _limit bigint)
+RETURNS bigint
+LANGUAGE plpgsql VOLATILE
+SET search_path = pgcursus, pg_catalog, pg_temp
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+AS $$
+DECLARE
+  _row_overhead CONSTANT int := 160;  -- fixed columns and index entries
+  _log_id    bigint := 0::bigint;
+  _partition int := -1;
+  _place     record;
+  _bytes     bigint;
+  _total     bigint := 0::bigint;
+BEGIN
+  LOOP
+    FOR _place IN SELECT p.* FROM partitions_of_slice(_slice, _log_id, _partition) p LOOP
+      _log_id := _place.log_id;
+      _partition := _place.partition;
+      CONTINUE WHEN _place.needed_bytes = 0;
+      EXECUTE format($sql$
+        SELECT coalesce(sum(r.bytes), 0)
+          FROM (SELECT $4::bigint + pg_column_size(b.payloads) + coalesce(pg_column_size(b.keys), 0)
+                       + coalesce(pg_column_size(b.timestamps), 0) + coalesce(pg_column_size(b.headers), 0)
+                       + coalesce(pg_column_size(b.metadata), 0) AS bytes
+                  FROM %I b
+                 WHERE b.log_id = $1 AND b.partition = $2 AND b.base_offset >= $3
+                 LIMIT $5) r$sql$, format('record_batches_%s', _slice))
+        INTO _bytes
+        USING _log_id, _partition, _place.earliest, _row_overhead, _limit / _row_overhead + 1;
+      _total := _total + _bytes;
+      IF _total > _limit THEN
+        RETURN NULL;
+      END IF;
+    END LOOP;
+    EXIT WHEN NOT FOUND;
+  END LOOP;
+  RETURN _total;
+END
+$$;

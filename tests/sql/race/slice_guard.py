@@ -1,0 +1,75 @@
+#!/usr/bin/env python3
+"""Slices are closed and truncated beside SQL transactions that overlap without a gap, and brokers append meanwhile."""
+
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+from sessions import Session, append, create_topic, equal, finish, ok, psql, wait_until_blocked
+
+# {} is the number of the worker, which is also its partition.
+WORK = {
+    "consume": "SELECT count(*) FROM consume('consumers', 'jobs', 1)",
+    "take": "SELECT count(*) FROM take('takers', 'jobs', 1)",
+    "read": "SELECT count(*) FROM read('jobs', 0)",
+    "read_stream": "SELECT count(*) FROM read_stream('events', 'k')",
+    "publish_now": "SELECT publish_now('jobs', 'k', 'x', {})",
+    "publish_batch_now": "SELECT count(*) FROM publish_batch_now('jobs', '{{k}}'::text[], '{{x}}'::text[], {})",
+    "view_records": "SELECT count(*) FROM records",
+    "view_partitions": "SELECT max(end_offset) FROM partitions",
+    "view_group_lag": "SELECT max(lag) FROM group_lag",
+}
+ROTATE = "SET lock_timeout = '100ms'; SELECT open_slice(0, true)"
+TRUNCATE = ("SELECT FROM batch_slices s, empty_slice(s) WHERE s.slice = 8;"
+            " SELECT state = 'empty' FROM batch_slices WHERE slice = 8")
+RELEASE = "UPDATE batch_slices SET (state, released_xid, released_at) = ('released', 0, '-infinity') WHERE slice = 8"
+
+psql(create_topic("jobs", "_partitions => 2"))
+psql(create_topic("events", "_partitions => 1; _event_sourcing => true"))
+psql(create_topic("other", "_partitions => 1"))
+psql("SELECT FROM pgcursus.consume('consumers', 'jobs', 0); SELECT FROM pgcursus.take('takers', 'jobs', 1)")
+
+
+def succeeds_beside_workers(step, work, name):
+    """One of the two workers is in a transaction at all times."""
+    first.run("BEGIN; " + work.format(0))
+    refused = janitor.run(step)
+    second.run("BEGIN; " + work.format(1))
+    first.run("COMMIT")
+    janitor.send(step)
+    wait_until_blocked(broker, janitor)
+    first.send("BEGIN; " + work.format(0))
+    wait_until_blocked(broker, first)
+    appended = broker.run(append("other", "x"))
+    second.run("COMMIT")
+    outcome = (refused, appended[:2], janitor.answer(), first.answer().isdigit())
+    equal(outcome, ("f", "0|", "t", True), name)
+    first.run("COMMIT")
+
+
+with Session() as first, Session() as second, Session() as janitor, Session() as broker:
+    for kind, work in WORK.items():
+        janitor.run(RELEASE)
+        succeeds_beside_workers(TRUNCATE, work, f"a_slice_is_truncated_beside_{kind}")
+    for kind in "consume", "read", "publish_now", "view_partitions":
+        succeeds_beside_workers(ROTATE, WORK[kind], f"the_newest_slice_is_closed_beside_{kind}")
+
+    first.run("BEGIN; " + WORK["read"])
+    janitor.run(RELEASE)
+    equal([janitor.run(TRUNCATE) for _ in range(3)], ["f"] * 3, "a_long_transaction_keeps_the_slice")
+    equal(janitor.run("SELECT count(guard_timed_out_at) FROM upkeep_passes"), "0", "but_no_worker_is_queued_behind_it")
+    first.run("COMMIT")
+
+    first.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
+    # As after a restore from a server that had run more transactions, and whose clock was ahead.
+    janitor.run("UPDATE batch_slices SET (released_xid, released_at) = (1e12, 'infinity') WHERE slice = 8")
+    second.run("BEGIN; SELECT pg_current_xact_id()")  # this becomes the xmin of later snapshots
+    equal(janitor.run(TRUNCATE), "f", "an_old_snapshot_keeps_the_slice")
+    # If the transaction of another test ends in between, the new snapshot looks imported; hence the repetition.
+    for _ in range(50):
+        first.run("COMMIT; BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
+        if (answer := janitor.run(TRUNCATE)) == "t":
+            break
+    equal(answer, "t", "neither_a_restored_transaction_id_nor_a_later_snapshot_keeps_it")
+    ok(first.run(WORK["read"]).isdigit(), "the_later_snapshot_is_not_too_old")
+finish()
