@@ -1,0 +1,475 @@
+"""A model-based test of the storage SQL: random operations run against PostgreSQL and against an in-memory log.
+
+The model does not know about rows, segments or slices. Where housekeeping has a choice (how far retention advances,
+which superseded records compaction removes), the model checks that the result is permitted and then adopts it.
+
+    STORAGE_MODEL_SECONDS=600 python3 -m pytest tests/fault/test_storage_model.py     a longer run; the default is 25
+    STORAGE_MODEL_SEED=123                                                            repeats the choices of a run
+    STORAGE_MODEL_SHRINK=1                                                            shortens a failing sequence
+"""
+
+import collections
+import dataclasses
+import datetime
+import itertools
+import os
+import pathlib
+import random
+import subprocess
+import sys
+import tempfile
+import time
+
+import hypothesis
+import psycopg
+import pytest
+from hypothesis import stateful
+from hypothesis import strategies as st
+from psycopg.rows import namedtuple_row
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "e2e"))
+
+import harness
+
+SECONDS = float(os.environ.get("STORAGE_MODEL_SECONDS", 25))
+SEED = int(os.environ.get("STORAGE_MODEL_SEED", random.randrange(1 << 31)))
+SHRINKS = bool(os.environ.get("STORAGE_MODEL_SHRINK"))
+
+EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
+MILLISECOND = datetime.timedelta(milliseconds=1)
+HUGE = 1 << 40
+# name: cleanup policy, and whether the broker's retention limits apply
+TOPICS = {"kept": ("delete", False), "expiring": ("delete", True), "compacted": ("compact", False)}
+PARTITIONS = [("kept", 0), ("expiring", 0), ("expiring", 1), ("compacted", 0)]
+APPENDED, DUPLICATE, STALE_EPOCH, GAP = 0, 1, 5, 6
+
+# The arguments that append() and append_in_transaction() share.
+APPEND_ARGUMENTS = """
+    _log_id => %(log_id)s, _revision => NULL, _partition => %(partition)s, _record_count => %(count)s,
+    _byte_count => pgcursus.byte_count_of(%(payloads)s::bytea[], %(keys)s::bytea[]), _idempotent => %(producer)s::text IS NOT NULL,
+    _require_isr => false, _min_insync => 1, _strict => false, _producer_id => %(producer)s, _producer_epoch => %(epoch)s,
+    _first_sequence => %(first)s, _last_sequence => %(first)s::bigint + %(count)s - 1, _payloads => %(payloads)s,
+    _keys => %(keys)s, _timestamps => %(timestamps)s::bigint[], _sequences => NULL, _producer_ids => NULL,
+    _producer_epochs => NULL, _event_types => NULL, _schema_versions => NULL, _aggregate_versions => NULL, _metadata => NULL,
+    _event_ids => NULL, _payload_digests => NULL, _headers => NULL, _max_timestamp => NULL, _whole => %(whole)s"""
+
+
+# ---- the model ------------------------------------------------------------------------------------
+
+
+@dataclasses.dataclass
+class Transaction:
+    state: str = "open"
+    logs: list = dataclasses.field(default_factory=list)
+
+
+@dataclasses.dataclass
+class Record:
+    offset: int
+    key: bytes = None
+    payload: bytes = None
+    timestamp: datetime.datetime = None
+    appended_at: datetime.datetime = None
+    transaction: Transaction = None
+    is_marker: bool = False
+
+    @property
+    def state(self):
+        return self.transaction and self.transaction.state
+
+    @property
+    def is_committed(self):
+        return not self.is_marker and self.state in (None, "committed")
+
+
+@dataclasses.dataclass
+class Producer:
+    """An idempotent producer in one partition."""
+
+    epoch: int = 0
+    next_sequence: int = 1
+    batches: list = dataclasses.field(default_factory=list)  # of this epoch: (arguments, offsets)
+
+
+class Log:
+    """One partition."""
+
+    def __init__(self, topic, partition, log_id, start=0):
+        self.topic, self.partition, self.log_id = topic, partition, log_id
+        self.earliest = self.end = start
+        self.records = []
+        self.producers = collections.defaultdict(Producer)
+
+    def __repr__(self):
+        return f"{self.topic}-{self.partition}"
+
+    @property
+    def stable(self):
+        return min((r.offset for r in self.records if r.state == "open"), default=self.end)
+
+    def add(self, **fields):
+        self.records.append(Record(self.end, **fields))
+        self.end += 1
+
+    def trim(self, offset):
+        self.earliest = max(self.earliest, offset)
+        self.records = [r for r in self.records if r.offset >= offset]
+
+    def compact(self, remaining):
+        """Adopts the offsets that compaction has left, if every removal is permitted."""
+        for record in self.records:
+            if record.offset in remaining:
+                continue
+            assert record.key is not None and record.offset < self.stable, f"{self}: compaction removed {record}"
+            versions = [r for r in self.records if r.key == record.key and r.is_committed and r.offset < self.stable]
+            if record.is_committed and record is versions[-1]:
+                assert record.payload is None, f"{self}: compaction removed the latest value {record}"
+                assert not remaining & {r.offset for r in versions}, f"{self}: a value outlived its tombstone {record}"
+        self.records = [r for r in self.records if r.offset in remaining]
+
+
+# ---- the operations -------------------------------------------------------------------------------
+
+# No choice depends on the state, which depends on timing: a step of housekeeping ends after some milliseconds.
+logs = st.sampled_from(PARTITIONS)
+choices = st.integers(0, 63)
+segment_sizes = st.sampled_from([30, 1, HUGE])
+batches = st.lists(st.tuples(st.sampled_from([b"a", None, b"b", b""]),  # key
+                             st.sampled_from([1, 1, 1, 20, 5000, None]),  # size of the payload; None: a tombstone
+                             st.one_of(st.none(), st.integers(1, 50))),  # timestamp
+                   min_size=1, max_size=3)
+
+
+class Storage(stateful.RuleBasedStateMachine):
+    connection = None
+    has_failed = False
+    counts = collections.Counter()
+
+    def rows(self, query, *arguments, **named):
+        cursor = self.connection.execute(query, named or arguments or None)
+        return cursor.fetchall() if cursor.description else None
+
+    def row(self, query, *arguments, **named):
+        [row] = self.rows(query, *arguments, **named)
+        return row
+
+    def run_to_end(self, call, *arguments):
+        for _ in range(1000):
+            if not self.row(f"SELECT more FROM {call}", *arguments).more:
+                return
+        raise AssertionError(f"{call} does not come to an end")
+
+    @stateful.initialize(start=st.sampled_from([0, 65530]), deletes_rows=st.booleans(), slices=st.sampled_from([2, 0, 3]),
+                         batch=batches)
+    def create_topics(self, start, deletes_rows, slices, batch):
+        """`start` is near a boundary of peak_timestamp. With `deletes_rows`, retention deletes rows until a slice is closed."""
+        self.logs, self.sessions, self.transactions, self.serial, self.changed = {}, {}, {}, 0, []
+        self.rows("TRUNCATE record_batches")
+        self.rows("UPDATE batch_slices SET opened_at = now() - %s * interval '2 days' WHERE state = 'newest'", int(deletes_rows))
+        for topic, (policy, expires) in TOPICS.items():
+            partitions = [p for t, p in PARTITIONS if t == topic]
+            log_id = self.row("SELECT log_id FROM pg_temp.create_topic(%s, %s, _cleanup_policy => %s, _retention_hours => %s,"
+                              " _retention_bytes => %s)", topic, len(partitions), policy,
+                              None if expires else 1000, None if expires else HUGE).log_id
+            self.logs.update({(topic, p): Log(topic, p, log_id, start) for p in partitions})
+        self.rows("UPDATE topic_definitions SET delete_retention_ms = 0")
+        self.rows("UPDATE partition_states SET (earliest_offset, end_offset) = (%s, %s)", start, start)
+        for _ in range(slices):
+            self.append_everywhere_and_rotate(batch)
+
+    def teardown(self):
+        Storage.has_failed |= isinstance(sys.exc_info()[1], (AssertionError, psycopg.Error))
+        self.connection.rollback()
+
+    # -- appends
+
+    def batch_arguments(self, log, batch, producer=None, epoch=None, first=None, whole=False):
+        payloads = []
+        for _, size, _ in batch:
+            self.serial += 1
+            payloads.append(None if size is None else str(self.serial).encode().ljust(size, b"."))
+        keys, timestamps = [key for key, _, _ in batch], [timestamp for _, _, timestamp in batch]
+        return dict(log_id=log.log_id, partition=log.partition, count=len(batch), payloads=payloads,
+                    keys=keys if set(keys) != {None} else None, timestamps=timestamps if any(timestamps) else None,
+                    producer=producer, epoch=epoch, first=first, whole=whole)
+
+    def send(self, arguments):
+        if "transactional_id" in arguments:
+            return self.row(f"SELECT * FROM append_in_transaction(%(transactional_id)s, true, {APPEND_ARGUMENTS})", **arguments)
+        return self.row(f"SELECT * FROM append({APPEND_ARGUMENTS})", **arguments)
+
+    def store(self, log, arguments, transaction=None):
+        result, count = self.send(arguments), arguments["count"]
+        offsets = range(log.end, log.end + count)
+        assert (result.status, result.base_offset, result.last_offset) == (APPENDED, offsets[0], offsets[-1])
+        for payload, key, timestamp in zip(arguments["payloads"], arguments["keys"] or [None] * count,
+                                           arguments["timestamps"] or [None] * count):
+            log.add(key=key, payload=payload, appended_at=result.appended_at, transaction=transaction,
+                    timestamp=EPOCH + timestamp * MILLISECOND if timestamp else result.appended_at)
+        if arguments["producer"]:
+            producer = log.producers[arguments["producer"]]
+            producer.next_sequence += count
+            producer.batches.append((arguments, offsets))
+        self.changed = [log]
+
+    @stateful.rule(name=logs, several=st.lists(batches, min_size=1, max_size=3))
+    def append(self, name, several):
+        for batch in several:
+            self.store(self.logs[name], self.batch_arguments(self.logs[name], batch))
+
+    @stateful.rule(batch=batches)
+    def append_everywhere_and_rotate(self, batch):
+        """Spreads every partition over several slices, which single operations would rarely do."""
+        for log in list(self.logs.values()) * 2:
+            self.store(log, self.batch_arguments(log, batch))
+        self.rotate()
+
+    @stateful.rule(name=logs, several=st.lists(batches, min_size=1, max_size=3), whole=st.booleans(),
+                   new_epoch=st.sampled_from([False, False, False, True]))
+    def append_idempotent(self, name, several, whole, new_epoch):
+        """Kafka's producers send `whole` batches; those of CRS2 are deduplicated record by record."""
+        log, producer_id = self.logs[name], "producer 1" if whole else "billing"
+        if new_epoch:
+            log.producers[producer_id] = Producer(log.producers[producer_id].epoch + 1)
+        producer = log.producers[producer_id]
+        for batch in several:
+            self.store(log, self.batch_arguments(log, batch, producer_id, producer.epoch, producer.next_sequence, whole))
+
+    @stateful.rule(name=logs, batch=batches, transactional_id=st.sampled_from(["x", "y"]))
+    def append_transactional(self, name, batch, transactional_id):
+        if transactional_id not in self.sessions:
+            session = self.row("SELECT * FROM begin_session(%s, NULL, NULL, 600000, 100, 200)", transactional_id)
+            self.sessions[transactional_id] = session.producer_id, session.producer_epoch
+        log, (producer_id, epoch) = self.logs[name], self.sessions[transactional_id]
+        transaction = self.transactions.setdefault(transactional_id, Transaction())
+        arguments = self.batch_arguments(log, batch, producer_id, epoch, log.producers[producer_id].next_sequence, True)
+        self.store(log, dict(arguments, transactional_id=transactional_id), transaction)
+        if log not in transaction.logs:
+            transaction.logs.append(log)
+
+    @stateful.rule(commits=st.booleans(), choice=choices)
+    def end_transaction(self, commits, choice):
+        if not self.transactions:
+            return
+        transactional_id = sorted(self.transactions)[choice % len(self.transactions)]
+        producer_id, epoch = self.sessions[transactional_id]
+        self.run_to_end("end_session_transaction(%s, %s, %s, %s, NULL, 200)", transactional_id, int(producer_id), epoch, commits)
+        transaction = self.transactions.pop(transactional_id)
+        transaction.state = "committed" if commits else "aborted"
+        for log in transaction.logs:
+            log.add(transaction=transaction, is_marker=True)
+        self.changed = transaction.logs
+
+    # -- housekeeping
+
+    @stateful.rule()
+    def rotate(self):
+        self.counts["rotations"] += self.row("SELECT open_slice(0, _force => true)").open_slice
+        self.changed = list(self.logs.values())
+
+    @stateful.rule(choice=choices, steps=st.sampled_from([8, 1, 2, 8]), moves=st.sampled_from([True, True, False]), segment_bytes=segment_sizes)
+    def recycle(self, choice, steps, moves, segment_bytes):
+        """Steps of one slice. With `moves` its records move out even if they are many."""
+        slices = self.rows("SELECT slice, state FROM batch_slices WHERE due_at < 'infinity' ORDER BY opened_at DESC")
+        if not slices:
+            return
+        number, state = slices[choice % len(slices)]
+        if moves and state == "closed":
+            self.run_to_end("retain_logs(168, -1, %s, %s)", segment_bytes, HUGE)  # only measured rows are merged
+            self.rows("UPDATE batch_slices SET (state, needed_bytes, looked_bytes, log_id, partition) = ('leaving', 1, 0, 0, -1)"
+                      " WHERE slice = %s", number)
+        for _ in range(steps):
+            self.rows("UPDATE batch_slices SET due_at = CASE slice WHEN %s THEN '-infinity' ELSE now() + '1 day' END"
+                      " WHERE due_at < 'infinity'", number)
+            self.rows("SELECT FROM recycle_slices(%s, %s, 168, -1, %s, %s)", HUGE, HUGE >> 10, segment_bytes, HUGE)
+            if self.row("SELECT state FROM batch_slices WHERE slice = %s", number).state == "empty":
+                self.counts["truncations"] += 1
+                break
+        self.counts["merges"] += self.row("SELECT count(*) > 0 AS any FROM record_batches WHERE append_delays IS NOT NULL").any
+        self.changed = list(self.logs.values())
+
+    @stateful.rule(name=logs, choice=st.one_of(st.none(), choices))
+    def delete_records(self, name, choice):
+        log = self.logs[name]
+        offset = -1 if choice is None else log.earliest + choice % (log.end - log.earliest + 2)
+        result = self.row("SELECT * FROM trim_partitions(ARRAY[%s::bigint], ARRAY[%s::int], ARRAY[%s::bigint])",
+                          log.log_id, log.partition, offset)
+        assert result.is_beyond == (offset > log.end)
+        if not result.is_beyond:
+            log.trim(min(log.end if offset < 0 else offset, log.stable))
+        assert result.earliest_offset == log.earliest
+        self.changed = [log]
+
+    @stateful.rule(limit=st.sampled_from(["time", "none", "size"]), segment_bytes=segment_sizes)
+    def retain(self, limit, segment_bytes):
+        hours, size, roll_ms = {"none": (168, -1, HUGE), "time": (0, -1, 0), "size": (168, 40, HUGE)}[limit]
+        self.run_to_end("retain_logs(%s, %s, %s, %s)", hours, size, segment_bytes, roll_ms)
+        for log in self.logs.values():
+            if limit != "none" and TOPICS[log.topic][1]:
+                earliest = self.row("SELECT earliest_offset FROM partition_tail(%s, %s)", log.log_id, log.partition)[0]
+                assert log.earliest <= earliest <= log.stable, f"{log}: retention moved the start to {earliest}"
+                self.counts["expired"] += earliest - log.earliest
+                log.trim(earliest)
+        self.changed = list(self.logs.values())
+
+    @stateful.rule(segment_bytes=segment_sizes, roll_ms=st.sampled_from([0, HUGE]))
+    def compact(self, segment_bytes, roll_ms):
+        self.run_to_end("compact_logs(0, %s, %s)", segment_bytes, roll_ms)
+        log = self.logs["compacted", 0]
+        remaining = {r.offset for r in self.read(log, 0, "read_uncommitted")}
+        self.counts["compacted"] += len(log.records) - len(remaining)
+        log.compact(remaining)
+        self.changed = list(self.logs.values())
+
+    @stateful.rule()
+    def clean_transactions(self):
+        self.rows("UPDATE transaction_states SET begun_at = begun_at - interval '2 minutes' WHERE state <> 'open'")
+        self.run_to_end("clean_transactions()")
+        self.changed = list(self.logs.values())
+
+    @stateful.rule(topic=st.sampled_from(list(TOPICS)))
+    def truncate_topic(self, topic):
+        if any(log.topic == topic for transaction in self.transactions.values() for log in transaction.logs):
+            return
+        log_id = self.row("SELECT t.log_id FROM topic_definition(%s) d, truncate_topic(d.topic, d.revision) t", topic).log_id
+        self.run_to_end("remove_old_logs()")
+        self.logs.update({(t, p): Log(t, p, log_id) for t, p in PARTITIONS if t == topic})
+        self.changed = list(self.logs.values())
+
+    # -- what must hold after every operation
+
+    @stateful.invariant()
+    def database_agrees_with_the_model(self):
+        self.counts["operations"] += 1
+        for log in self.changed:
+            self.serial += 1
+            chooser = random.Random(self.serial)
+            self.check_reads(log, chooser)
+            self.check_fetches(log, chooser)
+            self.check_times(log, chooser)
+            self.check_producers(log, chooser)
+        self.changed = []
+
+    def read(self, log, offset, isolation):
+        return self.rows('SELECT "offset", key, payload, "timestamp", appended_at, transaction_state, is_control'
+                         " FROM read(%s, %s, %s, 100000, %s)", log.topic, log.partition, offset, isolation)
+
+    def check_reads(self, log, chooser):
+        found = self.read(log, 0, "read_uncommitted")
+        assert [(r.offset, r.transaction_state, r.is_control) for r in found] == [
+            (r.offset, r.state, r.is_marker) for r in log.records], log
+        for row, record in zip(found, log.records):
+            if record.is_marker:
+                record.appended_at = record.appended_at or row.appended_at
+                assert row.appended_at == record.appended_at, log
+            else:
+                assert row[1:5] == (record.key, record.payload, record.timestamp, record.appended_at), log
+        start, stable = chooser.randint(log.earliest, log.end), log.stable
+        assert [r.offset for r in self.read(log, start, "read_committed")] == [
+            r.offset for r in log.records if r.is_committed and start <= r.offset < stable], (log, start)
+
+    def check_fetches(self, log, chooser):
+        """Fetches from some offset to the end, as a broker does."""
+        start = position = chooser.randint(log.earliest, log.end)
+        found, max_records = [], chooser.choice([5, 1000])
+        while True:
+            rows = self.rows("SELECT earliest_offset, end_offset, stable_offset, base_offset, last_offset, offset_deltas, kind,"
+                             " payloads, transaction_state FROM fetch_batches(%s, %s, %s, %s, 100000)",
+                             log.log_id, log.partition, position, max_records)
+            assert rows[0][:3] == (log.earliest, log.end, log.stable), log
+            if rows[0].base_offset is None:
+                break
+            found += [(offset, None if row.kind else payload, row.transaction_state)
+                      for row in rows for n, payload in enumerate(row.payloads)
+                      if (offset := row.base_offset + (row.offset_deltas[n] if row.offset_deltas else n)) >= position]
+            position = rows[-1].last_offset + 1
+        assert found == [(r.offset, r.payload, r.state) for r in log.records if r.offset >= start], (log, start)
+
+    def check_times(self, log, chooser):
+        data = [r for r in log.records if not r.is_marker]
+        timestamp = chooser.choice([EPOCH + chooser.randint(0, 51) * MILLISECOND] + [r.timestamp for r in data[-3:]])
+        appended_at = chooser.choice([EPOCH] + [r.appended_at for r in log.records])
+        found = self.row("SELECT offset_at_time(%(log)s, %(n)s, %(timestamp)s), offset_at(%(topic)s, %(n)s, %(appended_at)s),"
+                         " offset_of_latest_time(%(log)s, %(n)s)",
+                         log=log.log_id, n=log.partition, topic=log.topic, timestamp=timestamp, appended_at=appended_at)
+        assert found.offset_at_time == next((r.offset for r in data if r.timestamp >= timestamp), None), (log, timestamp)
+        # The offset may be one that compaction has removed; reading from there gives the same records.
+        assert log.earliest <= found.offset_at <= log.end, log
+        assert [r for r in log.records if r.offset >= found.offset_at] == [
+            r for r in log.records if r.appended_at >= appended_at], (log, appended_at)
+        latest = {r.offset: (r.timestamp - EPOCH) // MILLISECOND for r in data}
+        assert latest.get(found.offset_of_latest_time) == max(latest.values(), default=None), log
+
+    def check_producers(self, log, chooser):
+        """Sends a retry, a gap or an old epoch. None may append, whatever has been removed."""
+        producers = [p for p in log.producers.values() if p.batches and "transactional_id" not in p.batches[0][0]]
+        if not producers:
+            return
+        producer = chooser.choice(producers)
+        arguments, offsets = producer.batches[-1]
+        result = self.send(arguments)
+        assert (result.status, result.last_offset) == (DUPLICATE, offsets[-1]), (log, arguments)
+        kind = chooser.choice(["retry", "gap", "epoch"])
+        if kind == "gap":
+            assert self.send(dict(arguments, first=producer.next_sequence + 1)).status == GAP, log
+        elif kind == "epoch" and producer.epoch > 0:
+            assert self.send(dict(arguments, epoch=producer.epoch - 1, first=1)).status == STALE_EPOCH, log
+        else:
+            arguments, offsets = chooser.choice(producer.batches)
+            result = self.send(arguments)
+            assert result.status != APPENDED, (log, arguments)
+            if set(offsets) <= {r.offset for r in log.records}:
+                assert (result.status, result.last_offset) == (DUPLICATE, offsets[-1]), (log, arguments)
+
+
+# ---- the test -------------------------------------------------------------------------------------
+
+
+class Cluster(harness.Cluster):
+    settings = ("--conf", "fsync=off", "--conf", "autovacuum=off", "--conf", "jit=off")
+
+
+@pytest.fixture
+def connection():
+    with tempfile.TemporaryDirectory(prefix="model-pgcursus-") as directory:
+        os.chmod(directory, 0o755)
+        cluster = Cluster(pathlib.Path(directory) / "postgres")
+        try:
+            subprocess.run([harness.BUILD / "pgcursusd", "migrate", "--database", cluster.dsn], check=True, capture_output=True)
+            with psycopg.connect(cluster.dsn, row_factory=namedtuple_row) as opened:
+                opened.execute((harness.ROOT / "tests" / "sql" / "helpers.sql").read_text())
+                opened.commit()
+                yield opened
+        finally:
+            cluster.crash()
+
+
+class TimeIsUp(BaseException):
+    """Not an Exception, which Hypothesis would report as a failure."""
+
+
+def test_storage_behaves_like_an_in_memory_log(connection):
+    Storage.connection = connection
+    phases = [hypothesis.Phase.generate] + [hypothesis.Phase.shrink] * SHRINKS
+    settings = hypothesis.settings(max_examples=100, stateful_step_count=50, deadline=None, database=None, phases=phases,
+                                   suppress_health_check=list(hypothesis.HealthCheck), report_multiple_bugs=False)
+    deadline = time.monotonic() + SECONDS
+
+    def next_machine():
+        # On a slow machine the test runs longer, until it has done some work and every kind of removal has happened.
+        if time.monotonic() > deadline and not Storage.has_failed:
+            if Storage.counts["operations"] >= 500 and all(
+                    Storage.counts[kind] for kind in ("truncations", "merges", "expired", "compacted")):
+                raise TimeIsUp
+            if time.monotonic() > deadline + 300:
+                pytest.exit(f"the operations had too little effect: {Storage.counts}", 1)
+        return Storage()
+
+    try:
+        for seed in itertools.count(SEED):
+            print(f"STORAGE_MODEL_SEED={seed}")
+            stateful.run_state_machine_as_test(hypothesis.seed(seed)(next_machine), settings=settings)
+    except (TimeIsUp, hypothesis.errors.Flaky) as error:  # Hypothesis may call the interrupted example inconsistent
+        if not isinstance(error, TimeIsUp) and not isinstance(error.__context__, TimeIsUp):
+            raise
+    print(dict(Storage.counts))
