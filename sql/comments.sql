@@ -19,6 +19,7 @@
 -- table kv_upkeep: how far the upkeep of each bucket has come.
 -- table latest_keys: for compaction, the newest record of each key.
 -- table latest_producers: for compaction, the newest record of each producer.
+-- table log_removals: the number of topic deletions and truncations; see check_log_not_removed().
 -- table log_segments: stretches of partitions that retention and compaction work on.
 -- table log_upkeep: how far the upkeep of each partition has come.
 -- table member_beats: the latest heartbeat of each member of a group.
@@ -74,6 +75,7 @@
 -- sequence commit_barrier: written by transactions that must wait for the standby; see force_synchronous_commit().
 -- sequence drainer_rests: whether the node that moves staged records wants to be told of them.
 -- sequence group_ids: numbers of groups, a new one each time that a name is registered.
+-- sequence latest_log_removal: the total of log_removals, visible from any snapshot.
 -- sequence log_ids: numbers of logs; a topic gets a new one when it is truncated.
 --
 -- table newest_batches: the slice that records are appended to.
@@ -86,6 +88,7 @@
 -- type append_result: what append() says.
 -- type commit_fence: under what an offset is committed, or why it is not.
 -- type commit_result: what commit_offsets() says.
+-- type drain_result: the outcome of moving staged records of one partition into the log.
 -- type kv_change: what change_bucket() says.
 -- type log_record: a record, as read() and consume() return it and handlers of project() take it.
 -- type member_assignment: a partition of a member.

@@ -147,7 +147,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 
 -- Moving what publish() has staged into the log.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus.drain_staged_records, pgcursus.drain_held_records, pgcursus.let_drainer_rest
+  pgcursus.drain_staged_records, pgcursus.drain_held_records, pgcursus.let_drainer_rest, pgcursus.check_staged_records
 '),
 ('pgcursus_broker', 'EXECUTE', 'PROCEDURE', 'pgcursus.drain_outbox'),
 -- At the start of a node.

@@ -3,7 +3,9 @@
 #include "log/outbox.h"
 
 #include <ev.h>
+#include <inttypes.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/clock.h"
@@ -21,6 +23,8 @@
 #define REST_INTERVAL_US 1000000 /* for a notification that was lost */
 #define BUSY_US 50000            /* told again so soon, looking is cheaper than being told */
 #define HELD_PAUSE_US 20000      /* as long as the statement before has waited */
+#define CHECK_INTERVAL_US 1000000
+#define CHECK_COST_FACTOR 100 /* a slow check is repeated after this many times its duration */
 #define ERROR_PAUSE_US 1000000
 #define ANSWER_LIMIT_MS 15000
 #define MAX_PARTITIONS 256 /* in one answer, says drain_staged_records() */
@@ -29,9 +33,24 @@
 static const char *const setup[] = {"SET statement_timeout = '10s'",
                                     "SET idle_session_timeout = '5s'", NULL};
 
-enum statement { TAKE_LOCK, DRAIN, DRAIN_HELD, REST, WAKE_UP };
+enum statement { TAKE_LOCK, DRAIN, DRAIN_HELD, CHECK, REST, WAKE_UP };
 
-#define COLUMNS "log_id, partition, end_offset, record_count, is_held, more"
+#define COLUMNS                                                                        \
+  "log_id, partition, end_offset, record_count, is_held, more, topic, dropped_count, " \
+  "duplicate_count, append_status"
+
+enum column {
+  COLUMN_LOG_ID,
+  COLUMN_PARTITION,
+  COLUMN_END_OFFSET,
+  COLUMN_RECORD_COUNT,
+  COLUMN_IS_HELD,
+  COLUMN_MORE,
+  COLUMN_TOPIC,
+  COLUMN_DROPPED_COUNT,
+  COLUMN_DUPLICATE_COUNT,
+  COLUMN_APPEND_STATUS
+};
 
 static const struct db_statement statements[] = {
     [TAKE_LOCK] = {"outbox_lock", "SELECT pg_try_advisory_lock(1885823843, 4)", {0}},
@@ -39,8 +58,19 @@ static const struct db_statement statements[] = {
     [DRAIN_HELD] = {"outbox_drain_held",
                     "SELECT " COLUMNS " FROM pgcursus.drain_held_records($1, $2)",
                     {DB_INT8, DB_INT4}},
+    [CHECK] = {"outbox_check",
+               "SELECT delay_us, was_missed FROM pgcursus.check_staged_records()",
+               {0}},
     [REST] = {"outbox_rest", "SELECT pgcursus.let_drainer_rest(true)", {0}},
     [WAKE_UP] = {"outbox_wake_up", "SELECT pgcursus.let_drainer_rest(false)", {0}},
+};
+
+/* Records of one partition that were not appended. */
+struct rejection {
+  char topic[256];
+  int32_t partition;
+  int32_t dropped_count; /* because the topic was truncated or deleted */
+  int32_t append_status; /* if none were dropped: the reason why they stay staged */
 };
 
 struct outbox {
@@ -61,15 +91,18 @@ struct outbox {
   int64_t sent_us;            /* when the statement in flight, or the last one, was sent */
   int64_t look_us, held_us;   /* when they are due */
   int64_t told_us, record_us; /* when there was one last */
-  int64_t clear_us;           /* when nothing was left to be moved */
-  int64_t held_log_id;        /* the partition that was waited for last */
+  int64_t check_us;           /* when the next check of the oldest staged record is due */
+  int64_t oldest_us;   /* when that record was staged; the time of the check if there was none */
+  int64_t held_log_id; /* the partition that was waited for last */
   int32_t held_partition;
   /* What the statement in flight has answered; counts when it is committed. */
   struct partition_end ends[MAX_PARTITIONS];
   unsigned end_count;
-  int64_t record_count;
+  struct rejection rejections[MAX_PARTITIONS];
+  unsigned rejection_count;
+  int64_t record_count, duplicate_count, delay_us;
   bool found_any, found_held, found_more, found_true;
-  struct metric_series *active, *records, *delay;
+  struct metric_series *active, *records, *delay, *dropped, *duplicates;
 };
 
 /* ------------------------------------------------------------------ what comes next */
@@ -77,8 +110,8 @@ struct outbox {
 static void outbox_send(struct outbox *outbox, enum statement statement) {
   outbox->is_busy = true;
   outbox->sent_us = clock_monotonic_us();
-  outbox->end_count = 0;
-  outbox->record_count = 0;
+  outbox->end_count = outbox->rejection_count = 0;
+  outbox->record_count = outbox->duplicate_count = 0;
   outbox->found_any = outbox->found_held = outbox->found_more = outbox->found_true = false;
   if (statement == DRAIN) outbox->was_told = false;
   outbox->parameters[0] = db_int8(&outbox->scalars[0], outbox->held_log_id);
@@ -95,6 +128,8 @@ static bool outbox_choose(const struct outbox *outbox, int64_t now, enum stateme
   }
   if (outbox->must_wake_up) {
     *statement = WAKE_UP;
+  } else if (now >= outbox->check_us) {
+    *statement = CHECK;
   } else if (outbox->was_told || now >= outbox->look_us) {
     *statement = DRAIN;
   } else if (outbox->has_held && now >= outbox->held_us) {
@@ -120,6 +155,7 @@ static void outbox_proceed(struct outbox *outbox) {
     }
     due = outbox->look_us;
     if (outbox->has_lock && outbox->has_held && outbox->held_us < due) due = outbox->held_us;
+    if (outbox->has_lock && outbox->check_us < due) due = outbox->check_us;
   }
   struct ev_loop *loop = outbox->options.database->loop;
   ev_timer_stop(loop, &outbox->timer);
@@ -145,28 +181,47 @@ void outbox_wake(struct outbox *outbox) {
 
 /* ------------------------------------------------------------------ answers */
 
+static void outbox_read_rejection(struct outbox *outbox, const PGresult *result, int row) {
+  int32_t dropped_count = db_get_int4(result, row, COLUMN_DROPPED_COUNT);
+  bool has_status = !db_is_null(result, row, COLUMN_APPEND_STATUS);
+  if ((dropped_count == 0 && !has_status) || outbox->rejection_count == MAX_PARTITIONS) return;
+  struct rejection *rejection = &outbox->rejections[outbox->rejection_count++];
+  *rejection = (struct rejection){
+      .partition = db_get_int4(result, row, COLUMN_PARTITION),
+      .dropped_count = dropped_count,
+      .append_status = has_status ? db_get_int4(result, row, COLUMN_APPEND_STATUS) : 0};
+  snprintf(rejection->topic, sizeof rejection->topic, "%s", PQgetvalue(result, row, COLUMN_TOPIC));
+}
+
 static void outbox_on_result(struct db_batch *batch, unsigned call, const PGresult *result) {
   struct outbox *outbox = (struct outbox *)batch;
   (void)call;
   int rows = PQntuples(result);
+  if (outbox->call.statement == CHECK) {
+    outbox->delay_us = db_get_int8(result, 0, 0);
+    outbox->found_true = db_get_bool(result, 0, 1);
+    return;
+  }
   if (outbox->call.statement != DRAIN && outbox->call.statement != DRAIN_HELD) {
     outbox->found_true = rows == 1 && db_get_bool(result, 0, 0);
     return;
   }
   for (int row = 0; row < rows; row++) {
     outbox->found_any = true;
-    outbox->record_count += db_get_int4(result, row, 3);
-    outbox->found_held |= db_get_bool(result, row, 4);
-    outbox->found_more |= db_get_bool(result, row, 5);
+    outbox->record_count += db_get_int4(result, row, COLUMN_RECORD_COUNT);
+    outbox->duplicate_count += db_get_int4(result, row, COLUMN_DUPLICATE_COUNT);
+    outbox_read_rejection(outbox, result, row);
+    outbox->found_held |= db_get_bool(result, row, COLUMN_IS_HELD);
+    outbox->found_more |= db_get_bool(result, row, COLUMN_MORE);
     if (outbox->call.statement == DRAIN_HELD) {
-      outbox->held_log_id = db_get_int8(result, row, 0);
-      outbox->held_partition = db_get_int4(result, row, 1);
+      outbox->held_log_id = db_get_int8(result, row, COLUMN_LOG_ID);
+      outbox->held_partition = db_get_int4(result, row, COLUMN_PARTITION);
     }
-    if (db_is_null(result, row, 2) || outbox->end_count == MAX_PARTITIONS) continue;
+    if (db_is_null(result, row, COLUMN_END_OFFSET) || outbox->end_count == MAX_PARTITIONS) continue;
     outbox->ends[outbox->end_count++] =
-        (struct partition_end){.log_id = db_get_int8(result, row, 0),
-                               .partition = db_get_int4(result, row, 1),
-                               .end_offset = db_get_int8(result, row, 2)};
+        (struct partition_end){.log_id = db_get_int8(result, row, COLUMN_LOG_ID),
+                               .partition = db_get_int4(result, row, COLUMN_PARTITION),
+                               .end_offset = db_get_int8(result, row, COLUMN_END_OFFSET)};
   }
 }
 
@@ -175,13 +230,54 @@ static void outbox_take_over(struct outbox *outbox, int64_t now) {
   outbox->is_resting = false;
   outbox->must_wake_up = true;
   outbox->has_held = true; /* maybe */
-  outbox->held_us = outbox->look_us = outbox->record_us = outbox->clear_us = now;
+  outbox->held_us = outbox->look_us = outbox->record_us = outbox->check_us = outbox->oldest_us =
+      now;
   metric_set(outbox->active, 1);
 }
 
-static void outbox_note_delay(struct outbox *outbox, int64_t now, bool is_clear) {
-  if (is_clear) outbox->clear_us = now;
-  metric_set(outbox->delay, (double)(now - outbox->clear_us) / 1e6);
+static void outbox_show_delay(struct outbox *outbox, int64_t now) {
+  metric_set(outbox->delay, (double)(now - outbox->oldest_us) / 1e6);
+}
+
+static void outbox_note_check(struct outbox *outbox, int64_t now) {
+  outbox->oldest_us = now - outbox->delay_us;
+  outbox_show_delay(outbox, now);
+  /* Held records may also come from drain_outbox() or from a restore. */
+  if (outbox->delay_us > CHECK_INTERVAL_US) outbox->has_held = true;
+  if (!outbox->found_true) return;
+  report_event(REPORT_WARN,
+               "found staged records with transaction ids of another server; draining them now",
+               NULL);
+  outbox->look_us = now;
+}
+
+/* Counts and logs the records that the committed drain did not append. */
+static void outbox_report_drops(struct outbox *outbox) {
+  char number[24];
+  char partition[12];
+  if (outbox->duplicate_count > 0) {
+    metric_add(outbox->duplicates, (double)outbox->duplicate_count);
+    snprintf(number, sizeof number, "%" PRId64, outbox->duplicate_count);
+    report_event(REPORT_INFO, "dropped published records", "reason", "duplicate idempotency key",
+                 "records", number, NULL);
+  }
+  for (unsigned i = 0; i < outbox->rejection_count; i++) {
+    const struct rejection *rejection = &outbox->rejections[i];
+    snprintf(partition, sizeof partition, "%" PRId32, rejection->partition);
+    if (rejection->dropped_count > 0) {
+      /* The topic is part of the reason, because repeated events with one reason are folded. */
+      char reason[sizeof rejection->topic + 64];
+      snprintf(reason, sizeof reason, "topic %s was truncated or deleted", rejection->topic);
+      snprintf(number, sizeof number, "%" PRId32, rejection->dropped_count);
+      metric_add(outbox->dropped, rejection->dropped_count);
+      report_event(REPORT_WARN, "dropped published records", "reason", reason, "topic",
+                   rejection->topic, "partition", partition, "records", number, NULL);
+    } else {
+      snprintf(number, sizeof number, "%" PRId32, rejection->append_status);
+      report_event(REPORT_ERROR, "append() rejected published records; they stay staged", "topic",
+                   rejection->topic, "partition", partition, "status", number, NULL);
+    }
+  }
 }
 
 /* Looks begin in regular intervals, however long moving takes, with a quarter of that between them
@@ -198,6 +294,7 @@ static int64_t outbox_next_look(const struct outbox *outbox, int64_t now) {
 static void outbox_note_records(struct outbox *outbox, int64_t now) {
   bool was_look = outbox->call.statement == DRAIN;
   metric_add(outbox->records, (double)outbox->record_count);
+  outbox_report_drops(outbox);
   for (unsigned i = 0; i < outbox->end_count; i++) {
     const struct partition_end *end = &outbox->ends[i];
     announce_end(outbox->options.announce, end->log_id, end->partition, end->end_offset);
@@ -211,7 +308,6 @@ static void outbox_note_records(struct outbox *outbox, int64_t now) {
     outbox->has_held = outbox->found_any;
     outbox->held_us = outbox->found_held ? now + HELD_PAUSE_US : now;
   }
-  outbox_note_delay(outbox, now, !outbox->has_held && !outbox->found_more);
 }
 
 static void outbox_note_answer(struct outbox *outbox, int64_t now) {
@@ -223,6 +319,9 @@ static void outbox_note_answer(struct outbox *outbox, int64_t now) {
     case WAKE_UP:
       outbox->must_wake_up = outbox->is_resting = false;
       outbox->record_us = outbox->look_us = now;
+      break;
+    case CHECK:
+      outbox_note_check(outbox, now);
       break;
     case REST:
       outbox->is_resting = outbox->found_true;
@@ -238,11 +337,15 @@ static void outbox_on_done(struct db_batch *batch, enum db_outcome outcome,
   struct outbox *outbox = (struct outbox *)batch;
   int64_t now = clock_monotonic_us();
   outbox->is_busy = false;
+  if (outbox->call.statement == CHECK) {
+    int64_t pause_us = (now - outbox->sent_us) * CHECK_COST_FACTOR;
+    outbox->check_us = now + (pause_us > CHECK_INTERVAL_US ? pause_us : CHECK_INTERVAL_US);
+  }
   if (outcome == DB_COMMITTED) {
     outbox_note_answer(outbox, now);
   } else {
     outbox->pause_us = now + ERROR_PAUSE_US;
-    if (outbox->has_lock) outbox_note_delay(outbox, now, false);
+    if (outbox->has_lock) outbox_show_delay(outbox, now);
     if (outcome == DB_REFUSED && !outbox->is_closing) {
       report_event(REPORT_ERROR,
                    "published records could not be moved into the log; they stay staged",
@@ -279,13 +382,21 @@ struct outbox *outbox_open(const struct outbox_options *options) {
       NULL, NULL);
   outbox->delay = metric_with(
       metric_gauge("pgcursus_outbox_delay_seconds",
-                   "How long records have waited that SQL clients had published.", NULL, NULL),
+                   "Age of the oldest committed record of publish() that is not in the log yet.",
+                   NULL, NULL),
       NULL, NULL);
   outbox->records = metric_with(
       metric_counter("pgcursus_outbox_records_total",
                      "Records that SQL clients had published and this node moved into the log.",
                      NULL, NULL),
       NULL, NULL);
+  struct metric *dropped =
+      metric_counter("pgcursus_outbox_dropped_records_total",
+                     "Records of publish() that this broker dropped: topic_removed (the topic was "
+                     "truncated or deleted first) or duplicate (by idempotency key).",
+                     "reason", NULL);
+  outbox->dropped = metric_with(dropped, "topic_removed", NULL);
+  outbox->duplicates = metric_with(dropped, "duplicate", NULL);
   ev_timer_init(&outbox->timer, outbox_on_timer, 0., 0.);
   outbox->timer.data = outbox;
   outbox->connection = db_connection_open(

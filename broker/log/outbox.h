@@ -6,7 +6,10 @@
  *
  * While records come all the time it looks every publish_drain_interval_ms, so that publishing
  * notifies nobody: a NOTIFY makes commits wait for each other. After a second without a record it
- * rests. Then publish() does notify, and outbox_wake() makes it look at once. */
+ * rests. Then publish() does notify, and outbox_wake() makes it look at once.
+ *
+ * Once a second it also reads the oldest staged record, for the delay metric and to detect records
+ * that the drain has missed. */
 #ifndef PGCURSUS_LOG_OUTBOX_H
 #define PGCURSUS_LOG_OUTBOX_H
 

@@ -51,6 +51,37 @@ def test_a_partition_that_somebody_keeps_delays_its_own_records_only(database, s
         wait_until(lambda: broker.metric("pgcursus_outbox_delay_seconds") == 0, what="no delay")
 
 
+def test_dropped_records_are_counted_and_logged(database, start_broker):
+    broker = start_broker(database)
+    sql(database, "SELECT pgcursus.create_topic('gone'), pgcursus.create_topic('t')")
+    with SqlSession(database) as application, broker.client() as client:
+        application.run("BEGIN; SELECT pgcursus.publish('gone', 'k', n) FROM generate_series(1, 3) n;"
+                        "SELECT pgcursus.publish('t', 'k', n, idempotency_key => 'same') FROM generate_series(1, 3) n")
+        client.call("DELETE", topic="gone")
+        application.run("COMMIT")
+    series = 'pgcursus_outbox_dropped_records_total{reason="%s"}'
+    wait_until(lambda: [harness.metric_of(broker, series % reason) for reason in ("topic_removed", "duplicate")] == [3, 2],
+               what="counted drops")
+    assert [(e["message"], e["records"]) for e in broker.events() if "partition" in e and e.get("topic") == "gone"] == [
+        ("dropped published records", "3")]
+
+
+def test_the_delay_is_the_age_of_the_oldest_staged_record(database, start_broker):
+    start_broker(database).kill()  # installs the schema
+    sql(database, "SELECT pgcursus.create_topic('t', partitions => 1)")
+    with SqlSession(database) as holder:
+        holder.run("BEGIN; SELECT pgcursus.publish_now('t', 'k', 'first')")
+        sql(database, "SELECT pgcursus.publish('t', 'k', 'old'); UPDATE pgcursus.staged_records SET staged_at = now() - '1 hour'::interval")
+        broker = start_broker(database)
+        wait_until(lambda: broker.metric("pgcursus_outbox_delay_seconds") >= 3600, what="a delay older than the broker")
+        holder.run("COMMIT")
+    wait_until(lambda: broker.metric("pgcursus_outbox_delay_seconds") == 0, what="no delay")
+    # As if it were loaded from a dump while the broker runs.
+    sql(database, "BEGIN; SELECT pgcursus.publish('t', 'k', 'foreign'); UPDATE pgcursus.staged_records SET xid = '9000000000'; COMMIT")
+    with broker.client() as client:
+        wait_until(lambda: [r.payload for r in client.consume_all("t", 0)] == [b"first", b"old", b"foreign"], what="all records")
+
+
 def publish_until(stop, dsn, name, committed):
     """Transactions of three records to keys of their own order, every tenth rolled back."""
     with SqlSession(dsn) as session:

@@ -2,7 +2,7 @@
 --
 -- Arguments: none.
 -- Returns:   nothing. It commits after every step, so that nobody waits for long. While a node runs there is nothing to
---            do for it.
+--            do for it. It raises a warning for records that it drops or that append() rejects.
 -- Example:   CALL pgcursus.drain_outbox();
 -- Errors:    as drain_staged_records(), and invalid_transaction_termination within a transaction.
 -- Tables:    as drain_staged_records() and drain_held_records().
@@ -10,22 +10,39 @@ CREATE OR REPLACE PROCEDURE pgcursus.drain_outbox()
 LANGUAGE plpgsql
 AS $$
 DECLARE
-  _is_done boolean;
-  _part    record;
-  _first   record;  -- that somebody still has
+  _more       boolean := true;  -- drain_staged_records() has more to move
+  _step       pgcursus.drain_result[];
+  _result     pgcursus.drain_result;
+  _held       pgcursus.drain_result;  -- the last result of drain_held_records()
+  _first_busy pgcursus.drain_result;  -- the first partition that stayed held
 BEGIN
+  PERFORM pgcursus.check_staged_records();
+  COMMIT;
   LOOP
-    SELECT bool_or(d.more) IS NOT TRUE INTO _is_done FROM pgcursus.drain_staged_records() d;
+    IF _more THEN
+      _step := ARRAY(SELECT d FROM pgcursus.drain_staged_records() d);
+      _more := coalesce(_step[1].more, false);
+    ELSE
+      _step := ARRAY(SELECT d FROM pgcursus.drain_held_records(coalesce(_held.log_id, 0), coalesce(_held.partition, 0)) d);
+      EXIT WHEN cardinality(_step) = 0;
+      _held := _step[1];
+    END IF;
     COMMIT;
-    EXIT WHEN _is_done;
-  END LOOP;
-  SELECT 0::bigint AS log_id, 0 AS partition, false AS is_held INTO _part;
-  LOOP
-    SELECT d.log_id, d.partition, d.is_held INTO _part FROM pgcursus.drain_held_records(_part.log_id, _part.partition) d;
-    COMMIT;
-    EXIT WHEN _part.log_id IS NULL OR (_part.is_held AND _part = _first);
-    IF _part.is_held AND _first IS NULL THEN
-      _first := _part;
+    FOREACH _result IN ARRAY _step LOOP
+      IF _result.dropped_count > 0 THEN
+        RAISE WARNING 'dropped % published records: topic "%" was truncated or deleted', _result.dropped_count, _result.topic;
+      ELSIF _result.duplicate_count > 0 THEN
+        RAISE NOTICE 'dropped % published records with duplicate idempotency keys', _result.duplicate_count;
+      ELSIF _result.append_status IS NOT NULL THEN
+        RAISE WARNING 'published records for partition % of topic "%" stay staged: append() returned status %',
+          _result.partition, _result.topic, _result.append_status;
+      END IF;
+    END LOOP;
+    IF _held.is_held THEN
+      EXIT WHEN (_held.log_id, _held.partition) = (_first_busy.log_id, _first_busy.partition);
+      _first_busy := coalesce(_first_busy, _held);
+    ELSIF (_held.log_id, _held.partition) = (_first_busy.log_id, _first_busy.partition) THEN
+      _first_busy := NULL;
     END IF;
   END LOOP;
 END

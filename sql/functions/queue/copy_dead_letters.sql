@@ -4,7 +4,7 @@
 --            _suffix   see dead_letter_topic();
 --            _headers  what their headers get more, as header_block() makes it.
 -- Returns:   nothing. What was removed meanwhile is not copied.
--- Errors:    as dead_letter_topic().
+-- Errors:    as dead_letter_topic() and check_log_not_removed().
 -- Tables:    record_batches, partition_states, drainer_rests (read), staged_records (written), and as dead_letter_topic() and append().
 --
 -- A copy keeps everything but the offset and the producer. It is there if, and only if, the caller's transaction commits. Copies take
@@ -23,11 +23,18 @@ DECLARE
   _target bigint := dead_letter_topic(_log_id, _suffix);
   _is_now boolean := coalesce(current_setting('pgcursus.ends_soon', true), '') = 'on'
                      AND pg_try_advisory_xact_lock(partition_lock_key(_target, 0));
+  _name   text := (SELECT t.name FROM topic_definitions t WHERE t.log_id = _target);
   _letter record;
+  _result append_result;
 BEGIN
   IF _target IS NULL THEN
     RETURN;  -- the topic is gone, and its records with it
   END IF;
+  IF _name IS NULL THEN  -- the dead letter topic was truncated or deleted just now
+    PERFORM copy_dead_letters(_log_id, _partition, _offsets, _suffix, _headers);
+    RETURN;
+  END IF;
+  PERFORM check_log_not_removed(_target, _name);
   FOR _letter IN
     SELECT r.key, r.payload, r.event_type, r.metadata, join_headers(r.headers, _headers) AS headers,
            r.schema_version, r.aggregate_version, r.event_id, r.payload_digest,
@@ -53,23 +60,25 @@ BEGIN
      ORDER BY b.base_offset, r.n
   LOOP
     IF _is_now THEN
-      PERFORM append(
+      _result := append(
         _target, NULL, 0, 1, _letter.byte_count, false, false, 1, false, NULL, NULL, NULL, NULL, ARRAY[_letter.payload],
         nullif(ARRAY[_letter.key], '{NULL}'), ARRAY[_letter.unix_ms], NULL, NULL, NULL,
         nullif(ARRAY[_letter.event_type], '{NULL}'), nullif(ARRAY[_letter.schema_version], '{NULL}'),
         nullif(ARRAY[_letter.aggregate_version], '{NULL}'), nullif(ARRAY[_letter.metadata], '{NULL}'),
         nullif(ARRAY[_letter.event_id], '{NULL}'), nullif(ARRAY[_letter.payload_digest], '{NULL}'),
         _headers => ARRAY[_letter.headers]);
-    ELSE
+      _is_now := _result.status = 0;  -- a rejected record and those after it are staged
+    END IF;
+    IF NOT _is_now THEN
       INSERT INTO staged_records (
         xid, log_id, partition, byte_count, created_at, key, payload, event_type, metadata, headers, schema_version,
-        aggregate_version, event_id, payload_digest)
+        aggregate_version, event_id, payload_digest, topic)
       VALUES (
         pg_current_xact_id(), _target, 0,
         _letter.byte_count + coalesce(octet_length(_letter.event_type), 0) + coalesce(octet_length(_letter.metadata), 0)
           + octet_length(_letter.headers),
         _letter.unix_ms, _letter.key, _letter.payload, _letter.event_type, _letter.metadata, _letter.headers,
-        _letter.schema_version, _letter.aggregate_version, _letter.event_id, _letter.payload_digest);
+        _letter.schema_version, _letter.aggregate_version, _letter.event_id, _letter.payload_digest, _name);
     END IF;
   END LOOP;
   IF NOT _is_now AND (SELECT r.last_value = 1 FROM drainer_rests r) THEN

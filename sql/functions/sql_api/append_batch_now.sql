@@ -17,6 +17,7 @@ DECLARE
                                               _headers, NULL);
   _part    record;
   _end     bigint;
+  _status  int;
   _moved   bigint[];
   _parts   int[];
   _offsets bigint[];
@@ -34,8 +35,10 @@ BEGIN
   LOOP
     PERFORM lock_partition(_found.log_id, _part.partition);
     PERFORM check_snapshot(_found.log_id, _part.partition);
-    SELECT max(m.end_offset) INTO _end FROM move_staged_records(_part.ids) m;
-    IF _end IS NULL THEN
+    SELECT max(m.end_offset), max(m.append_status) INTO _end, _status FROM move_staged_records(_part.ids) m;
+    IF _status IS NOT NULL THEN
+      PERFORM fail_unexpected_status(_found.log_id, _part.partition, _status);
+    ELSIF _end IS NULL THEN
       RAISE unique_violation;
     END IF;
     _moved := _moved || _part.ids;

@@ -44,6 +44,8 @@ BEGIN
     RAISE EXCEPTION USING ERRCODE = 'serialization_failure',
       MESSAGE = format('topic %s was changed or appended to at the same time', _found.name),
       HINT = 'Run the transaction again.';
+  ELSIF _result.status <> 0 THEN
+    PERFORM fail_unexpected_status(_found.log_id, _chosen, _result.status);
   END IF;
   RETURN _result.base_offset;
 END

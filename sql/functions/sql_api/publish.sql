@@ -12,7 +12,8 @@
 -- Example:   SELECT pgcursus.publish('orders', key => 'order-7', payload => '{"id": 7}');
 -- Errors:    undefined_object for an unknown topic; invalid_parameter_value for a partition that is not there,
 --            headers that are none, or a record too large to be read back; insufficient_privilege where the topic's
---            policy denies writing; feature_not_supported for an aggregate_replay topic.
+--            policy denies writing; feature_not_supported for an aggregate_replay topic; serialization_failure above
+--            READ COMMITTED if the topic was truncated or deleted after the transaction's snapshot.
 -- Tables:    as stage_record().
 --
 -- Nobody waits for the caller, and the caller for nobody, however long its transaction takes and whatever else it

@@ -2,26 +2,26 @@
 --
 -- Arguments: _after_log_id, _after_partition  the partition that was waited for last, so that each has its turn;
 --                                             0 and 0 at first.
--- Returns:   as drain_staged_records(): a row for the partition, or none when no records are held. With is_held somebody
---            still has it.
+-- Returns:   as drain_staged_records(): a row for the partition, or none when no records are held. With is_held its
+--            records are still held.
 -- Errors:    as may_drain().
 -- Tables:    staged_records, and as move_staged_records() (written).
 --
 -- It has no other partition meanwhile, so nobody waits for it. In the line for the lock its turn comes even where nodes
 -- append without a pause.
 CREATE OR REPLACE FUNCTION pgcursus.drain_held_records(_after_log_id bigint, _after_partition int)
-RETURNS TABLE (log_id bigint, partition int, end_offset bigint, record_count int, is_held boolean, more boolean)
+RETURNS SETOF pgcursus.drain_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$
-#variable_conflict use_column
 DECLARE
   _max_records CONSTANT int := 2000;
   _max_bytes   CONSTANT int := 1048576;
   _held        record;
   _ids         bigint[];
+  _is_held     boolean;
 BEGIN
   SELECT h.log_id, h.partition INTO _held
     FROM ((SELECT 1 AS turn, s.log_id, s.partition
@@ -40,20 +40,16 @@ BEGIN
   IF NOT FOUND THEN
     RETURN;
   END IF;
-  log_id := _held.log_id;
-  partition := _held.partition;
-  record_count := 0;
-  is_held := NOT may_drain();
-  IF NOT is_held THEN
+  _is_held := NOT may_drain();
+  IF NOT _is_held THEN
     PERFORM set_config('lock_timeout', '20ms', true);
     BEGIN
       PERFORM pg_advisory_xact_lock(partition_lock_key(_held.log_id, _held.partition));
     EXCEPTION WHEN lock_not_available THEN
-      is_held := true;
+      _is_held := true;
     END;
   END IF;
-  more := NOT is_held;
-  IF NOT is_held THEN
+  IF NOT _is_held THEN
     PERFORM pg_advisory_xact_lock(1885823843, 5);  -- for outlast_drain()
     SELECT array_agg(m.id) INTO _ids
       FROM (SELECT s.id, sum(s.byte_count) OVER (ORDER BY s.id) - s.byte_count AS bytes_before
@@ -63,9 +59,11 @@ BEGIN
                      ORDER BY r.id
                      LIMIT _max_records) s) m
      WHERE m.bytes_before < _max_bytes;
-    SELECT max(m.end_offset), coalesce(sum(m.record_count), 0)::int INTO end_offset, record_count
-      FROM move_staged_records(_ids) m;
   END IF;
-  RETURN NEXT;
+  RETURN QUERY
+  SELECT _held.log_id, _held.partition, max(m.end_offset), coalesce(sum(m.record_count), 0)::int,
+         coalesce(bool_or(m.is_held), _is_held), NOT coalesce(bool_or(m.is_held), _is_held), min(m.topic),
+         coalesce(sum(m.dropped_count), 0)::int, 0, max(m.append_status)
+    FROM move_staged_records(_ids) m;
 END
 $$;

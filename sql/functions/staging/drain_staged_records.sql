@@ -1,12 +1,8 @@
 -- drain_staged_records: moves published records whose transactions have committed into the log.
 --
 -- Arguments: none.
--- Returns:   a row for each partition that had any: log_id, partition;
---            end_offset    what the partition reaches now; NULL: nothing was appended;
---            record_count  how many were appended;
---            is_held       somebody else has the partition: drain_held_records() is to wait for it. Without a
---                          partition: nothing can be moved now, says may_drain();
---            more          there is more to move at once.
+-- Returns:   a drain_result for each partition that had records, and one without a partition for duplicates. A result
+--            with is_held and without a partition means that nothing can be moved now, as may_drain() decides.
 -- Errors:    as may_drain().
 -- Tables:    staging_progress (written), staged_records, and as move_staged_records().
 --
@@ -15,14 +11,13 @@
 -- for anybody, so it holds up others no longer than its own work takes, and that is bounded by records, bytes and
 -- partitions. Nothing is moved while a synchronous standby is missing, for which the commit would wait.
 CREATE OR REPLACE FUNCTION pgcursus.drain_staged_records()
-RETURNS TABLE (log_id bigint, partition int, end_offset bigint, record_count int, is_held boolean, more boolean)
+RETURNS SETOF pgcursus.drain_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 -- The indexes lead to what is new, however small or empty the planner believes the table to be.
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$
-#variable_conflict use_column
 DECLARE
   _everything     CONSTANT bigint := 9223372036854775807;
   _max_records    CONSTANT int := 2000;
@@ -33,6 +28,7 @@ DECLARE
   _from           staging_progress;
   _look           record;
   _chunk          record;
+  _more           boolean;
 BEGIN
   _from := staging_position();
   IF _from.position = _everything THEN
@@ -43,7 +39,7 @@ BEGIN
     END IF;
   END IF;
   IF NOT may_drain() THEN
-    RETURN QUERY SELECT NULL::bigint, NULL::int, NULL::bigint, 0, true, false;
+    RETURN NEXT ROW(NULL, NULL, NULL, 0, true, false, NULL, 0, 0, NULL)::drain_result;
     RETURN;
   ELSIF NOT pg_try_advisory_xact_lock(1885823843, 4) THEN
     RETURN;
@@ -85,19 +81,17 @@ BEGIN
   END LOOP;
 
   PERFORM pg_advisory_xact_lock(1885823843, 5);  -- for outlast_drain()
-  more := _chunk.found_count > coalesce(cardinality(_chunk.ids), 0);
+  _more := _chunk.found_count > coalesce(cardinality(_chunk.ids), 0);
   IF _may_note THEN
-    INSERT INTO staging_progress (system_id, seen, position)
-    VALUES (_from.system_id, _chunk.seen, CASE WHEN more THEN _chunk.last_id ELSE _everything END);
+    INSERT INTO staging_progress (system_id, server_started_at, seen, position)
+    VALUES (_from.system_id, _from.server_started_at, _chunk.seen, CASE WHEN _more THEN _chunk.last_id ELSE _everything END);
     DELETE FROM staging_progress p WHERE p.id = _from.id;
     PERFORM set_config('pgcursus.staging_seen', _chunk.seen::text, false);
   END IF;
   RETURN QUERY
-  SELECT m.log_id, m.partition, max(m.end_offset), sum(m.record_count)::int, bool_or(m.is_held), more
+  SELECT m.log_id, m.partition, max(m.end_offset), sum(m.record_count)::int, bool_or(m.is_held), _more,
+         min(m.topic), sum(m.dropped_count)::int, sum(m.duplicate_count)::int, max(m.append_status)
     FROM move_staged_records(_chunk.ids, false) m
    GROUP BY m.log_id, m.partition;
-  IF more AND NOT FOUND THEN  -- all were repetitions
-    RETURN QUERY SELECT NULL::bigint, NULL::int, NULL::bigint, 0, false, true;
-  END IF;
 END
 $$;

@@ -3,27 +3,27 @@
 -- Arguments: _ids         of the records;
 --            _are_locked  the caller has locked their partitions. Else records stay behind as held where somebody else
 --                         has the partition, or earlier ones are held.
--- Returns:   a row for each that the log is to get, in the order of partitions and offsets: log_id, partition;
---            end_offset    what the partition reaches then; NULL: nothing was appended;
---            record_count  how many records were appended;
---            is_held       they have stayed behind.
+-- Returns:   a drain_result for each batch, in the order of partitions and offsets, and one for the duplicates if there
+--            were any. `more` is NULL.
 -- Errors:    none.
 -- Tables:    staged_records, published_keys, and as append() (written).
 --
 -- Records with an idempotency key that another one had are dropped. So are those of a topic that was truncated or deleted,
--- which would have removed them from the log. The log gets rows of some 256 KiB, as from the nodes. Making these is most of
--- the work, so it comes before the locks, for which the nodes' appends wait.
+-- which would have removed them from the log. Both are counted in the result. Records that append() rejects for any other
+-- reason are held. The log gets rows of some 256 KiB, as from the nodes. Making these is most of the work, so it comes
+-- before the locks, for which the nodes' appends wait.
 CREATE OR REPLACE FUNCTION pgcursus.move_staged_records(_ids bigint[], _are_locked boolean DEFAULT true)
-RETURNS TABLE (log_id bigint, partition int, end_offset bigint, record_count int, is_held boolean)
+RETURNS SETOF pgcursus.drain_result
 LANGUAGE plpgsql VOLATILE
 AS $$
-#variable_conflict use_column
 DECLARE
-  _batch    record;
-  _result   append_result;
-  _patience int := 5;  -- milliseconds in all, for partitions that a node is appending to
+  _batch      record;
+  _result     append_result;
+  _moved      drain_result;
+  _is_held    boolean := false;
+  _duplicates int := cardinality(_ids);
+  _patience   int := 5;  -- milliseconds in all, for partitions that a node is appending to
 BEGIN
-  is_held := false;
   FOR _batch IN
     WITH taken AS (
       DELETE FROM staged_records s WHERE s.id = ANY (_ids) RETURNING s.*
@@ -35,6 +35,7 @@ BEGIN
     )
     -- The arrays have the order of the subquery, so that there is one sort and not one for each.
     SELECT t.log_id, t.partition, t.batch = 0 AS is_first, count(*)::int AS record_count,
+           min(t.topic) AS topic, min(t.staged_at) AS staged_at,
            sum(coalesce(octet_length(t.payload), 0) + coalesce(octet_length(t.key), 0))::int AS byte_count,
            array_agg(t.id) AS ids, array_agg(t.byte_count) AS sizes, array_agg(t.payload) AS payloads,
            CASE WHEN count(t.key) > 0 THEN array_agg(t.key) END AS keys,
@@ -56,37 +57,47 @@ BEGIN
      GROUP BY t.log_id, t.partition, t.batch
      ORDER BY t.log_id, t.partition, t.batch
   LOOP
-    log_id := _batch.log_id;
-    partition := _batch.partition;
+    _duplicates := _duplicates - _batch.record_count;
+    _moved := ROW(_batch.log_id, _batch.partition, NULL, 0, false, NULL, _batch.topic, 0, 0, NULL)::drain_result;
     IF _batch.is_first AND NOT _are_locked THEN
-      is_held := _batch.has_held;
-      WHILE NOT is_held AND NOT pg_try_advisory_xact_lock(partition_lock_key(log_id, partition)) LOOP
-        is_held := _patience <= 0;
+      _is_held := _batch.has_held;
+      WHILE NOT _is_held AND NOT pg_try_advisory_xact_lock(partition_lock_key(_batch.log_id, _batch.partition)) LOOP
+        _is_held := _patience <= 0;
         _patience := _patience - 1;
-        PERFORM pg_sleep(0.001) WHERE NOT is_held;
+        PERFORM pg_sleep(0.001) WHERE NOT _is_held;
       END LOOP;
     END IF;
-    IF is_held THEN
-      -- Without their idempotency keys, which they have used.
-      INSERT INTO staged_records (xid, log_id, partition, is_held, id, byte_count, created_at, key, payload, event_type,
-                                  metadata, headers, schema_version, aggregate_version, event_id, payload_digest)
-      OVERRIDING SYSTEM VALUE
-      SELECT pg_current_xact_id(), _batch.log_id, _batch.partition, true, r.*
-        FROM unnest(_batch.ids, _batch.sizes, _batch.timestamps, _batch.keys, _batch.payloads, _batch.event_types,
-                    _batch.metadata, _batch.headers, _batch.schema_versions, _batch.aggregate_versions, _batch.event_ids,
-                    _batch.payload_digests) r;
-      end_offset := NULL;
-      record_count := 0;
-    ELSE
+    IF NOT _is_held THEN
       _result := append(
-        log_id, NULL, partition, _batch.record_count, _batch.byte_count, false, false, 1, false,
+        _batch.log_id, NULL, _batch.partition, _batch.record_count, _batch.byte_count, false, false, 1, false,
         NULL, NULL, NULL, NULL, _batch.payloads, _batch.keys, _batch.timestamps, NULL, NULL, NULL,
         _batch.event_types, _batch.schema_versions, _batch.aggregate_versions, _batch.metadata, _batch.event_ids,
         _batch.payload_digests, _headers => _batch.headers);
-      end_offset := _result.last_offset + 1;
-      record_count := _result.appended_count;
+      IF _result.status = 0 THEN
+        _moved.end_offset := _result.last_offset + 1;
+        _moved.record_count := _result.appended_count;
+      ELSIF _result.status = 2 THEN  -- the log no longer belongs to a topic
+        _moved.dropped_count := _batch.record_count;
+      ELSE
+        _moved.append_status := _result.status;
+        _is_held := true;
+      END IF;
     END IF;
-    RETURN NEXT;
+    IF _is_held THEN
+      -- Without their idempotency keys, which they have used.
+      INSERT INTO staged_records (xid, log_id, partition, is_held, topic, staged_at, id, byte_count, created_at, key,
+                                  payload, event_type, metadata, headers, schema_version, aggregate_version, event_id,
+                                  payload_digest) OVERRIDING SYSTEM VALUE
+      SELECT pg_current_xact_id(), _batch.log_id, _batch.partition, true, _batch.topic, _batch.staged_at, r.*
+        FROM unnest(_batch.ids, _batch.sizes, _batch.timestamps, _batch.keys, _batch.payloads, _batch.event_types,
+                    _batch.metadata, _batch.headers, _batch.schema_versions, _batch.aggregate_versions, _batch.event_ids,
+                    _batch.payload_digests) r;
+      _moved.is_held := true;
+    END IF;
+    RETURN NEXT _moved;
   END LOOP;
+  IF _duplicates > 0 THEN
+    RETURN NEXT ROW(NULL, NULL, NULL, 0, false, NULL, NULL, 0, _duplicates, NULL)::drain_result;
+  END IF;
 END
 $$;

@@ -29,6 +29,9 @@ BEGIN
     SELECT t.log_id, t.partitioner, t.partition_count INTO _log_id, _partitioner, _partitions
       FROM publishable_topic(_topic, _partition, sql_role()) t;
   END IF;
+  IF current_setting('transaction_isolation') <> 'read committed' THEN
+    PERFORM check_log_not_removed(_log_id, _topic);
+  END IF;
   IF _headers IS NOT NULL THEN
     _block := header_block(_headers);
   END IF;
@@ -44,10 +47,10 @@ BEGIN
   END IF;
   _partition := choose_partition(_partitioner, _partitions, _partition, _key);
   INSERT INTO staged_records (
-    xid, log_id, partition, byte_count, created_at, key, payload, event_type, metadata, headers, idempotency_key)
+    xid, log_id, partition, byte_count, created_at, key, payload, event_type, metadata, headers, idempotency_key, topic)
   VALUES (
     pg_current_xact_id(), _log_id, _partition, _bytes, floor(extract(epoch FROM _created_at) * 1000)::bigint, _key,
-    _payload, _event_type, _metadata, _block, _idempotency_key)
+    _payload, _event_type, _metadata, _block, _idempotency_key, _topic)
   RETURNING id INTO _id;
   IF pg_sequence_last_value('drainer_rests') = 1 THEN
     PERFORM tell_drainer();

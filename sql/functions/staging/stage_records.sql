@@ -24,16 +24,17 @@ BEGIN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = format('each array must have %s elements, as payloads has, or be NULL', _count);
   END IF;
+  PERFORM check_log_not_removed(_found.log_id, _found.name);
   WITH staged AS (
     INSERT INTO staged_records (
-      xid, log_id, partition, byte_count, created_at, key, payload, event_type, metadata, headers, idempotency_key)
+      xid, log_id, partition, byte_count, created_at, key, payload, event_type, metadata, headers, idempotency_key, topic)
     SELECT pg_current_xact_id(), _found.log_id,
            choose_partition(_found.partitioner, _found.partition_count, _partition, r.key),
            coalesce(octet_length(r.payload), 0) + coalesce(octet_length(r.key), 0)
              + coalesce(octet_length(r.event_type), 0) + coalesce(octet_length(r.metadata), 0)
              + coalesce(octet_length(r.block), 0),
            floor(extract(epoch FROM r.created_at) * 1000)::bigint, r.key, r.payload, r.event_type, r.metadata, r.block,
-           r.idempotency_key
+           r.idempotency_key, _found.name
       FROM (SELECT u.*, header_block(u.headers) AS block
               FROM unnest(_keys, _payloads, _event_types, _metadata, _created_at, _headers, _idempotency_keys)
                    WITH ORDINALITY AS u (key, payload, event_type, metadata, created_at, headers, idempotency_key, place)

@@ -5,26 +5,25 @@
 -- Errors:    none.
 -- Tables:    staging_progress (read).
 --
--- A session that has looked and found nothing knows better than the table, which is written only when something was
--- moved. The first look of a session tells whether the database was restored on another server since: there the
--- numbers of transactions mean nothing, so all that is staged is looked at once.
+-- Transaction ids are comparable only within one history of one cluster, and a clone has the same system identifier as
+-- its original. A stored snapshot is therefore used only if this server took it since it last started. Otherwise the
+-- position is 0, and the drain reads every staged record in id order, whatever its transaction id.
+--
+-- The table is written only when records are moved. A session that has polled since then has a newer snapshot.
 CREATE OR REPLACE FUNCTION pgcursus.staging_position()
 RETURNS pgcursus.staging_progress
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-  _seen   pg_snapshot := nullif(current_setting('pgcursus.staging_seen', true), '')::pg_snapshot;
-  _server bigint;
-  _from   staging_progress;
+  _seen pg_snapshot := nullif(current_setting('pgcursus.staging_seen', true), '')::pg_snapshot;
+  _from staging_progress;
 BEGIN
-  SELECT p.* INTO STRICT _from FROM staging_progress p ORDER BY p.id DESC LIMIT 1;
-  IF _seen IS NULL THEN
-    SELECT c.system_identifier INTO _server FROM pg_control_system() c;
-    IF _from.system_id <> _server THEN
-      _from.system_id := _server;
-      _from.seen := pg_current_snapshot();
-      _from.position := 0;
-    END IF;
+  SELECT p.* INTO _from FROM staging_progress p ORDER BY p.id DESC LIMIT 1;
+  IF _from.server_started_at IS DISTINCT FROM pg_postmaster_start_time()
+     OR pg_snapshot_xmax(_from.seen) > pg_snapshot_xmax(pg_current_snapshot()) THEN
+    SELECT c.system_identifier, pg_postmaster_start_time(), pg_current_snapshot(), 0::bigint
+      INTO _from.system_id, _from.server_started_at, _from.seen, _from.position
+      FROM pg_control_system() c;
   ELSIF _from.position = 9223372036854775807 AND pg_snapshot_xmax(_seen) > pg_snapshot_xmax(_from.seen) THEN
     _from.seen := _seen;
   END IF;

@@ -101,6 +101,26 @@ with Session() as one, Session() as two, Session() as drainer:
     one.run("COMMIT; CALL drain_outbox()")
     equal(two.run("SELECT count(*) FROM staged_records"), "0", "and_that_the_next_time")
 
+    # A snapshot that shows a log which has been removed.
+    truncate = "SELECT count(*) FROM truncate_topic('gone', NULL)"
+    delete = "SELECT delete_topic('gone', false)"
+    changes = {"truncation": truncate, "deletion": delete, "re_creation": delete + ";" + create_topic("gone"),
+               "change_and_truncation": create_topic("gone", "_retention_hours => 7") + ";" + truncate}
+    for level, call in (("REPEATABLE READ", publish("x", "gone")),
+                        ("SERIALIZABLE", "SELECT publish_batch('gone', ARRAY[1], ARRAY[1])")):
+        for name, change in changes.items():
+            two.run(create_topic("gone", "_retention_hours => 1"))
+            one.run(f"BEGIN ISOLATION LEVEL {level}; SELECT 1")
+            two.run(change)
+            said = one.run(call + "; ROLLBACK")
+            ok('could not publish to topic "gone"' in said, f"publishing_fails_after_a_{name}_at_{level}", said)
+    one.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
+    two.run("SELECT delete_topic('full', false)")
+    equal(one.run(publish("x", "gone")), "1", "the_deletion_of_another_topic_does_not_matter")
+    equal(two.run(truncate), "1", "a_transaction_that_has_published_does_not_block_a_truncation")
+    one.run("COMMIT")
+    ok('dropped 1 published records: topic "gone"' in two.run("CALL drain_outbox()"), "drain_outbox_reports_dropped_records")
+
     # The drainer rests, and is told. Not while somebody who was not asked to tell has something to commit.
     one.run("BEGIN; " + publish("r1"))
     equal(drainer.run("SELECT let_drainer_rest(true)"), "f", "a_drainer_does_not_rest_beside_an_open_transaction")

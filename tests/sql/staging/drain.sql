@@ -5,7 +5,7 @@ BEGIN;
 SELECT no_plan();
 SELECT count(*) FROM pg_temp.create_topic('t', 2) \g /dev/null
 SELECT count(*) FROM pg_temp.create_topic('u', 1) \g /dev/null
-UPDATE staging_progress SET (system_id, position) = (SELECT system_identifier, 9223372036854775807 FROM pg_control_system());
+UPDATE staging_progress SET (server_started_at, position) = (pg_postmaster_start_time(), 9223372036854775807);
 
 SELECT publish('t', n, repeat('x', 1000) || n, n % 2) FROM generate_series(1, 1000) n \g /dev/null
 SELECT is((SELECT string_agg(format('%s:%s %s %s', d.partition, d.end_offset, d.record_count, d.more), '; '
@@ -29,22 +29,53 @@ SELECT publish('u', 6, 6, idempotency_key => 'a') \g /dev/null
 SELECT is(pg_temp.drain(), 1::bigint, 'so_that_it_may_come_again');
 
 SELECT publish('u', n, n, idempotency_key => 'a') FROM generate_series(1, 2001) n \g /dev/null
-SELECT is((SELECT bool_or(d.more) FROM drain_staged_records() d), true, 'a_step_of_nothing_but_repetitions_is_not_the_last');
+SELECT is((SELECT format('%s %s', d.duplicate_count, d.more) FROM drain_staged_records() d), '2000 t',
+          'a_step_of_nothing_but_duplicates_counts_them_and_is_not_the_last');
 
 -- Topics that are not what they were.
 SELECT publish('u', 7, 7), publish('t', 8, 8, 0) \g /dev/null
 SELECT count(*) FROM truncate_topic('u', NULL) \g /dev/null
 SELECT publish('u', 9, 9) \g /dev/null
-SELECT is(pg_temp.drain(), 2::bigint, 'what_was_published_before_a_truncation_is_dropped');
+SELECT is((SELECT string_agg(format('%s +%s -%s', d.topic, d.record_count, d.dropped_count), ', ' ORDER BY d.log_id)
+             FROM drain_staged_records() d WHERE d.log_id IS NOT NULL),
+          't +1 -0, u +0 -1, u +1 -0', 'records_published_before_a_truncation_are_dropped_and_counted');
 SELECT is(pg_temp.contents('u'), '0:9', 'and_what_came_after_it_is_kept');
 SELECT is((SELECT count(*) FROM staged_records), 0::bigint, 'nothing_stays_behind');
 
--- Restored on another server, where numbers of transactions mean nothing.
-SELECT publish('u', n, n) FROM generate_series(10, 12) n \g /dev/null
-UPDATE staged_records SET xid = (id * 1000000000)::text::xid8;
-SELECT is(pg_temp.drain(), 0::bigint, 'a_transaction_that_nobody_knows_is_not_looked_for');
-UPDATE staging_progress SET system_id = 1;
-SELECT is(pg_temp.drain(), 3::bigint, 'on_another_server_all_that_is_staged_is_moved');
-SELECT is(pg_temp.contents('u'), '0:9 1:10 2:11 3:12', 'once_and_in_order');
+-- After a restore, the stored transaction ids belong to another history, even if the system identifier is the same.
+CREATE FUNCTION pg_temp.stage_foreign(_first int) RETURNS void LANGUAGE sql AS $$
+  SELECT pgcursus.publish('u', n, n) FROM generate_series(_first, _first + 1) n;
+  UPDATE pgcursus.staged_records SET xid = CASE id % 2 WHEN 0 THEN '3' ELSE '9000000000' END::xid8;
+  UPDATE pgcursus.staging_progress
+     SET (system_id, server_started_at, seen, position) =
+         (SELECT system_identifier, pg_postmaster_start_time(), pg_current_snapshot(), 9223372036854775807
+            FROM pg_control_system());
+$$;
+SELECT pg_temp.stage_foreign(10) \g /dev/null
+UPDATE staging_progress SET server_started_at = server_started_at - interval '1 day';
+SELECT is(pg_temp.drain(), 2::bigint, 'a_snapshot_from_before_the_server_started_is_not_used');
+SELECT pg_temp.stage_foreign(12) \g /dev/null
+UPDATE staging_progress SET seen = '8000000000:8000000000:';
+SELECT is(pg_temp.drain(), 2::bigint, 'a_snapshot_from_the_future_is_not_used');
+SELECT pg_temp.stage_foreign(14) \g /dev/null
+UPDATE staged_records SET staged_at = now() - interval '1 hour';
+SELECT ok(c.was_missed AND c.delay_us >= 3600e6, 'the_check_finds_records_that_were_loaded_behind_the_position')
+  FROM check_staged_records() c;
+SELECT is(pg_temp.drain(), 2::bigint, 'and_the_drain_then_moves_them');
+SELECT is(pg_temp.contents('u'), '0:9 1:10 2:11 3:12 4:13 5:14 6:15', 'once_and_in_order');
+SELECT is(check_staged_records()::text, '(0,f)', 'an_empty_table_has_no_delay');
+
+-- A status of append() other than "appended" and "stale".
+SELECT publish('t', 1, 1, 1) \g /dev/null
+UPDATE topic_definitions SET partition_count = 1 WHERE name = 't';
+SELECT is((SELECT format('%s %s', d.append_status, d.is_held) FROM drain_staged_records() d), '3 t',
+          'records_that_append_rejects_are_held');
+SELECT is((SELECT format('%s %s', d.append_status, d.more) FROM drain_held_records(0, 0) d), '3 f', 'and_stay_held');
+UPDATE topic_definitions SET partition_count = 2 WHERE name = 't';
+SELECT is((SELECT d.record_count FROM drain_held_records(0, 0) d), 1, 'until_it_accepts_them');
+SELECT set_config('pgcursus.busy_partition', partition_lock_key(t.log_id, 0)::text, true)
+  FROM topic_definitions t WHERE t.name = 'u' \g /dev/null
+SELECT throws_like($$SELECT publish_now('u', 1, 1)$$, '%topic "u"%status 19', 'publish_now_fails_for_an_unexpected_status');
+SELECT throws_like($$SELECT publish_batch_now('u', ARRAY[1], ARRAY[1])$$, '%topic "u"%status 19', 'so_does_publish_batch_now');
 SELECT * FROM finish();
 ROLLBACK;
