@@ -30,6 +30,7 @@
 -- table object_versions: objects, those that are being written, and those that have been replaced; see the view objects.
 -- table offset_commits: committed offsets; the greatest of a partition counts. See the view group_lag.
 -- table offset_trim_progress: how far the removal of superseded offsets has come.
+-- table outbox_key_states: what open transactions have published for each key of an outbox; see stage_row_change().
 -- table partition_states: partitions and their earliest offsets; see the view partitions.
 -- table producer_states: the last sequences of producers whose records have been removed.
 -- table producers: transactional ids with their epochs.

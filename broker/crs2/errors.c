@@ -115,6 +115,7 @@ static const struct {
   enum command_id command;
   const char *error;
 } exceptions[] = {
+    {REFUSAL_TOPIC_IN_USE, COMMAND_CREATE, "create_topic_failed|topic|reason"},
     {REFUSAL_TOPIC_IN_USE, COMMAND_TRUNCATE, "topic_truncate_blocked|topic|reason"},
     {REFUSAL_PRODUCER_NOT_FOUND, COMMAND_BEGIN_TXN, "transaction_begin_failed|reason"},
 };

@@ -5,6 +5,7 @@
 #include "kafka/apis.h"
 #include "kafka/kafka.h"
 #include "kafka/rights.h"
+#include "log/refusal.h"
 
 /* 0 is unknown. A filter's pattern may also be that of a name which is a resource's. */
 static const struct acl_numbers acl_numbers = {.any = 1,
@@ -31,7 +32,15 @@ static enum kafka_error acls_check(const struct kafka_call *call, const char **r
 }
 
 static enum kafka_error acls_failure(const struct control_result *result) {
+  if (result->status == CONTROL_REFUSED) return KAFKA_POLICY_VIOLATION;
   return result->status == CONTROL_FAILED ? KAFKA_INVALID_REQUEST : KAFKA_REQUEST_TIMED_OUT;
+}
+
+/* The reason why a change was refused; null for any other failure. */
+static struct slice acls_reason(struct kafka_call *call, const struct control_result *result) {
+  if (result->status != CONTROL_REFUSED) return slice_of(NULL, 0);
+  const struct refusal refusal = refusal_read(result->code, result->detail, &call->arena);
+  return refusal_field(&refusal, "reason");
 }
 
 /* ------------------------------------------------------------------ DescribeAcls */
@@ -119,6 +128,7 @@ static void create_acls_on_done(struct request *request, const struct control_re
   for (int32_t i = 0; result->status != CONTROL_OK && i < response->results.count; i++) {
     if (response->results.items[i].error_code) continue;
     response->results.items[i].error_code = (int16_t)acls_failure(result);
+    response->results.items[i].error_message = acls_reason(call, result);
   }
   kafka_answer(call);
 }
@@ -155,6 +165,7 @@ static void delete_acls_on_done(struct request *request, const struct control_re
   struct delete_acls_response *response = call->response;
   for (int32_t i = 0; result->status != CONTROL_OK && i < response->filter_results.count; i++) {
     response->filter_results.items[i].error_code = (int16_t)acls_failure(result);
+    response->filter_results.items[i].error_message = acls_reason(call, result);
     response->filter_results.items[i].matching_acls.count = 0;
   }
   kafka_answer(call);

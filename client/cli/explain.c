@@ -26,7 +26,7 @@ static const struct {
     {"OFFSET_OUT_OF_RANGE",
      "offset {requested} is not there: the partition begins at {earliest} and ends at {latest}"},
     {"topic_revision_conflict", "topic {topic} has been changed meanwhile: {reason}"},
-    {"topic_delete_blocked", "topic {topic} is in use: {reason}. Stop its consumers first"},
+    {"topic_delete_blocked", "topic {topic} is in use: {reason}"},
     {"topic_truncate_blocked", "topic {topic} is in use: {reason}. Stop its consumers first"},
     {"event_sourcing_not_enabled",
      "topic {topic} has no event streams, which a topic gets when it is created: --event-sourcing"},

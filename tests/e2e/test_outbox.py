@@ -1,10 +1,18 @@
 """publish() in SQL with brokers beside it: records reach the log, and who waits for them, wherever that is."""
 
+import subprocess
 import threading
 import time
 
+import pytest
+
 import harness
+import kafka_wire
+import srwv_wire
+from crs2client import BrokerError
 from harness import SqlSession, sql, wait_until
+from test_cli import CLI
+from test_console_api import Api
 
 NEVER_MS = 600_000  # a slow look that no test waits for
 
@@ -80,6 +88,28 @@ def test_the_delay_is_the_age_of_the_oldest_staged_record(database, start_broker
     sql(database, "BEGIN; SELECT pgcursus.publish('t', 'k', 'foreign'); UPDATE pgcursus.staged_records SET xid = '9000000000'; COMMIT")
     with broker.client() as client:
         wait_until(lambda: [r.payload for r in client.consume_all("t", 0)] == [b"first", b"old", b"foreign"], what="all records")
+
+
+def test_no_interface_deletes_the_topic_of_an_outbox(database, start_broker):
+    broker = start_broker(database)
+    sql(database, "CREATE TABLE customers (id int PRIMARY KEY); SELECT pgcursus.create_topic('t'); SELECT pgcursus.outbox('customers', 't')")
+    with broker.client() as client:
+        with pytest.raises(BrokerError, match="topic_delete_blocked.*public.customers"):
+            client.call("DELETE", topic="t")
+        with pytest.raises(BrokerError, match="create_topic_failed.*public.customers"):
+            client.call("CREATE", topic="t", auth_policy="deny_write")
+    with srwv_wire.Client(broker.listen) as client, pytest.raises(srwv_wire.Refused, match="public.customers"):
+        client.call("delete_topic", name="t")
+    kafka = kafka_wire.Client(broker.listen)
+    [response] = kafka.call("delete_topics", 5, topic_names=["t"], timeout_ms=30000)["responses"]
+    kafka.close()
+    assert response["error_code"] == 44 and "public.customers" in response["error_message"]  # POLICY_VIOLATION
+    status, answer, _ = Api(broker).ask("DELETE", "/api/v1/topics/t")
+    assert status == 409 and "public.customers" in str(answer)
+    delete = [CLI, "-b", broker.listen, "topic", "delete", "t"]
+    assert "public.customers" in subprocess.run(delete, capture_output=True, text=True).stderr
+    sql(database, "INSERT INTO customers VALUES (1); SELECT pgcursus.remove_outbox('customers')")
+    subprocess.run(delete, check=True)
 
 
 def publish_until(stop, dsn, name, committed):

@@ -2,7 +2,7 @@
 --
 -- Arguments: the columns of acl_entries, an array each, all of one length.
 -- Returns:   how many entries are new; one that is there already is no error.
--- Errors:    check_violation for an entry that is none: nothing is added.
+-- Errors:    check_violation for an entry that is none: nothing is added; as check_outboxes_work().
 -- Tables:    acl_entries (written).
 CREATE OR REPLACE FUNCTION pgcursus.add_acl_entries(
   _resource_types text[], _resource_names text[], _pattern_types text[], _principals text[], _hosts text[],
@@ -12,7 +12,8 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _added bigint;
+  _outboxes CONSTANT oid[] := working_outboxes();
+  _added    bigint;
 BEGIN
   INSERT INTO acl_entries (resource_type, resource_name, pattern_type, principal, host, operation, permission)
   SELECT * FROM unnest(_resource_types, _resource_names, _pattern_types, _principals, _hosts, _operations,
@@ -20,6 +21,7 @@ BEGIN
       ON CONFLICT DO NOTHING;
   GET DIAGNOSTICS _added = ROW_COUNT;
   IF _added > 0 THEN
+    PERFORM check_outboxes_work(_outboxes);
     PERFORM announce('control', 'acls');
   END IF;
   RETURN _added;

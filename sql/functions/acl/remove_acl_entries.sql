@@ -2,7 +2,7 @@
 --
 -- Arguments: the columns of acl_entries, an array each, all of one length.
 -- Returns:   the place in the arrays, from 1 on, of each entry that was there.
--- Errors:    none.
+-- Errors:    as check_outboxes_work().
 -- Tables:    acl_entries (written).
 CREATE OR REPLACE FUNCTION pgcursus.remove_acl_entries(
   _resource_types text[], _resource_names text[], _pattern_types text[], _principals text[], _hosts text[],
@@ -11,6 +11,8 @@ RETURNS SETOF int
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
+DECLARE
+  _outboxes CONSTANT oid[] := working_outboxes();
 BEGIN
   RETURN QUERY
   DELETE FROM acl_entries a
@@ -20,6 +22,7 @@ BEGIN
          = (r.resource_type, r.resource_name, r.pattern_type, r.principal, r.host, r.operation, r.permission)
   RETURNING r.place::int;
   IF FOUND THEN
+    PERFORM check_outboxes_work(_outboxes);
     PERFORM announce('control', 'acls');
   END IF;
 END

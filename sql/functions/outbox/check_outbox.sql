@@ -1,16 +1,26 @@
 -- check_outbox: refuses what outbox() could not publish.
 --
--- Arguments: _source, _topic, _columns.
--- Returns:   nothing.
--- Errors:    as outbox_topic() and outbox_column_kind().
--- Tables:    topic_definitions (read).
+-- Arguments: _source, _topic;
+--            _columns  names of columns; NULL and '' are ignored.
+-- Returns:   nothing. The topic cannot be deleted until the transaction ends; from then on delete_topic() sees the outbox.
+-- Errors:    as outbox_topic(); undefined_column.
+-- Tables:    topic_definitions (locked).
 CREATE OR REPLACE FUNCTION pgcursus.check_outbox(_source regclass, _topic text, _columns text[])
 RETURNS void
-LANGUAGE plpgsql STABLE SECURITY DEFINER
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
+DECLARE
+  _missing text;
 BEGIN
+  PERFORM FROM topic_definitions t WHERE t.name = _topic FOR KEY SHARE;
   PERFORM outbox_topic(_source, _topic);
-  PERFORM outbox_column_kind(_source, c) FROM unnest(_columns) c;
+  SELECT c INTO _missing
+    FROM unnest(_columns) c
+   WHERE c <> '' AND NOT EXISTS (SELECT FROM pg_attribute a WHERE a.attrelid = _source AND a.attname = c AND a.attnum > 0);
+  IF FOUND THEN
+    RAISE EXCEPTION USING ERRCODE = 'undefined_column',
+      MESSAGE = format('column "%s" of table %s does not exist', _missing, _source);
+  END IF;
 END
 $$;

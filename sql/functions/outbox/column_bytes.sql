@@ -1,17 +1,32 @@
--- column_bytes: what bytes_of() would make of a column, from the row as JSON.
+-- column_bytes: the key or payload for a value that collect_rows() has converted.
 --
--- Arguments: _row, _column;
---            _kind  as outbox_column_kind() says; NULL: there is no such column.
--- Returns:   the bytes, or NULL. JSON's null is no payload.
+-- Arguments: _value  a letter followed by the value as JSON: b for bytea, j for json and jsonb, t for other types, r for a
+--                    whole row. NULL for NULL.
+-- Returns:   the bytes that bytes_of() gives for the value; NULL for NULL and for JSON's null.
 -- Errors:    none.
 -- Tables:    none.
-CREATE OR REPLACE FUNCTION pgcursus.column_bytes(_row json, _column text, _kind text)
+--
+-- The type json accepts values that jsonb and the JSON operators reject: \u0000, lone surrogates, huge numbers. So the
+-- value is parsed only if it is a string made from text, or where its own text can serve instead.
+CREATE OR REPLACE FUNCTION pgcursus.column_bytes(_value text)
 RETURNS bytea
-LANGUAGE sql STABLE
+LANGUAGE plpgsql STABLE STRICT
 AS $$
-  SELECT CASE _kind
-           WHEN 'bytea' THEN decode(substr(_row ->> _column, 3), 'hex')
-           WHEN 'json' THEN convert_to(nullif((_row -> _column)::text, 'null'), 'UTF8')
-           WHEN 'text' THEN convert_to(_row ->> _column, 'UTF8')
-         END
+DECLARE
+  _kind CONSTANT text := left(_value, 1);
+  _json CONSTANT text := substr(_value, 2);
+BEGIN
+  IF _kind = 'b' THEN
+    RETURN decode(substr(_json::json #>> '{}', 3), 'hex');
+  ELSIF _kind = 'j' THEN
+    RETURN convert_to(nullif(_json, 'null'), 'UTF8');
+  ELSIF _kind = 't' AND left(_json, 1) NOT IN ('{', '[') THEN
+    RETURN convert_to(_json::json #>> '{}', 'UTF8');
+  END IF;
+  BEGIN
+    RETURN convert_to(_json::jsonb::text, 'UTF8');
+  EXCEPTION WHEN data_exception OR feature_not_supported THEN
+    RETURN convert_to(_json, 'UTF8');
+  END;
+END
 $$;

@@ -1,19 +1,26 @@
--- outbox: publishes what is written to a table from now on, whoever writes it.
+-- outbox: publishes every change of a table from now on, whichever role makes it.
 --
--- Arguments: source   the table. Of a partitioned one the partitions that exist now are included, for who writes to them
---                     by name;
+-- Arguments: source   the table, including its partitions;
 --            topic;
---            key      the column that is the record's key; NULL: the primary key, if that is one column, else none;
+--            key      the column that is the record's key; NULL: the primary key, as a JSON array if it has several
+--                     columns, or no key if the table has none;
 --            payload  the column that is the payload; NULL: the whole row, as a JSON object;
 --            headers  a column with headers as publish() takes them; NULL: none;
---            events   some of insert, update and delete. For a deleted row the record has no payload.
--- Returns:   nothing. For the same table and topic it replaces what was said before.
+--            events   some of insert, update and delete. With delete, a key that is deleted, truncated or changed gets
+--                     a tombstone. With all three, the last record of each key is the table's row.
+-- Returns:   nothing. It replaces an earlier outbox of the same table and topic.
 -- Example:   SELECT pgcursus.outbox('shop.orders', 'orders', events => '{insert,update,delete}');
 -- Errors:    insufficient_privilege when the caller may not create triggers on the table, or its owner not publish;
---            undefined_column; undefined_object for an unknown topic; invalid_parameter_value for other events.
--- Tables:    the source gets two triggers for each event, which fire in the order of their names.
+--            undefined_column; undefined_object for an unknown topic; invalid_parameter_value for other events, and for
+--            delete without a key.
+-- Tables:    the source gets triggers.
 --
--- It runs with the rights of the caller, as CREATE TRIGGER does.
+-- It runs with the rights of the caller, as CREATE TRIGGER does. The triggers are the outbox's only definition, so it
+-- follows the table through RENAME, SET SCHEMA, DROP and pg_dump:
+--   collect, publish       a pair that fires in this order for each row. Arguments: the topic, the events, and which of
+--                          key, payload and headers are named columns;
+--   truncate_collect, ...  the same pair for TRUNCATE, which PostgreSQL does not copy to partitions;
+--   key, payload, headers  never fire. Their UPDATE OF clause is a reference to the column that PostgreSQL maintains.
 CREATE OR REPLACE FUNCTION pgcursus.outbox(
   source regclass, topic text, key text DEFAULT NULL, payload text DEFAULT NULL, headers text DEFAULT NULL,
   events text[] DEFAULT '{insert}')
@@ -22,41 +29,50 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-  _mark  CONSTANT text := left(md5(outbox.topic), 8);
-  _key   text := outbox.key;
-  _table regclass;
-  _event text;
+  _prefix CONSTANT text := format('pgcursus_outbox_%s_', left(md5(outbox.topic), 8));
+  _events CONSTANT text[] := ARRAY(SELECT DISTINCT e FROM unnest(outbox.events) e ORDER BY e);
+  _roles  text[] := ARRAY[]::text[];
+  _role   text;
+  _column text;
+  _step   text;
+  _table  regclass;
 BEGIN
-  IF outbox.source IS NULL OR coalesce(outbox.events, '{}') = '{}'
-     OR NOT outbox.events <@ ARRAY['insert', 'update', 'delete'] THEN
+  IF outbox.source IS NULL OR _events = '{}' OR NOT _events <@ ARRAY['insert', 'update', 'delete'] THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = 'source must be a table, and events some of insert, update and delete';
   END IF;
-  IF _key IS NULL THEN
-    SELECT a.attname::text INTO _key
-      FROM pg_index i
-      JOIN pg_attribute a ON a.attrelid = i.indrelid AND a.attnum = i.indkey[0]
-     WHERE i.indrelid = outbox.source AND i.indisprimary AND i.indnkeyatts = 1;
+  IF 'delete' = ANY (_events) AND coalesce(outbox.key, '') = ''
+     AND NOT EXISTS (SELECT FROM pg_index i WHERE i.indrelid = outbox.source AND i.indisprimary) THEN
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+      MESSAGE = format('cannot publish deletes of table %s because it has no primary key', outbox.source),
+      HINT = 'Name a unique column with the argument "key".';
   END IF;
-  PERFORM pgcursus.check_outbox(outbox.source, outbox.topic, ARRAY[_key, outbox.payload, outbox.headers]);
+  PERFORM pgcursus.check_outbox(outbox.source, outbox.topic, ARRAY[outbox.key, outbox.payload, outbox.headers]);
   PERFORM pgcursus.remove_outbox(outbox.source, outbox.topic);
-  FOR _table IN
-    SELECT outbox.source
-     UNION
-    SELECT p.relid
-      FROM pg_partition_tree(outbox.source) p
-      JOIN pg_class c ON c.oid = p.relid AND c.relkind IN ('r', 'p')
+
+  FOR _role, _column IN
+    SELECT c.role, c.name
+      FROM (VALUES ('key', outbox.key), ('payload', outbox.payload), ('headers', outbox.headers)) AS c (role, name)
+     WHERE c.name <> ''
   LOOP
-    FOREACH _event IN ARRAY outbox.events LOOP
-      EXECUTE format(
-        'CREATE TRIGGER %I AFTER %s ON %s REFERENCING %s TABLE AS changed_rows FOR EACH STATEMENT'
-        ' EXECUTE FUNCTION pgcursus.collect_rows(%L, %L, %L, %L)',
-        format('pgcursus_collect_%s_%s', _event, _mark), _event, _table, CASE _event WHEN 'delete' THEN 'OLD' ELSE 'NEW' END,
-        outbox.topic, coalesce(_key, ''), coalesce(outbox.payload, ''), coalesce(outbox.headers, ''));
-      EXECUTE format(
-        'CREATE TRIGGER %I AFTER %s ON %s FOR EACH STATEMENT EXECUTE FUNCTION pgcursus.publish_rows(%L, %L, %L, %L)',
-        format('pgcursus_%s_%s', _event, _mark), _event, _table,
-        outbox.topic, coalesce(_key, ''), coalesce(outbox.payload, ''), coalesce(outbox.headers, ''));
+    EXECUTE format(
+      'CREATE TRIGGER %I AFTER UPDATE OF %I ON %s FOR EACH ROW WHEN (false) EXECUTE FUNCTION pgcursus.publish_rows(%L, %L)',
+      _prefix || _role, _column, outbox.source, outbox.topic, _role);
+    _roles := _roles || _role;
+  END LOOP;
+  FOREACH _step IN ARRAY ARRAY['collect', 'publish'] LOOP
+    EXECUTE format('CREATE TRIGGER %I AFTER %s ON %s FOR EACH ROW EXECUTE FUNCTION pgcursus.%s_rows(%L, %L, %L)',
+                   _prefix || _step, array_to_string(_events, ' OR '), outbox.source, _step, outbox.topic, _events, _roles);
+    CONTINUE WHEN 'delete' <> ALL (_events);
+    FOR _table IN
+      SELECT outbox.source
+       UNION
+      SELECT p.relid
+        FROM pg_partition_tree(outbox.source) p
+        JOIN pg_class c ON c.oid = p.relid AND c.relkind IN ('r', 'p')
+    LOOP
+      EXECUTE format('CREATE TRIGGER %I BEFORE TRUNCATE ON %s EXECUTE FUNCTION pgcursus.%s_rows(%L, %L, %L)',
+                     _prefix || 'truncate_' || _step, _table, _step, outbox.topic, _events, _roles);
     END LOOP;
   END LOOP;
 END

@@ -1,10 +1,10 @@
--- publish_rows: the second trigger function of outbox(): publishes the rows that collect_rows() has left.
+-- publish_rows: the second trigger function of outbox(): publishes the changes that collect_rows() has left.
 --
--- Arguments: of the trigger: the topic, and the columns that are key, payload and headers; '' for none.
--- Returns:   nothing that matters.
--- Errors:    insufficient_privilege when the table's owner may not publish; undefined_column for a column that is gone;
---            object_not_in_prerequisite_state without the first trigger; and as publish().
--- Tables:    as stage_records().
+-- Arguments: of the trigger: see outbox().
+-- Returns:   NULL.
+-- Errors:    insufficient_privilege when the table's owner may not publish; object_not_in_prerequisite_state without
+--            the first trigger; and as publish().
+-- Tables:    as stage_row_change().
 --
 -- It publishes for the owner of the table, whoever writes the rows.
 CREATE OR REPLACE FUNCTION pgcursus.publish_rows()
@@ -14,37 +14,47 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 SET debug_print_plan = off  -- it would show the rows to whoever asks for it
 AS $$
 DECLARE
-  _key_kind     CONSTANT text := outbox_column_kind(TG_RELID, TG_ARGV[1]);
-  _payload_kind CONSTANT text := outbox_column_kind(TG_RELID, TG_ARGV[2]);
-  _setting      CONSTANT text := 'pgcursus.rows_' || md5(TG_ARGV[0]);
-  _collected    CONSTANT json := nullif(current_setting(_setting, true), '')::json;
-  _rows         record;
+  _setting CONSTANT text := format('pgcursus.rows_%s_%s', pg_trigger_depth(), md5(TG_ARGV[0]));
+  _changes CONSTANT text[] := nullif(current_setting(_setting, true), '')::text[];
+  _events  CONSTANT text[] := TG_ARGV[1]::text[];
+  _topic   topic_definitions;
+  _change  text[];
+  _old_key bytea;
+  _new_key bytea;
+  _headers bytea;
 BEGIN
   -- Anybody can write the setting: it counts only behind the first trigger.
-  IF _collected IS NULL OR EXISTS (
+  IF _changes IS NULL OR NOT EXISTS (
     SELECT
       FROM pg_trigger t
+      JOIN pg_trigger o ON (o.tgrelid, o.tgtype, o.tgargs) = (TG_RELID, t.tgtype, t.tgargs) AND o.tgname < t.tgname
      WHERE t.tgrelid = TG_RELID AND t.tgname = TG_NAME
-       AND NOT EXISTS (SELECT
-                         FROM pg_trigger o
-                        WHERE (o.tgrelid, o.tgtype, o.tgargs) = (t.tgrelid, t.tgtype, t.tgargs) AND o.tgname < t.tgname
-                          AND o.tgenabled IN ('A', CASE current_setting('session_replication_role')
-                                                   WHEN 'replica' THEN 'R' ELSE 'O' END::"char"))) THEN
+       AND o.tgenabled IN ('A', CASE current_setting('session_replication_role') WHEN 'replica' THEN 'R' ELSE 'O' END::"char")) THEN
     RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
       MESSAGE = format('table %s lacks one of the triggers that publish it', TG_RELID::regclass),
       HINT = 'Call pgcursus.outbox() for it again.';
   END IF;
   PERFORM set_config(_setting, '', true);
-  SELECT array_agg(column_bytes(r.content, TG_ARGV[1], _key_kind)) AS keys,
-         array_agg(CASE WHEN TG_OP = 'DELETE' THEN NULL
-                        WHEN _payload_kind IS NULL THEN convert_to(r.content::jsonb::text, 'UTF8')
-                        ELSE column_bytes(r.content, TG_ARGV[2], _payload_kind) END) AS payloads,
-         CASE WHEN TG_ARGV[3] <> '' THEN array_agg(nullif((r.content -> TG_ARGV[3])::jsonb, 'null')) END AS headers
-    INTO _rows
-    FROM json_array_elements(_collected) AS r (content);
-  IF _rows.payloads IS NOT NULL THEN
-    PERFORM stage_records(outbox_topic(TG_RELID, TG_ARGV[0]), _rows.keys, _rows.payloads, NULL, NULL, NULL, NULL,
-                          _rows.headers, NULL);
+  IF _changes = '{}' THEN
+    RETURN NULL;
+  END IF;
+  _topic := outbox_topic(TG_RELID, TG_ARGV[0]);
+  PERFORM check_log_not_removed(_topic.log_id, _topic.name);
+  FOREACH _change SLICE 1 IN ARRAY _changes LOOP
+    _old_key := column_bytes(_change[2]);
+    _new_key := column_bytes(_change[4]);
+    _headers := column_headers(_change[6]);
+    IF _old_key IS DISTINCT FROM _new_key AND _old_key IS NOT NULL AND 'delete' = ANY (_events) THEN
+      PERFORM stage_row_change(_topic, TG_RELID, _events, _old_key, _change[1], NULL, NULL, _headers);
+    END IF;
+    IF _change[3] IS NOT NULL AND (_new_key IS NULL OR _events = '{insert}') THEN
+      PERFORM stage_outbox_record(_topic, NULL, _new_key, column_bytes(_change[5]), _headers, NULL);
+    ELSIF _change[3] IS NOT NULL THEN
+      PERFORM stage_row_change(_topic, TG_RELID, _events, _new_key, CASE WHEN _old_key = _new_key THEN _change[1] END,
+                               _change[3], column_bytes(_change[5]), _headers);
+    END IF;
+  END LOOP;
+  IF pg_sequence_last_value('drainer_rests') = 1 THEN
     PERFORM tell_drainer();
   END IF;
   RETURN NULL;

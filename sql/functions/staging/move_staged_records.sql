@@ -6,7 +6,7 @@
 -- Returns:   a drain_result for each batch, in the order of partitions and offsets, and one for the duplicates if there
 --            were any. `more` is NULL.
 -- Errors:    none.
--- Tables:    staged_records, published_keys, and as append() (written).
+-- Tables:    staged_records, published_keys, outbox_key_states, and as append() (written).
 --
 -- Records with an idempotency key that another one had are dropped. So are those of a topic that was truncated or deleted,
 -- which would have removed them from the log. Both are counted in the result. Records that append() rejects for any other
@@ -36,6 +36,7 @@ BEGIN
     -- The arrays have the order of the subquery, so that there is one sort and not one for each.
     SELECT t.log_id, t.partition, t.batch = 0 AS is_first, count(*)::int AS record_count,
            min(t.topic) AS topic, min(t.staged_at) AS staged_at,
+           array_agg(t.key_state_id) FILTER (WHERE t.key_state_id IS NOT NULL) AS key_state_ids,
            sum(coalesce(octet_length(t.payload), 0) + coalesce(octet_length(t.key), 0))::int AS byte_count,
            array_agg(t.id) AS ids, array_agg(t.byte_count) AS sizes, array_agg(t.payload) AS payloads,
            CASE WHEN count(t.key) > 0 THEN array_agg(t.key) END AS keys,
@@ -57,6 +58,9 @@ BEGIN
      GROUP BY t.log_id, t.partition, t.batch
      ORDER BY t.log_id, t.partition, t.batch
   LOOP
+    IF _batch.key_state_ids IS NOT NULL THEN
+      DELETE FROM outbox_key_states k WHERE k.id = ANY (_batch.key_state_ids);
+    END IF;
     _duplicates := _duplicates - _batch.record_count;
     _moved := ROW(_batch.log_id, _batch.partition, NULL, 0, false, NULL, _batch.topic, 0, 0, NULL)::drain_result;
     IF _batch.is_first AND NOT _are_locked THEN

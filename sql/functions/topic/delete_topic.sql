@@ -15,7 +15,8 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _current topic_definitions := lock_topic(_topic);
+  _current  topic_definitions := lock_topic(_topic);
+  _outboxes CONSTANT oid[] := working_outboxes();
 BEGIN
   IF _current.topic_id IS NULL AND NOT _if_exists THEN
     PERFORM refuse('topic_not_found', jsonb_build_object('topic', _topic));
@@ -27,8 +28,9 @@ BEGIN
 
   PERFORM lock_log(_current.log_id, _current.partition_count);
   PERFORM check_topic_unused(_topic, _current.log_id);
-  PERFORM abandon_log(_current);
   DELETE FROM topic_definitions t WHERE t.topic_id = _current.topic_id;
+  PERFORM check_outboxes_work(_outboxes);
+  PERFORM abandon_log(_current);
   RETURN true;
 END
 $$;

@@ -4,7 +4,8 @@
 --            _is_new  whether the topic exists.
 -- Returns:   the definition as stored: a new topic has its log, an existing one the next revision.
 -- Errors:    serialization_failure when another session created the topic meanwhile (possible
---            only where the caller's snapshot is older than its wait for the creators' lock).
+--            only where the caller's snapshot is older than its wait for the creators' lock);
+--            as check_outboxes_work().
 -- Tables:    topic_definitions, retention_agenda (written).
 CREATE OR REPLACE FUNCTION pgcursus.store_topic_definition(
   _wanted pgcursus.topic_definitions, _is_new boolean)
@@ -13,9 +14,11 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _stored topic_definitions;
+  _stored   topic_definitions;
+  _outboxes oid[];
 BEGIN
   IF NOT _is_new THEN
+    _outboxes := working_outboxes();
     PERFORM remind_retention(t.log_id, p)
        FROM topic_definitions t, generate_series(0, t.partition_count - 1) p
       WHERE t.topic_id = _wanted.topic_id
@@ -38,6 +41,7 @@ BEGIN
             _wanted.partitioner, _wanted.auth_policy, _wanted.read_acl, _wanted.write_acl, t.revision + 1)
      WHERE t.topic_id = _wanted.topic_id
     RETURNING t.* INTO STRICT _stored;
+    PERFORM check_outboxes_work(_outboxes);
     RETURN _stored;
   END IF;
 

@@ -206,6 +206,12 @@ psql(create_topic("t0", "_partitions => 1") + """;
       EXECUTE FUNCTION pgcursus.publish_rows('t0', 'größe 0', '', '');
     CREATE TRIGGER also_renamed AFTER DELETE ON "it's" REFERENCING OLD TABLE AS changed_rows
       EXECUTE FUNCTION pgcursus.publish_rows('t0', 'größe 0', '', '');
+    CREATE TABLE parts (id int PRIMARY KEY, v text) PARTITION BY LIST (id);
+    CREATE TABLE part PARTITION OF parts DEFAULT;
+    CREATE TRIGGER old AFTER INSERT ON parts REFERENCING NEW TABLE AS changed_rows
+      EXECUTE FUNCTION pgcursus.publish_rows('t0', 'id', 'v', '');
+    CREATE TRIGGER old AFTER INSERT ON part REFERENCING NEW TABLE AS changed_rows
+      EXECUTE FUNCTION pgcursus.publish_rows('t0', 'id', 'v', '');
     CREATE VIEW obstacle AS SELECT 1;
     CREATE TRIGGER pgcursus_insert_x AFTER INSERT ON obstacle EXECUTE FUNCTION pgcursus.publish_rows();
     DROP FUNCTION pgcursus.collect_rows;
@@ -213,11 +219,13 @@ psql(create_topic("t0", "_partitions => 1") + """;
     GRANT USAGE ON SCHEMA pgcursus TO publisher;
     GRANT EXECUTE ON FUNCTION pgcursus.publish(text, anycompatible, text, int, text, text, timestamptz, jsonb, text) TO publisher;
     SET ROLE pgcursus_owner;
-    DELETE FROM pgcursus.schema_files;""" + (ROOT / "sql/migrations/0050_callers_types.sql").read_text(), early)
+    DELETE FROM pgcursus.schema_files;""" + (ROOT / "sql/migrations/0050_callers_types.sql").read_text()
+     + "DO $$" + (ROOT / "sql/migrations/0059_outbox.sql").read_text().partition("DO $$")[2], early)
 migrate(early)
-psql("""INSERT INTO "it's" VALUES (7); DELETE FROM "it's"; SET ROLE publisher; SELECT pgcursus.publish('t0', 8, 'x')""", early)
+psql("""INSERT INTO "it's" VALUES (7); TRUNCATE "it's"; ALTER TABLE parts RENAME v TO w; INSERT INTO part VALUES (9, 'w');
+        SET ROLE publisher; SELECT pgcursus.publish('t0', 8, 'x')""", early)
 equal(psql("SELECT pgcursus.text_of(key), pgcursus.text_of(payload) FROM pgcursus.staged_records ORDER BY id", early),
-      '7|{"größe 0": 7}\n7|\n8|x', "earlier_outboxes_and_grants_go_on_working")
+      '7|{"größe 0": 7}\n7|\n9|w\n8|x', "earlier_outboxes_and_grants_go_on_working")
 with Session(early) as curious:
     told = curious.run("""SET client_min_messages = log; SET debug_print_plan = on; SET debug_pretty_print = off;
                           \\set VERBOSITY default

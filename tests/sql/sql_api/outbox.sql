@@ -62,20 +62,106 @@ SELECT is(pg_temp.published(), 'a={"at": "2026-01-01", "page": "a"}; b={"at": "2
 
 CREATE TABLE pg_temp.stock (c int PRIMARY KEY);
 SELECT outbox('pg_temp.stock', 't', events => '{insert,update}') \g /dev/null
-SELECT set_config('pgcursus.rows_' || md5('t'), '[{"c": 666}]', true) \g /dev/null
+SELECT set_config('pgcursus.rows_1_' || md5('t'), '{{NULL,NULL,1/1/1/1,t666,t666,NULL}}', true) \g /dev/null
 INSERT INTO pg_temp.stock VALUES (1);
 SELECT is(pg_temp.published(), '1={"c": 1}', 'who_writes_cannot_slip_in_other_rows');
 INSERT INTO pg_temp.stock VALUES (1), (2) ON CONFLICT (c) DO UPDATE SET c = 3;
 SELECT is(pg_temp.published(), '3={"c": 3}; 2={"c": 2}', 'one_statement_may_update_and_insert');
-SELECT format('DROP TRIGGER pgcursus_collect_insert_%s ON pg_temp.stock', left(md5('t'), 8)) \gexec
-SELECT set_config('pgcursus.rows_' || md5('t'), '[{"c": 666}]', true) \g /dev/null
+SELECT format('DROP TRIGGER pgcursus_outbox_%s_collect ON pg_temp.stock', left(md5('t'), 8)) \gexec
+SELECT set_config('pgcursus.rows_1_' || md5('t'), '{{NULL,NULL,1/1/1/1,t666,t666,NULL}}', true) \g /dev/null
 SELECT throws_ok('INSERT INTO pg_temp.stock VALUES (4)', '55000', NULL, 'half_an_outbox_takes_nobody_s_word');
-SELECT format('ALTER TRIGGER pgcursus_update_%s ON pg_temp.stock RENAME TO renamed', left(md5('t'), 8)) \gexec
+SELECT outbox('pg_temp.stock', 't', events => '{insert,update}') \g /dev/null
+SELECT format('ALTER TRIGGER pgcursus_outbox_%s_publish ON pg_temp.stock RENAME TO renamed', left(md5('t'), 8)) \gexec
 ALTER TABLE pg_temp.stock DISABLE TRIGGER renamed;
 UPDATE pg_temp.stock SET c = c + 770;
-SELECT unalike(current_setting('pgcursus.rows_' || md5('t')), '%773%', 'the_other_half_leaves_no_rows_to_be_seen');
+SELECT unalike(current_setting('pgcursus.rows_1_' || md5('t')), '%773%', 'the_other_half_leaves_no_rows_to_be_seen');
 SELECT remove_outbox('pg_temp.stock', 't') \g /dev/null
 SELECT is((SELECT count(*) FROM pg_trigger t WHERE t.tgrelid = 'pg_temp.stock'::regclass), 0::bigint, 'names_do_not_matter');
+
+-- Keys and values that need care.
+CREATE TABLE pg_temp.odd ("k %s" text, doc json, h json);
+SELECT throws_ok($$SELECT outbox('pg_temp.odd', 't', events => '{delete}')$$, '22023', NULL, 'deletes_need_a_key');
+SELECT outbox('pg_temp.odd', 't', 'k %s', 'doc', 'h', '{insert,update,delete}') \g /dev/null
+INSERT INTO pg_temp.odd VALUES ('', '"\u0000"', '[]'), (NULL, '1', NULL);
+SELECT is(pg_temp.published(), '="\\u0000" {"pgcursus-invalid-headers": "[]"}; NULL=1', 'any_value_of_the_table_is_published');
+UPDATE pg_temp.odd SET ("k %s", doc, h) = (CASE WHEN "k %s" IS NULL THEN 'a' END, '2', NULL);
+DELETE FROM pg_temp.odd WHERE "k %s" IS NULL;
+SELECT is(pg_temp.published(), '=NULL; NULL=2; a=2', 'a_null_key_gets_no_tombstone');
+INSERT INTO pg_temp.odd SELECT 'same', to_json(n) FROM generate_series(1, 90) n;
+SELECT is(pg_temp.published(), (SELECT string_agg('same=' || n, '; ') FROM generate_series(1, 90) n),
+          'rows_that_share_a_key_are_all_published');
+CREATE FUNCTION pg_temp.remove() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN DELETE FROM odd WHERE ctid = NEW.ctid; RETURN NULL; END';
+CREATE TRIGGER a AFTER INSERT ON pg_temp.odd FOR EACH ROW EXECUTE FUNCTION pg_temp.remove();
+INSERT INTO pg_temp.odd VALUES ('brief', '3');
+SELECT is(pg_temp.published(), 'brief=3; brief=NULL', 'a_row_that_a_trigger_deletes_at_once_is_published_first');
+DROP TRIGGER a ON pg_temp.odd;
+CREATE FUNCTION pg_temp.count_up() RETURNS trigger LANGUAGE plpgsql AS $$
+BEGIN
+  UPDATE odd SET doc = to_json(doc::text::int + 1) WHERE "k %s" = NEW."k %s" AND doc::text::int < 12;
+  RETURN NULL;
+END
+$$;
+CREATE TRIGGER a AFTER INSERT OR UPDATE ON pg_temp.odd FOR EACH ROW EXECUTE FUNCTION pg_temp.count_up();
+INSERT INTO pg_temp.odd VALUES ('n', '1');
+SELECT is(pg_temp.published(), (SELECT string_agg('n=' || n, '; ') FROM generate_series(1, 12) n),
+          'nested_changes_are_published_in_the_order_in_which_they_were_made');
+DROP TRIGGER a ON pg_temp.odd;
+
+-- Changes of the table.
+SELECT throws_ok('ALTER TABLE pg_temp.odd DROP "k %s"', '2BP01', NULL, 'a_named_column_cannot_be_dropped');
+SELECT throws_ok('ALTER TABLE pg_temp.odd ALTER doc TYPE jsonb', '0A000', NULL, 'nor_get_another_type');
+SET client_min_messages = error;
+ALTER TABLE pg_temp.odd DROP doc CASCADE;
+INSERT INTO pg_temp.odd VALUES ('b');
+SELECT is(pg_temp.published(), NULL, 'after_cascade_writes_succeed_and_nothing_wrong_is_published');
+DROP TABLE pg_temp.odd;
+CREATE TABLE public.items (id int PRIMARY KEY);
+SELECT outbox('public.items', 'u', events => '{insert,update,delete}') \g /dev/null
+SELECT pg_temp.drain() \g /dev/null
+INSERT INTO public.items VALUES (1), (2);
+ALTER TABLE public.items ALTER id TYPE bigint;
+ALTER TABLE public.items RENAME id TO number;
+ALTER TABLE public.items RENAME TO things;
+ALTER TABLE public.things SET SCHEMA "My Shop";
+DELETE FROM "My Shop".things WHERE number = 1;
+SELECT is(pg_temp.published('u'), '1={"id": 1}; 2={"id": 2}; 1=NULL', 'the_outbox_follows_the_table_and_its_primary_key');
+GRANT TRUNCATE ON "My Shop".things TO clerk;
+SET ROLE clerk;
+SELECT throws_like('TRUNCATE "My Shop".things', '%cannot read all its rows', 'truncate_fails_if_it_cannot_publish_tombstones');
+RESET ROLE;
+CREATE TABLE pg_temp.parts (id int PRIMARY KEY) PARTITION BY LIST (id);
+CREATE TABLE pg_temp.part PARTITION OF pg_temp.parts DEFAULT;
+SELECT outbox('pg_temp.parts', 't', events => '{insert,update,delete}') \g /dev/null
+ALTER TABLE pg_temp.parts DETACH PARTITION pg_temp.part;
+INSERT INTO pg_temp.part VALUES (1);
+TRUNCATE pg_temp.part;
+SELECT is(pg_temp.published(), NULL, 'a_detached_partition_publishes_nothing');
+
+-- Changes of the topic that would make the application's writes fail.
+CREATE FUNCTION pg_temp.reason(_call text) RETURNS text LANGUAGE plpgsql AS $$
+DECLARE
+  _detail text;
+BEGIN
+  EXECUTE 'SELECT ' || _call;
+  RETURN NULL;
+EXCEPTION WHEN SQLSTATE 'PC001' THEN
+  GET STACKED DIAGNOSTICS _detail = PG_EXCEPTION_DETAIL;
+  RETURN _detail::jsonb ->> 'reason';
+END
+$$;
+ALTER TABLE "My Shop".things OWNER TO shop;
+CREATE FUNCTION pg_temp.acl(_change text, _principal text) RETURNS text LANGUAGE sql AS $$
+  SELECT format($f$%s_acl_entries('{topic}', '{u}', '{literal}', '{User:%s}', '{*}', '{write}', '{allow}')$f$, _change, _principal)
+$$;
+SELECT alike(pg_temp.reason($$delete_topic('u', false)$$), '%table "My Shop".things%', 'deleting_the_topic_is_refused');
+SELECT alike(pg_temp.reason($$pg_temp.create_topic('u', _auth_policy => 'deny_write')$$), '%"My Shop".things%role:shop%',
+             'so_is_a_policy_that_denies_the_owner');
+SELECT alike(pg_temp.reason(pg_temp.acl('add', 'alice')), '%"My Shop".things%', 'and_an_acl_that_leaves_the_owner_out');
+SELECT is(pg_temp.reason(pg_temp.acl('add', 'role:shop')), NULL, 'the_owner_can_be_allowed');
+SELECT is(pg_temp.reason(pg_temp.acl('add', 'alice')), NULL, 'and_then_others');
+SELECT alike(pg_temp.reason(pg_temp.acl('remove', 'role:shop')), '%"My Shop".things%', 'but_not_removed_again');
+DROP TABLE "My Shop".things;
+SELECT is(pg_temp.reason($$delete_topic('u', false)$$), NULL, 'a_dropped_table_leaves_nothing_behind');
 
 -- Who may do it.
 CREATE FUNCTION pg_temp.refusal_of(_role text, _call text) RETURNS text LANGUAGE plpgsql AS $$
