@@ -12,6 +12,8 @@
 -- its end: the latest of its id, and the one whose end bumped the epoch (end_session()). Those that may be such are in
 -- spent_transactions: what removes a marker, a transaction's last record in a partition, puts them there, and the
 -- first part those that have none.
+--
+-- A transaction stays in the view `transactions` for a minute after it began. Only operators depend on that.
 CREATE OR REPLACE FUNCTION pgcursus.clean_transactions(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
@@ -34,13 +36,16 @@ BEGIN
   PERFORM set_config('synchronous_commit', 'off', true);
   _from := raise_finished_floor();
 
-  SELECT max(t.transaction_id), count(*)
+  SELECT max(l.transaction_id) FILTER (WHERE l.all_old), count(*) FILTER (WHERE l.all_old)
     INTO _next, _looked
-    FROM (SELECT s.transaction_id
-            FROM transaction_states s
-           WHERE s.transaction_id > _from.requests_done AND s.transaction_id <= _from.finished_up_to
-           ORDER BY s.transaction_id
-           LIMIT _limit) t;
+    FROM (SELECT t.transaction_id,
+                 bool_and(t.begun_at NOT BETWEEN clock_timestamp() - interval '1 minute' AND clock_timestamp())
+                   OVER (ORDER BY t.transaction_id) AS all_old
+            FROM (SELECT s.transaction_id, s.begun_at
+                    FROM transaction_states s
+                   WHERE s.transaction_id > _from.requests_done AND s.transaction_id <= _from.finished_up_to
+                   ORDER BY s.transaction_id
+                   LIMIT _limit) t) l;
   IF _next IS NOT NULL THEN
     DELETE FROM transaction_requests r
      WHERE r.transaction_id > _from.requests_done AND r.transaction_id <= _next;

@@ -19,12 +19,17 @@ CREATE FUNCTION pg_temp.left_over() RETURNS text LANGUAGE sql AS $$
                 (SELECT count(*) FROM transaction_states), (SELECT count(*) FROM transaction_partitions),
                 (SELECT count(*) FROM transaction_requests), (SELECT count(*) FROM transaction_offsets))
 $$;
+CREATE FUNCTION pg_temp.older() RETURNS void LANGUAGE sql AS $$
+  UPDATE transaction_states SET begun_at = begun_at - interval '2 minutes'
+$$;
 
 SELECT is(pg_temp.run('a', true), 'committed 2 0', 'one_is_committed');
 SELECT is(pg_temp.run('a', false), 'aborted 2 0', 'one_is_aborted');
 SELECT is(pg_temp.run('b', NULL), 'left open', 'one_is_open');
 SELECT is(pg_temp.run('c', true), 'committed 2 0', 'and_one_is_committed_after_it');
 INSERT INTO transaction_offsets SELECT transaction_id, 1, 0, 5, 1 FROM transaction_states;
+SELECT is((SELECT (c.done, c.more)::text FROM clean_transactions() c), '(0,f)', 'what_is_new_stays');
+SELECT pg_temp.older() \g /dev/null
 SELECT is((SELECT (c.done, c.more)::text FROM clean_transactions() c), '(6,f)',
           'what_only_an_unfinished_one_needs_goes');
 SELECT is(pg_temp.left_over(), '4 transactions, 8 partitions, 4 requests, 2 offsets',

@@ -113,6 +113,7 @@ SELECT is(pg_temp.committed('c'), 3::bigint, 'and_exactly_its_records_are_commit
 
 SELECT pg_temp.start('d') AS d \gset
 SELECT begin_next_transaction('d', (:'d'::pg_temp.client).producer, 0, 1), pg_temp.end_step(:'d', true) \g /dev/null
+UPDATE transaction_states SET begun_at = begun_at - interval '2 minutes';
 SELECT clean_transactions() \g /dev/null
 SELECT is(pg_temp.said(pg_temp.end_step(:'d', true)), 'committed', 'cleanup_keeps_the_outcome_that_a_retry_needs');
 
