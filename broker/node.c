@@ -43,6 +43,7 @@
 #include "log/tail_cache.h"
 #include "log/topics.h"
 #include "log/wake.h"
+#include "log/watermarks.h"
 #include "net/budget.h"
 #include "net/listener.h"
 #include "net/tls.h"
@@ -51,8 +52,8 @@
 
 #define CONNECT_THREADS_MAX 32u
 /* Notifications, their announcement, the registry, three for groups, two for key-value buckets,
- * housekeeping, published records, and the one that looks for another primary. */
-#define SINGLE_SESSIONS 11u
+ * housekeeping, published records, high watermarks, and the one that looks for another primary. */
+#define SINGLE_SESSIONS 12u
 /* Of their own, so that failing logins delay nothing but logins, and large schemas only schemas. */
 #define LOGIN_THREADS 1u
 #define SCHEMA_THREADS 1u
@@ -78,6 +79,7 @@ struct node {
   struct listen *listen;
   struct housekeeping *housekeeping;
   struct outbox *outbox;
+  struct watermarks *watermarks;
   struct tls_server *tls; /* NULL: plain sockets */
   struct listener *listener;
   struct status *status;
@@ -140,11 +142,36 @@ static void node_on_staged(void *owner, const char *rest) {
   outbox_wake(((struct node *)owner)->outbox);
 }
 
+/* LOG PARTITION: its high watermark is behind. */
+static void node_on_unreplicated(void *owner, const char *text) {
+  long long log_id;
+  int partition;
+  if (sscanf(text, "%lld %d", &log_id, &partition) != 2) return;
+  watermarks_advance(((struct node *)owner)->watermarks, log_id, partition);
+}
+
+/* A new log epoch has begun, which changes the leader epoch of every partition. */
+static void node_on_epoch(void *owner, const char *rest) {
+  struct node *node = owner;
+  (void)rest;
+  topics_forget_all(node->topics);
+  tail_cache_clear(node->cache);
+  wake_signal_log(node->wake, 0);
+}
+
 static const struct news node_news[] = {
     {"topic ", node_on_topic}, /* a blank: what it is about follows */
-    {"log ", node_on_log},      {"trimmed ", node_on_trimmed}, {"group ", node_on_group},
-    {"nodes", node_on_nodes},   {"users", node_on_users},      {"acls", node_on_acls},
-    {"quotas", node_on_quotas}, {"staged", node_on_staged},    {NULL, NULL},
+    {"log ", node_on_log},
+    {"trimmed ", node_on_trimmed},
+    {"group ", node_on_group},
+    {"nodes", node_on_nodes},
+    {"users", node_on_users},
+    {"acls", node_on_acls},
+    {"quotas", node_on_quotas},
+    {"staged", node_on_staged},
+    {"unreplicated ", node_on_unreplicated},
+    {"epoch", node_on_epoch},
+    {NULL, NULL},
 };
 
 static void node_on_notify(void *owner, const char *kind, const char *payload) {
@@ -307,10 +334,12 @@ static void open_log(struct node *node) {
       .owner = node,
   };
   node->announce = announce_open(&announce_options);
+  node->watermarks = watermarks_open(&node->database, node->announce);
   const struct append_options append_options = {
       .database = &node->database,
       .cache = node->cache,
       .announce = node->announce,
+      .watermarks = node->watermarks,
       .topics = node->topics,
       .lanes = config->append_lanes,
       .waiting_sessions = config->append_waiting_sessions,
@@ -538,6 +567,7 @@ void node_close(struct node *node) {
   if (node->offset_commits) offset_commits_close(node->offset_commits);
   if (node->offset_lookups) offset_lookups_close(node->offset_lookups);
   if (node->outbox) outbox_close(node->outbox);
+  if (node->watermarks) watermarks_close(node->watermarks);
   if (node->announce) announce_close(node->announce);
   if (node->nodes) nodes_close(node->nodes);
   if (node->reads) read_pool_close(node->reads);

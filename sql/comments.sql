@@ -14,11 +14,15 @@
 -- table delegation_tokens: by which somebody lets others act for him; see create_delegation_token().
 -- table group_definitions: consumer groups; see the view groups.
 -- table group_members: members of consumer groups and what they have.
+-- table high_watermarks: how far consumers may read while a synchronous standby may lack records.
 -- table kv_buckets: key-value buckets; see the view kv.
 -- table kv_entries: what their keys have and had, a row a change.
 -- table kv_upkeep: how far the upkeep of each bucket has come.
 -- table latest_keys: for compaction, the newest record of each key.
 -- table latest_producers: for compaction, the newest record of each producer.
+-- table log_epoch_ends: the end offset of each partition at the end of each past log epoch.
+-- table log_epoch_marker: one row, which a crash, failover or restore removes or invalidates.
+-- table log_epochs: the periods between crashes, failovers and restores; the basis of leader epochs.
 -- table log_removals: the number of topic deletions and truncations; see check_log_not_removed().
 -- table log_segments: stretches of partitions that retention and compaction work on.
 -- table log_upkeep: how far the upkeep of each partition has come.

@@ -22,7 +22,13 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 ('pgcursus_broker', 'SELECT', 'TABLE', 'pgcursus.schema_migrations, pgcursus.schema_files'),
 
 -- The public views call them.
-('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus.partition_end, pgcursus.check_slice_snapshot'),
+('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus.partition_end, pgcursus.high_watermark, pgcursus.check_slice_snapshot'),
+
+-- Leader epochs and high watermarks.
+('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
+  pgcursus.check_log_epoch, pgcursus.leader_epochs, pgcursus.offsets_for_leader_epochs, pgcursus.await_replication,
+  pgcursus.advance_high_watermarks, pgcursus.hold_high_watermarks, pgcursus.find_unreplicated
+'),
 
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus.append, pgcursus.note_standbys, pgcursus.fetch_batches, pgcursus.partition_ends, pgcursus.offset_at_time,

@@ -135,6 +135,7 @@ struct config {
   int64_t drain_timeout_ms;
   int64_t wait_poll_interval_ms;
   int64_t listener_interval_ms;
+  int64_t high_watermark_check_interval_ms;
   int64_t publish_drain_interval_ms; /* looks for records that SQL clients have published */
 
   /* Memory and work */

@@ -110,6 +110,8 @@ const struct config_setting config_settings[] = {
            "ms between looks for a lost wake-up while clients wait"),
     NUMBER(NULL, listener_interval_ms, "200", 1, MAX_MS,
            "ms between looks for records of topics to which SQL sessions listen()"),
+    NUMBER(NULL, high_watermark_check_interval_ms, "1000", 1, MAX_MS,
+           "ms between checks for high watermarks that a synchronous standby has caught up with"),
     NUMBER(NULL, publish_drain_interval_ms, "20", 1, MAX_MS,
            "ms between looks for what SQL clients publish, while they do"),
 

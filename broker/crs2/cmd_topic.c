@@ -123,7 +123,8 @@ static void build_describe(struct call *call, struct buffer *out) {
                          db_get_int4(rows, row, TOPIC_PARTITION));
     text_append_json_string(out, slice_text(leader_address(call, row)));
     buffer_append_slice(out, buffer_slice(&replicas));
-    buffer_append_format(out, ",\"leo\":%lld,\"hwm\":%lld}", end, end);
+    buffer_append_format(out, ",\"leo\":%lld,\"hwm\":%lld}", end,
+                         (long long)db_get_int8(rows, row, TOPIC_HIGH_WATERMARK));
   }
   buffer_append_text(out, "]}");
   buffer_release(&replicas);
@@ -180,14 +181,15 @@ void handle_metadata(struct call *call) {
 /* ------------------------------------------------------------------ LIST_OFFSETS */
 
 /* With the first offset that was appended at a time or later, for who asks for one. */
-static CONTROL_STATEMENT(topic_describe_since,
-                         .sql = "SELECT " TOPIC_COLUMNS
-                                ", partition, leader_epoch, earliest_offset, end_offset,"
-                                " preferred_node, pgcursus.offset_appended_at(log_id, partition,"
-                                " earliest_offset, end_offset, to_timestamp($3 / 1000.0))"
-                                " FROM pgcursus.describe_topic($1,$2)",
-                         .types = {DB_TEXT, DB_INT4, DB_INT8}, .is_read_only = true);
-enum { DESCRIBE_SINCE_OFFSET = TOPIC_PREFERRED_NODE + 1 };
+static CONTROL_STATEMENT(
+    topic_describe_since,
+    .sql = "SELECT " TOPIC_COLUMNS
+           ", partition, leader_epoch, earliest_offset, end_offset,"
+           " preferred_node, high_watermark, pgcursus.offset_appended_at(log_id, partition,"
+           " earliest_offset, high_watermark, to_timestamp($3 / 1000.0))"
+           " FROM pgcursus.describe_topic($1,$2)",
+    .types = {DB_TEXT, DB_INT4, DB_INT8}, .is_read_only = true);
+enum { DESCRIBE_SINCE_OFFSET = TOPIC_HIGH_WATERMARK + 1 };
 
 static void build_offsets(struct call *call, struct buffer *out) {
   const PGresult *rows = call->rows;
@@ -196,9 +198,10 @@ static void build_offsets(struct call *call, struct buffer *out) {
                        PQntuples(rows));
   for (int row = 0; row < PQntuples(rows); row++) {
     long long end = db_get_int8(rows, row, TOPIC_END_OFFSET);
+    long long hwm = db_get_int8(rows, row, TOPIC_HIGH_WATERMARK);
     buffer_append_format(out, "%sP%d:earliest=%lld:latest=%lld:leo=%lld:hwm=%lld", row ? "," : "",
                          db_get_int4(rows, row, TOPIC_PARTITION),
-                         (long long)db_get_int8(rows, row, TOPIC_EARLIEST_OFFSET), end, end, end);
+                         (long long)db_get_int8(rows, row, TOPIC_EARLIEST_OFFSET), hwm, end, hwm);
     if (call->arguments.since == ABSENT) continue;
     buffer_append_format(out, ":since=%lld",
                          (long long)db_get_int8(rows, row, DESCRIBE_SINCE_OFFSET));

@@ -110,7 +110,7 @@ static void push_close(struct push *push, const char *reason) {
   struct buffer text = {0}, frame = {0};
   buffer_append_format(&text, "STREAM_CONTROL type=CLOSE reason=%s offset=%lld", reason,
                        source->offset < 0 ? 0 : (long long)source->offset);
-  if (source->status == FOLLOW_OUT_OF_RANGE) {
+  if (source->status == FOLLOW_OUT_OF_RANGE || source->status == FOLLOW_TRUNCATED) {
     buffer_append_format(&text, " requested=%lld earliest=%lld latest=%lld",
                          (long long)source->offset, (long long)source->earliest_offset,
                          (long long)source->end_offset);
@@ -213,6 +213,7 @@ static void push_on_ready(struct follow *follow) {
       push_start_building(push);
       break;
     case FOLLOW_OUT_OF_RANGE:
+    case FOLLOW_TRUNCATED:
       push_close(push, "offset_out_of_range");
       break;
     case FOLLOW_GONE:
@@ -229,6 +230,8 @@ static void push_on_ready(struct follow *follow) {
 static void push_start_following(struct push *push) {
   push->step = STEP_FOLLOWING;
   push_limit_frame(push);
+  push->source.epoch_rule = EPOCH_VALIDATE;
+  push->source.leader_epoch = topic_leader_epoch(push->source.topic, push->source.partition);
   follow_begin(&push->follow, push->client->principal, client_peer(push->client));
 }
 

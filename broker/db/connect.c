@@ -72,15 +72,19 @@ static bool prepare_all(PGconn *pg, const struct db_statement *statements, unsig
 /* A commit that waits for a standby which is gone does not notice that nobody waits for it any
  * more. It would keep its locks and its place among the server's processes for as long as the
  * standby is away, and each further try would add another. Its outcome was reported as unknown, so
- * the wait may end. */
+ * the wait may end. That makes the commit visible, so consumers are held back from it first. */
 static bool end_abandoned_wait(PGconn *pg, int process, const struct db_patience *patience) {
-  char sql[256];
-  snprintf(sql, sizeof sql,
-           "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE pid = %d AND wait_event = "
-           "'SyncRep' AND usename = current_user "
-           "AND application_name = current_setting('application_name')",
-           process);
-  return process == 0 || run_sql(pg, sql, patience);
+  static const char *const steps[] = {"pgcursus.hold_high_watermarks", "pg_cancel_backend"};
+  for (size_t i = 0; process != 0 && i < sizeof steps / sizeof *steps; i++) {
+    char sql[256];
+    snprintf(sql, sizeof sql,
+             "SELECT %s(pid) FROM pg_stat_activity WHERE pid = %d AND wait_event = 'SyncRep'"
+             " AND usename = current_user"
+             " AND application_name = current_setting('application_name')",
+             steps[i], process);
+    if (!run_sql(pg, sql, patience)) return false;
+  }
+  return true;
 }
 
 /* ------------------------------------------------------------------ finding the primary */
@@ -191,6 +195,7 @@ static bool set_up(const struct db_connect *connect, PGconn *pg, int lost_proces
   if (!run_sql(pg, keep_payloads_out_of_log, &patience)) return false;
   if (!end_abandoned_wait(pg, lost_process, &patience)) return false;
   if (!run_common_setup(pg, connect->database->statement_timeout_ms, &patience)) return false;
+  if (!run_sql(pg, "SELECT pgcursus.check_log_epoch()", &patience)) return false;
   for (const char *const *sql = connect->setup; sql && *sql; sql++) {
     if (!run_sql(pg, *sql, &patience)) return false;
   }

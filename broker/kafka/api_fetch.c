@@ -82,6 +82,8 @@ static enum kafka_error fetch_error(const struct kafka_call *call, enum follow_s
     case FOLLOW_OK:
     case FOLLOW_TIMED_OUT:
       return KAFKA_NONE; /* there was nothing to read in time */
+    case FOLLOW_FENCED:
+      return KAFKA_FENCED_LEADER_EPOCH;
     case FOLLOW_OUT_OF_RANGE:
       return KAFKA_OFFSET_OUT_OF_RANGE;
     case FOLLOW_GONE:
@@ -140,6 +142,12 @@ static void fetch_fill(struct kafka_call *call, const struct follow_source *sour
                        const struct slice *pieces,
                        struct fetch_response_responses_partitions *row) {
   const struct fetch_request *request = call->body;
+  if (source->status == FOLLOW_TRUNCATED) { /* KIP-595 */
+    fetch_fail(row, KAFKA_NONE);
+    row->diverging_epoch.epoch = source->leader_epoch;
+    row->diverging_epoch.end_offset = source->end_offset;
+    return;
+  }
   enum kafka_error error = fetch_error(call, source->status);
   if (error) {
     fetch_fail(row, error);
@@ -277,7 +285,9 @@ static bool following_fits(const struct kafka_following *following,
   for (unsigned i = 0; i < count; i++) {
     const struct follow_source *place = &following->places[i];
     if (place->topic->log_id != wanted[i].topic->log_id ||
-        place->partition != wanted[i].partition || place->next_offset != wanted[i].offset) {
+        place->partition != wanted[i].partition || place->next_offset != wanted[i].offset ||
+        place->epoch_rule != wanted[i].epoch_rule ||
+        place->leader_epoch != wanted[i].leader_epoch) {
       return false;
     }
   }
@@ -350,9 +360,28 @@ static enum kafka_error fetch_check(const struct kafka_call *call,
   if (wanted->partition < 0 || wanted->partition >= topic->topic->partition_count) {
     return KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
   }
-  if (wanted->current_leader_epoch > 0) return KAFKA_UNKNOWN_LEADER_EPOCH;
-  if (wanted->last_fetched_epoch > 0 || wanted->fetch_offset < 0) return KAFKA_OFFSET_OUT_OF_RANGE;
-  return KAFKA_NONE;
+  enum kafka_error error = kafka_check_leader_epoch(
+      wanted->current_leader_epoch, topic_leader_epoch(topic->topic, wanted->partition));
+  return error == KAFKA_NONE && wanted->fetch_offset < 0 ? KAFKA_OFFSET_OUT_OF_RANGE : error;
+}
+
+static struct follow_source fetch_source(struct topic *topic,
+                                         const struct fetch_request_topics_partitions *wanted) {
+  struct follow_source source = {
+      .topic = topic,
+      .partition = wanted->partition,
+      .offset = wanted->fetch_offset,
+      .max_bytes = wanted->partition_max_bytes > 0 ? (size_t)wanted->partition_max_bytes : 1,
+  };
+  /* The epoch is checked again with each read: a failover may come while the request waits. */
+  if (wanted->last_fetched_epoch >= 0) {
+    source.epoch_rule = EPOCH_VALIDATE;
+    source.leader_epoch = wanted->last_fetched_epoch;
+  } else if (wanted->current_leader_epoch >= 0) {
+    source.epoch_rule = EPOCH_FENCE;
+    source.leader_epoch = wanted->current_leader_epoch;
+  }
+  return source;
 }
 
 /* The place in the request at which each partition of a topic is named last: that counts where one
@@ -407,13 +436,7 @@ static void fetch_on_topics(struct request *base) {
         continue;
       }
       fetch->rows[count] = row;
-      wanted[count++] = (struct follow_source){
-          .topic = fetch->set.items[t].topic,
-          .partition = partition->partition,
-          .offset = partition->fetch_offset,
-          .max_bytes =
-              partition->partition_max_bytes > 0 ? (size_t)partition->partition_max_bytes : 1,
-      };
+      wanted[count++] = fetch_source(fetch->set.items[t].topic, partition);
     }
   }
   fetch->row_count = count;

@@ -27,7 +27,7 @@ static void metadata_describe(struct kafka_call *call, const struct broker_list 
     partition->partition_index = i;
     const struct broker *leader = brokers_leader(cluster, topic, i);
     partition->leader_id = leader->number;
-    partition->leader_epoch = 0;
+    partition->leader_epoch = topic_leader_epoch(topic, i);
     partition->replica_nodes.count =
         brokers_list_replicas(&call->request, cluster, leader, topic->replication_factor,
                               &partition->replica_nodes.items);
@@ -89,7 +89,9 @@ static void metadata_on_list(struct request *request, const struct control_resul
     item->topic = topic_from_list_row(result->rows, i);
     /* The whole definition, if it is known, also says which nodes were elected. */
     struct topic *known = topics_find_log(call->front_end->topics, item->topic->log_id);
-    if (known && known->revision == item->topic->revision) {
+    if (known && known->revision == item->topic->revision &&
+        slice_equals(buffer_slice(&known->leader_epochs),
+                     buffer_slice(&item->topic->leader_epochs))) {
       topic_release(item->topic);
       item->topic = topic_retain(known);
     }

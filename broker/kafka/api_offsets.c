@@ -57,7 +57,7 @@ static struct offsets_call *offsets_begin(struct kafka_call *call, int32_t topic
   return offsets;
 }
 
-/* `time` is NULL where only the bounds matter. */
+/* `time` is NULL where only the bounds matter. For OffsetForLeaderEpoch it is the epoch. */
 static void offsets_add(struct offsets_call *offsets, const struct topic *topic, int32_t partition,
                         const int64_t *time, void *row) {
   db_array_add_int8(&offsets->log_ids, topic->log_id);
@@ -70,7 +70,7 @@ static void offsets_add(struct offsets_call *offsets, const struct topic *topic,
   offsets->rows[offsets->count++] = row;
 }
 
-static void offsets_ask(struct kafka_call *call,
+static void offsets_ask(struct kafka_call *call, const struct control_statement *statement,
                         void (*on_found)(struct request *, const struct control_result *)) {
   struct offsets_call *offsets = call->state;
   struct slice log_ids = db_array_keep(&offsets->log_ids, &call->arena);
@@ -80,7 +80,7 @@ static void offsets_ask(struct kafka_call *call,
     kafka_answer(call);
     return;
   }
-  request_ask(&call->request, &partition_bounds,
+  request_ask(&call->request, statement,
               DB_VALUES(db_text(log_ids), db_text(partitions), db_text(times)), on_found);
 }
 
@@ -91,26 +91,26 @@ static enum kafka_error offsets_error(const struct kafka_call *call,
   return has_failed ? KAFKA_UNKNOWN_SERVER_ERROR : offsets_error_while_away(call);
 }
 
-static enum kafka_error offsets_check(const struct topic_set_item *topic, int32_t partition,
-                                      int32_t leader_epoch) {
+static enum kafka_error offsets_check(const struct topic_set_item *topic, int32_t partition) {
   if (topic->error) return topic->error;
-  if (partition < 0 || partition >= topic->topic->partition_count) {
-    return KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
-  }
-  return leader_epoch > 0 ? KAFKA_UNKNOWN_LEADER_EPOCH : KAFKA_NONE;
+  bool exists = partition >= 0 && partition < topic->topic->partition_count;
+  return exists ? KAFKA_NONE : KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
 }
 
 /* ------------------------------------------------------------------ ListOffsets */
 
 static void list_offsets_fill(const struct kafka_call *call, const PGresult *rows, int row,
-                              int64_t wanted,
+                              int64_t wanted, int32_t requested_epoch,
                               struct list_offsets_response_topics_partitions *answer) {
   const struct list_offsets_request *request = call->body;
   bool is_committed = request->isolation_level != 0;
   int64_t end = db_get_int8(rows, row, is_committed ? BOUNDS_STABLE : BOUNDS_END);
-  if (PQgetisnull(rows, row, BOUNDS_END)) {
-    answer->error_code = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
-  } else if (wanted == WANTED_LATEST) {
+  int32_t leader_epoch = db_get_int4(rows, row, BOUNDS_LEADER_EPOCH);
+  answer->error_code = (int16_t)(PQgetisnull(rows, row, BOUNDS_END)
+                                     ? KAFKA_UNKNOWN_TOPIC_OR_PARTITION
+                                     : kafka_check_leader_epoch(requested_epoch, leader_epoch));
+  if (answer->error_code) return;
+  if (wanted == WANTED_LATEST) {
     answer->offset = end;
   } else if (wanted == WANTED_EARLIEST || wanted == WANTED_EARLIEST_LOCAL) {
     answer->offset = db_get_int8(rows, row, BOUNDS_EARLIEST);
@@ -120,7 +120,9 @@ static void list_offsets_fill(const struct kafka_call *call, const PGresult *row
     answer->offset = db_get_int8(rows, row, BOUNDS_OFFSET);
     answer->timestamp = db_get_int8(rows, row, BOUNDS_TIME);
   }
-  if (answer->offset >= 0) answer->leader_epoch = 0;
+  if (answer->offset < 0) return;
+  answer->leader_epoch =
+      wanted == WANTED_LATEST ? leader_epoch : db_get_int4(rows, row, BOUNDS_OFFSET_EPOCH);
 }
 
 static void list_offsets_on_found(struct request *request, const struct control_result *result) {
@@ -128,10 +130,11 @@ static void list_offsets_on_found(struct request *request, const struct control_
   struct offsets_call *offsets = call->state;
   for (unsigned i = 0; i < offsets->count; i++) {
     struct list_offsets_response_topics_partitions *row = offsets->rows[i];
-    int64_t wanted = row->timestamp; /* kept there until now */
-    row->timestamp = -1;
+    int64_t wanted = row->timestamp; /* both were kept there until now */
+    int32_t requested_epoch = row->leader_epoch;
+    row->timestamp = row->leader_epoch = -1;
     if (result->status == CONTROL_OK) {
-      list_offsets_fill(call, result->rows, (int)i, wanted, row);
+      list_offsets_fill(call, result->rows, (int)i, wanted, requested_epoch, row);
     } else {
       row->error_code = (int16_t)offsets_error(call, result);
     }
@@ -151,8 +154,7 @@ static void list_offsets_on_topics(struct request *base) {
           &request->topics.items[t].partitions.items[p];
       struct list_offsets_response_topics_partitions *row =
           &response->topics.items[t].partitions.items[p];
-      enum kafka_error error =
-          offsets_check(topic, wanted->partition_index, wanted->current_leader_epoch);
+      enum kafka_error error = offsets_check(topic, wanted->partition_index);
       if (error == KAFKA_NONE && call->version < wanted_since(wanted->timestamp)) {
         error = KAFKA_UNSUPPORTED_VERSION;
       }
@@ -163,10 +165,11 @@ static void list_offsets_on_topics(struct request *base) {
        * very number, because list_offsets_fill() compares the result. */
       int64_t time = wanted->timestamp == WANTED_GREATEST_TIME ? INT64_MAX : wanted->timestamp;
       row->timestamp = wanted->timestamp;
+      row->leader_epoch = wanted->current_leader_epoch;
       offsets_add(offsets, topic->topic, wanted->partition_index, time >= 0 ? &time : NULL, row);
     }
   }
-  offsets_ask(call, list_offsets_on_found);
+  offsets_ask(call, &partition_bounds, list_offsets_on_found);
 }
 
 void kafka_handle_list_offsets(struct kafka_call *call) {
@@ -189,20 +192,26 @@ void kafka_handle_list_offsets(struct kafka_call *call) {
 
 /* ------------------------------------------------------------------ OffsetForLeaderEpoch */
 
-/* There is one epoch, 0, for ever: its end is the log's. */
+/* KIP-101, KIP-320. A consumer whose position is beyond the end of its epoch has read records that
+ * were lost, and goes back to that end. */
 static void epochs_on_found(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct offsets_call *offsets = call->state;
   for (unsigned i = 0; i < offsets->count; i++) {
     struct offset_for_leader_epoch_response_topics_partitions *row = offsets->rows[i];
+    int32_t requested_epoch = row->leader_epoch; /* kept there until now */
+    row->leader_epoch = -1;
     if (result->status != CONTROL_OK) {
       row->error_code = (int16_t)offsets_error(call, result);
-    } else if (PQgetisnull(result->rows, (int)i, BOUNDS_END)) {
+    } else if (PQgetisnull(result->rows, (int)i, EPOCH_END_CURRENT)) {
       row->error_code = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
     } else {
-      row->leader_epoch = 0;
-      row->end_offset = db_get_int8(result->rows, (int)i, BOUNDS_END);
+      row->error_code = (int16_t)kafka_check_leader_epoch(
+          requested_epoch, db_get_int4(result->rows, (int)i, EPOCH_END_CURRENT));
     }
+    if (row->error_code) continue;
+    row->leader_epoch = db_get_int4(result->rows, (int)i, EPOCH_END_LEADER_EPOCH);
+    row->end_offset = db_get_int8(result->rows, (int)i, EPOCH_END_OFFSET);
   }
   kafka_answer(call);
 }
@@ -219,15 +228,15 @@ static void epochs_on_topics(struct request *base) {
           &request->topics.items[t].partitions.items[p];
       struct offset_for_leader_epoch_response_topics_partitions *row =
           &response->topics.items[t].partitions.items[p];
-      enum kafka_error error =
-          offsets_check(topic, wanted->partition, wanted->current_leader_epoch);
+      enum kafka_error error = offsets_check(topic, wanted->partition);
       row->partition = wanted->partition;
       row->error_code = (int16_t)error;
-      if (error || wanted->leader_epoch != 0) continue;
-      offsets_add(offsets, topic->topic, wanted->partition, NULL, row);
+      if (error || wanted->leader_epoch < 0) continue;
+      row->leader_epoch = wanted->current_leader_epoch;
+      offsets_add(offsets, topic->topic, wanted->partition, &(int64_t){wanted->leader_epoch}, row);
     }
   }
-  offsets_ask(call, epochs_on_found);
+  offsets_ask(call, &partition_epoch_ends, epochs_on_found);
 }
 
 void kafka_handle_offset_for_leader_epoch(struct kafka_call *call) {

@@ -54,6 +54,7 @@ static void describe_fill(offsets_partition *partition, const PGresult *rows, in
   partition->start_offset = NO_START;
   if (db_is_null(rows, row, QUEUE_START)) return;
   partition->start_offset = db_get_int8(rows, row, QUEUE_START);
+  partition->leader_epoch = (int32_t)db_get_int8(rows, row, QUEUE_LEADER_EPOCH);
   partition->lag = db_get_int8(rows, row, QUEUE_LAG);
 }
 

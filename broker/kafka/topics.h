@@ -17,4 +17,11 @@ void kafka_topics_begin(struct topic_set *set, struct kafka_call *call, enum top
 enum kafka_error kafka_topic_failure(struct kafka_call *call, const struct control_result *result,
                                      const char **reason);
 
+/* Compares the current_leader_epoch of a request, which is negative when the client names none,
+ * with the partition's leader epoch (KIP-320). */
+static inline enum kafka_error kafka_check_leader_epoch(int32_t requested, int32_t current) {
+  if (requested < 0 || requested == current) return KAFKA_NONE;
+  return requested < current ? KAFKA_FENCED_LEADER_EPOCH : KAFKA_UNKNOWN_LEADER_EPOCH;
+}
+
 #endif

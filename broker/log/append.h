@@ -30,6 +30,7 @@
 
 struct database;
 struct announce;
+struct watermarks;
 struct append;
 struct tail_cache;
 struct topic;
@@ -138,6 +139,7 @@ struct append_options {
   const struct database *database;
   struct tail_cache *cache;
   struct announce *announce;
+  struct watermarks *watermarks;
   struct topics *topics;
   unsigned lanes;            /* of each kind */
   unsigned waiting_sessions; /* for partitions that somebody else has locked; at least 2 */

@@ -11,6 +11,7 @@
 #include "log/announce.h"
 #include "log/append_private.h"
 #include "log/tail_cache.h"
+#include "log/watermarks.h"
 
 #define PAUSE_US 200000 /* before another attempt, when a standby is missing or a look failed */
 #define ENDING_US \
@@ -130,6 +131,12 @@ static void publish_row(struct append_lane *lane, const struct append_row *row,
   if (row->status != 0 || row->appended_count == 0) return;
   metric_add(append->records_total, row->appended_count);
   metric_add(append->bytes_total, (double)row->columns->byte_count);
+  /* After an append, `expected` says that the records are above the high watermark, and `current`
+   * is the log epoch (append.sql). The cache holds only records that consumers may read. */
+  if (row->expected != 0) {
+    watermarks_advance(append->options.watermarks, item->log_id, item->partition);
+    return;
+  }
   /* What is too large for the cache, or comes in more than a usual group's bytes, is not even
    * copied: that alone would hold the loop. Readers of what is undecided ask PostgreSQL anyway. */
   bool is_usual = !append_item_is_undecided(item) && item->bytes <= append->options.group_max_bytes;
@@ -137,6 +144,7 @@ static void publish_row(struct append_lane *lane, const struct append_row *row,
       tail_cache_takes(append->options.cache, columns_memory(row->columns))) {
     struct log_batch *batch = log_batch_from_columns(row->columns, item->log_id, item->partition,
                                                      row->base_offset, row->appended_at);
+    batch->log_epoch = (int32_t)row->current;
     tail_cache_insert(append->options.cache, batch, row->base_offset);
     log_batch_release(batch);
   }

@@ -33,6 +33,7 @@ struct log_batch {
   int64_t last_offset;
   uint32_t record_count;
   enum batch_kind kind;
+  int32_t log_epoch;   /* in which it was appended: Kafka's partition leader epoch */
   int64_t appended_at; /* microseconds since 1970 */
   struct slice producer_id;
   int64_t producer_epoch;

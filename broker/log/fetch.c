@@ -16,9 +16,10 @@ const struct db_statement read_statements[READ_STATEMENT_COUNT] = {
          " last_sequence, transaction_id, transaction_state, transactional_id, offset_deltas, "
          "append_delays, payloads, keys, timestamps, sequences,"
          " producer_ids, producer_epochs, event_types, schema_versions, aggregate_versions,"
-         " metadata, event_ids, payload_digests, headers FROM "
-         "pgcursus.fetch_batches($1,$2,$3,$4,$5,$6,$7)",
-         {DB_INT8, DB_INT4, DB_INT8, DB_INT8, DB_INT8, DB_INT8, DB_BOOL}},
+         " metadata, event_ids, payload_digests, headers, batch_epoch, log_end_offset, log_epoch,"
+         " coalesce(known_epoch_end, 9223372036854775807) FROM "
+         "pgcursus.fetch_batches($1,$2,$3,$4,$5,$6,$7,$8)",
+         {DB_INT8, DB_INT4, DB_INT8, DB_INT8, DB_INT8, DB_INT8, DB_BOOL, DB_INT4}},
     [STATEMENT_ENDS] = {"ends",
                         "SELECT log_id, partition, end_offset FROM pgcursus.partition_ends($1,$2)",
                         {DB_INT8_ARRAY, DB_INT4_ARRAY}},
@@ -44,6 +45,10 @@ enum fetch_column {
   FETCH_OFFSET_DELTAS,
   FETCH_APPEND_DELAYS,
   FETCH_FIRST_ARRAY, /* then every enum column, in its order */
+  FETCH_BATCH_EPOCH = FETCH_FIRST_ARRAY + COLUMN_COUNT,
+  FETCH_LOG_END_OFFSET,
+  FETCH_LOG_EPOCH,
+  FETCH_KNOWN_EPOCH_END,
 };
 
 static enum transaction_decision read_decision(struct slice state) {
@@ -72,6 +77,7 @@ static unsigned read_batches(const PGresult *result, int row, int64_t log_id, in
       .last_offset = db_get_int8(result, row, FETCH_LAST_OFFSET),
       .record_count = (uint32_t)db_get_int4(result, row, FETCH_RECORD_COUNT),
       .kind = (enum batch_kind)db_get_int2(result, row, FETCH_KIND),
+      .log_epoch = db_get_int4(result, row, FETCH_BATCH_EPOCH),
       .appended_at = db_get_int8(result, row, FETCH_APPENDED_AT) + DB_EPOCH_US,
       .producer_id = db_get_bytes(result, row, FETCH_PRODUCER_ID),
       .producer_epoch = db_get_int8(result, row, FETCH_PRODUCER_EPOCH),
@@ -100,6 +106,9 @@ void fetch_read_result(const PGresult *result, int64_t log_id, int32_t partition
   answer->earliest_offset = db_get_int8(result, 0, FETCH_EARLIEST_OFFSET);
   answer->end_offset = db_get_int8(result, 0, FETCH_END_OFFSET);
   answer->stable_offset = db_get_int8(result, 0, FETCH_STABLE_OFFSET);
+  answer->log_end_offset = db_get_int8(result, 0, FETCH_LOG_END_OFFSET);
+  answer->log_epoch = db_get_int4(result, 0, FETCH_LOG_EPOCH);
+  answer->known_epoch_end = db_get_int8(result, 0, FETCH_KNOWN_EPOCH_END);
   answer->batches = memory_allocate(most_batches(result) * sizeof *answer->batches);
   for (int row = 0; row < rows; row++) {
     if (db_is_null(result, row, FETCH_BASE_OFFSET)) continue;

@@ -11,13 +11,15 @@
 enum read_statement { STATEMENT_FETCH, STATEMENT_ENDS, READ_STATEMENT_COUNT };
 extern const struct db_statement read_statements[READ_STATEMENT_COUNT];
 
-#define FETCH_PARAMETERS 7
+#define FETCH_PARAMETERS 8
 
 struct fetch_answer {
   bool log_is_current;
   int64_t earliest_offset;
   int64_t end_offset;
   int64_t stable_offset;
+  int64_t log_end_offset, known_epoch_end; /* as in struct read_result */
+  int32_t log_epoch;
   struct log_batch **batches; /* owned: release each, then free the array */
   unsigned batch_count;
   bool malformed; /* a row could not be understood */

@@ -151,7 +151,7 @@ static bool follow_take_bounds(struct follow *follow, struct follow_source *sour
     if (source->offset == FOLLOW_FROM_LATEST) source->offset = result->end_offset;
   } else if (follow->from_earliest && is_below) {
     source->offset = result->earliest_offset;
-  } else if (is_below || (!follow->waits_beyond && follow->read.offset > result->end_offset)) {
+  } else if (is_below || (!follow->waits_beyond && follow->read.offset > result->log_end_offset)) {
     /* Beyond the end is a reader that remembers another log, from before a restore say. It is the
      * end as the read found it: a commit may have moved the source since. */
     source->status = FOLLOW_OUT_OF_RANGE;
@@ -161,6 +161,40 @@ static bool follow_take_bounds(struct follow *follow, struct follow_source *sour
   }
   source->is_placed = source->is_behind = true;
   source->next_offset = source->offset;
+  return false;
+}
+
+/* Applies the source's epoch rule to a read. False when the read must be discarded: the source has
+ * failed, or has to be read again. */
+static bool follow_check_epoch(struct follow_source *source, const struct read_result *result) {
+  int32_t epoch = result->bounds_known ? result->log_epoch : 0;
+  int64_t reached =
+      source->next_offset; /* in the source's epoch; the cache may hold lost batches */
+  for (unsigned i = 0; i < result->batch_count; i++) {
+    const struct log_batch *batch = result->batches[i];
+    if (batch->log_epoch > epoch) epoch = batch->log_epoch;
+    if (batch->log_epoch <= source->leader_epoch) reached = batch->last_offset + 1;
+  }
+  if (source->epoch_rule == EPOCH_IGNORE || epoch <= source->leader_epoch) return true;
+  if (source->epoch_rule == EPOCH_FENCE) {
+    source->status = FOLLOW_FENCED;
+    return false;
+  }
+  if (result->bounds_known) {
+    bool is_lost = source->next_offset > result->known_epoch_end;
+    if (is_lost && source->epoch_rule == EPOCH_VALIDATE) {
+      source->status = FOLLOW_TRUNCATED;
+      source->earliest_offset = result->earliest_offset;
+      source->end_offset = result->known_epoch_end;
+      return false;
+    }
+    if (is_lost && source->was_inside)
+      source->offset = source->next_offset = result->known_epoch_end;
+    source->leader_epoch = epoch;
+    if (reached <= result->known_epoch_end) return true;
+  }
+  source->known_end = 0;
+  source->is_behind = source->must_ask = true;
   return false;
 }
 
@@ -204,7 +238,10 @@ static void follow_on_read(struct read_request *read, const struct read_result *
   }
   source->was_read = true;
   if (source->offset > source->next_offset) source->next_offset = source->offset;
-  if (!result->bounds_known || follow_take_bounds(follow, source, result)) {
+  if (follow_check_epoch(source, result) &&
+      (!result->bounds_known || follow_take_bounds(follow, source, result))) {
+    if (!result->bounds_known || source->next_offset <= result->log_end_offset)
+      source->was_inside = true;
     follow_take_batches(follow, source, result);
   }
   follow_watch(source); /* for what is newer than this read */
@@ -233,6 +270,7 @@ static void follow_read(struct follow *follow) {
       .committed = follow->below_stable,
       .known_end = source->known_end,
       .needs_bounds = follow->needs_bounds || source->must_ask || !source->is_placed,
+      .known_epoch = source->epoch_rule >= EPOCH_VALIDATE ? source->leader_epoch : 0,
       .deadline_us = follow_deadline(follow),
       .on_done = follow_on_read,
   };
@@ -331,13 +369,16 @@ static void follow_go_on(struct follow *follow) {
   }
 }
 
-/* What came between two gatherings is read also by who does not wait; and who did not watch for it
- * has to look. */
+/* A notification arrives after the producer's acknowledgement. So a gathering that does not wait
+ * cannot rely on notifications, and checks where every partition ends. */
 void follow_next(struct follow *follow) {
   follow->waited_us = 0;
   for (unsigned i = 0; i < follow->source_count; i++) {
     struct follow_source *source = &follow->sources[i];
-    if (source->has_news || source->waiter.partition == NULL) source->is_behind = true;
+    if (follow->until_us == 0) source->known_end = 0;
+    if (follow->until_us == 0 || source->has_news || source->waiter.partition == NULL) {
+      source->is_behind = true;
+    }
   }
   follow->current = 0;
   if (follow_find_source(follow, false)) {

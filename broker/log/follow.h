@@ -34,6 +34,8 @@ struct follow_node {
 enum follow_status {
   FOLLOW_OK,
   FOLLOW_OUT_OF_RANGE, /* the offset lies below the earliest, or beyond the end */
+  FOLLOW_FENCED,       /* the partition has a later leader epoch than source->leader_epoch */
+  FOLLOW_TRUNCATED,    /* records below the offset were lost; source->end_offset says from where */
   FOLLOW_GONE,         /* the topic was deleted, or has another log */
   FOLLOW_DENIED,       /* the reader may not read it any more */
   FOLLOW_UNAVAILABLE,  /* PostgreSQL cannot be asked now; worth trying again */
@@ -42,6 +44,14 @@ enum follow_status {
 };
 
 #define FOLLOW_FROM_LATEST (-1)
+
+/* What a source does when a crash, failover or restore has begun a new leader epoch (KIP-320). */
+enum follow_epoch_rule {
+  EPOCH_IGNORE,   /* reads on: the client has named no epoch */
+  EPOCH_FENCE,    /* fails with FOLLOW_FENCED: the client validates its offset itself */
+  EPOCH_VALIDATE, /* fails with FOLLOW_TRUNCATED if the old epoch ended below its offset */
+  EPOCH_REWIND,   /* in that case continues where the old epoch ended */
+};
 
 /* A partition. */
 struct follow_source {
@@ -52,6 +62,8 @@ struct follow_source {
    * time; the follower raises it over what the reader may not see. */
   int64_t offset;
   size_t max_bytes; /* of stored batches, in a gathering; the first one always comes. 0: any */
+  enum follow_epoch_rule epoch_rule;
+  int32_t leader_epoch; /* in which `offset` is valid; the follower raises it */
 
   /* Valid in on_ready(): */
   enum follow_status status;
@@ -66,6 +78,7 @@ struct follow_source {
   struct wake_waiter waiter;
   int64_t known_end; /* the log reaches at least this far; 0: not known */
   bool is_placed;    /* the end was found where it is to begin */
+  bool was_inside;   /* a read has found its offset within the log */
   bool is_behind;    /* the log goes on where the last read ended, as far as that knew */
   bool has_news;     /* something was announced since */
   bool must_ask;     /* PostgreSQL, since the log itself may have changed */

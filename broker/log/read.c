@@ -30,7 +30,8 @@ struct query_key {
   int64_t log_id;
   int64_t partition;
   int64_t offset;
-  int64_t committed; /* as wide as the rest, so that the key has no padding */
+  int32_t committed; /* as wide as the next, so that the key has no padding */
+  int32_t known_epoch;
 };
 
 /* One fetch, on its way or waiting for a session. */
@@ -125,7 +126,8 @@ static struct query_key query_key_of(const struct read_request *request, int64_t
   return (struct query_key){.log_id = request->log_id,
                             .partition = request->partition,
                             .offset = offset,
-                            .committed = committed};
+                            .committed = committed,
+                            .known_epoch = request->known_epoch};
 }
 
 static struct query *create_query(struct read_pool *pool, struct query_key key,
@@ -296,6 +298,9 @@ static void answer_reader(struct read_pool *pool, struct read_request *request,
                                                .earliest_offset = answer->earliest_offset,
                                                .end_offset = answer->end_offset,
                                                .stable_offset = answer->stable_offset,
+                                               .log_end_offset = answer->log_end_offset,
+                                               .log_epoch = answer->log_epoch,
+                                               .known_epoch_end = answer->known_epoch_end,
                                                .reason = ""});
 }
 
@@ -384,6 +389,7 @@ static bool send_query(void *owner, struct db_connection *session) {
   p[5] = db_int8(&s[5], tail_cache_stable(pool->options.cache, query->key.log_id,
                                           (int32_t)query->key.partition));
   p[6] = db_bool(&s[6], query->key.committed != 0);
+  p[7] = db_int4(&s[7], query->key.known_epoch);
   query->call = (struct db_call){.statement = STATEMENT_FETCH, .parameters = query->parameters};
   query->batch.on_result = read_on_query_result;
   query->batch.results_on_worker = true;

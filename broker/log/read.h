@@ -30,8 +30,11 @@ struct read_result {
   enum read_status status;
   bool bounds_known; /* false when the cache had everything: the offset is then inside the log */
   int64_t earliest_offset;
-  int64_t end_offset;         /* next offset to be assigned */
+  int64_t end_offset;         /* the high watermark */
   int64_t stable_offset;      /* nothing at or above is decided yet */
+  int64_t log_end_offset;     /* the next offset to be assigned */
+  int32_t log_epoch;          /* the current one */
+  int64_t known_epoch_end;    /* where the request's known_epoch ended; INT64_MAX: it has not */
   struct log_batch **batches; /* in order; the first may begin below the offset asked for */
   unsigned batch_count;
   const char *reason; /* never NULL */
@@ -51,6 +54,7 @@ struct read_request {
   int64_t known_end;
   /* The answer must carry the bounds: PostgreSQL is asked. */
   bool needs_bounds;
+  int32_t known_epoch; /* the leader epoch whose end the bounds report */
   int64_t deadline_us;
   void (*on_done)(struct read_request *request, const struct read_result *result);
   /* private to log/read.c */

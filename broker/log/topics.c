@@ -68,12 +68,12 @@ CONTROL_STATEMENT(topic_add_partitions, .sql = "SELECT pgcursus.add_partitions($
 CONTROL_STATEMENT(topic_describe,
                   .sql = "SELECT " TOPIC_COLUMNS
                          ", partition, leader_epoch, earliest_offset, end_offset,"
-                         " preferred_node FROM pgcursus.describe_topic($1,$2)",
+                         " preferred_node, high_watermark FROM pgcursus.describe_topic($1,$2)",
                   .types = {DB_TEXT, DB_INT4}, .is_read_only = true);
 CONTROL_STATEMENT(topic_list,
                   .sql =
-                      "SELECT topic, auth_policy, read_acl, log_id, partition_count, revision"
-                      " FROM pgcursus.list_topics()",
+                      "SELECT topic, auth_policy, read_acl, log_id, partition_count, revision,"
+                      " pgcursus.leader_epochs(log_id) FROM pgcursus.list_topics()",
                   .is_read_only = true);
 static CONTROL_STATEMENT(topic_definition,
                          .sql = "SELECT " TOPIC_COLUMNS " FROM pgcursus.topic_definition($1)",
@@ -121,6 +121,7 @@ struct topic *topic_from_row(const PGresult *rows, int row) {
   topic->max_behind_ms = db_array_next_int8(&rules);
   topic->max_record_bytes = (int32_t)db_array_next_int8(&rules);
   buffer_append_slice(&topic->preferred, db_get_bytes(rows, row, TOPIC_PREFERRED_NODES));
+  buffer_append_slice(&topic->leader_epochs, db_get_bytes(rows, row, TOPIC_LEADER_EPOCHS));
   topic->places_by_murmur2 = strcmp(topic->partitioner, "murmur2") == 0;
   topic->places_by_key = topic->places_by_murmur2 || strcmp(topic->partitioner, "hash_key") == 0;
   return topic;
@@ -135,6 +136,7 @@ struct topic *topic_from_list_row(const PGresult *rows, int row) {
   topic->log_id = db_get_int8(rows, row, TOPIC_LIST_LOG_ID);
   topic->partition_count = db_get_int4(rows, row, TOPIC_LIST_PARTITION_COUNT);
   topic->revision = db_get_int8(rows, row, TOPIC_LIST_REVISION);
+  buffer_append_slice(&topic->leader_epochs, db_get_bytes(rows, row, TOPIC_LIST_LEADER_EPOCHS));
   return topic;
 }
 
@@ -152,6 +154,7 @@ void topic_release(struct topic *topic) {
   free(topic->read_acl);
   free(topic->write_acl);
   buffer_release(&topic->preferred);
+  buffer_release(&topic->leader_epochs);
   free(topic);
 }
 
@@ -162,6 +165,14 @@ struct slice topic_preferred_node(const struct topic *topic, int32_t partition) 
   if (partition < 0 || (uint32_t)partition >= count) return node;
   for (int32_t i = 0; i <= partition; i++) node = db_array_next(&nodes);
   return node;
+}
+
+int32_t topic_leader_epoch(const struct topic *topic, int32_t partition) {
+  struct cursor epochs;
+  uint32_t count = db_array_open(&epochs, buffer_slice(&topic->leader_epochs));
+  if (partition < 0 || (uint32_t)partition >= count) return 0;
+  cursor_take(&epochs, (size_t)partition * 8); /* a length and a value for each element */
+  return db_array_next_int4(&epochs);
 }
 
 /* ------------------------------------------------------------------ policy */

@@ -27,7 +27,8 @@ extern const struct control_statement topic_create, topic_alter, topic_truncate,
   "topic, log_id, partition_count, replication_factor, idempotent, event_sourcing, "           \
   "aggregate_replay, min_in_sync_replicas, cleanup_policy, retention_hours, retention_bytes, " \
   "partitioner, auth_policy, read_acl, write_acl, revision, lifecycle_epoch, "                 \
-  "pgcursus.record_rules(log_id), pgcursus.preferred_nodes(log_id)"
+  "pgcursus.record_rules(log_id), pgcursus.preferred_nodes(log_id), "                          \
+  "pgcursus.leader_epochs(log_id)"
 
 enum topic_column {
   TOPIC_NAME,
@@ -49,11 +50,13 @@ enum topic_column {
   TOPIC_LIFECYCLE_EPOCH,
   TOPIC_RULES, /* see record_rules.sql */
   TOPIC_PREFERRED_NODES,
+  TOPIC_LEADER_EPOCHS,
   TOPIC_PARTITION, /* topic_describe has these too, and a row a partition; no row: no topic */
   TOPIC_LEADER_EPOCH,
   TOPIC_EARLIEST_OFFSET,
   TOPIC_END_OFFSET,
   TOPIC_PREFERRED_NODE,
+  TOPIC_HIGH_WATERMARK,
 };
 
 enum topic_list_column {
@@ -63,6 +66,7 @@ enum topic_list_column {
   TOPIC_LIST_LOG_ID,
   TOPIC_LIST_PARTITION_COUNT,
   TOPIC_LIST_REVISION,
+  TOPIC_LIST_LEADER_EPOCHS,
 };
 
 enum topic_operation { TOPIC_READ_ACCESS, TOPIC_WRITE_ACCESS };
@@ -92,8 +96,9 @@ struct topic {
   int64_t max_ahead_ms;    /* a record's own time may be so far ahead of ours */
   bool stamps_on_append;   /* ... and does not count at all */
   struct buffer preferred; /* an array of text, see preferred_nodes.sql; empty: none */
-  bool places_by_key;      /* partitioner hash_key or murmur2 */
-  bool places_by_murmur2;  /* the latter */
+  struct buffer leader_epochs; /* an int4 array, by partition */
+  bool places_by_key;          /* partitioner hash_key or murmur2 */
+  bool places_by_murmur2;      /* the latter */
 };
 
 /* Reads a row that has the columns of enum topic_column. One reference, the caller's. */
@@ -107,6 +112,9 @@ void topic_release(struct topic *topic);
 
 /* The node that was elected for a partition; empty: none was. */
 struct slice topic_preferred_node(const struct topic *topic, int32_t partition);
+
+/* The partition's leader epoch (KIP-101); 0 for a partition that the topic does not have. */
+int32_t topic_leader_epoch(const struct topic *topic, int32_t partition);
 
 /* May `principal` (NULL: nobody) read or write under this policy? */
 bool topic_policy_allows(const char *auth_policy, const char *acl, enum topic_operation operation,

@@ -441,7 +441,11 @@ static void subscribe_on_topic(struct srwv_call *call, struct topic *topic) {
     int32_t partition = is_all ? i : request->partitions.items[i].partition;
     int64_t offset = is_all ? START_LATEST : request->partitions.items[i].start_offset;
     is_valid = is_valid && partition >= 0 && partition < topic->partition_count;
-    sources[i] = (struct follow_source){.topic = topic, .partition = partition, .offset = offset};
+    sources[i] = (struct follow_source){.topic = topic,
+                                        .partition = partition,
+                                        .offset = offset,
+                                        .epoch_rule = EPOCH_REWIND,
+                                        .leader_epoch = topic_leader_epoch(topic, partition)};
     questions[i] = (struct partition_question){topic->log_id, partition, NO_NUMBER};
   }
   if (!is_valid) {

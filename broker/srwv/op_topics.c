@@ -103,6 +103,7 @@ static void describe_on_bounds(struct request *request, const struct control_res
     const struct broker *leader = brokers_leader(brokers, topic, i);
     row->partition = i;
     row->leader = leader->number;
+    row->leader_epoch = db_get_int4(result->rows, i, BOUNDS_LEADER_EPOCH);
     row->replicas.count = brokers_list_replicas(request, brokers, leader, topic->replication_factor,
                                                 &row->replicas.items);
     row->isr.items = row->replicas.items;

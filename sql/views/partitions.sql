@@ -11,9 +11,10 @@
 --   stable_offset     where readers of committed records stop
 --   records_bound     how many records it holds at most
 --   last_appended_at  when the last record came
---   leader_epoch      rises with each change of the leader
+--   leader_epoch      rises with each election, and after a crash, failover or restore
 --   preferred_node    the node that clients are sent to; NULL: any
 --   log_id            the topic's
+--   high_watermark    where consumers stop: end_offset, unless a synchronous standby may lack the last records
 CREATE OR REPLACE VIEW pgcursus.partitions AS
 SELECT t.name AS topic,
        p.partition,
@@ -22,9 +23,10 @@ SELECT t.name AS topic,
        coalesce(undecided.first_offset, bounds.end_offset) AS stable_offset,
        bounds.end_offset - p.earliest_offset AS records_bound,
        last_batch.appended_at AS last_appended_at,
-       p.leader_epoch,
+       (SELECT max(e.epoch) FROM pgcursus.log_epochs e) + p.leader_epoch AS leader_epoch,
        p.preferred_node,
-       p.log_id
+       p.log_id,
+       pgcursus.high_watermark(p.log_id, p.partition) AS high_watermark
   FROM pgcursus.topic_definitions t
   JOIN pgcursus.partition_states p USING (log_id)
   LEFT JOIN LATERAL (

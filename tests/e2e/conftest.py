@@ -13,6 +13,7 @@ import threading
 
 import pytest
 
+import deployment
 import harness
 import srwv_wire
 
@@ -62,6 +63,29 @@ def cluster(make_cluster):
 def database(cluster):
     """The connection string of a new, empty database."""
     return cluster.create_database()
+
+
+@pytest.fixture
+def pair(make_cluster, scratch):
+    """A pair that the test may break."""
+    pair = deployment.Pair(make_cluster, tempfile.mkdtemp(prefix="standby-", dir=scratch))
+    yield pair
+    pair.end()
+
+
+@pytest.fixture(scope="module")
+def lasting_pair(make_cluster, scratch):
+    """A pair for the tests that leave it as they found it."""
+    pair = deployment.Pair(make_cluster, tempfile.mkdtemp(prefix="standby-", dir=scratch))
+    yield pair
+    pair.end()
+
+
+@pytest.fixture
+def replicated(lasting_pair):
+    yield lasting_pair
+    lasting_pair.standby.start()
+    harness.wait_until(lasting_pair.standby.is_synchronous, 20 * harness.SLOWNESS, what="synchronous standby")
 
 
 class Fleet:

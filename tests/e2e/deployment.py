@@ -185,6 +185,58 @@ def dsn_of_both(first, second, database):
             "?target_session_attrs=read-write")
 
 
+class Pair:
+    """A primary and its synchronous standby."""
+
+    def __init__(self, make_cluster, directory):
+        self.hanging = None
+        self.primary = make_cluster()
+        self.standby = Standby(directory, self.primary)
+        make_synchronous(self.primary, self.standby)
+
+    def create_database(self):
+        """The connection string of a new database, with both servers in it."""
+        self.primary.create_database()
+        return dsn_of_both(self.primary, self.standby, f"e2e_{self.primary.names}")
+
+    def fail_over(self, way):
+        """The primary ends and the standby is promoted at once. Returns when it takes writes.
+
+        `refusing`: nobody listens any more. `silent`, `unreachable`: a host that hangs, and one whose packets get lost,
+        have taken its place. `frozen`: it hangs itself, and its sessions with it.
+        """
+        if way == "frozen":
+            self.primary.freeze()
+        else:
+            self.primary.crash()
+        if way == "silent":
+            self.hanging = listening_socket(port_of_dsn(self.primary.dsn))
+        if way == "unreachable":
+            self.hanging = unreachable_socket(port_of_dsn(self.primary.dsn))
+        self.standby.promote()
+        return time.monotonic()
+
+    def lose_standby(self):
+        """The standby stops and the primary continues without it, as with asynchronous replication."""
+        self.standby.stop()
+        sql(self.primary.dsn, "ALTER SYSTEM RESET synchronous_standby_names")
+        sql(self.primary.dsn, "SELECT pg_reload_conf()")
+        wait_until(lambda: sql(self.primary.dsn, "SELECT current_setting('synchronous_standby_names') = ''") == [["t"]],
+                   what="a primary without a synchronous standby")
+
+    def promote_stopped_standby(self):
+        """The primary dies, and all that it committed after the standby stopped is lost."""
+        self.primary.crash()
+        self.standby.start()
+        self.standby.promote()
+
+    def end(self):
+        if self.hanging:
+            self.hanging.close()
+        for cluster in (self.primary, self.standby):
+            cluster.crash()  # nobody needs it again
+
+
 # ---- a producer that must neither lose nor repeat -------------------------------------------------
 
 

@@ -4,7 +4,6 @@ import http.client
 import re
 import signal
 import socket
-import tempfile
 import time
 
 import pytest
@@ -12,10 +11,7 @@ import pytest
 import deployment
 import srwv_wire
 from crs2client import BrokerError
-from deployment import (
-    HAProxy, PgBouncer, Producers, Standby, dsn_of_both, listening_socket, make_synchronous, port_of_dsn,
-    unreachable_socket,
-)
+from deployment import HAProxy, PgBouncer, Producers
 from harness import ROOT, SLOWNESS, SqlSession, metric_of, sql, status_of, wait_for_database, wait_until
 
 
@@ -83,67 +79,6 @@ def test_a_killed_node_and_a_frozen_one_cost_a_reconnect_and_nothing_else(nodes,
 
 
 # ---- a primary and a synchronous standby ----------------------------------------------------------
-
-
-class Pair:
-    """A primary and its synchronous standby."""
-
-    def __init__(self, make_cluster, directory):
-        self.hanging = None
-        self.primary = make_cluster()
-        self.standby = Standby(directory, self.primary)
-        make_synchronous(self.primary, self.standby)
-
-    def create_database(self):
-        """The connection string of a new database, with both servers in it."""
-        self.primary.create_database()
-        return dsn_of_both(self.primary, self.standby, f"e2e_{self.primary.names}")
-
-    def fail_over(self, way):
-        """The primary ends and the standby is promoted at once. Returns when it takes writes.
-
-        `refusing`: nobody listens any more. `silent`, `unreachable`: a host that hangs, and one whose packets get lost,
-        have taken its place. `frozen`: it hangs itself, and its sessions with it.
-        """
-        if way == "frozen":
-            self.primary.freeze()
-        else:
-            self.primary.crash()
-        if way == "silent":
-            self.hanging = listening_socket(port_of_dsn(self.primary.dsn))
-        if way == "unreachable":
-            self.hanging = unreachable_socket(port_of_dsn(self.primary.dsn))
-        self.standby.promote()
-        return time.monotonic()
-
-    def end(self):
-        if self.hanging:
-            self.hanging.close()
-        for cluster in (self.primary, self.standby):
-            cluster.crash()  # nobody needs it again
-
-
-@pytest.fixture
-def pair(make_cluster, scratch):
-    """A pair that the test may break."""
-    pair = Pair(make_cluster, tempfile.mkdtemp(prefix="standby-", dir=scratch))
-    yield pair
-    pair.end()
-
-
-@pytest.fixture(scope="module")
-def lasting_pair(make_cluster, scratch):
-    """A pair for the tests that leave it as they found it."""
-    pair = Pair(make_cluster, tempfile.mkdtemp(prefix="standby-", dir=scratch))
-    yield pair
-    pair.end()
-
-
-@pytest.fixture
-def replicated(lasting_pair):
-    yield lasting_pair
-    lasting_pair.standby.start()
-    wait_until(lasting_pair.standby.is_synchronous, 20 * SLOWNESS, what="synchronous standby")
 
 
 @pytest.mark.parametrize("way", ["refusing", "silent", "unreachable", "frozen"])
@@ -214,13 +149,11 @@ def test_what_a_fail_over_lost_is_not_served_from_a_cache(pair, start_broker):
     with nodes[0].client() as client, nodes[1].client() as other:
         client.call("CREATE", topic="t", partitions=1)
         client.publish("t", "kept", acks="all")
-        pair.standby.stop()
+        pair.lose_standby()
         client.publish("t", "lost")
         for reader in (client, other):
             assert [r.payload for r in reader.consume("t").records] == [b"kept", b"lost"]
-        pair.primary.crash()
-        pair.standby.start()
-        pair.standby.promote()
+        pair.promote_stopped_standby()
         wait_for_database(*nodes)
         assert client.publish("t", "new")["last_offset"] == 1
         for reader in (client, other):
@@ -246,7 +179,6 @@ def test_without_its_standby_replicated_publishes_wait_and_everything_else_goes_
         time.sleep(0.3)
         for partition in range(4, 8):
             assert other.publish("t", "free", partition)["last_offset"] == 0
-            assert [r.payload for r in other.consume("t", partition).records] == [b"free"]
         assert other.consume("t", 0).records == [], "what waits for the standby cannot be read yet"
         assert status_of(broker, "/ready") == 200
         with srwv_wire.Client(broker.listen) as srwv:

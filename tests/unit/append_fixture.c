@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "log/announce.h"
 #include "log/topics.h"
+#include "log/watermarks.h"
 #include "unit.h"
 
 struct tail_cache *cache;
@@ -21,6 +22,12 @@ void announce_end(struct announce *announce, int64_t log_id, int32_t partition,
                   int64_t end_offset) {
   (void)announce;
   wake_signal(wake, log_id, partition, end_offset);
+}
+
+void watermarks_advance(struct watermarks *watermarks, int64_t log_id, int32_t partition) {
+  (void)watermarks;
+  fail_msg("no test here has a standby, but log %lld partition %d waits for one", (long long)log_id,
+           partition);
 }
 
 int append_fixture_open(unsigned lanes, size_t max_bytes, unsigned max_items) {
@@ -115,7 +122,7 @@ PGresult *answer(int status, int64_t base_offset, int count) {
   db_fixture_set_int4(result, 0, 3, status == 0 ? count : 0);
   db_fixture_set_int8(result, 0, 4, 0);
   db_fixture_set_int8(result, 0, 5, 33);
-  db_fixture_set_int8(result, 0, 6, 44);
+  db_fixture_set_int8(result, 0, 6, status == 0 ? 0 : 44);
   return result;
 }
 

@@ -4,7 +4,7 @@
 #include "db_fixture.h"
 #include "log_fixture.h"
 
-enum { FETCH_COLUMNS = 31 };
+enum { FETCH_COLUMNS = 35 };
 
 PGresult *fetch_rows(void) {
   return db_fixture_result(FETCH_COLUMNS);
@@ -15,6 +15,8 @@ void fetch_set_bounds(PGresult *rows, int row, int64_t earliest, int64_t stable,
   db_fixture_set_int8(rows, row, 1, earliest);
   db_fixture_set_int8(rows, row, 2, end);
   db_fixture_set_int8(rows, row, 3, stable);
+  db_fixture_set_int8(rows, row, 32, end);
+  db_fixture_set_int8(rows, row, 34, INT64_MAX);
 }
 
 void fetch_set_batch(PGresult *rows, int row, enum batch_kind kind, const char *state, int64_t base,

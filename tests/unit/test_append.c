@@ -372,7 +372,7 @@ static void refusals_of_the_function_reach_their_items(void **state) {
   for (unsigned i = 0; i < CASES; i++) {
     assert_told(&publishes[i], want[i]);
     assert_int_equal(publishes[i].current, 33);
-    assert_int_equal(publishes[i].expected, 44);
+    assert_int_equal(publishes[i].expected, want[i] == APPEND_OK ? 0 : 44);
   }
   assert_int_equal(publishes[1].last_offset, 100);
 }

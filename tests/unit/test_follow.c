@@ -265,7 +265,7 @@ static void who_never_waits_asks_again_each_time(void **state) {
 }
 
 /* Its caller still uses what the answer gives back. */
-static void who_goes_on_is_answered_after_the_call(void **state) {
+static void a_gathering_that_does_not_wait_asks_for_the_end(void **state) {
   (void)state;
   prepare(1, 0, in_ms(60000));
   begin();
@@ -274,8 +274,9 @@ static void who_goes_on_is_answered_after_the_call(void **state) {
   follow.until_us = 0;
   follow_next(&follow);
   assert_int_equal(answers, 0);
-  run_until(answers > 0);
-  assert_delivered(0, 1);
+  turn();
+  answer_with(batches(1, 1, 1, 1, 2)); /* no notification has arrived yet */
+  assert_delivered(1, 2);
 }
 
 static void an_offset_beyond_the_end_may_be_waited_for(void **state) {
@@ -722,7 +723,7 @@ int main(void) {
       TEST(what_comes_while_nobody_reads_is_delivered_next),
       TEST(what_came_between_gatherings_needs_no_wait),
       TEST(who_never_waits_asks_again_each_time),
-      TEST(who_goes_on_is_answered_after_the_call),
+      TEST(a_gathering_that_does_not_wait_asks_for_the_end),
       TEST(an_offset_beyond_the_end_may_be_waited_for),
       TEST(a_wait_is_over_on_time_without_an_error),
       TEST(who_is_hurried_waits_no_longer),

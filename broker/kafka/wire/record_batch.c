@@ -290,7 +290,7 @@ void record_batch_encode_some(const struct log_batch *batch, int64_t first_offse
   if (last_offset > batch->last_offset) last_offset = batch->last_offset;
   buffer_append_u64(out, (uint64_t)first_offset);
   buffer_append_u32(out, 0); /* the length, set below, as the checksum */
-  buffer_append_u32(out, 0); /* leader epoch */
+  buffer_append_u32(out, (uint32_t)batch->log_epoch);
   buffer_append_u8(out, BATCH_MAGIC);
   buffer_append_u32(out, 0);
   buffer_append_u16(out, (uint16_t)attributes);

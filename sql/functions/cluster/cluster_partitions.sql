@@ -1,7 +1,7 @@
 -- cluster_partitions: every partition of every topic, as CLUSTER_STATUS shows them.
 --
 -- Arguments: none.
--- Returns:   a row a partition, ordered by '<topic>-<partition>' (bytewise).
+-- Returns:   a row a partition, ordered by '<topic>-<partition>' (bytewise). end_offset is the high watermark.
 -- Errors:    none.
 -- Tables:    topic_definitions, partition_states, record_batches (read).
 CREATE OR REPLACE FUNCTION pgcursus.cluster_partitions()
@@ -9,8 +9,8 @@ RETURNS TABLE (topic text, partition int, leader_epoch bigint, preferred_node te
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
-  SELECT t.name, p.partition, p.leader_epoch, p.preferred_node,
-         (SELECT e.end_offset FROM partition_tail(p.log_id, p.partition) e)
+  SELECT t.name, p.partition, (SELECT log_epoch()) + p.leader_epoch, p.preferred_node,
+         (SELECT e.high_watermark FROM partition_tail(p.log_id, p.partition) e)
     FROM topic_definitions t
     JOIN partition_states p USING (log_id)
    ORDER BY (t.name || '-' || p.partition) COLLATE "C"

@@ -21,7 +21,7 @@ DECLARE
   _is_alive boolean;
   _reason   text;
 BEGIN
-  SELECT p.log_id, p.leader_epoch, n.node_id AS elected INTO _state
+  SELECT p.log_id, log_epoch() + p.leader_epoch AS leader_epoch, n.node_id AS elected INTO _state
     FROM topic_definitions t
     JOIN partition_states p ON p.log_id = t.log_id AND p.partition = _partition
     LEFT JOIN node_registrations n
@@ -51,7 +51,7 @@ BEGIN
   changed := previous_leader <> _broker;
   leader_epoch := _state.leader_epoch + changed::int;
   UPDATE partition_states p
-     SET preferred_node = _broker, leader_epoch = elect_leader.leader_epoch
+     SET preferred_node = _broker, leader_epoch = p.leader_epoch + changed::int
    WHERE p.log_id = _state.log_id AND p.partition = _partition;
   IF changed THEN
     PERFORM announce('control', 'topic ' || _topic);

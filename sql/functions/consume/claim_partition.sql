@@ -22,7 +22,7 @@ BEGIN
              FROM offset_commits o
             WHERE o.group_id = _group_id AND o.log_id = _log_id AND o.partition = _partition
             ORDER BY o.next_offset DESC
-            LIMIT 1)), p.end_offset INTO from_offset, end_offset
+            LIMIT 1)), p.committed_limit INTO from_offset, end_offset
     FROM partition_tail(_log_id, _partition) p;
   SELECT least(end_offset, min(x.first_offset)) INTO end_offset
     FROM transaction_partitions x

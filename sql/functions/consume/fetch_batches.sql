@@ -6,13 +6,17 @@
 --            _max_bytes    stop before the sum of byte_count passes this; the first batch always comes;
 --            _known_stable  the caller has seen this stable_offset, or a greater one: it never falls, so
 --                          nothing undecided is looked for below. 0: nothing is known;
---            _committed    only batches below stable_offset, all of whose transactions are decided.
+--            _committed    only batches below stable_offset, all of whose transactions are decided;
+--            _known_epoch  the leader epoch in which the caller got to _from_offset; negative: unknown.
 -- Returns:   the batch that holds _from_offset, or else the next one, and what follows, in order; none
 --            when _from_offset is below earliest_offset: what is left there does not count any more;
 --            every row repeats log_is_current and the partition's bounds. At least one row: with
 --            nothing to return its batch columns are NULL. log_is_current is false, and the bounds
 --            NULL, when no topic has this log; the bounds alone are NULL when the topic has no such
---            partition. stable_offset is the first offset of an undecided transaction, else end_offset.
+--            partition. end_offset is the high watermark, and no batch at or above it is returned; log_end_offset may be
+--            greater. stable_offset is the first offset of an undecided transaction, at most end_offset.
+--            log_epoch is the current one, batch_epoch that of the batch's last record, and known_epoch_end the offset at
+--            which _known_epoch ended, or NULL (end_of_epoch.sql).
 --            transaction_state is open, committed or aborted, and NULL without a transaction; with one producer_epoch is
 --            the transaction's.
 -- Errors:    as check_slice_snapshot().
@@ -26,7 +30,7 @@
 -- that are returned are detoasted, and only when they are sent.
 CREATE OR REPLACE FUNCTION pgcursus.fetch_batches(
   _log_id bigint, _partition int, _from_offset bigint, _max_records bigint, _max_bytes bigint,
-  _known_stable bigint DEFAULT 0, _committed boolean DEFAULT false)
+  _known_stable bigint DEFAULT 0, _committed boolean DEFAULT false, _known_epoch int DEFAULT -1)
 RETURNS TABLE (
   log_is_current boolean, earliest_offset bigint, end_offset bigint, stable_offset bigint,
   base_offset bigint, last_offset bigint, record_count int,
@@ -35,7 +39,8 @@ RETURNS TABLE (
   transaction_state text, offset_deltas int[], payloads bytea[], keys bytea[],
   timestamps bigint[], sequences bigint[], producer_ids text[], producer_epochs bigint[],
   event_types text[], schema_versions bigint[], aggregate_versions bigint[], event_ids text[],
-  payload_digests text[], metadata text[], transactional_id text, headers bytea[], append_delays bigint[])
+  payload_digests text[], metadata text[], transactional_id text, headers bytea[], append_delays bigint[],
+  batch_epoch int, log_end_offset bigint, log_epoch int, known_epoch_end bigint)
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 8
 SET search_path = pgcursus, pg_catalog, pg_temp
 SET plan_cache_mode = force_generic_plan
@@ -56,19 +61,23 @@ BEGIN
   IF pg_is_in_recovery() OR current_setting('transaction_isolation') <> 'read committed' THEN
     PERFORM FROM batch_slice_guard;
   END IF;
-  SELECT true, p.earliest_offset, p.end_offset,
+  SELECT true, p.earliest_offset, p.high_watermark, p.end_offset, p.committed_limit,
+         (SELECT max(e.epoch) FROM log_epochs e),
          (SELECT x.first_offset
             FROM transaction_partitions x
            WHERE x.log_id = _log_id AND x.partition = _partition AND NOT x.resolved
              AND x.first_offset >= _known_stable
            ORDER BY x.first_offset
            LIMIT 1)
-    INTO log_is_current, earliest_offset, end_offset, stable_offset
+    INTO log_is_current, earliest_offset, end_offset, log_end_offset, _limit, log_epoch, stable_offset
     FROM topic_definitions t
     LEFT JOIN partition_tail(_log_id, _partition) p ON true
    WHERE t.log_id = _log_id;
   log_is_current := coalesce(log_is_current, false);
-  stable_offset := coalesce(stable_offset, end_offset);
+  IF _known_epoch BETWEEN 0 AND log_epoch - 1 THEN
+    known_epoch_end := (end_of_epoch(_log_id, _partition, _known_epoch)).end_offset;
+  END IF;
+  stable_offset := least(stable_offset, _limit);
   _limit := CASE WHEN _committed THEN stable_offset ELSE end_offset END;
 
   IF log_is_current AND _max_records > 0 AND _from_offset >= earliest_offset
@@ -136,7 +145,9 @@ BEGIN
            END,
            b.offset_deltas, b.payloads, b.keys, b.timestamps, b.sequences, b.producer_ids,
            b.producer_epochs, b.event_types, b.schema_versions, b.aggregate_versions, b.event_ids,
-           b.payload_digests, b.metadata, x.transactional_id, b.headers, b.append_delays
+           b.payload_digests, b.metadata, x.transactional_id, b.headers, b.append_delays,
+           CASE WHEN log_epoch = 0 THEN 0 ELSE epoch_of_offset(_log_id, _partition, b.last_offset) END,
+           log_end_offset, log_epoch, known_epoch_end
       FROM newest_batches b
       LEFT JOIN transaction_states x USING (transaction_id)
      WHERE b.log_id = _log_id AND b.partition = _partition
@@ -155,7 +166,9 @@ BEGIN
            END,
            b.offset_deltas, b.payloads, b.keys, b.timestamps, b.sequences, b.producer_ids,
            b.producer_epochs, b.event_types, b.schema_versions, b.aggregate_versions, b.event_ids,
-           b.payload_digests, b.metadata, x.transactional_id, b.headers, b.append_delays
+           b.payload_digests, b.metadata, x.transactional_id, b.headers, b.append_delays,
+           CASE WHEN log_epoch = 0 THEN 0 ELSE epoch_of_offset(_log_id, _partition, b.last_offset) END,
+           log_end_offset, log_epoch, known_epoch_end
       FROM record_batches b
       LEFT JOIN transaction_states x USING (transaction_id)
      WHERE b.log_id = _log_id AND b.partition = _partition

@@ -1,4 +1,4 @@
--- partition_ends: the next offsets of several partitions, of one snapshot.
+-- partition_ends: the high watermarks of several partitions, of one snapshot.
 --
 -- Arguments: _log_ids, _partitions   two arrays of one length.
 -- Returns:   a row for each pair; end_offset is NULL when no topic has that log (any more). A key-value bucket ends behind its
@@ -14,7 +14,7 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT w.log_id, w.partition,
          CASE WHEN EXISTS (SELECT FROM topic_definitions t WHERE t.log_id = w.log_id)
-              THEN (SELECT p.end_offset FROM partition_tail(w.log_id, w.partition) p)
+              THEN (SELECT p.high_watermark FROM partition_tail(w.log_id, w.partition) p)
               ELSE (SELECT coalesce((SELECT t.revision FROM kv_tail(b.bucket_id) t), 0) + 1
                       FROM kv_buckets b
                      WHERE b.bucket_id = w.log_id)

@@ -24,7 +24,7 @@ BEGIN
            LIMIT 1) done ON true
    WHERE p.log_id = _log_id
      AND greatest(done.next_offset, p.earliest_offset)
-         < (SELECT t.end_offset FROM partition_tail(p.log_id, p.partition) t)
+         < (SELECT t.high_watermark FROM partition_tail(p.log_id, p.partition) t)
    ORDER BY p.partition = _mine DESC NULLS LAST, done.committed_at NULLS FIRST, p.partition;
 END
 $$;

@@ -1,25 +1,23 @@
--- after_restore: makes clients notice that the log has gone back to an earlier moment. For administrators, once
--- after a backup was restored and before the nodes start.
+-- after_restore: tells clients that the database has gone back to an earlier moment. For administrators, once after a
+-- backup was restored and before the brokers start.
 --
 -- Arguments: none.
 -- Returns:   the number of partitions.
 -- Errors:    none.
--- Tables:    partition_states, delegation_tokens (written).
+-- Tables:    delegation_tokens (written), and as begin_log_epoch().
 --
--- Offsets behind the restored end are given out for the second time, to other records. So each partition gets a
--- leader epoch that none had before the restore, unless it has had a thousand elections since the backup.
--- Delegation tokens end: some may have been ended since.
+-- Offsets after the restored end will be assigned again, to other records, so every leader epoch rises. Brokers detect most
+-- restores themselves, but not a copy of a server that was shut down. All delegation tokens are revoked, because some may
+-- have been revoked since the backup.
 CREATE OR REPLACE FUNCTION pgcursus.after_restore()
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
-DECLARE
-  _count bigint;
 BEGIN
-  UPDATE partition_states p SET leader_epoch = p.leader_epoch + 1000;
-  GET DIAGNOSTICS _count = ROW_COUNT;
+  LOCK TABLE log_epoch_marker IN EXCLUSIVE MODE;
+  PERFORM begin_log_epoch();
   DELETE FROM delegation_tokens;
-  RETURN _count;
+  RETURN (SELECT count(*) FROM partition_states);
 END
 $$;

@@ -58,6 +58,14 @@ AS $$
     DELETE FROM stable_floors f
      WHERE f.log_id = _log_id AND f.partition = _partition
     RETURNING 1
+  ), epoch_ends AS (
+    DELETE FROM log_epoch_ends e
+     WHERE e.log_id = _log_id AND e.partition = _partition
+    RETURNING 1
+  ), watermarks AS (
+    DELETE FROM high_watermarks w
+     WHERE w.log_id = _log_id AND w.partition = _partition
+    RETURNING 1
   ), positions AS (
     DELETE FROM queue_positions q
      WHERE q.log_id = _log_id AND q.partition = _partition
@@ -89,5 +97,5 @@ AS $$
   SELECT (SELECT count(*) FROM producers) + (SELECT count(*) FROM keys) + (SELECT count(*) FROM anchors)
          + (SELECT count(*) FROM segments) + (SELECT count(*) FROM upkeep) + (SELECT count(*) FROM positions)
          + (SELECT count(*) FROM deliveries) + (SELECT count(*) FROM nacks) + (SELECT count(*) FROM floors)
-         + (SELECT count(*) FROM agenda)
+         + (SELECT count(*) FROM agenda) + (SELECT count(*) FROM epoch_ends) + (SELECT count(*) FROM watermarks)
 $$;

@@ -29,7 +29,7 @@ BEGIN
   END IF;
   _before := coalesce(nullif(current_setting('pgcursus.listened_topics', true), ''), '{}')::jsonb;
   FOR _source IN
-    SELECT t.name, t.name AS payload, (SELECT format('%s %s', t.log_id, sum(partition_end(p.log_id, p.partition)))
+    SELECT t.name, t.name AS payload, (SELECT format('%s %s', t.log_id, sum(high_watermark(p.log_id, p.partition)))
                       FROM partition_states p
                      WHERE p.log_id = t.log_id) AS reach
       FROM topic_definitions t

@@ -8,9 +8,11 @@
 --            peak_timestamp   the greatest timestamp so far among the 65536 offsets that contain end_offset
 --                             (record_batches.peak_timestamp); NULL when the next row is the first of them;
 --            appended_at      of the last row, for is_pause(); NULL when that row is not in the newest slice;
---            record_bytes     the average size of the records in the last row; NULL without a row.
+--            record_bytes     the average size of the records in the last row; NULL without a row;
+--            high_watermark   where consumers stop: end_offset, unless a synchronous standby may lack the last records;
+--            committed_limit  the same for read_committed consumers, which also stop at the first open transaction.
 -- Errors:    none.
--- Tables:    partition_states, newest_batches (read), and as last_older_batch().
+-- Tables:    partition_states, newest_batches (read), and as last_older_batch() and replication_limit().
 --
 -- Slices are truncated in any order, so the last row that still exists may be older than rows that are gone. Every
 -- function that removes rows first raises partition_states.end_offset past them, and the end is the greater of the two.
@@ -18,14 +20,19 @@
 -- PostgreSQL inlines this function into the calling query, which a SET clause would prevent.
 CREATE OR REPLACE FUNCTION pgcursus.partition_tail(_log_id bigint, _partition int)
 RETURNS TABLE (
-  earliest_offset bigint, end_offset bigint, peak_timestamp bigint, appended_at timestamptz, record_bytes float8)
+  earliest_offset bigint, end_offset bigint, peak_timestamp bigint, appended_at timestamptz, record_bytes float8,
+  high_watermark bigint, committed_limit bigint)
 LANGUAGE sql STABLE ROWS 1
 AS $$
-  SELECT p.earliest_offset, greatest(p.end_offset, l.last_offset + 1),
+  SELECT p.earliest_offset, e.end_offset,
          -- A row without a peak may contain any timestamp.
-         CASE WHEN (l.base_offset >> 16) = (greatest(p.end_offset, l.last_offset + 1) >> 16)
+         CASE WHEN (l.base_offset >> 16) = (e.end_offset >> 16)
               THEN coalesce(l.peak_timestamp, 9223372036854775807) END,
-         l.appended_at, l.byte_count::float8 / (l.last_offset - l.base_offset + 1)
+         l.appended_at, l.byte_count::float8 / (l.last_offset - l.base_offset + 1),
+         greatest(p.earliest_offset,
+                  least(e.end_offset, CASE WHEN e.has_standbys THEN pgcursus.replication_limit(_log_id, _partition, false) END)),
+         greatest(p.earliest_offset,
+                  least(e.end_offset, CASE WHEN e.has_standbys THEN pgcursus.replication_limit(_log_id, _partition, true) END))
     FROM pgcursus.partition_states p
     LEFT JOIN (
          (SELECT b.base_offset, b.last_offset, b.byte_count, b.peak_timestamp, b.appended_at
@@ -36,5 +43,8 @@ AS $$
          UNION ALL
          SELECT o.*, NULL FROM pgcursus.last_older_batch(_log_id, _partition) o
          LIMIT 1) l ON true
+   CROSS JOIN LATERAL (
+         SELECT greatest(p.end_offset, l.last_offset + 1) AS end_offset,
+                current_setting('synchronous_standby_names') <> '' AS has_standbys) e
    WHERE p.log_id = _log_id AND p.partition = _partition
 $$;

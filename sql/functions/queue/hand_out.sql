@@ -30,7 +30,7 @@ DECLARE
   _seen     record;
 BEGIN
   SELECT q.* INTO _old FROM queue_position(_group_id, _log_id, _partition) q;
-  SELECT t.earliest_offset, t.end_offset INTO _earliest, _end FROM partition_tail(_log_id, _partition) t;
+  SELECT t.earliest_offset, t.committed_limit INTO _earliest, _end FROM partition_tail(_log_id, _partition) t;
   IF NOT FOUND THEN
     RETURN;  -- a topic that was deleted or truncated
   END IF;

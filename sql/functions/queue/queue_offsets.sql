@@ -18,7 +18,7 @@ BEGIN
     PERFORM refuse('group_not_found', jsonb_build_object('group', _group));
   END IF;
   RETURN QUERY
-  SELECT t.name, p.partition, queue_start(_g.group_id, t.log_id, p.partition), p.leader_epoch, t.log_id,
+  SELECT t.name, p.partition, queue_start(_g.group_id, t.log_id, p.partition), log_epoch() + p.leader_epoch, t.log_id,
          partition_end(t.log_id, p.partition) - q.next_offset
            + (SELECT coalesce(sum(count_offsets(d.offsets)), 0)::bigint
                 FROM queue_deliveries d

@@ -38,7 +38,7 @@ BEGIN
   FOR _place IN
     SELECT w.place::int AS place, w.log_id, w.partition, p.next_expiry,
            p.version IS NULL OR p.next_expiry <= _now
-             OR p.next_offset < (SELECT e.end_offset FROM partition_tail(w.log_id, w.partition) e)
+             OR p.next_offset < (SELECT e.high_watermark FROM partition_tail(w.log_id, w.partition) e)
              OR EXISTS (SELECT FROM queue_deliveries d
                          WHERE d.log_id = w.log_id AND d.partition = w.partition AND d.group_id = _group_id
                            AND d.leased_until IS NULL) AS has_records

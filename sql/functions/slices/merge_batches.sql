@@ -29,7 +29,8 @@ DECLARE
   _measured    bigint;    -- NULL: nothing of this partition is merged
   _borders     bigint[];  -- of segments
 BEGIN
-  SELECT u.measured_offset,
+  -- Consumers get whole rows, so a row must not span the high watermark.
+  SELECT least(u.measured_offset, replication_limit(u.log_id, u.partition, false)),
          u.active_base || ARRAY(SELECT s.base_offset
                                   FROM log_segments s
                                  WHERE s.log_id = u.log_id AND s.partition = u.partition

@@ -5,7 +5,7 @@
 --            max_records  at most this many records;
 --            isolation    'read_committed': stop at the first record of an undecided transaction, and
 --                         leave out aborted records and markers; 'read_uncommitted': everything.
--- Returns:   the columns of the view records, in offset order; nothing at the end.
+-- Returns:   the columns of the view records, in offset order; nothing at or above the high watermark.
 -- Example:   SELECT * FROM pgcursus.read('orders', 0, from_offset => 1200, max_records => 50);
 -- Errors:    undefined_object for an unknown topic; insufficient_privilege when its policy denies reading;
 --            invalid_parameter_value for a partition that the topic does not have, an offset beyond its end,
@@ -31,6 +31,7 @@ AS $$
 DECLARE
   _log_id     bigint;
   _earliest   bigint;
+  _end        bigint;
   _from       bigint;
   _first_base bigint;
   _stable     bigint;
@@ -49,13 +50,15 @@ BEGIN
   END IF;
   _log_id := (readable_topic(read.topic, read.partition)).log_id;
 
-  SELECT greatest(read.from_offset, p.earliest_offset), p.earliest_offset INTO _from, _earliest
-    FROM partition_states p
-   WHERE p.log_id = _log_id AND p.partition = read.partition;
-  IF read.from_offset > partition_end(_log_id, read.partition) THEN
+  SELECT greatest(read.from_offset, p.earliest_offset), p.earliest_offset, p.end_offset,
+         CASE WHEN _committed THEN least(p.committed_limit, (SELECT x.first_offset FROM first_undecided(_log_id, read.partition) x))
+              ELSE p.high_watermark END
+    INTO _from, _earliest, _end, _stable
+    FROM partition_tail(_log_id, read.partition) p;
+  IF read.from_offset > _end THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = format('offset %s is beyond the end of partition %s of topic %s, which is %s',
-                       read.from_offset, read.partition, read.topic, partition_end(_log_id, read.partition));
+                       read.from_offset, read.partition, read.topic, _end);
   END IF;
   -- The batch that holds the first offset starts at or before it.
   SELECT b.base_offset INTO _first_base
@@ -64,10 +67,6 @@ BEGIN
      AND b.base_offset BETWEEN _earliest AND _from
    ORDER BY b.base_offset DESC
    LIMIT 1;
-  IF _committed THEN
-    SELECT x.first_offset INTO _stable FROM first_undecided(_log_id, read.partition) x;
-  END IF;
-  _stable := coalesce(_stable, 9223372036854775807);
 
   RETURN QUERY
   SELECT read.topic, r.partition, r."offset", r.key, r.payload, r."timestamp", r.appended_at,

@@ -78,7 +78,7 @@ BEGIN
     SELECT p.partition,
            CASE _group.selector WHEN 'queue' THEN queue_start(_group.group_id, p.log_id, p.partition)
                                 ELSE committed_offset(_group.group_id, p.log_id, p.partition) END,
-           NULL::bigint, p.earliest_offset, partition_end(p.log_id, p.partition)
+           NULL::bigint, p.earliest_offset, high_watermark(p.log_id, p.partition)
       FROM partition_states p
      WHERE p.log_id = _topic.log_id
        AND p.partition = coalesce(reset_offset.partition, p.partition)

@@ -144,7 +144,7 @@ BEGIN
       MESSAGE = 'the same event was appended to another partition at the same time',
       HINT = 'Run the transaction again.';
   END IF;
-  RETURN ROW(0, _result.base_offset, _result.last_offset, _accepted, _result.appended_at, NULL, NULL,
-             _statuses, _values)::append_events_result;
+  RETURN ROW(0, _result.base_offset, _result.last_offset, _accepted, _result.appended_at,
+             _result.current_value, _result.expected_value, _statuses, _values)::append_events_result;
 END
 $$;

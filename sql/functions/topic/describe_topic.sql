@@ -12,15 +12,17 @@ RETURNS TABLE (
   event_sourcing boolean, aggregate_replay boolean, min_in_sync_replicas int, cleanup_policy text,
   retention_hours bigint, retention_bytes bigint, partitioner text, auth_policy text,
   read_acl text, write_acl text, revision bigint, lifecycle_epoch bigint,
-  partition int, leader_epoch bigint, earliest_offset bigint, end_offset bigint, preferred_node text)
+  partition int, leader_epoch bigint, earliest_offset bigint, end_offset bigint, preferred_node text,
+  high_watermark bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
-  SELECT t.*, p.partition, p.leader_epoch, p.earliest_offset,
-         (SELECT e.end_offset FROM partition_tail(p.log_id, p.partition) e), p.preferred_node
+  SELECT t.*, p.partition, (SELECT log_epoch()) + p.leader_epoch, p.earliest_offset, e.end_offset, p.preferred_node,
+         e.high_watermark
     FROM topic_definition(describe_topic._topic) t
     LEFT JOIN partition_states p
       ON p.log_id = t.log_id
      AND (describe_topic._partition IS NULL OR p.partition = describe_topic._partition)
+    LEFT JOIN LATERAL partition_tail(p.log_id, p.partition) e ON true
    ORDER BY p.partition
 $$;

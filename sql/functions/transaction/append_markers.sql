@@ -66,6 +66,11 @@ BEGIN
          array_agg(e.place::int) FILTER (WHERE e.marker_offset >= 0 AND is_pause(e.last_at, e.appended_at))
     INTO _end_offsets, _paused
     FROM ends e;
+  IF current_setting('synchronous_standby_names') <> '' THEN
+    PERFORM set_watermark(m.log_id, m.partition, m.end_offset - 1)
+       FROM unnest(_log_ids, _partitions, _end_offsets) AS m (log_id, partition, end_offset)
+      WHERE m.end_offset > 0;
+  END IF;
   IF _paused IS NOT NULL THEN
     PERFORM remind_retention(_log_ids[p], _partitions[p]) FROM unnest(_paused) p;
   END IF;

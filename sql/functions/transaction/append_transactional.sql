@@ -174,6 +174,9 @@ BEGIN
   IF _known.end_offset < _known.earliest_offset THEN
     PERFORM fail_below_log_start(_log_id, _partition, _known.end_offset, _known.earliest_offset);
   END IF;
+  IF current_setting('synchronous_standby_names') <> '' THEN
+    PERFORM set_watermark(_log_id, _partition, _known.end_offset);
+  END IF;
   _offset := _known.end_offset;
   _appended_at := clock_timestamp();
   IF is_pause(_known.appended_at, _appended_at) THEN

@@ -1,0 +1,25 @@
+/* Advances high watermarks as the synchronous standbys catch up (docs/failover.md).
+ *
+ * Consumers cannot read records that were committed without waiting for the standbys (acks=0 or 1)
+ * until a later commit has waited for them. This module makes that commit, records the new high
+ * watermarks and wakes the consumers. Its session is opened on first use, so a broker without
+ * synchronous standbys does not have one. */
+#ifndef PGCURSUS_LOG_WATERMARKS_H
+#define PGCURSUS_LOG_WATERMARKS_H
+
+#include <stdint.h>
+
+struct announce;
+struct database;
+struct watermarks;
+
+struct watermarks *watermarks_open(const struct database *database, struct announce *announce)
+    __attribute__((returns_nonnull, warn_unused_result));
+
+/* Reports that the partition has committed records above its high watermark. An attempt that fails
+ * is not repeated: housekeeping reports the partition again (find_unreplicated.sql). */
+void watermarks_advance(struct watermarks *watermarks, int64_t log_id, int32_t partition);
+
+void watermarks_close(struct watermarks *watermarks);
+
+#endif

@@ -1,0 +1,28 @@
+-- await_replication: the first of two steps that advance high watermarks. It reads the ends of partitions, and makes its
+-- transaction wait for the synchronous standbys, which then have every record below those ends.
+--
+-- Arguments: _log_ids, _partitions  arrays of one length.
+-- Returns:   the arguments for advance_high_watermarks(): the partitions whose high watermark is behind, with the version
+--            of the watermark and the end offset. log_ids is NULL when there are none, or a standby is known to be missing.
+-- Errors:    none.
+-- Tables:    high_watermarks (read), and as partition_tail().
+--
+-- Two steps, because a commit whose wait is cancelled becomes visible all the same.
+CREATE OR REPLACE FUNCTION pgcursus.await_replication(
+  _log_ids bigint[], _partitions int[],
+  OUT log_ids bigint[], OUT partitions int[], OUT versions bigint[], OUT end_offsets bigint[])
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+BEGIN
+  SELECT array_agg(q.log_id), array_agg(q.partition), array_agg(w.version), array_agg(t.end_offset)
+    INTO log_ids, partitions, versions, end_offsets
+    FROM unnest(_log_ids, _partitions) AS q (log_id, partition)
+   CROSS JOIN LATERAL latest_watermark(q.log_id, q.partition) w
+   CROSS JOIN LATERAL partition_tail(q.log_id, q.partition) t
+   WHERE w.high_watermark < t.end_offset;
+  IF log_ids IS NOT NULL AND NOT begin_durable_appends() THEN
+    log_ids := NULL;
+  END IF;
+END
+$$;

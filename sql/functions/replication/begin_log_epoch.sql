@@ -1,0 +1,35 @@
+-- begin_log_epoch: ends the current log epoch at the present end of every partition, which raises every leader epoch.
+--
+-- Arguments: none. The caller has locked log_epoch_marker.
+-- Returns:   the new log epoch.
+-- Errors:    none.
+-- Tables:    log_epochs, log_epoch_ends, log_epoch_marker (written), and as partition_tail().
+--
+-- A restore takes the table of epochs back too, so adding one could repeat an epoch that clients have seen. The epoch is
+-- therefore at least the number of seconds since 2026, which fits Kafka's int32 until 2089.
+CREATE OR REPLACE FUNCTION pgcursus.begin_log_epoch()
+RETURNS int
+LANGUAGE plpgsql VOLATILE
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _old CONSTANT int := log_epoch();
+  _new CONSTANT int := greatest(
+    _old + 1 + (SELECT coalesce(max(p.leader_epoch), 0) FROM partition_states p),
+    least(extract(epoch FROM clock_timestamp() - timestamptz '2026-01-01 00:00:00+00'), 2000000000))::int;
+BEGIN
+  INSERT INTO log_epoch_ends (log_id, partition, epoch, by_append, end_offset)
+  SELECT p.log_id, p.partition, _old, false, e.end_offset
+    FROM topic_definitions t
+    JOIN partition_states p USING (log_id)
+   CROSS JOIN LATERAL partition_tail(p.log_id, p.partition) e
+   WHERE e.end_offset > 0
+     AND NOT EXISTS (SELECT FROM log_epoch_ends n
+                      WHERE n.log_id = p.log_id AND n.partition = p.partition AND n.epoch = _old);
+  INSERT INTO log_epochs (epoch) VALUES (_new);
+  DELETE FROM log_epoch_marker;
+  INSERT INTO log_epoch_marker DEFAULT VALUES;
+  PERFORM announce('control', 'epoch');
+  RETURN _new;
+END
+$$;

@@ -1,0 +1,21 @@
+-- end_of_epoch: where the log that a client saw in a leader epoch diverges from the present log (KIP-101, KIP-279).
+--
+-- Arguments: _log_id, _partition;
+--            _leader_epoch  0 or more. It may be an epoch that was itself lost in a failover or restore.
+-- Returns:   epoch       the greatest log epoch of this database that is not above _leader_epoch;
+--            end_offset  where it ended in the partition; NULL for the current log epoch.
+-- Errors:    none.
+-- Tables:    log_epochs, log_epoch_ends (read).
+CREATE OR REPLACE FUNCTION pgcursus.end_of_epoch(
+  _log_id bigint, _partition int, _leader_epoch int, OUT epoch int, OUT end_offset bigint)
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+  epoch := (SELECT max(e.epoch) FROM pgcursus.log_epochs e WHERE e.epoch <= _leader_epoch);
+  IF epoch < pgcursus.log_epoch() THEN
+    end_offset := (SELECT coalesce(min(e.end_offset), 0)
+                     FROM pgcursus.log_epoch_ends e
+                    WHERE e.log_id = _log_id AND e.partition = _partition AND e.epoch = end_of_epoch.epoch);
+  END IF;
+END
+$$;

@@ -1,0 +1,42 @@
+-- find_unreplicated: a housekeeping step that tells the brokers which high watermarks are behind. A broker advances those
+-- of its own appends at once. This covers the rest: appends of SQL clients and of brokers that died, and a standby's return.
+--
+-- Arguments: none.
+-- Returns:   done  the partitions that were reported; more  whether there are others to check.
+-- Errors:    none.
+-- Tables:    high_watermarks (read; emptied while there are no synchronous standbys), and as partition_tail().
+--
+-- The session remembers the last partition that it checked, so that nothing is written.
+CREATE OR REPLACE FUNCTION pgcursus.find_unreplicated(OUT done bigint, OUT more boolean)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _last CONSTANT bigint[] := nullif(current_setting('pgcursus.last_watermark', true), '')::bigint[];
+  _row  high_watermarks;
+BEGIN
+  done := 0;
+  more := false;
+  PERFORM set_config('synchronous_commit', 'off', true);
+  IF current_setting('synchronous_standby_names') = '' THEN
+    DELETE FROM high_watermarks w WHERE w.ctid = ANY (ARRAY(SELECT o.ctid FROM high_watermarks o FOR UPDATE SKIP LOCKED));
+    RETURN;
+  END IF;
+  _row.log_id := coalesce(_last[1], 9223372036854775807);
+  _row.partition := coalesce(_last[2], 0)::int;
+  FOR _checked IN 1 .. 500 LOOP
+    SELECT w.* INTO _row
+      FROM high_watermarks w
+     WHERE (w.log_id, w.partition) < (_row.log_id, _row.partition)
+     ORDER BY w.log_id DESC, w.partition DESC, w.version DESC, w.high_watermark DESC
+     LIMIT 1;
+    more := FOUND;
+    EXIT WHEN NOT more;
+    IF _row.high_watermark < 9223372036854775807 AND _row.high_watermark < partition_end(_row.log_id, _row.partition) THEN
+      PERFORM announce('control', format('unreplicated %s %s', _row.log_id, _row.partition));
+      done := done + 1;
+    END IF;
+  END LOOP;
+  PERFORM set_config('pgcursus.last_watermark', CASE WHEN more THEN ARRAY[_row.log_id, _row.partition]::text ELSE '' END, false);
+END
+$$;

@@ -1,0 +1,21 @@
+-- high_watermark: the offset up to which consumers read a partition. It is the log end offset unless a synchronous
+-- standby may lack the last records.
+--
+-- Arguments: _log_id, _partition.
+-- Returns:   the offset; NULL when the partition does not exist.
+-- Errors:    none.
+-- Tables:    as partition_tail().
+--
+-- SECURITY DEFINER and granted to readers because the view partitions calls it.
+CREATE OR REPLACE FUNCTION pgcursus.high_watermark(_log_id bigint, _partition int)
+RETURNS bigint
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET plan_cache_mode = force_generic_plan
+AS $$
+BEGIN
+  RETURN (SELECT t.high_watermark FROM partition_tail(_log_id, _partition) t);
+END
+$$;

@@ -1,0 +1,247 @@
+"""What consumers see of a crash, a failover or a restore: leader epochs and the high watermark (docs/failover.md)."""
+
+import subprocess
+
+import deployment
+import kafka_clients
+import kafka_wire
+import srwv_wire
+from harness import SLOWNESS, sql, wait_for_database, wait_until
+from test_stream import Stream
+from test_transactions import Txn
+
+FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH = 74, 75
+
+
+class Partition:
+    """Partition 0 of a topic, through Kafka's protocol."""
+
+    def __init__(self, broker, topic="t"):
+        self.client, self.topic = kafka_wire.Client(broker.listen), topic
+
+    def produce(self, *values, acks=-1):
+        answer = self.client.call("produce", 9, acks=acks, timeout_ms=10000, topic_data=[{"name": self.topic, "partition_data": [
+            {"index": 0, "records": {"records": [[None, value] for value in values]}}]}])
+        assert answer["responses"][0]["partition_responses"][0]["error_code"] == 0
+
+    def begin_fetch(self, offset=0, wait_ms=0, isolation_level=0, **epochs):
+        self.client.begin("fetch", 12, dict(
+            replica_id=-1, max_wait_ms=wait_ms, min_bytes=1, max_bytes=1 << 20, isolation_level=isolation_level, session_epoch=-1,
+            topics=[{"topic": self.topic, "partitions": [dict(partition=0, fetch_offset=offset, partition_max_bytes=1 << 20, **epochs)]}]))
+
+    def finish_fetch(self):
+        return self.client.finish()["responses"][0]["partitions"][0]
+
+    def fetch(self, *arguments, **more):
+        self.begin_fetch(*arguments, **more)
+        return self.finish_fetch()
+
+    def list_offset(self, timestamp=-1, epoch=-1):
+        rows = [{"partition_index": 0, "timestamp": timestamp, "current_leader_epoch": epoch}]
+        return self.client.call("list_offsets", 7, replica_id=-1, topics=[{"name": self.topic, "partitions": rows}])["topics"][0]["partitions"][0]
+
+    def epoch(self, all_topics=False):
+        topics = self.client.call("metadata", 9, topics=None if all_topics else [{"name": self.topic}])["topics"]
+        return next(topic for topic in topics if topic["name"] == self.topic)["partitions"][0]["leader_epoch"]
+
+    def end_of_epoch(self, epoch, current=-1):
+        rows = [{"partition": 0, "leader_epoch": epoch, "current_leader_epoch": current}]
+        row = self.client.call("offset_for_leader_epoch", 4, replica_id=-1, topics=[{"topic": self.topic, "partitions": rows}])["topics"][0]["partitions"][0]
+        return row["error_code"] or (row["leader_epoch"], row["end_offset"])
+
+
+def values(fetched):
+    assert fetched["error_code"] == 0
+    return [bytes.fromhex(record["value"]).decode() for batch in fetched["records"] for record in batch["records"]]
+
+
+def create(broker, topic="t"):
+    with broker.client() as client:
+        client.call("CREATE", topic=topic, partitions=1)
+    return Partition(broker, topic)
+
+
+def read(dsn, isolation="read_committed"):
+    return [row[0] for row in sql(dsn, f"SELECT pgcursus.text_of(payload) FROM pgcursus.read('t', 0, isolation => '{isolation}')")]
+
+
+# ---- the high watermark ---------------------------------------------------------------------------
+
+
+def test_no_consumer_reads_a_record_before_the_synchronous_standby_has_it(replicated, start_broker):
+    dsn = replicated.create_database()
+    brokers = [start_broker(dsn, high_watermark_check_interval_ms=200) for _ in range(2)]
+    producer = create(brokers[0])
+    producer.produce("safe")
+    assert len(sql(dsn, "SELECT * FROM pgcursus.take('workers', 't')")) == 1
+    replicated.standby.stop()
+    producer.produce("acks=1", acks=1)
+    sql(dsn, "SET synchronous_commit = local; SELECT pgcursus.publish_now('t', key => 'k', payload => 'local')")
+
+    for broker in brokers:
+        partition = Partition(broker)
+        for isolation_level in (0, 1):
+            fetched = partition.fetch(isolation_level=isolation_level)
+            assert (values(fetched), fetched["high_watermark"], fetched["last_stable_offset"]) == (["safe"], 1, 1)
+        assert values(partition.fetch(3)) == [], "an offset between the high watermark and the log end is in range"
+        assert partition.list_offset()["offset"] == 1
+        with broker.client() as client, srwv_wire.Client(broker.listen) as native:
+            assert [record.payload for record in client.consume("t").records] == [b"safe"]
+            assert "latest=1:leo=3:hwm=1" in client.call("LIST_OFFSETS", topic="t").text
+            assert [record["value"] for record in native.fetch("t")["records"]] == [b"safe"]
+    assert read(dsn) == read(dsn, "read_uncommitted") == ["safe"]
+    assert sql(dsn, "SELECT high_watermark, end_offset FROM pgcursus.partitions") == [["1", "3"]]
+    for call, count in (("consume('readers', 't')", "1"), ("take('workers', 't')", "0")):
+        assert [count] in sql(dsn, f"BEGIN; SELECT count(*) FROM pgcursus.{call}; ROLLBACK")
+
+    waiting = Partition(brokers[1])
+    waiting.begin_fetch(1, wait_ms=25000)
+    replicated.standby.start()
+    assert values(waiting.finish_fetch()) == ["acks=1", "local"]
+
+
+def test_a_broker_advances_the_high_watermark_of_its_own_appends(replicated, start_broker):
+    dsn = replicated.create_database()
+    producer = create(start_broker(dsn, high_watermark_check_interval_ms=3600000))
+    consumer = Partition(start_broker(dsn, high_watermark_check_interval_ms=3600000))
+    for offset in range(0, 30, 3):
+        producer.produce("a", acks=1)
+        assert values(consumer.fetch(offset, wait_ms=25000)) == ["a"]
+        producer.produce("b", acks=1)
+        producer.produce("c")
+        assert values(consumer.fetch(offset)) == ["a", "b", "c"], "acks=all covers all earlier records at once"
+    assert int(sql(dsn, "SELECT count(*) FROM pgcursus.high_watermarks")[0][0]) <= 2
+
+
+def test_a_commit_whose_wait_for_the_standby_was_cancelled_stays_hidden(replicated, start_broker):
+    dsn = replicated.create_database()
+    broker = start_broker(dsn, client_request_timeout_ms=1000, high_watermark_check_interval_ms=200)
+    create(broker, "plain")
+    partition = create(broker)
+    with broker.client() as client, broker.client() as other:
+        transaction = Txn(client, "tx").begin()
+        transaction.publish("t", "paid")
+        with replicated.standby.stopped_receiver():
+            other.send("PUBLISH", dict(topic="plain", partition=0, message="x", producerId="p", acks="all"))
+            client.send("END_TXN", dict(transaction.session, result="commit"))
+            wait_until(lambda: sql(dsn, "SELECT end_offset FROM pgcursus.partitions ORDER BY topic") == [["1"], ["2"]],
+                       30 * SLOWNESS, what="two commits that only the primary has")
+            assert values(Partition(broker, "plain").fetch()) == []
+            assert values(partition.fetch(isolation_level=1)) == read(dsn) == []
+    wait_until(lambda: read(dsn) == ["paid"] and values(Partition(broker, "plain").fetch()) == ["x"], 30 * SLOWNESS,
+               what="the records, once the standby has them")
+
+
+# ---- leader epochs --------------------------------------------------------------------------------
+
+
+def test_consumers_of_lost_records_learn_where_the_log_diverges(pair, start_broker):
+    kafka_clients.install()
+    dsn = pair.create_database()
+    broker = start_broker(dsn, enabled_distribution="true")
+    partition = create(broker)
+    partition.produce("safe")
+    member, consumed = kafka_clients.Librdkafka.Member(broker.listen, "t", "group"), []
+
+    def has_consumed(count):
+        consumed.extend(record[3].decode() for record in member.poll())
+        return len(consumed) >= count
+
+    wait_until(lambda: has_consumed(1), 30 * SLOWNESS, what="a member that the standby knows")
+    pair.lose_standby()
+    partition.produce("lost-1", "lost-2", acks=1)
+    with Stream(broker, "t", group="stream") as stream, srwv_wire.Client(broker.listen) as subscriber:
+        subscriber.call("subscribe", subscription_id="s", topic="t", partitions=[{"partition": 0, "start_offset": -2}])
+        assert len(stream.records(3)) == len(subscriber.push()["records"]) == 3
+        wait_until(lambda: has_consumed(3), 30 * SLOWNESS, what="the records that will be lost")
+
+        # The new records reach beyond the consumers' offsets before the broker has found the new primary.
+        deployment.freeze(broker)
+        pair.promote_stopped_standby()
+        sql(dsn, "SELECT pgcursus.publish_now('t', key => 'k', payload => 'new-' || n) FROM generate_series(1, 3) n")
+        deployment.thaw(broker)
+        wait_for_database(broker)
+
+        end = stream.end()
+        assert (end["reason"], end["requested"], end["latest"]) == ("offset_out_of_range", "3", "1")
+        assert [record["value"] for record in subscriber.push()["records"]] == [b"new-1", b"new-2", b"new-3"]
+    wait_until(lambda: has_consumed(6), 60 * SLOWNESS, what="the records that replaced them")
+    member.close()
+    assert consumed == ["safe", "lost-1", "lost-2", "new-1", "new-2", "new-3"]
+
+    epoch = partition.epoch()
+    assert epoch > 0 and partition.epoch(all_topics=True) == epoch
+    with broker.client() as client, srwv_wire.Client(broker.listen) as native:
+        assert client.call("METADATA", topic="t").ok_fields["epochs"] == str(epoch)
+        assert native.call("describe_topic", topic="t")["partitions"][0]["leader_epoch"] == epoch
+    assert sql(dsn, "SELECT leader_epoch FROM pgcursus.partitions") == [[str(epoch)]]
+
+    assert [partition.end_of_epoch(e) for e in (-1, 0, epoch - 1, epoch, epoch + 1)] == [(-1, -1), (0, 1), (0, 1), (epoch, 4), (-1, -1)]
+    for requested, error in ((0, FENCED_LEADER_EPOCH), (epoch + 1, UNKNOWN_LEADER_EPOCH)):
+        assert partition.fetch(current_leader_epoch=requested)["error_code"] == error
+        assert partition.list_offset(epoch=requested)["error_code"] == error
+        assert partition.end_of_epoch(0, current=requested) == error
+    partition.produce("cached")
+    assert [batch["leader_epoch"] for batch in partition.fetch(current_leader_epoch=epoch)["records"]] == [0] + [epoch] * 4
+    assert [partition.list_offset(timestamp)["leader_epoch"] for timestamp in (-2, -1)] == [0, epoch]
+    assert partition.fetch(3, last_fetched_epoch=0)["diverging_epoch"] == {"epoch": 0, "end_offset": 1}
+    assert values(partition.fetch(1, last_fetched_epoch=0)) == ["new-1", "new-2", "new-3", "cached"]
+
+
+def test_a_crash_begins_an_epoch_and_a_restart_does_not(make_cluster, start_broker):
+    cluster = make_cluster()
+    broker = start_broker(cluster.create_database())
+    partition = create(broker)
+    partition.produce("a")
+    epochs = []
+    with Stream(broker, "t") as stream:
+        assert stream.payloads(1) == [b"a"]
+        for end in (cluster.stop, cluster.crash, cluster.crash):
+            end()
+            cluster.start()
+            wait_for_database(broker)
+            partition.produce("b")
+            assert stream.payloads(1) == [b"b"], "a stream that has lost nothing continues"
+            epochs.append(partition.epoch())
+    assert 0 == epochs[0] < epochs[1] < epochs[2]
+    assert [partition.end_of_epoch(epoch) for epoch in epochs] == list(zip(epochs, (2, 3, 4)))
+    later = create(broker, "later")
+    later.produce("c")
+    assert (later.epoch(), later.end_of_epoch(0)) == (epochs[2], (0, 0)), "a topic of the same name may have been lost"
+
+
+def test_a_restored_dump_has_a_later_epoch_than_its_origin_ever_had(cluster, database, start_broker, tmp_path):
+    broker = start_broker(database)
+    partition = create(broker)
+    partition.produce("in the dump")
+    subprocess.run(["pg_dump", "-f", tmp_path / "dump", database], check=True)
+
+    waiting = Partition(broker)
+    waiting.begin_fetch(1, wait_ms=25000, current_leader_epoch=0)
+    sql(database, "SELECT pgcursus.after_restore()")
+    assert waiting.finish_fetch()["error_code"] == FENCED_LEADER_EPOCH
+    partition.produce("lost")
+    lost_epoch = partition.epoch()
+    wait_until(lambda: sql(database, "SELECT clock_timestamp() - max(began_at) > '1 s' FROM pgcursus.log_epochs") == [["t"]],
+               what="the next second, which is the unit of epochs")
+
+    restored = cluster.create_database()
+    subprocess.run(["psql", "-qX", "-v", "ON_ERROR_STOP=1", "-o", "/dev/null", "-f", tmp_path / "dump", restored], check=True)
+    partition = Partition(start_broker(restored))
+    partition.produce("new", "new")
+    assert partition.epoch() > lost_epoch > 0
+    assert partition.end_of_epoch(lost_epoch) == (0, 1)
+
+
+# ---- several brokers ------------------------------------------------------------------------------
+
+
+def test_a_fetch_that_does_not_wait_sees_what_another_broker_has_acknowledged(broker, first, second, topic):
+    partition = Partition(broker, topic)
+    for offset in range(100):
+        assert first.fetch(topic, offset, wait_ms=1)["records"] == values(partition.fetch(offset, wait_ms=1)) == []
+        second.call("produce", topic=topic, partition=0, records=[(None, b"x")])
+        if offset % 2:
+            assert len(first.fetch(topic, offset)["records"]) == len(values(partition.fetch(offset))) == 1
+        else:
+            assert len(values(partition.fetch(offset))) == len(first.fetch(topic, offset)["records"]) == 1
