@@ -11,6 +11,7 @@
 #include "base/heap.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "base/token_hash.h"
 #include "base/turn.h"
 #include "base/worker.h"
 #include "cluster/acls.h"
@@ -468,6 +469,7 @@ struct node *node_open(struct ev_loop *loop, struct config *config) {
                                      .connect_timeout_ms = config->database_connect_timeout_ms,
                                      .retry_max_ms = config->database_retry_max_ms,
                                      .statement_timeout_ms = config->client_request_timeout_ms};
+  token_random((uint8_t *)&node->database.incarnation, sizeof node->database.incarnation);
   node->budget = &node->memory;
   node->memory.limit = config->request_memory_bytes;
   node->database.primary = primary_create(&node->database);

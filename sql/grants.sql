@@ -85,6 +85,9 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus.expire_groups, pgcursus.trim_partitions, pgcursus.partition_sizes
 '),
 
+-- They run with the rights of the broker's own role.
+('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus.terminate_stalled_sessions, pgcursus.broker_sessions'),
+
 -- Transactions that must wait for the synchronous standbys.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus.begin_durable_change, pgcursus.begin_durable_appends'),
 

@@ -1,5 +1,6 @@
 /* Keeps this node registered and the list of nodes fresh. Owns the session that holds the
- * registration's lock; must never be asked to decide anything, since what it knows may be old. */
+ * registration's lock, in which it also terminates the sessions of frozen brokers; must never be
+ * asked to decide anything, since what it knows may be old. */
 #include "cluster/nodes.h"
 
 #include <ev.h>
@@ -34,7 +35,7 @@ CONTROL_STATEMENT(nodes_registered,
                   .sql = "SELECT " NODE_COLUMNS " FROM pgcursus.registered_nodes()",
                   .is_read_only = true);
 
-enum { STATEMENT_REGISTER, STATEMENT_LIST, STATEMENT_LEAVE };
+enum { STATEMENT_REGISTER, STATEMENT_LIST, STATEMENT_LEAVE, STATEMENT_TERMINATE };
 
 static const struct db_statement statements[] = {
     [STATEMENT_REGISTER] = {"register_node",
@@ -47,6 +48,11 @@ static const struct db_statement statements[] = {
                         " FROM pgcursus.registered_nodes()",
                         {0}},
     [STATEMENT_LEAVE] = {"unregister_node", "SELECT pgcursus.unregister_node($1)", {DB_TEXT}},
+    /* Once a tick and no more often: it measures time by its calls. */
+    [STATEMENT_TERMINATE] =
+        {"terminate_stalled_sessions",
+         "SELECT pid::text, application_name, error FROM pgcursus.terminate_stalled_sessions()",
+         {0}},
 };
 
 struct nodes {
@@ -55,8 +61,9 @@ struct nodes {
   struct db_connection *connection;
   struct db_parameter parameters[2];
   struct db_call call;
-  unsigned asked; /* the statement in flight */
-  bool is_dirty;  /* the list is to be read again at once */
+  unsigned asked;    /* the statement in flight */
+  bool is_dirty;     /* the list is to be read again at once */
+  bool is_check_due; /* for stalled sessions */
   bool is_registered;
   bool leaving;
   bool was_told; /* that the node id is taken */
@@ -182,6 +189,9 @@ static void nodes_proceed(struct nodes *nodes) {
   if (!db_connection_is_free(nodes->connection)) return;
   if (nodes->leaving) {
     if (nodes->is_registered) nodes_send_statement(nodes, STATEMENT_LEAVE);
+  } else if (nodes->is_check_due) {
+    nodes->is_check_due = false;
+    nodes_send_statement(nodes, STATEMENT_TERMINATE);
   } else if (!nodes->is_registered && nodes->asked != STATEMENT_REGISTER) {
     nodes_send_statement(nodes, STATEMENT_REGISTER);
   } else if (nodes->is_dirty) {
@@ -192,7 +202,7 @@ static void nodes_proceed(struct nodes *nodes) {
 
 static void note_registration(struct nodes *nodes, bool registered) {
   nodes->is_registered = registered;
-  nodes->is_dirty = true;
+  if (registered) nodes->is_dirty = true; /* otherwise listing and registering would alternate */
   if (!registered && !nodes->was_told) {
     report_event(
         REPORT_ERROR,
@@ -202,11 +212,24 @@ static void note_registration(struct nodes *nodes, bool registered) {
   nodes->was_told = !registered;
 }
 
+static void report_terminations(const PGresult *rows) {
+  for (int row = 0; row < PQntuples(rows); row++) {
+    bool has_failed = !db_is_null(rows, row, 2);
+    report_event(has_failed ? REPORT_ERROR : REPORT_WARN,
+                 has_failed ? "cannot terminate the session of a frozen or disconnected broker"
+                            : "terminated the session of a frozen or disconnected broker",
+                 "pid", PQgetvalue(rows, row, 0), "application", PQgetvalue(rows, row, 1), "reason",
+                 has_failed ? PQgetvalue(rows, row, 2) : NULL, NULL);
+  }
+}
+
 static void nodes_on_result(struct db_batch *batch, unsigned call, const PGresult *result) {
   struct nodes *nodes = (struct nodes *)batch;
   (void)call;
   if (nodes->asked == STATEMENT_LIST) {
     take_list(nodes, result);
+  } else if (nodes->asked == STATEMENT_TERMINATE) {
+    report_terminations(result);
   } else if (nodes->asked == STATEMENT_REGISTER && PQntuples(result) == 1) {
     note_registration(nodes, db_get_bool(result, 0, 0));
   }
@@ -219,7 +242,7 @@ static void nodes_on_done(struct db_batch *batch, enum db_outcome outcome,
   if (outcome == DB_REFUSED) {
     report_event(REPORT_WARN, "the registry of nodes cannot be read or written", "sqlstate",
                  failure->sqlstate, "reason", failure->message, NULL);
-    return; /* the next tick tries again */
+    if (nodes->asked != STATEMENT_TERMINATE) return; /* the next tick tries again */
   }
   nodes_proceed(nodes);
 }
@@ -231,6 +254,7 @@ static void nodes_on_tick(struct ev_loop *loop, ev_timer *timer, int events) {
   if (db_connection_in_flight(nodes->connection) == 0)
     nodes->asked = STATEMENT_LIST; /* a refused registration may be tried again */
   nodes->is_dirty = true;
+  nodes->is_check_due = true;
   nodes_proceed(nodes);
 }
 

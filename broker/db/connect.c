@@ -2,6 +2,7 @@
  * of its database what never changes and the primary. */
 #include "db/connect.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -55,18 +56,32 @@ static bool run_sql(PGconn *pg, const char *sql, const struct db_patience *patie
   return PQsendQuery(pg, sql) == 1 && finish_statement(pg, patience);
 }
 
-static bool prepare_all(PGconn *pg, const struct db_statement *statements, unsigned count,
+/* 0 on an error. Behind a pooler PQbackendPID() is a number that the pooler has made up. */
+static int query_backend_pid(PGconn *pg, const struct db_patience *patience) {
+  PGresult *result =
+      PQsendQuery(pg, "SELECT pg_backend_pid()") == 1 ? db_last_result(pg, patience) : NULL;
+  int pid = PQntuples(result) == 1 ? (int)strtol(PQgetvalue(result, 0, 0), NULL, 10) : 0;
+  PQclear(result);
+  return pid;
+}
+
+/* Each statement begins with a comment by which other brokers recognize the session in
+ * pg_stat_activity (sql/functions/cluster/broker_sessions.sql). */
+static bool prepare_all(const struct db_connect *connect, PGconn *pg,
                         const struct db_patience *patience) {
-  for (unsigned i = 0; i < count; i++) {
-    const Oid *types = statements[i].types;
+  int pid = query_backend_pid(pg, patience);
+  bool is_prepared = pid != 0;
+  for (unsigned i = 0; i < connect->statement_count && is_prepared; i++) {
+    const struct db_statement *statement = &connect->statements[i];
     int parameters = 0;
-    while (types[parameters]) parameters++;
-    if (PQsendPrepare(pg, statements[i].name, statements[i].sql, parameters, types) != 1 ||
-        !finish_statement(pg, patience)) {
-      return false;
-    }
+    while (statement->types[parameters]) parameters++;
+    char *sql = memory_format("/* broker %016" PRIx64 " pid %d */ %s",
+                              connect->database->incarnation, pid, statement->sql);
+    is_prepared = PQsendPrepare(pg, statement->name, sql, parameters, statement->types) == 1 &&
+                  finish_statement(pg, patience);
+    free(sql);
   }
-  return true;
+  return is_prepared;
 }
 
 /* A commit that waits for a standby which is gone does not notice that nobody waits for it any
@@ -199,8 +214,7 @@ static bool set_up(const struct db_connect *connect, PGconn *pg, int lost_proces
   for (const char *const *sql = connect->setup; sql && *sql; sql++) {
     if (!run_sql(pg, *sql, &patience)) return false;
   }
-  return prepare_all(pg, connect->statements, connect->statement_count, &patience) &&
-         PQenterPipelineMode(pg) == 1;
+  return prepare_all(connect, pg, &patience) && PQenterPipelineMode(pg) == 1;
 }
 
 static void ignore_notice(void *argument, const PGresult *result) {

@@ -16,6 +16,7 @@ struct database {
   struct worker_pool *bulk_workers;    /* for large parameters and results */
   const char *conninfo;
   const char *application_name;
+  uint64_t incarnation; /* random: tells this process from an earlier one with the same id */
   struct db_health *health;
   struct primary *primary;
   int64_t connect_timeout_ms;

@@ -114,6 +114,7 @@ void lock_wait_pause(struct lock_wait *wait, int64_t deadline_us) {
   if (latest > deadline_us) latest = deadline_us;
   while (now < latest && (now < earliest || blocker_goes_on(wait))) {
     poll(NULL, 0, STEP_MS);
+    PQclear(PQexec(wait->session, "SELECT")); /* it has an idle_session_timeout */
     now = clock_monotonic_us();
   }
 }

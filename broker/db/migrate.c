@@ -287,26 +287,16 @@ static bool apply_migration(struct migration *migration, const struct embedded_f
              values, 3);
 }
 
-/* In a pipeline: there are hundreds, each a statement, and publishers wait for the migrations'
- * locks meanwhile. */
+/* In one query: there are hundreds, and publishers wait for the migrations' locks meanwhile. Not in
+ * a pipeline, in the middle of which no timeout would end the session of a frozen migrator. */
 static bool apply_functions(struct migration *migration) {
-  PGconn *pg = migration->pg;
-  bool is_sent = PQenterPipelineMode(pg);
-  for (size_t i = 0; is_sent && i < embedded_function_count; i++) {
-    is_sent = PQsendQueryParams(pg, embedded_functions[i].text, 0, NULL, NULL, NULL, NULL, 0);
-  }
-  if (!is_sent || !PQpipelineSync(pg)) return fail_with(migration, "sending the functions", NULL);
-  bool done = true;
+  struct buffer sql = {0};
   for (size_t i = 0; i < embedded_function_count; i++) {
-    PGresult *result = PQgetResult(pg);
-    if (done && PQresultStatus(result) != PGRES_COMMAND_OK) {
-      done = fail_with(migration, embedded_functions[i].name, result);
-    }
-    PQclear(result);
-    PQclear(PQgetResult(pg)); /* the statement's end */
+    buffer_append_text(&sql, embedded_functions[i].text);
   }
-  PQclear(PQgetResult(pg)); /* the pipeline's */
-  PQexitPipelineMode(pg);   /* if that fails, so does the next statement */
+  buffer_append_u8(&sql, '\0');
+  bool done = execute(migration, (const char *)sql.data, "replacing functions");
+  buffer_release(&sql);
   return done;
 }
 
@@ -423,12 +413,14 @@ static bool open_sessions(struct migration *migration, const char *conninfo) {
   }
   PQsetNoticeReceiver(migration->pg, log_notice, migration);
   if (!pin_settings(migration, migration->pg)) return false;
-  server_warn_of_settings(migration->pg);
-  PGresult *process = query(migration,
-                            "SET lock_timeout = '60s'; SET client_min_messages = notice;"
-                            "SELECT pg_backend_pid(), 'lz4' = ANY (enumvals)"
-                            "  FROM pg_settings WHERE name = 'default_toast_compression'",
-                            "preparing the session");
+  PGresult *process =
+      query(migration,
+            "SET lock_timeout = '60s'; SET client_min_messages = notice;"
+            /* A migrator that is frozen loses its session, and with it its locks. */
+            "SET idle_session_timeout = '10s'; SET idle_in_transaction_session_timeout = '10s';"
+            "SELECT pg_backend_pid(), 'lz4' = ANY (enumvals)"
+            "  FROM pg_settings WHERE name = 'default_toast_compression'",
+            "preparing the session");
   if (process) {
     migration->wait.process = atoi(PQgetvalue(process, 0, 0));
     migration->has_lz4 = PQgetvalue(process, 0, 1)[0] == 't';
@@ -525,16 +517,30 @@ static bool raise_sequences(struct migration *migration) {
   return raised != NULL;
 }
 
-char *migrate_run(const char *conninfo, bool apply, int64_t wait_ms) {
+/* As migrate_run(). Sets `was_lost` if the session ended after it had been set up. */
+static char *migrate_once(const char *conninfo, bool apply, int64_t wait_ms, bool *was_lost) {
   struct migration migration = {.apply = apply,
                                 .deadline_us = clock_monotonic_us() + wait_ms * 1000};
   struct history history = {0};
   bool done = open_sessions(&migration, conninfo) &&
               bring_up_to_date(&migration, conninfo, &history) &&
               (!apply || raise_sequences(&migration));
+  if (done) server_warn_of_settings(migration.pg);
+  *was_lost = !done && migration.wait.process && PQstatus(migration.pg) == CONNECTION_BAD;
   history_release(&history);
   lock_wait_release(&migration.wait);
   PQfinish(migration.wait.observer);
   PQfinish(migration.pg);
   return done ? NULL : memory_copy_text(migration.error);
+}
+
+/* A process that was frozen finds its session ended by a timeout, and starts over once. */
+char *migrate_run(const char *conninfo, bool apply, int64_t wait_ms) {
+  bool was_lost;
+  char *error = migrate_once(conninfo, apply, wait_ms, &was_lost);
+  if (!was_lost) return error;
+  report_event(REPORT_WARN, "the migration's session was lost; trying again", "reason", error,
+               NULL);
+  free(error);
+  return migrate_once(conninfo, apply, wait_ms, &was_lost);
 }

@@ -150,5 +150,5 @@ def test_who_lists_a_large_bucket_leaves_a_session_for_others(broker, first, mak
                     f" FROM pgcursus.kv_buckets b, generate_series(1, 100000) n WHERE b.name = '{bucket}'")
     for _ in range(6):
         first.begin("kv_list_keys", bucket=bucket)
-    busy = "SELECT count(*) FROM pg_stat_activity WHERE state = 'active' AND query LIKE 'SELECT * FROM pgcursus.list_keys%'"
+    busy = "SELECT count(*) FROM pg_stat_activity WHERE state = 'active' AND query LIKE '/* broker %pgcursus.list_keys%'"
     assert max(sql(broker.dsn, (busy + ";\n") * 50)) == ["1"]

@@ -105,6 +105,17 @@ static void commit(struct db_connection *connection) {
   db_fixture_commit(connection, &none, 1);
 }
 
+static void an_overdue_item_is_not_sent_again(void **state) {
+  (void)state;
+  submit(0, 0);
+  turn();
+  words[0].queued.deadline_us = 1;
+  db_fixture_leave_unknown(session);
+  assert_int_equal(group_count, 1);
+  assert_int_equal(words[0].ends, 1);
+  assert_int_equal(words[0].end, LANE_OVERDUE);
+}
+
 static void what_arrives_in_one_turn_leaves_together(void **state) {
   (void)state;
   submit(0, 2);
@@ -207,6 +218,7 @@ int main(void) {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, open_all, close_all)
   const struct CMUnitTest tests[] = {
       TEST(what_arrives_in_one_turn_leaves_together),
+      TEST(an_overdue_item_is_not_sent_again),
       TEST(what_arrives_at_the_end_of_a_turn_leaves_before_the_loop_sleeps),
       TEST(sessions_share_the_work_and_what_is_too_much_waits),
       TEST(who_goes_again_keeps_its_place),

@@ -31,6 +31,8 @@ SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o, aclexplode(o.proacl) a
             WHERE NOT o.prosecdef AND a.grantee <> o.proowner
               -- They run a function of their caller's, make triggers on his tables, and commit.
               AND o.proname NOT IN ('project', 'outbox', 'remove_outbox', 'collect_rows', 'drain_outbox')
+              -- They see and terminate the sessions of their caller's role.
+              AND o.proname NOT IN ('broker_sessions', 'terminate_stalled_sessions')
               AND o.proname NOT IN (SELECT f.proname FROM pg_temp.ours f WHERE f.takes_any_type)), NULL,
           'only_security_definer_functions_are_granted');
 SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o WHERE o.prosecdef AND o.takes_any_type), NULL,

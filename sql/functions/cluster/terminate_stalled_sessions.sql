@@ -1,0 +1,60 @@
+-- terminate_stalled_sessions: releases the locks of brokers that are frozen or disconnected. Every broker calls it every two
+-- seconds, always in the same session.
+--
+-- Arguments: none.
+-- Returns:   a row per session that was to be terminated; error is NULL if it was.
+-- Errors:    none.
+-- Tables:    pg_locks (read), and as broker_sessions(). Keeps its observations in pgcursus.stalled_sessions.
+--
+-- No timeout of PostgreSQL covers a backend that waits for the rest of a pipeline, or for its client to read a result. A session
+-- that holds a lock is terminated when
+--   * its broker has started no statement in any session during the last three calls (a running broker does so every second); or
+--   * it has held an advisory lock and waited for its broker, in the same statement, for five calls: that connection is dead.
+-- Calls are counted, not seconds, so a pause of PostgreSQL or a clock step makes no broker look frozen.
+--
+-- A backend that runs or waits for the standby is left alone until a later call: terminating it could make a commit visible
+-- that is not replicated.
+--
+-- It runs with the caller's rights, because a role may terminate its own sessions and the schema's owner may not.
+CREATE OR REPLACE FUNCTION pgcursus.terminate_stalled_sessions()
+RETURNS TABLE (pid int, application_name text, error text)
+LANGUAGE plpgsql VOLATILE
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  -- By activity: for how many calls it has been unchanged, and for how many it has waited for the client.
+  _before CONSTANT jsonb := nullif(current_setting('pgcursus.stalled_sessions', true), '')::jsonb;
+  _now    jsonb;
+  _frozen text[];
+BEGIN
+  WITH observed AS (
+    SELECT s.incarnation, s.activity, coalesce((_before -> s.activity ->> 'unchanged')::int + 1, 0) AS unchanged,
+           CASE WHEN s.wait_event_type = 'Client' THEN coalesce((_before -> s.activity ->> 'waiting')::int, 0) + 1
+                ELSE 0 END AS waiting
+      FROM broker_sessions() s)
+  SELECT (SELECT jsonb_object_agg(o.activity, jsonb_build_object('unchanged', o.unchanged, 'waiting', o.waiting))
+            FROM observed o),
+         ARRAY(SELECT o.incarnation FROM observed o GROUP BY o.incarnation HAVING min(o.unchanged) >= 3)
+    INTO _now, _frozen;
+  PERFORM set_config('pgcursus.stalled_sessions', coalesce(_now::text, ''), false);
+
+  -- Sessions that wait for a lock go first. Otherwise they might get it, and commit while they are being terminated.
+  FOR pid, application_name IN
+    SELECT s.pid, s.application_name
+      FROM broker_sessions() s
+     WHERE (s.incarnation = ANY (_frozen) AND s.wait_event_type IN ('Client', 'Lock')
+            AND s.pid IN (SELECT l.pid FROM pg_locks l))
+        OR ((_now -> s.activity ->> 'waiting')::int >= 5 AND s.wait_event_type = 'Client'
+            AND s.pid IN (SELECT l.pid FROM pg_locks l WHERE l.locktype = 'advisory'))
+     ORDER BY s.wait_event_type = 'Client'
+  LOOP
+    BEGIN
+      PERFORM pg_terminate_backend(pid);
+      error := NULL;
+    EXCEPTION WHEN insufficient_privilege THEN
+      error := SQLERRM;
+    END;
+    RETURN NEXT;
+  END LOOP;
+END
+$$;
