@@ -73,6 +73,10 @@ BEGIN
       SELECT k.done, k.records, k.bytes INTO done, records, bytes FROM keep_of_slice(_slice) k;
     WHEN 'released' THEN
       PERFORM empty_slice(_slice);
+      -- SQL sessions are locked out now. Truncate the other released slices too, rather than drain the sessions again.
+      IF EXISTS (SELECT FROM batch_slices s WHERE s.slice = _slice.slice AND s.state = 'empty') THEN
+        PERFORM empty_slice(s) FROM batch_slices s WHERE s.state = 'released' ORDER BY s.slice;
+      END IF;
     END CASE;
     more := true;
   EXCEPTION WHEN disk_full THEN

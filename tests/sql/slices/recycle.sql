@@ -81,5 +81,9 @@ SELECT is(pg_temp.bounds('short') || ' ' || pg_temp.bounds('long', 1), '3-3 2-2'
 SELECT is(pg_temp.outcome(pg_temp.append('short', '{x}', 0, 'p', 1, 3)), 'duplicate of 2', 'and_the_producers');
 SELECT is(pg_temp.outcome(pg_temp.append('short', '{x}', 0, 'p', 1, 5)), 'gap, expected 4 got 5', 'all_of_them');
 SELECT is(pg_temp.outcome(pg_temp.append('short', '{x}', 0, 'p', 1, 4)), 'appended 3-3', 'which_go_on');
+
+UPDATE batch_slices SET (state, due_at) = ('released', CASE slice WHEN 7 THEN now() ELSE now() + '1 hour' END) WHERE slice >= 7;
+SELECT recycle_slices(1000000, 0, 168, -1, 10, 604800000) \g /dev/null
+SELECT is(pg_temp.slices(), '1 newest', 'one_step_truncates_every_released_slice');
 SELECT * FROM finish();
 ROLLBACK;
