@@ -133,6 +133,7 @@ class Log:
 # No choice depends on the state, which depends on timing: a step of housekeeping ends after some milliseconds.
 logs = st.sampled_from(PARTITIONS)
 choices = st.integers(0, 63)
+trim_points = st.one_of(st.none(), choices)  # None: the end
 segment_sizes = st.sampled_from([30, 1, HUGE])
 batches = st.lists(st.tuples(st.sampled_from([b"a", None, b"b", b""]),  # key
                              st.sampled_from([1, 1, 1, 20, 5000, None]),  # size of the payload; None: a tombstone
@@ -267,6 +268,17 @@ class Storage(stateful.RuleBasedStateMachine):
         self.counts["rotations"] += self.row("SELECT open_slice(0, _force => true)").open_slice
         self.changed = list(self.logs.values())
 
+    @stateful.rule(deletions=st.lists(st.tuples(logs, trim_points), min_size=1, max_size=4), segment_bytes=segment_sizes,
+                   order=st.lists(choices, min_size=1, max_size=3), batch=batches)
+    def turn_over(self, deletions, segment_bytes, order, batch):
+        """A whole cycle of the storage, which needs too many single operations to occur often by chance."""
+        self.append_everywhere_and_rotate(batch)
+        for name, choice in deletions:
+            self.delete_records(name, choice)
+        for choice in order:
+            self.recycle(choice, 8, True, segment_bytes)
+            self.database_agrees_with_the_model()
+
     @stateful.rule(choice=choices, steps=st.sampled_from([8, 1, 2, 8]), moves=st.sampled_from([True, True, False]), segment_bytes=segment_sizes)
     def recycle(self, choice, steps, moves, segment_bytes):
         """Steps of one slice. With `moves` its records move out even if they are many."""
@@ -288,7 +300,7 @@ class Storage(stateful.RuleBasedStateMachine):
         self.counts["merges"] += self.row("SELECT count(*) > 0 AS any FROM record_batches WHERE append_delays IS NOT NULL").any
         self.changed = list(self.logs.values())
 
-    @stateful.rule(name=logs, choice=st.one_of(st.none(), choices))
+    @stateful.rule(name=logs, choice=trim_points)
     def delete_records(self, name, choice):
         log = self.logs[name]
         offset = -1 if choice is None else log.earliest + choice % (log.end - log.earliest + 2)
@@ -458,7 +470,7 @@ def test_storage_behaves_like_an_in_memory_log(connection):
     def next_machine():
         # On a slow machine the test runs longer, until it has done some work and every kind of removal has happened.
         if time.monotonic() > deadline and not Storage.has_failed:
-            if Storage.counts["operations"] >= 500 and all(
+            if Storage.counts["operations"] >= 1000 and all(
                     Storage.counts[kind] for kind in ("truncations", "merges", "expired", "compacted")):
                 raise TimeIsUp
             if time.monotonic() > deadline + 300:
