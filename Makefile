@@ -224,6 +224,16 @@ test: deps deps-test ## every test: unit, SQL, end to end
 	@$(MAKE) --no-print-directory installable unit
 	@PGCURSUS_BUILD=$(BUILD) tests/run $(TESTS)
 
+# Debian's Python, when another one comes first on the path and lacks the packages.
+SOAK_PYTHON   = $(shell python3 -c 'import psycopg, pytest' 2>/dev/null && echo python3 || echo /usr/bin/python3)
+SOAK_SECONDS ?= 1800
+
+.PHONY: soak
+soak: deps deps-test ## all clients under all faults for SOAK_SECONDS (1800); SEED and FAULTS are optional
+	@$(MAKE) --no-print-directory build
+	@PGCURSUS_BUILD=$(BUILD) $(SOAK_PYTHON) -B tests/fault/combined.py --seconds $(SOAK_SECONDS) \
+	  $(if $(SEED),--seed $(SEED)) $(if $(FAULTS),--faults $(FAULTS))
+
 .PHONY: test-console
 test-console: deps deps-test deps-console ## the console's pages in a real browser
 	@$(MAKE) --no-print-directory build

@@ -28,11 +28,11 @@ PATIENCE = 10 * harness.SLOWNESS  # seconds for what must come true once nothing
 
 
 class Proxy:
-    """Forwards connections to a random live node. It can cut a connection, or swallow its next reply: the request
-    arrives, the answer is lost with the connection."""
+    """Forwards each connection to the HOST:PORT that upstream() returns. It can cut a connection, or swallow its next
+    reply: the request arrives, the answer is lost with the connection."""
 
-    def __init__(self, world):
-        self.world, self.swallowing, self.pairs = world, set(), {}
+    def __init__(self, upstream):
+        self.upstream, self.swallowing, self.pairs = upstream, set(), {}
         self.server = socket.create_server(("127.0.0.1", 0), backlog=200)
         self.address = "127.0.0.1:%d" % self.server.getsockname()[1]
         threading.Thread(target=self.accept, daemon=True).start()
@@ -46,9 +46,8 @@ class Proxy:
             threading.Thread(target=self.serve, args=(client, peer[1]), daemon=True).start()
 
     def serve(self, client, port):
-        nodes = [n for n in self.world.nodes if n is not None]
         try:
-            host, _, node_port = self.world.choose(nodes).listen.rpartition(":")
+            host, _, node_port = self.upstream().rpartition(":")
             node = socket.create_connection((host, int(node_port)), 5)
         except (OSError, IndexError):
             client.close()
@@ -84,11 +83,11 @@ class Proxy:
             except OSError:
                 pass
 
-    def cut(self):
-        """Ends a connection at random, in whatever it is doing."""
+    def cut(self, choose):
+        """Ends the connection that choose() picks from a list, in whatever it is doing."""
         pairs = list(self.pairs.values())
         if pairs:
-            self.end(*self.world.choose(pairs))
+            self.end(*choose(pairs))
 
     def close(self):
         self.server.close()
@@ -110,7 +109,7 @@ class World:
         self.nodes, self.started = [None] * options.nodes, 0
         for place in range(options.nodes):
             self.start_node(place)
-        self.proxy = Proxy(self)
+        self.proxy = Proxy(lambda: self.choose([n for n in self.nodes if n is not None]).listen)
 
     def choose(self, things):
         with self.lock:
@@ -172,7 +171,7 @@ class World:
                               " LIKE 'pgcursus%' AND datname = current_database() ORDER BY random() LIMIT 2")
 
     def cut_connection(self):
-        self.proxy.cut()
+        self.proxy.cut(self.choose)
 
     def crash_postgres(self):
         self.cluster.crash()

@@ -1,0 +1,333 @@
+#!/usr/bin/env python3
+"""Every kind of client at once, on tiny slices and a synchronous standby, under every kind of fault.
+
+A run is a series of rounds. A round starts the workloads, injects a few faults, stops the producers, lets the consumers
+catch up, audits the database, and checks its history. The first violation ends the run. README.md has the details.
+"""
+
+import argparse
+import collections
+import datetime
+import json
+import logging
+import math
+import os
+import pathlib
+import random
+import shutil
+import signal
+import sys
+import tempfile
+import threading
+import time
+import traceback
+
+from combined_cluster import SLICE_BYTES, TIMEOUT, Cluster
+
+import combined_rules as rules
+import combined_workloads as workloads
+import kafka_clients
+import pytest
+import srwv_wire
+from combined_faults import FAULTS
+from combined_rules import INPUT, OUTPUT, QUEUE, Log
+from combined_workloads import BUCKET, KEYS, TOPICS, partitions_of, value_of
+from history import History, Operation
+
+KINDS = [*FAULTS, "restore"]
+FAULTS_PER_ROUND = 4
+ROUNDS_KEPT = 3  # older records are deleted, which bounds the size of the database and of an audit
+# A run that lacks one of these has not tested the storage.
+REQUIRED_COVERAGE = ["slices rotated", "slices truncated", "audits with compacted records", "audits with expired records"]
+
+
+class Violation(Exception):
+    pass
+
+
+def wait_for(what, find_obstacle):
+    """Liveness: find_obstacle() must eventually return nothing."""
+    began, reports = time.monotonic(), 0
+    while obstacle := find_obstacle():
+        waited = time.monotonic() - began
+        if waited > TIMEOUT:
+            raise Violation(f"{what}: not after {TIMEOUT} s: {obstacle}")
+        if waited // float(os.environ.get('DBG', 10)) > reports:
+            reports += 1
+            print(f"          waiting until {what}: {obstacle}", flush=True)
+        time.sleep(0.2)
+
+
+def take_audit(cluster, groups=()):
+    """An AUDIT operation: the state of the database in one snapshot."""
+    with cluster.connect() as session:
+        session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+        logs = {(topic, number): Log(start, end, {}, TOPICS[topic].retention, TOPICS[topic].is_compacted)
+                for topic, number, start, end in session.execute(workloads.BOUNDS) if topic in TOPICS}
+        dead_letters = set()
+        for topic, number, offset, payload in session.execute(
+                """SELECT topic, partition, "offset", payload FROM pgcursus.records
+                    WHERE NOT is_control AND coalesce(transaction_state, 'committed') = 'committed'""", binary=True):
+            if topic == f"{QUEUE}.dlq":
+                dead_letters.add(value_of(payload))
+            elif offset in logs[topic, number].records:
+                raise Violation(f"two records are stored at offset {offset} of {topic, number}")
+            else:
+                logs[topic, number].records[offset] = value_of(payload)
+        registers = {tuple(register): offset for *register, offset in session.execute(workloads.COMMITTED_OFFSETS)}
+        registers.update(session.execute("SELECT key, value_text FROM pgcursus.kv").fetchall())
+    return Operation("AUDIT", logs=logs, registers=registers, dead_letters=dead_letters, groups=dict(groups))
+
+
+class Round:
+    """The workloads and the history between two audits."""
+
+    committing_groups = {"crs2-readers", "crs2-auditors", "srwv-readers", "kafka-readers", "kafka-auditors"}
+
+    def __init__(self, run):
+        self.run, self.cluster, self.seed, self.coverage = run, run.cluster, run.options.seed, run.coverage
+        self.number, self.baseline = run.rounds, run.audits[-1]
+        self.bounds = {partition: (log.start, log.end) for partition, log in self.baseline.logs.items()}  # kept current
+        self.obsolete = {p: run.audits[0].logs[p].end for p in partitions_of(INPUT, OUTPUT, QUEUE)}
+        self.history = History(run.carried)
+        state = {name: getattr(self.baseline, name) for name in ("logs", "registers")}
+        self.history.end(Operation("BASELINE", **state), "OK")
+        self.producers = [workload for module in run.modules for workload in module.producers(self)]
+        self.consumers = [workload for module in run.modules for workload in module.consumers(self)]
+        self.groups = {consumer.group: consumer.topic for consumer in self.consumers if consumer.group}
+        self.threads = {workload: threading.Thread(target=workload.run, daemon=True)
+                        for workload in self.producers + self.consumers}
+
+    def play(self, faults):
+        for thread in self.threads.values():
+            thread.start()
+        self.recover()
+        for name in faults:
+            self.run.report(f"round {self.number}: {name}")
+            operation = Operation("FAULT", name=name)
+            FAULTS[name](self, random.Random(self.run.random.random()))
+            self.history.end(operation, "OK")
+            self.coverage[name] += 1
+            self.recover()
+        wait_for("every workload makes progress", lambda: self.find_idle(self.threads, since=0))
+        self.stop(self.producers)
+        wait_for("everything drains", self.find_backlog)
+        self.stop(self.consumers)
+        self.cluster.wait_for_standby()
+        audit = self.history.end(take_audit(self.cluster, self.groups), "OK")
+        for register, value in audit.registers.items():
+            if register in KEYS or register[0] in self.committing_groups:
+                self.history.end(Operation("GET", register=register, value=value, began=audit.began), "OK")
+        self.check(rules.ALWAYS + rules.AFTER_DRAIN)
+        return audit
+
+    def recover(self):
+        """Waits until the standby has caught up and every workload has succeeded again."""
+        self.check(rules.ALWAYS)
+        self.cluster.wait_for_standby()
+        since = time.monotonic()
+        steady = [workload for workload in self.threads if workload.is_steady]
+        wait_for("every workload makes progress", lambda: self.find_idle(steady, since))
+        previous = self.history.of("EPOCHS")
+        workloads.KafkaObserver(self, "epochs").observe_epochs(previous[-1].epochs if previous else None)
+        self.check(rules.ALWAYS)
+
+    def find_idle(self, candidates, since):
+        """The workloads without a success since a moment. One member's success counts for its whole group."""
+        self.check([rules.check_no_unexpected_errors])
+        active = {workload.group or workload.name for workload in candidates if workload.last_success > since}
+        return sorted({workload.group or workload.name for workload in candidates} - active)
+
+    def find_backlog(self):
+        """What is still to be done, in the order in which records flow."""
+        self.check([rules.check_no_unexpected_errors])
+        with self.cluster.connect() as session:
+            for what, query in {
+                "staged records": "SELECT count(*) FROM pgcursus.staged_records HAVING count(*) > 0",
+                "jobs": "SELECT partition, waiting, taken FROM pgcursus.queues WHERE waiting + taken > 0",
+                "lag": f"""SELECT "group", partition, lag FROM pgcursus.group_lag
+                            WHERE "group" IN ('transformers', '{rules.EXACTLY_ONCE_GROUP}') AND lag > 0""",
+                "open transactions": "SELECT topic, partition FROM pgcursus.partitions WHERE stable_offset < end_offset",
+            }.items():
+                if rows := session.execute(query).fetchall():
+                    return f"{what} {rows}"
+            last = {p: session.execute('SELECT max("offset") FROM pgcursus.read(%s, %s::int, %s::bigint, 1000000)',
+                                       [*p, self.baseline.logs[p].end]).fetchone()[0] for p in partitions_of(INPUT, OUTPUT)}
+        reached = {(read.group, read.partition, offset) for read in self.history.of("READ", outcome=None) for offset, _ in read.seen}
+        return [f"{group} has not reached offset {last[p]} of {p}" for group, topic in self.groups.items()
+                for p in partitions_of(topic) if last[p] is not None and (group, p, last[p]) not in reached]
+
+    def stop(self, some):
+        for workload in some:
+            workload.stopping.set()
+        wait_for("every request gets a response", lambda: [w.name for w in some if self.threads[w].is_alive()])
+
+    def check(self, checks):
+        self.cluster.check_brokers()
+        history, violations = History(self.history.operations), []  # a copy, as the workloads go on
+        for check in checks:
+            try:
+                check(history)
+            except AssertionError as evidence:
+                violations.append(f"{check.__doc__}: {evidence}")
+        if violations:
+            raise Violation("\nnot ok - ".join(violations))
+
+    def unfinished(self):
+        """The operations that the next round's history needs: requests that may still take effect, and the last epochs."""
+        unknown = [o for o in self.history.of("WRITE", "SET", "TRIM", outcome=None)
+                   if o.outcome is None and o not in self.run.carried]
+        return unknown + self.history.of("EPOCHS")[-1:]
+
+    def save(self, path):
+        with open(path, "w") as file:
+            for operation in list(self.history.operations):
+                facts = {name: value if isinstance(value, (str, int, float)) else repr(value)
+                         for name, value in vars(operation).items() if value is not None}
+                ended = datetime.datetime.fromtimestamp(time.time() - time.monotonic() + operation.ended, datetime.timezone.utc)
+                print(json.dumps({"time": ended.isoformat(), **facts}), file=file)  # to compare with the logs
+
+
+class Run:
+    def __init__(self, options, folder):
+        self.options, self.folder, self.began = options, folder, time.monotonic()
+        self.random, self.coverage = random.Random(options.seed), collections.Counter()
+        self.cluster = Cluster(folder, options.brokers)
+        self.rounds, self.round = 0, None
+        self.audits, self.carried = [], []  # what the next round starts from
+        self.modules = [workloads]  # each has producers() and consumers()
+
+    def report(self, text):
+        print(f"{time.monotonic() - self.began:6.1f} s  {text}", flush=True)
+
+    def load_kafka_clients(self):
+        try:
+            kafka_clients.install()
+        except pytest.skip.Exception as reason:
+            print(f"SKIPPED [1] the Kafka workloads: {reason}")
+            return
+        import combined_kafka  # only now is its library importable
+
+        self.modules.append(combined_kafka)
+        logging.basicConfig(filename=self.folder / "kafka.log", format="%(asctime)s %(message)s")
+
+    def execute(self):
+        self.load_kafka_clients()
+        self.cluster.start()
+        self.create_topics()
+        self.audits = [take_audit(self.cluster)]
+        while True:
+            # Every kind of fault once, in random order.
+            deck = self.random.sample(self.options.faults, len(self.options.faults))
+            for first in range(0, max(len(deck), 1), FAULTS_PER_ROUND):
+                self.play_round(deck[first:first + FAULTS_PER_ROUND])
+            if self.is_complete():
+                break
+        self.free_disk()
+
+    def is_complete(self):
+        overtime = time.monotonic() - self.began - self.options.seconds
+        missing = [name for name in REQUIRED_COVERAGE if not self.coverage[name]]
+        if missing and overtime > 5 * TIMEOUT:
+            raise Violation(f"the run is not vacuous: no {', no '.join(missing)}")
+        # A restore is judged by the round that follows it.
+        if overtime > 0 and not missing and any(operation.kind == "RESTORE" for operation in self.carried):
+            self.play_round([])
+        return overtime > 0 and not missing
+
+    def create_topics(self):
+        with srwv_wire.Client(self.cluster.addresses[0]) as client:
+            for name, topic in TOPICS.items():
+                configs = {"cleanup.policy": "compact" if topic.is_compacted else "delete"}
+                if topic.retention < math.inf:
+                    configs["retention.ms"] = str(topic.retention * 1000)
+                fields = dict(name=name, partitions=topic.partitions, replication_factor=1,
+                              configs=[dict(key=key, value=value) for key, value in configs.items()])
+                exists = "SELECT 1 FROM pgcursus.topics WHERE topic = %s"
+                wait_for(f"topic {name} is created",
+                         lambda: not self.cluster.query(exists, [name]) and client.refusal("create_topic", **fields))
+        self.cluster.query("SELECT pgcursus.create_bucket(%s)", [BUCKET])
+        self.cluster.query("SELECT pgcursus.kv_put(%s, key, 'initial') FROM unnest(%s::text[]) key", [BUCKET, list(KEYS)])
+
+    def play_round(self, kinds):
+        """With "restore", the database is dumped before the round and restored after it, which undoes the whole round."""
+        audits, carried = self.audits, self.carried
+        if "restore" in kinds:
+            self.cluster.dump()
+        self.rounds += 1
+        self.round = Round(self)
+        audit = self.round.play([kind for kind in kinds if kind != "restore"])
+        self.audits, self.carried = [*audits, audit][-ROUNDS_KEPT:], self.round.unfinished()
+        self.note_coverage(audit)
+        if "restore" in kinds:
+            self.report(f"round {self.rounds}: restore")
+            operation = Operation("RESTORE")
+            self.cluster.restore()
+            self.coverage["restore"] += 1
+            self.audits = audits
+            self.carried = [o for o in carried if o.outcome is None] + self.round.history.of("EPOCHS")[-1:]
+            self.carried.append(History().end(operation, "OK"))
+
+    def note_coverage(self, audit):
+        logs, history = audit.logs.values(), self.round.history
+        self.coverage["audits with compacted records"] += any(log.is_compacted and len(log.records) < log.end for log in logs)
+        self.coverage["audits with expired records"] += any(log.retention < math.inf and log.start > 0 for log in logs)
+        self.coverage["operations"] += len(history.operations)
+        self.coverage["unknown outcomes"] += sum(operation.outcome is None for operation in history.operations)
+        self.coverage["records acknowledged"] += len(history.of("WRITE"))
+        self.coverage["transactions committed"] += len(history.of("TRANSACTION"))
+        self.report(f"round {self.rounds}: {len(history.operations)} operations, no violation")
+
+    def free_disk(self):
+        """Once all records are deleted, only the newest slice may take space, and less than would rotate it."""
+        with srwv_wire.Client(self.cluster.addresses[0]) as client:
+            for topic, number in partitions_of(*(name for name in TOPICS if not TOPICS[name].is_compacted)):
+                wait_for("DeleteRecords succeeds", lambda: client.refusal(
+                    "delete_records", topic=topic, partition=number, before_offset=self.audits[-1].logs[topic, number].end))
+        sizes = """SELECT slice, state, pg_total_relation_size('pgcursus.record_batches_' || slice) FROM pgcursus.batch_slices"""
+        wait_for("disk space is freed", lambda: [row for row in self.cluster.query(sizes)
+                                                 if row[1] != "empty" and (row[1] != "newest" or row[2] > 2 * SLICE_BYTES)])
+
+
+def parse_options():
+    def kinds(text):
+        chosen = [kind for kind in text.split(",") if kind]
+        if unknown := set(chosen) - set(KINDS):
+            raise argparse.ArgumentTypeError(f"unknown fault {min(unknown)!r}")
+        return chosen
+
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--seconds", type=float, default=0, help="minimum duration; every chosen fault happens at least once")
+    parser.add_argument("--seed", type=int, default=int(time.time()), help="of the faults and the clients' choices")
+    parser.add_argument("--brokers", type=int, default=2, choices=range(2, 6))
+    parser.add_argument("--faults", type=kinds, default=KINDS, help=f"a subset of {','.join(KINDS)}")
+    return parser.parse_args()
+
+
+def main():
+    options = parse_options()
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+    folder = pathlib.Path(tempfile.mkdtemp(prefix="pgcursus-combined-"))
+    folder.chmod(0o755)
+    print(f"seed {options.seed}", flush=True)
+    run, failed = Run(options, folder), False
+    try:
+        run.execute()
+    except Exception as problem:
+        failed = True
+        run.report(f"stopped in round {run.rounds}")
+        print(f"not ok - {problem if isinstance(problem, Violation) else traceback.format_exc()}")
+        if run.round:
+            run.round.save(folder / "history.jsonl")
+        print(f"seed {options.seed}; the history, the logs and the databases are in {folder}")
+    finally:
+        run.cluster.close()
+        if not failed:
+            shutil.rmtree(folder)
+    run.report(", ".join(f"{name}: {count}" for name, count in run.coverage.items()))
+    print("0 passed, 1 failed" if failed else f"{len(rules.ALWAYS + rules.AFTER_DRAIN)} passed, 0 failed", flush=True)
+    os._exit(int(failed))  # librdkafka's destructors would wait for the brokers
+
+
+if __name__ == "__main__":
+    main()

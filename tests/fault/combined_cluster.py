@@ -1,0 +1,146 @@
+"""The system under test of combined.py: a PostgreSQL primary, its synchronous standby, and brokers behind proxies.
+
+It owns these processes and offers the operations that faults are made of. It knows no workload and no invariant.
+"""
+
+import os
+import shutil
+import signal
+import subprocess
+
+from world import Proxy, harness  # first: it makes the modules of tests/e2e importable
+
+import deployment
+import psycopg
+
+DATABASE = "pgcursus"
+TIMEOUT = 15 * harness.SLOWNESS  # seconds for anything that must happen eventually
+SLICE_BYTES = 1 << 20
+REQUEST_TIMEOUT = 2  # seconds; short, so that brokers abandon waits for the standby and clients retry
+
+# Tiny slices and quick housekeeping: a run covers what takes days with the default settings.
+SETTINGS = dict(
+    client_request_timeout_ms=REQUEST_TIMEOUT * 1000, auto_create_topics=False, append_lanes=2,
+    log_slice_bytes=SLICE_BYTES, log_segment_roll_ms=1000, log_min_cleanable_dirty_ratio=0.1,
+    removal_check_interval_ms=200, log_retention_check_interval_ms=500, log_compaction_check_interval_ms=1000,
+    transaction_check_interval_ms=1000, transaction_cleanup_interval_ms=2000, offset_trim_interval_ms=1000,
+    consumer_session_timeout_ms=6000, consumer_heartbeat_check_ms=500,
+)
+
+
+class Cluster:
+    def __init__(self, folder, broker_count):
+        self.folder = folder
+        self.primary = self.standby = None
+        self.brokers, self.brokers_started = [None] * broker_count, 0
+        # A broker keeps its address when it is restarted, and advertises that of its proxy.
+        self.addresses = [f"127.0.0.1:{harness.free_port()}" for _ in self.brokers]
+        self.proxies = [Proxy(lambda address=address: address) for address in self.addresses]
+        self.bootstrap_servers = ",".join(proxy.address for proxy in self.proxies)
+
+    def start(self):
+        self.primary = harness.Cluster(self.folder / "postgres-a")
+        self.build_standby(self.folder / "postgres-b")
+        self.start_brokers()
+
+    def close(self):
+        for proxy in self.proxies:
+            proxy.close()
+        for broker in filter(None, self.brokers):
+            broker.kill()
+        for server in filter(None, (self.standby, self.primary)):
+            server.crash()
+
+    # ---- brokers
+
+    def start_broker(self, index):
+        self.brokers_started += 1
+        self.brokers[index] = harness.Broker(
+            deployment.dsn_of_both(self.primary, self.standby, DATABASE),
+            self.folder / f"broker-{index}.{self.brokers_started}.log", listen=self.addresses[index],
+            advertise=self.proxies[index].address, node_id=f"broker-{index}", **SETTINGS)
+
+    def start_brokers(self):
+        for index in range(len(self.brokers)):
+            self.start_broker(index)
+
+    def kill_broker(self, index):
+        self.brokers[index].check()
+        self.brokers[index].kill()
+
+    def check_brokers(self):
+        """Raises BrokerFault if a broker has crashed or tripped a sanitizer."""
+        for broker in self.brokers:
+            broker.check()
+
+    # ---- PostgreSQL
+
+    def connect(self):
+        """A session with the current primary, in autocommit mode."""
+        return psycopg.connect(self.primary.dsn, autocommit=True, application_name="checker", options="-c jit=off")
+
+    def query(self, text, parameters=None):
+        with self.connect() as session:
+            return session.execute(text, parameters).fetchall()
+
+    def build_standby(self, directory):
+        """In the directory of a former server it gets that server's port, which the brokers know."""
+        self._discard_data(directory)
+        self.standby = deployment.Standby(directory, self.primary)
+        deployment.make_synchronous(self.primary, self.standby)
+
+    def _discard_data(self, directory):
+        data = directory / "data"
+        if data.exists():
+            with open(self.folder / f"{directory.name}.log", "ab") as log:
+                log.write((data / "server.log").read_bytes())
+            shutil.rmtree(data)
+
+    def wait_for_standby(self):
+        """Waits until the standby has flushed everything that the primary has flushed by now."""
+        [(position,)] = self.query("SELECT pg_current_wal_flush_lsn()::text")
+        caught_up = "SELECT 1 FROM pg_stat_replication WHERE sync_state = 'sync' AND flush_lsn >= %s::pg_lsn"
+        harness.wait_until(lambda: self.query(caught_up, [position]), TIMEOUT, 0.1, "the standby catching up")
+
+    def disconnect_standby(self):
+        """While its WAL receiver is stopped, the standby cannot connect again."""
+        self.query("SELECT pg_terminate_backend(pid) FROM pg_stat_replication")
+
+    def crash_primary_for_failover(self):
+        """Call it while the WAL receiver is stopped: the WAL that waits in the receiver's socket is lost too."""
+        self.primary.crash()
+        [[receiver]] = harness.sql(self.standby.dsn, "SELECT pid FROM pg_stat_wal_receiver")
+        os.kill(int(receiver), signal.SIGTERM)
+
+    def replace_primary(self):
+        """After the standby's promotion: clients use it, and a new standby takes the place of the former primary."""
+        former, self.primary, self.standby = self.primary, self.standby, None
+        self.build_standby(former.directory)
+
+    # ---- dump and restore, as docs/backup.md describes them
+
+    def dump(self):
+        shutil.rmtree(self.folder / "dump", ignore_errors=True)
+        run("pg_dumpall", "--roles-only", "-f", self.folder / "roles.sql", "-d", self.primary.dsn)
+        run("pg_dump", "-Fd", "-Z", "0", "--no-sync", "-f", self.folder / "dump", self.primary.dsn)
+
+    def restore(self):
+        """Replaces both servers with a new PostgreSQL cluster that has the contents of the dump."""
+        for index in range(len(self.brokers)):
+            self.kill_broker(index)
+        self.standby.crash()
+        self.primary.crash()
+        self._discard_data(self.primary.directory)
+        self.primary = harness.Cluster(self.primary.directory)
+        run("psql", "-X", "-f", self.folder / "roles.sql", self.primary.dsn)
+        run("pg_restore", "--single-transaction", "-d", self.primary.dsn, self.folder / "dump")
+        run(harness.BROKER, "migrate", "--database", self.primary.dsn)
+        self.query("SELECT pgcursus.after_restore()")
+        self.build_standby(self.standby.directory)
+        self.start_brokers()
+
+
+def run(*command):
+    done = subprocess.run(command, capture_output=True, text=True, timeout=5 * TIMEOUT)
+    if done.returncode:
+        raise RuntimeError(f"{command[0]} failed: {done.stderr}")

@@ -1,0 +1,159 @@
+"""The faults of combined.py. Each takes the round and a random generator, and returns when it has repaired what it broke.
+
+A restore is not among them: it happens between two rounds, so combined.py has it.
+"""
+
+import contextlib
+import time
+
+from combined_cluster import REQUEST_TIMEOUT, TIMEOUT
+
+import deployment
+import srwv_wire
+from combined_rules import OUTPUT
+from combined_workloads import SOCKET_TIMEOUT, TOPICS, SrwvProducer, partitions_of
+from history import Operation
+
+# A broker abandons a commit that waits for the standby 5 s after the request's timeout. A long outage leaves time for
+# the retries that follow.
+LONG_OUTAGE = REQUEST_TIMEOUT + 5 + 2.5
+FROZEN_TIMEOUT = TIMEOUT / 2  # docs/cluster.md promises 10 s
+APPENDING = "SELECT 1 FROM pgcursus.partition_holders WHERE topic = 'brief' AND partition = 0"
+# Sessions that hold a partition while they wait for their broker.
+STALLED = """SELECT DISTINCT h.state, h.topic, h.partition, pid, h.since
+               FROM pgcursus.partition_holders h JOIN pg_stat_activity a USING (pid)
+              WHERE a.wait_event = 'ClientRead' AND a.application_name <> 'checker'"""
+
+
+def kill(round, random):
+    """SIGKILL for a broker, in half of the cases during a large append."""
+    cluster = round.cluster
+    index = random.randrange(len(cluster.brokers))
+    with large_append(round, index) if random.random() < 0.5 else contextlib.nullcontext():
+        cluster.kill_broker(index)
+    time.sleep(random.uniform(0, 1))
+    cluster.start_broker(index)
+
+
+def pause(round, random):
+    """SIGSTOP for a broker at any moment, and SIGCONT before or after its clients have timed out."""
+    broker = random.choice(round.cluster.brokers)
+    deployment.freeze(broker)
+    time.sleep(random.uniform(0.5, 2 * REQUEST_TIMEOUT))
+    deployment.thaw(broker)
+
+
+def freeze(round, random):
+    """SIGSTOP for a broker during a large append, repeated until one of its sessions is caught in mid-request.
+
+    The first time that a session holds a partition in a given state, the broker stays frozen until another broker has
+    written to the partitions.
+    """
+    cluster, states = round.cluster, set()
+    index, other = random.sample(range(len(cluster.brokers)), 2)
+    with cluster.connect() as session:
+        for attempts_left in reversed(range(10)):
+            with large_append(round, index):
+                deployment.freeze(cluster.brokers[index])
+            time.sleep(0.03)
+            held = set(session.execute(STALLED))
+            if held:
+                time.sleep(0.2)
+                held &= set(session.execute(STALLED))
+            new_states = {state for state, *_ in held} - states
+            if new_states or not attempts_left:
+                probe(round, other, held=[row[:4] for row in held])
+            deployment.thaw(cluster.brokers[index])
+            states |= new_states
+            if "active" in states:
+                round.coverage["brokers frozen in mid-request"] += 1
+                break
+
+
+@contextlib.contextmanager
+def large_append(round, index):
+    """Sends a broker more than fits into its socket to PostgreSQL, and enters the block when the append has begun.
+
+    The payloads are zeros, which take little disk space. The response is never read.
+    """
+    producer = SrwvProducer(round, f"large-append-{len(round.history.operations)}")
+    writes = [producer.new_write(("brief", 0), bytes(500000)) for _ in range(24)]
+    for write, _ in writes:
+        producer.record(write, None)
+    with round.cluster.connect() as session, srwv_wire.Client(round.cluster.addresses[index], TIMEOUT) as connection:
+        session.execute(APPENDING, prepare=True)
+        with contextlib.suppress(OSError):  # on a slow machine the broker may time out first
+            connection.begin("produce", topic="brief", partition=0, records=[(None, payload) for _, payload in writes])
+        deadline = time.monotonic() + REQUEST_TIMEOUT
+        while not session.execute(APPENDING, prepare=True).fetchall() and time.monotonic() < deadline:
+            pass
+        yield
+
+
+def probe(round, index, held):
+    """Writes to every partition that plain producers use, through one broker."""
+    operation, deadline = Operation("PROBE", held=held), time.monotonic() + FROZEN_TIMEOUT
+    producer = SrwvProducer(round, f"probe-{len(round.history.operations)}")
+    for partition in partitions_of(*sorted(TOPICS.keys() - {OUTPUT})):
+        while True:
+            write, payload = producer.new_write(partition, b"probe", key="probe")
+            try:
+                with srwv_wire.Client(round.cluster.addresses[index], SOCKET_TIMEOUT) as producer.connection:
+                    producer.perform(write, lambda: dict(offset=producer.send(write, payload)))
+                break
+            except Exception as error:
+                if not producer.is_expected(error) or time.monotonic() > deadline:
+                    return round.history.end(operation, "failed", partition=partition, trouble=str(error))
+                time.sleep(0.1)
+    round.history.end(operation, "OK")
+
+
+def disconnect(round, random):
+    """Cuts client connections, loses responses, and terminates the brokers' sessions with PostgreSQL."""
+    for _ in range(5):
+        proxy = random.choice(round.cluster.proxies)
+        proxy.cut(random.choice)
+        proxy.swallowing.update(port for port in list(proxy.pairs) if random.random() < 0.3)
+        round.cluster.query("SELECT pg_terminate_backend(pid) FROM (SELECT pid FROM pg_stat_activity"
+                            " WHERE application_name LIKE 'pgcursus%' ORDER BY random() LIMIT 4) victims")
+        time.sleep(random.uniform(0, 0.4))
+        proxy.swallowing.clear()
+
+
+def crash(round, random):
+    """An immediate stop of the primary, which recovers from its WAL."""
+    round.cluster.primary.crash()
+    time.sleep(random.uniform(0, 1))
+    round.cluster.primary.start()
+
+
+@contextlib.contextmanager
+def standby_outage(round, random, seconds):
+    """The standby is paused or cut off; the block runs at the end of that time."""
+    cluster = round.cluster
+    with cluster.standby.stopped_receiver():
+        operation = Operation("OUTAGE", is_connected=random.random() < 0.5)
+        if not operation.is_connected:
+            cluster.disconnect_standby()
+        time.sleep(seconds)
+        yield
+        round.history.end(operation, "OK")
+
+
+def outage(round, random):
+    """The synchronous standby confirms nothing until brokers have given up waiting and clients have retried."""
+    with standby_outage(round, random, LONG_OUTAGE):
+        pass
+
+
+def failover(round, random):
+    """The primary dies after an outage of the standby, which is promoted and gets a new standby."""
+    with standby_outage(round, random, random.uniform(0.5, LONG_OUTAGE)):
+        round.cluster.crash_primary_for_failover()
+        operation = Operation("FAILOVER")
+    round.cluster.standby.promote()
+    round.history.end(operation, "OK")
+    round.cluster.replace_primary()
+
+
+FAULTS = {fault.__name__: fault for fault in (kill, pause, freeze, disconnect, crash, outage, failover)}

@@ -1,0 +1,224 @@
+"""The workloads of combined.py that use a real Kafka client, confluent-kafka (librdkafka). Its logs go to kafka.log."""
+
+import collections
+import logging
+import time
+
+import confluent_kafka as kafka
+from combined_cluster import TIMEOUT
+from combined_rules import INPUT, OUTPUT
+from combined_workloads import Unavailable, Workload, partitions_of, value_of
+
+LOGGER = logging.getLogger("kafka")
+# Quick reconnects and retries keep the recovery from a fault short.
+COMMON = {"socket.timeout.ms": 4000, "socket.connection.setup.timeout.ms": 3000, "reconnect.backoff.max.ms": 300,
+          "retry.backoff.max.ms": 300, "topic.metadata.refresh.interval.ms": 2000, "logger": LOGGER}
+CONSUMER = {"auto.offset.reset": "earliest", "enable.auto.commit": False, "isolation.level": "read_committed",
+            "session.timeout.ms": 6000, "heartbeat.interval.ms": 300, "fetch.wait.max.ms": 200, "fetch.error.backoff.ms": 200}
+RETRY_SECONDS = 1  # librdkafka may have retried a commit that took longer
+
+
+class Kafka(Workload):
+    def configuration(self, *more):
+        settings = {"bootstrap.servers": self.cluster.bootstrap_servers, "client.id": self.name, **COMMON}
+        for part in more:
+            settings.update(part)
+        return settings
+
+
+class KafkaProducer(Kafka):
+    """acks=all: idempotent, and it retries without a limit. acks=1: retries are off, but librdkafka still resends a
+    batch in some cases, so its records may repeat."""
+
+    MAX_PENDING = 200
+
+    def __init__(self, round, name, acks):
+        super().__init__(round, name)
+        self.acks = acks
+
+    def connect(self):
+        if self.acks == "all":
+            settings = {"enable.idempotence": True, "message.timeout.ms": 0, "compression.type": "lz4"}
+        else:
+            settings = {"acks": 1, "retries": 0, "max.in.flight": 1, "message.timeout.ms": 5000}
+        self.producer = kafka.Producer(self.configuration(settings))
+        return self
+
+    def close(self):
+        self.producer = None
+
+    def step(self):
+        for _ in range(self.random.randint(1, 4) if len(self.producer) < self.MAX_PENDING else 0):
+            write, payload = self.new_write(self.random.choice(partitions_of(INPUT)), self.random.randbytes(100), acks=self.acks)
+            write.may_repeat = self.acks == "1"
+            self.producer.produce(INPUT, payload, partition=write.partition[1],
+                                  on_delivery=lambda error, message, write=write: self.delivered(write, error, message))
+        self.producer.poll(0)
+
+    def delivered(self, write, error, message):
+        if error:
+            self.record(write, None, trouble=str(error))
+        else:
+            self.record(write, offset=message.offset() if (message.offset() or 0) >= 0 else None)
+
+    def finish(self):
+        assert not self.connection or self.producer.flush(TIMEOUT) == 0, "records are still waiting for delivery"
+
+
+class KafkaConsumer(Kafka):
+    """A member of a consumer group, which commits its positions."""
+
+    def __init__(self, round, name, group, topic):
+        super().__init__(round, name)
+        self.group, self.topic = group, topic
+        self.positions, self.batch = {}, []
+
+    def connect(self):
+        consumer = kafka.Consumer(self.configuration(CONSUMER, {"group.id": self.group}))
+        consumer.subscribe([self.topic], on_revoke=self.on_revoke)
+        return consumer
+
+    def on_revoke(self, *_):
+        self.positions, self.batch = {}, []
+
+    def poll(self):
+        """Records and returns the messages that have arrived since the last rebalance."""
+        began, self.batch = time.monotonic(), []
+        while len(self.batch) < 300 and (message := self.connection.poll(0)) is not None:
+            if not message.error():
+                self.batch.append(message)
+            elif message.error().fatal():
+                raise kafka.KafkaException(message.error())
+            else:
+                LOGGER.warning("%s: %s", self.name, message.error())
+        records = collections.defaultdict(list)
+        for message in self.batch:
+            records[self.topic, message.partition()].append((message.offset(), message.value()))
+        for partition, own in records.items():
+            read = self.begin("READ", group=self.group, partition=partition, start=self.positions.get(partition), began=began)
+            self.record_read(read, own)
+            self.positions[partition] = own[-1][0] + 1
+        return self.batch
+
+    def step(self):
+        if self.poll() and self.random.random() < 0.1:
+            self.commit()
+
+    def finish(self):
+        if self.positions:
+            self.commit()
+
+    def offsets(self):
+        return [kafka.TopicPartition(*partition, offset) for partition, offset in self.positions.items()]
+
+    def commit(self):
+        commits = {partition: self.new_commit(partition, offset) for partition, offset in self.positions.items()}
+        try:
+            accepted = {(row.topic, row.partition) for row in self.connection.commit(offsets=self.offsets(), asynchronous=False)
+                        if not row.error}
+        except kafka.KafkaException:
+            accepted = set()
+        for partition, commit in commits.items():
+            self.record(commit, "OK" if partition in accepted else None,
+                        may_repeat=time.monotonic() - commit.began > RETRY_SECONDS)
+
+
+class KafkaFollower(KafkaConsumer):
+    """A consumer that stays open for the whole run and keeps its positions itself. A restore leaves it ahead of the log,
+    and only leader epochs can tell it where to continue (KIP-320)."""
+
+    consumer = None
+
+    def connect(self):
+        if not KafkaFollower.consumer:
+            KafkaFollower.consumer = kafka.Consumer(self.configuration(CONSUMER, {"group.id": self.group}))
+            self.consumer.assign([kafka.TopicPartition(*p, kafka.OFFSET_BEGINNING) for p in partitions_of(self.topic)])
+        return self.consumer
+
+    def disconnect(self):
+        pass
+
+    def commit(self):
+        pass
+
+
+class KafkaTransformer(KafkaConsumer):
+    """Consume-transform-produce: a transaction writes one output for each input and commits the inputs' offsets."""
+
+    def __init__(self, round, name, outputs):
+        """`outputs` are partitions of its own, so that its commit never queues behind another transformer's append."""
+        super().__init__(round, name, "transformers", INPUT)
+        self.outputs, self.producer = outputs, None
+
+    def connect(self):
+        if not self.producer:
+            self.producer = kafka.Producer(self.configuration({"transactional.id": self.name, "transaction.timeout.ms": 30000}))
+            try:
+                self.retry(self.producer.init_transactions)
+            except kafka.KafkaException as error:
+                self.producer = None
+                raise Unavailable(error) from error
+        return super().connect()
+
+    def commit(self):
+        pass
+
+    def retry(self, call, *arguments):
+        deadline = time.monotonic() + TIMEOUT
+        while True:
+            try:
+                return call(*arguments, TIMEOUT)
+            except kafka.KafkaException as error:
+                if not error.args[0].retriable() or time.monotonic() > deadline:
+                    raise
+
+    def step(self):
+        messages = self.poll()
+        if not messages:
+            return
+        values = [f"{self.new_label()}<{value_of(message.value())}@{message.offset()}" for message in messages]
+        transaction, outcome = self.begin("TRANSACTION", values=values, change=values[0]), "failed"
+        try:
+            self.write(values)
+            if self.random.random() < 0.15:
+                self.retry(self.producer.abort_transaction)
+                self.rewind(messages)
+            else:
+                transaction.began, outcome = time.monotonic(), None
+                self.retry(self.producer.commit_transaction)
+                outcome = "OK"
+        except kafka.KafkaException as error:
+            # A new producer settles the transaction, and a new consumer starts from the committed offsets.
+            transaction.trouble, self.producer = str(error), None
+            self.on_revoke()
+            raise Unavailable(error) from error
+        finally:
+            self.record(transaction, outcome)
+
+    def write(self, values):
+        self.producer.begin_transaction()
+        for value in values:
+            self.producer.produce(OUTPUT, value, partition=self.random.choice(self.outputs))
+        self.retry(self.producer.send_offsets_to_transaction, self.offsets(), self.connection.consumer_group_metadata())
+        self.producer.flush(TIMEOUT)
+        time.sleep(self.random.uniform(0.2, 0.8))  # so that most faults find a transaction that has only its end left
+
+    def rewind(self, messages):
+        for number, offset in {message.partition(): message.offset() for message in reversed(messages)}.items():
+            self.connection.seek(kafka.TopicPartition(self.topic, number, offset))
+            self.positions[self.topic, number] = offset
+
+
+def producers(round):
+    return [KafkaProducer(round, "kafka-idempotent", "all"), KafkaProducer(round, "kafka-acks1", "1")]
+
+
+def consumers(round):
+    return [
+        KafkaConsumer(round, "kafka-reader-1", "kafka-readers", INPUT),
+        KafkaConsumer(round, "kafka-reader-2", "kafka-readers", INPUT),
+        KafkaConsumer(round, "kafka-auditor", "kafka-auditors", OUTPUT),
+        KafkaFollower(round, "kafka-follower", "kafka-follower", INPUT),
+        KafkaTransformer(round, "kafka-transformer-1", outputs=[0, 1]),
+        KafkaTransformer(round, "kafka-transformer-2", outputs=[2, 3]),
+    ]

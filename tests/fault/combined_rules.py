@@ -1,0 +1,317 @@
+"""The invariants of combined.py (C1 to C16). Each is a function that raises AssertionError, with the evidence, for a history.
+
+A history covers one round. The outcome of an operation is "OK", "failed" (it certainly had no effect) or None (unknown).
+A partition is (topic, number). A value identifies a payload, and no two writes have the same one.
+
+    WRITE       client, partition, serial, value, record_key, offset (None: not reported), acks ("all" or "1")
+    TRANSACTION values; OK: committed, failed: aborted. The value of an output is "LABEL<INPUT VALUE@INPUT OFFSET"
+    READ        client, group (None: no group), partition, start (None: not known), seen [(offset, value)]
+    BOUNDS      source ("ListOffsets", or "view" for the primary's own log), bounds {partition: (log start, end)}
+    TRIM        partition, offset: DeleteRecords
+    SET, GET    register, value: a key of the bucket, or the committed offset of a group
+    TAKE, ACK   jobs, as in queue_rules.py
+    EPOCHS      epochs {partition: leader epoch}, and ends {partition: end offset of the previously observed epoch}
+    OUTAGE      from its beginning to its end the synchronous standby confirmed nothing
+    FAILOVER, RESTORE, and other faults
+    PROBE       a write through another broker while one is frozen
+    ERROR       a response that no fault explains
+    BASELINE, AUDIT   the state before and after the round: logs {partition: Log}, registers {register: value},
+                dead_letters {value}, groups {group: topic}
+
+A WRITE or SET that `may_repeat` may have been resent by the client library, so it may take effect twice, or late.
+An operation with a `change` must reach the standby before it is acknowledged. Attempts at the same change share its value.
+"""
+
+import bisect
+import collections
+import math
+import typing
+
+import queue_rules
+from history import Latest, by
+
+INPUT, OUTPUT, QUEUE = "events", "results", "jobs"
+EXACTLY_ONCE_GROUP = "sql-workers"
+
+
+class Log(typing.NamedTuple):
+    """A partition as the primary has it, without markers and without the records of aborted transactions."""
+
+    start: int
+    end: int
+    records: dict  # offset -> value
+    retention: float = math.inf  # seconds
+    is_compacted: bool = False
+
+
+def baseline(history):
+    return history.of("BASELINE")[0]
+
+
+def audit(history):
+    return history.of("AUDIT")[0]
+
+
+def offsets_by_value(log):
+    return {value: offset for offset, value in log.records.items()}
+
+
+def must_survive(history):
+    """The acknowledged writes, except those with acks=1 that a failover may have taken back."""
+    last_failover = max((failover.ended for failover in history.of("FAILOVER")), default=-math.inf)
+    return [write for write in history.of("WRITE") if write.acks == "all" or write.began > last_failover]
+
+
+# ---- invariants that hold at every moment -----------------------------------------------------------
+
+
+def check_no_unexpected_errors(history):
+    """C1: faults cause timeouts and retriable errors only"""
+    errors = history.of("ERROR")
+    assert not errors, errors[0]
+
+
+def check_end_offsets(history):
+    """C2: the end offset never falls, and is never below the log start offset or an acknowledged record"""
+    failovers = history.of("FAILOVER")
+    written = collections.defaultdict(list)
+    for partition, log in baseline(history).logs.items():
+        written[partition].append((-math.inf, log.end))
+    for write in history.of("WRITE"):
+        if write.acks == "all" and write.offset is not None:
+            written[write.partition].append((write.ended, write.offset + 1))
+
+    def check(observations):
+        for partition, lengths in written.items():
+            known = Latest(lengths + [(o.ended, o.bounds[partition][1]) for o in observations])
+            for o in observations:
+                start, end = o.bounds[partition]
+                where = f"{o.source} at {o.began:.3f}: the end offset of {partition} is {end}"
+                assert end >= start, f"{where}, below the log start offset {start}"
+                assert end >= known.before(o.began), f"{where}, but it was {known.before(o.began)} before"
+
+    sources = by("source", history.of("BOUNDS"))
+    check(sources["ListOffsets"])
+    # The view includes records that are not replicated, so each primary is checked by itself.
+    primaries = collections.defaultdict(list)
+    for o in sources["view"]:
+        primaries[sum(failover.began < o.began for failover in failovers)].append(o)
+    for observations in primaries.values():
+        check(observations)
+
+
+def claims(history):
+    """(partition, offset, value, operation) for everything that a client was told and may rely on."""
+    for partition, log in baseline(history).logs.items():
+        for offset, value in log.records.items():
+            yield partition, offset, value, "the previous round"
+    for read in history.of("READ", outcome=None):
+        for offset, value in read.seen:
+            yield read.partition, offset, value, read
+    for write in must_survive(history):
+        if write.offset is not None:
+            yield write.partition, write.offset, write.value, write
+
+
+def check_offsets_are_stable(history):
+    """C3: an offset that was delivered or acknowledged never shows another record"""
+    known = {}
+    for partition, offset, value, operation in claims(history):
+        first, witness = known.setdefault((partition, offset), (value, operation))
+        assert first == value, f"offset {offset} of {partition} is {first} in {witness}\nand {value} in {operation}"
+
+
+def check_acknowledged_means_replicated(history):
+    """C4: nothing is acknowledged that the synchronous standby lacks"""
+    changes = by("change", [o for o in history.operations if o.change])
+    for outage in history.of("OUTAGE"):
+        for attempts in changes.values():
+            began = min(attempt.began for attempt in attempts)
+            for attempt in attempts:
+                assert not (attempt.outcome == "OK" and outage.began < began and attempt.ended < outage.ended), (
+                    f"{attempt}\nwas acknowledged during {outage}")
+
+
+def check_delivered_means_replicated(history):
+    """C5: no consumer gets a record that the synchronous standby lacks"""
+    writes = {write.value: write for write in history.of("WRITE", outcome=None)}
+    for outage in history.of("OUTAGE"):
+        for read in history.of("READ", outcome=None):
+            if outage.began < read.ended < outage.ended:
+                for offset, value in read.seen:
+                    assert value not in writes or writes[value].began < outage.began, (
+                        f"{read.client} got offset {offset} of {writes[value]}\nduring {outage}")
+
+
+def check_no_aborted_reads(history):
+    """C6: no consumer gets a record of a transaction that was aborted or had not begun to commit"""
+    transactions = {value: o for o in history.of("TRANSACTION", outcome=None) for value in o.values}
+    for read in history.of("READ", outcome=None):
+        for _, value in read.seen:
+            transaction = transactions.get(value)
+            assert not transaction or (transaction.outcome != "failed" and transaction.began < read.ended), (
+                f"{read.client} got {value} of {transaction}")
+
+
+def check_truncation_is_visible(history):
+    """C7: leader epochs never fall; after a failover or restore they rise, and the old one ends where the logs diverge"""
+    observations = history.of("EPOCHS")
+    for before, after in zip(observations, observations[1:]):
+        cuts = [o for o in history.of("FAILOVER", "RESTORE") if before.ended < o.began and o.ended < after.began]
+        for partition, epoch in before.epochs.items():
+            change = f"the leader epoch of {partition} went from {epoch} to {after.epochs[partition]}"
+            assert after.epochs[partition] >= epoch, change
+            for cut in cuts:
+                assert after.epochs[partition] > epoch, f"{change} across {cut}"
+                # Records written after the cut belong to a later epoch.
+                for write in history.of("WRITE"):
+                    if write.partition == partition and write.began > cut.ended and write.offset is not None:
+                        assert after.ends[partition] <= write.offset, (
+                            f"{change}, and the old one ends at {after.ends[partition]}, but after {cut} came {write}")
+
+
+def check_frozen_broker_blocks_nothing(history):
+    """C8: partitions become writable while the broker that held them is still frozen"""
+    for probe in history.of("PROBE", outcome=None):
+        assert probe.outcome == "OK", probe
+
+
+# ---- invariants that hold once all requests have ended and the consumers have caught up -------------
+
+
+def check_registers(history):
+    """C9: a read of a key or of a committed offset returns the latest acknowledged write, or a concurrent one"""
+    sets = by("register", history.of("SET", outcome=None))
+    initial = baseline(history).registers
+    for register, gets in by("register", history.of("GET")).items():
+        # value -> (began, the last moment at which it may have taken effect) of each write
+        spans = collections.defaultdict(list, {initial.get(register): [(-math.inf, -math.inf)]})
+        for o in sets[register]:
+            if o.outcome != "failed":
+                spans[o.value].append((o.began, o.ended if o.outcome == "OK" and not o.may_repeat else math.inf))
+        overwritten = Latest((o.ended, o.began) for o in sets[register] if o.outcome == "OK")
+        for get in gets:
+            latest = overwritten.before(get.began)
+            assert any(began < get.ended and (latest is None or ended >= latest) for began, ended in spans[get.value]), (
+                f"{get} is stale or was never written; the latest write was {[o for o in sets[register] if o.began == latest]}")
+
+
+def check_nothing_is_lost(history):
+    """C10: every record that was acknowledged or delivered is in the log, unless retention or compaction removed it"""
+    logs = audit(history).logs
+    for partition, offset, value, operation in claims(history):
+        log = logs[partition]
+        found = log.records.get(offset)
+        is_removed = offset < log.start or (log.is_compacted and found is None and offset < log.end)
+        assert found == value or is_removed, f"offset {offset} of {partition} has {found}, but had {value} in {operation}"
+    for partition, writes in by("partition", must_survive(history)).items():
+        log, stored = logs[partition], offsets_by_value(logs[partition])
+        if log.is_compacted:
+            # A write with an unknown outcome supersedes others too, if it was stored.
+            keys = {write.value: write.record_key for write in history.of("WRITE", outcome=None)}
+            newest = {keys.get(value): offset for offset, value in sorted(log.records.items())}
+            for write in writes:
+                assert newest.get(write.record_key, -1) >= write.offset, f"compaction lost {write}"
+        elif log.start <= baseline(history).logs[partition].end:
+            for write in writes:
+                assert write.value in stored, f"the log lacks {write}"
+
+
+def check_removal_is_justified(history):
+    """C11: the log start offset passes only records that DeleteRecords named or whose retention has expired"""
+    trims = by("partition", history.of("TRIM", outcome=None))
+    writes = by("partition", must_survive(history))
+    for partition, log in audit(history).logs.items():
+        allowed = max([baseline(history).logs[partition].start] + [trim.offset for trim in trims[partition]])
+        if log.retention == math.inf:
+            assert log.start <= allowed, f"the log start offset of {partition} is {log.start}, beyond {allowed}"
+            continue
+        starts = Latest((o.ended, o.bounds[partition][0]) for o in history.of("BOUNDS"))
+        for write in writes[partition]:
+            start = starts.before(write.began + log.retention) or 0
+            assert write.offset >= start or write.offset < allowed, f"the log start offset was {start} too soon after {write}"
+
+
+def check_no_duplicates(history):
+    """C12: the log has each record once, and only records that were written"""
+    written = {write.value for write in history.of("WRITE", outcome=None) if write.outcome != "failed"}
+    written.update(value for o in history.of("TRANSACTION", outcome=None) for value in o.values)
+    repeatable = {write.value for write in history.of("WRITE", outcome=None) if write.may_repeat}
+    stored = {}
+    for partition, log in audit(history).logs.items():
+        older = baseline(history).logs[partition].records
+        for offset, value in sorted(log.records.items()):
+            place = partition, offset
+            first = stored.setdefault(value, place)
+            if older.get(offset) != value:
+                assert value in written, f"no client wrote {value}, which is at {place}"
+                assert first == place or value in repeatable, f"{value} is at {first} and at {place}"
+
+
+def check_order(history):
+    """C13: a producer's records are stored in order, and a consumer gets them in order and without gaps"""
+    logs = audit(history).logs
+    for partition, writes in by("partition", history.of("WRITE")).items():
+        stored = offsets_by_value(logs[partition])
+        for own in by("client", [write for write in writes if write.value in stored and not write.may_repeat]).values():
+            own.sort(key=lambda write: write.serial)
+            for first, second in zip(own, own[1:]):
+                assert stored[first.value] < stored[second.value], f"{first}\nis stored after {second}"
+    offsets = {partition: sorted(log.records) for partition, log in logs.items()}
+    for read in history.of("READ", outcome=None):
+        seen, stored = [offset for offset, _ in read.seen], offsets[read.partition]
+        start = seen[0] if read.start is None else read.start
+        assert seen == sorted(set(seen)) and seen[0] >= start, f"out of order: {read}"
+        skipped = set(stored[bisect.bisect_left(stored, start):bisect.bisect_left(stored, seen[-1])]) - set(seen)
+        assert not skipped, f"offset {min(skipped)} was skipped by {read}"
+
+
+def check_every_group_gets_everything(history):
+    """C14: every acks=all record and every committed transaction reaches every live group; consume() gets it once"""
+    due = collections.defaultdict(dict)  # topic -> value -> operation
+    for write in must_survive(history):
+        due[write.partition[0]][write.value] = write
+    for transaction in history.of("TRANSACTION"):
+        due[OUTPUT].update(dict.fromkeys(transaction.values, transaction))
+    reads = by("group", history.of("READ", outcome=None))
+    for group, topic in audit(history).groups.items():
+        missed = due[topic].keys() - {value for read in reads[group] for _, value in read.seen}
+        assert not missed, f"group {group} never got {len(missed)} records, such as {due[topic][min(missed)]}"
+    consumed = {}
+    for read in reads[EXACTLY_ONCE_GROUP]:
+        for record in read.seen if read.outcome == "OK" else ():
+            assert consumed.setdefault(record, read) is read, f"{record} was consumed by {consumed[record]}\nand by {read}"
+
+
+def check_transactions(history):
+    """C15: a transaction is stored whole or not at all, as its client was told, and each input has exactly one output"""
+    logs = audit(history).logs
+    outputs = {value for (topic, _), log in logs.items() if topic == OUTPUT for value in log.records.values()}
+    for transaction in history.of("TRANSACTION", outcome=None):
+        count, size = len(outputs.intersection(transaction.values)), len(transaction.values)
+        allowed = {"OK": [size], "failed": [0], None: [0, size]}[transaction.outcome]
+        assert count in allowed, f"the log has {count} of the {size} records of {transaction}"
+    inputs = collections.Counter(value.partition("<")[2] for value in outputs)
+    for value, count in inputs.items():
+        assert count == 1, f"input {value} has {count} outputs"
+    transformed = {value.partition("@")[0] for value in inputs}
+    for write in must_survive(history):
+        assert write.partition[0] != INPUT or write.value in transformed, f"no output for {write}"
+
+
+def check_queue(history):
+    """C16: each job is acknowledged once or is a dead letter, and a worker that lost its lease is told (W1 to W4)"""
+    queue_rules.check_done_once(history)
+    queue_rules.check_done_stays_done(history)
+    queue_rules.check_the_late_are_told(history)
+    dead_letters = audit(history).dead_letters
+    jobs = {(write.partition[1], write.offset) for write in must_survive(history)
+            if write.partition[0] == QUEUE and write.value not in dead_letters}
+    queue_rules.check_nothing_is_lost(history, jobs, given_up=0)
+
+
+ALWAYS = [check_no_unexpected_errors, check_end_offsets, check_offsets_are_stable, check_acknowledged_means_replicated,
+          check_delivered_means_replicated, check_no_aborted_reads, check_truncation_is_visible,
+          check_frozen_broker_blocks_nothing]
+AFTER_DRAIN = [check_registers, check_nothing_is_lost, check_removal_is_justified, check_no_duplicates, check_order,
+               check_every_group_gets_everything, check_transactions, check_queue]

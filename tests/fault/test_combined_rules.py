@@ -1,0 +1,204 @@
+"""Each invariant of combined_rules.py accepts a faultless history and rejects histories that were doctored against it."""
+
+import pytest
+
+import combined_rules as rules
+from combined_rules import EXACTLY_ONCE_GROUP, INPUT, OUTPUT, QUEUE, Log
+from test_rules import Story
+
+IN, OUT, JOBS, STATE, BRIEF = (INPUT, 0), (OUTPUT, 0), (QUEUE, 0), ("state", 0), ("brief", 0)
+OFFSET = ("readers", *IN)
+
+
+def faultless_story():
+    """A round with every kind of operation. A failover takes back an acks=1 record that no consumer had seen."""
+    story = Story()
+    tell = story.tell
+
+    def write(value, partition, offset, acks="all", client="producer", **facts):
+        tell("WRITE", value, client=client, serial=story.now, partition=partition, value=value, offset=offset, acks=acks,
+             change=value if acks == "all" else None, **{"record_key": None, **facts})
+
+    def bounds(name, source, end, brief=(0, 0)):
+        tell("BOUNDS", name, source=source, bounds={IN: (0, end), OUT: (0, 9), JOBS: (0, 9), STATE: (0, 9), BRIEF: brief})
+
+    def read(name, group, partition, start, seen):
+        tell("READ", name, client="consumer", group=group, partition=partition, start=start, seen=seen)
+
+    empty = {partition: Log(0, 0, {}) for partition in (OUT, JOBS, STATE, BRIEF)}
+    tell("BASELINE", "baseline", logs={IN: Log(0, 2, {0: "older", 1: "old"}), **empty}, registers={"key": "initial"})
+    tell("EPOCHS", epochs={IN: 5}, ends={IN: 2})
+    write("a", IN, 2)
+    write("published", IN, None, client="publisher")
+    write("job", JOBS, 0)
+    write("poison", JOBS, 1)
+    write("first of k", STATE, 0, record_key="k")
+    write("second of k", STATE, 1, record_key="k")
+    write("only of l", STATE, 2, record_key="l")
+    write("expiring", BRIEF, 0)
+    bounds("early", "ListOffsets", 4, (0, 1))
+    read("first read", "readers", IN, 2, [(2, "a"), (3, "published")])
+    tell("SET", "commit", register=OFFSET, value=4, change=(OFFSET, 4))
+    tell("GET", "committed", register=OFFSET, value=4)
+    tell("SET", "lost put", outcome=None, register="key", value="late", change="late")
+    tell("SET", "put", register="key", value="new", change="new")
+    tell("GET", "get", register="key", value="new")
+    tell("GET", "late get", register="key", value="late")
+    tell("TAKE", jobs={(0, 0): 1})
+    tell("TAKE", "second take", jobs={(0, 0): 2})
+    tell("ACK", "late ack", outcome="failed", jobs={(0, 0): 1}, change="ack 1")
+    tell("ACK", "ack", jobs={(0, 0): 2}, change="ack 2")
+    tell("PROBE", "probe")
+
+    tell("OUTAGE", at=30, until=40)
+    write("unreplicated", IN, 4, acks="1")
+    write("timed out", IN, None, outcome=None)
+    bounds("ahead", "view", 6, (0, 1))
+    bounds("during", "ListOffsets", 4, (0, 1))
+    tell("SET", "no-op commit", register=OFFSET, value=4, change=(OFFSET, 4))
+    read("read during", None, IN, 3, [(3, "published")])
+    tell("FAILOVER", at=39.9, until=41)
+    story.now = 41
+
+    bounds("after", "view", 4, (1, 1))
+    write("b", IN, 4)
+    write("c", IN, 5, acks="1")
+    tell("EPOCHS", "new epochs", epochs={IN: 1000}, ends={IN: 4})
+    bounds("late", "ListOffsets", 6, (1, 1))
+    bounds("last", "view", 6, (1, 1))
+    read("second read", "readers", IN, 4, [(4, "b"), (5, "c")])
+    read("consume", EXACTLY_ONCE_GROUP, IN, None, [(2, "a"), (3, "published"), (4, "b"), (5, "c")])
+    tell("TRANSACTION", "aborted", outcome="failed", values=["t1<a"], change="t1")
+    outputs = {2: "t2<a", 3: "t3<published", 4: "t4<b", 5: "t5<c"}
+    tell("TRANSACTION", "transaction", values=list(outputs.values()), change="t2")
+    read("outputs", "auditors", OUT, 0, list(outputs.items()))
+    tell("TRIM", "trim", partition=IN, offset=1)
+    tell("AUDIT", "audit", dead_letters={"poison"}, groups={"readers": INPUT, EXACTLY_ONCE_GROUP: INPUT, "auditors": OUTPUT}, logs={
+        IN: Log(1, 6, {1: "old", 2: "a", 3: "published", 4: "b", 5: "c"}),
+        OUT: Log(0, 7, outputs),
+        JOBS: Log(0, 2, {0: "job", 1: "poison"}),
+        STATE: Log(0, 3, {1: "second of k", 2: "only of l"}, is_compacted=True),
+        BRIEF: Log(1, 1, {}, retention=10),
+    })
+    return story
+
+
+def change(name, **facts):
+    return lambda story: story.change(name, **facts)
+
+
+def observe(name, partition, start, end):
+    return lambda story: story.named[name].bounds.update({partition: (start, end)})
+
+
+def store(partition, records):
+    """Changes the audited log; None removes a record."""
+    def doctor(story):
+        logs = story.named["audit"].logs
+        merged = {**logs[partition].records, **records}
+        logs[partition] = logs[partition]._replace(records={offset: value for offset, value in merged.items() if value})
+    return doctor
+
+
+def tell(kind, **facts):
+    return lambda story: story.tell(kind, **facts)
+
+
+def both(*doctors):
+    return lambda story: [doctor(story) for doctor in doctors]
+
+
+DOCTORED = {
+    rules.check_no_unexpected_errors: {"an error": tell("ERROR", text="offset 1 is below the log start offset")},
+    rules.check_end_offsets: {
+        "ListOffsets falls in a failover": observe("during", IN, 0, 7),
+        "the view falls without a failover": observe("last", OUT, 0, 8),
+        "the end is below the log start": observe("late", BRIEF, 2, 1),
+        "the end is below an acknowledged record": observe("early", IN, 0, 2),
+        "the end is below that of the previous round": lambda story: story.named["baseline"].logs.update({OUT: Log(0, 10, {})}),
+    },
+    rules.check_offsets_are_stable: {
+        "a delivered offset is reused": change("read during", seen=[(3, "published"), (4, "unreplicated")]),
+        "an offset is acknowledged twice": change("b", offset=2),
+        "a record of the previous round changes": change("read during", seen=[(1, "a")]),
+    },
+    rules.check_acknowledged_means_replicated: {
+        "a write": change("timed out", outcome="OK"),
+        "a transaction": change("transaction", began=31, ended=39),
+        "the retry of a commit": change("commit", outcome=None, began=31, ended=33),
+    },
+    rules.check_delivered_means_replicated: {"an acks=1 record": change("read during", seen=[(4, "unreplicated")])},
+    rules.check_no_aborted_reads: {
+        "aborted": change("outputs", seen=[(0, "t1<a")]),
+        "still open": change("transaction", began=90, ended=91),
+    },
+    rules.check_registers: {
+        "a stale value": change("get", value="initial"),
+        "an overwritten value returns": change("lost put", outcome="OK"),
+        "a rejected write is visible": change("lost put", outcome="failed"),
+        "a value from the future": change("put", began=90, ended=91),
+        "a lost offset commit": change("committed", value=2),
+    },
+    rules.check_truncation_is_visible: {
+        "the epoch stays": change("new epochs", epochs={IN: 5}),
+        "the epoch falls": tell("EPOCHS", epochs={IN: 999}, ends={IN: 6}),
+        "the old epoch ends too late": change("new epochs", ends={IN: 5}),
+        "the epoch stays in a restore": both(tell("RESTORE"), tell("EPOCHS", epochs={IN: 1000}, ends={IN: 6})),
+    },
+    rules.check_frozen_broker_blocks_nothing: {"the probe fails": change("probe", outcome="failed")},
+    rules.check_nothing_is_lost: {
+        "an acknowledged record": store(JOBS, {0: None}),
+        "a record of the previous round": store(IN, {1: None}),
+        "a record whose offset was not reported": both(
+            store(IN, {3: None}), *(change(name, seen=[(2, "a")]) for name in ("first read", "read during", "consume"))),
+        "an acks=1 record without a failover": change("unreplicated", began=42, ended=43),
+        "the latest record of a key": store(STATE, {2: None}),
+        "the latest of two records of a key": store(STATE, {0: "first of k", 1: None}),
+    },
+    rules.check_removal_is_justified: {
+        "DeleteRecords removes too much": change("trim", offset=0),
+        "retention comes too soon": observe("early", BRIEF, 1, 1),
+    },
+    rules.check_no_duplicates: {"a duplicate": store(IN, {6: "b"}), "an older one again": store(IN, {6: "old"}),
+                                "a record from nowhere": store(IN, {6: "ghost"})},
+    rules.check_order: {
+        "stored out of order": store(IN, {2: "b", 4: "a"}),
+        "delivered out of order": change("second read", seen=[(5, "c"), (4, "b")]),
+        "delivered again": change("second read", start=5),
+        "a gap at the beginning": change("second read", seen=[(5, "c")]),
+        "a gap in the middle": change("consume", seen=[(2, "a"), (4, "b")]),
+    },
+    rules.check_every_group_gets_everything: {
+        "a record is missed": change("second read", start=5, seen=[(5, "c")]),
+        "a transaction is missed": change("outputs", group=None),
+        "consume() repeats a record": change("read during", group=EXACTLY_ONCE_GROUP),
+    },
+    rules.check_transactions: {
+        "a committed one is lost": store(OUT, dict.fromkeys(range(6))),
+        "one with an unknown outcome is torn": tell("TRANSACTION", outcome=None, values=["t5<c", "t6<d"]),
+        "an aborted one is stored": store(OUT, {0: "t1<a"}),
+        "an input has two outputs": both(store(OUT, {0: "t1<a"}), change("aborted", outcome="OK")),
+        "an input has no output": both(store(OUT, {5: None}), change("transaction", values=["t2<a"])),
+    },
+    rules.check_queue: {
+        "a job is done twice": change("late ack", outcome="OK"),
+        "a job comes back": tell("TAKE", jobs={(0, 0): 3}),
+        "a late worker succeeds": both(change("late ack", outcome="OK"), change("ack", outcome="failed")),
+        "a job is lost": change("audit", dead_letters=set()),
+    },
+}
+
+
+@pytest.mark.parametrize("check", rules.ALWAYS + rules.AFTER_DRAIN)
+def test_a_faultless_history_is_accepted(check):
+    assert DOCTORED[check], "every invariant needs a history that it rejects"
+    check(faultless_story().history())
+
+
+@pytest.mark.parametrize("check, doctor", [pytest.param(check, doctor, id=f"{check.__name__}: {name}")
+                                           for check, doctors in DOCTORED.items() for name, doctor in doctors.items()])
+def test_a_doctored_history_is_rejected(check, doctor):
+    story = faultless_story()
+    doctor(story)
+    with pytest.raises(AssertionError):
+        check(story.history())
