@@ -46,7 +46,7 @@ BEGIN
            AND _slice.needed_since <= _now - greatest((_now - _slice.opened_at) / 4, _patience) THEN
     _slice.state := 'leaving';
   ELSE
-    _slice.due_at := _now + greatest((_now - _slice.closed_at) / 16, interval '1 second');
+    _slice.due_at := _now + least(greatest((_now - _slice.closed_at) / 16, interval '1 second'), interval '1 hour');
   END IF;
   _slice.looked_bytes := 0;
   _slice.log_id := 0;

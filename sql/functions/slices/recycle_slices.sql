@@ -48,6 +48,8 @@ BEGIN
     SELECT s.* INTO _slice
       FROM batch_slices s
      WHERE s.due_at <= clock_timestamp()
+        -- No check is planned more than an hour ahead, so beyond a day the clock has stepped back.
+        OR (s.due_at > clock_timestamp() + interval '1 day' AND isfinite(s.due_at))
      ORDER BY CASE WHEN s.state = 'leaving' THEN s.needed_bytes END NULLS FIRST, s.due_at
      LIMIT 1;
     IF NOT FOUND THEN
