@@ -105,7 +105,8 @@ BEGIN
        UNION ALL
       SELECT _outbox.source, c.role, format('AFTER UPDATE OF %I', c.name), 'FOR EACH ROW WHEN (false)', 'publish', c.role
         FROM unnest('{key,payload,headers}'::text[], _outbox.columns) c (role, name)
-       WHERE c.name <> ''
+        -- An outbox whose column was renamed has been failing. From now on it raises a warning instead.
+        JOIN pg_attribute a ON a.attrelid = _outbox.source AND a.attname = c.name
     LOOP
       _name := format('pgcursus_outbox_%s_%s', left(md5(_outbox.topic), 8), _trigger.name);
       EXECUTE format('CREATE TRIGGER %I %s ON %s %s EXECUTE FUNCTION pgcursus.%s_rows(%L, %s)', _name, _trigger.event,

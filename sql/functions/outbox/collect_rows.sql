@@ -110,8 +110,8 @@ BEGIN
                    coalesce(format(_headers, CASE TG_OP WHEN 'DELETE' THEN '$1' ELSE '$2' END), 'NULL'))
        INTO _part USING OLD, NEW;
     _changes := ARRAY[ARRAY[
-      CASE WHEN TG_OP <> 'INSERT' THEN concat_ws('/', TG_RELID, pg_relation_filenode(TG_RELID), OLD.ctid, OLD.xmin) END, _part[1],
-      CASE WHEN TG_OP <> 'DELETE' THEN concat_ws('/', TG_RELID, pg_relation_filenode(TG_RELID), NEW.ctid, NEW.xmin) END, _part[2],
+      CASE WHEN TG_OP <> 'INSERT' THEN format('%s/%s/%s/%s', TG_RELID, pg_relation_filenode(TG_RELID), OLD.ctid, OLD.xmin) END, _part[1],
+      CASE WHEN TG_OP <> 'DELETE' THEN format('%s/%s/%s/%s', TG_RELID, pg_relation_filenode(TG_RELID), NEW.ctid, NEW.xmin) END, _part[2],
       _part[3], _part[4]]];
   ELSIF current_setting('transaction_isolation') IN ('repeatable read', 'serializable') THEN
     RAISE EXCEPTION USING ERRCODE = 'feature_not_supported', HINT = 'Use READ COMMITTED, or DELETE.',
@@ -132,7 +132,7 @@ BEGIN
           MESSAGE = format('cannot truncate table %s because it has an outbox and role %s cannot read all its rows',
                            _table, current_user);
       END IF;
-      EXECUTE format('SELECT array_agg(ARRAY[concat_ws(''/'', $1, pg_relation_filenode($1), r.ctid, r.xmin), %s,'
+      EXECUTE format('SELECT array_agg(ARRAY[format(''%%s/%%s/%%s/%%s'', $1, pg_relation_filenode($1), r.ctid, r.xmin), %s,'
                      ' NULL, NULL, NULL, %s]) FROM ONLY %s r',
                      format(_key, 'r.*'), coalesce(format(_headers, 'r.*'), 'NULL'), _table)
          INTO _part USING _table::oid;

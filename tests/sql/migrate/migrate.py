@@ -212,6 +212,9 @@ psql(create_topic("t0", "_partitions => 1") + """;
       EXECUTE FUNCTION pgcursus.publish_rows('t0', 'id', 'v', '');
     CREATE TRIGGER old AFTER INSERT ON part REFERENCING NEW TABLE AS changed_rows
       EXECUTE FUNCTION pgcursus.publish_rows('t0', 'id', 'v', '');
+    CREATE TABLE broken (id int);
+    CREATE TRIGGER old AFTER INSERT ON broken REFERENCING NEW TABLE AS changed_rows
+      EXECUTE FUNCTION pgcursus.publish_rows('t0', 'since renamed', '', '');
     CREATE VIEW obstacle AS SELECT 1;
     CREATE TRIGGER pgcursus_insert_x AFTER INSERT ON obstacle EXECUTE FUNCTION pgcursus.publish_rows();
     DROP FUNCTION pgcursus.collect_rows;

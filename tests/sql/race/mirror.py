@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """outbox() is a mirror: after random statements, the last record of each key is the table's row.
 
-PGCURSUS_SEED selects the statements, and PGCURSUS_ROUNDS is the number of transactions for each table.
+MIRROR_SEED selects the statements, and MIRROR_ROUNDS is the number of transactions for each table.
 """
 
 import json
@@ -14,8 +14,8 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
 from sessions import URI, Session, create_topic, database, equal, finish, ok, psql, wait_until_blocked
 
-SEED = int(os.environ.get("PGCURSUS_SEED", "1"))
-ROUNDS = int(os.environ.get("PGCURSUS_ROUNDS", "25"))
+SEED = int(os.environ.get("MIRROR_SEED", "1"))
+ROUNDS = int(os.environ.get("MIRROR_ROUNDS", "25"))
 ALL = "events => '{insert,update,delete}'"
 
 # `action` selects what the table's own triggers do to a row. `stamp` rises with every row version.

@@ -77,5 +77,13 @@ SELECT set_config('pgcursus.busy_partition', partition_lock_key(t.log_id, 0)::te
   FROM topic_definitions t WHERE t.name = 'u' \g /dev/null
 SELECT throws_like($$SELECT publish_now('u', 1, 1)$$, '%topic "u"%status 19', 'publish_now_fails_for_an_unexpected_status');
 SELECT throws_like($$SELECT publish_batch_now('u', ARRAY[1], ARRAY[1])$$, '%topic "u"%status 19', 'so_does_publish_batch_now');
+SELECT set_config('pgcursus.busy_partition', partition_lock_key(dead_letter_topic(t.log_id, '.dlq'), 0)::text, true),
+       set_config('pgcursus.ends_soon', 'on', true)
+  FROM topic_definitions t WHERE t.name = 'u' \g /dev/null
+SELECT copy_dead_letters(t.log_id, 0, '{[0,2)}', '.dlq', header_block('{"h": "v"}'))
+  FROM topic_definitions t WHERE t.name = 'u' \g /dev/null
+SET pgcursus.busy_partition = '';
+SELECT pg_temp.drain() \g /dev/null
+SELECT is(pg_temp.contents('u.dlq'), '0:9 1:10', 'dead_letters_that_append_rejects_are_staged');
 SELECT * FROM finish();
 ROLLBACK;
