@@ -279,6 +279,19 @@ def test_entries_decide_who_may_read_over_every_protocol(nodes, new_name):
     ann.close()
 
 
+def test_an_acl_that_would_break_an_outbox_is_refused(nodes, new_name):
+    admin = log_in(nodes[0], "PLAIN", "root", "root-token")
+    topic = make_topic(admin, new_name())
+    sql(nodes[0].dsn, f"""CREATE ROLE invoicing IN ROLE pgcursus_writer; CREATE TABLE invoices (id int);
+                          ALTER TABLE invoices OWNER TO invoicing; SELECT pgcursus.outbox('invoices', '{topic}')""")
+    [result] = admin.call("create_acls", 3, creations=[{
+        "resource_type": 2, "resource_name": topic, "resource_pattern_type": 3, "host": "*", "operation": 3,
+        "principal": "User:bob", "permission_type": 3}])["results"]
+    sql(nodes[0].dsn, "DROP TABLE invoices; DROP ROLE invoicing")
+    assert result["error_code"] == 44 and "public.invoices" in result["error_message"]  # POLICY_VIOLATION
+    admin.close()
+
+
 def test_who_waits_for_work_gets_none_that_is_denied_meanwhile(nodes, new_name):
     admin, eve = log_in(nodes[0], "PLAIN", "root", "root-token"), log_in(nodes[0], "PLAIN", "eve", "curious")
     topic = make_topic(admin, new_name())
