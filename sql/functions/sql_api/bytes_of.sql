@@ -17,6 +17,7 @@ SET DateStyle = 'ISO, MDY'
 SET IntervalStyle = postgres
 SET extra_float_digits = 1
 SET bytea_output = hex
+SET lc_monetary = 'C'
 AS $$
 BEGIN
   RETURN pg_catalog.convert_to(pg_catalog.to_jsonb(_value) OPERATOR(pg_catalog.#>>) '{}', 'UTF8');
