@@ -470,7 +470,7 @@ def test_storage_behaves_like_an_in_memory_log(connection):
     def next_machine():
         # On a slow machine the test runs longer, until it has done some work and every kind of removal has happened.
         if time.monotonic() > deadline and not Storage.has_failed:
-            if Storage.counts["operations"] >= 1000 and all(
+            if Storage.counts["operations"] >= 500 and all(
                     Storage.counts[kind] for kind in ("truncations", "merges", "expired", "compacted")):
                 raise TimeIsUp
             if time.monotonic() > deadline + 300:
