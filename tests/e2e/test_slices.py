@@ -151,6 +151,7 @@ def small_database(primary, scratch):
     try:
         shutil.chown(directory, (primary.directory / "data").owner())
         sql(primary.dsn, f"CREATE TABLESPACE small LOCATION '{directory}'; CREATE DATABASE small TABLESPACE small")
+        sql(primary.dsn, "CHECKPOINT")  # until then the copied catalogs are sparse files, which could not be written on a full disk
         yield dsn_with(primary.dsn, dbname="small")
     finally:
         try:

@@ -40,6 +40,7 @@ BEGIN
   PERFORM set_config('synchronous_commit', 'off', true);
   BEGIN
     IF open_slice(_slice_bytes) THEN
+      PERFORM empty_released_slices();
       more := true;
       RETURN;
     END IF;
@@ -75,10 +76,7 @@ BEGIN
       SELECT k.done, k.records, k.bytes INTO done, records, bytes FROM keep_of_slice(_slice) k;
     WHEN 'released' THEN
       PERFORM empty_slice(_slice);
-      -- SQL sessions are locked out now. Truncate the other released slices too, rather than drain the sessions again.
-      IF EXISTS (SELECT FROM batch_slices s WHERE s.slice = _slice.slice AND s.state = 'empty') THEN
-        PERFORM empty_slice(s) FROM batch_slices s WHERE s.state = 'released' ORDER BY s.slice;
-      END IF;
+      PERFORM empty_released_slices();
     END CASE;
     more := true;
   EXCEPTION WHEN disk_full THEN
