@@ -52,13 +52,13 @@ def wait_for(what, find_obstacle):
         waited = time.monotonic() - began
         if waited > TIMEOUT:
             raise Violation(f"{what}: not after {TIMEOUT} s: {obstacle}")
-        if waited // float(os.environ.get('DBG', 10)) > reports:
+        if waited // 10 > reports:
             reports += 1
             print(f"          waiting until {what}: {obstacle}", flush=True)
         time.sleep(0.2)
 
 
-def take_audit(cluster, groups=()):
+def take_audit(cluster):
     """An AUDIT operation: the state of the database in one snapshot."""
     with cluster.connect() as session:
         session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
@@ -76,7 +76,7 @@ def take_audit(cluster, groups=()):
                 logs[topic, number].records[offset] = value_of(payload)
         registers = {tuple(register): offset for *register, offset in session.execute(workloads.COMMITTED_OFFSETS)}
         registers.update(session.execute("SELECT key, value_text FROM pgcursus.kv").fetchall())
-    return Operation("AUDIT", logs=logs, registers=registers, dead_letters=dead_letters, groups=dict(groups))
+    return Operation("AUDIT", logs=logs, registers=registers, dead_letters=dead_letters)
 
 
 class Round:
@@ -90,6 +90,7 @@ class Round:
         self.bounds = {partition: (log.start, log.end) for partition, log in self.baseline.logs.items()}  # kept current
         self.obsolete = {p: run.audits[0].logs[p].end for p in partitions_of(INPUT, OUTPUT, QUEUE)}
         self.history = History(run.carried)
+        self.drained = None  # when the latest search for a backlog began
         state = {name: getattr(self.baseline, name) for name in ("logs", "registers")}
         self.history.end(Operation("BASELINE", **state), "OK")
         self.producers = [workload for module in run.modules for workload in module.producers(self)]
@@ -114,7 +115,7 @@ class Round:
         wait_for("everything drains", self.find_backlog)
         self.stop(self.consumers)
         self.cluster.wait_for_standby()
-        audit = self.history.end(take_audit(self.cluster, self.groups), "OK")
+        audit = self.history.end(take_audit(self.cluster), "OK", groups=self.groups, drained=self.drained)
         for register, value in audit.registers.items():
             if register in KEYS or register[0] in self.committing_groups:
                 self.history.end(Operation("GET", register=register, value=value, began=audit.began), "OK")
@@ -141,6 +142,7 @@ class Round:
     def find_backlog(self):
         """What is still to be done, in the order in which records flow."""
         self.check([rules.check_no_unexpected_errors])
+        self.drained = time.monotonic()
         with self.cluster.connect() as session:
             for what, query in {
                 "staged records": "SELECT count(*) FROM pgcursus.staged_records HAVING count(*) > 0",
@@ -323,7 +325,7 @@ def main():
     finally:
         run.cluster.close()
         if not failed:
-            shutil.rmtree(folder)
+            shutil.rmtree(folder, ignore_errors=True)
     run.report(", ".join(f"{name}: {count}" for name, count in run.coverage.items()))
     print("0 passed, 1 failed" if failed else f"{len(rules.ALWAYS + rules.AFTER_DRAIN)} passed, 0 failed", flush=True)
     os._exit(int(failed))  # librdkafka's destructors would wait for the brokers

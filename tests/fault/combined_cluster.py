@@ -7,6 +7,8 @@ import os
 import shutil
 import signal
 import subprocess
+import tempfile
+import threading
 
 from world import Proxy, harness  # first: it makes the modules of tests/e2e importable
 
@@ -94,7 +96,9 @@ class Cluster:
         if data.exists():
             with open(self.folder / f"{directory.name}.log", "ab") as log:
                 log.write((data / "server.log").read_bytes())
-            shutil.rmtree(data)
+            # In the background: on some file systems this takes longer than the rest of a failover.
+            trash = data.rename(tempfile.mkdtemp(prefix="discarded-", dir=self.folder))
+            threading.Thread(target=shutil.rmtree, args=(trash, True), daemon=True).start()
 
     def wait_for_standby(self):
         """Waits until the standby has flushed everything that the primary has flushed by now."""

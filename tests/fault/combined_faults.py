@@ -111,13 +111,17 @@ def probe(round, index, held):
 def disconnect(round, random):
     """Cuts client connections, loses responses, and terminates the brokers' sessions with PostgreSQL."""
     for _ in range(5):
-        proxy = random.choice(round.cluster.proxies)
-        proxy.cut(random.choice)
-        proxy.swallowing.update(port for port in list(proxy.pairs) if random.random() < 0.3)
         round.cluster.query("SELECT pg_terminate_backend(pid) FROM (SELECT pid FROM pg_stat_activity"
                             " WHERE application_name LIKE 'pgcursus%' ORDER BY random() LIMIT 4) victims")
-        time.sleep(random.uniform(0, 0.4))
-        proxy.swallowing.clear()
+        disconnect_clients(round, random)
+
+
+def disconnect_clients(round, random):
+    proxy = random.choice(round.cluster.proxies)
+    proxy.cut(random.choice)
+    proxy.swallowing.update(port for port in list(proxy.pairs) if random.random() < 0.3)
+    time.sleep(random.uniform(0.1, 0.4))
+    proxy.swallowing.clear()
 
 
 def crash(round, random):
@@ -129,13 +133,23 @@ def crash(round, random):
 
 @contextlib.contextmanager
 def standby_outage(round, random, seconds):
-    """The standby is paused or cut off; the block runs at the end of that time."""
+    """The standby is paused or cut off; the block runs at the end of that time.
+
+    Sometimes clients lose their connections meanwhile, and SQL clients have their waits for the standby canceled. The
+    brokers' sessions are left alone: docs/failover.md says that the high watermark does not cover interrupting those.
+    """
     cluster = round.cluster
     with cluster.standby.stopped_receiver():
         operation = Operation("OUTAGE", is_connected=random.random() < 0.5)
         if not operation.is_connected:
             cluster.disconnect_standby()
-        time.sleep(seconds)
+        time.sleep(seconds / 2)
+        if random.random() < 0.5:
+            cluster.query("SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
+                          " AND application_name = 'checker'")
+            for _ in range(3):
+                disconnect_clients(round, random)
+        time.sleep(seconds / 2)
         yield
         round.history.end(operation, "OK")
 

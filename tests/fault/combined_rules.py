@@ -16,7 +16,7 @@ A partition is (topic, number). A value identifies a payload, and no two writes 
     PROBE       a write through another broker while one is frozen
     ERROR       a response that no fault explains
     BASELINE, AUDIT   the state before and after the round: logs {partition: Log}, registers {register: value},
-                dead_letters {value}, groups {group: topic}
+                dead_letters {value}, groups {group: topic}, and the time by which the groups had `drained` their topics
 
 A WRITE or SET that `may_repeat` may have been resent by the client library, so it may take effect twice, or late.
 An operation with a `change` must reach the standby before it is acknowledged. Attempts at the same change share its value.
@@ -271,8 +271,10 @@ def check_every_group_gets_everything(history):
     due = collections.defaultdict(dict)  # topic -> value -> operation
     for write in must_survive(history):
         due[write.partition[0]][write.value] = write
+    drained = audit(history).drained
     for transaction in history.of("TRANSACTION"):
-        due[OUTPUT].update(dict.fromkeys(transaction.values, transaction))
+        if transaction.began < drained:  # a later one transformed a write that arrived after its timeout
+            due[OUTPUT].update(dict.fromkeys(transaction.values, transaction))
     reads = by("group", history.of("READ", outcome=None))
     for group, topic in audit(history).groups.items():
         missed = due[topic].keys() - {value for read in reads[group] for _, value in read.seen}

@@ -73,7 +73,8 @@ def faultless_story():
     tell("TRANSACTION", "transaction", values=list(outputs.values()), change="t2")
     read("outputs", "auditors", OUT, 0, list(outputs.items()))
     tell("TRIM", "trim", partition=IN, offset=1)
-    tell("AUDIT", "audit", dead_letters={"poison"}, groups={"readers": INPUT, EXACTLY_ONCE_GROUP: INPUT, "auditors": OUTPUT}, logs={
+    groups = {"readers": INPUT, EXACTLY_ONCE_GROUP: INPUT, "auditors": OUTPUT}
+    tell("AUDIT", "audit", dead_letters={"poison"}, groups=groups, drained=story.now, logs={
         IN: Log(1, 6, {1: "old", 2: "a", 3: "published", 4: "b", 5: "c"}),
         OUT: Log(0, 7, outputs),
         JOBS: Log(0, 2, {0: "job", 1: "poison"}),
