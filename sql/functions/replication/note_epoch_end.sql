@@ -10,6 +10,10 @@ RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
+  IF NOT pgcursus.log_epoch_is_over() THEN
+    RETURN;
+  END IF;
+  -- Checked again, in the snapshot that reads the epoch: a broker may have begun the next one.
   INSERT INTO pgcursus.log_epoch_ends (log_id, partition, epoch, by_append, end_offset)
   SELECT _log_id, _partition, pgcursus.log_epoch(), true, _end_offset
    WHERE pgcursus.log_epoch_is_over()

@@ -13,7 +13,8 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from sessions import DAEMON, ROOT, create_topic, equal, finish, ok, psql
 
 TOOL = str(ROOT / "tools" / "private-postgres")
-APPEND = ("SELECT status, current_value, expected_value FROM pgcursus.append((SELECT log_id FROM"
+APPEND = ("SELECT status, CASE WHEN status <> 0 THEN current_value END, CASE WHEN status <> 0 THEN expected_value END"
+          " FROM pgcursus.append((SELECT log_id FROM"
           " pgcursus.topic_definition('{topic}')), NULL, 0, 1, 1, false, true, {minimum}, false, NULL, NULL, NULL, NULL,"
           " '{{a}}', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL)")
 
