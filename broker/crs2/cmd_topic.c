@@ -181,14 +181,12 @@ void handle_metadata(struct call *call) {
 /* ------------------------------------------------------------------ LIST_OFFSETS */
 
 /* With the first offset that was appended at a time or later, for who asks for one. */
-static CONTROL_STATEMENT(
-    topic_describe_since,
-    .sql = "SELECT " TOPIC_COLUMNS
-           ", partition, leader_epoch, earliest_offset, end_offset,"
-           " preferred_node, high_watermark, pgcursus.offset_appended_at(log_id, partition,"
-           " earliest_offset, high_watermark, to_timestamp($3 / 1000.0))"
-           " FROM pgcursus.describe_topic($1,$2)",
-    .types = {DB_TEXT, DB_INT4, DB_INT8}, .is_read_only = true);
+static CONTROL_STATEMENT(topic_describe_since,
+                         .sql = "SELECT " TOPIC_DESCRIBE_COLUMNS
+                                ", pgcursus.offset_appended_at(log_id, partition,"
+                                " earliest_offset, high_watermark, to_timestamp($3 / 1000.0))"
+                                " FROM pgcursus.describe_topic($1,$2)",
+                         .types = {DB_TEXT, DB_INT4, DB_INT8}, .is_read_only = true);
 enum { DESCRIBE_SINCE_OFFSET = TOPIC_HIGH_WATERMARK + 1 };
 
 static void build_offsets(struct call *call, struct buffer *out) {

@@ -66,9 +66,7 @@ CONTROL_STATEMENT(topic_delete, .sql = "SELECT pgcursus.delete_topic($1,$2)",
 CONTROL_STATEMENT(topic_add_partitions, .sql = "SELECT pgcursus.add_partitions($1,$2,$3,$4,$5)",
                   .types = {DB_TEXT, DB_INT4, DB_BOOL, DB_INT8, DB_INT8});
 CONTROL_STATEMENT(topic_describe,
-                  .sql = "SELECT " TOPIC_COLUMNS
-                         ", partition, leader_epoch, earliest_offset, end_offset,"
-                         " preferred_node, high_watermark FROM pgcursus.describe_topic($1,$2)",
+                  .sql = "SELECT " TOPIC_DESCRIBE_COLUMNS " FROM pgcursus.describe_topic($1,$2)",
                   .types = {DB_TEXT, DB_INT4}, .is_read_only = true);
 CONTROL_STATEMENT(topic_list,
                   .sql =

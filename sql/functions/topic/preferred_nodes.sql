@@ -4,9 +4,11 @@
 -- Returns:   a name for each partition, '' where none was; NULL when there is no election at all.
 -- Errors:    none.
 -- Tables:    partition_states (read).
+--
+-- VOLATILE, so that it sees the partitions that the calling statement has just created.
 CREATE OR REPLACE FUNCTION pgcursus.preferred_nodes(_log_id bigint)
 RETURNS text[]
-LANGUAGE sql STABLE SECURITY DEFINER
+LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT CASE WHEN count(p.preferred_node) > 0 THEN array_agg(coalesce(p.preferred_node, '') ORDER BY p.partition) END

@@ -5,9 +5,11 @@
 --            max_behind_ms; max_record_bytes.
 -- Errors:    none.
 -- Tables:    topic_definitions (read).
+--
+-- VOLATILE, so that it sees a topic that the calling statement has just created or changed.
 CREATE OR REPLACE FUNCTION pgcursus.record_rules(_log_id bigint)
 RETURNS bigint[]
-LANGUAGE sql STABLE SECURITY DEFINER
+LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT ARRAY[coalesce(t.max_batch_bytes, -1), coalesce(t.max_ahead_ms, 3600000), t.stamps_on_append::int,
