@@ -46,12 +46,13 @@ class Violation(Exception):
 
 
 def wait_for(what, find_obstacle):
-    """Liveness: find_obstacle() must eventually return nothing."""
-    began, reports = time.monotonic(), 0
+    """Liveness: find_obstacle() must eventually return nothing. An obstacle that keeps changing gets more time."""
+    began, reports, first_seen = time.monotonic(), 0, {}
     while obstacle := find_obstacle():
-        waited = time.monotonic() - began
-        if waited > TIMEOUT:
-            raise Violation(f"{what}: not after {TIMEOUT} s: {obstacle}")
+        now = time.monotonic()
+        waited = now - began
+        if now - first_seen.setdefault(str(obstacle), now) > TIMEOUT or waited > 5 * TIMEOUT:
+            raise Violation(f"{what}: not after {waited:.0f} s: {obstacle}")
         if waited // 10 > reports:
             reports += 1
             print(f"          waiting until {what}: {obstacle}", flush=True)

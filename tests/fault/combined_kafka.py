@@ -84,7 +84,7 @@ class KafkaConsumer(Kafka):
     def poll(self):
         """Records and returns the messages that have arrived since the last rebalance."""
         began, self.batch = time.monotonic(), []
-        while len(self.batch) < 300 and (message := self.connection.poll(0)) is not None:
+        while len(self.batch) < 1000 and (message := self.connection.poll(0)) is not None:
             if not message.error():
                 self.batch.append(message)
             elif message.error().fatal():
