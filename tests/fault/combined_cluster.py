@@ -88,6 +88,8 @@ class Cluster:
     def build_standby(self, directory):
         """In the directory of a former server it gets that server's port, which the brokers know."""
         self._discard_data(directory)
+        # Before the copy, so that the standby also waits for a standby from the moment of its promotion.
+        harness.sql(self.primary.dsn, "ALTER SYSTEM SET synchronous_standby_names = 'standby'")
         self.standby = deployment.Standby(directory, self.primary)
         deployment.make_synchronous(self.primary, self.standby)
 
