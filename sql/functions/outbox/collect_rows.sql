@@ -47,7 +47,8 @@ BEGIN
     INTO _outbox
     FROM pg_trigger t
     LEFT JOIN pg_trigger r ON (r.tgrelid, r.tgargs) = (TG_RELID, t.tgargs) AND r.tgtype & 1 = 1
-   WHERE t.tgrelid = TG_RELID AND t.tgname = TG_NAME;
+   WHERE t.tgrelid = TG_RELID AND t.tgname = TG_NAME
+   LIMIT 1;
   IF NOT FOUND OR _outbox.is_stale THEN
     RAISE EXCEPTION USING ERRCODE = 'serialization_failure', HINT = 'Run the transaction again.',
       MESSAGE = format('the outbox of table %s was created after the snapshot of this transaction', TG_RELID::regclass);

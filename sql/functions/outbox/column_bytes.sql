@@ -2,7 +2,7 @@
 --
 -- Arguments: _value  a letter followed by the value as JSON: b for bytea, j for json and jsonb, t for other types, r for a
 --                    whole row. NULL for NULL.
--- Returns:   the bytes that bytes_of() gives for the value; NULL for NULL and for JSON's null.
+-- Returns:   the text of a json or jsonb value, and for other types the bytes that bytes_of() gives; NULL for NULL.
 -- Errors:    none.
 -- Tables:    none.
 --
@@ -19,7 +19,7 @@ BEGIN
   IF _kind = 'b' THEN
     RETURN decode(substr(_json::json #>> '{}', 3), 'hex');
   ELSIF _kind = 'j' THEN
-    RETURN convert_to(nullif(_json, 'null'), 'UTF8');
+    RETURN convert_to(_json, 'UTF8');
   ELSIF _kind = 't' AND left(_json, 1) NOT IN ('{', '[') THEN
     RETURN convert_to(_json::json #>> '{}', 'UTF8');
   END IF;

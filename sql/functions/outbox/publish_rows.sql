@@ -11,6 +11,7 @@ CREATE OR REPLACE FUNCTION pgcursus.publish_rows()
 RETURNS trigger
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
+SET array_nulls = on
 SET debug_print_plan = off  -- it would show the rows to whoever asks for it
 AS $$
 DECLARE

@@ -21,7 +21,10 @@ BEGIN
       FROM pg_trigger t
      WHERE t.tgfoid IN ('pgcursus.collect_rows()'::regprocedure, 'pgcursus.publish_rows()'::regprocedure)
        AND (t.tgrelid = remove_outbox.source
-            OR (t.tgparentid = 0 AND t.tgrelid IN (SELECT p.relid FROM pg_partition_tree(remove_outbox.source) p)))
+            OR (t.tgparentid = 0 AND t.tgrelid IN (SELECT p.relid FROM pg_partition_tree(remove_outbox.source) p)
+                -- A partition's own outbox to another topic stays.
+                AND (remove_outbox.topic IS NOT NULL
+                     OR EXISTS (SELECT FROM pg_trigger s WHERE s.tgrelid = remove_outbox.source AND s.tgargs = t.tgargs))))
        AND (remove_outbox.topic IS NULL OR position(convert_to(remove_outbox.topic, 'UTF8') || decode('00', 'hex') IN t.tgargs) = 1)
   LOOP
     EXECUTE format('DROP TRIGGER %I ON %s', _trigger.tgname, _trigger.source);

@@ -87,6 +87,14 @@ SELECT is(pg_temp.published(), '="\\u0000" {"pgcursus-invalid-headers": "[]"}; N
 UPDATE pg_temp.odd SET ("k %s", doc, h) = (CASE WHEN "k %s" IS NULL THEN 'a' END, '2', NULL);
 DELETE FROM pg_temp.odd WHERE "k %s" IS NULL;
 SELECT is(pg_temp.published(), '=NULL; NULL=2; a=2', 'a_null_key_gets_no_tombstone');
+INSERT INTO pg_temp.odd VALUES ('j', 'null');
+SELECT is(pg_temp.published(), 'j=null', 'json_null_is_a_value_and_not_a_tombstone');
+SET array_nulls = off;
+SET plpgsql.extra_errors = too_many_rows;
+DELETE FROM pg_temp.odd WHERE "k %s" = 'j';
+RESET array_nulls;
+RESET plpgsql.extra_errors;
+SELECT is(pg_temp.published(), 'j=NULL', 'settings_of_the_session_do_not_matter');
 INSERT INTO pg_temp.odd SELECT 'same', to_json(n) FROM generate_series(1, 90) n;
 SELECT is(pg_temp.published(), (SELECT string_agg('same=' || n, '; ') FROM generate_series(1, 90) n),
           'rows_that_share_a_key_are_all_published');
@@ -136,6 +144,19 @@ ALTER TABLE pg_temp.parts DETACH PARTITION pg_temp.part;
 INSERT INTO pg_temp.part VALUES (1);
 TRUNCATE pg_temp.part;
 SELECT is(pg_temp.published(), NULL, 'a_detached_partition_publishes_nothing');
+ALTER TABLE pg_temp.parts ATTACH PARTITION pg_temp.part DEFAULT;
+ALTER TABLE pg_temp.parts OWNER TO shop;
+ALTER TABLE pg_temp.part OWNER TO clerk;
+INSERT INTO pg_temp.parts VALUES (2);
+TRUNCATE pg_temp.part;
+SELECT is(pg_temp.published(), '2={"id": 2}; 2=NULL', 'a_partition_publishes_as_the_owner_of_the_table_with_the_outbox');
+SELECT throws_ok($$SELECT outbox('pg_temp.part', 'u')$$, '42501', NULL, 'but_needs_its_own_rights_for_another_topic');
+ALTER TABLE pg_temp.part OWNER TO shop;
+SELECT pg_temp.published('u'), outbox('pg_temp.part', 'u'), remove_outbox('pg_temp.parts') \g /dev/null
+INSERT INTO pg_temp.parts VALUES (3);
+SELECT is(pg_temp.published('u'), '3={"id": 3}', 'removing_the_outbox_of_a_table_keeps_that_of_its_partition');
+SELECT is((SELECT count(*) FROM pg_trigger t WHERE t.tgrelid = 'pg_temp.part'::regclass), 2::bigint, 'and_no_other_trigger');
+DROP TABLE pg_temp.parts;
 
 -- Changes of the topic that would make the application's writes fail.
 CREATE FUNCTION pg_temp.reason(_call text) RETURNS text LANGUAGE plpgsql AS $$
