@@ -7,8 +7,8 @@
 --
 -- A slice can be truncated only after its retained records have moved out, and both need free space. On a full disk
 -- this function looks for slices that hold mostly deleted records. If there is one, it releases the reserve; the
--- following calls close the newest slice and start the moves, without the usual delays. When nothing is left to do, it
--- creates the reserve again.
+-- following calls close the newest slice and start the moves, without the usual delays. When the disk has room again
+-- or nothing is left to do, it creates the reserve again.
 CREATE OR REPLACE FUNCTION pgcursus.free_disk_space()
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
@@ -34,6 +34,17 @@ BEGIN
        WHERE p.task = 'slices';
     END IF;
     RETURN false;
+  END IF;
+  -- Appends must not wait for the moves once the disk has room again: a long transaction can hold a move up.
+  IF _reserve IS NULL THEN
+    BEGIN
+      IF create_disk_reserve(_target) AND NOT is_disk_full() THEN
+        RETURN false;
+      END IF;
+      RAISE disk_full;
+    EXCEPTION WHEN disk_full THEN
+      NULL;
+    END;
   END IF;
 
   FOR _slice IN
