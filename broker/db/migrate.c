@@ -295,8 +295,19 @@ static bool apply_functions(struct migration *migration) {
     buffer_append_text(&sql, embedded_functions[i].text);
   }
   buffer_append_u8(&sql, '\0');
-  bool done = execute(migration, (const char *)sql.data, "replacing functions");
+  bool done = PQsendQuery(migration->pg, (const char *)sql.data) == 1 ||
+              fail_with(migration, "sending the functions", NULL);
   buffer_release(&sql);
+  /* Each file has one statement, and the first that fails is the last to run. */
+  PGresult *result;
+  for (size_t i = 0; (result = PQgetResult(migration->pg)) != NULL; i++) {
+    if (done && PQresultStatus(result) != PGRES_COMMAND_OK) {
+      const char *name =
+          i < embedded_function_count ? embedded_functions[i].name : "replacing functions";
+      done = fail_with(migration, name, result);
+    }
+    PQclear(result);
+  }
   return done;
 }
 

@@ -13,9 +13,10 @@
 #define FILE_QUOTE "$pgcursus_file$"
 #define BLOCK_QUOTE "$pgcursus_block$"
 
-#define SET(name, value) "SET " name " = " value ";\n"
-#define RESET(name, value) "RESET " name ";\n"
+#define SET(name, value) "  SET " name " = " value ";\n"
+#define RESET(name, value) "  RESET " name ";\n"
 
+/* clang-format off */
 static const char beginning[] =
     "-- The schema of pgcursus, version %d: installs it, or upgrades any earlier version.\n"
     "--\n"
@@ -24,12 +25,15 @@ static const char beginning[] =
     "-- While others hold what it needs, a pg_dump for instance, it fails soon, so that nobody "
     "waits\n"
     "-- behind it. Try again then.\n\n"
+    "DO " BLOCK_QUOTE "\n"
+    "BEGIN\n"
     SESSION_SYNTAX_SETTINGS(SET)
-    "SET lock_timeout = '1s';\n"
-    "SET check_function_bodies = off;\n\n"
-    "DO " BLOCK_QUOTE
-    "\n"
-    "BEGIN\n" SESSION_ENCODING_CHECK
+    SET("lock_timeout", "'1s'")
+    SET("check_function_bodies", "off")
+    "END\n" BLOCK_QUOTE ";\n\n"
+    "DO " BLOCK_QUOTE "\n"
+    "BEGIN\n"
+    SESSION_ENCODING_CHECK
     "  PERFORM pg_advisory_xact_lock(1885823843, 1);  -- as nodes do that migrate\n"
     "  IF to_regclass('pgcursus.schema_migrations') IS NOT NULL THEN\n"
     "    IF EXISTS (SELECT FROM pgcursus.schema_migrations WHERE version > %d) THEN\n"
@@ -45,10 +49,16 @@ static const char as_owner[] = "DO " BLOCK_QUOTE
                                "     FROM pg_namespace WHERE nspname = 'pgcursus';\n"
                                "END\n" BLOCK_QUOTE ";\n";
 
+/* One statement, because publishers wait for the upgrade's locks during each round trip. */
 static const char end[] =
     "\nRESET ROLE;\n"
-    "RESET check_function_bodies;\n"
-    "RESET lock_timeout;\n" SESSION_SYNTAX_SETTINGS(RESET);
+    "DO " BLOCK_QUOTE "\n"
+    "BEGIN\n"
+    "  RESET check_function_bodies;\n"
+    "  RESET lock_timeout;\n"
+    SESSION_SYNTAX_SETTINGS(RESET)
+    "END\n" BLOCK_QUOTE ";\n";
+/* clang-format on */
 
 static void print_title(FILE *out, const struct embedded_file *file) {
   fprintf(out, "\n-- %s\n\n", file->name);
