@@ -111,7 +111,9 @@ def populate(node):
     subprocess.run([CLI, "user", "add", "billing", "--permissions", "*", "--token-file", "-", "--database", node.dsn],
                    input=TOKEN, text=True, check=True, capture_output=True)
     sql(node.dsn, "SELECT pgcursus.create_delegation_token('token-' || gen_random_uuid(), sha256('t'), 'billing', 'billing', '{}', 0)")
-    wait_until(lambda: empty_tables(node.dsn) <= {"removed_logs", "staged_records", "outbox_key_states"}, what="rows in every table")
+    transient = {"removed_logs", "staged_records", "outbox_key_states"}
+    after_replication_events = {"high_watermarks", "log_epoch_ends"}
+    wait_until(lambda: empty_tables(node.dsn) <= transient | after_replication_events, what="rows in every table")
     node.kill()
     sql(node.dsn, "SELECT pgcursus.delete_topic('gone', false); SELECT pgcursus.publish('plain', 'k', 'staged', 1)")
 
