@@ -113,6 +113,18 @@ def test_a_broker_advances_the_high_watermark_of_its_own_appends(replicated, sta
     assert int(sql(dsn, "SELECT count(*) FROM pgcursus.high_watermarks")[0][0]) <= 2
 
 
+def test_the_high_watermark_does_not_fall_in_a_failover(pair, start_broker):
+    sql(pair.primary.dsn, "ALTER SYSTEM SET wal_writer_delay = '10s'; SELECT pg_reload_conf()")  # asynchronous commits stay behind
+    sql(pair.standby.dsn, "ALTER SYSTEM SET synchronous_standby_names = 'next'; SELECT pg_reload_conf()")
+    broker = start_broker(pair.create_database())
+    partition = create(broker)
+    partition.produce("a", acks=1)
+    assert values(partition.fetch(wait_ms=25000)) == ["a"]
+    pair.fail_over("refusing")
+    wait_for_database(broker)
+    assert partition.list_offset()["offset"] == 1
+
+
 def test_a_commit_whose_wait_for_the_standby_was_cancelled_stays_hidden(replicated, start_broker):
     dsn = replicated.create_database()
     broker = start_broker(dsn, client_request_timeout_ms=1000, high_watermark_check_interval_ms=200)

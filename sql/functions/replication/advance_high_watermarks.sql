@@ -6,7 +6,7 @@
 -- Tables:    high_watermarks (read, written).
 --
 -- The version stays, so a limit that an append has set or lifted in the meantime takes precedence. The commit waits for
--- nothing: if a crash loses it, find_unreplicated() reports the partitions again.
+-- the standbys too, or a failover could take back a high watermark that clients have seen.
 CREATE OR REPLACE FUNCTION pgcursus.advance_high_watermarks(
   _log_ids bigint[], _partitions int[], _versions bigint[], _end_offsets bigint[])
 RETURNS void
@@ -14,7 +14,6 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
-  PERFORM set_config('synchronous_commit', 'off', true);
   -- A row that is locked is being replaced by another transaction.
   WITH replaced AS (
     SELECT o.ctid AS place, q.*
