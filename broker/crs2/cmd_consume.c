@@ -37,11 +37,16 @@ static void begin_behind_positions(struct reading *reading) {
   const struct positions *positions = session_positions(reading->call->session);
   for (unsigned i = 0; i < reading->follow.source_count; i++) {
     struct reading_start *start = &reading->starts[i];
+    struct follow_source *source = &reading->follow.sources[i];
+    source->epoch_rule = EPOCH_VALIDATE;
+    source->leader_epoch = topic_leader_epoch(source->topic, source->partition);
     if (start->committed < 0) continue;
     const struct position_key key = position_key(reading, i);
-    int64_t position = positions_find(positions, &key);
+    int32_t leader_epoch;
+    int64_t position = positions_find(positions, &key, &leader_epoch);
     if (position <= start->committed) continue;
-    reading->follow.sources[i].offset = position;
+    source->offset = position;
+    source->leader_epoch = leader_epoch;
     start->requested = (uint64_t)position;
   }
 }
@@ -52,7 +57,19 @@ static void remember_positions(struct reading *reading) {
     const struct follow_source *source = &reading->follow.sources[i];
     const struct position_key key = position_key(reading, i);
     if (!source->was_read) continue;
-    positions_put(session_positions(reading->call->session), &key, source->next_offset);
+    positions_put(session_positions(reading->call->session), &key, source->next_offset,
+                  source->leader_epoch);
+  }
+}
+
+/* A position beyond records that were lost goes back to the first of them. The request fails. */
+static void rewind_lost_positions(struct reading *reading) {
+  for (unsigned i = 0; i < reading->follow.source_count && reading->call->session; i++) {
+    const struct follow_source *source = &reading->follow.sources[i];
+    if (source->status != FOLLOW_TRUNCATED) continue;
+    const struct position_key key = position_key(reading, i);
+    positions_put(session_positions(reading->call->session), &key, source->end_offset,
+                  source->leader_epoch);
   }
 }
 
@@ -74,6 +91,7 @@ static void consume_on_built(struct call *call) {
 
 static void consume_on_ready(struct follow *follow) {
   struct reading *reading = reading_of(follow);
+  rewind_lost_positions(reading);
   if (!reading_is_done(reading)) return;
   reading_charge(reading, 1);
   call_reply_built(reading->call, follow->bytes, consume_build_answer, consume_on_built);

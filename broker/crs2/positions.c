@@ -13,6 +13,7 @@
 struct position {
   UT_hash_handle hh;
   int64_t next_offset;
+  int32_t leader_epoch;
   size_t key_length;
   uint8_t key[];
 };
@@ -33,13 +34,16 @@ static struct position *find(const struct positions *positions, struct slice key
   return found;
 }
 
-int64_t positions_find(const struct positions *positions, const struct position_key *key) {
+int64_t positions_find(const struct positions *positions, const struct position_key *key,
+                       int32_t *leader_epoch) {
   if (positions->entries == NULL) return -1;
   struct buffer bytes = {0};
   encode_key(&bytes, key);
   struct position *found = find(positions, buffer_slice(&bytes));
   buffer_release(&bytes);
-  return found ? found->next_offset : -1;
+  if (found == NULL) return -1;
+  *leader_epoch = found->leader_epoch;
+  return found->next_offset;
 }
 
 static void drop(struct positions *positions, struct position *position) {
@@ -48,8 +52,8 @@ static void drop(struct positions *positions, struct position *position) {
 }
 
 /* The table keeps the order of additions, so an entry that changes is added anew. */
-void positions_put(struct positions *positions, const struct position_key *key,
-                   int64_t next_offset) {
+void positions_put(struct positions *positions, const struct position_key *key, int64_t next_offset,
+                   int32_t leader_epoch) {
   struct buffer bytes = {0};
   encode_key(&bytes, key);
   struct position *known = find(positions, buffer_slice(&bytes));
@@ -62,6 +66,7 @@ void positions_put(struct positions *positions, const struct position_key *key,
     if (HASH_COUNT(positions->entries) >= MAX_ENTRIES) drop(positions, positions->entries);
   }
   known->next_offset = next_offset;
+  known->leader_epoch = leader_epoch;
   HASH_ADD_KEYPTR(hh, positions->entries, known->key, known->key_length, known);
   buffer_release(&bytes);
 }

@@ -23,13 +23,15 @@ struct position_key {
   int32_t partition;
 };
 
-/* The next offset to deliver, or -1 when nothing is known. */
-int64_t positions_find(const struct positions *positions, const struct position_key *key);
+/* The next offset to deliver, or -1 when nothing is known. A known offset comes with the leader
+ * epoch in which it is valid. */
+int64_t positions_find(const struct positions *positions, const struct position_key *key,
+                       int32_t *leader_epoch);
 
 /* Remembers it. The longest unchanged entry makes room when there are very many: that consumer then
  * begins at its committed offset again. */
-void positions_put(struct positions *positions, const struct position_key *key,
-                   int64_t next_offset);
+void positions_put(struct positions *positions, const struct position_key *key, int64_t next_offset,
+                   int32_t leader_epoch);
 
 void positions_release(struct positions *positions);
 

@@ -82,7 +82,7 @@ bool reading_is_done(struct reading *reading) {
     reading_look_again(reading);
   } else if (source->status == FOLLOW_DENIED) {
     reading_fail_denied(reading);
-  } else if (source->status == FOLLOW_OUT_OF_RANGE) {
+  } else if (source->status == FOLLOW_OUT_OF_RANGE || source->status == FOLLOW_TRUNCATED) {
     unsigned long long requested = reading->starts[i].requested;
     call_fail(call, "OFFSET_OUT_OF_RANGE",
               FIELD_TEXT("requested", arena_format(&call->arena, "%llu", requested)),

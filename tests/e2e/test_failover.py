@@ -2,11 +2,15 @@
 
 import subprocess
 
+import pytest
+
 import deployment
 import kafka_clients
 import kafka_wire
 import srwv_wire
+from crs2client import BrokerError
 from harness import SLOWNESS, sql, wait_for_database, wait_until
+from test_offsets import Consumer
 from test_stream import Stream
 from test_transactions import Txn
 
@@ -19,9 +23,9 @@ class Partition:
     def __init__(self, broker, topic="t"):
         self.client, self.topic = kafka_wire.Client(broker.listen), topic
 
-    def produce(self, *values, acks=-1):
+    def produce(self, *values, acks=-1, key=None):
         answer = self.client.call("produce", 9, acks=acks, timeout_ms=10000, topic_data=[{"name": self.topic, "partition_data": [
-            {"index": 0, "records": {"records": [[None, value] for value in values]}}]}])
+            {"index": 0, "records": {"records": [[key, value] for value in values]}}]}])
         assert answer["responses"][0]["partition_responses"][0]["error_code"] == 0
 
     def begin_fetch(self, offset=0, wait_ms=0, isolation_level=0, **epochs):
@@ -198,6 +202,25 @@ def test_consumers_of_lost_records_learn_where_the_log_diverges(pair, start_brok
     assert [partition.list_offset(timestamp)["leader_epoch"] for timestamp in (-2, -1)] == [0, epoch]
     assert partition.fetch(3, last_fetched_epoch=0)["diverging_epoch"] == {"epoch": 0, "end_offset": 1}
     assert values(partition.fetch(1, last_fetched_epoch=0)) == ["new-1", "new-2", "new-3", "cached"]
+
+
+def test_a_crs2_connection_does_not_continue_at_a_position_that_was_lost(pair, start_broker):
+    dsn = pair.create_database()
+    broker = start_broker(dsn)
+    create(broker, "t").produce("a", "b")
+    with broker.client() as client:
+        consumer = Consumer(client, "g", "t")
+        consumer.commit(0, 1)
+        pair.lose_standby()
+        Partition(broker).produce("lost", "lost")
+        assert consumer.consume() == [1, 2, 3]
+        pair.promote_stopped_standby()
+        wait_for_database(broker)
+        Partition(broker).produce("c", "d", "e")
+        with pytest.raises(BrokerError) as caught:
+            consumer.consume()
+        assert (caught.value.code, caught.value.fields["requested"], caught.value.fields["latest"]) == ("OFFSET_OUT_OF_RANGE", "4", "2")
+        assert [consumer.consume(), consumer.consume()] == [[2, 3, 4], []]
 
 
 def test_a_crash_begins_an_epoch_and_a_restart_does_not(make_cluster, start_broker):
