@@ -148,6 +148,24 @@ def test_a_commit_whose_wait_for_the_standby_was_cancelled_stays_hidden(replicat
                what="the records, once the standby has them")
 
 
+def test_a_frozen_broker_whose_commit_waits_for_the_standby_releases_its_partition(replicated, start_broker):
+    dsn = replicated.create_database()
+    lost, other = start_broker(dsn), start_broker(dsn)
+    partition = create(other)
+    with lost.client() as client, replicated.standby.stopped_receiver():
+        client.send("PUBLISH", dict(topic="t", partition=0, message="waited", producerId="p", acks="all"))
+        wait_until(lambda: sql(dsn, "SELECT 1 FROM pgcursus.partition_holders JOIN pg_stat_activity USING (pid)"
+                                    " WHERE wait_event = 'SyncRep'"), what="a commit that waits")
+        deployment.freeze(lost)
+        try:
+            wait_until(lambda: not sql(dsn, "SELECT 1 FROM pgcursus.partition_holders"), 20 * SLOWNESS, every=0.2, what="the release")
+        finally:
+            lost.kill()
+        partition.produce("acks=1", acks=1)
+        assert values(partition.fetch()) == []
+    wait_until(lambda: read(dsn) == ["waited", "acks=1"], 30 * SLOWNESS, what="the records, once the standby has them")
+
+
 # ---- leader epochs --------------------------------------------------------------------------------
 
 

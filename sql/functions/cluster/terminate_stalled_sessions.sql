@@ -4,7 +4,8 @@
 -- Arguments: none.
 -- Returns:   a row per session that was to be terminated; error is NULL if it was.
 -- Errors:    none.
--- Tables:    pg_locks (read), and as broker_sessions(). Keeps its observations in pgcursus.stalled_sessions.
+-- Tables:    pg_locks (read), and as broker_sessions() and hold_high_watermarks(). Keeps its observations in
+--            pgcursus.stalled_sessions.
 --
 -- No timeout of PostgreSQL covers a backend that waits for the rest of a pipeline, or for its client to read a result. A session
 -- that holds a lock is terminated when
@@ -12,8 +13,8 @@
 --   * it has held an advisory lock and waited for its broker, in the same statement, for five calls: that connection is dead.
 -- Calls are counted, not seconds, so a pause of PostgreSQL or a clock step makes no broker look frozen.
 --
--- A backend that runs or waits for the standby is left alone until a later call: terminating it could make a commit visible
--- that is not replicated.
+-- Terminating a backend that waits for the standby makes a commit visible that is not replicated. So one call holds back the
+-- high watermarks of its partitions and commits, and the next call terminates it. A backend that runs is left alone.
 --
 -- It runs with the caller's rights, because a role may terminate its own sessions and the schema's owner may not.
 CREATE OR REPLACE FUNCTION pgcursus.terminate_stalled_sessions()
@@ -26,6 +27,7 @@ DECLARE
   _before CONSTANT jsonb := nullif(current_setting('pgcursus.stalled_sessions', true), '')::jsonb;
   _now    jsonb;
   _frozen text[];
+  _commit record;
 BEGIN
   WITH observed AS (
     SELECT s.incarnation, s.activity, coalesce((_before -> s.activity ->> 'unchanged')::int + 1, 0) AS unchanged,
@@ -36,6 +38,17 @@ BEGIN
             FROM observed o),
          ARRAY(SELECT o.incarnation FROM observed o GROUP BY o.incarnation HAVING min(o.unchanged) >= 3)
     INTO _now, _frozen;
+  FOR _commit IN
+    SELECT s.pid, s.activity
+      FROM broker_sessions() s
+      JOIN pg_stat_activity a ON a.pid = s.pid
+     WHERE s.incarnation = ANY (_frozen) AND a.wait_event = 'SyncRep'
+  LOOP
+    IF _before -> _commit.activity -> 'is_held' IS NULL THEN
+      PERFORM hold_high_watermarks(_commit.pid);
+    END IF;
+    _now := jsonb_set(_now, ARRAY[_commit.activity, 'is_held'], 'true');
+  END LOOP;
   PERFORM set_config('pgcursus.stalled_sessions', coalesce(_now::text, ''), false);
 
   -- Sessions that wait for a lock go first. Otherwise they might get it, and commit while they are being terminated.
@@ -46,7 +59,8 @@ BEGIN
             AND s.pid IN (SELECT l.pid FROM pg_locks l))
         OR ((_now -> s.activity ->> 'waiting')::int >= 5 AND s.wait_event_type = 'Client'
             AND s.pid IN (SELECT l.pid FROM pg_locks l WHERE l.locktype = 'advisory'))
-     ORDER BY s.wait_event_type = 'Client'
+        OR (_before -> s.activity ? 'is_held' AND _now -> s.activity ? 'is_held')
+     ORDER BY s.wait_event_type <> 'Lock'
   LOOP
     BEGIN
       PERFORM pg_terminate_backend(pid);

@@ -34,7 +34,7 @@ with Session() as observer:
     ok(wait_until_blocked(observer, waiter), "a_session_of_the_frozen_broker_waits_for_a_lock")
     idle = Session()
     idle.run(tagged(idle, "a1"))
-    busy = Session()  # it does not wait for its client, like a commit that waits for the standby
+    busy = Session()  # it does not wait for its client
     busy.send(tagged(busy, "a1", "SELECT pg_sleep(600)"))
     while observer.run(f"SELECT wait_event FROM pg_stat_activity WHERE pid = {busy.pid}") != "PgSleep":
         pass
