@@ -166,6 +166,15 @@ def test_a_frozen_broker_whose_commit_waits_for_the_standby_releases_its_partiti
     wait_until(lambda: read(dsn) == ["waited", "acks=1"], 30 * SLOWNESS, what="the records, once the standby has them")
 
 
+def test_idle_housekeeping_does_not_wait_for_a_missing_standby(replicated, start_broker):
+    dsn = replicated.create_database()
+    start_broker(dsn).stop()
+    replicated.standby.stop()
+    wait_until(lambda: not sql(dsn, "SELECT 1 FROM pg_stat_replication"), what="a missing standby")
+    for step in ("compact_logs(0.5, 1000, 1000)", "trim_offset_commits()"):
+        assert ["off"] in sql(dsn, f"BEGIN; SELECT FROM pgcursus.{step}; SHOW synchronous_commit; ROLLBACK")
+
+
 # ---- leader epochs --------------------------------------------------------------------------------
 
 

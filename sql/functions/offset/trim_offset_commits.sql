@@ -23,6 +23,7 @@ DECLARE
   _last  record;
   _ended xid := nullif(current_setting('pgcursus.offsets_trimmed_by', true), '')::xid;
 BEGIN
+  PERFORM set_config('synchronous_commit', 'off', true);  -- even the row lock would wait for a missing standby
   SELECT p.* INTO _from FROM offset_trim_progress p FOR UPDATE SKIP LOCKED;
   IF NOT FOUND OR _from.group_id = 0 AND age(_ended) >= 0 AND EXISTS (
        SELECT

@@ -31,11 +31,11 @@ BEGIN
   IF NOT FOUND THEN
     RETURN;
   END IF;
+  PERFORM set_config('synchronous_commit', 'off', true);
   PERFORM note_standbys();
   IF current_setting('pgcursus.standby_is_missing', true) = 'on' THEN
     RETURN;
   END IF;
-  PERFORM set_config('synchronous_commit', 'off', true);
   LOOP
     SELECT t.* INTO _topic
       FROM topic_definitions t
