@@ -166,6 +166,23 @@ def test_a_frozen_broker_whose_commit_waits_for_the_standby_releases_its_partiti
     wait_until(lambda: read(dsn) == ["waited", "acks=1"], 30 * SLOWNESS, what="the records, once the standby has them")
 
 
+@pytest.mark.parametrize("config", [("cleanup.policy", "compact"), ("retention.bytes", "1")], ids=["compaction", "retention"])
+def test_cleanup_stops_at_the_high_watermark(replicated, start_broker, config):
+    dsn = replicated.create_database()
+    partition = Partition(start_broker(dsn, log_retention_check_interval_ms=50, log_compaction_check_interval_ms=50))
+    configs = [config, ("segment.ms", "1"), ("min.cleanable.dirty.ratio", "0")]
+    partition.client.call("create_topics", 5, topics=[{"name": "t", "num_partitions": 1, "replication_factor": 1,
+                                                       "configs": [{"name": name, "value": value} for name, value in configs]}])
+    partition.produce("safe", key="k")
+    with replicated.standby.stopped_receiver():
+        for end in range(2, 8):
+            partition.produce("unreplicated", key="k", acks=1)
+            wait_until(lambda: sql(dsn, "SELECT measured_offset FROM pgcursus.log_upkeep") == [[str(end)]], what="a cleanup pass")
+        assert partition.list_offset()["offset"] == 1
+        assert config[1] != "compact" or read(dsn) == ["safe"], "a record that may be lost replaces none"
+    wait_until(lambda: partition.list_offset()["offset"] == 7 and len(read(dsn)) <= 2, 30 * SLOWNESS, what="the cleanup")
+
+
 def test_idle_housekeeping_does_not_wait_for_a_missing_standby(replicated, start_broker):
     dsn = replicated.create_database()
     start_broker(dsn).stop()
@@ -173,6 +190,17 @@ def test_idle_housekeeping_does_not_wait_for_a_missing_standby(replicated, start
     wait_until(lambda: not sql(dsn, "SELECT 1 FROM pg_stat_replication"), what="a missing standby")
     for step in ("compact_logs(0.5, 1000, 1000)", "trim_offset_commits()"):
         assert ["off"] in sql(dsn, f"BEGIN; SELECT FROM pgcursus.{step}; SHOW synchronous_commit; ROLLBACK")
+
+
+def test_an_aggregate_proof_stops_at_the_high_watermark(replicated, start_broker):
+    dsn = replicated.create_database()
+    with start_broker(dsn).client() as client:
+        client.call("CREATE", topic="e", partitions=1, event_sourcing=True, aggregate_replay=True, idempotent=True)
+        replicated.standby.stop()
+        sql(dsn, "SET synchronous_commit = local; SELECT pgcursus.append_stream('e', key => 'k', expected_version => 1,"
+                 " event_type => 'x', payload => 'v'::text, event_id => 'e', producer_id => 'p', sequence => 1, producer_epoch => 0)")
+    assert sql(dsn, "SELECT proof_hwm, status FROM pgcursus.topic_definitions, pgcursus.aggregate_proof(log_id, 0, 'k', NULL)") == [
+        ["0", "not_found"]]
 
 
 # ---- leader epochs --------------------------------------------------------------------------------

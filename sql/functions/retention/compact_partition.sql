@@ -10,7 +10,8 @@
 -- One thing at a time: segments are closed; then what they hold is indexed; then, if enough of it can go,
 -- a pass walks over all of it. Rows that retention has given up are left to it. What an open transaction may still
 -- change is not indexed. Segments younger than min.compaction.lag.ms are not indexed either, and a pass ends
--- before them, since the lag may have been raised after they were indexed.
+-- before them, since the lag may have been raised after they were indexed. Nor are records above the high watermark:
+-- a failover may lose them, and consumers would have skipped the records that they replaced.
 CREATE OR REPLACE FUNCTION pgcursus.compact_partition(
   _topic pgcursus.topic_definitions, _partition int, _dirty_ratio double precision, _segment_bytes bigint, _roll_ms bigint,
   OUT is_finished boolean, OUT done bigint, OUT records bigint, OUT bytes bigint)
@@ -59,7 +60,8 @@ BEGIN
   is_finished := _step.is_complete;
   _upkeep.indexed_offset := coalesce(_upkeep.indexed_offset, _earliest);
   IF _upkeep.pass_end IS NULL THEN
-    _stable := least((SELECT x.first_offset FROM first_undecided(_log_id, _partition) x), _upkeep.active_base);
+    _stable := least((SELECT x.first_offset FROM first_undecided(_log_id, _partition) x),
+                     (SELECT t.committed_limit FROM partition_tail(_log_id, _partition) t), _upkeep.active_base);
     IF _upkeep.indexed_offset < _stable AND is_cleanable(_topic, _partition, _upkeep.indexed_offset) THEN
       _upkeep := index_latest(_upkeep, _stable);
       _upkeep.deleted_since := least(_upkeep.deleted_since, _upkeep.last_deleted_at);

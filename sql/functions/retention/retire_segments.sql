@@ -7,10 +7,11 @@
 -- Returns:   upkeep, changed, for store_upkeep(); earliest  the earliest offset from now on;
 --            more  there may be other segments to give up.
 -- Errors:    none.
--- Tables:    log_segments (written), transaction_partitions (read), and as raise_earliest() and note_clock_step().
+-- Tables:    log_segments (written), transaction_partitions (read), and as partition_tail(), raise_earliest() and
+--            note_clock_step().
 --
--- Oldest first, and never past the last stable offset. Where the limits are topic configs, the active segment is closed
--- when it is due as a whole, and then removed like the others.
+-- Oldest first, and never past the last stable offset or the high watermark. Where the limits are topic configs, the active
+-- segment is closed when it is due as a whole, and then removed like the others.
 CREATE OR REPLACE FUNCTION pgcursus.retire_segments(
   _topic pgcursus.topic_definitions, _upkeep pgcursus.log_upkeep, _earliest bigint, _hours bigint, _bytes bigint,
   _is_measured boolean, OUT upkeep pgcursus.log_upkeep, OUT earliest bigint, OUT more boolean)
@@ -35,7 +36,8 @@ BEGIN
   IF _is_measured AND active_expiry(upkeep, _rules.period, _rules.by_record_time, _rules.size_limit, _rules.size_is_floor) < _now THEN
     upkeep := close_segment(upkeep);
   END IF;
-  SELECT x.first_offset INTO _stable FROM first_undecided(upkeep.log_id, upkeep.partition) x;
+  _stable := least((SELECT x.first_offset FROM first_undecided(upkeep.log_id, upkeep.partition) x),
+                   (SELECT t.committed_limit FROM partition_tail(upkeep.log_id, upkeep.partition) t));
   FOR _segment IN
     SELECT s.*
       FROM log_segments s

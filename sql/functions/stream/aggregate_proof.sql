@@ -31,7 +31,7 @@ DECLARE
 BEGIN
   PERFORM check_current_log(_log_id);
   SELECT p.earliest_offset,
-         coalesce((SELECT x.first_offset FROM first_undecided(_log_id, _partition) x), p.end_offset)
+         least((SELECT x.first_offset FROM first_undecided(_log_id, _partition) x), p.committed_limit)
     INTO _earliest, _proof.proof_hwm
     FROM partition_tail(_log_id, _partition) p;
   _proof.event_count := 0;
