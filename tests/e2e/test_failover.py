@@ -278,6 +278,39 @@ def test_a_crs2_connection_does_not_continue_at_a_position_that_was_lost(pair, s
         assert [consumer.consume(), consumer.consume()] == [[2, 3, 4], []]
 
 
+def test_a_consumer_of_a_truncated_topic_learns_that_its_epoch_ended_at_offset_0(database, start_broker):
+    kafka_clients.install()
+    from confluent_kafka import Consumer as KafkaConsumer, TopicPartition
+
+    broker = start_broker(database)
+    partition = create(broker)
+    partition.produce("old-1", "old-2")
+    consumer, consumed = KafkaConsumer({"bootstrap.servers": broker.listen, "group.id": "g", "enable.auto.commit": False,
+                                        "auto.offset.reset": "earliest"}), []
+
+    def has_consumed(value):
+        consumed.extend(message.value().decode() for message in consumer.consume(100, 0.1) if not message.error())
+        return value in consumed
+
+    consumer.assign([TopicPartition("t", 0, 0)])
+    wait_until(lambda: has_consumed("old-2"), 30 * SLOWNESS, what="the old records")
+    deployment.freeze(broker)
+    sql(database, "SELECT pgcursus.truncate_topic('t', 1);"
+                  "SELECT pgcursus.publish_now('t', key => 'k', payload => 'new-' || n) FROM generate_series(1, 3) n")
+    deployment.thaw(broker)
+    wait_until(lambda: has_consumed("new-3"), 30 * SLOWNESS, what="the new records")
+    consumer.close()
+    assert consumed == ["old-1", "old-2", "new-1", "new-2", "new-3"]
+
+    partition.produce("cached")
+    assert [batch["leader_epoch"] for batch in partition.fetch()["records"]] == [1] * 4
+    assert partition.epoch() == partition.list_offset(-2)["leader_epoch"] == 1
+    assert [partition.end_of_epoch(epoch) for epoch in (0, 1)] == [(0, 0), (1, 4)]
+    assert partition.fetch(2, last_fetched_epoch=0)["diverging_epoch"] == {"epoch": 0, "end_offset": 0}
+    sql(database, "SELECT pgcursus.after_restore()")
+    assert [partition.end_of_epoch(epoch) for epoch in (0, 1)] == [(0, 0), (1, 4)]
+
+
 def test_a_crash_begins_an_epoch_and_a_restart_does_not(make_cluster, start_broker):
     cluster = make_cluster()
     broker = start_broker(cluster.create_database())

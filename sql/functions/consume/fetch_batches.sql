@@ -16,7 +16,7 @@
 --            partition. end_offset is the high watermark, and no batch at or above it is returned; log_end_offset may be
 --            greater. stable_offset is the first offset of an undecided transaction, at most end_offset.
 --            log_epoch is the current one, batch_epoch that of the batch's last record, and known_epoch_end the offset at
---            which _known_epoch ended, or NULL (end_of_epoch.sql).
+--            which _known_epoch ended, or NULL (end_of_epoch.sql). No epoch is below partition_states.first_epoch.
 --            transaction_state is open, committed or aborted, and NULL without a transaction; with one producer_epoch is
 --            the transaction's.
 -- Errors:    as check_slice_snapshot().
@@ -57,19 +57,20 @@ DECLARE
   _batch      record;
   _batches    refcursor;
   _is_newest  boolean;
+  _first_epoch int;
 BEGIN
   IF pg_is_in_recovery() OR current_setting('transaction_isolation') <> 'read committed' THEN
     PERFORM FROM batch_slice_guard;
   END IF;
   SELECT true, p.earliest_offset, p.high_watermark, p.end_offset, p.committed_limit,
-         (SELECT max(e.epoch) FROM log_epochs e),
+         greatest((SELECT max(e.epoch) FROM log_epochs e), p.first_epoch), p.first_epoch,
          (SELECT x.first_offset
             FROM transaction_partitions x
            WHERE x.log_id = _log_id AND x.partition = _partition AND NOT x.resolved
              AND x.first_offset >= _known_stable
            ORDER BY x.first_offset
            LIMIT 1)
-    INTO log_is_current, earliest_offset, end_offset, log_end_offset, _limit, log_epoch, stable_offset
+    INTO log_is_current, earliest_offset, end_offset, log_end_offset, _limit, log_epoch, _first_epoch, stable_offset
     FROM topic_definitions t
     LEFT JOIN partition_tail(_log_id, _partition) p ON true
    WHERE t.log_id = _log_id;
@@ -146,7 +147,8 @@ BEGIN
            b.offset_deltas, b.payloads, b.keys, b.timestamps, b.sequences, b.producer_ids,
            b.producer_epochs, b.event_types, b.schema_versions, b.aggregate_versions, b.event_ids,
            b.payload_digests, b.metadata, x.transactional_id, b.headers, b.append_delays,
-           CASE WHEN log_epoch = 0 THEN 0 ELSE epoch_of_offset(_log_id, _partition, b.last_offset) END,
+           CASE WHEN log_epoch = _first_epoch THEN _first_epoch
+                ELSE greatest(epoch_of_offset(_log_id, _partition, b.last_offset), _first_epoch) END,
            log_end_offset, log_epoch, known_epoch_end
       FROM newest_batches b
       LEFT JOIN transaction_states x USING (transaction_id)
@@ -167,7 +169,8 @@ BEGIN
            b.offset_deltas, b.payloads, b.keys, b.timestamps, b.sequences, b.producer_ids,
            b.producer_epochs, b.event_types, b.schema_versions, b.aggregate_versions, b.event_ids,
            b.payload_digests, b.metadata, x.transactional_id, b.headers, b.append_delays,
-           CASE WHEN log_epoch = 0 THEN 0 ELSE epoch_of_offset(_log_id, _partition, b.last_offset) END,
+           CASE WHEN log_epoch = _first_epoch THEN _first_epoch
+                ELSE greatest(epoch_of_offset(_log_id, _partition, b.last_offset), _first_epoch) END,
            log_end_offset, log_epoch, known_epoch_end
       FROM record_batches b
       LEFT JOIN transaction_states x USING (transaction_id)

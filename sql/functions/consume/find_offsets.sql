@@ -19,7 +19,8 @@ AS $$
          found.found_offset, time_of_record(q.log_id, q.partition, found.found_offset),
          ((SELECT log_epoch()) + p.leader_epoch)::int,
          CASE WHEN p.log_id IS NOT NULL
-              THEN epoch_of_offset(q.log_id, q.partition, coalesce(found.found_offset, p.earliest_offset)) END
+              THEN greatest(epoch_of_offset(q.log_id, q.partition, coalesce(found.found_offset, p.earliest_offset)),
+                            p.first_epoch) END
     FROM unnest(_log_ids, _partitions, _times) WITH ORDINALITY AS q (log_id, partition, wanted, place)
     LEFT JOIN partition_states p USING (log_id, partition)
     LEFT JOIN LATERAL partition_tail(q.log_id, q.partition) ends ON true

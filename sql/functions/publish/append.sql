@@ -86,7 +86,7 @@ BEGIN
 
   SELECT t.revision, t.partition_count, t.replication_factor,
          coalesce(t.min_in_sync_replicas, _min_insync), l.end_offset, l.peak_timestamp, l.appended_at,
-         l.earliest_offset, t.stamps_on_append, (SELECT max(e.epoch)::bigint FROM log_epochs e)
+         l.earliest_offset, t.stamps_on_append, greatest((SELECT max(e.epoch) FROM log_epochs e), l.first_epoch)::bigint
     INTO _current_revision, _partitions, _replicas, _minimum, _base_offset, _peak_timestamp, _last_at,
          _earliest_offset, _is_stamped, _log_epoch
     FROM topic_definitions t

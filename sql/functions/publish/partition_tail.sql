@@ -10,7 +10,8 @@
 --            appended_at      of the last row, for is_pause(); NULL when that row is not in the newest slice;
 --            record_bytes     the average size of the records in the last row; NULL without a row;
 --            high_watermark   where consumers stop: end_offset, unless a synchronous standby may lack the last records;
---            committed_limit  the same for read_committed consumers, which also stop at the first open transaction.
+--            committed_limit  the same for read_committed consumers, which also stop at the first open transaction;
+--            first_epoch      the leader epoch in which the log began, if that was a truncation; else 0.
 -- Errors:    none.
 -- Tables:    partition_states, newest_batches (read), and as last_older_batch() and replication_limit().
 --
@@ -21,7 +22,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.partition_tail(_log_id bigint, _partition int)
 RETURNS TABLE (
   earliest_offset bigint, end_offset bigint, peak_timestamp bigint, appended_at timestamptz, record_bytes float8,
-  high_watermark bigint, committed_limit bigint)
+  high_watermark bigint, committed_limit bigint, first_epoch int)
 LANGUAGE sql STABLE ROWS 1
 AS $$
   SELECT p.earliest_offset, e.end_offset,
@@ -32,7 +33,8 @@ AS $$
          greatest(p.earliest_offset,
                   least(e.end_offset, CASE WHEN e.has_standbys THEN pgcursus.replication_limit(_log_id, _partition, false) END)),
          greatest(p.earliest_offset,
-                  least(e.end_offset, CASE WHEN e.has_standbys THEN pgcursus.replication_limit(_log_id, _partition, true) END))
+                  least(e.end_offset, CASE WHEN e.has_standbys THEN pgcursus.replication_limit(_log_id, _partition, true) END)),
+         p.first_epoch
     FROM pgcursus.partition_states p
     LEFT JOIN (
          (SELECT b.base_offset, b.last_offset, b.byte_count, b.peak_timestamp, b.appended_at
