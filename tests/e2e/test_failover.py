@@ -143,6 +143,7 @@ def test_a_commit_whose_wait_for_the_standby_was_cancelled_stays_hidden(replicat
             wait_until(lambda: sql(dsn, "SELECT end_offset FROM pgcursus.partitions ORDER BY topic") == [["1"], ["2"]],
                        30 * SLOWNESS, what="two commits that only the primary has")
             assert values(Partition(broker, "plain").fetch()) == []
+            assert values(partition.fetch()) == ["paid"], "read_uncommitted, which also fills the tail cache"
             assert values(partition.fetch(isolation_level=1)) == read(dsn) == []
     wait_until(lambda: read(dsn) == ["paid"] and values(Partition(broker, "plain").fetch()) == ["x"], 30 * SLOWNESS,
                what="the records, once the standby has them")

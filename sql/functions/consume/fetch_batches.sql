@@ -18,7 +18,7 @@
 --            log_epoch is the current one, batch_epoch that of the batch's last record, and known_epoch_end the offset at
 --            which _known_epoch ended, or NULL (end_of_epoch.sql). No epoch is below partition_states.first_epoch.
 --            transaction_state is open, committed or aborted, and NULL without a transaction; with one producer_epoch is
---            the transaction's.
+--            the transaction's. A decision that the synchronous standbys may lack counts as open, since brokers cache it.
 -- Errors:    as check_slice_snapshot().
 -- Tables:    topic_definitions, partition_states, newest_batches, record_batches, transaction_states,
 --            transaction_partitions (read).
@@ -58,6 +58,7 @@ DECLARE
   _batches    refcursor;
   _is_newest  boolean;
   _first_epoch int;
+  _committed_limit bigint;
 BEGIN
   IF pg_is_in_recovery() OR current_setting('transaction_isolation') <> 'read committed' THEN
     PERFORM FROM batch_slice_guard;
@@ -70,7 +71,7 @@ BEGIN
              AND x.first_offset >= _known_stable
            ORDER BY x.first_offset
            LIMIT 1)
-    INTO log_is_current, earliest_offset, end_offset, log_end_offset, _limit, log_epoch, _first_epoch, stable_offset
+    INTO log_is_current, earliest_offset, end_offset, log_end_offset, _committed_limit, log_epoch, _first_epoch, stable_offset
     FROM topic_definitions t
     LEFT JOIN partition_tail(_log_id, _partition) p ON true
    WHERE t.log_id = _log_id;
@@ -78,7 +79,7 @@ BEGIN
   IF _known_epoch BETWEEN 0 AND log_epoch - 1 THEN
     known_epoch_end := (end_of_epoch(_log_id, _partition, _known_epoch)).end_offset;
   END IF;
-  stable_offset := least(stable_offset, _limit);
+  stable_offset := least(stable_offset, _committed_limit);
   _limit := CASE WHEN _committed THEN stable_offset ELSE end_offset END;
 
   IF log_is_current AND _max_records > 0 AND _from_offset >= earliest_offset
@@ -139,7 +140,7 @@ BEGIN
            b.base_offset, b.last_offset, b.record_count, b.appended_at, b.kind, b.producer_id,
            coalesce(x.producer_epoch, b.producer_epoch), b.first_sequence, b.last_sequence, b.transaction_id,
            CASE WHEN b.transaction_id IS NULL THEN NULL
-                WHEN x.state IN ('committed', 'aborted') THEN x.state
+                WHEN x.state IN ('committed', 'aborted') AND b.base_offset < _committed_limit THEN x.state
                 -- Also while its end is being prepared, and when it is not there: to show its records is
                 -- the one mistake that cannot be taken back.
                 ELSE 'open'
@@ -161,7 +162,7 @@ BEGIN
            b.base_offset, b.last_offset, b.record_count, b.appended_at, b.kind, b.producer_id,
            coalesce(x.producer_epoch, b.producer_epoch), b.first_sequence, b.last_sequence, b.transaction_id,
            CASE WHEN b.transaction_id IS NULL THEN NULL
-                WHEN x.state IN ('committed', 'aborted') THEN x.state
+                WHEN x.state IN ('committed', 'aborted') AND b.base_offset < _committed_limit THEN x.state
                 -- Also while its end is being prepared, and when it is not there: to show its records is
                 -- the one mistake that cannot be taken back.
                 ELSE 'open'
