@@ -193,6 +193,26 @@ def test_idle_housekeeping_does_not_wait_for_a_missing_standby(replicated, start
         assert ["off"] in sql(dsn, f"BEGIN; SELECT FROM pgcursus.{step}; SHOW synchronous_commit; ROLLBACK")
 
 
+def test_a_broker_starts_after_a_crash_while_a_notifying_commit_waits_for_the_standby(pair, start_broker):
+    dsn = pair.create_database()
+    broker = start_broker(dsn)
+    create(broker).produce("safe")
+    broker.kill()
+    pair.standby.stop()
+    pair.primary.crash()
+    pair.primary.start()
+    with subprocess.Popen(["psql", "-X", dsn, "-c", "CREATE TABLE orders (); NOTIFY application"], stdout=subprocess.DEVNULL) as application:
+        try:
+            wait_until(lambda: sql(dsn, "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'"), what="a commit that waits")
+            broker = start_broker(dsn)
+            wait_until(lambda: sql(dsn, "SELECT 1 FROM pgcursus.nodes WHERE alive"), what="the registration")
+        finally:
+            application.kill()
+    with broker.client() as client:
+        client.publish("t", "acks=1", acks="1")
+        assert [record.payload for record in client.consume("t").records] == [b"safe"]
+
+
 def test_an_aggregate_proof_stops_at_the_high_watermark(replicated, start_broker):
     dsn = replicated.create_database()
     with start_broker(dsn).client() as client:

@@ -5,7 +5,7 @@
 -- Returns:   false when another session holds that node id: the node it belongs to is alive, or its
 --            death has not been noticed yet. Else true; calling again is harmless.
 -- Errors:    none.
--- Tables:    node_registrations (read, written).
+-- Tables:    node_registrations (read, written), pg_locks (read).
 --
 -- The lock is the session's and outlives the transaction. Other nodes are told.
 CREATE OR REPLACE FUNCTION pgcursus.register_node(_node_id text, _address text)
@@ -35,7 +35,11 @@ BEGIN
      SET address = _address, started_at = clock_timestamp(), lost_at = NULL,
          knows_channel = false
    WHERE n.node_id = _node_id;
-  PERFORM announce('control', 'nodes');
+  -- NOTIFY takes a global lock, which another commit keeps while it waits for a standby. Other brokers also poll the list.
+  IF current_setting('synchronous_standby_names') = ''
+     OR NOT EXISTS (SELECT FROM pg_locks l WHERE l.locktype = 'object' AND l.classid = 'pg_database'::regclass AND l.objid = 0) THEN
+    PERFORM announce('control', 'nodes');
+  END IF;
   RETURN true;
 END
 $$;
