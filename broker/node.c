@@ -151,10 +151,10 @@ static void node_on_unreplicated(void *owner, const char *text) {
   watermarks_advance(((struct node *)owner)->watermarks, log_id, partition);
 }
 
-/* A new log epoch has begun, which changes the leader epoch of every partition. */
-static void node_on_epoch(void *owner, const char *rest) {
+/* EPOCH: a new log epoch has begun, which changes the leader epoch of every partition. */
+static void node_on_epoch(void *owner, const char *epoch) {
   struct node *node = owner;
-  (void)rest;
+  append_set_log_epoch(node->append, (int32_t)strtol(epoch, NULL, 10));
   topics_forget_all(node->topics);
   tail_cache_clear(node->cache);
   wake_signal_log(node->wake, 0);
@@ -171,7 +171,7 @@ static const struct news node_news[] = {
     {"quotas", node_on_quotas},
     {"staged", node_on_staged},
     {"unreplicated ", node_on_unreplicated},
-    {"epoch", node_on_epoch},
+    {"epoch ", node_on_epoch},
     {NULL, NULL},
 };
 

@@ -407,6 +407,10 @@ struct append *append_open(const struct append_options *options) {
   return append;
 }
 
+void append_set_log_epoch(struct append *append, int32_t log_epoch) {
+  append->log_epoch = log_epoch;
+}
+
 void append_close(struct append *append) {
   append->closing = true;
   turn_stop(&append->turn);

@@ -160,6 +160,10 @@ unsigned append_pending(const struct append *append);
 /* True while publishes with acks=all are held back since a synchronous standby is missing. */
 bool append_waits_for_standby(const struct append *append);
 
+/* Reports a log epoch that began while the sessions were open, as after_restore() does. They know
+ * only the epoch in which they connected. */
+void append_set_log_epoch(struct append *append, int32_t log_epoch);
+
 /* Fails what is queued, closes the lanes, frees. Nothing may be in flight that the caller still
  * wants. */
 void append_close(struct append *append);

@@ -144,7 +144,7 @@ static void publish_row(struct append_lane *lane, const struct append_row *row,
       tail_cache_takes(append->options.cache, columns_memory(row->columns))) {
     struct log_batch *batch = log_batch_from_columns(row->columns, item->log_id, item->partition,
                                                      row->base_offset, row->appended_at);
-    batch->log_epoch = (int32_t)row->current;
+    batch->log_epoch = row->current > append->log_epoch ? (int32_t)row->current : append->log_epoch;
     tail_cache_insert(append->options.cache, batch, row->base_offset);
     log_batch_release(batch);
   }

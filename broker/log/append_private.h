@@ -41,6 +41,7 @@ struct append {
   uint64_t arrivals;
   struct turn turn; /* groups what arrived in this turn of the loop */
   ev_timer sweep_timer;
+  int32_t log_epoch; /* of append_set_log_epoch() */
   bool standby_is_missing;
   bool closing;
   char lock_timeout[2][48];         /* of lanes, and of those that wait */

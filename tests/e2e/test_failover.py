@@ -366,6 +366,7 @@ def test_a_restored_dump_has_a_later_epoch_than_its_origin_ever_had(cluster, dat
     assert waiting.finish_fetch()["error_code"] == FENCED_LEADER_EPOCH
     partition.produce("lost")
     lost_epoch = partition.epoch()
+    assert [batch["leader_epoch"] for batch in partition.fetch()["records"]] == [0, lost_epoch]
     wait_until(lambda: sql(database, "SELECT clock_timestamp() - max(began_at) > '1 s' FROM pgcursus.log_epochs") == [["t"]],
                what="the next second, which is the unit of epochs")
 

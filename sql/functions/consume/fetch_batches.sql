@@ -63,7 +63,7 @@ BEGIN
   IF pg_is_in_recovery() OR current_setting('transaction_isolation') <> 'read committed' THEN
     PERFORM FROM batch_slice_guard;
   END IF;
-  SELECT true, p.earliest_offset, p.high_watermark, p.end_offset, p.committed_limit,
+  SELECT true, p.earliest_offset, p.end_offset,
          greatest((SELECT max(e.epoch) FROM log_epochs e), p.first_epoch), p.first_epoch,
          (SELECT x.first_offset
             FROM transaction_partitions x
@@ -71,11 +71,16 @@ BEGIN
              AND x.first_offset >= _known_stable
            ORDER BY x.first_offset
            LIMIT 1)
-    INTO log_is_current, earliest_offset, end_offset, log_end_offset, _committed_limit, log_epoch, _first_epoch, stable_offset
+    INTO log_is_current, earliest_offset, log_end_offset, log_epoch, _first_epoch, stable_offset
     FROM topic_definitions t
     LEFT JOIN partition_tail(_log_id, _partition) p ON true
    WHERE t.log_id = _log_id;
   log_is_current := coalesce(log_is_current, false);
+  end_offset := log_end_offset;
+  _committed_limit := log_end_offset;
+  IF current_setting('synchronous_standby_names') <> '' THEN
+    SELECT p.high_watermark, p.committed_limit INTO end_offset, _committed_limit FROM partition_tail(_log_id, _partition) p;
+  END IF;
   IF _known_epoch BETWEEN 0 AND log_epoch - 1 THEN
     known_epoch_end := (end_of_epoch(_log_id, _partition, _known_epoch)).end_offset;
   END IF;

@@ -14,6 +14,9 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
+  IF current_setting('synchronous_standby_names') = '' THEN
+    RETURN true;
+  END IF;
   PERFORM note_standbys();
   IF current_setting('pgcursus.standby_is_missing', true) = 'on' THEN
     PERFORM set_config('synchronous_commit', 'local', true);

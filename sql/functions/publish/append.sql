@@ -13,8 +13,8 @@
 --                            2147483648 (whole_batch.sql);
 --            _max_timestamp  the greatest of _timestamps when all are there; NULL: work it out;
 --            the rest        the columns of record_batches of the same names.
--- Returns:   status  0 appended: base_offset, last_offset, appended_count, appended_at; current_value is the log
---                      epoch, and expected_value is 1 when the records are above the high watermark;
+-- Returns:   status  0 appended: base_offset, last_offset, appended_count, appended_at; current_value is the
+--                      session's log epoch, and expected_value is 1 when the records are above the high watermark;
 --                    1 duplicate, nothing appended: last_offset is the original of the last record;
 --                    2 stale: the log is not current or the revision differs;
 --                    3 no such partition;
@@ -32,7 +32,7 @@
 --            {"current", "expected"}; invalid_parameter_value when _payloads has not _record_count
 --            elements, or the log or the partition is NULL; as fail_below_log_start() and fail_disk_full().
 -- Tables:    topic_definitions, partition_states, producer_states (read), newest_batches (read, written),
---            record_batches (read), retention_agenda (written after a pause), log_epochs (read), and as
+--            record_batches (read), retention_agenda (written after a pause), and as
 --            note_epoch_end() and set_watermark().
 --
 -- VOLATILE and at READ COMMITTED every statement has its own snapshot, so what follows the lock
@@ -70,7 +70,9 @@ DECLARE
   _last_at          timestamptz;
   _earliest_offset  bigint;
   _is_stamped       boolean;
-  _log_epoch        bigint;
+  _first_epoch      int;
+  -- Of a broker's session (check_log_epoch.sql); NULL in any other.
+  _log_epoch        CONSTANT int := nullif(current_setting('pgcursus.log_epoch', true), '')::int;
 BEGIN
   IF cardinality(_payloads) IS DISTINCT FROM _record_count OR _record_count < 1 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
@@ -86,9 +88,9 @@ BEGIN
 
   SELECT t.revision, t.partition_count, t.replication_factor,
          coalesce(t.min_in_sync_replicas, _min_insync), l.end_offset, l.peak_timestamp, l.appended_at,
-         l.earliest_offset, t.stamps_on_append, greatest((SELECT max(e.epoch) FROM log_epochs e), l.first_epoch)::bigint
+         l.earliest_offset, t.stamps_on_append, l.first_epoch
     INTO _current_revision, _partitions, _replicas, _minimum, _base_offset, _peak_timestamp, _last_at,
-         _earliest_offset, _is_stamped, _log_epoch
+         _earliest_offset, _is_stamped, _first_epoch
     FROM topic_definitions t
     LEFT JOIN LATERAL partition_tail(_log_id, _partition) l ON true
    WHERE t.log_id = _log_id;
@@ -199,7 +201,7 @@ BEGIN
   IF _base_offset < _earliest_offset THEN
     PERFORM fail_below_log_start(_log_id, _partition, _base_offset, _earliest_offset);
   END IF;
-  IF current_setting('pgcursus.log_epoch_is_checked', true) IS DISTINCT FROM 'on' THEN
+  IF _log_epoch IS NULL THEN
     PERFORM note_epoch_end(_log_id, _partition, _base_offset);
   END IF;
   IF current_setting('synchronous_standby_names') <> '' THEN
@@ -231,6 +233,7 @@ BEGIN
     _timestamps, _sequences, _producer_ids, _producer_epochs, _event_types, _schema_versions,
     _aggregate_versions, _metadata, _event_ids, _payload_digests, _transaction_id, _headers,
     _max_timestamp, greatest(_peak_timestamp, _max_timestamp));
-  RETURN ROW(0, _base_offset, _last_offset, _record_count, _appended_at, _log_epoch, _expected_value)::append_result;
+  RETURN ROW(0, _base_offset, _last_offset, _record_count, _appended_at, greatest(_log_epoch, _first_epoch),
+             _expected_value)::append_result;
 END
 $$;

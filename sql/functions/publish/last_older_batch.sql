@@ -1,15 +1,16 @@
 -- last_older_batch: the last stored row of a partition, searched in every slice. Only partition_tail() calls it.
 --
 -- Arguments: _log_id, _partition.
--- Returns:   at most one row. It need not be the end of the partition: a later row may have been removed with its slice.
+-- Returns:   end_offset, peak_timestamp, record_bytes  of that row, as partition_tail() has them; NULL without a row. The
+--            row need not be the end of the partition: a later one may have been removed with its slice.
 -- Errors:    on a standby, as check_slice_snapshot().
 -- Tables:    record_batches (read).
 --
 -- A function rather than a subquery, so that the older slices are locked and scanned only when the newest slice has no
 -- row of the partition.
-CREATE OR REPLACE FUNCTION pgcursus.last_older_batch(_log_id bigint, _partition int)
-RETURNS TABLE (base_offset bigint, last_offset bigint, byte_count int, peak_timestamp bigint)
-LANGUAGE plpgsql STABLE ROWS 1
+CREATE OR REPLACE FUNCTION pgcursus.last_older_batch(
+  _log_id bigint, _partition int, OUT end_offset bigint, OUT peak_timestamp bigint, OUT record_bytes float8)
+LANGUAGE plpgsql STABLE
 SET search_path = pgcursus, pg_catalog, pg_temp
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
@@ -19,8 +20,9 @@ BEGIN
   IF pg_is_in_recovery() THEN
     PERFORM FROM batch_slice_guard;
   END IF;
-  RETURN QUERY
-  SELECT b.base_offset, b.last_offset, b.byte_count, b.peak_timestamp
+  SELECT b.last_offset + 1, next_peak(b.base_offset, b.last_offset, b.peak_timestamp),
+         b.byte_count::float8 / (b.last_offset - b.base_offset + 1)
+    INTO end_offset, peak_timestamp, record_bytes
     FROM record_batches b
    WHERE b.log_id = _log_id AND b.partition = _partition
    ORDER BY b.base_offset DESC

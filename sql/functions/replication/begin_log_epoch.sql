@@ -31,7 +31,7 @@ BEGIN
   -- No session outlives the recovery that empties the table, so a notification is not needed then. It could block all
   -- brokers: NOTIFY takes a global lock, which another commit keeps while it waits for a standby.
   IF FOUND THEN
-    PERFORM announce('control', 'epoch');
+    PERFORM announce('control', 'epoch ' || _new);
   END IF;
   INSERT INTO log_epoch_marker DEFAULT VALUES;
   RETURN _new;

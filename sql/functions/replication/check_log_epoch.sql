@@ -2,23 +2,24 @@
 -- transaction of its own, so no broker reads or appends in an epoch that is over.
 --
 -- Arguments: none.
--- Returns:   the new log epoch; NULL when the current one continues.
+-- Returns:   nothing. It stores the log epoch in the setting pgcursus.log_epoch, for append().
 -- Errors:    none.
 -- Tables:    log_epoch_marker (locked), and as begin_log_epoch().
 --
 -- The commit does not wait for a standby. A standby that has any later commit has this one too.
 CREATE OR REPLACE FUNCTION pgcursus.check_log_epoch()
-RETURNS int
+RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
-  PERFORM set_config('pgcursus.log_epoch_is_checked', 'on', false);
-  IF NOT log_epoch_is_over() THEN
-    RETURN NULL;
+  IF log_epoch_is_over() THEN
+    PERFORM set_config('synchronous_commit', 'local', true);
+    LOCK TABLE log_epoch_marker IN EXCLUSIVE MODE;
+    IF log_epoch_is_over() THEN
+      PERFORM begin_log_epoch();
+    END IF;
   END IF;
-  PERFORM set_config('synchronous_commit', 'local', true);
-  LOCK TABLE log_epoch_marker IN EXCLUSIVE MODE;
-  RETURN CASE WHEN log_epoch_is_over() THEN begin_log_epoch() END;
+  PERFORM set_config('pgcursus.log_epoch', log_epoch()::text, false);
 END
 $$;

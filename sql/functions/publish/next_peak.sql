@@ -1,0 +1,12 @@
+-- next_peak: the peak_timestamp that the row after a given row of record_batches starts from.
+--
+-- Arguments: _base_offset, _last_offset, _peak_timestamp  of the given row.
+-- Returns:   NULL when the next row is the first of its 65536 offsets. A row without a peak may contain any timestamp.
+-- Errors:    none.
+-- Tables:    none.
+CREATE OR REPLACE FUNCTION pgcursus.next_peak(_base_offset bigint, _last_offset bigint, _peak_timestamp bigint)
+RETURNS bigint
+LANGUAGE sql IMMUTABLE
+AS $$
+  SELECT CASE WHEN _base_offset >> 16 = (_last_offset + 1) >> 16 THEN coalesce(_peak_timestamp, 9223372036854775807) END
+$$;
