@@ -443,7 +443,7 @@ static void node_on_startup_tick(struct ev_loop *loop, ev_timer *timer, int even
   (void)events;
   if (node->draining) return;
   bool is_ready = db_health_is_ready(&node->health) && users_are_read(node->users) &&
-                  acls_are_read(node->acls) &&
+                  acls_are_read(node->acls) && nodes_is_settled(node->nodes) &&
                   configured_groups_are_settled(node->configured_groups);
   if (!is_ready) {
     status_report_wait(node->status);

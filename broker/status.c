@@ -13,6 +13,7 @@
 #include "base/report.h"
 #include "base/service.h"
 #include "cluster/housekeeping.h"
+#include "cluster/nodes.h"
 #include "cluster/survey.h"
 #include "cluster/users.h"
 #include "db/health.h"
@@ -221,9 +222,10 @@ void status_report_wait(struct status *status) {
   const struct db_health *health = status->options.health;
   if (db_health_is_ready(health)) {
     bool waits_for_users = parts->config->enable_sasl && !users_are_read(parts->users);
-    report_event(
-        REPORT_WARN, "still starting", "waits_for",
-        waits_for_users ? "the table of users" : "the consumer groups of the configuration", NULL);
+    const char *awaited = "the consumer groups of the configuration";
+    if (!nodes_is_settled(parts->nodes)) awaited = "the registration of this broker";
+    if (waits_for_users) awaited = "the table of users";
+    report_event(REPORT_WARN, "still starting", "waits_for", awaited, NULL);
     return;
   }
   char sessions[64];

@@ -66,7 +66,8 @@ struct nodes {
   bool is_check_due; /* for stalled sessions */
   bool is_registered;
   bool leaving;
-  bool was_told; /* that the node id is taken */
+  bool has_failed; /* a statement has, on a full disk for example */
+  bool was_told;   /* that the node id is taken */
   ev_timer timer;
   struct node_list list;
   struct arena arena; /* of the list */
@@ -106,6 +107,10 @@ static struct node_list node_list_copy(struct node_list list, struct arena *aren
 
 struct node_list nodes_list(const struct nodes *nodes, struct arena *arena) {
   return node_list_copy(nodes->list, arena);
+}
+
+bool nodes_is_settled(const struct nodes *nodes) {
+  return nodes->own_number != 0 || nodes->was_told || nodes->has_failed;
 }
 
 int32_t nodes_own_number(const struct nodes *nodes) {
@@ -240,6 +245,7 @@ static void nodes_on_done(struct db_batch *batch, enum db_outcome outcome,
   struct nodes *nodes = (struct nodes *)batch;
   if (nodes->asked == STATEMENT_LEAVE) nodes->is_registered = false;
   if (outcome == DB_REFUSED) {
+    nodes->has_failed = true;
     report_event(REPORT_WARN, "the registry of nodes cannot be read or written", "sqlstate",
                  failure->sqlstate, "reason", failure->message, NULL);
     if (nodes->asked != STATEMENT_TERMINATE) return; /* the next tick tries again */

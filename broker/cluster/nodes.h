@@ -38,6 +38,9 @@ struct node_list {
 /* The registered nodes as last read: a copy, which another thread may look at. */
 struct node_list nodes_list(const struct nodes *nodes, struct arena *arena);
 
+/* True once the broker has its number, which Kafka's protocol needs, or has failed to register. */
+bool nodes_is_settled(const struct nodes *nodes);
+
 /* The number of this node's address; 0 until it is known. */
 int32_t nodes_own_number(const struct nodes *nodes);
 
