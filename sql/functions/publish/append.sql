@@ -78,7 +78,11 @@ BEGIN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = format('%s payloads for %s records', cardinality(_payloads), _record_count);
   END IF;
-  IF lock_partition(_log_id, _partition) IS NOT TRUE THEN
+  -- The usual case of lock_partition() first: each transaction initializes every expression that it reaches.
+  IF current_setting('pgcursus.busy_partition', true) = 'none'
+     AND pg_try_advisory_xact_lock(partition_lock_key(_log_id, _partition)) THEN
+    NULL;
+  ELSIF lock_partition(_log_id, _partition) IS NOT TRUE THEN
     IF _log_id IS NULL OR _partition IS NULL THEN
       RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
         MESSAGE = 'log and partition must be given';
@@ -86,14 +90,14 @@ BEGIN
     RETURN ROW(19, NULL, NULL, 0, NULL, NULL, NULL)::append_result;
   END IF;
 
-  SELECT t.revision, t.partition_count, t.replication_factor,
-         coalesce(t.min_in_sync_replicas, _min_insync), l.end_offset, l.peak_timestamp, l.appended_at,
-         l.earliest_offset, t.stamps_on_append, l.first_epoch
-    INTO _current_revision, _partitions, _replicas, _minimum, _base_offset, _peak_timestamp, _last_at,
-         _earliest_offset, _is_stamped, _first_epoch
+  SELECT t.revision, t.partition_count, t.replication_factor, coalesce(t.min_in_sync_replicas, _min_insync),
+         t.stamps_on_append
+    INTO _current_revision, _partitions, _replicas, _minimum, _is_stamped
     FROM topic_definitions t
-    LEFT JOIN LATERAL partition_tail(_log_id, _partition) l ON true
    WHERE t.log_id = _log_id;
+  SELECT l.end_offset, l.peak_timestamp, l.appended_at, l.earliest_offset, l.first_epoch
+    INTO _base_offset, _peak_timestamp, _last_at, _earliest_offset, _first_epoch
+    FROM partition_tail(_log_id, _partition) l;
 
   IF _current_revision IS NULL OR _current_revision <> _revision THEN
     _status := 2;
