@@ -15,6 +15,9 @@ COMMON = {"socket.timeout.ms": 4000, "socket.connection.setup.timeout.ms": 3000,
           "retry.backoff.max.ms": 300, "topic.metadata.refresh.interval.ms": 2000, "logger": LOGGER}
 CONSUMER = {"auto.offset.reset": "earliest", "enable.auto.commit": False, "isolation.level": "read_committed",
             "session.timeout.ms": 6000, "heartbeat.interval.ms": 300, "fetch.wait.max.ms": 200, "fetch.error.backoff.ms": 200}
+# librdkafka can hang in a transactional call, without sending requests, after it has lost its connection during
+# FindCoordinator. The transformer then replaces its producer, well before the liveness checks give up.
+TRANSACTION_CALL_SECONDS = TIMEOUT / 4
 RETRY_SECONDS = 1  # librdkafka may have retried a commit that took longer
 
 
@@ -164,10 +167,10 @@ class KafkaTransformer(KafkaConsumer):
         pass
 
     def retry(self, call, *arguments):
-        deadline = time.monotonic() + TIMEOUT
+        deadline = time.monotonic() + TRANSACTION_CALL_SECONDS
         while True:
             try:
-                return call(*arguments, TIMEOUT)
+                return call(*arguments, TRANSACTION_CALL_SECONDS)
             except kafka.KafkaException as error:
                 if not error.args[0].retriable() or time.monotonic() > deadline:
                     raise
