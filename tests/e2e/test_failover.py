@@ -22,6 +22,7 @@ class Partition:
 
     def __init__(self, broker, topic="t"):
         self.client, self.topic = kafka_wire.Client(broker.listen), topic
+        self.client.call("api_versions", 0)  # the broker closes a connection that sends nothing
 
     def produce(self, *values, acks=-1, key=None):
         answer = self.client.call("produce", 9, acks=acks, timeout_ms=10000, topic_data=[{"name": self.topic, "partition_data": [
