@@ -2,6 +2,8 @@
 
 import collections
 import logging
+import queue
+import threading
 import time
 
 import confluent_kafka as kafka
@@ -15,9 +17,7 @@ COMMON = {"socket.timeout.ms": 4000, "socket.connection.setup.timeout.ms": 3000,
           "retry.backoff.max.ms": 300, "topic.metadata.refresh.interval.ms": 2000, "logger": LOGGER}
 CONSUMER = {"auto.offset.reset": "earliest", "enable.auto.commit": False, "isolation.level": "read_committed",
             "session.timeout.ms": 6000, "heartbeat.interval.ms": 300, "fetch.wait.max.ms": 200, "fetch.error.backoff.ms": 200}
-# librdkafka can hang in a transactional call, without sending requests, after it has lost its connection during
-# FindCoordinator. The transformer then replaces its producer, well before the liveness checks give up.
-TRANSACTION_CALL_SECONDS = TIMEOUT / 4
+HANG_SECONDS = TIMEOUT / 8  # see send_offsets()
 RETRY_SECONDS = 1  # librdkafka may have retried a commit that took longer
 
 
@@ -167,10 +167,10 @@ class KafkaTransformer(KafkaConsumer):
         pass
 
     def retry(self, call, *arguments):
-        deadline = time.monotonic() + TRANSACTION_CALL_SECONDS
+        deadline = time.monotonic() + TIMEOUT
         while True:
             try:
-                return call(*arguments, TRANSACTION_CALL_SECONDS)
+                return call(*arguments, TIMEOUT)
             except kafka.KafkaException as error:
                 if not error.args[0].retriable() or time.monotonic() > deadline:
                     raise
@@ -202,9 +202,30 @@ class KafkaTransformer(KafkaConsumer):
         self.producer.begin_transaction()
         for value in values:
             self.producer.produce(OUTPUT, value, partition=self.random.choice(self.outputs))
-        self.retry(self.producer.send_offsets_to_transaction, self.offsets(), self.connection.consumer_group_metadata())
+        self.send_offsets()
         self.producer.flush(TIMEOUT)
         time.sleep(self.random.uniform(0.2, 0.8))  # so that most faults find a transaction that has only its end left
+
+    def send_offsets(self):
+        """librdkafka ignores this call's timeout, and never returns if the group's coordinator has left the metadata
+        (librdkafka issues 5456 and 5511). So a thread makes the call, and a producer that hangs is abandoned."""
+        errors = queue.SimpleQueue()
+
+        def send(*arguments):
+            try:
+                self.retry(*arguments)
+                errors.put(None)
+            except kafka.KafkaException as error:
+                errors.put(error)
+
+        arguments = self.producer.send_offsets_to_transaction, self.offsets(), self.connection.consumer_group_metadata()
+        threading.Thread(target=send, args=arguments, daemon=True).start()
+        try:
+            error = errors.get(timeout=HANG_SECONDS)
+        except queue.Empty:
+            error = kafka.KafkaException(kafka.KafkaError(kafka.KafkaError._TIMED_OUT, "send_offsets_to_transaction() hangs"))
+        if error:
+            raise error
 
     def rewind(self, messages):
         for number, offset in {message.partition(): message.offset() for message in reversed(messages)}.items():
