@@ -8,6 +8,8 @@
 #include "log/partitions.h"
 #include "log/topics.h"
 
+#define KNOWS_OFFSET_NOT_AVAILABLE 5
+
 /* A time that is none. */
 enum wanted_time {
   WANTED_LATEST = -1,
@@ -110,7 +112,10 @@ static void list_offsets_fill(const struct kafka_call *call, const PGresult *row
                                      ? KAFKA_UNKNOWN_TOPIC_OR_PARTITION
                                      : kafka_check_leader_epoch(requested_epoch, leader_epoch));
   if (answer->error_code) return;
-  if (wanted == WANTED_LATEST) {
+  if (wanted == WANTED_LATEST && db_get_bool(rows, row, BOUNDS_IS_CATCHING_UP)) { /* KIP-207 */
+    answer->error_code = call->version >= KNOWS_OFFSET_NOT_AVAILABLE ? KAFKA_OFFSET_NOT_AVAILABLE
+                                                                     : KAFKA_LEADER_NOT_AVAILABLE;
+  } else if (wanted == WANTED_LATEST) {
     answer->offset = end;
   } else if (wanted == WANTED_EARLIEST || wanted == WANTED_EARLIEST_LOCAL) {
     answer->offset = db_get_int8(rows, row, BOUNDS_EARLIEST);

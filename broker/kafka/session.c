@@ -192,6 +192,7 @@ static const char *kafka_outcome(enum kafka_error error) {
     case KAFKA_REQUEST_TIMED_OUT:
     case KAFKA_COORDINATOR_NOT_AVAILABLE:
     case KAFKA_NOT_ENOUGH_REPLICAS:
+    case KAFKA_OFFSET_NOT_AVAILABLE:
     case KAFKA_STORAGE_ERROR:
       return "availability";
     case KAFKA_UNKNOWN_SERVER_ERROR:

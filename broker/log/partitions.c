@@ -2,13 +2,13 @@
 
 #include "db/array.h"
 
-CONTROL_STATEMENT(
-    partition_bounds,
-    .sql =
-        "SELECT earliest_offset, end_offset, stable_offset, found_offset, "
-        "found_time, leader_epoch, offset_epoch FROM pgcursus.find_offsets($1, $2, $3)",
-    .types = {DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY}, .isolation = CONTROL_SNAPSHOT,
-    .is_read_only = true);
+CONTROL_STATEMENT(partition_bounds,
+                  .sql =
+                      "SELECT earliest_offset, end_offset, stable_offset, found_offset, "
+                      "found_time, leader_epoch, offset_epoch, is_catching_up FROM "
+                      "pgcursus.find_offsets($1, $2, $3)",
+                  .types = {DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY},
+                  .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 CONTROL_STATEMENT(partition_epoch_ends,
                   .sql =
                       "SELECT current_epoch, leader_epoch, end_offset"

@@ -16,6 +16,7 @@ enum partition_bounds_column {
   BOUNDS_TIME,
   BOUNDS_LEADER_EPOCH,
   BOUNDS_OFFSET_EPOCH,
+  BOUNDS_IS_CATCHING_UP,
 };
 
 /* Where leader epochs ended: see offsets_for_leader_epochs.sql. */

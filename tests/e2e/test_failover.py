@@ -14,7 +14,7 @@ from test_offsets import Consumer
 from test_stream import Stream
 from test_transactions import Txn
 
-FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH = 74, 75
+FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH, OFFSET_NOT_AVAILABLE = 74, 75, 78
 
 
 class Partition:
@@ -128,6 +128,19 @@ def test_the_high_watermark_does_not_fall_in_a_failover(pair, start_broker):
     pair.fail_over("refusing")
     wait_for_database(broker)
     assert partition.list_offset()["offset"] == 1
+
+
+def test_the_latest_offset_is_unavailable_while_the_high_watermark_catches_up(replicated, start_broker):
+    broker = start_broker(replicated.create_database(), high_watermark_check_interval_ms=200)
+    partition = create(broker)
+    replicated.standby.stop()
+    partition.produce("a", acks=1)
+    replicated.primary.crash()
+    replicated.primary.start()
+    wait_for_database(broker)
+    assert [partition.list_offset(timestamp)["error_code"] for timestamp in (-1, -2)] == [OFFSET_NOT_AVAILABLE, 0]
+    replicated.standby.start()
+    wait_until(lambda: partition.list_offset()["offset"] == 1, 30 * SLOWNESS, what="the latest offset")
 
 
 def test_a_commit_whose_wait_for_the_standby_was_cancelled_stays_hidden(replicated, start_broker):

@@ -6,12 +6,13 @@
 -- Returns:   a row a question, in their order. Without a partition all columns are NULL but `place`, which counts
 --            from 1. found_offset and found_time are NULL when there is no such record. end_offset is the high
 --            watermark. leader_epoch is the partition's, and offset_epoch that of found_offset, else of earliest_offset.
+--            is_catching_up: the high watermark is below the end of an earlier epoch, so it may once have been higher.
 -- Errors:    none.
 -- Tables:    partition_states, record_batches, transaction_partitions (read).
 CREATE OR REPLACE FUNCTION pgcursus.find_offsets(_log_ids bigint[], _partitions int[], _times bigint[])
 RETURNS TABLE (
   place int, earliest_offset bigint, end_offset bigint, stable_offset bigint, found_offset bigint, found_time bigint,
-  leader_epoch int, offset_epoch int)
+  leader_epoch int, offset_epoch int, is_catching_up boolean)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
@@ -20,7 +21,9 @@ AS $$
          ((SELECT log_epoch()) + p.leader_epoch)::int,
          CASE WHEN p.log_id IS NOT NULL
               THEN greatest(epoch_of_offset(q.log_id, q.partition, coalesce(found.found_offset, p.earliest_offset)),
-                            p.first_epoch) END
+                            p.first_epoch) END,
+         EXISTS (SELECT FROM log_epoch_ends e
+                  WHERE e.log_id = q.log_id AND e.partition = q.partition AND e.end_offset > ends.high_watermark)
     FROM unnest(_log_ids, _partitions, _times) WITH ORDINALITY AS q (log_id, partition, wanted, place)
     LEFT JOIN partition_states p USING (log_id, partition)
     LEFT JOIN LATERAL partition_tail(q.log_id, q.partition) ends ON true
