@@ -81,7 +81,26 @@ static void produce_settle(struct produce_call *produce) {
   }
 }
 
+/* When a batch fails with a retriable error, the batches that the producer has sent after it have a
+ * sequence gap. OUT_OF_ORDER_SEQUENCE_NUMBER would make librdkafka bump its epoch and resend all
+ * unacknowledged batches under new sequences, which duplicates those that were stored. So such a
+ * gap is retriable too, for as long as those batches can be in progress. */
+static enum kafka_error produce_soften_gap(const struct kafka_call *call, enum kafka_error error) {
+  struct kafka_client *client = (struct kafka_client *)call->client;
+  if (client == NULL) return error;
+  int64_t now_us = clock_monotonic_us();
+  if (error == KAFKA_OUT_OF_ORDER_SEQUENCE_NUMBER && now_us < client->expects_gaps_until_us) {
+    return KAFKA_NOT_ENOUGH_REPLICAS;
+  }
+  if (error == KAFKA_REQUEST_TIMED_OUT || error == KAFKA_NOT_ENOUGH_REPLICAS ||
+      error == KAFKA_STORAGE_ERROR || error == KAFKA_NOT_LEADER_OR_FOLLOWER) {
+    client->expects_gaps_until_us = now_us + 2 * call->config->client_request_timeout_ms * 1000;
+  }
+  return error;
+}
+
 static void produce_fail(struct produced *part, enum kafka_error error, const char *reason) {
+  error = produce_soften_gap(part->of->call, error);
   part->row->error_code = (int16_t)error;
   part->row->error_message =
       slice_text(arena_copy_text(&part->of->call->arena, slice_text(reason)));

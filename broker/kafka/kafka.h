@@ -42,6 +42,7 @@ struct kafka_client {
   uint32_t length;                   /* of what is left of it */
   struct kafka_following *following; /* see api_fetch.c */
   struct share_session *share;       /* NULL: none, see share_session.h */
+  int64_t expects_gaps_until_us;     /* monotonic; see api_produce.c */
   struct kafka_login *login;         /* see api_sasl.c */
 };
 

@@ -14,6 +14,7 @@ from test_offsets import Consumer
 from test_stream import Stream
 from test_transactions import Txn
 
+NOT_ENOUGH_REPLICAS, OUT_OF_ORDER_SEQUENCE_NUMBER = 19, 45
 FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH, OFFSET_NOT_AVAILABLE = 74, 75, 78
 
 
@@ -390,6 +391,25 @@ def test_a_restored_dump_has_a_later_epoch_than_its_origin_ever_had(cluster, dat
     partition.produce("new", "new")
     assert partition.epoch() > lost_epoch > 0
     assert partition.end_of_epoch(lost_epoch) == (0, 1)
+
+
+# ---- idempotent producers -------------------------------------------------------------------------
+
+
+def test_a_sequence_gap_after_a_retriable_failure_is_retriable(broker, make_topic):
+    """OUT_OF_ORDER_SEQUENCE_NUMBER makes librdkafka resend, under a new epoch, batches that may be stored."""
+    topic, replicated_topic = make_topic(), make_topic(min_in_sync_replicas=2)
+
+    def produce(client, name, sequence):
+        records = {"records": [[None, "v"]], "producer_id": 7, "producer_epoch": 0, "base_sequence": sequence}
+        answer = client.call("produce", 9, acks=-1, timeout_ms=10000,
+                             topic_data=[{"name": name, "partition_data": [{"index": 0, "records": records}]}])
+        return answer["responses"][0]["partition_responses"][0]["error_code"]
+
+    client = kafka_wire.Client(broker.listen)
+    assert [produce(client, topic, sequence) for sequence in (0, 2)] == [0, OUT_OF_ORDER_SEQUENCE_NUMBER]
+    assert produce(client, replicated_topic, 0) == NOT_ENOUGH_REPLICAS
+    assert [produce(client, topic, sequence) for sequence in (2, 1, 2)] == [NOT_ENOUGH_REPLICAS, 0, 0]
 
 
 # ---- several brokers ------------------------------------------------------------------------------
