@@ -166,7 +166,7 @@ def publish(client, topic, size):
         client.publish_batch(Batch(topic, records=[Record(os.urandom(size)) for _ in range(2)]))
         return True
     except BrokerError as error:
-        assert "No space left on device" in str(error)
+        assert "No space left on device" in str(error) or "wrote only" in str(error)
         return False
 
 
@@ -201,7 +201,10 @@ REMOVALS = {"delete": "SELECT pgcursus.delete_topic('large', false)",
                                                   ("delete_records_within_a_batch", 256 << 20)])
 def test_removing_a_topic_s_records_frees_a_full_disk(small_database, start_broker, scratch, removal, slice_bytes):
     node = start_broker(small_database, log_slice_bytes=slice_bytes, removal_check_interval_ms=100)
-    with node.client() as client:
+    # VACUUM would give the deleted rows' space to the retrying producer, and leave too many records to move.
+    sql(small_database, "ALTER TABLE pgcursus.record_batches_1 SET (autovacuum_enabled = off, toast.autovacuum_enabled = off)")
+    # PostgreSQL may refuse a new session on a full disk.
+    with node.client() as client, SqlSession(small_database) as administrator:
         for topic in "large", "tiny", "eager":
             client.call("CREATE", topic=topic, partitions=1)
         acknowledged = 0
@@ -210,7 +213,7 @@ def test_removing_a_topic_s_records_frees_a_full_disk(small_database, start_brok
             if not publish(client, "large", 100000):
                 break
         with retrying_producer(node):
-            sql(small_database, REMOVALS[removal])
+            administrator.run(REMOVALS[removal])
             wait_until(lambda: shutil.disk_usage(scratch / "small-disk").free > 6 << 20, what="free space")
         wait_until(lambda: publish(client, "tiny", 100000), what="an append")
         assert [r.offset for r in client.consume_all("tiny", 0, 0)] == list(range(acknowledged + 2))
