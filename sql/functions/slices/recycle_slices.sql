@@ -40,7 +40,8 @@ BEGIN
   PERFORM set_config('synchronous_commit', 'off', true);
   BEGIN
     IF open_slice(_slice_bytes) THEN
-      PERFORM empty_released_slices();
+      -- Appends wait for this transaction, so it truncates only slices that found no drain of their own.
+      PERFORM empty_released_slices(interval '10 seconds');
       more := true;
       RETURN;
     END IF;
@@ -76,7 +77,7 @@ BEGIN
       SELECT k.done, k.records, k.bytes INTO done, records, bytes FROM keep_of_slice(_slice) k;
     WHEN 'released' THEN
       PERFORM empty_slice(_slice);
-      PERFORM empty_released_slices();
+      PERFORM empty_released_slices(interval '0');
     END CASE;
     more := true;
   EXCEPTION WHEN disk_full THEN
