@@ -39,7 +39,7 @@ VERSION  := $(shell git describe --tags --always --dirty 2>/dev/null || echo unk
 WARNINGS := -Wall -Wextra -Wformat=2 -Wconversion -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Werror
 DEFINES  := -D_GNU_SOURCE
 PG_CFLAGS := $(shell pkg-config --cflags libpq 2>/dev/null)
-INCLUDES := -Ibroker -Iclient/lib -I$(BUILD)/gen $(PG_CFLAGS)
+INCLUDES := -Ibroker -Iclient -Iclient/cli -Iclient/lib -Itests/unit/support -I$(BUILD)/gen $(PG_CFLAGS)
 # A struct's first member may be another struct without a name, whose members are then its own: what all protocols
 # share is written once, in broker/front/, and read like their own.
 DIALECT  := -std=c17 -fms-extensions
@@ -61,16 +61,16 @@ endif
 
 # ---------------------------------------------------------------- sources
 BROKER_SOURCES := $(filter-out broker/main.c,$(shell find broker -name '*.c' | LC_ALL=C sort))
-LIBRARY_SOURCES := $(addprefix broker/base/,arena.c buffer.c clock.c crc32c.c hash.c text.c) $(wildcard broker/base/compress*.c broker/crs2/wire/*.c) \
+LIBRARY_SOURCES := $(addprefix broker/base/,arena.c buffer.c clock.c crc32c.c hash.c text.c) $(wildcard broker/base/compress*.c broker/protocol/crs2/wire/*.c) \
                    broker/net/tls_socket.c $(wildcard client/lib/*.c)
-CLI_SOURCES    := $(wildcard client/cli/*.c)
-UNIT_SOURCES   := $(wildcard tests/unit/test_*.c)
-UNIT_SUPPORT   := $(filter-out $(UNIT_SOURCES) tests/unit/append_fixture.c,$(wildcard tests/unit/*.c))
+CLI_SOURCES    := $(shell find client/cli -name '*.c' | LC_ALL=C sort)
+UNIT_SOURCES   := $(shell find tests/unit -name 'test_*.c' | LC_ALL=C sort)
+UNIT_SUPPORT   := $(filter-out %/append_fixture.c,$(wildcard tests/unit/support/*.c))
 SQL_FILES      := $(shell find sql -name '*.sql' | LC_ALL=C sort)
 PAGE_FILES     := index.html $(addprefix assets/,icon.svg main.js style.css theme.js)
 
 # Protocols with a table of their messages: structs and layouts are made of it.
-MESSAGES       := $(patsubst broker/%/wire/messages.tsv,%_messages.h,$(wildcard broker/*/wire/messages.tsv))
+MESSAGES       := $(patsubst broker/protocol/%/wire/messages.tsv,%_messages.h,$(wildcard broker/protocol/*/wire/messages.tsv))
 
 object = $(patsubst %.c,$(BUILD)/obj/%.o,$(1))
 BROKER_OBJECTS  := $(call object,$(BROKER_SOURCES)) $(BUILD)/obj/gen/sql_files.o $(BUILD)/obj/gen/pages.o $(MESSAGES:%.h=$(BUILD)/obj/gen/%.o)
@@ -79,7 +79,7 @@ CLI_OBJECTS     := $(call object,$(CLI_SOURCES)) $(BUILD)/obj/gen/command_fields
 UNIT_PROGRAMS   := $(patsubst tests/unit/%.c,$(BUILD)/tests/%,$(UNIT_SOURCES))
 
 # This one decides which allocation fails.
-$(BUILD)/tests/test_client_memory: LDFLAGS += -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc
+$(BUILD)/tests/library/test_memory: LDFLAGS += -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc
 
 .PHONY: build
 build: $(BUILD)/pgcursusd $(BUILD)/pgcursus $(BUILD)/libpgcursus.a ## the broker, the CLI and the client library
@@ -112,22 +112,21 @@ $(BUILD)/console/%: console/%
 
 $(BUILD)/gen/pages.c: tools/embed-files $(addprefix $(BUILD)/console/,$(PAGE_FILES))
 	$(call say,PAGES,$@)mkdir -p $(@D)
-	$(Q)(echo '#include "http/pages.h"'; echo 'const struct embedded_file embedded_pages[] = {'; \
+	$(Q)(echo '#include "http/console/pages.h"'; echo 'const struct embedded_file embedded_pages[] = {'; \
 	  cd $(BUILD)/console && "$(CURDIR)"/tools/embed-files $(PAGE_FILES); echo '};'; \
 	  echo 'const size_t embedded_page_count = sizeof embedded_pages / sizeof *embedded_pages;') > $@.tmp
 	$(Q)mv $@.tmp $@
 
 # The structs of a protocol's messages, which are made before anything is compiled, and the layouts to read and write them by.
-$(BUILD)/gen/%_messages.h $(BUILD)/gen/%_messages.c &: tools/generate-messages broker/%/wire/messages.tsv
+$(BUILD)/gen/%_messages.h $(BUILD)/gen/%_messages.c &: tools/generate-messages broker/protocol/%/wire/messages.tsv
 	$(call say,GEN,$(BUILD)/gen/$*_messages.c)mkdir -p $(@D)
-	$(Q)tools/generate-messages -v protocol=$* broker/$*/wire/messages.tsv > $(BUILD)/gen/$*_messages.h
-	$(Q)tools/generate-messages -v protocol=$* -v part=layouts broker/$*/wire/messages.tsv > $(BUILD)/gen/$*_messages.c
+	$(Q)tools/generate-messages -v protocol=$* broker/protocol/$*/wire/messages.tsv > $(BUILD)/gen/$*_messages.h
+	$(Q)tools/generate-messages -v protocol=$* -v part=layouts broker/protocol/$*/wire/messages.tsv > $(BUILD)/gen/$*_messages.c
 
 # The fields of every CRS2 command, for the command line to know a slip.
 $(BUILD)/gen/command_fields.c: $(BUILD)/list-commands
 	$(call say,GEN,$@)
 	$(Q)$< --fields > $@.tmp && mv $@.tmp $@
-$(BUILD)/obj/gen/command_fields.o: CFLAGS += -Iclient/cli
 
 $(BUILD)/obj/gen/%.o: $(BUILD)/gen/%.c
 	$(compile)
@@ -179,7 +178,7 @@ $(BUILD)/list-%: $(BUILD)/obj/tools/list_%.o $(BUILD)/libbroker.a
 
 # Each unit test is a program of its own: it may replace a seam without touching the others. What needs real parts
 # around it must not be linked into those that replace them.
-$(BUILD)/tests/test_append $(BUILD)/tests/test_append_order: $(call object,tests/unit/append_fixture.c)
+$(BUILD)/tests/log/test_append $(BUILD)/tests/log/test_append_order: $(call object,tests/unit/support/append_fixture.c)
 $(BUILD)/tests/%: $(BUILD)/obj/tests/unit/%.o $(call object,$(UNIT_SUPPORT)) $(BUILD)/libbroker.a $(BUILD)/libpgcursus.a
 	$(call say,LD,$@)mkdir -p $(@D)
 	$(Q)$(CC) $(LDFLAGS) $(filter %.o,$^) $(filter %.a,$^) $(BROKER_LIBS) -lcmocka -o $@

@@ -19,7 +19,7 @@
 #include "base/memory.h"
 #include "db/values.h"
 
-#include "../client/cli/filler.h"
+#include "cli/bench/filler.h"
 
 #define PARAMETERS 25
 #define KEY_LENGTH 9u

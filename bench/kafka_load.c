@@ -26,10 +26,10 @@
 #include "base/buffer.h"
 #include "base/crc32c.h"
 #include "base/memory.h"
-#include "kafka/wire/record_batch.h"
 #include "kafka_messages.h"
+#include "protocol/kafka/wire/record_batch.h"
 
-#include "../client/cli/filler.h"
+#include "cli/bench/filler.h"
 
 #define RECORD_BYTES 100
 #define BATCHES_AHEAD 20

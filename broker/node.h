@@ -8,7 +8,7 @@ struct ev_loop;
 struct node;
 struct protocol;
 
-/* What clients may speak to a node (front/front_end.h); ends with NULL. The table stands in
+/* What clients may speak to a node (server/front_end.h); ends with NULL. The table stands in
  * protocols.c. */
 extern const struct protocol *const node_protocols[];
 

@@ -1,8 +1,8 @@
 /* The protocols that this broker speaks, a row each; a connection's first bytes tell which. */
-#include "crs2/crs2.h"
-#include "kafka/kafka.h"
 #include "node.h"
-#include "srwv/srwv.h"
+#include "protocol/crs2/crs2.h"
+#include "protocol/kafka/kafka.h"
+#include "protocol/srwv/srwv.h"
 
 const struct protocol *const node_protocols[] = {
     &crs2_protocol,

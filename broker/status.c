@@ -7,6 +7,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "auth/users.h"
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/metrics.h"
@@ -14,13 +15,12 @@
 #include "base/service.h"
 #include "cluster/housekeeping.h"
 #include "cluster/nodes.h"
-#include "cluster/survey.h"
-#include "cluster/users.h"
+#include "cluster/stats.h"
 #include "db/health.h"
-#include "http/console.h"
+#include "http/console/console.h"
 #include "http/http.h"
-#include "log/append.h"
-#include "log/tail_cache.h"
+#include "log/append/append.h"
+#include "log/read/tail_cache.h"
 #include "net/budget.h"
 #include "net/listener.h"
 

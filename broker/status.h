@@ -5,7 +5,7 @@
 
 #include <stdbool.h>
 
-#include "front/front_end.h"
+#include "server/front_end.h"
 
 struct db_health;
 struct housekeeping;

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "config/config.h"
-#include "crs2/commands.h"
+#include "protocol/crs2/commands.h"
 
 static void print_permissions(unsigned permissions) {
   const char *separator = "";
@@ -79,7 +79,8 @@ int main(int argc, char **argv) {
     return 0;
   }
   puts(
-      "# CRS2 commands\n\nMade by `make docs` from the table in `broker/crs2/commands.c`. How "
+      "# CRS2 commands\n\nMade by `make docs` from the table in `broker/protocol/crs2/commands.c`. "
+      "How "
       "requests "
       "and answers travel is in [crs2-wire.md](crs2-wire.md).\n\nBelow a command's name are its "
       "fields, in brackets those that may be left out, and an example of an answer. Fields are "

@@ -2,7 +2,7 @@
  * `make docs`. */
 #include <stdio.h>
 
-#include "srwv/srwv.h"
+#include "protocol/srwv/srwv.h"
 
 static void print_permissions(const struct srwv_opcode *opcode) {
   const char *separator = "";
@@ -20,7 +20,7 @@ static void print_permissions(const struct srwv_opcode *opcode) {
 int main(void) {
   puts(
       "# Opcodes of the Surgewave protocol\n\nMade by `make docs` from the table in "
-      "`broker/srwv/opcodes.c`. Every other opcode is answered with error 2.\n\n"
+      "`broker/protocol/srwv/opcodes.c`. Every other opcode is answered with error 2.\n\n"
       "| | opcode | what it does | permission |\n|---|---|---|---|");
   for (unsigned i = 0; i < srwv_opcode_count; i++) {
     const struct srwv_opcode *opcode = &srwv_opcodes[i];

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "config/config.h"
-#include "http/api.h"
+#include "http/console/api.h"
 
 static void print_permissions(unsigned permissions) {
   const char *separator = " Needs ";
@@ -50,7 +50,7 @@ static void print_routes(const struct api *api) {
 static void print_console_api(void) {
   puts(
       "# The HTTP API\n\n"
-      "Made by `make docs` from the table in `broker/http/routes.c`.\n\n"
+      "Made by `make docs` from the table in `broker/http/console/routes.c`.\n\n"
       "The console's pages use nothing else, and scripts may too:\n\n"
       "    curl -s http://127.0.0.1:9080" API_PATH
       "/topics\n"
@@ -66,7 +66,7 @@ static void print_console_api(void) {
 static void print_registry_api(void) {
   puts(
       "# The registry of schemas over HTTP\n\n"
-      "Made by `make docs` from the table in `broker/http/schema_routes.c`.\n\n"
+      "Made by `make docs` from the table in `broker/http/registry_api/routes.c`.\n\n"
       "Kafka's serialisers ask it ([schemas.md](../schemas.md)), and scripts may too:\n\n"
       "    curl -s -u billing:TOKEN http://127.0.0.1:9080/subjects\n\n"
       "`schema`, `schemaType`, `references` and the settings are in the body, a JSON object with "

@@ -4,7 +4,7 @@
 
 #include "base/clock.h"
 #include "db/connect.h"
-#include "db/patience.h"
+#include "db/timed_wait.h"
 
 static bool send_calls(struct db_bulk *bulk) {
   for (unsigned i = 0; i < bulk->count; i++) {

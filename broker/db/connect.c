@@ -12,9 +12,9 @@
 #include "base/text.h"
 #include "db/database.h"
 #include "db/hosts.h"
-#include "db/patience.h"
 #include "db/race.h"
 #include "db/session_settings.h"
+#include "db/timed_wait.h"
 
 char *db_one_line(const char *text) {
   char *copy = memory_copy_text(text), *end = copy;
@@ -66,7 +66,7 @@ static int query_backend_pid(PGconn *pg, const struct db_patience *patience) {
 }
 
 /* Each statement begins with a comment by which other brokers recognize the session in
- * pg_stat_activity (sql/functions/cluster/broker_sessions.sql). */
+ * pg_stat_activity (sql/functions/internal/cluster/broker_sessions.sql). */
 static bool prepare_all(const struct db_connect *connect, PGconn *pg,
                         const struct db_patience *patience) {
   int pid = query_backend_pid(pg, patience);
@@ -185,8 +185,8 @@ static const char keep_payloads_out_of_log[] =
  * right when it has grown; and a plan for the values of one call costs more than most calls do.
  * A bitmap scan fetches every old version of a row where the last in the index is wanted.
  * Functions that judge others by their silence look at contact_since: this node must have been in
- * contact for a while itself (sql/functions/group/overdue_before.sql). Nodes of earlier releases
- * lack knows_refusals (sql/functions/refusal/refusal_for_session.sql). */
+ * contact for a while itself (sql/functions/internal/group/overdue_before.sql). Nodes of earlier
+ * releases lack knows_refusals (sql/functions/internal/cluster/refusal_for_session.sql). */
 static bool run_common_setup(PGconn *pg, int64_t statement_timeout_ms,
                              const struct db_patience *patience) {
   char sql[640];

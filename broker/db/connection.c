@@ -14,10 +14,10 @@
 #include <sys/ioctl.h>
 
 #include "base/clock.h"
+#include "base/deferred.h"
 #include "base/memory.h"
 #include "base/metrics.h"
 #include "base/report.h"
-#include "base/turn.h"
 #include "base/worker.h"
 #include "db/batch.h"
 #include "db/bulk.h"

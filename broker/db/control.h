@@ -18,7 +18,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "db/lane.h"
+#include "db/queue.h"
 #include "db/values.h"
 
 struct database;

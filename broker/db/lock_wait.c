@@ -9,8 +9,8 @@
 
 #include "base/clock.h"
 #include "base/report.h"
-#include "db/patience.h"
 #include "db/sqlstate.h"
+#include "db/timed_wait.h"
 
 #define LOCK_TIMEOUT_MS "200"
 #define LOOK_US 50000 /* well below that */

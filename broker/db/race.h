@@ -3,7 +3,7 @@
  *
  * libpq can try a list of hosts itself, one after the other. With connect_timeout=2 that takes 1.8
  * s until publishes go on after a fail-over to the second host when the first is silent, and 5.5 s
- * when it hangs; in this way it is 0.2 s and 1.7 s (tests/e2e/test_deployment.py, `-k
+ * when it hangs; in this way it is 0.2 s and 1.7 s (tests/e2e/operations/test_deployment.py, `-k
  * resumes_soon`).
  *
  * The first place gets a short start. While one stays silent, those that refused or take no writes
@@ -14,7 +14,7 @@
 #include <libpq-fe.h>
 
 #include "db/hosts.h"
-#include "db/patience.h"
+#include "db/timed_wait.h"
 
 struct db_race;
 

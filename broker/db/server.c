@@ -12,7 +12,7 @@
 #include "base/memory.h"
 #include "base/report.h"
 #include "db/connect.h"
-#include "db/patience.h"
+#include "db/timed_wait.h"
 
 #define OLDEST_SERVER 150000
 

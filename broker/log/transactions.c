@@ -3,7 +3,7 @@
 
 #include "base/metrics.h"
 #include "base/report.h"
-#include "log/announce.h"
+#include "log/notify.h"
 
 static CONTROL_STATEMENT(lock_changes, .sql = "SELECT pgcursus.lock_changes($1,$2,$3)",
                          .types = {DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY},

@@ -11,7 +11,7 @@
 #include "db/connection.h"
 #include "db/database.h"
 #include "db/values.h"
-#include "log/announce.h"
+#include "log/notify.h"
 
 /* Between two rounds. Each round costs PostgreSQL a WAL flush. */
 #define PAUSE_SECONDS 0.002

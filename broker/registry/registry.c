@@ -15,9 +15,9 @@
 #include "base/arena.h"
 #include "base/text.h"
 #include "db/array.h"
-#include "front/access.h"
-#include "front/request.h"
-#include "log/refusal.h"
+#include "db/error_code.h"
+#include "server/access.h"
+#include "server/request.h"
 
 /* ------------------------------------------------------------------ what PostgreSQL is asked */
 

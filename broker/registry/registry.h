@@ -12,10 +12,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "auth/acls.h"
 #include "base/slice.h"
-#include "cluster/acls.h"
 #include "db/control.h"
-#include "schemas/schema.h"
+#include "registry/format/schema.h"
 
 struct json_object;
 struct request;
@@ -89,8 +89,8 @@ void registry_find(struct request *request, struct registry_draft *draft);
 #define REGISTRY_LATEST (-1)
 void registry_compare(struct request *request, struct registry_draft *draft);
 
-/* Gives a schema that is registered the form that some serialisers ask for (schemas/schema.h). It
- * takes no subject, and asks for no rights. */
+/* Gives a schema that is registered the form that some serialisers ask for
+ * (registry/format/schema.h). It takes no subject, and asks for no rights. */
 void registry_serialize(struct request *request, struct registry_draft *draft);
 
 /* Whether the client may do something with a subject, which entries know as the topic

@@ -2,7 +2,7 @@
 #ifndef PGCURSUS_CLI_REQUEST_LINE_H
 #define PGCURSUS_CLI_REQUEST_LINE_H
 
-#include "crs2/wire/request.h"
+#include "protocol/crs2/wire/request.h"
 
 /* Parses one line `NAME positional... name=value... [message=...]`. `*command` is the word as
  * written. Returns NULL or why it cannot be parsed. Slices view `line`. */

@@ -16,9 +16,9 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
-#include "crs2/wire/frame.h"
-#include "crs2/wire/negotiate.h"
 #include "internal.h"
+#include "protocol/crs2/wire/frame.h"
+#include "protocol/crs2/wire/negotiate.h"
 
 /* A broker gives a request 30 s, and 5 s more to find out what became of it, before it answers with
  * an error that says so. Who waits as long as that learns more than who gives up. */

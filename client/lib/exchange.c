@@ -11,10 +11,10 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
-#include "crs2/wire/error.h"
-#include "crs2/wire/frame.h"
-#include "crs2/wire/request.h"
 #include "internal.h"
+#include "protocol/crs2/wire/error.h"
+#include "protocol/crs2/wire/frame.h"
+#include "protocol/crs2/wire/request.h"
 
 #define READ_SIZE (256u * 1024u)
 #define REQUEST_ID_POSITION 12u

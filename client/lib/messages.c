@@ -10,9 +10,9 @@
 
 #include "base/hash.h"
 #include "base/memory.h"
-#include "crs2/wire/batch.h"
-#include "crs2/wire/command_id.h"
 #include "internal.h"
+#include "protocol/crs2/wire/batch.h"
+#include "protocol/crs2/wire/command_id.h"
 
 struct pgcursus_bytes pgcursus_text(const char *text) {
   return client_bytes(slice_text(text));

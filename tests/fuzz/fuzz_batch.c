@@ -1,8 +1,8 @@
 /* CBV2 batches and single records. Input may be encoded in more ways than ours (empty sections,
  * version 3 without need), so the first re-encoding may differ; the second may not. */
 #include "base/cursor.h"
-#include "crs2/wire/batch.h"
 #include "fuzz.h"
+#include "protocol/crs2/wire/batch.h"
 
 static void check_batch(struct slice payload) {
   struct arena arena = {0};

@@ -1,7 +1,7 @@
 /* Error payloads: what decodes can be rendered, and re-encodes to a fixed point when it has no more
  * fields than an encoder may send. */
-#include "crs2/wire/error.h"
 #include "fuzz.h"
+#include "protocol/crs2/wire/error.h"
 
 static void check_round_trip(const struct wire_error *error, struct arena *arena) {
   struct buffer first = {0}, second = {0};

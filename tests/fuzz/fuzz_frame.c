@@ -2,8 +2,8 @@
  * checksum is made right, without which no input would get past it. What decodes must survive a
  * round trip. */
 #include "base/crc32c.h"
-#include "crs2/wire/frame.h"
 #include "fuzz.h"
+#include "protocol/crs2/wire/frame.h"
 
 static void check_round_trip(const struct frame_header *header, struct slice payload,
                              enum command_numbering numbering) {

@@ -3,7 +3,7 @@
  * read again: the same records come back. */
 #include "base/crc32c.h"
 #include "fuzz.h"
-#include "kafka/wire/record_batch.h"
+#include "protocol/kafka/wire/record_batch.h"
 
 #define MOST_RECORDS 1000
 

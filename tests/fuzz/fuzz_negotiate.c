@@ -1,6 +1,6 @@
 /* Handshake payloads: each has one encoding, so what decodes must encode to the same bytes. */
-#include "crs2/wire/negotiate.h"
 #include "fuzz.h"
+#include "protocol/crs2/wire/negotiate.h"
 
 static void check_request(struct slice payload) {
   struct negotiation_request request;

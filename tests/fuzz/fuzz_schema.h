@@ -4,7 +4,7 @@
 #define PGCURSUS_TESTS_FUZZ_SCHEMA_H
 
 #include "fuzz.h"
-#include "schemas/schema.h"
+#include "registry/format/schema.h"
 
 static struct schema *fuzz_normal(enum schema_type type, const struct schema *schema) {
   char problem[300];

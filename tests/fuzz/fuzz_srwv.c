@@ -2,8 +2,8 @@
  * What was read is written in one way, so that the second reading and writing must give the same.
  */
 #include "fuzz.h"
-#include "srwv/wire/frame.h"
-#include "srwv/wire/records.h"
+#include "protocol/srwv/wire/frame.h"
+#include "protocol/srwv/wire/records.h"
 #include "srwv_messages.h"
 
 static void check_message(const struct message_layout *layout, struct slice bytes) {

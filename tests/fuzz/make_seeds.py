@@ -72,7 +72,7 @@ def negotiate_seeds(vectors):
 def kafka_message_seeds(vectors):
     """The number of the layout and that of the version, as fuzz_kafka_message.c counts them."""
     layouts = {}
-    for line in (ROOT / "broker/kafka/wire/messages.tsv").read_text(encoding="utf-8").splitlines():
+    for line in (ROOT / "broker/protocol/kafka/wire/messages.tsv").read_text(encoding="utf-8").splitlines():
         if line.startswith("!"):
             _, kind, name, _, versions, _ = line.split("\t")
             layouts[kind, name] = len(layouts), int(versions.split("-")[0])
@@ -89,7 +89,7 @@ def kafka_batch_seeds(vectors):
 
 def srwv_seeds(vectors):
     """The number of the layout, as fuzz_srwv.c counts them."""
-    lines = (ROOT / "broker/srwv/wire/messages.tsv").read_text(encoding="utf-8").splitlines()
+    lines = (ROOT / "broker/protocol/srwv/wire/messages.tsv").read_text(encoding="utf-8").splitlines()
     layouts = ["_".join(line.split("\t")[2:0:-1]).removesuffix("_data") for line in lines if line.startswith("!")]
     for item in vectors["golden"]:
         kind, _, name = item.get("layout", "").partition(" ")

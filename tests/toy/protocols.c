@@ -1,6 +1,6 @@
 /* The broker's table of protocols with one row more. */
-#include "crs2/crs2.h"
 #include "node.h"
+#include "protocol/crs2/crs2.h"
 
 extern const struct protocol toy_protocol;
 

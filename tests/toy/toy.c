@@ -5,14 +5,15 @@
  *   LOGIN principal token  OK
  *   LIST                   OK name name    the topics that the client may read
  *
- * Whatever is refused is answered with "ERROR" and a number, that of the outcome in front/access.h.
+ * Whatever is refused is answered with "ERROR" and a number, that of the outcome in
+ * server/access.h.
  */
 #include <string.h>
 
-#include "front/access.h"
-#include "front/client.h"
-#include "front/request.h"
 #include "net/connection.h"
+#include "server/access.h"
+#include "server/client.h"
+#include "server/request.h"
 
 #define TOY_MAX_LINE 1000u
 

@@ -1,0 +1,199 @@
+#include "admin/acl_entries.h"
+
+#include <strings.h>
+
+#include "coordinator/classic_group.h"
+#include "db/control.h"
+#include "server/request.h"
+
+static CONTROL_STATEMENT(listed_acls,
+                         .sql =
+                             "SELECT resource_type, resource_name, pattern_type, principal, host, "
+                             "operation, permission FROM pgcursus.list_acl_entries()",
+                         .is_read_only = true);
+static CONTROL_STATEMENT(add_acls,
+                         .sql = "SELECT pgcursus.add_acl_entries($1, $2, $3, $4, $5, $6, $7)",
+                         .types = {DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY,
+                                   DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY},
+                         .is_repeatable = true);
+static CONTROL_STATEMENT(remove_acls,
+                         .sql =
+                             "SELECT count(*) FROM pgcursus.remove_acl_entries($1, $2, $3, $4, $5, "
+                             "$6, $7)",
+                         .types = {DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY,
+                                   DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY},
+                         .is_repeatable = true);
+
+/* ------------------------------------------------------------------ numbers and words */
+
+static const char *const pattern_words[] = {"literal", "prefixed"};
+static const char *const permission_words[] = {"deny", "allow"};
+
+static const struct acl_words {
+  const char *const *words;
+  int count;
+} word_lists[ACL_PARTS] = {
+    [ACL_PART_RESOURCE] = {acl_resource_words, ACL_RESOURCES},
+    [ACL_PART_PATTERN] = {pattern_words, 2},
+    [ACL_PART_OPERATION] = {acl_operation_words, ACL_OPERATIONS},
+    [ACL_PART_PERMISSION] = {permission_words, 2},
+};
+
+static int8_t number_of(const struct acl_numbers *numbers, const PGresult *rows, int row,
+                        enum acl_part part) {
+  const struct acl_words *list = &word_lists[part];
+  int place = 0;
+  struct slice word = db_get_bytes(rows, row, (int)part);
+  while (place < list->count && !slice_equals_text(word, list->words[place])) place++;
+  return place < list->count ? (int8_t)(numbers->first[part] + place) : 0;
+}
+
+struct acl_message acl_entry_show(const struct acl_numbers *numbers, const PGresult *rows,
+                                  int row) {
+  return (struct acl_message){
+      .resource = number_of(numbers, rows, row, ACL_PART_RESOURCE),
+      .name = db_get_bytes(rows, row, ACL_PART_NAME),
+      .pattern = number_of(numbers, rows, row, ACL_PART_PATTERN),
+      .principal = db_get_bytes(rows, row, ACL_PART_PRINCIPAL),
+      .host = db_get_bytes(rows, row, ACL_PART_HOST),
+      .operation = number_of(numbers, rows, row, ACL_PART_OPERATION),
+      .permission = number_of(numbers, rows, row, ACL_PART_PERMISSION),
+  };
+}
+
+/* False: a number stands neither for a word nor for any, which leaves its part without data. */
+static bool read_parts(const struct acl_numbers *numbers, const struct acl_message *message,
+                       struct slice parts[ACL_PARTS]) {
+  const int8_t given[ACL_PARTS] = {[ACL_PART_RESOURCE] = message->resource,
+                                   [ACL_PART_PATTERN] = message->pattern,
+                                   [ACL_PART_OPERATION] = message->operation,
+                                   [ACL_PART_PERMISSION] = message->permission};
+  parts[ACL_PART_NAME] = message->name;
+  parts[ACL_PART_PRINCIPAL] = message->principal;
+  parts[ACL_PART_HOST] = message->host;
+  bool is_known = true;
+  for (int part = 0; part < ACL_PARTS; part++) {
+    const struct acl_words *list = &word_lists[part];
+    if (list->words == NULL) continue;
+    int place = given[part] - numbers->first[part];
+    bool is_word = place >= 0 && place < list->count;
+    parts[part] = is_word ? slice_text(list->words[place]) : slice_of(NULL, 0);
+    is_known = is_known && (is_word || given[part] == numbers->any);
+  }
+  return is_known;
+}
+
+/* ------------------------------------------------------------------ finding */
+
+bool acl_filter_read(struct acl_filter *filter, const struct acl_numbers *numbers,
+                     const struct acl_message *message) {
+  return read_parts(numbers, message, filter->parts);
+}
+
+static bool begins_with(struct slice text, struct slice beginning) {
+  return text.length >= beginning.length &&
+         slice_equals(slice_of(text.data, beginning.length), beginning);
+}
+
+static bool is_like(const struct acl_filter *filter, enum acl_part part, struct slice text) {
+  struct slice wanted = filter->parts[part];
+  if (wanted.data == NULL || slice_equals(wanted, text)) return true;
+  return filter->ignores_case && wanted.length == text.length &&
+         strncasecmp((const char *)wanted.data, (const char *)text.data, text.length) == 0;
+}
+
+static bool fits_name(const struct acl_filter *filter, const PGresult *rows, int row) {
+  struct slice name = db_get_bytes(rows, row, ACL_PART_NAME);
+  if (is_like(filter, ACL_PART_NAME, name)) return true;
+  if (!filter->is_of_resource) return false;
+  return slice_equals_text(db_get_bytes(rows, row, ACL_PART_PATTERN), "literal")
+             ? slice_equals_text(name, "*")
+             : begins_with(filter->parts[ACL_PART_NAME], name);
+}
+
+bool acl_filter_fits(const struct acl_filter *filter, const PGresult *rows, int row) {
+  for (enum acl_part part = 0; part < ACL_PARTS; part++) {
+    if (part != ACL_PART_NAME && !is_like(filter, part, db_get_bytes(rows, row, (int)part))) {
+      return false;
+    }
+  }
+  return fits_name(filter, rows, row);
+}
+
+void acl_entries_list(struct request *request,
+                      void (*on_done)(struct request *, const struct control_result *)) {
+  request_ask(request, &listed_acls, NULL, on_done);
+}
+
+/* ------------------------------------------------------------------ changing */
+
+struct acl_change *acl_change_begin(struct request *request) {
+  struct acl_change *change = arena_allocate_zeroed(&request->arena, sizeof *change);
+  change->request = request;
+  for (int part = 0; part < ACL_PARTS; part++) db_array_begin(&change->parts[part], DB_TEXT);
+  return change;
+}
+
+const char *acl_change_add(struct acl_change *change, const struct acl_numbers *numbers,
+                           const struct acl_message *message) {
+  struct slice parts[ACL_PARTS];
+  bool is_known = read_parts(numbers, message, parts);
+  for (int part = 0; part < ACL_PARTS; part++) {
+    if (!is_known || parts[part].length == 0) {
+      return "an entry is about one thing: no part may be any";
+    }
+    if (!peers_name_is_valid(parts[part])) return "an entry is made of text";
+  }
+  if (message->principal.length <= 5 || !begins_with(message->principal, slice_text("User:"))) {
+    return "a principal begins with User:";
+  }
+  if (slice_equals_text(parts[ACL_PART_RESOURCE], "cluster") &&
+      !slice_equals_text(message->name, "kafka-cluster")) {
+    return "the cluster's name is kafka-cluster";
+  }
+  for (int part = 0; part < ACL_PARTS; part++) {
+    db_array_add_bytes(&change->parts[part], parts[part]);
+  }
+  return NULL;
+}
+
+void acl_change_add_row(struct acl_change *change, const PGresult *rows, int row) {
+  for (int part = 0; part < ACL_PARTS; part++) {
+    db_array_add_bytes(&change->parts[part], db_get_bytes(rows, row, part));
+  }
+}
+
+static void change_end(struct acl_change *change) {
+  change->on_done(change->request, &(struct control_result){.status = CONTROL_OK});
+}
+
+static void change_on_known(struct table_wait *wait) {
+  change_end((struct acl_change *)wait);
+}
+
+static void change_on_stored(struct request *request, const struct control_result *result) {
+  struct acl_change *change = request->state;
+  if (result->status != CONTROL_OK) {
+    change->on_done(request, result);
+    return;
+  }
+  change->wait.on_done = change_on_known;
+  acls_wait_until_read(request->front_end->acls, &change->wait);
+}
+
+void acl_change_store(struct acl_change *change, bool removes,
+                      void (*on_done)(struct request *, const struct control_result *)) {
+  struct request *request = change->request;
+  bool is_empty = change->parts[0].count == 0;
+  struct db_value values[ACL_PARTS];
+  for (int part = 0; part < ACL_PARTS; part++) {
+    values[part] = db_text(db_array_keep(&change->parts[part], &request->arena));
+  }
+  change->on_done = on_done;
+  request->state = change;
+  if (is_empty) {
+    change_end(change);
+  } else {
+    request_ask(request, removes ? &remove_acls : &add_acls, values, change_on_stored);
+  }
+}

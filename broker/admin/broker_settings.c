@@ -1,0 +1,89 @@
+#include "admin/broker_settings.h"
+
+#include <string.h>
+
+#include "cluster/nodes.h"
+#include "config/config.h"
+#include "server/request.h"
+
+static const struct known_setting {
+  const char *own_name, *name;
+  enum topic_config_type type;
+} known_settings[] = {
+    {"listen", "listeners", TOPIC_CONFIG_STRING},
+    {"advertise", "advertised.listeners", TOPIC_CONFIG_STRING},
+    {"auto_create_topics", "auto.create.topics.enable", TOPIC_CONFIG_BOOLEAN},
+    {"default_partitions", "num.partitions", TOPIC_CONFIG_INT},
+    {"default_replication_factor", "default.replication.factor", TOPIC_CONFIG_INT},
+    {"min_insync_replicas", "min.insync.replicas", TOPIC_CONFIG_INT},
+    {"max_client_connections", "max.connections", TOPIC_CONFIG_INT},
+    {"log_cleanup_policy", "log.cleanup.policy", TOPIC_CONFIG_LIST},
+    {"log_retention_hours", "log.retention.hours", TOPIC_CONFIG_INT},
+    {"log_retention_bytes", "log.retention.bytes", TOPIC_CONFIG_LONG},
+    {"log_retention_check_interval_ms", "log.retention.check.interval.ms", TOPIC_CONFIG_LONG},
+    {"log_min_cleanable_dirty_ratio", "log.cleaner.min.cleanable.ratio", TOPIC_CONFIG_DOUBLE},
+    {"log_segment_bytes", "log.segment.bytes", TOPIC_CONFIG_LONG},
+    {"log_segment_roll_ms", "log.roll.ms", TOPIC_CONFIG_LONG},
+    {"transaction_max_timeout_ms", "transaction.max.timeout.ms", TOPIC_CONFIG_INT},
+    {"transactional_id_expiration_ms", "transactional.id.expiration.ms", TOPIC_CONFIG_LONG},
+    {"group_initial_rebalance_delay_ms", "group.initial.rebalance.delay.ms", TOPIC_CONFIG_INT},
+};
+
+static struct broker_setting name_setting(const struct config_view *view) {
+  struct broker_setting setting = {.name = view->name,
+                                   .value = view->text,
+                                   .type = TOPIC_CONFIG_STRING,
+                                   .is_default = view->is_default};
+  for (size_t i = 0; i < sizeof known_settings / sizeof *known_settings; i++) {
+    if (strcmp(known_settings[i].own_name, view->name) != 0) continue;
+    setting.name = known_settings[i].name;
+    setting.type = known_settings[i].type;
+  }
+  return setting;
+}
+
+unsigned broker_settings_list(struct request *request, struct broker_setting **settings) {
+  const struct config *config = request->config;
+  /* What tools look for that is no setting of its own here. */
+  const struct broker_setting others[] = {
+      {"broker.id",
+       arena_format(&request->arena, "%d", (int)nodes_own_number(request->front_end->nodes)),
+       TOPIC_CONFIG_INT, false},
+      {"log.retention.ms",
+       arena_format(&request->arena, "%lld", (long long)config->log_retention_hours * 3600000),
+       TOPIC_CONFIG_LONG, false},
+      {"message.max.bytes", "1048588", TOPIC_CONFIG_INT, true},
+      {"delete.topic.enable", "true", TOPIC_CONFIG_BOOLEAN, true},
+      {"inter.broker.protocol.version", "4.0", TOPIC_CONFIG_STRING, true},
+      {"native.protocol.compression.enabled",
+       config->srwv_compression == CONFIG_SRWV_PLAIN ? "false" : "true", TOPIC_CONFIG_BOOLEAN,
+       false},
+  };
+  unsigned count = sizeof others / sizeof *others, most = count, row = 0;
+  struct config_view view;
+  while (config_next(config, &row, &view)) most++;
+  struct broker_setting *list = arena_allocate(&request->arena, most * sizeof *list);
+  memcpy(list, others, sizeof others);
+  for (row = 0; config_next(config, &row, &view);) list[count++] = name_setting(&view);
+  *settings = list;
+  return count;
+}
+
+const char *broker_settings_topic_default(struct request *request,
+                                          const struct topic_config *config) {
+  const struct config *broker = request->config;
+  const struct {
+    const char *name;
+    int64_t value;
+  } inherited[] = {{"retention.ms", broker->log_retention_hours * 3600000},
+                   {"retention.bytes", broker->log_retention_bytes},
+                   {"segment.ms", broker->log_segment_roll_ms},
+                   {"segment.bytes", broker->log_segment_bytes},
+                   {"min.insync.replicas", broker->min_insync_replicas}};
+  for (size_t i = 0; i < sizeof inherited / sizeof *inherited; i++) {
+    if (strcmp(config->name, inherited[i].name) != 0) continue;
+    return arena_format(&request->arena, "%lld", (long long)inherited[i].value);
+  }
+  if (strcmp(config->name, "min.cleanable.dirty.ratio") != 0) return config->initial;
+  return arena_format(&request->arena, "%g", broker->log_min_cleanable_dirty_ratio);
+}

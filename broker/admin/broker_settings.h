@@ -1,0 +1,27 @@
+/* This broker's settings as tools ask for them: by Kafka's names where Kafka has such a setting,
+ * else by their own. */
+#ifndef PGCURSUS_ADMIN_BROKER_SETTINGS_H
+#define PGCURSUS_ADMIN_BROKER_SETTINGS_H
+
+#include <stdbool.h>
+
+#include "topic/topic_configs.h"
+
+struct request;
+
+struct broker_setting {
+  const char *name;
+  const char *value; /* NULL: it may hold secrets */
+  enum topic_config_type type;
+  bool is_default;
+};
+
+/* All of them; how many they are. They live as long as the request. */
+unsigned broker_settings_list(struct request *request, struct broker_setting **settings);
+
+/* The value of a config for a topic that does not set it: this broker's setting, or Kafka's
+ * default. */
+const char *broker_settings_topic_default(struct request *request,
+                                          const struct topic_config *config);
+
+#endif

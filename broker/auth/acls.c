@@ -1,0 +1,229 @@
+#include "auth/acls.h"
+
+#include <arpa/inet.h>
+#include <stdlib.h>
+#include <string.h>
+#include <uthash.h>
+#include <utlist.h>
+
+#include "base/memory.h"
+
+static CONTROL_STATEMENT(acl_entries,
+                         .sql =
+                             "SELECT resource_type, resource_name, pattern_type, principal, host, "
+                             "operation, permission FROM pgcursus.list_acl_entries()",
+                         .is_read_only = true);
+enum entry_column {
+  ENTRY_RESOURCE,
+  ENTRY_NAME,
+  ENTRY_PATTERN,
+  ENTRY_PRINCIPAL,
+  ENTRY_HOST,
+  ENTRY_OPERATION,
+  ENTRY_PERMISSION,
+};
+
+const char *const acl_resource_words[ACL_RESOURCES] = {
+    [ACL_TOPIC] = "topic",
+    [ACL_GROUP] = "group",
+    [ACL_CLUSTER] = "cluster",
+    [ACL_TRANSACTIONAL_ID] = "transactional_id",
+    [ACL_DELEGATION_TOKEN] = "delegation_token",
+};
+const char *const acl_operation_words[ACL_OPERATIONS] = {
+    [ACL_ALL] = "all",
+    [ACL_READ] = "read",
+    [ACL_WRITE] = "write",
+    [ACL_CREATE] = "create",
+    [ACL_DELETE] = "delete",
+    [ACL_ALTER] = "alter",
+    [ACL_DESCRIBE] = "describe",
+    [ACL_CLUSTER_ACTION] = "cluster_action",
+    [ACL_DESCRIBE_CONFIGS] = "describe_configs",
+    [ACL_ALTER_CONFIGS] = "alter_configs",
+    [ACL_IDEMPOTENT_WRITE] = "idempotent_write",
+};
+
+struct acl_entry {
+  char *principal, *host;
+  unsigned operation;
+  bool allows;
+  struct acl_entry *next;
+};
+
+/* A name, or what names begin with, and what is said of it. */
+struct acl_subject {
+  char *name;
+  struct acl_entry *entries;
+  UT_hash_handle hh;
+};
+
+struct acls {
+  struct table_copy table; /* first */
+  struct acls_options options;
+  struct acl_subject *names[ACL_RESOURCES]; /* "*" is every name */
+  struct acl_subject *beginnings[ACL_RESOURCES];
+};
+
+/* ------------------------------------------------------------------ the entries */
+
+static void drop_subjects(struct acl_subject **subjects) {
+  struct acl_subject *subject, *next;
+  HASH_ITER(hh, *subjects, subject, next) {
+    struct acl_entry *entry, *other;
+    HASH_DEL(*subjects, subject);
+    LL_FOREACH_SAFE(subject->entries, entry, other) {
+      free(entry->principal);
+      free(entry->host);
+      free(entry);
+    }
+    free(subject->name);
+    free(subject);
+  }
+}
+
+static void drop_all(struct acls *acls) {
+  for (unsigned i = 0; i < ACL_RESOURCES; i++) {
+    drop_subjects(&acls->names[i]);
+    drop_subjects(&acls->beginnings[i]);
+  }
+}
+
+/* The place of a word; `count` when it is of a later release. */
+static unsigned place_of(struct slice word, const char *const *words, unsigned count) {
+  unsigned place = 0;
+  while (place < count && !slice_equals_text(word, words[place])) place++;
+  return place;
+}
+
+static struct acl_subject *find_subject(struct acl_subject *subjects, struct slice name) {
+  struct acl_subject *subject = NULL;
+  HASH_FIND(hh, subjects, name.data, name.length, subject);
+  return subject;
+}
+
+/* Addresses of clients have one spelling, and those of IPv6 in entries any of many. */
+static char *copy_host(struct slice host) {
+  char *given = memory_copy_slice(host), spelled[INET6_ADDRSTRLEN];
+  struct in6_addr address;
+  if (inet_pton(AF_INET6, given, &address) != 1) return given;
+  free(given);
+  return memory_copy_text(inet_ntop(AF_INET6, &address, spelled, sizeof spelled));
+}
+
+static void add_row(struct acls *acls, const PGresult *rows, int row) {
+  unsigned resource =
+      place_of(db_get_bytes(rows, row, ENTRY_RESOURCE), acl_resource_words, ACL_RESOURCES);
+  if (resource == ACL_RESOURCES) return;
+  struct slice name = db_get_bytes(rows, row, ENTRY_NAME);
+  bool is_beginning = slice_equals_text(db_get_bytes(rows, row, ENTRY_PATTERN), "prefixed");
+  struct acl_subject **subjects =
+      is_beginning ? &acls->beginnings[resource] : &acls->names[resource];
+  struct acl_subject *subject = find_subject(*subjects, name);
+  if (subject == NULL) {
+    subject = memory_allocate_zeroed(1, sizeof *subject);
+    subject->name = memory_copy_slice(name);
+    HASH_ADD_KEYPTR(hh, *subjects, subject->name, name.length, subject);
+  }
+  struct acl_entry *entry = memory_allocate_zeroed(1, sizeof *entry);
+  entry->principal = memory_copy_slice(db_get_bytes(rows, row, ENTRY_PRINCIPAL));
+  entry->host = copy_host(db_get_bytes(rows, row, ENTRY_HOST));
+  entry->operation =
+      place_of(db_get_bytes(rows, row, ENTRY_OPERATION), acl_operation_words, ACL_OPERATIONS);
+  entry->allows = slice_equals_text(db_get_bytes(rows, row, ENTRY_PERMISSION), "allow");
+  LL_PREPEND(subject->entries, entry);
+}
+
+static void on_read(struct table_copy *table, const PGresult *rows) {
+  struct acls *acls = (struct acls *)table;
+  if (rows == NULL) return;
+  drop_all(acls);
+  for (int row = 0; row < PQntuples(rows); row++) add_row(acls, rows, row);
+  acls->options.on_change(acls->options.owner);
+}
+
+/* ------------------------------------------------------------------ judging */
+
+static bool is_about(const struct acl_entry *entry, enum acl_operation operation,
+                     const char *principal, struct slice address) {
+  static const char user[] = "User:";
+  bool is_covered = entry->operation == ACL_ALL || entry->operation == operation ||
+                    (entry->allows && operation == ACL_DESCRIBE && entry->operation < ACL_DESCRIBE);
+  bool is_here = strcmp(entry->host, "*") == 0 ||
+                 (address.data ? slice_equals_text(address, entry->host) : entry->allows);
+  const char *named = entry->principal;
+  if (!is_covered || !is_here || strncmp(named, user, sizeof user - 1) != 0) return false;
+  named += sizeof user - 1;
+  return strcmp(named, "*") == 0 || (principal && strcmp(named, principal) == 0);
+}
+
+/* Who is forbidden something stays so whatever allows it. */
+static void judge_subject(const struct acl_subject *subject, enum acl_operation operation,
+                          const char *principal, struct slice address, bool *allows, bool *denies) {
+  const struct acl_entry *entry;
+  LL_FOREACH(subject->entries, entry) {
+    if (!is_about(entry, operation, principal, address)) continue;
+    *(entry->allows ? allows : denies) = true;
+  }
+}
+
+enum acl_verdict acls_judge(const struct acls *acls, enum acl_resource resource, struct slice name,
+                            enum acl_operation operation, const char *principal,
+                            struct slice address) {
+  if (acls == NULL || (!acls->names[resource] && !acls->beginnings[resource])) return ACL_SILENT;
+  bool is_known = false, allows = false, denies = false;
+  const struct acl_subject *subjects[] = {find_subject(acls->names[resource], name),
+                                          find_subject(acls->names[resource], slice_text("*"))};
+  for (unsigned i = 0; i < 2; i++) {
+    if (subjects[i] == NULL) continue;
+    is_known = true;
+    judge_subject(subjects[i], operation, principal, address, &allows, &denies);
+  }
+  struct acl_subject *subject, *next;
+  HASH_ITER(hh, acls->beginnings[resource], subject, next) {
+    size_t length = strlen(subject->name);
+    if (length > name.length || memcmp(subject->name, name.data, length) != 0) continue;
+    is_known = true;
+    judge_subject(subject, operation, principal, address, &allows, &denies);
+  }
+  if (!is_known) return ACL_SILENT;
+  return allows && !denies ? ACL_ALLOWS : ACL_DENIES;
+}
+
+/* ------------------------------------------------------------------ life */
+
+struct acls *acls_open(const struct acls_options *options) {
+  struct acls *acls = memory_allocate_zeroed(1, sizeof *acls);
+  acls->options = *options;
+  acls->table = (struct table_copy){.loop = options->loop,
+                                    .control = options->control,
+                                    .statement = &acl_entries,
+                                    .on_read = on_read};
+  return acls;
+}
+
+void acls_read(struct acls *acls) {
+  table_copy_read(&acls->table);
+}
+
+bool acls_are_read(const struct acls *acls) {
+  return acls == NULL || acls->table.is_read;
+}
+
+void acls_set_listening(struct acls *acls, bool listening) {
+  table_copy_set_listening(&acls->table, listening);
+}
+
+void acls_wait_until_read(struct acls *acls, struct table_wait *wait) {
+  table_copy_wait(&acls->table, wait);
+}
+
+void acls_stop(struct acls *acls) {
+  table_copy_stop(&acls->table);
+}
+
+void acls_close(struct acls *acls) {
+  if (acls == NULL) return;
+  drop_all(acls);
+  free(acls);
+}

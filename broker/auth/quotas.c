@@ -1,0 +1,268 @@
+#include "auth/quotas.h"
+
+#include <ev.h>
+#include <stdlib.h>
+#include <string.h>
+#include <uthash.h>
+
+#include "base/arena.h"
+#include "base/buffer.h"
+#include "base/clock.h"
+#include "base/memory.h"
+
+static CONTROL_STATEMENT(client_quotas,
+                         .sql =
+                             "SELECT q.principal, q.client_id, q.producer_byte_rate, "
+                             "q.consumer_byte_rate FROM pgcursus.quota_config() c "
+                             "JOIN pgcursus.list_client_quotas() q ON c.is_enforced",
+                         .is_read_only = true);
+enum quota_column { QUOTA_PRINCIPAL, QUOTA_CLIENT_ID, QUOTA_RATES /* one for each direction */ };
+
+/* Clients that have been silent for a second need no bucket; they are looked for when there are so
+ * many more. */
+#define BUCKETS_BETWEEN_SWEEPS 1000u
+
+/* Both have a key of two names, with a NUL between them. */
+struct quota {
+  double rates[QUOTA_DIRECTIONS]; /* bytes a second; 0: none of its own */
+  UT_hash_handle hh;
+  char key[];
+};
+
+/* What a client, or all clients of one name, may still send or fetch. */
+struct bucket {
+  double bytes; /* below 0: it has to wait */
+  double rate;
+  int64_t filled_at_us;
+  UT_hash_handle hh;
+  char key[];
+};
+
+struct quotas {
+  struct table_copy table; /* first */
+  struct quota *quotas;
+  struct bucket *buckets[QUOTA_DIRECTIONS];
+  unsigned next_sweep;
+  struct buffer key;
+};
+
+/* ------------------------------------------------------------------ the table */
+
+static struct slice make_key(struct quotas *quotas, struct slice principal,
+                             struct slice client_id) {
+  quotas->key.length = 0;
+  buffer_append_slice(&quotas->key, principal);
+  buffer_append_u8(&quotas->key, 0);
+  buffer_append_slice(&quotas->key, client_id);
+  return buffer_slice(&quotas->key);
+}
+
+void quotas_set(struct quotas *quotas, struct slice principal, struct slice client_id,
+                enum quota_direction direction, double bytes_per_second) {
+  struct slice key = make_key(quotas, principal, client_id);
+  struct quota *quota = NULL;
+  HASH_FIND(hh, quotas->quotas, key.data, key.length, quota);
+  if (quota == NULL) {
+    quota = memory_allocate_zeroed(1, sizeof *quota + key.length);
+    memcpy(quota->key, key.data, key.length);
+    HASH_ADD_KEYPTR(hh, quotas->quotas, quota->key, key.length, quota);
+  }
+  quota->rates[direction] = bytes_per_second;
+}
+
+static void drop_quotas(struct quotas *quotas) {
+  struct quota *quota, *next;
+  HASH_ITER(hh, quotas->quotas, quota, next) {
+    HASH_DEL(quotas->quotas, quota);
+    free(quota);
+  }
+}
+
+static void on_read(struct table_copy *table, const PGresult *rows) {
+  struct quotas *quotas = (struct quotas *)table;
+  if (rows == NULL) return;
+  drop_quotas(quotas);
+  for (int row = 0; row < PQntuples(rows); row++) {
+    for (int direction = 0; direction < QUOTA_DIRECTIONS; direction++) {
+      if (db_is_null(rows, row, QUOTA_RATES + direction)) continue;
+      quotas_set(quotas, db_get_bytes(rows, row, QUOTA_PRINCIPAL),
+                 db_get_bytes(rows, row, QUOTA_CLIENT_ID), (enum quota_direction)direction,
+                 (double)db_get_int8(rows, row, QUOTA_RATES + direction));
+    }
+  }
+}
+
+/* ------------------------------------------------------------------ who has which rate */
+
+/* The quotas that a client may have, the most telling first: by its own names, by "*", which is
+ * everybody who has none of his own, or whatever a name is (''). Who has one by both names, or by
+ * one, has a bucket of these; '*' gives everybody one of his own. */
+static double find_rate(struct quotas *quotas, enum quota_direction direction,
+                        struct slice *principal, struct slice *client_id) {
+  struct slice none = slice_text(""), others = slice_text("*");
+  const struct slice choices[][2] = {
+      {*principal, *client_id}, {*principal, others}, {*principal, none}, {others, *client_id},
+      {others, others},         {others, none},       {none, *client_id}, {none, others},
+  };
+  for (size_t i = 0; i < sizeof choices / sizeof *choices; i++) {
+    struct slice key = make_key(quotas, choices[i][0], choices[i][1]);
+    const struct quota *quota = NULL;
+    HASH_FIND(hh, quotas->quotas, key.data, key.length, quota);
+    if (quota == NULL || quota->rates[direction] <= 0) continue;
+    if (choices[i][0].length == 0) *principal = none;
+    if (choices[i][1].length == 0) *client_id = none;
+    return quota->rates[direction];
+  }
+  return 0;
+}
+
+/* ------------------------------------------------------------------ buckets */
+
+static void drop_bucket(struct bucket **buckets, struct bucket *bucket) {
+  HASH_DEL(*buckets, bucket);
+  free(bucket);
+}
+
+/* What it has by now, of a rate that may be another since. */
+static double content_of(const struct bucket *bucket, double rate, int64_t now_us) {
+  double bytes = bucket->bytes + (double)(now_us - bucket->filled_at_us) / 1e6 * rate;
+  return bytes < rate ? bytes : rate;
+}
+
+/* One that is full again knows nothing. */
+static void sweep(struct quotas *quotas, int64_t now_us) {
+  unsigned left = 0;
+  for (unsigned i = 0; i < QUOTA_DIRECTIONS; i++) {
+    struct bucket *bucket, *next;
+    HASH_ITER(hh, quotas->buckets[i], bucket, next) {
+      if (content_of(bucket, bucket->rate, now_us) >= bucket->rate) {
+        drop_bucket(&quotas->buckets[i], bucket);
+      } else {
+        left++;
+      }
+    }
+  }
+  quotas->next_sweep = left + BUCKETS_BETWEEN_SWEEPS;
+}
+
+static struct bucket *find_bucket(struct quotas *quotas, enum quota_direction direction,
+                                  struct slice key, double rate, int64_t now_us) {
+  struct bucket **buckets = &quotas->buckets[direction], *bucket = NULL;
+  HASH_FIND(hh, *buckets, key.data, key.length, bucket);
+  if (bucket) return bucket;
+  if (HASH_COUNT(*buckets) >= quotas->next_sweep) sweep(quotas, now_us);
+  bucket = memory_allocate_zeroed(1, sizeof *bucket + key.length);
+  memcpy(bucket->key, key.data, key.length);
+  bucket->bytes = rate;
+  bucket->filled_at_us = now_us;
+  HASH_ADD_KEYPTR(hh, *buckets, bucket->key, key.length, bucket);
+  return bucket;
+}
+
+int64_t quotas_charge(struct quotas *quotas, enum quota_direction direction, struct slice principal,
+                      struct slice client_id, size_t bytes) {
+  if (quotas == NULL || quotas->quotas == NULL) return 0;
+  double rate = find_rate(quotas, direction, &principal, &client_id);
+  if (rate <= 0) return 0;
+  int64_t now_us = clock_monotonic_us();
+  struct slice key = make_key(quotas, principal, client_id);
+  struct bucket *bucket = find_bucket(quotas, direction, key, rate, now_us);
+  bucket->bytes = content_of(bucket, rate, now_us) - (double)bytes;
+  bucket->rate = rate;
+  bucket->filled_at_us = now_us;
+  if (bucket->bytes >= 0) return 0;
+  double wait_ms = -bucket->bytes / rate * 1e3;
+  if (wait_ms <= QUOTA_MOST_WAIT_MS) return (int64_t)wait_ms + 1;
+  bucket->bytes = -rate * QUOTA_MOST_WAIT_MS / 1e3; /* more is forgiven */
+  return QUOTA_MOST_WAIT_MS;
+}
+
+/* ------------------------------------------------------------------ views */
+
+void quotas_look(struct quotas *quotas, struct quota_use *use) {
+  int64_t now_us = clock_monotonic_us();
+  use->counted_at_us = 0;
+  for (int direction = 0; direction < QUOTA_DIRECTIONS; direction++) {
+    struct slice principal = use->principal, client_id = use->client_id;
+    double rate = find_rate(quotas, (enum quota_direction)direction, &principal, &client_id);
+    struct slice key = make_key(quotas, principal, client_id);
+    const struct bucket *bucket = NULL;
+    HASH_FIND(hh, quotas->buckets[direction], key.data, key.length, bucket);
+    bool is_counted = rate > 0 && bucket;
+    use->rates[direction] = rate;
+    use->left[direction] = is_counted ? content_of(bucket, rate, now_us) : rate;
+    if (is_counted && bucket->filled_at_us > use->counted_at_us) {
+      use->counted_at_us = bucket->filled_at_us;
+    }
+  }
+}
+
+/* Adds the two names of a key. */
+static void list_key(struct quotas *quotas, struct arena *arena, const char *key, size_t length,
+                     struct quota_use *use) {
+  char *copy = arena_allocate(arena, length);
+  memcpy(copy, key, length);
+  use->principal = slice_text(copy);
+  use->client_id = slice_of(copy + use->principal.length + 1, length - use->principal.length - 1);
+  quotas_look(quotas, use);
+}
+
+unsigned quotas_list(struct quotas *quotas, struct arena *arena, struct quota_use **uses) {
+  sweep(quotas, clock_monotonic_us());
+  const struct quota *quota, *known;
+  const struct bucket *bucket, *other;
+  unsigned most = HASH_COUNT(quotas->quotas), count = 0;
+  for (int i = 0; i < QUOTA_DIRECTIONS; i++) most += HASH_COUNT(quotas->buckets[i]);
+  *uses = arena_allocate_zeroed(arena, most * sizeof **uses + 1);
+  for (quota = quotas->quotas; quota; quota = quota->hh.next) {
+    list_key(quotas, arena, quota->key, quota->hh.keylen, &(*uses)[count++]);
+  }
+  for (int i = 0; i < QUOTA_DIRECTIONS; i++) {
+    for (bucket = quotas->buckets[i]; bucket; bucket = bucket->hh.next) {
+      HASH_FIND(hh, quotas->quotas, bucket->key, bucket->hh.keylen, known);
+      other = NULL; /* of the direction before */
+      if (i > 0) HASH_FIND(hh, quotas->buckets[i - 1], bucket->key, bucket->hh.keylen, other);
+      if (known || other) continue;
+      list_key(quotas, arena, bucket->key, bucket->hh.keylen, &(*uses)[count]);
+      count += (*uses)[count].rates[i] > 0; /* else its quota is no more */
+    }
+  }
+  return count;
+}
+
+/* ------------------------------------------------------------------ life */
+
+struct quotas *quotas_open(struct ev_loop *loop, struct control *control) {
+  struct quotas *quotas = memory_allocate_zeroed(1, sizeof *quotas);
+  quotas->table = (struct table_copy){
+      .loop = loop, .control = control, .statement = &client_quotas, .on_read = on_read};
+  quotas->next_sweep = BUCKETS_BETWEEN_SWEEPS;
+  return quotas;
+}
+
+void quotas_read(struct quotas *quotas) {
+  table_copy_read(&quotas->table);
+}
+
+void quotas_wait_until_read(struct quotas *quotas, struct table_wait *wait) {
+  table_copy_wait(&quotas->table, wait);
+}
+
+void quotas_set_listening(struct quotas *quotas, bool listening) {
+  table_copy_set_listening(&quotas->table, listening);
+}
+
+void quotas_stop(struct quotas *quotas) {
+  table_copy_stop(&quotas->table);
+}
+
+void quotas_close(struct quotas *quotas) {
+  if (quotas == NULL) return;
+  drop_quotas(quotas);
+  for (unsigned i = 0; i < QUOTA_DIRECTIONS; i++) {
+    struct bucket *bucket, *next;
+    HASH_ITER(hh, quotas->buckets[i], bucket, next) drop_bucket(&quotas->buckets[i], bucket);
+  }
+  buffer_release(&quotas->key);
+  free(quotas);
+}

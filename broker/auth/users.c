@@ -1,0 +1,537 @@
+/* The set of users, and the comparison of tokens with what is stored of them.
+ *
+ * Holds no token of the table: its users have a slow hash, and after the first login a digest under
+ * a key of this process, so that a thousand clients that reconnect cost nothing. Must never log a
+ * token or anything made from one. */
+#include "auth/users.h"
+
+#include <ev.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <uthash.h>
+#include <utlist.h>
+
+#include "auth/login_report.h"
+#include "base/clock.h"
+#include "base/memory.h"
+#include "base/metrics.h"
+#include "base/report.h"
+
+/* At least one row, without a principal when there is no user. */
+static CONTROL_STATEMENT(
+    login_users,
+    .sql =
+        "SELECT principal, u.permissions, u.salt, u.iterations, u.hash, u.salt_sha512,"
+        " u.iterations_sha512, u.hash_sha512, a.required, pgcursus.salt_secret(),"
+        " t.owner, t.token, t.expires_ms"
+        " FROM pgcursus.require_authentication($1) a (required)"
+        " LEFT JOIN (pgcursus.login_users() u FULL JOIN pgcursus.login_tokens() t USING "
+        "(principal))"
+        " ON true",
+    .types = {DB_BOOL}, .is_repeatable = true, .skips_standby = true,
+    /* twice does the same as once */);
+enum user_column {
+  USER_PRINCIPAL,
+  USER_PERMISSIONS,
+  USER_SALT, /* three for each of enum token_algorithm */
+  USER_ITERATIONS,
+  USER_HASH,
+  USER_SALT_SHA512,
+  USER_ITERATIONS_SHA512,
+  USER_HASH_SHA512,
+  USER_IS_REQUIRED, /* clients must log in */
+  USER_SALT_SECRET,
+  USER_OWNER, /* of delegation tokens: for whom they act */
+  USER_TOKEN,
+  USER_EXPIRES_MS,
+};
+
+enum { DIGEST_KEY_SIZE = 32 };
+
+/* A salted hash of a token. */
+struct credential {
+  struct user_salt salt;
+  bool is_known;
+  uint8_t hash[TOKEN_SHA512_SIZE];
+};
+
+struct user {
+  char *principal;
+  unsigned permissions;
+  char *token;     /* where it is known: its credentials are made of it when they are needed */
+  bool has_digest; /* always with a token; else once a login has succeeded */
+  uint8_t digest[TOKEN_HASH_SIZE];
+  struct credential credentials[TOKEN_ALGORITHMS];
+  char *owner; /* it is a delegation token */
+  int64_t expires_ms;
+  UT_hash_handle hh;
+};
+
+struct users {
+  struct table_copy table; /* first */
+  struct users_options options;
+  struct user *configured;
+  struct user *stored;
+  unsigned greatest_iterations; /* what every refusal costs */
+  bool is_required;             /* by the database */
+  unsigned delegated;           /* delegation tokens among those of the table */
+  unsigned reported;            /* users of the table, as last logged */
+  struct users_wait *waits;
+  struct login_queue *queue;
+  bool is_hashing; /* one at a time, so that who is next is chosen late */
+  bool is_choosing;
+  struct login_report *report;
+  struct metric_series *accepted, *refused;
+  uint8_t digest_key[DIGEST_KEY_SIZE];
+  uint8_t nobody[TOKEN_SHA512_SIZE]; /* what tokens for unknown principals are compared with */
+  /* Salts of users without one are made of it; the same on all nodes, else two of them would tell
+   * who exists. */
+  uint8_t salt_secret[TOKEN_HASH_SIZE];
+};
+
+/* ------------------------------------------------------------------ the two sets */
+
+static struct user *find_in(struct user *set, struct slice principal) {
+  struct user *user = NULL;
+  if (principal.length) HASH_FIND(hh, set, principal.data, principal.length, user);
+  return user;
+}
+
+static struct user *find(const struct users *users, struct slice principal) {
+  struct user *user = find_in(users->configured, principal);
+  if (user == NULL) user = find_in(users->stored, principal);
+  bool has_expired = user && user->owner && user->expires_ms < clock_wall_us() / 1000;
+  return has_expired ? NULL : user;
+}
+
+static struct user *add(struct user **set, struct slice principal) {
+  struct user *user = memory_allocate_zeroed(1, sizeof *user);
+  user->principal = memory_copy_slice(principal);
+  HASH_ADD_KEYPTR(hh, *set, user->principal, principal.length, user);
+  return user;
+}
+
+static void drop_all(struct user **set) {
+  struct user *user, *next;
+  HASH_ITER(hh, *set, user, next) {
+    HASH_DEL(*set, user);
+    free(user->principal);
+    free(user->owner);
+    if (user->token) explicit_bzero(user->token, strlen(user->token));
+    free(user->token);
+    explicit_bzero(user, sizeof *user);
+    free(user);
+  }
+}
+
+static struct slice digest_key(const struct users *users) {
+  return slice_of(users->digest_key, DIGEST_KEY_SIZE);
+}
+
+static void set_token(const struct users *users, struct user *user, struct slice token) {
+  user->token = memory_copy_slice(token);
+  user->has_digest = true;
+  token_digest(digest_key(users), token, user->digest);
+}
+
+void users_set_configured(struct users *users, const struct config_users *configured) {
+  drop_all(&users->configured);
+  for (unsigned i = 0; i < configured->count; i++) {
+    const struct config_user *item = &configured->items[i];
+    struct slice principal = slice_text(item->principal);
+    if (!principal.length || find_in(users->configured, principal)) continue;
+    struct user *user = add(&users->configured, principal);
+    user->permissions = item->permissions;
+    set_token(users, user, slice_text(item->token));
+  }
+  users->options.on_change(users->options.owner);
+}
+
+/* What nobody has set: made of the principal. */
+static void make_salt(const struct users *users, struct slice principal, struct user_salt *salt) {
+  uint8_t digest[TOKEN_HASH_SIZE];
+  token_digest(slice_of(users->salt_secret, sizeof users->salt_secret), principal, digest);
+  salt->length = TOKEN_SALT_SIZE;
+  salt->iterations = TOKEN_HASH_ITERATIONS;
+  memcpy(salt->bytes, digest, TOKEN_SALT_SIZE);
+}
+
+void users_find_salt(const struct users *users, struct slice principal,
+                     enum token_algorithm algorithm, struct user_salt *salt) {
+  const struct user *user = find(users, principal);
+  if (user && user->credentials[algorithm].is_known) {
+    *salt = user->credentials[algorithm].salt;
+  } else {
+    make_salt(users, principal, salt);
+  }
+}
+
+void users_mark(const struct users *users, struct slice principal, uint8_t mark[TOKEN_HASH_SIZE]) {
+  const struct user *user = find(users, principal);
+  struct slice secret = slice_of(NULL, 0);
+  if (user && user->token) {
+    secret = slice_text(user->token);
+  } else if (user) {
+    secret = slice_of(user->credentials[TOKEN_SHA256].hash, TOKEN_HASH_SIZE);
+  }
+  token_digest(slice_text("mark"), secret, mark);
+}
+
+bool users_find(const struct users *users, struct slice principal, unsigned *permissions) {
+  const struct user *user = find(users, principal);
+  if (user && user->owner) user = find(users, slice_text(user->owner));
+  if (user == NULL) return false;
+  *permissions = user->permissions;
+  return true;
+}
+
+const char *users_acting_for(const struct users *users, const char *principal) {
+  const struct user *user = find(users, slice_text(principal));
+  return user && user->owner ? user->owner : principal;
+}
+
+/* ------------------------------------------------------------------ the table */
+
+static unsigned permissions_of(struct slice names) {
+  unsigned permissions = 0;
+  char copy[256];
+  snprintf(copy, sizeof copy, "%.*s", (int)names.length, (const char *)names.data);
+  char *rest = copy;
+  for (char *name; (name = strsep(&rest, ",")) != NULL;) permissions |= config_permission_of(name);
+  return permissions;
+}
+
+/* Reads the columns of an algorithm; what is incomplete is no credential. */
+static void read_credential(struct users *users, const PGresult *rows, int row, int column,
+                            size_t size, struct credential *credential) {
+  struct slice salt = db_get_bytes(rows, row, column), hash = db_get_bytes(rows, row, column + 2);
+  int32_t iterations = db_get_int4(rows, row, column + 1);
+  if (salt.length == 0 || salt.length > sizeof credential->salt.bytes || hash.length != size ||
+      iterations < 1 || iterations > TOKEN_HASH_MAX_ITERATIONS) {
+    return;
+  }
+  credential->is_known = true;
+  credential->salt.length = (unsigned)salt.length;
+  credential->salt.iterations = (unsigned)iterations;
+  memcpy(credential->salt.bytes, salt.data, salt.length);
+  memcpy(credential->hash, hash.data, size);
+  if (credential->salt.iterations > users->greatest_iterations) {
+    users->greatest_iterations = credential->salt.iterations;
+  }
+}
+
+/* Whether the token of a user of the table has this hash. */
+static bool hash_is(const struct user *user, const uint8_t hash[TOKEN_HASH_SIZE]) {
+  const struct credential *credential = &user->credentials[TOKEN_SHA256];
+  return credential->is_known && token_hash_equals(credential->hash, hash);
+}
+
+static void add_row(struct users *users, struct user **set, const PGresult *rows, int row) {
+  struct slice principal = db_get_bytes(rows, row, USER_PRINCIPAL);
+  if (!principal.length) return;
+  struct user *user = add(set, principal);
+  struct credential *credentials = user->credentials;
+  if (!db_is_null(rows, row, USER_OWNER)) {
+    user->owner = memory_copy_slice(db_get_bytes(rows, row, USER_OWNER));
+    user->expires_ms = db_get_int8(rows, row, USER_EXPIRES_MS);
+    set_token(users, user, db_get_bytes(rows, row, USER_TOKEN));
+    users->delegated++;
+    return;
+  }
+  user->permissions = permissions_of(db_get_bytes(rows, row, USER_PERMISSIONS));
+  read_credential(users, rows, row, USER_SALT, TOKEN_HASH_SIZE, &credentials[TOKEN_SHA256]);
+  read_credential(users, rows, row, USER_SALT_SHA512, TOKEN_SHA512_SIZE,
+                  &credentials[TOKEN_SHA512]);
+  const struct user *before = find_in(users->stored, principal);
+  if (before && before->has_digest && hash_is(before, credentials[TOKEN_SHA256].hash)) {
+    user->has_digest = true;
+    memcpy(user->digest, before->digest, sizeof user->digest);
+  }
+}
+
+/* What an operator has to know about who may do what, when it has changed. */
+static void report_users(struct users *users, bool was_required) {
+  unsigned stored = HASH_COUNT(users->stored) - users->delegated;
+  bool is_news = stored != users->reported || users->is_required != was_required;
+  users->reported = stored;
+  if (!is_news) return;
+  char count[16];
+  snprintf(count, sizeof count, "%u", stored);
+  if (users->is_required && !was_required && !users->options.is_enabled) {
+    report_event(
+        REPORT_WARN,
+        "clients must log in, though enable_sasl is off here: this database requires it since "
+        "a node with enable_sasl has used it",
+        NULL);
+  }
+  if (users_must_log_in(users)) {
+    report_event(REPORT_INFO, "users read from the database", "users", count, NULL);
+    if (stored || users->configured) return;
+    report_event(REPORT_WARN,
+                 "there is no user, so nobody can log in: add one with `pgcursus user add`, or to "
+                 "sasl_users",
+                 NULL);
+  } else if (stored) {
+    report_event(
+        REPORT_WARN,
+        "EVERY CLIENT IS AN ADMINISTRATOR: there are users in the database, but no node asks "
+        "for them; start with enable_sasl",
+        "users", count, NULL);
+  }
+}
+
+static void replace_table(struct users *users, const PGresult *rows) {
+  struct user *set = NULL;
+  bool was_required = users->is_required;
+  users->greatest_iterations = TOKEN_HASH_ITERATIONS;
+  users->delegated = 0;
+  for (int row = 0; row < PQntuples(rows); row++) add_row(users, &set, rows, row);
+  drop_all(&users->stored);
+  users->stored = set;
+  if (PQntuples(rows) > 0) {
+    users->is_required = db_get_bool(rows, 0, USER_IS_REQUIRED);
+    token_digest(slice_text("salts"), db_get_bytes(rows, 0, USER_SALT_SECRET), users->salt_secret);
+  }
+  report_users(users, was_required);
+}
+
+static void end_waits(struct users *users) {
+  while (users->waits) {
+    struct users_wait *wait = users->waits;
+    LL_DELETE(users->waits, wait);
+    wait->on_done(wait);
+  }
+}
+
+static void on_table_read(struct table_copy *table, const PGresult *rows) {
+  struct users *users = (struct users *)table;
+  if (rows) {
+    replace_table(users, rows);
+    users->options.on_change(users->options.owner);
+  }
+  end_waits(users);
+}
+
+void users_read_table(struct users *users) {
+  table_copy_read(&users->table);
+}
+
+void users_set_listening(struct users *users, bool listening) {
+  table_copy_set_listening(&users->table, listening);
+}
+
+void users_wait_until_read(struct users *users, struct users_wait *wait) {
+  if (users->table.is_read || !users->table.is_reading) {
+    wait->on_done(wait);
+  } else {
+    LL_APPEND(users->waits, wait);
+  }
+}
+
+void users_wait_until_known(struct users *users, struct table_wait *wait) {
+  table_copy_wait(&users->table, wait);
+}
+
+bool users_are_read(const struct users *users) {
+  return users->table.is_read;
+}
+
+bool users_must_log_in(const struct users *users) {
+  return users->options.is_enabled || users->is_required;
+}
+
+/* ------------------------------------------------------------------ logins */
+
+static void finish(struct user_login *login, enum login_outcome outcome) {
+  struct users *users = login->users;
+  if (outcome == LOGIN_ACCEPTED) metric_add(users->accepted, 1);
+  if (outcome == LOGIN_REFUSED) {
+    metric_add(users->refused, 1);
+    login_report_refusal(users->report, login->address, login->principal);
+  }
+  login->on_done(login, outcome);
+}
+
+/* A right token, or proof, as far as it can be told without a hash; for nobody it takes as long. */
+static bool is_seen_right(const struct users *users, struct user_login *login,
+                          const struct user *user) {
+  if (login->proof) {
+    const struct credential *credential = user ? &user->credentials[login->algorithm] : NULL;
+    bool is_known = credential && credential->is_known;
+    return login->proof->is_good(login->proof, is_known ? credential->hash : users->nobody) &&
+           is_known;
+  }
+  bool is_known = user && user->has_digest;
+  return token_hash_equals(login->digest, is_known ? user->digest : users->nobody) && is_known;
+}
+
+/* What needs no hash: what was right before, or a table that is not there yet. */
+static bool finish_at_once(struct user_login *login) {
+  const struct users *users = login->users;
+  const struct user *user = find(users, login->principal);
+  if (is_seen_right(users, login, user)) {
+    finish(login, LOGIN_ACCEPTED);
+  } else if (!user && !users->table.is_read) {
+    finish(login, LOGIN_UNKNOWN);
+  } else {
+    return false;
+  }
+  return true;
+}
+
+/* The token of a user of the table gets that user's hash, padded to the cost of the dearest, and so
+ * does the own token of a user of the configuration whose hash a proof needs for the first time.
+ * Everybody else gets a hash that nothing equals. */
+static void prepare_hash(const struct users *users, struct user_login *login,
+                         const struct user *user) {
+  bool needs_own =
+      login->proof && user && user->token && !user->credentials[login->algorithm].is_known;
+  bool is_stored = !login->proof && user && user->credentials[TOKEN_SHA256].is_known;
+  memcpy(login->expected, users->nobody, TOKEN_HASH_SIZE);
+  make_salt(users, login->principal, &login->salt);
+  if (is_stored) {
+    login->salt = user->credentials[TOKEN_SHA256].salt;
+    memcpy(login->expected, user->credentials[TOKEN_SHA256].hash, TOKEN_HASH_SIZE);
+  }
+  login->own_token = needs_own ? memory_copy_text(user->token) : NULL;
+  login->padding = users->greatest_iterations - login->salt.iterations;
+}
+
+static void choose_next(struct users *users);
+
+static struct user_login *of_job(struct worker_job *job) {
+  return (struct user_login *)((char *)job - offsetof(struct user_login, job));
+}
+
+static void run_hash(struct worker_job *job) {
+  struct user_login *login = of_job(job);
+  struct slice salt = slice_of(login->salt.bytes, login->salt.length);
+  struct slice token = login->own_token ? slice_text(login->own_token) : login->token;
+  uint8_t unused[TOKEN_HASH_SIZE];
+  if (login->algorithm == TOKEN_SHA512) {
+    token_hash_sha512(token, salt, login->salt.iterations, login->computed);
+  } else {
+    token_hash(token, salt, login->salt.iterations, login->computed);
+  }
+  if (login->padding) token_hash(login->token, salt, login->padding, unused);
+}
+
+/* The user may have been changed or removed while the hash was computed. */
+static bool token_was_right(struct user_login *login, struct user *user) {
+  bool matches = token_hash_equals(login->computed, login->expected);
+  if (!user || !hash_is(user, login->expected) || !matches) return false;
+  user->has_digest = true;
+  memcpy(user->digest, login->digest, sizeof user->digest);
+  return true;
+}
+
+static bool proof_was_right(struct user_login *login, struct user *user) {
+  if (!login->own_token || !user || !user->token || strcmp(user->token, login->own_token) != 0) {
+    return false;
+  }
+  struct credential *credential = &user->credentials[login->algorithm];
+  credential->salt = login->salt;
+  memcpy(credential->hash, login->computed, sizeof credential->hash);
+  credential->is_known = true;
+  return login->proof->is_good(login->proof, credential->hash);
+}
+
+static void hash_done(struct worker_job *job) {
+  struct user_login *login = of_job(job);
+  struct users *users = login->users;
+  struct user *user = find(users, login->principal);
+  bool is_right = login->proof ? proof_was_right(login, user) : token_was_right(login, user);
+  if (login->own_token) explicit_bzero(login->own_token, strlen(login->own_token));
+  free(login->own_token);
+  explicit_bzero(login->computed, sizeof login->computed);
+  explicit_bzero(login->digest, sizeof login->digest);
+  users->is_hashing = false;
+  finish(login, is_right ? LOGIN_ACCEPTED : LOGIN_REFUSED);
+  choose_next(users);
+}
+
+/* Hashes for whoever's turn it is. Those who wait with a token that has been found right meanwhile
+ * need no hash any more: a thousand clients of one user that reconnect cost one. */
+static void choose_next(struct users *users) {
+  if (users->is_choosing) return; /* a login that ends here may begin another */
+  users->is_choosing = true;
+  struct login_ticket *ticket;
+  while (!users->is_hashing && (ticket = login_queue_take(users->queue)) != NULL) {
+    struct user_login *login =
+        (struct user_login *)((char *)ticket - offsetof(struct user_login, ticket));
+    login->is_waiting = false;
+    if (users->table.is_stopped || clock_monotonic_us() > login->deadline_us) {
+      finish(login, LOGIN_LATE);
+    } else if (!finish_at_once(login)) {
+      prepare_hash(users, login, find(users, login->principal));
+      login->job = (struct worker_job){.run = run_hash, .done = hash_done};
+      users->is_hashing = true;
+      worker_pool_submit(users->options.workers, &login->job);
+    }
+  }
+  users->is_choosing = false;
+}
+
+void users_login(struct users *users, struct user_login *login) {
+  login->users = users;
+  login->algorithm = login->proof ? login->proof->algorithm : TOKEN_SHA256;
+  if (login->token.length > CONFIG_TOKEN_MAX_LENGTH) {
+    finish(login, LOGIN_REFUSED);
+    return;
+  }
+  if (!login->proof) token_digest(digest_key(users), login->token, login->digest);
+  if (finish_at_once(login)) return;
+  login->ticket = (struct login_ticket){.address = login->address, .principal = login->principal};
+  login->is_waiting = true;
+  login_queue_add(users->queue, &login->ticket);
+  choose_next(users);
+}
+
+void users_cancel_login(struct users *users, struct user_login *login) {
+  if (!login->is_waiting) return;
+  login->is_waiting = false;
+  login_queue_remove(users->queue, &login->ticket);
+  finish(login, LOGIN_LATE);
+}
+
+/* ------------------------------------------------------------------ life */
+
+struct users *users_open(const struct users_options *options) {
+  struct users *users = memory_allocate_zeroed(1, sizeof *users);
+  users->options = *options;
+  users->table = (struct table_copy){.loop = options->loop,
+                                     .control = options->control,
+                                     .statement = &login_users,
+                                     .value = db_number(options->is_enabled),
+                                     .on_read = on_table_read};
+  users->greatest_iterations = TOKEN_HASH_ITERATIONS;
+  users->reported = UINT_MAX;
+  token_random(users->digest_key, sizeof users->digest_key);
+  token_random(users->nobody, sizeof users->nobody);
+  token_random(users->salt_secret, sizeof users->salt_secret);
+  users->queue = login_queue_create();
+  users->report = login_report_open(options->loop);
+  struct metric *logins =
+      metric_counter("pgcursus_logins_total", "Logins decided, by outcome (accepted or refused).",
+                     "outcome", NULL);
+  users->accepted = metric_with(logins, "accepted", NULL);
+  users->refused = metric_with(logins, "refused", NULL);
+  return users;
+}
+
+void users_stop(struct users *users) {
+  table_copy_stop(&users->table);
+  choose_next(users);
+}
+
+void users_close(struct users *users) {
+  if (users == NULL) return;
+  drop_all(&users->configured);
+  drop_all(&users->stored);
+  explicit_bzero(users->digest_key, sizeof users->digest_key);
+  login_queue_free(users->queue);
+  login_report_close(users->report);
+  free(users);
+}

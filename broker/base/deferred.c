@@ -1,0 +1,64 @@
+/* End-of-turn work. Owns two watchers, knows nothing of the work. */
+#include "base/deferred.h"
+
+#include "base/clock.h"
+#include "base/metrics.h"
+
+static void on_prepare(struct ev_loop *loop, ev_prepare *watcher, int events) {
+  struct turn *turn = watcher->data;
+  (void)loop;
+  (void)events;
+  turn_stop(turn);
+  turn->work(turn->owner);
+}
+
+static void on_idle(struct ev_loop *loop, ev_idle *watcher, int events) {
+  (void)loop;
+  (void)watcher;
+  (void)events;
+}
+
+void turn_init(struct turn *turn, struct ev_loop *loop, void (*work)(void *owner), void *owner) {
+  turn->loop = loop;
+  turn->work = work;
+  turn->owner = owner;
+  turn->requested = false;
+  ev_prepare_init(&turn->prepare, on_prepare);
+  ev_idle_init(&turn->idle, on_idle);
+  turn->prepare.data = turn;
+}
+
+void turn_request(struct turn *turn) {
+  if (turn->requested) return;
+  turn->requested = true;
+  ev_prepare_start(turn->loop, &turn->prepare);
+  ev_idle_start(turn->loop, &turn->idle);
+}
+
+void turn_stop(struct turn *turn) {
+  ev_prepare_stop(turn->loop, &turn->prepare);
+  ev_idle_stop(turn->loop, &turn->idle);
+  turn->requested = false;
+}
+
+static int64_t awake_since_us;
+
+static void on_wake_up(struct ev_loop *loop) {
+  (void)loop;
+  awake_since_us = clock_monotonic_us();
+}
+
+static void on_sleep(struct ev_loop *loop) {
+  if (awake_since_us == 0) return;
+  metric_observe(ev_userdata(loop), (double)(clock_monotonic_us() - awake_since_us) / 1e6);
+}
+
+void turn_measure_all(struct ev_loop *loop) {
+  static const double seconds[] = {0.001, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 5};
+  struct metric *turns = metric_histogram(
+      "pgcursus_loop_turn_seconds",
+      "Time that each turn of the event loop took; everybody waits for it. The sum is its work.",
+      NULL, NULL, seconds, sizeof seconds / sizeof *seconds);
+  ev_set_userdata(loop, metric_with(turns, NULL, NULL));
+  ev_set_loop_release_cb(loop, on_sleep, on_wake_up);
+}

@@ -1,0 +1,65 @@
+/* Hashes of tokens, by OpenSSL. Keeps no token and never prints one. */
+#include "base/password_hash.h"
+
+#include <openssl/crypto.h>
+#include <openssl/evp.h>
+#include <openssl/hmac.h>
+#include <openssl/rand.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+/* Only memory that ran out, or a broken installation, leads here. */
+static void insist(bool done) {
+  if (done) return;
+  fputs("OpenSSL cannot compute hashes or random numbers\n", stderr);
+  abort();
+}
+
+static void derive(struct slice token, struct slice salt, unsigned iterations, const EVP_MD *digest,
+                   int size, uint8_t *hash) {
+  const char *text = token.length ? (const char *)token.data : "";
+  insist(PKCS5_PBKDF2_HMAC(text, (int)token.length, salt.data, (int)salt.length, (int)iterations,
+                           digest, size, hash) == 1);
+}
+
+void token_hash(struct slice token, struct slice salt, unsigned iterations,
+                uint8_t hash[TOKEN_HASH_SIZE]) {
+  derive(token, salt, iterations, EVP_sha256(), TOKEN_HASH_SIZE, hash);
+}
+
+void token_hash_sha512(struct slice token, struct slice salt, unsigned iterations,
+                       uint8_t hash[TOKEN_SHA512_SIZE]) {
+  derive(token, salt, iterations, EVP_sha512(), TOKEN_SHA512_SIZE, hash);
+}
+
+void token_digest(struct slice key, struct slice token, uint8_t digest[TOKEN_HASH_SIZE]) {
+  const uint8_t *text = token.length ? token.data : (const uint8_t *)"";
+  insist(HMAC(EVP_sha256(), key.data, (int)key.length, text, token.length, digest, NULL) != NULL);
+}
+
+static const EVP_MD *digest_of(enum token_algorithm algorithm) {
+  return algorithm == TOKEN_SHA512 ? EVP_sha512() : EVP_sha256();
+}
+
+size_t token_hmac(enum token_algorithm algorithm, struct slice key, struct slice text,
+                  uint8_t out[TOKEN_SHA512_SIZE]) {
+  unsigned length = 0;
+  insist(HMAC(digest_of(algorithm), key.data, (int)key.length, text.data, text.length, out,
+              &length) != NULL);
+  return length;
+}
+
+size_t token_sum(enum token_algorithm algorithm, struct slice bytes,
+                 uint8_t out[TOKEN_SHA512_SIZE]) {
+  unsigned length = 0;
+  insist(EVP_Digest(bytes.data, bytes.length, out, &length, digest_of(algorithm), NULL) == 1);
+  return length;
+}
+
+bool token_hash_equals(const uint8_t a[TOKEN_HASH_SIZE], const uint8_t b[TOKEN_HASH_SIZE]) {
+  return CRYPTO_memcmp(a, b, TOKEN_HASH_SIZE) == 0;
+}
+
+void token_random(uint8_t *bytes, unsigned length) {
+  insist(RAND_bytes(bytes, (int)length) == 1);
+}

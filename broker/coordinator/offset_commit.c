@@ -1,0 +1,116 @@
+#include "coordinator/offset_commit.h"
+
+#include "base/clock.h"
+#include "coordinator/heartbeats.h"
+#include "db/control.h"
+#include "server/request.h"
+
+/* Who meets a change of the group comes again so soon. */
+#define RETRY_MS 10
+
+static CONTROL_STATEMENT(commit_positions,
+                         .sql =
+                             "SELECT status, refusal FROM "
+                             "pgcursus.commit_positions($1, $2, $3, $4, $5, $6, $7, $8, $9)",
+                         .types = {DB_TEXT, DB_TEXT, DB_INT8, DB_BOOL, DB_INT8_ARRAY, DB_INT4_ARRAY,
+                                   DB_INT8_ARRAY, DB_INT4_ARRAY, DB_TEXT_ARRAY},
+                         .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
+enum { COMMIT_DONE, COMMIT_REFUSED, COMMIT_TRY_AGAIN }; /* what its status says */
+
+static enum peer_status commit_status(struct slice refusal) {
+  static const struct {
+    const char *word;
+    enum peer_status status;
+  } words[] = {{"group_not_found", PEER_UNKNOWN_GROUP},
+               {"member_not_found", PEER_UNKNOWN_MEMBER},
+               {"wrong_generation", PEER_WRONG_GENERATION},
+               {"group_rebalancing", PEER_REBALANCING}};
+  for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
+    if (slice_equals_text(refusal, words[i].word)) return words[i].status;
+  }
+  return PEER_FAILED;
+}
+
+static void commit_on_done(struct request *request, const struct control_result *result) {
+  struct group_commit *commit = request->state;
+  int32_t status = result->status == CONTROL_OK ? db_get_int4(result->rows, 0, 0) : COMMIT_DONE;
+  if (status == COMMIT_TRY_AGAIN && clock_monotonic_us() < commit->until_us) {
+    parked_wait((struct parked *)commit, RETRY_MS);
+    return;
+  }
+  parked_end((struct parked *)commit);
+  if (result->status != CONTROL_OK) {
+    commit->on_done(request, peers_failure(result));
+  } else if (status == COMMIT_REFUSED) {
+    commit->on_done(request, commit_status(db_get_bytes(result->rows, 0, 1)));
+  } else {
+    commit->on_done(request, status == COMMIT_DONE ? PEER_DONE : PEER_UNAVAILABLE);
+  }
+}
+
+static void commit_ask(struct request *request) {
+  const struct group_commit *commit = request->state;
+  request_ask(
+      request, &commit_positions,
+      DB_VALUES(db_text(commit->group), commit->member.length ? db_text(commit->member) : DB_NULL,
+                db_number_if(commit->generation >= 0, commit->generation),
+                db_number(commit->is_forced), db_text(commit->log_ids), db_text(commit->partitions),
+                db_text(commit->offsets), db_text(commit->epochs), db_text(commit->metadata)),
+      commit_on_done);
+}
+
+static void commit_give_up(struct request *request) {
+  ((struct group_commit *)request->state)->on_done(request, PEER_GIVEN_UP);
+}
+
+enum { LOG_IDS, PARTITIONS, OFFSETS, EPOCHS, METADATA };
+
+static void commit_open_columns(struct group_commit *commit) {
+  static const Oid types[] = {DB_INT8, DB_INT4, DB_INT8, DB_INT4, DB_TEXT};
+  if (commit->columns[LOG_IDS].bytes.length > 0) return;
+  for (unsigned i = 0; i < sizeof types / sizeof *types; i++) {
+    db_array_begin(&commit->columns[i], types[i]);
+  }
+}
+
+void group_commit_add(struct group_commit *commit, int64_t log_id, int32_t partition,
+                      int64_t next_offset, int32_t leader_epoch, struct slice metadata) {
+  commit_open_columns(commit);
+  db_array_add_int8(&commit->columns[LOG_IDS], log_id);
+  db_array_add_int4(&commit->columns[PARTITIONS], partition);
+  db_array_add_int8(&commit->columns[OFFSETS], next_offset);
+  if (leader_epoch < 0) {
+    db_array_add_null(&commit->columns[EPOCHS]);
+  } else {
+    db_array_add_int4(&commit->columns[EPOCHS], leader_epoch);
+  }
+  if (metadata.data == NULL) {
+    db_array_add_null(&commit->columns[METADATA]);
+  } else {
+    db_array_add_bytes(&commit->columns[METADATA], metadata);
+  }
+}
+
+/* A member that commits is alive. Where this node does not know it, its next heartbeat says so. */
+static void commit_note_life(const struct request *request, const struct group_commit *commit) {
+  int64_t generation = commit->generation, current;
+  bool is_noted = heartbeats_beat(request->front_end->heartbeats, commit->group, commit->member,
+                                  slice_of(NULL, 0), &generation, &current);
+  (void)is_noted;
+}
+
+void group_commit_begin(struct request *request, struct group_commit *commit) {
+  commit_open_columns(commit); /* there may be nothing to commit */
+  commit->log_ids = db_array_keep(&commit->columns[LOG_IDS], &request->arena);
+  commit->partitions = db_array_keep(&commit->columns[PARTITIONS], &request->arena);
+  commit->offsets = db_array_keep(&commit->columns[OFFSETS], &request->arena);
+  commit->epochs = db_array_keep(&commit->columns[EPOCHS], &request->arena);
+  commit->metadata = db_array_keep(&commit->columns[METADATA], &request->arena);
+  if (commit->member.length) commit_note_life(request, commit);
+  commit->until_us = request->deadline_us;
+  commit->request = request;
+  if (commit->ask == NULL) commit->ask = commit_ask;
+  commit->give_up = commit_give_up;
+  request->state = commit;
+  parked_begin((struct parked *)commit);
+}

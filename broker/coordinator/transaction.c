@@ -1,0 +1,112 @@
+#include "coordinator/transaction.h"
+
+#include <stdlib.h>
+#include <sys/random.h>
+
+#include "coordinator/offset_commit.h"
+#include "log/transactions.h"
+#include "server/access.h"
+#include "server/client.h"
+#include "server/request.h"
+
+void producer_session_begin(struct request *request, const struct producer_session *last,
+                            int64_t timeout_ms, producer_session_done *on_done) {
+  request_ask(
+      request, &session_begin,
+      DB_VALUES(db_text(last->transactional_id), db_number_if(last->producer != -1, last->producer),
+                db_number_if(last->producer != -1, last->epoch), db_number(timeout_ms),
+                db_number(TRANSACTION_MAX_IDS), db_number(TRANSACTION_MARKER_BATCH)),
+      on_done);
+}
+
+void producer_session_take(const PGresult *rows, int64_t *producer, int64_t *epoch) {
+  *producer = strtoll(PQgetvalue(rows, 0, TRANSACTION_PRODUCER_ID), NULL, 10);
+  *epoch = db_get_int8(rows, 0, TRANSACTION_PRODUCER_EPOCH);
+}
+
+void producer_session_begin_transaction(struct request *request,
+                                        const struct producer_session *session,
+                                        producer_session_done *on_done) {
+  request_ask(request, &session_begin_transaction,
+              DB_VALUES(db_text(session->transactional_id), db_number(session->producer),
+                        db_number(session->epoch), db_number(TRANSACTION_MARKER_BATCH)),
+              on_done);
+}
+
+/* Clients that are no members may stage what they like, as long as they have the transaction. */
+void producer_session_stage(struct request *request, const struct producer_session *session,
+                            bool may_begin, const struct group_commit *commit,
+                            producer_session_done *on_done) {
+  bool is_member = commit->member.length > 0;
+  request_ask(request, &session_stage_positions,
+              DB_VALUES(db_text(session->transactional_id), db_number(session->producer),
+                        db_number(session->epoch), db_number(may_begin), db_text(commit->group),
+                        is_member ? db_text(commit->member) : DB_NULL,
+                        db_number_if(commit->generation >= 0, commit->generation),
+                        db_number(!is_member && commit->generation < 0), db_text(commit->log_ids),
+                        db_text(commit->partitions), db_text(commit->offsets),
+                        db_text(commit->epochs), db_text(commit->metadata),
+                        db_number(TRANSACTION_MAX_OFFSETS), db_number(TRANSACTION_MARKER_BATCH)),
+              on_done);
+}
+
+void producer_session_end_transaction(struct request *request,
+                                      const struct producer_session *session, bool commit,
+                                      bool ends_session, producer_session_done *on_done) {
+  struct slice principal = slice_text(access_user(request));
+  if (principal.data) { /* the client may go, or become somebody else */
+    principal = slice_of(arena_copy_text(&request->arena, principal), principal.length);
+  }
+  request_ask(request, ends_session ? &session_end : &session_end_transaction,
+              DB_VALUES(db_text(session->transactional_id), db_number(session->producer),
+                        db_number(session->epoch), db_number(commit), db_text(principal),
+                        db_number(TRANSACTION_MARKER_BATCH)),
+              on_done);
+}
+
+int64_t producer_new_number(void) {
+  int64_t number;
+  return getrandom(&number, sizeof number, 0) == sizeof number ? number & (INT64_MAX >> 1) : -1;
+}
+
+/* ------------------------------------------------------------------ looking */
+
+CONTROL_STATEMENT(
+    producer_sessions,
+    .sql =
+        "SELECT transactional_id, producer, epoch, state FROM pgcursus.list_sessions($1, $2, "
+        "$3, $4)",
+    .types = {DB_TEXT_ARRAY, DB_INT8_ARRAY, DB_INT8, DB_TEXT}, .isolation = CONTROL_SNAPSHOT,
+    .is_read_only = true);
+
+CONTROL_STATEMENT(
+    producer_session_details,
+    .sql =
+        "SELECT transactional_id, producer, epoch, state, timeout_ms, begun_at, topics, "
+        "partitions FROM pgcursus.describe_sessions($1) ORDER BY transactional_id COLLATE \"C\"",
+    .types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+
+/* As SQL calls them and as others do. */
+static const char *const states[][2] = {
+    {"empty", "Empty"},
+    {"open", "Ongoing"},
+    {"prepare_commit", "PrepareCommit"},
+    {"prepare_abort", "PrepareAbort"},
+    {"committed", "CompleteCommit"},
+    {"aborted", "CompleteAbort"},
+};
+
+static const char *translate_state(struct slice word, unsigned from) {
+  for (size_t i = 0; i < sizeof states / sizeof *states; i++) {
+    if (slice_equals_text(word, states[i][from])) return states[i][!from];
+  }
+  return NULL;
+}
+
+const char *producer_session_state_name(struct slice state) {
+  return translate_state(state, 0);
+}
+
+const char *producer_session_state_of(struct slice name) {
+  return translate_state(name, 1);
+}

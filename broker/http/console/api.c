@@ -1,0 +1,417 @@
+/* From an HTTP request to its route, and from what PostgreSQL says to the answer. */
+#include "http/console/api.h"
+
+#include <errno.h>
+#include <json-c/json.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "auth/users.h"
+#include "base/memory.h"
+#include "base/text.h"
+#include "db/error_code.h"
+#include "http/console/console_private.h"
+#include "http/console/login.h"
+#include "http/json.h"
+#include "server/access.h"
+
+/* ------------------------------------------------------------------ answers */
+
+static void finish(struct api_call *call) {
+  struct exchange *exchange = call->exchange;
+  struct exchange_answer reply = call->reply;
+  exchange_add_header(&reply, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
+  if (reply.body.length) {
+    exchange_add_header(&reply, MHD_HTTP_HEADER_CONTENT_TYPE, call->api->content_type);
+  }
+  exchange_answer(exchange, &reply);
+  call->reply.body = (struct buffer){0};
+  request_free(&call->request);
+}
+
+void api_answer(struct api_call *call) {
+  call->reply.status = call->reply.body.length ? MHD_HTTP_OK : MHD_HTTP_NO_CONTENT;
+  finish(call);
+}
+
+void api_refuse(struct api_call *call, unsigned status, const char *error, const char *format,
+                ...) {
+  char text[1000];
+  va_list arguments;
+  va_start(arguments, format);
+  vsnprintf(text, sizeof text, format, arguments);
+  va_end(arguments);
+  buffer_cut(&call->reply.body, 0);
+  call->reply.status = status;
+  call->api->write_error(call, status, error, slice_text(text));
+  finish(call);
+}
+
+/* What rules forbid, for people. {name} is a field of the refusal. */
+static const struct {
+  enum refusal_code code;
+  unsigned status;
+  const char *sentence;
+} refusals[] = {
+    {REFUSAL_TOPIC_NOT_FOUND, 404, "There is no topic {topic}."},
+    {REFUSAL_TOPIC_EXISTS, 409, "There is a topic {topic} already."},
+    {REFUSAL_TOPIC_REFUSED, 400, "{topic}: {reason}."},
+    {REFUSAL_TOPIC_IN_USE, 409, "The topic {topic} is in use: {reason}."},
+    {REFUSAL_TOPIC_ACCESS_DENIED, 403, "The policy of topic {topic} does not let you {operation}."},
+    {REFUSAL_INVALID_TOPIC_POLICY, 400, "{reason}."},
+    {REFUSAL_INVALID_MIN_IN_SYNC_REPLICAS, 400,
+     "min_in_sync_replicas must be between 1 and {replication_factor}."},
+    {REFUSAL_PARTITION_NOT_FOUND, 404, "There is no partition {partition}."},
+    {REFUSAL_GROUP_NOT_FOUND, 404, "There is no group {group}."},
+    {REFUSAL_GROUP_IN_USE, 409, "The group {group} has members."},
+    {REFUSAL_OFFSETS_REFUSED, 400, "{reason}."},
+    {REFUSAL_SUBJECT_NOT_FOUND, 404, "There is no subject {subject}."},
+    {REFUSAL_VERSION_NOT_FOUND, 404, "{subject} has no version {version}."},
+    {REFUSAL_SCHEMA_NOT_FOUND, 404, "There is no such schema."},
+    {REFUSAL_MODE_FORBIDS, 422, "The mode of {subject} is {mode}."},
+    {REFUSAL_NUMBER_TAKEN, 422,
+     "The id {schema_id}, or version {version} of {subject}, is that of another schema."},
+    {REFUSAL_SCHEMA_IN_USE, 422, "Other schemas refer to {subject}."},
+    {REFUSAL_DELETED_ALREADY, 404, "That is deleted already; permanent=true removes it."},
+    {REFUSAL_NOT_DELETED_YET, 404, "Delete it without permanent=true first."},
+};
+
+static void append_field(struct buffer *out, const struct refusal *refusal, struct slice name) {
+  for (unsigned i = 0; i < refusal->field_count; i++) {
+    if (slice_equals(refusal->fields[i].name, name)) {
+      buffer_append_slice(out, refusal->fields[i].value);
+    }
+  }
+}
+
+static void refuse_by_rule(struct api_call *call, const struct control_result *result) {
+  struct refusal refusal = refusal_read(result->code, result->detail, &call->arena);
+  unsigned status = MHD_HTTP_CONFLICT;
+  const char *sentence = result->code;
+  for (size_t i = 0; i < sizeof refusals / sizeof *refusals; i++) {
+    if (refusals[i].code != refusal.code) continue;
+    status = refusals[i].status;
+    sentence = refusals[i].sentence;
+  }
+  struct buffer text = {0};
+  for (const char *at = sentence; *at;) {
+    size_t plain = strcspn(at, "{");
+    buffer_append(&text, at, plain);
+    at += plain;
+    if (*at == '\0') break;
+    size_t length = strcspn(at, "}");
+    append_field(&text, &refusal, slice_of(at + 1, length - 1));
+    at += length + 1;
+  }
+  api_refuse(call, status, result->code, "%.*s", (int)text.length, (const char *)text.data);
+  buffer_release(&text);
+}
+
+void api_refuse_outcome(struct api_call *call, const struct control_result *result) {
+  switch (result->status) {
+    case CONTROL_REFUSED:
+      refuse_by_rule(call, result);
+      break;
+    case CONTROL_UNKNOWN:
+      api_refuse(call, MHD_HTTP_INTERNAL_SERVER_ERROR, "outcome_unknown",
+                 "It may have been done, or not: %s.", result->code);
+      break;
+    case CONTROL_FAILED:
+      api_refuse(call, MHD_HTTP_INTERNAL_SERVER_ERROR, "failed", "PostgreSQL refused it: %s.",
+                 result->code);
+      break;
+    case CONTROL_TIMED_OUT:
+      api_refuse(call, MHD_HTTP_SERVICE_UNAVAILABLE, "timed_out",
+                 "PostgreSQL did not answer in time.");
+      break;
+    default:
+      api_refuse(call, MHD_HTTP_SERVICE_UNAVAILABLE, "postgresql_unavailable",
+                 "PostgreSQL cannot be asked now: %s.", result->code);
+  }
+}
+
+static void answer_rows(struct request *request, const struct control_result *result) {
+  struct api_call *call = (struct api_call *)request;
+  const struct api_route *route = call->route;
+  struct buffer *body = &call->reply.body;
+  if (result->status != CONTROL_OK) {
+    api_refuse_outcome(call, result);
+    return;
+  }
+  if (route->list) {
+    buffer_append_u8(body, '{');
+    json_append_rows(body, route->list, result->rows);
+    buffer_append_u8(body, '}');
+  } else if (!route->is_silent) {
+    if (PQntuples(result->rows) == 0) {
+      api_refuse(call, MHD_HTTP_NOT_FOUND, "not_found", "There is no %s %.*s.",
+                 route->parameters[0].name, SLICE_PRINT(call->values[0].bytes));
+      return;
+    }
+    json_append_row(body, result->rows, 0);
+  }
+  api_answer(call);
+}
+
+/* ------------------------------------------------------------------ rights */
+
+struct api_look {
+  struct topic_load load; /* first */
+  struct api_call *call;
+};
+
+bool api_sees_all(const struct api_call *call) {
+  return access_permits(call->front_end->users, api_principal(call), CONFIG_PERMISSION_ADMIN);
+}
+
+static void run_route(struct api_call *call) {
+  if (call->route->handle) {
+    call->route->handle(call);
+  } else {
+    request_ask(&call->request, call->route->statement, call->values, answer_rows);
+  }
+}
+
+/* What is cached is enough to let somebody read, and not to refuse. */
+static void on_topic(struct topic_load *load, enum control_status status, struct topic *topic,
+                     const char *reason) {
+  struct api_call *call = ((struct api_look *)load)->call;
+  if (status != CONTROL_OK) {
+    api_refuse_outcome(call, &(struct control_result){.status = status, .code = reason});
+  } else if (topic && !access_allows(&call->request, TOPIC_READ_ACCESS, topic)) {
+    api_refuse(call, MHD_HTTP_FORBIDDEN, "topic_access_denied",
+               "The policy of topic %s does not let you read it.", topic->name);
+  } else {
+    run_route(call); /* which says when there is no such topic */
+  }
+}
+
+static void check_policy(struct api_call *call) {
+  struct topics *topics = call->front_end->topics;
+  struct slice name = api_text(call, "topic");
+  const struct topic *topic = topics_find(topics, name);
+  if (topic && access_allows(&call->request, TOPIC_READ_ACCESS, topic)) {
+    run_route(call);
+    return;
+  }
+  struct api_look *look = arena_allocate_zeroed(&call->arena, sizeof *look);
+  look->load = (struct topic_load){.on_done = on_topic, .deadline_us = call->deadline_us};
+  look->call = call;
+  topics_load(topics, &look->load, name);
+}
+
+static void on_checked(struct request *request, const struct access_result *result) {
+  struct api_call *call = (struct api_call *)request;
+  switch (result->outcome) {
+    case ACCESS_GRANTED:
+      if (call->route->reads_records) {
+        check_policy(call);
+      } else {
+        run_route(call);
+      }
+      break;
+    case ACCESS_NOBODY:
+    case ACCESS_UNKNOWN_USER:
+      api_refuse(call, MHD_HTTP_UNAUTHORIZED, "login_required", "Log in first.");
+      break;
+    case ACCESS_NOT_PERMITTED:
+      api_refuse(call, MHD_HTTP_FORBIDDEN, "not_permitted", "You need the permission %s for that.",
+                 result->permission);
+      break;
+    case ACCESS_UNDECIDED:
+      api_refuse_outcome(
+          call, &(struct control_result){.status = result->status, .code = result->reason});
+      break;
+    default:
+      api_refuse(call, MHD_HTTP_FORBIDDEN, "topic_access_denied",
+                 "The policy of a topic does not let you do that.");
+  }
+}
+
+/* As every protocol: the policies of topics count for what takes more than the right to administer.
+ */
+static void check_rights(struct api_call *call) {
+  unsigned topical =
+      CONFIG_PERMISSION_TOPIC_READ | CONFIG_PERMISSION_TOPIC_WRITE | CONFIG_PERMISSION_GROUP;
+  struct access_claim claim = {.permissions = call->route->permissions, .is_any = true};
+  struct slice *topic = arena_allocate(&call->arena, sizeof *topic);
+  *topic = api_text(call, "topic");
+  if (claim.permissions & topical) {
+    claim.operation =
+        claim.permissions & CONFIG_PERMISSION_TOPIC_WRITE ? TOPIC_WRITE_ACCESS : TOPIC_READ_ACCESS;
+    claim.topics = topic;
+    claim.topic_count = topic->length > 0;
+    claim.group = api_text(call, "group");
+    claim.concerns_consumed = claim.group.length > 0;
+  }
+  access_check(&call->request, &claim, on_checked);
+}
+
+/* ------------------------------------------------------------------ parameters */
+
+static const struct db_value *find_value(const struct api_call *call, const char *name) {
+  static const struct db_value none = {.is_null = true};
+  const struct api_parameter *parameters = call->route->parameters;
+  for (unsigned i = 0; i < API_MAX_PARAMETERS && parameters[i].name; i++) {
+    if (strcmp(parameters[i].name, name) == 0) return &call->values[i];
+  }
+  return &none;
+}
+
+struct slice api_text(const struct api_call *call, const char *name) {
+  return find_value(call, name)->bytes;
+}
+
+int64_t api_number(const struct api_call *call, const char *name) {
+  return find_value(call, name)->number;
+}
+
+/* A member of the body as text; an object or an array as its JSON. What holds a NUL would be cut
+ * off there: it is given as no UTF-8, and refused. */
+static const char *member_text(const struct api_call *call, const char *name) {
+  struct json_object *member;
+  if (!json_object_object_get_ex(call->body, name, &member) || member == NULL) return NULL;
+  const char *text = json_object_get_string(member);
+  bool has_nul = json_object_is_type(member, json_type_string) &&
+                 strlen(text) != (size_t)json_object_get_string_len(member);
+  return has_nul ? "\xff" : text;
+}
+
+/* NULL, or what is wrong with it. */
+static const char *read_value(const struct api_parameter *parameter, Oid type, const char *text,
+                              struct db_value *value) {
+  *value = db_text(slice_text(text));
+  if (text == NULL) {
+    if (parameter->has_default) *value = db_number(parameter->otherwise);
+    return parameter->is_required ? "is missing" : NULL;
+  }
+  if (!text_is_utf8(value->bytes)) return "must be UTF-8 without NUL";
+  if (type == DB_BOOL) {
+    value->number = strcasecmp(text, "true") == 0;
+    return value->number || strcasecmp(text, "false") == 0 ? NULL : "must be true or false";
+  }
+  if (type != DB_INT4 && type != DB_INT8)
+    return parameter->is_required && !*text ? "is empty" : NULL;
+  char *end;
+  errno = 0;
+  value->number = strtoll(text, &end, 10);
+  if (errno || end == text || *end) return "must be a number";
+  bool is_outside = parameter->maximum &&
+                    (value->number < parameter->minimum || value->number > parameter->maximum);
+  return is_outside ? "is too small or too large" : NULL;
+}
+
+/* The path says most of what a request is about; the rest is in the query, or in the body of what
+ * changes something. */
+static bool read_parameters(struct api_call *call, char *const path_values[]) {
+  const struct api_route *route = call->route;
+  for (unsigned i = 0; i < API_MAX_PARAMETERS && route->parameters[i].name; i++) {
+    const struct api_parameter *parameter = &route->parameters[i];
+    const char *text = path_values[i];
+    if (!text && call->body) text = member_text(call, parameter->name);
+    if (!text) text = exchange_query(call->exchange, parameter->name);
+    Oid type = route->statement ? route->statement->types[i] : parameter->type;
+    const char *problem = read_value(parameter, type, text, &call->values[i]);
+    if (problem) {
+      api_refuse(call, MHD_HTTP_BAD_REQUEST, "invalid_parameter", "%s %s.", parameter->name,
+                 problem);
+      return false;
+    }
+  }
+  return true;
+}
+
+/* ------------------------------------------------------------------ routes */
+
+/* Compares a path with a route's, and puts what stands for its parameters into `values`, unescaped.
+ */
+static bool matches(const struct api_route *route, const char *path, struct arena *arena,
+                    char *values[API_MAX_PARAMETERS]) {
+  const char *wanted = route->path;
+  while (*wanted && *path) {
+    size_t wanted_length = strcspn(wanted + 1, "/") + 1, length = strcspn(path + 1, "/") + 1;
+    if (wanted[1] == '{') {
+      unsigned i = 0;
+      while (strncmp(route->parameters[i].name, wanted + 2, wanted_length - 3) != 0) i++;
+      values[i] = arena_copy_text(arena, slice_of(path + 1, length - 1));
+      MHD_http_unescape(values[i]);
+    } else if (length != wanted_length || memcmp(wanted, path, length) != 0) {
+      return false;
+    }
+    wanted += wanted_length;
+    path += length;
+  }
+  return *wanted == '\0' && (*path == '\0' || strcmp(path, "/") == 0);
+}
+
+bool api_has(const struct api *api, const char *path) {
+  size_t length = strlen(api->path);
+  if (strncmp(path, api->path, length) != 0) return false;
+  for (const struct api_route *route = api->routes; route->path; route++) {
+    size_t first = strcspn(route->path + 1, "/") + 1;
+    const char *rest = path + length;
+    if (strncmp(rest, route->path, first) == 0 && (!rest[first] || rest[first] == '/')) return true;
+  }
+  return false;
+}
+
+/* NULL, and whether another method would do. */
+static const struct api_route *find_route(const struct api *api, const struct exchange *exchange,
+                                          struct arena *arena, char *values[API_MAX_PARAMETERS],
+                                          bool *is_known) {
+  const char *path = exchange->path + strlen(api->path);
+  *is_known = false;
+  for (const struct api_route *route = api->routes; route->path; route++) {
+    memset(values, 0, API_MAX_PARAMETERS * sizeof *values);
+    if (!matches(route, path, arena, values)) continue;
+    *is_known = true;
+    if (strcmp(route->method, exchange->method) == 0) return route;
+  }
+  return NULL;
+}
+
+static void api_free_call(struct request *request) {
+  struct api_call *call = (struct api_call *)request;
+  if (call->on_free) call->on_free(call);
+  json_object_put(call->body);
+  free(call->actor.principal);
+}
+
+const struct protocol api_protocol = {.free_request = api_free_call};
+
+static bool read_body(struct api_call *call) {
+  const struct buffer *body = &call->exchange->body;
+  if (body->length == 0) return true;
+  struct json_tokener *tokener = json_tokener_new();
+  call->body = json_tokener_parse_ex(tokener, (const char *)body->data, (int)body->length);
+  bool is_whole = json_tokener_get_error(tokener) == json_tokener_success &&
+                  json_object_is_type(call->body, json_type_object);
+  json_tokener_free(tokener);
+  return is_whole;
+}
+
+void api_handle(struct console *console, const struct api *api, struct exchange *exchange) {
+  struct client client = {.front_end = &console->front_end, .peer = exchange->peer};
+  struct api_call *call =
+      (struct api_call *)request_begin_apart(&client, console->account, sizeof *call);
+  call->actor = client;
+  call->client = &call->actor;
+  call->console = console;
+  call->exchange = exchange;
+  call->api = api;
+  request_set_charge(&call->request, exchange->body.length);
+  char *path_values[API_MAX_PARAMETERS];
+  bool is_known;
+  call->route = find_route(api, exchange, &call->arena, path_values, &is_known);
+  if (call->route == NULL) {
+    api_refuse(call, is_known ? MHD_HTTP_METHOD_NOT_ALLOWED : MHD_HTTP_NOT_FOUND, "no_such_request",
+               "There is no %s %s.", exchange->method, exchange->path);
+  } else if (!read_body(call)) {
+    api_refuse(call, MHD_HTTP_BAD_REQUEST, "invalid_body", "The body must be a JSON object.");
+  } else if (read_parameters(call, path_values)) {
+    login_identify(call, check_rights);
+  }
+}

@@ -1,0 +1,212 @@
+/* The overview, from what this node knows already: it costs PostgreSQL nothing and is there when
+ * PostgreSQL is not. Only the state of the server is asked for, now and then. */
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/text.h"
+#include "cluster/nodes.h"
+#include "cluster/stats.h"
+#include "db/health.h"
+#include "http/console/api.h"
+#include "http/console/console_private.h"
+#include "http/console/handlers.h"
+#include "http/console/history.h"
+#include "http/console/warnings.h"
+#include "http/json.h"
+
+#define SERVER_AGE_US 10000000
+#define SERVER_PATIENCE_US 1000000
+#define LIST_LENGTH 5u
+
+static CONTROL_STATEMENT(
+    show_server,
+    .sql =
+        "SELECT version, address, database, started_at, synchronous_standbys, standbys"
+        " FROM pgcursus.show_server()",
+    .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+
+/* ------------------------------------------------------------------ parts of the answer */
+
+static void append_nodes(struct api_call *call, struct buffer *out) {
+  struct node_list nodes = nodes_list(call->front_end->nodes, &call->arena);
+  buffer_append_text(out, "\"nodes\":[");
+  for (size_t i = 0; i < nodes.count; i++) {
+    const struct node_entry *node = &nodes.entries[i];
+    buffer_append_format(out, "%s{\"id\":", i ? "," : "");
+    text_append_json_string(out, slice_text(node->id));
+    buffer_append_text(out, ",\"address\":");
+    text_append_json_string(out, slice_text(node->address));
+    buffer_append_format(out,
+                         ",\"started_at\":%lld,\"last_seen\":%lld,\"is_alive\":%s,\"is_this\":%s}",
+                         (long long)node->started_at / 1000, (long long)node->last_seen / 1000,
+                         node->is_alive ? "true" : "false",
+                         strcmp(node->id, call->front_end->node_id) == 0 ? "true" : "false");
+  }
+  buffer_append_text(out, "],");
+}
+
+static void append_database(const struct api_call *call, struct buffer *out) {
+  const struct db_health *health = call->console->options.health;
+  buffer_append_format(out, "\"postgresql\":{\"is_ready\":%s,\"state\":",
+                       db_health_is_ready(health) ? "true" : "false");
+  text_append_json_string(out, slice_text(db_health_text(health)));
+  buffer_append_text(out, ",\"server\":");
+  if (call->console->server.length) {
+    buffer_append_slice(out, buffer_slice(&call->console->server));
+  } else {
+    buffer_append_text(out, "null");
+  }
+  buffer_append_text(out, "},");
+}
+
+/* The partitions of a group follow one another. */
+static size_t count_groups(const struct survey_results *survey) {
+  size_t count = 0;
+  for (size_t i = 0; i < survey->group_count; i++) {
+    count += i == 0 || strcmp(survey->groups[i].group, survey->groups[i - 1].group) != 0;
+  }
+  return count;
+}
+
+static void append_totals(struct buffer *out, const struct survey_results *survey) {
+  if (survey == NULL) {
+    buffer_append_text(out, "\"totals\":null,");
+    return;
+  }
+  int64_t partitions = 0, records = 0, bytes = 0;
+  for (size_t i = 0; i < survey->topic_count; i++) {
+    partitions += survey->topics[i].partitions;
+    records += survey->topics[i].records;
+    bytes += survey->topics[i].bytes;
+  }
+  buffer_append_format(
+      out,
+      "\"totals\":{\"topics\":%zu,\"partitions\":%lld,\"records\":%lld,\"bytes\":%lld,"
+      "\"groups\":%zu,\"database_bytes\":%lld,\"connections\":%d,\"connections_maximum\":%d,"
+      "\"seconds_old\":%.1f},",
+      survey->topic_count, (long long)partitions, (long long)records, (long long)bytes,
+      count_groups(survey), (long long)survey->server.database_bytes, survey->server.connections,
+      survey->server.connections_maximum, (double)(clock_monotonic_us() - survey->taken_us) / 1e6);
+}
+
+/* The lines of a short list, the greatest first. */
+struct top {
+  struct top_row {
+    double size;
+    const struct survey_topic *topic;
+    const struct survey_group *group;
+    double waits_seconds;
+  } rows[LIST_LENGTH];
+  unsigned count;
+};
+
+static void top_add(struct top *top, struct top_row row) {
+  unsigned place = top->count < LIST_LENGTH ? top->count++ : LIST_LENGTH;
+  for (; place > 0 && top->rows[place - 1].size < row.size; place--) {
+    if (place < LIST_LENGTH) top->rows[place] = top->rows[place - 1];
+  }
+  if (place < LIST_LENGTH) top->rows[place] = row;
+}
+
+static void append_largest(struct buffer *out, const struct survey_results *survey) {
+  struct top top = {.count = 0};
+  for (size_t i = 0; i < survey->topic_count; i++) {
+    top_add(&top, (struct top_row){(double)survey->topics[i].bytes, &survey->topics[i], NULL, 0});
+  }
+  buffer_append_text(out, "\"largest\":[");
+  for (unsigned i = 0; i < top.count; i++) {
+    const struct survey_topic *topic = top.rows[i].topic;
+    buffer_append_format(out, "%s{\"topic\":", i ? "," : "");
+    text_append_json_string(out, slice_text(topic->topic));
+    buffer_append_format(out, ",\"records\":%lld,\"bytes\":%lld,\"records_per_second\":",
+                         (long long)topic->records, (long long)topic->bytes);
+    json_append_number(out, topic->records_per_second);
+    buffer_append_u8(out, '}');
+  }
+  buffer_append_text(out, "],");
+}
+
+/* Groups and their topics. The partitions of each follow one another. */
+static void append_behind(struct buffer *out, const struct survey_results *survey) {
+  struct top top = {.count = 0};
+  for (size_t i = 0; i < survey->group_count;) {
+    const struct survey_group *first = &survey->groups[i], *row = first;
+    double lag = 0, waits = 0;
+    for (; i < survey->group_count && strcmp(row->group, first->group) == 0 &&
+           strcmp(row->topic, first->topic) == 0;
+         row = &survey->groups[++i]) {
+      lag += (double)row->lag;
+      if (row->waits_seconds > waits) waits = row->waits_seconds;
+    }
+    if (lag > 0) top_add(&top, (struct top_row){lag, NULL, first, waits});
+  }
+  buffer_append_text(out, "\"behind\":[");
+  for (unsigned i = 0; i < top.count; i++) {
+    const struct survey_group *group = top.rows[i].group;
+    buffer_append_format(out, "%s{\"group\":", i ? "," : "");
+    text_append_json_string(out, slice_text(group->group));
+    buffer_append_text(out, ",\"topic\":");
+    text_append_json_string(out, slice_text(group->topic));
+    buffer_append_format(out, ",\"lag\":%.0f,\"waits_seconds\":%.0f}", top.rows[i].size,
+                         top.rows[i].waits_seconds);
+  }
+  buffer_append_text(out, "],");
+}
+
+static void answer_overview(struct api_call *call) {
+  const struct console *console = call->console;
+  struct buffer *body = &call->reply.body;
+  buffer_append_u8(body, '{');
+  append_nodes(call, body);
+  append_database(call, body);
+  const struct survey_results *survey = survey_latest(call->front_end->survey, INT64_MAX);
+  append_totals(body, survey);
+  if (survey && api_sees_all(call)) {
+    append_largest(body, survey);
+    append_behind(body, survey);
+  }
+  buffer_append_text(body, "\"warnings\":");
+  if (api_sees_all(call)) {
+    warnings_append(console, body);
+  } else {
+    buffer_append_text(body, "null");
+  }
+  buffer_append_text(body, ",\"history\":");
+  history_append(console->history, body, api_number(call, "after"));
+  buffer_append_u8(body, '}');
+  api_answer(call);
+}
+
+/* ------------------------------------------------------------------ */
+
+static void on_server(struct request *request, const struct control_result *result) {
+  struct api_call *call = (struct api_call *)request;
+  struct console *console = call->console;
+  console->is_asking_server = false;
+  if (result->status == CONTROL_OK) {
+    buffer_cut(&console->server, 0);
+    json_append_row(&console->server, result->rows, 0);
+    console->server_us = clock_monotonic_us();
+  }
+  answer_overview(call);
+}
+
+/* One page asks for all that are open. */
+void api_show_overview(struct api_call *call) {
+  struct console *console = call->console;
+  bool is_old = !console->server_us || clock_monotonic_us() - console->server_us > SERVER_AGE_US;
+  history_watch(console->history);
+  if (is_old && !console->is_asking_server && db_health_is_ready(console->options.health)) {
+    console->is_asking_server = true;
+    call->deadline_us = call->started_us + SERVER_PATIENCE_US;
+    request_ask(&call->request, &show_server, NULL, on_server);
+  } else {
+    answer_overview(call);
+  }
+}
+
+void api_show_history(struct api_call *call) {
+  history_watch(call->console->history);
+  history_append_group(call->console->history, &call->reply.body, api_text(call, "group"));
+  api_answer(call);
+}

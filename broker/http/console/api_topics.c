@@ -1,0 +1,321 @@
+/* Topics, which are listed from the survey of the cluster, what changes them, and the list of
+ * groups: of both people see what the policies of topics let them. */
+#include <json-c/json.h>
+#include <math.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "auth/acls.h"
+#include "base/clock.h"
+#include "base/text.h"
+#include "cluster/stats.h"
+#include "http/console/api.h"
+#include "http/console/console_private.h"
+#include "http/console/handlers.h"
+#include "http/console/history.h"
+#include "http/json.h"
+#include "server/access.h"
+#include "topic/topics.h"
+
+static CONTROL_STATEMENT(save_topic,
+                         .sql = "SELECT pgcursus.save_topic($1,$2,$3::jsonb,$4,$5,$6,$7,$8)",
+                         .types = {DB_TEXT, DB_BOOL, DB_TEXT, DB_INT4, DB_TEXT, DB_INT8, DB_INT8,
+                                   DB_INT8});
+static CONTROL_STATEMENT(topic_ages,
+                         .sql = "SELECT topic, oldest_at, newest_at FROM pgcursus.topic_ages($1)",
+                         .types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+
+static CONTROL_STATEMENT(show_groups, .sql = "SELECT * FROM pgcursus.show_groups($1,$2,$3)",
+                         .types = {DB_TEXT, DB_TEXT, DB_INT4}, .isolation = CONTROL_SNAPSHOT,
+                         .is_read_only = true);
+
+/* ------------------------------------------------------------------ the list */
+
+struct listed {
+  const struct survey_topic *topic;
+  int64_t lag; /* of the group that is furthest behind */
+  unsigned readers;
+};
+
+struct topic_list {
+  struct survey_wait wait; /* first */
+  struct api_call *call;
+  struct listed *rows;
+  size_t count, from, to; /* those to show */
+  int64_t taken_us;       /* when the survey was, monotonic */
+};
+
+/* Case does not matter to who searches. */
+static bool contains(const char *name, struct slice search) {
+  return search.length == 0 || strcasestr(name, (const char *)search.data);
+}
+
+static bool may_see(const struct api_call *call, const struct survey_topic *topic) {
+  const struct topic definition = {.name = (char *)topic->topic,
+                                   .auth_policy = (char *)topic->auth_policy,
+                                   .read_acl = (char *)topic->read_acl};
+  return api_sees_all(call) || access_allows(&call->request, TOPIC_READ_ACCESS, &definition);
+}
+
+/* In the order of names, which the survey has. */
+static void choose_topics(struct topic_list *list, const struct survey_results *results) {
+  struct api_call *call = list->call;
+  list->rows = arena_allocate(&call->arena, (results->topic_count + 1) * sizeof *list->rows);
+  for (size_t i = 0; i < results->topic_count; i++) {
+    const struct survey_topic *topic = &results->topics[i];
+    if (!may_see(call, topic) || !contains(topic->topic, api_text(call, "search"))) continue;
+    list->rows[list->count++] = (struct listed){.topic = topic};
+  }
+}
+
+static int compare_names(const void *a, const void *b) {
+  return strcmp(((const struct listed *)a)->topic->topic, ((const struct listed *)b)->topic->topic);
+}
+
+/* Rows of one group and topic follow one another. */
+static void add_readers(struct topic_list *list, const struct survey_results *results) {
+  for (size_t i = 0; i < results->group_count;) {
+    const struct survey_group *first = &results->groups[i];
+    int64_t lag = 0;
+    for (; i < results->group_count && strcmp(results->groups[i].group, first->group) == 0 &&
+           strcmp(results->groups[i].topic, first->topic) == 0;
+         i++) {
+      lag += results->groups[i].lag;
+    }
+    struct listed *row =
+        bsearch(&(struct listed){.topic = &(struct survey_topic){.topic = first->topic}},
+                list->rows, list->count, sizeof *list->rows, compare_names);
+    if (row == NULL) continue;
+    row->readers++;
+    if (lag > row->lag) row->lag = lag;
+  }
+}
+
+#define ORDER(name, expression)                                                  \
+  static int compare_##name(const void *a, const void *b) {                      \
+    const struct listed *row = a, *other = b;                                    \
+    double difference = (double)(other->expression) - (double)(row->expression); \
+    if (difference == 0 || isnan(difference)) return compare_names(a, b);        \
+    return difference > 0 ? 1 : -1;                                              \
+  }
+ORDER(records, topic->records)
+ORDER(bytes, topic->bytes)
+ORDER(rate, topic->records_per_second)
+ORDER(lag, lag)
+
+static void sort_topics(struct topic_list *list) {
+  static const struct {
+    const char *name;
+    int (*compare)(const void *a, const void *b);
+  } orders[] = {{"records", compare_records},
+                {"bytes", compare_bytes},
+                {"rate", compare_rate},
+                {"lag", compare_lag}};
+  for (size_t i = 0; i < sizeof orders / sizeof *orders; i++) {
+    if (slice_equals_text(api_text(list->call, "sort"), orders[i].name)) {
+      qsort(list->rows, list->count, sizeof *list->rows, orders[i].compare);
+    }
+  }
+}
+
+static void append_time(struct buffer *out, const char *name, const PGresult *ages, int row,
+                        int column) {
+  buffer_append_format(out, ",\"%s\":", name);
+  if (row < PQntuples(ages)) {
+    json_append_column(out, ages, row, column);
+  } else {
+    buffer_append_text(out, "null");
+  }
+}
+
+static void append_topic(struct buffer *out, const struct listed *row, const PGresult *ages) {
+  const struct survey_topic *topic = row->topic;
+  int age = 0;
+  while (age < PQntuples(ages) && !slice_equals_text(db_get_bytes(ages, age, 0), topic->topic))
+    age++;
+  buffer_append_text(out, "{\"topic\":");
+  text_append_json_string(out, slice_text(topic->topic));
+  buffer_append_format(out, ",\"partitions\":%d,\"records\":%lld,\"bytes\":%lld,",
+                       topic->partitions, (long long)topic->records, (long long)topic->bytes);
+  buffer_append_text(out, "\"records_per_second\":");
+  json_append_number(out, topic->records_per_second);
+  buffer_append_format(out, ",\"readers\":%u,\"lag\":%lld,\"cleanup_policy\":", row->readers,
+                       (long long)row->lag);
+  text_append_json_string(out, slice_text(topic->cleanup_policy));
+  buffer_append_text(out, ",\"retention_ms\":");
+  json_append_number(out, topic->retention_ms);
+  buffer_append_text(out, ",\"retention_bytes\":");
+  json_append_number(out, topic->retention_bytes);
+  append_time(out, "oldest_at", ages, age, 1);
+  append_time(out, "newest_at", ages, age, 2);
+  buffer_append_u8(out, '}');
+}
+
+/* Without PostgreSQL the ages are not known. */
+static void answer_list(struct request *request, const struct control_result *result) {
+  struct api_call *call = (struct api_call *)request;
+  const struct topic_list *list = call->state;
+  struct buffer *body = &call->reply.body;
+  buffer_append_text(body, "{\"topics\":[");
+  for (size_t i = list->from; i < list->to; i++) {
+    if (i > list->from) buffer_append_u8(body, ',');
+    append_topic(body, &list->rows[i], result->rows);
+  }
+  buffer_append_format(body, "],\"total\":%zu,\"seconds_old\":%.0f,\"is_current\":%s}", list->count,
+                       (double)(clock_monotonic_us() - list->taken_us) / 1e6,
+                       result->status == CONTROL_OK ? "true" : "false");
+  api_answer(call);
+}
+
+/* The survey's texts may go while PostgreSQL is asked, so the page keeps its own. */
+static void keep_texts(struct topic_list *list) {
+  struct arena *arena = &list->call->arena;
+  for (size_t i = list->from; i < list->to; i++) {
+    struct survey_topic *copy = arena_allocate(arena, sizeof *copy);
+    *copy = *list->rows[i].topic;
+    copy->topic = arena_copy_text(arena, slice_text(copy->topic));
+    copy->cleanup_policy = arena_copy_text(arena, slice_text(copy->cleanup_policy));
+    list->rows[i].topic = copy;
+  }
+}
+
+static void refuse_without_survey(struct api_call *call) {
+  api_refuse(call, MHD_HTTP_SERVICE_UNAVAILABLE, "postgresql_unavailable",
+             "PostgreSQL cannot be asked now.");
+}
+
+static void on_survey(struct survey_wait *wait, const struct survey_results *results) {
+  struct topic_list *list = (struct topic_list *)wait;
+  struct api_call *call = list->call;
+  if (results == NULL) {
+    refuse_without_survey(call);
+    return;
+  }
+  list->taken_us = results->taken_us;
+  choose_topics(list, results);
+  add_readers(list, results);
+  sort_topics(list);
+  size_t skipped = (size_t)api_number(call, "skip"), most = (size_t)api_number(call, "limit");
+  list->from = skipped < list->count ? skipped : list->count;
+  list->to = list->count - list->from > most ? list->from + most : list->count;
+  keep_texts(list);
+  struct buffer names = {0};
+  for (size_t i = list->from; i < list->to; i++) {
+    if (i > list->from) buffer_append_u8(&names, ',');
+    buffer_append_text(&names, list->rows[i].topic->topic);
+  }
+  const char *copy = arena_copy_text(&call->arena, buffer_slice(&names));
+  buffer_release(&names);
+  request_ask(&call->request, &topic_ages, DB_VALUES(db_text(slice_text(copy))), answer_list);
+}
+
+void api_list_topics(struct api_call *call) {
+  struct topic_list *list = arena_allocate_zeroed(&call->arena, sizeof *list);
+  list->call = call;
+  list->wait.on_done = on_survey;
+  call->state = list;
+  history_watch(call->console->history);
+  survey_wait(call->front_end->survey, &list->wait, call->console->changed_us);
+}
+
+/* ------------------------------------------------------------------ groups */
+
+/* Who may not read a topic does not hear of its readers. */
+static void on_groups(struct request *request, const struct control_result *result) {
+  struct api_call *call = (struct api_call *)request;
+  struct buffer *body = &call->reply.body;
+  const char *separator = "";
+  if (result->status != CONTROL_OK) {
+    api_refuse_outcome(call, result);
+    return;
+  }
+  buffer_append_text(body, "{\"groups\":[");
+  for (int row = 0; row < PQntuples(result->rows); row++) {
+    if (!access_allows_use(request, ACL_GROUP, db_get_bytes(result->rows, row, 0), ACL_READ)) {
+      continue;
+    }
+    buffer_append_text(body, separator);
+    json_append_row(body, result->rows, row);
+    separator = ",";
+  }
+  buffer_append_text(body, "]}");
+  api_answer(call);
+}
+
+static void ask_for_groups(struct api_call *call, struct db_value hidden) {
+  request_ask(
+      &call->request, &show_groups,
+      DB_VALUES(hidden, db_text(api_text(call, "search")), db_number(api_number(call, "limit"))),
+      on_groups);
+}
+
+static void on_survey_for_groups(struct survey_wait *wait, const struct survey_results *results) {
+  struct api_call *call = ((struct topic_list *)wait)->call;
+  struct buffer hidden = {0};
+  if (results == NULL) {
+    refuse_without_survey(call);
+    return;
+  }
+  for (size_t i = 0; i < results->topic_count; i++) {
+    if (may_see(call, &results->topics[i])) continue;
+    if (hidden.length) buffer_append_u8(&hidden, ',');
+    buffer_append_text(&hidden, results->topics[i].topic);
+  }
+  const char *copy = arena_copy_text(&call->arena, buffer_slice(&hidden));
+  buffer_release(&hidden);
+  ask_for_groups(call, db_text(slice_text(copy)));
+}
+
+void api_list_groups(struct api_call *call) {
+  if (api_sees_all(call)) {
+    ask_for_groups(call, DB_NULL);
+    return;
+  }
+  struct topic_list *list = arena_allocate_zeroed(&call->arena, sizeof *list);
+  list->call = call;
+  list->wait.on_done = on_survey_for_groups;
+  survey_wait(call->front_end->survey, &list->wait, call->console->changed_us);
+}
+
+/* ------------------------------------------------------------------ changes */
+
+static void on_topic_changed(struct request *request, const struct control_result *result) {
+  struct api_call *call = (struct api_call *)request;
+  topics_forget(call->front_end->topics, api_text(call, "topic"));
+  call->console->changed_us = clock_monotonic_us();
+  if (result->status == CONTROL_OK) {
+    api_answer(call);
+  } else {
+    api_refuse_outcome(call, result);
+  }
+}
+
+/* The body is what save_topic() takes, but for the name. */
+static void save(struct api_call *call, bool is_new) {
+  const struct config *config = call->config;
+  if (call->body) json_object_object_del(call->body, "topic");
+  struct slice settings = slice_text(call->body ? json_object_to_json_string(call->body) : "{}");
+  request_ask(
+      &call->request, &save_topic,
+      DB_VALUES(db_text(api_text(call, "topic")), db_number(is_new), db_text(settings),
+                db_number(config->default_replication_factor),
+                db_text(slice_text(config->log_cleanup_policy)), db_number(config->max_topics),
+                db_number(config->max_partitions_per_topic), db_number(config->max_partitions)),
+      on_topic_changed);
+}
+
+void api_create_topic(struct api_call *call) {
+  /* Its memory goes with the member that save() removes. */
+  struct slice *name = &call->values[0].bytes;
+  *name = slice_text(arena_copy_text(&call->arena, *name));
+  save(call, true);
+}
+
+void api_change_topic(struct api_call *call) {
+  save(call, false);
+}
+
+void api_delete_topic(struct api_call *call) {
+  request_ask(&call->request, &topic_delete,
+              DB_VALUES(db_text(api_text(call, "topic")), db_number(false)), on_topic_changed);
+}

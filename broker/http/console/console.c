@@ -1,0 +1,193 @@
+/* Lets people in and sends them on, to the pages or to an API. What each may do, the API decides.
+ *
+ * Who may come at all: people on this machine, and those who come by console_url, which a proxy in
+ * front of this port ends TLS for. Everybody else would send a token, or read records, in clear. */
+#include "http/console/console.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "auth/users.h"
+#include "base/memory.h"
+#include "base/text.h"
+#include "http/console/api.h"
+#include "http/console/console_private.h"
+#include "http/console/history.h"
+#include "http/console/pages.h"
+#include "http/exchange.h"
+#include "net/budget.h"
+
+/* ------------------------------------------------------------------ who may come */
+
+/* The host, and the port if there is one, of a URL or an origin. */
+static struct slice authority_of(const char *url) {
+  const char *start = strstr(url, "://");
+  start = start ? start + 3 : url;
+  return slice_of(start, strcspn(start, "/"));
+}
+
+static bool is_authority(const char *value, struct slice authority) {
+  return value && strlen(value) == authority.length &&
+         strncasecmp(value, (const char *)authority.data, authority.length) == 0;
+}
+
+/* By its name: a page from elsewhere may have made its own name point to this machine. */
+static bool names_this_machine(const char *host) {
+  static const char *const names[] = {"localhost", "127.0.0.1", "[::1]"};
+  for (size_t i = 0; host && i < sizeof names / sizeof *names; i++) {
+    size_t length = strlen(names[i]);
+    if (strncasecmp(host, names[i], length) == 0 && (!host[length] || host[length] == ':')) {
+      return true;
+    }
+  }
+  return false;
+}
+
+static bool came_by_url(const struct exchange *exchange, const char *url) {
+  if (*url == '\0') return false;
+  struct slice authority = authority_of(url);
+  return is_authority(exchange_header(exchange, MHD_HTTP_HEADER_HOST), authority) ||
+         is_authority(exchange_header(exchange, "X-Forwarded-Host"), authority);
+}
+
+static bool came_by_proxy(const struct exchange *exchange) {
+  return exchange_header(exchange, "X-Forwarded-For") || exchange_header(exchange, "Forwarded");
+}
+
+/* NULL, or why the client may not come in. */
+static const char *find_objection(const struct console *console, struct exchange *exchange) {
+  const struct config *config = console->front_end.config;
+  const struct users *users = console->front_end.users;
+  if (came_by_url(exchange, config->console_url)) {
+    exchange->is_encrypted = strncmp(config->console_url, "https:", 6) == 0;
+    if (!exchange->is_encrypted || users_must_log_in(users)) return NULL;
+    return users_are_read(users)
+               ? "Nobody has to log in to this broker, so everybody would be its administrator "
+                 "here. Start it with enable_sasl."
+               : "The broker is starting. Try again in a moment.";
+  }
+  if (exchange->is_local && !came_by_proxy(exchange) &&
+      names_this_machine(exchange_header(exchange, MHD_HTTP_HEADER_HOST))) {
+    return NULL;
+  }
+  return "The console is for people on the broker's own machine, and for those who come over TLS. "
+         "From elsewhere: ssh -L 9080:127.0.0.1:9080 HOST, then http://localhost:9080/. Or put a "
+         "proxy with TLS in front of it, and set console_url.";
+}
+
+static bool begins_with(const char *text, const char *beginning) {
+  return strncmp(text, beginning, strlen(beginning)) == 0;
+}
+
+static bool is_json(const char *type) {
+  return type && (begins_with(type, "application/json") ||
+                  begins_with(type, "application/vnd.schemaregistry"));
+}
+
+/* What changes something must come from the console's own pages, or from a program. A page from
+ * elsewhere can neither send JSON without being asked where it comes from, nor hide that. */
+static bool is_sent_by_stranger(const struct console *console, const struct exchange *exchange) {
+  if (strcmp(exchange->method, "GET") == 0 || strcmp(exchange->method, "HEAD") == 0) return false;
+  const char *origin = exchange_header(exchange, MHD_HTTP_HEADER_ORIGIN);
+  const char *type = exchange_header(exchange, MHD_HTTP_HEADER_CONTENT_TYPE);
+  if (exchange->body.length && !is_json(type)) return true;
+  if (origin == NULL) return false;
+  struct slice authority = authority_of(origin);
+  const char *url = console->front_end.config->console_url;
+  return !is_authority(exchange_header(exchange, MHD_HTTP_HEADER_HOST), authority) &&
+         !(*url && slice_equals(authority_of(url), authority));
+}
+
+/* ------------------------------------------------------------------ where they go */
+
+static void refuse(struct exchange *exchange, unsigned status, const char *sentence) {
+  struct exchange_answer answer = {.status = status};
+  bool is_api = begins_with(exchange->path, API_PATH);
+  if (is_api) buffer_append_text(&answer.body, "{\"error\":\"not_here\",\"message\":");
+  if (is_api) {
+    text_append_json_string(&answer.body, slice_text(sentence));
+    buffer_append_u8(&answer.body, '}');
+  } else {
+    buffer_append_format(&answer.body, "%s\n", sentence);
+  }
+  exchange_add_header(&answer, MHD_HTTP_HEADER_CONTENT_TYPE,
+                      is_api ? "application/json" : "text/plain; charset=utf-8");
+  exchange_add_header(&answer, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
+  exchange_answer(exchange, &answer);
+}
+
+static void send_to_pages(struct exchange *exchange) {
+  struct exchange_answer answer = {.status = MHD_HTTP_SEE_OTHER};
+  exchange_add_header(&answer, MHD_HTTP_HEADER_LOCATION, PAGES_PATH);
+  exchange_add_header(&answer, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
+  exchange_answer(exchange, &answer);
+}
+
+/* Serialisers come from anywhere, as clients of the broker's own port do. Pages do not. */
+static void serve_registry(struct console *console, struct exchange *exchange) {
+  bool is_from_page = exchange_header(exchange, MHD_HTTP_HEADER_ORIGIN);
+  if (is_sent_by_stranger(console, exchange) ||
+      (is_from_page && find_objection(console, exchange))) {
+    refuse(exchange, MHD_HTTP_FORBIDDEN,
+           "Send JSON with the header Content-Type: application/json. Pages of other sites may not "
+           "ask.");
+  } else {
+    api_handle(console, &registry_api, exchange);
+  }
+}
+
+void console_handle(struct console *console, struct exchange *exchange) {
+  struct parts *parts = (struct parts *)&console->front_end;
+  *parts = *console->options.parts; /* the configuration may be another one */
+  const char *path = exchange->path;
+  if (parts->config->enable_schema_registry && api_has(&registry_api, path)) {
+    serve_registry(console, exchange);
+    return;
+  }
+  if (!parts->config->enable_console) {
+    refuse(exchange, MHD_HTTP_NOT_FOUND, "not found; there are /live, /ready and /health");
+    return;
+  }
+  bool is_page = begins_with(path, PAGES_PATH), is_api = begins_with(path, API_PATH "/");
+  if (!is_page && !is_api && strcmp(path, "/") != 0 && strcmp(path, "/console") != 0) {
+    refuse(exchange, MHD_HTTP_NOT_FOUND,
+           "not found; there are /live, /ready, /health, /metrics and /console/");
+    return;
+  }
+  const char *objection = find_objection(console, exchange);
+  if (objection) {
+    refuse(exchange, MHD_HTTP_FORBIDDEN, objection);
+  } else if (is_sent_by_stranger(console, exchange)) {
+    refuse(exchange, MHD_HTTP_FORBIDDEN, "This does not come from the console, or is no JSON.");
+  } else if (is_api) {
+    api_handle(console, &console_api, exchange);
+  } else if (strcmp(exchange->method, "GET") != 0 && strcmp(exchange->method, "HEAD") != 0) {
+    refuse(exchange, MHD_HTTP_METHOD_NOT_ALLOWED, "method not allowed");
+  } else if (is_page) {
+    pages_handle(console->pages, exchange);
+  } else {
+    send_to_pages(exchange);
+  }
+}
+
+/* ------------------------------------------------------------------ life */
+
+struct console *console_open(const struct console_options *options) {
+  struct console *console = memory_allocate_zeroed(1, sizeof *console);
+  console->options = *options;
+  console->front_end.protocol = &api_protocol;
+  console->account = memory_account_open(options->parts->budget);
+  console->pages = pages_open();
+  console->history = history_open(options);
+  return console;
+}
+
+void console_close(struct console *console) {
+  if (console == NULL) return;
+  history_close(console->history);
+  memory_account_close(console->account);
+  pages_close(console->pages);
+  explicit_bzero(console->session_key, sizeof console->session_key);
+  free(console);
+}

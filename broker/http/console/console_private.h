@@ -1,0 +1,33 @@
+/* What the files of the console share. */
+#ifndef PGCURSUS_HTTP_CONSOLE_CONSOLE_PRIVATE_H
+#define PGCURSUS_HTTP_CONSOLE_CONSOLE_PRIVATE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/buffer.h"
+#include "http/console/console.h"
+#include "server/front_end.h"
+
+struct history;
+struct memory_account;
+struct pages;
+
+struct console {
+  struct front_end front_end; /* so that its requests are like those of a protocol */
+  struct console_options options;
+  struct memory_account *account;
+  struct pages *pages;
+  struct history *history;
+  int64_t changed_us; /* when topics were last changed here */
+  /* What was last said of the PostgreSQL server, as JSON. */
+  struct buffer server;
+  int64_t server_us; /* when */
+  bool is_asking_server;
+  bool has_session_key;
+  uint8_t session_key[32];
+};
+
+extern const struct protocol api_protocol;
+
+#endif

@@ -1,0 +1,16 @@
+/* The functions of routes.c that answer what one statement cannot. */
+#ifndef PGCURSUS_HTTP_CONSOLE_HANDLERS_H
+#define PGCURSUS_HTTP_CONSOLE_HANDLERS_H
+
+struct api_call;
+
+void api_show_overview(struct api_call *call); /* api_overview.c */
+void api_list_topics(struct api_call *call);   /* api_topics.c */
+void api_list_groups(struct api_call *call);
+void api_create_topic(struct api_call *call);
+void api_change_topic(struct api_call *call);
+void api_delete_topic(struct api_call *call);
+void api_publish_record(struct api_call *call); /* api_publish.c */
+void api_show_history(struct api_call *call);   /* api_overview.c */
+
+#endif

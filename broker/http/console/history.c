@@ -1,0 +1,221 @@
+/* Keeps points. Counters become rates here, between one point and the next. */
+#include "http/console/history.h"
+
+#include <ev.h>
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/memory.h"
+#include "base/metrics.h"
+#include "base/text.h"
+#include "cluster/stats.h"
+#include "http/console/console.h"
+#include "http/json.h"
+#include "server/front_end.h"
+
+#define uthash_malloc(size) memory_allocate(size)
+#include <uthash.h>
+
+#define POINTS 240u
+#define TICK_SECONDS 1.0
+#define WATCHED_AGE_US 5000000 /* of the survey, while somebody looks */
+#define IDLE_AGE_US 60000000
+#define WATCH_US 15000000 /* after the last request of a page */
+
+enum figure { RECORDS_IN, BYTES_IN, RECORDS_OUT, BYTES_OUT, LAG, FIGURES };
+
+static const char *const figure_names[FIGURES] = {
+    [RECORDS_IN] = "records_in", [BYTES_IN] = "bytes_in", [RECORDS_OUT] = "records_out",
+    [BYTES_OUT] = "bytes_out",   [LAG] = "lag",
+};
+
+/* The lag of a group in a partition. */
+struct track {
+  char *key; /* group, topic and partition, each behind a NUL but the first */
+  size_t key_length;
+  const char *group, *topic;
+  int32_t partition;
+  uint64_t seen; /* the last point with it */
+  float lag[POINTS];
+  UT_hash_handle hh;
+};
+
+struct history {
+  const struct parts *parts;
+  ev_timer timer;
+  int64_t watched_us;
+  int64_t taken_us; /* the survey of the last point */
+  uint64_t count;   /* of points, ever */
+  int64_t times_ms[POINTS];
+  double values[FIGURES][POINTS];
+  double delivered[2]; /* records and bytes, as counted at the last point */
+  struct track *tracks;
+};
+
+static bool is_watched(const struct history *history) {
+  return clock_monotonic_us() - history->watched_us < WATCH_US;
+}
+
+/* ------------------------------------------------------------------ points */
+
+static struct track *find_track(struct history *history, const struct survey_group *row) {
+  char number[12];
+  struct buffer key = {0};
+  int digits = snprintf(number, sizeof number, "%d", row->partition);
+  buffer_append(&key, row->group, strlen(row->group) + 1);
+  buffer_append(&key, row->topic, strlen(row->topic) + 1);
+  buffer_append(&key, number, (size_t)digits + 1);
+  struct track *track;
+  HASH_FIND(hh, history->tracks, key.data, key.length, track);
+  if (track) {
+    buffer_release(&key);
+    return track;
+  }
+  track = memory_allocate_zeroed(1, sizeof *track);
+  track->key = (char *)key.data;
+  track->key_length = key.length;
+  track->group = track->key;
+  track->topic = track->key + strlen(track->group) + 1;
+  track->partition = row->partition;
+  for (unsigned i = 0; i < POINTS; i++) track->lag[i] = NAN;
+  HASH_ADD_KEYPTR(hh, history->tracks, track->key, track->key_length, track);
+  return track;
+}
+
+static void free_track(struct history *history, struct track *track) {
+  HASH_DEL(history->tracks, track);
+  free(track->key);
+  free(track);
+}
+
+/* A partition that is not among those that lag most is not known, and forgotten in the end. */
+static void add_lags(struct history *history, const struct survey_results *results) {
+  uint64_t place = history->count % POINTS;
+  for (size_t i = 0; i < results->group_count; i++) {
+    struct track *track = find_track(history, &results->groups[i]);
+    track->seen = history->count;
+    track->lag[place] = (float)results->groups[i].lag;
+  }
+  struct track *track, *next;
+  HASH_ITER(hh, history->tracks, track, next) {
+    if (track->seen == history->count) continue;
+    track->lag[place] = NAN;
+    if (history->count - track->seen >= POINTS) free_track(history, track);
+  }
+}
+
+static void add_point(struct history *history, const struct survey_results *results) {
+  static const char *const counters[] = {"pgcursus_records_delivered_total",
+                                         "pgcursus_bytes_delivered_total"};
+  uint64_t place = history->count % POINTS;
+  double seconds = (double)(results->taken_us - history->taken_us) / 1e6;
+  double records = 0, bytes = 0, lag = 0;
+  for (size_t i = 0; i < results->topic_count; i++) {
+    const struct survey_topic *topic = &results->topics[i];
+    records += topic->records_per_second;
+    bytes += topic->records_per_second * topic->record_bytes;
+  }
+  for (size_t i = 0; i < results->group_count; i++) lag += (double)results->groups[i].lag;
+  history->values[RECORDS_IN][place] = records;
+  history->values[BYTES_IN][place] = bytes;
+  history->values[LAG][place] = lag;
+  for (unsigned i = 0; i < 2; i++) {
+    double total = metrics_sum(counters[i]);
+    if (isnan(total)) total = 0; /* nobody has read yet */
+    history->values[RECORDS_OUT + i][place] =
+        history->count ? (total - history->delivered[i]) / seconds : NAN;
+    history->delivered[i] = total;
+  }
+  history->times_ms[place] = clock_wall_us() / 1000;
+  add_lags(history, results);
+  history->taken_us = results->taken_us;
+  history->count++;
+}
+
+/* Asks for a survey when the last one is old, and takes what is new. */
+static void look(struct history *history) {
+  const struct survey_results *results =
+      survey_latest(history->parts->survey, is_watched(history) ? WATCHED_AGE_US : IDLE_AGE_US);
+  if (results && results->taken_us != history->taken_us) add_point(history, results);
+}
+
+static void on_tick(struct ev_loop *loop, ev_timer *timer, int events) {
+  (void)loop;
+  (void)events;
+  look(timer->data);
+}
+
+void history_watch(struct history *history) {
+  history->watched_us = clock_monotonic_us();
+  look(history); /* the plots are to fit the figures beside them */
+}
+
+/* ------------------------------------------------------------------ JSON */
+
+static uint64_t first_point(const struct history *history) {
+  return history->count > POINTS ? history->count - POINTS : 0;
+}
+
+void history_append(const struct history *history, struct buffer *out, int64_t after_ms) {
+  uint64_t first = first_point(history);
+  while (first < history->count && history->times_ms[first % POINTS] <= after_ms) first++;
+  buffer_append_text(out, "{\"times\":[");
+  for (uint64_t i = first; i < history->count; i++) {
+    buffer_append_format(out, "%s%lld", i > first ? "," : "",
+                         (long long)history->times_ms[i % POINTS]);
+  }
+  for (unsigned figure = 0; figure < FIGURES; figure++) {
+    buffer_append_format(out, "],\"%s\":[", figure_names[figure]);
+    for (uint64_t i = first; i < history->count; i++) {
+      if (i > first) buffer_append_u8(out, ',');
+      json_append_number(out, history->values[figure][i % POINTS]);
+    }
+  }
+  buffer_append_text(out, "]}");
+}
+
+void history_append_group(const struct history *history, struct buffer *out, struct slice group) {
+  uint64_t first = first_point(history);
+  buffer_append_text(out, "{\"times\":[");
+  for (uint64_t i = first; i < history->count; i++) {
+    buffer_append_format(out, "%s%lld", i > first ? "," : "",
+                         (long long)history->times_ms[i % POINTS]);
+  }
+  buffer_append_text(out, "],\"partitions\":[");
+  const char *separator = "";
+  for (const struct track *track = history->tracks; track; track = track->hh.next) {
+    if (!slice_equals_text(group, track->group)) continue;
+    buffer_append_format(out, "%s{\"topic\":", separator);
+    text_append_json_string(out, slice_text(track->topic));
+    buffer_append_format(out, ",\"partition\":%d,\"lag\":[", track->partition);
+    for (uint64_t i = first; i < history->count; i++) {
+      if (i > first) buffer_append_u8(out, ',');
+      json_append_number(out, (double)track->lag[i % POINTS]);
+    }
+    buffer_append_text(out, "]}");
+    separator = ",";
+  }
+  buffer_append_text(out, "]}");
+}
+
+/* ------------------------------------------------------------------ life */
+
+struct history *history_open(const struct console_options *options) {
+  struct history *history = memory_allocate_zeroed(1, sizeof *history);
+  history->parts = options->parts;
+  history->watched_us = -WATCH_US;
+  ev_timer_init(&history->timer, on_tick, TICK_SECONDS, TICK_SECONDS);
+  history->timer.data = history;
+  ev_timer_start(options->parts->loop, &history->timer);
+  return history;
+}
+
+void history_close(struct history *history) {
+  ev_timer_stop(history->parts->loop, &history->timer);
+  struct track *track, *next;
+  HASH_ITER(hh, history->tracks, track, next) free_track(history, track);
+  free(history);
+}

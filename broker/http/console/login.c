@@ -1,0 +1,201 @@
+/* Holds no secret but the key of the cookies. Must never log one, nor a token. */
+#include "http/console/login.h"
+
+#include <json-c/json.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "auth/users.h"
+#include "base/clock.h"
+#include "base/text.h"
+#include "cluster/nodes.h"
+#include "http/console/api.h"
+#include "http/console/console_private.h"
+#include "http/json.h"
+#include "server/access.h"
+
+#define COOKIE "pgcursus"
+#define SESSION_SECONDS (12LL * 3600)
+
+static CONTROL_STATEMENT(session_key, .sql = "SELECT pgcursus.session_key()", .is_read_only = true);
+
+/* ------------------------------------------------------------------ cookies */
+
+static void append_hex(struct buffer *out, struct slice bytes) {
+  for (size_t i = 0; i < bytes.length; i++) buffer_append_format(out, "%02x", bytes.data[i]);
+}
+
+/* NULL when it is none. */
+static char *read_hex(struct arena *arena, struct slice digits) {
+  char *text = arena_allocate(arena, digits.length / 2 + 1);
+  for (size_t i = 0; i < digits.length / 2; i++) {
+    char *end, pair[3] = {(char)digits.data[2 * i], (char)digits.data[2 * i + 1], '\0'};
+    text[i] = (char)strtoul(pair, &end, 16);
+    if (*end || text[i] == '\0') return NULL;
+  }
+  text[digits.length / 2] = '\0';
+  return text;
+}
+
+/* UNTIL.PRINCIPAL.SIGNATURE, in hexadecimal digits. It is void once the user has another token. */
+static char *make_cookie(struct api_call *call, const char *principal, long long until) {
+  struct slice key = slice_of(call->console->session_key, sizeof call->console->session_key);
+  uint8_t signature[TOKEN_HASH_SIZE], mark[TOKEN_HASH_SIZE];
+  struct buffer out = {0};
+  buffer_append_format(&out, "%llx.", until);
+  append_hex(&out, slice_text(principal));
+  size_t length = out.length;
+  users_mark(call->front_end->users, slice_text(principal), mark);
+  buffer_append(&out, mark, sizeof mark);
+  token_digest(key, buffer_slice(&out), signature);
+  buffer_cut(&out, length);
+  buffer_append_u8(&out, '.');
+  append_hex(&out, slice_of(signature, sizeof signature));
+  char *cookie = arena_copy_text(&call->arena, buffer_slice(&out));
+  buffer_release(&out);
+  return cookie;
+}
+
+/* The principal that a cookie was made for, or NULL. It is made once more from what it says. */
+static const char *read_cookie(struct api_call *call, const char *cookie) {
+  struct slice rest = slice_text(cookie), until_digits, name_digits;
+  if (!text_take_item(&rest, '.', &until_digits) || !text_take_item(&rest, '.', &name_digits)) {
+    return NULL;
+  }
+  long long until = strtoll(cookie, NULL, 16);
+  const char *principal = read_hex(&call->arena, name_digits);
+  if (!principal || !*principal || until < clock_wall_us() / 1000000) return NULL;
+  struct slice wanted = slice_text(make_cookie(call, principal, until));
+  struct slice key = slice_of(call->console->session_key, sizeof call->console->session_key);
+  uint8_t digests[2][TOKEN_HASH_SIZE]; /* compared in constant time */
+  token_digest(key, wanted, digests[0]);
+  token_digest(key, slice_text(cookie), digests[1]);
+  return token_hash_equals(digests[0], digests[1]) ? principal : NULL;
+}
+
+static void set_cookie(struct api_call *call, const char *value, long long seconds) {
+  exchange_add_header(
+      &call->reply, MHD_HTTP_HEADER_SET_COOKIE,
+      arena_format(&call->arena, COOKIE "=%s; Path=/; Max-Age=%lld; HttpOnly; SameSite=Strict%s",
+                   value, seconds, call->exchange->is_encrypted ? "; Secure" : ""));
+}
+
+/* The key never changes while the node runs. */
+static void on_key(struct request *request, const struct control_result *result) {
+  struct api_call *call = (struct api_call *)request;
+  struct console *console = call->console;
+  if (result->status != CONTROL_OK) {
+    api_refuse_outcome(call, result);
+    return;
+  }
+  struct slice key = db_get_bytes(result->rows, 0, 0);
+  if (key.length != sizeof console->session_key) {
+    api_refuse(call, MHD_HTTP_INTERNAL_SERVER_ERROR, "failed",
+               "The session_key of cluster_settings must have 32 bytes.");
+    return;
+  }
+  memcpy(console->session_key, key.data, key.length);
+  console->has_session_key = true;
+  call->on_key(call);
+}
+
+static void with_key(struct api_call *call, void (*proceed)(struct api_call *call)) {
+  call->on_key = proceed;
+  if (call->console->has_session_key) {
+    proceed(call);
+  } else {
+    request_ask(&call->request, &session_key, NULL, on_key);
+  }
+}
+
+/* ------------------------------------------------------------------ who it is */
+
+static void on_login(struct request *request, const struct access_result *result) {
+  struct api_call *call = (struct api_call *)request;
+  switch (result->outcome) {
+    case ACCESS_GRANTED:
+      call->proceed(call);
+      break;
+    case ACCESS_UNDECIDED:
+      api_refuse_outcome(
+          call, &(struct control_result){.status = result->status, .code = result->reason});
+      break;
+    case ACCESS_LOGIN_LATE:
+      api_refuse(call, MHD_HTTP_SERVICE_UNAVAILABLE, "busy", "Too many log in at once. Try again.");
+      break;
+    default:
+      api_refuse(call, MHD_HTTP_UNAUTHORIZED, "login_refused",
+                 "There is no such user, or the token is another one.");
+  }
+}
+
+static void take_cookie(struct api_call *call) {
+  if (!users_are_read(call->front_end->users)) {
+    api_refuse(call, MHD_HTTP_SERVICE_UNAVAILABLE, "busy", "The broker is starting. Try again.");
+    return;
+  }
+  const char *principal = read_cookie(call, exchange_cookie(call->exchange, COOKIE));
+  if (principal) client_set_principal(&call->actor, principal);
+  call->proceed(call);
+}
+
+void login_identify(struct api_call *call, void (*proceed)(struct api_call *call)) {
+  const struct users *users = call->front_end->users;
+  bool is_open = users_are_read(users) && !users_must_log_in(users);
+  struct slice principal, token;
+  call->proceed = proceed;
+  if (!is_open && exchange_credentials(call->exchange, &call->arena, &principal, &token)) {
+    access_login(&call->request, principal, token, on_login);
+  } else if (!is_open && exchange_cookie(call->exchange, COOKIE)) {
+    with_key(call, take_cookie);
+  } else {
+    proceed(call);
+  }
+}
+
+/* ------------------------------------------------------------------ routes */
+
+/* What the pages need to know before they show anything. */
+void login_show(struct api_call *call) {
+  const struct front_end *front_end = call->front_end;
+  const char *principal = api_principal(call);
+  unsigned permissions = CONFIG_PERMISSION_ALL;
+  bool must_log_in = users_must_log_in(front_end->users);
+  if (must_log_in &&
+      (!principal || !users_find(front_end->users, slice_text(principal), &permissions))) {
+    principal = NULL;
+    permissions = 0;
+  }
+  struct json_object *answer = json_object_new_object(), *names = json_object_new_array();
+  for (const struct config_permission_name *row = config_permission_names; row->name; row++) {
+    if (permissions & row->permission)
+      json_object_array_add(names, json_object_new_string(row->name));
+  }
+  json_object_object_add(answer, "must_log_in", json_object_new_boolean(must_log_in));
+  json_object_object_add(answer, "principal", principal ? json_object_new_string(principal) : NULL);
+  json_object_object_add(answer, "permissions", names);
+  json_object_object_add(answer, "node", json_object_new_string(front_end->node_id));
+  json_append_value(&call->reply.body, answer);
+  api_answer(call);
+}
+
+static void remember(struct api_call *call) {
+  long long until = clock_wall_us() / 1000000 + SESSION_SECONDS;
+  set_cookie(call, make_cookie(call, api_principal(call), until), SESSION_SECONDS);
+  login_show(call);
+}
+
+static void on_welcome(struct api_call *call) {
+  with_key(call, remember);
+}
+
+void login_begin(struct api_call *call) {
+  call->proceed = on_welcome;
+  access_login(&call->request, text_trim(api_text(call, "principal")), api_text(call, "token"),
+               on_login);
+}
+
+void login_end(struct api_call *call) {
+  set_cookie(call, "", 0);
+  api_answer(call);
+}

@@ -1,0 +1,189 @@
+/* A table of conditions. Each looks at what is there already, and asks nobody. */
+#include "http/console/warnings.h"
+
+#include <math.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "auth/users.h"
+#include "base/arena.h"
+#include "base/buffer.h"
+#include "base/clock.h"
+#include "base/metrics.h"
+#include "base/text.h"
+#include "cluster/nodes.h"
+#include "cluster/stats.h"
+#include "db/health.h"
+#include "http/console/console_private.h"
+#include "log/append/append.h"
+#include "net/budget.h"
+#include "net/listener.h"
+
+#define DAY_SECONDS 86400.0
+
+struct situation {
+  const struct console *console;
+  const struct parts *parts;
+  const struct survey_results *survey; /* NULL: not known */
+  char detail[400];                    /* what the condition has found, for {} in the sentence */
+};
+
+static void find(struct situation *situation, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+static void find(struct situation *situation, const char *format, ...) {
+  va_list arguments;
+  va_start(arguments, format);
+  vsnprintf(situation->detail, sizeof situation->detail, format, arguments);
+  va_end(arguments);
+}
+
+static bool database_is_away(struct situation *at) {
+  const struct db_health *health = at->console->options.health;
+  find(at, "%s", db_health_text(health));
+  return !db_health_is_ready(health);
+}
+
+static bool standby_is_missing(struct situation *at) {
+  return append_waits_for_standby(at->parts->append);
+}
+
+static bool node_is_lost(struct situation *at) {
+  struct arena arena = {0};
+  struct node_list nodes = nodes_list(at->parts->nodes, &arena);
+  bool is_lost = false;
+  for (size_t i = 0; i < nodes.count && !is_lost; i++) {
+    is_lost = !nodes.entries[i].is_alive;
+    if (is_lost) find(at, "%s (%s)", nodes.entries[i].id, nodes.entries[i].address);
+  }
+  arena_release(&arena);
+  return is_lost;
+}
+
+static bool outbox_waits(struct situation *at) {
+  double seconds = metrics_sum("pgcursus_outbox_delay_seconds");
+  find(at, "%.0f", seconds);
+  return seconds > 60;
+}
+
+static bool group_is_behind(struct situation *at) {
+  const struct survey_group *worst = NULL;
+  for (size_t i = 0; at->survey && i < at->survey->group_count; i++) {
+    const struct survey_group *row = &at->survey->groups[i];
+    if (!worst || row->waits_seconds > worst->waits_seconds) worst = row;
+  }
+  if (!worst || worst->waits_seconds < 600) return false;
+  find(at, "%s has not read what came to %s %.0f minutes ago", worst->group, worst->topic,
+       worst->waits_seconds / 60);
+  return true;
+}
+
+static bool connections_run_out(struct situation *at) {
+  double open = listener_connection_count(*at->console->options.listener);
+  double most = metrics_sum("pgcursus_connections_maximum");
+  find(at, "%.0f of %.0f", open, most);
+  return open > 0.9 * most;
+}
+
+static bool sessions_run_out(struct situation *at) {
+  if (at->survey == NULL) return false;
+  const struct survey_server *server = &at->survey->server;
+  find(at, "%d of %d", server->connections, server->connections_maximum);
+  return server->connections > 0.9 * server->connections_maximum;
+}
+
+static bool standby_is_late(struct situation *at) {
+  if (at->survey) find(at, "%.0f", at->survey->server.standby_delay_seconds);
+  return at->survey && at->survey->server.standby_delay_seconds > 30;
+}
+
+static bool slot_keeps_much(struct situation *at) {
+  if (at->survey) find(at, "%.1f GiB", (double)at->survey->server.slot_bytes / (1 << 30));
+  return at->survey && at->survey->server.slot_bytes > 5LL << 30;
+}
+
+static bool memory_is_short(struct situation *at) {
+  return at->parts->budget->is_short;
+}
+
+static bool news_pile_up(struct situation *at) {
+  double share = metrics_sum("pgcursus_notification_queue_usage");
+  find(at, "%.0f %%", share * 100);
+  return share > 0.5;
+}
+
+static bool certificate_expires(struct situation *at) {
+  double days = (metrics_sum("pgcursus_tls_certificate_expiry_timestamp_seconds") -
+                 (double)clock_wall_us() / 1e6) /
+                DAY_SECONDS;
+  find(at, "%.0f", days < 0 ? 0 : days);
+  return days < 14;
+}
+
+static bool nobody_logs_in(struct situation *at) {
+  return !users_must_log_in(at->parts->users) && !listener_is_local(*at->console->options.listener);
+}
+
+/* {} stands for what the condition has found. */
+static const struct {
+  bool (*holds)(struct situation *at);
+  bool is_urgent; /* something does not work now */
+  const char *sentence, *advice;
+} rows[] = {
+    {database_is_away, true, "PostgreSQL cannot be reached: {}.",
+     "Clients get errors that they may repeat, and all goes on by itself once it is back. Is the "
+     "server running, and does it take this broker's sessions?"},
+    {standby_is_missing, true,
+     "Publishes with acks=all wait for a synchronous standby that is missing.",
+     "Bring the standby back, or take it out of synchronous_standby_names, knowing what that "
+     "means."},
+    {outbox_waits, true, "Records that publish() was given have waited for {} seconds.",
+     "Somebody may have their partition for himself: see what holds things up."},
+    {group_is_behind, false, "{}.",
+     "Are its consumers running? Add some, up to one for each partition, or make them faster."},
+    {node_is_lost, false, "The broker {} has gone without saying so.",
+     "The others serve meanwhile. Its log says why; it is forgotten after an hour."},
+    {connections_run_out, false, "This broker has {} client connections.",
+     "Look for a client that leaks connections, raise max_client_connections, or add a broker."},
+    {sessions_run_out, false, "PostgreSQL has {} connections.",
+     "The next that connects is refused, psql included. Raise max_connections, or give brokers "
+     "and applications fewer sessions."},
+    {standby_is_late, false, "A standby is {} seconds behind.",
+     "It would lose as much that is not acks=all in a fail-over, or take as long to be ready."},
+    {slot_keeps_much, false, "A replication slot keeps {} of write-ahead log.",
+     "Nobody reads it, and the disk fills: see what holds things up."},
+    {memory_is_short, false, "Requests in progress take all of request_memory_bytes.",
+     "Small requests go on, large ones wait. PostgreSQL may be slow, or clients send much at "
+     "once."},
+    {news_pile_up, false, "PostgreSQL's notification queue is {} full.",
+     "A session listens in a transaction that it does not end. PostgreSQL's log names it."},
+    {certificate_expires, false, "The TLS certificate expires in {} days.",
+     "Put a new one in its place, and send SIGHUP to the brokers."},
+    {nobody_logs_in, false, "Everybody who reaches this broker's port is an administrator.",
+     "It listens beyond this machine, and nobody has to log in: start it with enable_sasl."},
+};
+
+void warnings_append(const struct console *console, struct buffer *out) {
+  const struct parts *parts = (const struct parts *)&console->front_end;
+  struct situation at = {
+      .console = console, .parts = parts, .survey = survey_latest(parts->survey, INT64_MAX)};
+  const char *separator = "";
+  buffer_append_u8(out, '[');
+  for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+    at.detail[0] = '\0';
+    if (!rows[i].holds(&at)) continue;
+    const char *gap = strstr(rows[i].sentence, "{}");
+    struct buffer text = {0};
+    buffer_append(&text, rows[i].sentence,
+                  gap ? (size_t)(gap - rows[i].sentence) : strlen(rows[i].sentence));
+    if (gap) buffer_append_format(&text, "%s%s", at.detail, gap + 2);
+    buffer_append_format(out, "%s{\"is_urgent\":%s,\"sentence\":", separator,
+                         rows[i].is_urgent ? "true" : "false");
+    text_append_json_string(out, buffer_slice(&text));
+    buffer_append_text(out, ",\"advice\":");
+    text_append_json_string(out, slice_text(rows[i].advice));
+    buffer_append_u8(out, '}');
+    buffer_release(&text);
+    separator = ",";
+  }
+  buffer_append_u8(out, ']');
+}

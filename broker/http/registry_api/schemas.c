@@ -1,0 +1,594 @@
+/* The registry of schemas as Kafka's serialisers ask it: subjects, schemas and ids. */
+#include "http/registry_api/schemas.h"
+
+#include <json-c/json.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/text.h"
+#include "db/array.h"
+#include "http/json.h"
+
+/* ------------------------------------------------------------------ what is asked for */
+
+bool schemas_check_subject(struct api_call *call, enum acl_operation operation) {
+  struct slice subject = api_text(call, "subject");
+  if (!registry_name_is_valid(subject)) {
+    api_refuse(call, 422, "invalid_subject", "A subject's name has 1 to 1000 bytes.");
+  } else if (!registry_allows(&call->request, subject, operation)) {
+    api_refuse(call, 403, "not_permitted", "The subject %.*s is not for you.",
+               SLICE_PRINT(subject));
+  } else {
+    return true;
+  }
+  return false;
+}
+
+/* "latest", or a number. */
+static bool read_version(struct api_call *call, int32_t *version) {
+  struct slice text = api_text(call, "version");
+  char *end;
+  long long number = strtoll((const char *)text.data, &end, 10);
+  if (slice_equals_text(text, "latest")) {
+    *version = REGISTRY_LATEST;
+  } else if (*end == '\0' && (number == REGISTRY_LATEST || number > 0) && number <= INT32_MAX) {
+    *version = (int32_t)number;
+  } else {
+    api_refuse(call, 422, "invalid_version", "A version is a number from 1 on, or latest.");
+    return false;
+  }
+  return true;
+}
+
+/* What asks for something that this broker would leave undone must not seem to be granted. */
+static const char *find_given(const struct api_call *call, const char *const names[]) {
+  struct json_object *value;
+  for (; *names; names++) {
+    if (json_object_object_get_ex(call->body, *names, &value) && value) return *names;
+  }
+  return NULL;
+}
+
+/* NULL, and answered, when there is nothing to be done with it. */
+static struct registry_draft *read_draft(struct api_call *call,
+                                         void (*on_done)(struct request *,
+                                                         const struct registry_answer *)) {
+  static const char *const contracts[] = {
+      "metadata", "ruleSet", "ruleset", "schemaTagsToAdd", "schemaTagsToRemove", NULL};
+  struct registry_draft *draft = arena_allocate_zeroed(&call->arena, sizeof *draft);
+  struct slice type = api_text(call, "schemaType");
+  struct json_object *references = json_object_object_get(call->body, "references");
+  const char *given = find_given(call, contracts);
+  draft->subject = api_text(call, "subject");
+  draft->text = api_text(call, "schema");
+  draft->keeps_normal_form = api_number(call, "normalize") != 0;
+  draft->with_deleted = api_number(call, "deleted") != 0;
+  draft->on_done = on_done;
+  if (draft->text.length == 0) {
+    api_refuse(call, 422, "invalid_schema", "There is no schema in the body.");
+  } else if (given) {
+    api_refuse(call, 422, "invalid_schema", "%s is not kept here, only schemas are.", given);
+  } else if (type.length && !schema_type_find(type, &draft->type)) {
+    api_refuse(call, 422, "invalid_schema", "Schemas are of the type AVRO, JSON or PROTOBUF.");
+  } else if (!registry_read_references(&call->request, references, &draft->references,
+                                       &draft->reference_count)) {
+    api_refuse(call, 422, "invalid_schema",
+               "references are objects with a name, a subject and a version.");
+  } else {
+    return draft;
+  }
+  return NULL;
+}
+
+static void refuse_draft(struct api_call *call, const struct registry_answer *answer) {
+  switch (answer->outcome) {
+    case REGISTRY_INVALID:
+      api_refuse(call, 422, "invalid_schema", "%.*s", SLICE_PRINT(answer->reason));
+      break;
+    case REGISTRY_INCOMPATIBLE:
+      api_refuse(call, 409, "incompatible_schema", "%.*s", SLICE_PRINT(text_trim(answer->reason)));
+      break;
+    default:
+      api_refuse_outcome(call, answer->result);
+  }
+}
+
+/* ------------------------------------------------------------------ answers */
+
+struct api_call *schemas_call_of(struct request *request, const struct control_result *result) {
+  struct api_call *call = (struct api_call *)request;
+  if (result->status == CONTROL_OK) return call;
+  api_refuse_outcome(call, result);
+  return NULL;
+}
+
+/* An array of which the client wants a page, by `offset` and `limit`. */
+struct page {
+  const struct api_call *call;
+  struct buffer *out;
+  int64_t place;
+};
+
+static struct page page_begin(struct api_call *call) {
+  buffer_append_u8(&call->reply.body, '[');
+  return (struct page){.call = call, .out = &call->reply.body};
+}
+
+/* True: an element is to be appended. */
+static bool page_has_next(struct page *page) {
+  int64_t place = page->place++ - api_number(page->call, "offset");
+  int64_t limit = api_number(page->call, "limit");
+  if (place < 0 || (limit >= 0 && place >= limit)) return false;
+  if (place > 0) buffer_append_u8(page->out, ',');
+  return true;
+}
+
+static void page_answer(struct api_call *call) {
+  buffer_append_u8(&call->reply.body, ']');
+  api_answer(call);
+}
+
+static void answer_numbers(struct request *request, const struct control_result *result) {
+  struct api_call *call = schemas_call_of(request, result);
+  if (call == NULL) return;
+  struct page page = page_begin(call);
+  for (int row = 0; row < PQntuples(result->rows); row++) {
+    if (page_has_next(&page)) json_append_column(page.out, result->rows, row, 0);
+  }
+  page_answer(call);
+}
+
+/* The end of an object that has begun. Avro is what is meant where no type is said. */
+static void append_schema(struct buffer *out, struct slice type, struct slice text,
+                          struct slice refers_to) {
+  if (!slice_equals_text(type, schema_type_names[SCHEMA_AVRO])) {
+    buffer_append_format(out, "\"schemaType\":\"%.*s\",", SLICE_PRINT(type));
+  }
+  if (refers_to.data) {
+    buffer_append_format(out, "\"references\":%.*s,", SLICE_PRINT(refers_to));
+  }
+  buffer_append_text(out, "\"schema\":");
+  text_append_json_string(out, text);
+  buffer_append_u8(out, '}');
+}
+
+static void answer_schema(struct api_call *call, struct slice type, struct slice text,
+                          struct slice refers_to) {
+  append_schema(&call->reply.body, type, text, refers_to);
+  api_answer(call);
+}
+
+/* A schema whose text must be given another form first. */
+struct reshaped {
+  struct registry_draft draft; /* first */
+  struct slice refers_to;
+};
+
+static void on_serialized(struct request *request, const struct registry_answer *answer) {
+  struct api_call *call = (struct api_call *)request;
+  const struct reshaped *schema = request->state;
+  if (answer->outcome == REGISTRY_DONE) {
+    answer_schema(call, slice_text(schema_type_names[SCHEMA_PROTOBUF]), answer->serialized,
+                  schema->refers_to);
+  } else {
+    refuse_draft(call, answer);
+  }
+}
+
+/* The same in the form that the client asks for. */
+static void answer_schema_as_asked(struct api_call *call, struct slice type, struct slice text,
+                                   struct slice refers_to) {
+  if (!slice_equals_text(api_text(call, "format"), "serialized") ||
+      !slice_equals_text(type, schema_type_names[SCHEMA_PROTOBUF])) {
+    answer_schema(call, type, text, refers_to);
+    return;
+  }
+  struct reshaped *schema = arena_allocate_zeroed(&call->arena, sizeof *schema);
+  struct json_object *list =
+      refers_to.data ? json_tokener_parse((const char *)refers_to.data) : NULL;
+  schema->draft.type = SCHEMA_PROTOBUF;
+  schema->draft.text = text;
+  schema->draft.on_done = on_serialized;
+  schema->refers_to = refers_to;
+  if (!registry_read_references(&call->request, list, &schema->draft.references,
+                                &schema->draft.reference_count)) {
+    schema->draft.reference_count = 0;
+  }
+  json_object_put(list);
+  registry_serialize(&call->request, &schema->draft);
+}
+
+/* The beginning of an object that says which version it is. */
+static void append_version(struct buffer *out, struct slice subject, const PGresult *rows,
+                           int row) {
+  buffer_append_text(out, "{\"subject\":");
+  text_append_json_string(out, subject);
+  buffer_append_format(out, ",\"version\":%d,\"id\":%d,\"guid\":\"%.*s\",",
+                       db_get_int4(rows, row, SCHEMA_VERSION), db_get_int4(rows, row, SCHEMA_ID),
+                       SLICE_PRINT(db_get_bytes(rows, row, SCHEMA_GUID)));
+}
+
+static void answer_version(struct api_call *call, const PGresult *rows) {
+  append_version(&call->reply.body, api_text(call, "subject"), rows, 0);
+  answer_schema_as_asked(call, db_get_bytes(rows, 0, SCHEMA_TYPE),
+                         db_get_bytes(rows, 0, SCHEMA_TEXT),
+                         db_get_bytes(rows, 0, SCHEMA_REFERS_TO));
+}
+
+static void answer_text(struct api_call *call, struct slice text) {
+  buffer_append_slice(&call->reply.body, text);
+  api_answer(call);
+}
+
+/* ------------------------------------------------------------------ subjects */
+
+static void answer_subjects(struct request *request, const struct control_result *result) {
+  struct api_call *call = schemas_call_of(request, result);
+  if (call == NULL) return;
+  struct page page = page_begin(call);
+  for (int row = 0; row < PQntuples(result->rows); row++) {
+    struct slice subject = db_get_bytes(result->rows, row, 0);
+    if (registry_allows(request, subject, ACL_DESCRIBE) && page_has_next(&page)) {
+      text_append_json_string(page.out, subject);
+    }
+  }
+  page_answer(call);
+}
+
+/* ":*:" means all contexts, and there is one. */
+static void ask_for_subjects(struct api_call *call,
+                             void (*on_done)(struct request *, const struct control_result *)) {
+  struct slice prefix = api_text(call, "subjectPrefix");
+  if (prefix.length >= 3 && memcmp(prefix.data, ":*:", 3) == 0) {
+    prefix = slice_of(prefix.data + 3, prefix.length - 3);
+  }
+  request_ask(
+      &call->request, &list_subjects,
+      DB_VALUES(db_text(prefix.data ? prefix : slice_text("")),
+                db_number(api_number(call, "deleted")), db_number(api_number(call, "deletedOnly"))),
+      on_done);
+}
+
+void schemas_show_subjects(struct api_call *call) {
+  ask_for_subjects(call, answer_subjects);
+}
+
+static void answer_schemas(struct request *request, const struct control_result *result) {
+  struct api_call *call = schemas_call_of(request, result);
+  if (call == NULL) return;
+  struct buffer *out = &call->reply.body;
+  const PGresult *rows = result->rows;
+  buffer_append_u8(out, '[');
+  for (int row = 0; row < PQntuples(rows); row++) {
+    if (row) buffer_append_u8(out, ',');
+    append_version(out, db_get_bytes(rows, row, SCHEMA_SUBJECT), rows, row);
+    append_schema(out, db_get_bytes(rows, row, SCHEMA_TYPE), db_get_bytes(rows, row, SCHEMA_TEXT),
+                  db_get_bytes(rows, row, SCHEMA_REFERS_TO));
+  }
+  buffer_append_u8(out, ']');
+  api_answer(call);
+}
+
+/* PostgreSQL counts the page, so it is asked only for what the client may see. */
+static void on_subjects_to_show(struct request *request, const struct control_result *result) {
+  struct api_call *call = schemas_call_of(request, result);
+  if (call == NULL) return;
+  struct db_array subjects = {0};
+  db_array_begin(&subjects, DB_TEXT);
+  for (int row = 0; row < PQntuples(result->rows); row++) {
+    struct slice subject = db_get_bytes(result->rows, row, 0);
+    if (registry_allows(request, subject, ACL_DESCRIBE)) db_array_add_bytes(&subjects, subject);
+  }
+  request_ask(
+      request, &list_schemas,
+      DB_VALUES(db_text(db_array_keep(&subjects, &call->arena)),
+                db_number(api_number(call, "deleted")), db_number(api_number(call, "latestOnly")),
+                db_number(api_number(call, "offset")), db_number(api_number(call, "limit"))),
+      answer_schemas);
+}
+
+void schemas_show_schemas(struct api_call *call) {
+  ask_for_subjects(call, on_subjects_to_show);
+}
+
+void schemas_show_versions(struct api_call *call) {
+  if (!schemas_check_subject(call, ACL_DESCRIBE)) return;
+  request_ask(&call->request, &list_subject_versions,
+              DB_VALUES(db_text(api_text(call, "subject")), db_number(api_number(call, "deleted")),
+                        db_number(api_number(call, "deletedOnly"))),
+              answer_numbers);
+}
+
+static void ask_for_version(struct api_call *call,
+                            void (*on_done)(struct request *, const struct control_result *)) {
+  int32_t version;
+  if (!schemas_check_subject(call, ACL_DESCRIBE) || !read_version(call, &version)) return;
+  request_ask(&call->request, &find_schema,
+              DB_VALUES(db_text(api_text(call, "subject")), db_number(version), DB_NULL,
+                        db_number(api_number(call, "deleted"))),
+              on_done);
+}
+
+static void on_version(struct request *request, const struct control_result *result) {
+  struct api_call *call = schemas_call_of(request, result);
+  if (call) answer_version(call, result->rows);
+}
+
+void schemas_show_version(struct api_call *call) {
+  ask_for_version(call, on_version);
+}
+
+static void on_version_text(struct request *request, const struct control_result *result) {
+  struct api_call *call = schemas_call_of(request, result);
+  if (call) answer_text(call, db_get_bytes(result->rows, 0, SCHEMA_TEXT));
+}
+
+void schemas_show_version_text(struct api_call *call) {
+  ask_for_version(call, on_version_text);
+}
+
+void schemas_show_referrers(struct api_call *call) {
+  int32_t version;
+  if (!schemas_check_subject(call, ACL_DESCRIBE) || !read_version(call, &version)) return;
+  request_ask(&call->request, &list_schema_referrers,
+              DB_VALUES(db_text(api_text(call, "subject")), db_number(version),
+                        db_number(api_number(call, "deleted"))),
+              answer_numbers);
+}
+
+static void ask_to_delete(struct api_call *call, struct db_value version,
+                          void (*on_done)(struct request *, const struct control_result *)) {
+  request_ask(&call->request, &delete_subject_versions,
+              DB_VALUES(db_text(api_text(call, "subject")), version,
+                        db_number(api_number(call, "permanent")), db_number(false)),
+              on_done);
+}
+
+static void on_subject_deleted(struct request *request, const struct control_result *result) {
+  struct api_call *call = schemas_call_of(request, result);
+  if (call == NULL) return;
+  for (int row = 0; row < PQntuples(result->rows); row++) {
+    buffer_append_u8(&call->reply.body, row ? ',' : '[');
+    json_append_column(&call->reply.body, result->rows, row, 0);
+  }
+  buffer_append_u8(&call->reply.body, ']');
+  api_answer(call);
+}
+
+void schemas_delete_subject(struct api_call *call) {
+  if (schemas_check_subject(call, ACL_DELETE)) ask_to_delete(call, DB_NULL, on_subject_deleted);
+}
+
+static void on_version_deleted(struct request *request, const struct control_result *result) {
+  struct api_call *call = schemas_call_of(request, result);
+  if (call == NULL) return;
+  json_append_column(&call->reply.body, result->rows, 0, 0);
+  api_answer(call);
+}
+
+void schemas_delete_version(struct api_call *call) {
+  int32_t version;
+  if (!schemas_check_subject(call, ACL_DELETE) || !read_version(call, &version)) return;
+  ask_to_delete(call, db_number(version), on_version_deleted);
+}
+
+/* ------------------------------------------------------------------ registering */
+
+static void on_registered(struct request *request, const struct registry_answer *answer) {
+  struct api_call *call = (struct api_call *)request;
+  if (answer->outcome != REGISTRY_DONE) {
+    refuse_draft(call, answer);
+    return;
+  }
+  buffer_append_format(&call->reply.body, "{\"id\":%d,\"version\":%d,\"guid\":\"%.*s\"}",
+                       answer->schema_id, answer->version, SLICE_PRINT(answer->guid));
+  api_answer(call);
+}
+
+/* Who copies another registry says which numbers a schema has there. */
+void schemas_register_version(struct api_call *call) {
+  if (!schemas_check_subject(call, ACL_WRITE)) return;
+  struct registry_draft *draft = read_draft(call, on_registered);
+  if (draft == NULL) return;
+  draft->schema_id = (int32_t)api_number(call, "id");
+  draft->version = (int32_t)api_number(call, "version");
+  if (draft->version && !draft->schema_id) {
+    api_refuse(call, 422, "invalid_version", "A version is given by the broker, or has an id.");
+  } else {
+    registry_register(&call->request, draft);
+  }
+}
+
+static void on_found(struct request *request, const struct registry_answer *answer) {
+  struct api_call *call = (struct api_call *)request;
+  if (answer->outcome == REGISTRY_DONE) {
+    answer_version(call, answer->result->rows);
+  } else {
+    refuse_draft(call, answer);
+  }
+}
+
+void schemas_find_version(struct api_call *call) {
+  if (!schemas_check_subject(call, ACL_DESCRIBE)) return;
+  struct registry_draft *draft = read_draft(call, on_found);
+  if (draft) registry_find(&call->request, draft);
+}
+
+/* Why not is said only to those who ask for it, who then also get to know that it is no schema. */
+static void on_compared(struct request *request, const struct registry_answer *answer) {
+  struct api_call *call = (struct api_call *)request;
+  struct buffer *out = &call->reply.body;
+  bool is_verbose = api_number(call, "verbose") != 0;
+  if (answer->outcome == REGISTRY_FAILED || (answer->outcome == REGISTRY_INVALID && !is_verbose)) {
+    refuse_draft(call, answer);
+    return;
+  }
+  buffer_append_format(out, "{\"is_compatible\":%s",
+                       answer->outcome == REGISTRY_DONE ? "true" : "false");
+  if (is_verbose) {
+    struct slice rest = answer->reason, line;
+    const char *separator = ",\"messages\":[";
+    if (rest.length == 0) buffer_append_text(out, separator);
+    while (text_take_item(&rest, '\n', &line)) {
+      buffer_append_text(out, separator);
+      text_append_json_string(out, line);
+      separator = ",";
+    }
+    buffer_append_u8(out, ']');
+  }
+  buffer_append_u8(out, '}');
+  api_answer(call);
+}
+
+void schemas_compare_with_all(struct api_call *call) {
+  if (!schemas_check_subject(call, ACL_DESCRIBE)) return;
+  struct registry_draft *draft = read_draft(call, on_compared);
+  if (draft) registry_compare(&call->request, draft);
+}
+
+void schemas_compare_with_version(struct api_call *call) {
+  int32_t version;
+  if (!schemas_check_subject(call, ACL_DESCRIBE) || !read_version(call, &version)) return;
+  struct registry_draft *draft = read_draft(call, on_compared);
+  if (draft == NULL) return;
+  draft->version = version;
+  registry_compare(&call->request, draft);
+}
+
+/* ------------------------------------------------------------------ ids */
+
+/* The subjects that have the schema, as far as they are for the client. */
+struct holders {
+  struct cursor subjects, versions;
+  struct slice subject;
+  int32_t version;
+};
+
+static struct holders holders_of(const PGresult *rows) {
+  struct holders holders = {0};
+  db_array_open(&holders.subjects, db_get_bytes(rows, 0, MEANING_SUBJECTS));
+  db_array_open(&holders.versions, db_get_bytes(rows, 0, MEANING_VERSIONS));
+  return holders;
+}
+
+static bool holders_next(struct request *request, struct holders *holders) {
+  while (db_array_read_bytes(&holders->subjects, &holders->subject)) {
+    holders->version = db_array_next_int4(&holders->versions);
+    if (registry_allows(request, holders->subject, ACL_DESCRIBE)) return true;
+  }
+  return false;
+}
+
+static void ask_for_id(struct api_call *call, bool with_deleted,
+                       void (*on_done)(struct request *, const struct control_result *)) {
+  request_ask(&call->request, &schema_of_id,
+              DB_VALUES(db_number(api_number(call, "id")), db_number(with_deleted)), on_done);
+}
+
+/* NULL, and answered, when the schema is not for the client. */
+static struct api_call *call_of_holder(struct request *request,
+                                       const struct control_result *result) {
+  struct api_call *call = schemas_call_of(request, result);
+  struct holders holders;
+  if (call == NULL) return NULL;
+  holders = holders_of(result->rows);
+  if (holders_next(request, &holders)) return call;
+  api_refuse(call, 403, "not_permitted", "The schema is not for you.");
+  return NULL;
+}
+
+static void on_schema(struct request *request, const struct control_result *result) {
+  struct api_call *call = call_of_holder(request, result);
+  if (call == NULL) return;
+  struct buffer *out = &call->reply.body;
+  buffer_append_u8(out, '{');
+  if (api_number(call, "fetchMaxId")) {
+    buffer_append_format(out, "\"maxId\":%d,", db_get_int4(result->rows, 0, MEANING_LAST_ID));
+  }
+  buffer_append_format(out, "\"guid\":\"%.*s\",",
+                       SLICE_PRINT(db_get_bytes(result->rows, 0, MEANING_GUID)));
+  answer_schema_as_asked(call, db_get_bytes(result->rows, 0, MEANING_TYPE),
+                         db_get_bytes(result->rows, 0, MEANING_TEXT),
+                         db_get_bytes(result->rows, 0, MEANING_REFERS_TO));
+}
+
+void schemas_show_schema(struct api_call *call) {
+  ask_for_id(call, true, on_schema);
+}
+
+static void ask_for_guid(struct api_call *call,
+                         void (*on_done)(struct request *, const struct control_result *)) {
+  request_ask(&call->request, &schema_of_guid, DB_VALUES(db_text(api_text(call, "guid"))), on_done);
+}
+
+void schemas_show_schema_of_guid(struct api_call *call) {
+  ask_for_guid(call, on_schema);
+}
+
+static void on_guid_ids(struct request *request, const struct control_result *result) {
+  struct api_call *call = call_of_holder(request, result);
+  if (call == NULL) return;
+  buffer_append_format(&call->reply.body, "[{\"context\":\".\",\"id\":%d}]",
+                       db_get_int4(result->rows, 0, MEANING_ID));
+  api_answer(call);
+}
+
+void schemas_show_guid_ids(struct api_call *call) {
+  ask_for_guid(call, on_guid_ids);
+}
+
+static void on_schema_text(struct request *request, const struct control_result *result) {
+  struct api_call *call = call_of_holder(request, result);
+  if (call) answer_text(call, db_get_bytes(result->rows, 0, MEANING_TEXT));
+}
+
+void schemas_show_schema_text(struct api_call *call) {
+  ask_for_id(call, true, on_schema_text);
+}
+
+static void on_schema_subjects(struct request *request, const struct control_result *result) {
+  struct api_call *call = schemas_call_of(request, result);
+  if (call == NULL) return;
+  struct holders holders = holders_of(result->rows);
+  struct page page = page_begin(call);
+  while (holders_next(request, &holders)) {
+    if (page_has_next(&page)) text_append_json_string(page.out, holders.subject);
+  }
+  page_answer(call);
+}
+
+void schemas_show_schema_subjects(struct api_call *call) {
+  ask_for_id(call, api_number(call, "deleted") != 0, on_schema_subjects);
+}
+
+static void on_schema_versions(struct request *request, const struct control_result *result) {
+  struct api_call *call = schemas_call_of(request, result);
+  if (call == NULL) return;
+  struct holders holders = holders_of(result->rows);
+  struct page page = page_begin(call);
+  while (holders_next(request, &holders)) {
+    if (!page_has_next(&page)) continue;
+    buffer_append_text(page.out, "{\"subject\":");
+    text_append_json_string(page.out, holders.subject);
+    buffer_append_format(page.out, ",\"version\":%d}", holders.version);
+  }
+  page_answer(call);
+}
+
+void schemas_show_schema_versions(struct api_call *call) {
+  ask_for_id(call, api_number(call, "deleted") != 0, on_schema_versions);
+}
+
+/* ------------------------------------------------------------------ what never changes */
+
+void schemas_show_types(struct api_call *call) {
+  answer_text(call, slice_text("[\"JSON\",\"PROTOBUF\",\"AVRO\"]"));
+}
+
+void schemas_show_contexts(struct api_call *call) {
+  answer_text(call, slice_text("[\".\"]"));
+}
+
+void schemas_show_associations(struct api_call *call) {
+  answer_text(call, slice_text("[]"));
+}

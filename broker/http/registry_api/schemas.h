@@ -1,0 +1,42 @@
+/* The handlers of routes.c, and what they share. */
+#ifndef PGCURSUS_HTTP_REGISTRY_API_SCHEMAS_H
+#define PGCURSUS_HTTP_REGISTRY_API_SCHEMAS_H
+
+#include "http/console/api.h"
+#include "registry/registry.h"
+
+/* False, and answered, when the subject is none or not for the client. */
+bool schemas_check_subject(struct api_call *call, enum acl_operation operation);
+
+/* NULL, and answered, when PostgreSQL has refused it or cannot be asked. */
+struct api_call *schemas_call_of(struct request *request, const struct control_result *result);
+
+/* schemas.c */
+void schemas_show_subjects(struct api_call *call);
+void schemas_find_version(struct api_call *call);
+void schemas_delete_subject(struct api_call *call);
+void schemas_show_versions(struct api_call *call);
+void schemas_register_version(struct api_call *call);
+void schemas_show_version(struct api_call *call);
+void schemas_delete_version(struct api_call *call);
+void schemas_show_version_text(struct api_call *call);
+void schemas_show_referrers(struct api_call *call);
+void schemas_show_schemas(struct api_call *call);
+void schemas_show_types(struct api_call *call);
+void schemas_show_schema(struct api_call *call);
+void schemas_show_schema_text(struct api_call *call);
+void schemas_show_schema_subjects(struct api_call *call);
+void schemas_show_schema_versions(struct api_call *call);
+void schemas_show_schema_of_guid(struct api_call *call);
+void schemas_show_guid_ids(struct api_call *call);
+void schemas_compare_with_all(struct api_call *call);
+void schemas_compare_with_version(struct api_call *call);
+void schemas_show_contexts(struct api_call *call);
+void schemas_show_associations(struct api_call *call);
+
+/* settings.c */
+void schemas_show_setting(struct api_call *call);
+void schemas_set_setting(struct api_call *call);
+void schemas_unset_setting(struct api_call *call);
+
+#endif

@@ -1,0 +1,281 @@
+/* The queue of changes of key-value buckets and its session. Knows nothing of what keys have: that
+ * is decided in SQL. Must never report success before a commit. */
+#include "kv/write.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <uthash.h>
+
+#include "base/memory.h"
+#include "base/report.h"
+#include "db/array.h"
+#include "db/database.h"
+#include "log/notify.h"
+
+#define MOST_CHANGES 512u
+#define MOST_BYTES (4u << 20) /* of values, about */
+/* For a bucket that somebody else changes. Another node is done after some milliseconds. */
+#define PATIENCE_MS 20
+
+/* The changes of one bucket, in the order of their arrival. */
+struct bucket_group {
+  unsigned first, count;
+  struct db_array keys, values, operations;
+  union db_scalar patience_ms;
+  struct db_parameter parameters[5];
+  bool is_answered;
+  int status;
+  int64_t bucket_id, first_revision, created_us;
+  size_t max_value_bytes;
+};
+
+/* Its changes go again after a pause. Those behind them wait too, so that what a client sends one
+ * after another is made in that order. */
+struct waiting_bucket {
+  const struct bucket_change *first; /* whose name of the bucket is the key */
+  UT_hash_handle hh;
+};
+
+struct bucket_changes {
+  struct db_batch batch; /* first: callbacks get it */
+  struct lane *lane;
+  struct announce *announce;
+  struct waiting_bucket *waiting;
+  struct bucket_change *changes[MOST_CHANGES]; /* in flight, by bucket */
+  struct bucket_group groups[MOST_CHANGES];
+  struct db_call calls[MOST_CHANGES];
+  unsigned change_count, group_count;
+};
+
+static const struct db_statement statements[] = {
+    {"change_bucket",
+     "SELECT status, bucket_id, first_revision, created_at, max_value_bytes"
+     "  FROM pgcursus.change_bucket($1,$2,$3,$4,$5)",
+     {DB_TEXT, DB_BYTEA_ARRAY, DB_BYTEA_ARRAY, DB_INT4_ARRAY, DB_INT4}},
+};
+
+static void bucket_change_answer(struct bucket_change *change, enum control_status status,
+                                 const char *code) {
+  change->on_done(change, &(struct control_result){.status = status, .code = code, .detail = ""});
+}
+
+/* ------------------------------------------------------------------ waiting for a bucket */
+
+/* True unless a change is behind others of its bucket that wait. The first of those ends that. */
+static bool bucket_changes_let_go(struct bucket_changes *changes,
+                                  const struct bucket_change *change) {
+  struct waiting_bucket *waiting;
+  HASH_FIND(hh, changes->waiting, change->bucket.data, change->bucket.length, waiting);
+  if (waiting == NULL) return true;
+  if (waiting->first != change) return false;
+  HASH_DEL(changes->waiting, waiting);
+  free(waiting);
+  return true;
+}
+
+static void bucket_changes_on_end(void *owner, struct lane_item *queued, enum lane_end end,
+                                  const char *reason) {
+  struct bucket_change *change = (struct bucket_change *)queued;
+  bucket_changes_let_go(owner, change);
+  bucket_change_answer(change, end == LANE_OVERDUE ? CONTROL_TIMED_OUT : CONTROL_UNAVAILABLE,
+                       reason);
+}
+
+static void bucket_group_retry(struct bucket_changes *changes, const struct bucket_group *group) {
+  struct bucket_change **members = &changes->changes[group->first];
+  struct waiting_bucket *waiting = memory_allocate_zeroed(1, sizeof *waiting);
+  waiting->first = members[0];
+  HASH_ADD_KEYPTR(hh, changes->waiting, members[0]->bucket.data, members[0]->bucket.length,
+                  waiting);
+  for (unsigned i = 1; i < group->count; i++) lane_put_back(changes->lane, &members[i]->queued);
+  lane_retry(changes->lane, &members[0]->queued);
+}
+
+/* ------------------------------------------------------------------ sending */
+
+static int bucket_changes_compare(const void *a, const void *b) {
+  const struct bucket_change *left = *(struct bucket_change *const *)a;
+  const struct bucket_change *right = *(struct bucket_change *const *)b;
+  int order = slice_compare(left->bucket, right->bucket);
+  return order ? order : (left->place > right->place) - (left->place < right->place);
+}
+
+/* Nodes take the locks of several buckets in one order, that of their names. */
+static void bucket_changes_choose(struct bucket_changes *changes) {
+  struct lane_item *queued, *passed = NULL;
+  size_t bytes = 0;
+  while (changes->change_count < MOST_CHANGES && bytes < MOST_BYTES &&
+         (queued = lane_next(changes->lane, passed)) != NULL) {
+    struct bucket_change *change = (struct bucket_change *)queued;
+    if (!bucket_changes_let_go(changes, change)) {
+      passed = queued;
+      continue;
+    }
+    lane_take(changes->lane, queued);
+    bytes += change->value.length;
+    change->place = changes->change_count;
+    changes->changes[changes->change_count++] = change;
+  }
+  qsort(changes->changes, changes->change_count, sizeof *changes->changes, bucket_changes_compare);
+}
+
+static void bucket_group_begin(struct bucket_group *group, unsigned first) {
+  group->first = first;
+  group->count = 0;
+  group->is_answered = false;
+  db_array_begin(&group->keys, DB_BYTEA);
+  db_array_begin(&group->values, DB_BYTEA);
+  db_array_begin(&group->operations, DB_INT4);
+}
+
+static void bucket_changes_encode(struct bucket_changes *changes) {
+  struct bucket_group *group = NULL;
+  for (unsigned i = 0; i < changes->change_count; i++) {
+    struct bucket_change *change = changes->changes[i];
+    if (group == NULL || !slice_equals(change->bucket, changes->changes[group->first]->bucket)) {
+      group = &changes->groups[changes->group_count++];
+      bucket_group_begin(group, i);
+      group->parameters[4] = db_int4(&group->patience_ms, 0);
+    }
+    group->count++;
+    db_array_add_bytes(&group->keys, change->key);
+    db_array_add_bytes(&group->values, change->value);
+    db_array_add_int4(&group->operations, (int32_t)change->operation);
+    /* Who has waited once must not keep others waiting again. */
+    if (!change->was_busy) group->parameters[4] = db_int4(&group->patience_ms, PATIENCE_MS);
+  }
+  for (unsigned i = 0; i < changes->group_count; i++) {
+    group = &changes->groups[i];
+    group->parameters[0] = db_bytes(changes->changes[group->first]->bucket);
+    group->parameters[1] = db_array_parameter(&group->keys);
+    group->parameters[2] = db_array_parameter(&group->values);
+    group->parameters[3] = db_array_parameter(&group->operations);
+    changes->calls[i] = (struct db_call){.statement = 0, .parameters = group->parameters};
+  }
+}
+
+static bool bucket_changes_send(void *owner, struct db_connection *session) {
+  struct bucket_changes *changes = owner;
+  bucket_changes_choose(changes);
+  if (changes->change_count == 0) return false;
+  bucket_changes_encode(changes);
+  db_connection_send(session, &changes->batch, changes->calls, changes->group_count);
+  return true;
+}
+
+/* ------------------------------------------------------------------ outcomes */
+
+static void bucket_changes_on_result(struct db_batch *batch, unsigned call,
+                                     const PGresult *result) {
+  struct bucket_changes *changes = (struct bucket_changes *)batch;
+  if (call >= changes->group_count || PQntuples(result) != 1) return;
+  struct bucket_group *group = &changes->groups[call];
+  group->is_answered = true;
+  group->status = db_get_int4(result, 0, CHANGE_STATUS);
+  group->bucket_id = db_get_int8(result, 0, CHANGE_BUCKET_ID);
+  group->first_revision = db_get_int8(result, 0, CHANGE_FIRST_REVISION);
+  group->created_us = db_get_int8(result, 0, CHANGE_CREATED_AT) + DB_EPOCH_US;
+  group->max_value_bytes = (size_t)db_get_int4(result, 0, CHANGE_MAX_VALUE_BYTES);
+}
+
+static void bucket_group_committed(struct bucket_changes *changes, struct bucket_group *group) {
+  struct bucket_change **members = &changes->changes[group->first];
+  int64_t revision = group->first_revision;
+  if (group->is_answered && group->status == CHANGE_BUSY) {
+    for (unsigned i = 0; i < group->count; i++) members[i]->was_busy = true;
+    bucket_group_retry(changes, group);
+    return;
+  }
+  for (unsigned i = 0; i < group->count; i++) {
+    struct bucket_change *change = members[i];
+    if (!group->is_answered) {
+      bucket_change_answer(change, CONTROL_FAILED, "change_bucket() gave no answer");
+    } else if (group->status == CHANGE_NO_BUCKET) {
+      bucket_change_answer(change, CONTROL_REFUSED, "bucket_not_found");
+    } else if (change->value.length > group->max_value_bytes) {
+      bucket_change_answer(change, CONTROL_REFUSED, "value_too_long");
+    } else {
+      change->revision = revision++;
+      change->created_us = group->created_us;
+      bucket_change_answer(change, CONTROL_OK, "");
+    }
+  }
+  if (revision > group->first_revision) {
+    announce_end(changes->announce, group->bucket_id, 0, revision);
+  }
+}
+
+/* Everything is rolled back. A mistake is the answer of the bucket's changes that made it; the
+ * others go again. */
+static void bucket_group_refused(struct bucket_changes *changes, unsigned index,
+                                 const struct db_failure *failure) {
+  const struct bucket_group *group = &changes->groups[index];
+  if (db_fault_is_conflict(failure->fault)) {
+    bucket_group_retry(changes, group);
+    return;
+  }
+  bool is_to_blame = failure->call == index || failure->call >= changes->group_count;
+  for (unsigned i = 0; i < group->count; i++) {
+    struct bucket_change *change = changes->changes[group->first + i];
+    if (db_fault_may_pass(failure->fault)) {
+      bucket_change_answer(change, CONTROL_UNAVAILABLE, failure->message);
+    } else if (is_to_blame) {
+      bucket_change_answer(change, CONTROL_FAILED, failure->message);
+    } else {
+      lane_put_back(changes->lane, &change->queued);
+    }
+  }
+}
+
+/* A change whose answer is lost is not made again: somebody else may have changed the key since. */
+static void bucket_changes_on_done(struct db_batch *batch, enum db_outcome outcome,
+                                   const struct db_failure *failure) {
+  struct bucket_changes *changes = (struct bucket_changes *)batch;
+  if (outcome == DB_REFUSED && !db_fault_is_conflict(failure->fault)) {
+    report_event(REPORT_WARN, "PostgreSQL refused changes of key-value buckets", "sqlstate",
+                 failure->sqlstate, "reason", failure->message, NULL);
+  }
+  for (unsigned i = 0; i < changes->group_count; i++) {
+    struct bucket_group *group = &changes->groups[i];
+    db_array_release(&group->keys);
+    db_array_release(&group->values);
+    db_array_release(&group->operations);
+    if (outcome == DB_COMMITTED) bucket_group_committed(changes, group);
+    if (outcome == DB_REFUSED) bucket_group_refused(changes, i, failure);
+  }
+  for (unsigned i = 0; i < changes->change_count && outcome == DB_UNKNOWN; i++) {
+    bucket_change_answer(changes->changes[i], CONTROL_UNKNOWN,
+                         "an answer of PostgreSQL was lost; the change may have been made");
+  }
+  changes->change_count = changes->group_count = 0;
+  lane_proceed(changes->lane);
+}
+
+void bucket_changes_submit(struct bucket_changes *changes, struct bucket_change *change) {
+  lane_submit(changes->lane, &change->queued, change->deadline_us);
+}
+
+/* ------------------------------------------------------------------ life */
+
+struct bucket_changes *bucket_changes_open(const struct database *database,
+                                           struct announce *announce) {
+  struct bucket_changes *changes = memory_allocate_zeroed(1, sizeof *changes);
+  changes->batch.on_result = bucket_changes_on_result;
+  changes->batch.on_done = bucket_changes_on_done;
+  changes->announce = announce;
+  changes->lane =
+      lane_open(&(struct lane_options){.database = database,
+                                       .statements = statements,
+                                       .statement_count = sizeof statements / sizeof *statements,
+                                       .sessions = 1,
+                                       .depth = 1,
+                                       .send = bucket_changes_send,
+                                       .end = bucket_changes_on_end,
+                                       .owner = changes});
+  return changes;
+}
+
+void bucket_changes_close(struct bucket_changes *changes) {
+  lane_close(changes->lane);
+  free(changes);
+}

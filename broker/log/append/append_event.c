@@ -1,0 +1,122 @@
+/* Events on their way to append_events(): which share a call, how a call is encoded, what it
+ * answers. Pure but for memory. Must never put two events of one stream into one call: the second
+ * one's version could not be checked. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/memory.h"
+#include "db/array.h"
+#include "log/append/append_batch.h"
+
+/* A row with several events stays about this small. Whoever reads a stream fetches the rows of its
+ * events whole, and PostgreSQL keeps a row in one piece, uncompressed, up to 2 KB. */
+#define SHARED_ROW_BYTES 1536u
+
+/* ------------------------------------------------------------------ which share a call */
+
+/* An event with an identity is checked against what the partition holds, so it goes alone. */
+static bool has_identity(const struct append_item *item) {
+  return item->rows->arrays[COLUMN_EVENT_IDS].length != 0;
+}
+
+bool append_event_may_merge(struct append_item *const *row, unsigned count,
+                            const struct append_item *item, size_t bytes) {
+  const struct append_item *first = row[0];
+  if (!append_item_is_event(first) || !append_item_is_event(item) ||
+      first->log_id != item->log_id || first->partition != item->partition ||
+      first->revision != item->revision || has_identity(first) || has_identity(item) ||
+      bytes + item->rows->stored_bytes > SHARED_ROW_BYTES) {
+    return false;
+  }
+  for (unsigned i = 0; i < count; i++) {
+    if (slice_equals(row[i]->stream_key, item->stream_key)) return false;
+  }
+  return true;
+}
+
+/* ------------------------------------------------------------------ the call */
+
+static struct db_parameter array_parameter(const struct columns *columns, enum column column) {
+  const struct buffer *array = &columns->arrays[column];
+  return array->length ? db_bytes(buffer_slice(array)) : db_null();
+}
+
+void append_event_encode(struct append_row *row, const struct append_item *item,
+                         int min_insync_replicas) {
+  static const enum column arrays[] = {
+      COLUMN_KEYS,        COLUMN_AGGREGATE_VERSIONS, COLUMN_PAYLOADS,
+      COLUMN_EVENT_TYPES, COLUMN_SCHEMA_VERSIONS,    COLUMN_METADATA,
+      COLUMN_EVENT_IDS,   COLUMN_PAYLOAD_DIGESTS};
+  struct columns *columns = row->columns;
+  columns_finish(columns);
+  struct db_parameter *p = row->parameters;
+  union db_scalar *s = row->scalars;
+  *p++ = db_int8(s++, item->log_id);
+  *p++ = db_int8(s++, item->revision);
+  *p++ = db_int4(s++, item->partition);
+  *p++ = db_int4(s++, (int32_t)columns->byte_count);
+  *p++ = db_bool(s++, item->wait_for_replicas);
+  *p++ = db_int4(s++, min_insync_replicas);
+  for (size_t i = 0; i < sizeof arrays / sizeof *arrays; i++) {
+    *p++ = array_parameter(columns, arrays[i]);
+  }
+  if (has_identity(item)) {
+    *p++ = db_bytes(buffer_slice(&columns->producer_id));
+    *p++ = db_int8(s++, columns->producer_epoch);
+    *p++ = db_int8(s++, columns->first_sequence);
+  } else {
+    for (int i = 0; i < 3; i++) *p++ = db_null();
+  }
+}
+
+/* ------------------------------------------------------------------ the answer */
+
+enum { COLUMN_EVENT_STATUSES = 7, COLUMN_EVENT_VALUES = 8 };
+
+bool append_event_take_answers(struct append_row *row, const PGresult *result) {
+  if (db_is_null(result, 0, COLUMN_EVENT_STATUSES)) return true;
+  struct cursor statuses, values;
+  if (db_array_open(&statuses, db_get_bytes(result, 0, COLUMN_EVENT_STATUSES)) != row->item_count ||
+      db_array_open(&values, db_get_bytes(result, 0, COLUMN_EVENT_VALUES)) != row->item_count) {
+    return false;
+  }
+  row->event_answers = memory_allocate_zeroed(row->item_count, sizeof *row->event_answers);
+  for (unsigned i = 0; i < row->item_count; i++) {
+    row->event_answers[i].status = db_array_next_int4(&statuses);
+    row->event_answers[i].value = db_array_next_int8(&values);
+  }
+  if (cursor_is_finished(&statuses) && cursor_is_finished(&values)) return true;
+  free(row->event_answers);
+  row->event_answers = NULL;
+  return false;
+}
+
+static enum append_status status_of_event(int status) {
+  switch (status) {
+    case 0:
+      return APPEND_OK;
+    case 1:
+      return APPEND_DUPLICATE;
+    case 9:
+      return APPEND_VERSION_CONFLICT;
+    case 10:
+      return APPEND_OTHER_PARTITION;
+    case 11:
+      return APPEND_VERSION_TAKEN;
+    case 12:
+      return APPEND_EVENT_ID_TAKEN;
+    case 13:
+      return APPEND_ORIGINAL_GONE;
+    case 14:
+      return APPEND_RESERVED;
+    default:
+      return APPEND_FAILED;
+  }
+}
+
+struct append_result append_event_result(const struct event_answer *event) {
+  return (struct append_result){.status = status_of_event(event->status),
+                                .last_offset = event->value,
+                                .current = event->value,
+                                .reason = ""};
+}

@@ -1,0 +1,119 @@
+/* Topics that turned out to have changed since items were checked against them. All queues of such
+ * a topic that have met the change wait here while its definition is read, once. Their items are
+ * then checked again, in their order, and go on from their places. */
+#include <stdlib.h>
+#include <string.h>
+#include <utlist.h>
+
+#include "base/memory.h"
+#include "log/append/append_private.h"
+#include "topic/topics.h"
+
+/* Definitions change rarely; more changes in a row than this mean that something else is wrong. */
+#define MAX_RENEWALS 50u
+
+struct renewal {
+  struct topic_load load; /* first */
+  struct append *append;  /* NULL: closed meanwhile */
+  char *topic;
+  struct order_list queues;
+  struct renewal *prev, *next;
+};
+
+static struct renewal *find(struct append *append, struct slice topic) {
+  struct renewal *renewal;
+  DL_FOREACH(append->renewals, renewal) {
+    if (slice_equals_text(topic, renewal->topic)) return renewal;
+  }
+  return NULL;
+}
+
+static bool is_current(const struct append_item *item, const struct topic *topic) {
+  return topic && item->log_id == topic->log_id && item->revision == topic->revision;
+}
+
+/* Checks the items of a queue again. Those that pass go back to their places, maybe in another
+ * queue; from the last to the first, so that each finds its place at once. */
+static void renew_queue(struct append *append, struct order_queue *queue,
+                        const struct topic *topic) {
+  struct append_item *item = queue->head, *passed = NULL;
+  queue->head = queue->last = NULL;
+  while (item != NULL) {
+    struct append_item *next = item->next;
+    if (item->met == APPEND_STALE) item->renewals++;
+    item->met = APPEND_OK;
+    /* What may have been appended before the change is not checked again: a refusal would say
+     * nothing of that attempt. The log tells, if it is still there. */
+    if (item->maybe_appended && topic && item->log_id == topic->log_id) {
+      item->revision = topic->revision;
+    }
+    if (item->maybe_appended && !is_current(item, topic)) {
+      append_answer_failure(append, item, APPEND_UNKNOWN, "the topic was emptied or deleted");
+    } else if (item->renewals == MAX_RENEWALS) {
+      append_answer_failure(append, item, APPEND_UNAVAILABLE, "the topic keeps changing");
+    } else if (is_current(item, topic) || item->on_renew == NULL || item->on_renew(item, topic)) {
+      item->next = passed;
+      passed = item;
+    } else {
+      append->pending--;
+    }
+    item = next;
+  }
+  while (passed != NULL) {
+    item = passed;
+    passed = item->next;
+    append_put_back(append, item);
+  }
+}
+
+static void on_loaded(struct topic_load *load, enum control_status status, struct topic *topic,
+                      const char *reason) {
+  struct renewal *renewal = (struct renewal *)load;
+  struct append *append = renewal->append;
+  if (append) {
+    DL_DELETE(append->renewals, renewal);
+    while (renewal->queues.head) {
+      struct order_queue *queue = renewal->queues.head;
+      if (status == CONTROL_OK) {
+        renew_queue(append, queue, topic);
+      } else if (status != CONTROL_TIMED_OUT) {
+        append_fail_queue(append, queue, APPEND_UNAVAILABLE, reason);
+      }
+      order_move(queue, &append_home(append, &queue->key)->queues);
+      order_settle(&append->order, queue);
+    }
+    turn_request(&append->turn);
+  }
+  free(renewal->topic);
+  free(renewal);
+}
+
+void append_renew(struct append *append, struct order_queue *queue) {
+  const struct append_item *item = queue->head;
+  struct renewal *renewal = find(append, item->topic);
+  if (renewal == NULL) {
+    renewal = memory_allocate_zeroed(1, sizeof *renewal);
+    renewal->append = append;
+    renewal->topic = memory_copy_slice(item->topic);
+    renewal->queues.keeps_empty = true;
+    DL_APPEND(append->renewals, renewal);
+    renewal->load.on_done = on_loaded;
+    renewal->load.deadline_us = item->deadline_us;
+    topics_forget(append->options.topics, item->topic);
+    topics_load(append->options.topics, &renewal->load, slice_text(renewal->topic));
+  }
+  order_move(queue, &renewal->queues);
+}
+
+void append_renew_close(struct append *append) {
+  while (append->renewals) {
+    struct renewal *renewal = append->renewals;
+    DL_DELETE(append->renewals, renewal);
+    renewal->append = NULL; /* its answer frees it */
+    while (renewal->queues.head) {
+      struct order_queue *queue = renewal->queues.head;
+      order_move(queue, &append_home(append, &queue->key)->queues);
+      order_settle(&append->order, queue);
+    }
+  }
+}

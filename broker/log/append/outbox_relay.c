@@ -1,0 +1,418 @@
+/* Decides when to look for published records, and has PostgreSQL move them. Must not know what is
+ * in them, and never hold up anybody: what is not moved now is moved later. */
+#include "log/append/outbox_relay.h"
+
+#include <ev.h>
+#include <inttypes.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/memory.h"
+#include "base/metrics.h"
+#include "base/report.h"
+#include "db/connection.h"
+#include "db/database.h"
+#include "db/values.h"
+#include "log/notification.h"
+#include "log/notify.h"
+
+#define ASK_INTERVAL_US 1000000  /* how soon a dead node's work is taken over */
+#define REST_AFTER_US 1000000    /* without a record */
+#define REST_INTERVAL_US 1000000 /* for a notification that was lost */
+#define BUSY_US 50000            /* told again so soon, looking is cheaper than being told */
+#define HELD_PAUSE_US 20000      /* as long as the statement before has waited */
+#define CHECK_INTERVAL_US 1000000
+#define CHECK_COST_FACTOR 100 /* a slow check is repeated after this many times its duration */
+#define ERROR_PAUSE_US 1000000
+#define ANSWER_LIMIT_MS 15000
+#define MAX_PARTITIONS 256 /* in one answer, says drain_staged_records() */
+
+/* A session that has been silent for long belongs to a node that is frozen: it loses the lock. */
+static const char *const setup[] = {"SET statement_timeout = '10s'",
+                                    "SET idle_session_timeout = '5s'", NULL};
+
+enum statement { TAKE_LOCK, DRAIN, DRAIN_HELD, CHECK, REST, WAKE_UP };
+
+#define COLUMNS                                                                        \
+  "log_id, partition, end_offset, record_count, is_held, more, topic, dropped_count, " \
+  "duplicate_count, append_status"
+
+enum column {
+  COLUMN_LOG_ID,
+  COLUMN_PARTITION,
+  COLUMN_END_OFFSET,
+  COLUMN_RECORD_COUNT,
+  COLUMN_IS_HELD,
+  COLUMN_MORE,
+  COLUMN_TOPIC,
+  COLUMN_DROPPED_COUNT,
+  COLUMN_DUPLICATE_COUNT,
+  COLUMN_APPEND_STATUS
+};
+
+static const struct db_statement statements[] = {
+    [TAKE_LOCK] = {"outbox_lock", "SELECT pg_try_advisory_lock(1885823843, 4)", {0}},
+    [DRAIN] = {"outbox_drain", "SELECT " COLUMNS " FROM pgcursus.drain_staged_records()", {0}},
+    [DRAIN_HELD] = {"outbox_drain_held",
+                    "SELECT " COLUMNS " FROM pgcursus.drain_held_records($1, $2)",
+                    {DB_INT8, DB_INT4}},
+    [CHECK] = {"outbox_check",
+               "SELECT delay_us, was_missed FROM pgcursus.check_staged_records()",
+               {0}},
+    [REST] = {"outbox_rest", "SELECT pgcursus.let_drainer_rest(true)", {0}},
+    [WAKE_UP] = {"outbox_wake_up", "SELECT pgcursus.let_drainer_rest(false)", {0}},
+};
+
+/* Records of one partition that were not appended. */
+struct rejection {
+  char topic[256];
+  int32_t partition;
+  int32_t dropped_count; /* because the topic was truncated or deleted */
+  int32_t append_status; /* if none were dropped: the reason why they stay staged */
+};
+
+struct outbox {
+  struct db_batch batch; /* first: callbacks get it */
+  struct outbox_options options;
+  struct db_connection *connection;
+  ev_timer timer;
+  struct db_call call; /* the statement in flight, while is_busy */
+  struct db_parameter parameters[2];
+  union db_scalar scalars[2];
+  bool is_busy, is_closing;
+  bool has_lock;
+  bool is_resting;            /* who publishes notifies */
+  bool was_told;              /* since the last look began */
+  bool must_wake_up;          /* who publishes notifies, and need not */
+  bool has_held;              /* a partition that somebody else had is to be waited for */
+  int64_t pause_us;           /* nothing is sent before */
+  int64_t sent_us;            /* when the statement in flight, or the last one, was sent */
+  int64_t look_us, held_us;   /* when they are due */
+  int64_t told_us, record_us; /* when there was one last */
+  int64_t check_us;           /* when the next check of the oldest staged record is due */
+  int64_t oldest_us;   /* when that record was staged; the time of the check if there was none */
+  int64_t held_log_id; /* the partition that was waited for last */
+  int32_t held_partition;
+  /* What the statement in flight has answered; counts when it is committed. */
+  struct partition_end ends[MAX_PARTITIONS];
+  unsigned end_count;
+  struct rejection rejections[MAX_PARTITIONS];
+  unsigned rejection_count;
+  int64_t record_count, duplicate_count, delay_us;
+  bool found_any, found_held, found_more, found_true;
+  struct metric_series *active, *records, *delay, *dropped, *duplicates;
+};
+
+/* ------------------------------------------------------------------ what comes next */
+
+static void outbox_send(struct outbox *outbox, enum statement statement) {
+  outbox->is_busy = true;
+  outbox->sent_us = clock_monotonic_us();
+  outbox->end_count = outbox->rejection_count = 0;
+  outbox->record_count = outbox->duplicate_count = 0;
+  outbox->found_any = outbox->found_held = outbox->found_more = outbox->found_true = false;
+  if (statement == DRAIN) outbox->was_told = false;
+  outbox->parameters[0] = db_int8(&outbox->scalars[0], outbox->held_log_id);
+  outbox->parameters[1] = db_int4(&outbox->scalars[1], outbox->held_partition);
+  outbox->call = (struct db_call){.statement = statement, .parameters = outbox->parameters};
+  db_connection_send(outbox->connection, &outbox->batch, &outbox->call, 1);
+}
+
+/* False when nothing is due. */
+static bool outbox_choose(const struct outbox *outbox, int64_t now, enum statement *statement) {
+  if (!outbox->has_lock) {
+    *statement = TAKE_LOCK;
+    return now >= outbox->look_us;
+  }
+  if (outbox->must_wake_up) {
+    *statement = WAKE_UP;
+  } else if (now >= outbox->check_us) {
+    *statement = CHECK;
+  } else if (outbox->was_told || now >= outbox->look_us) {
+    *statement = DRAIN;
+  } else if (outbox->has_held && now >= outbox->held_us) {
+    *statement = DRAIN_HELD;
+  } else if (!outbox->is_resting && now >= outbox->record_us + REST_AFTER_US) {
+    *statement = REST;
+  } else {
+    return false;
+  }
+  return true;
+}
+
+/* The timer's word is not taken for what is to be done: it is worked out from the state alone. */
+static void outbox_proceed(struct outbox *outbox) {
+  if (outbox->is_closing || outbox->is_busy || !db_connection_can_send(outbox->connection)) return;
+  int64_t now = clock_monotonic_us();
+  int64_t due = outbox->pause_us;
+  enum statement statement;
+  if (due <= now) {
+    if (outbox_choose(outbox, now, &statement)) {
+      outbox_send(outbox, statement);
+      return;
+    }
+    due = outbox->look_us;
+    if (outbox->has_lock && outbox->has_held && outbox->held_us < due) due = outbox->held_us;
+    if (outbox->has_lock && outbox->check_us < due) due = outbox->check_us;
+  }
+  struct ev_loop *loop = outbox->options.database->loop;
+  ev_timer_stop(loop, &outbox->timer);
+  ev_timer_set(&outbox->timer, (double)(due - now) / 1e6, 0.);
+  ev_timer_start(loop, &outbox->timer);
+}
+
+static void outbox_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
+  (void)loop;
+  (void)events;
+  outbox_proceed(timer->data);
+}
+
+void outbox_wake(struct outbox *outbox) {
+  if (!outbox->has_lock) return;
+  int64_t now = clock_monotonic_us();
+  outbox->was_told = true;
+  /* Told although it looks by itself, or so often that it should. */
+  if (!outbox->is_resting || now < outbox->told_us + BUSY_US) outbox->must_wake_up = true;
+  outbox->told_us = now;
+  outbox_proceed(outbox);
+}
+
+/* ------------------------------------------------------------------ answers */
+
+static void outbox_read_rejection(struct outbox *outbox, const PGresult *result, int row) {
+  int32_t dropped_count = db_get_int4(result, row, COLUMN_DROPPED_COUNT);
+  bool has_status = !db_is_null(result, row, COLUMN_APPEND_STATUS);
+  if ((dropped_count == 0 && !has_status) || outbox->rejection_count == MAX_PARTITIONS) return;
+  struct rejection *rejection = &outbox->rejections[outbox->rejection_count++];
+  *rejection = (struct rejection){
+      .partition = db_get_int4(result, row, COLUMN_PARTITION),
+      .dropped_count = dropped_count,
+      .append_status = has_status ? db_get_int4(result, row, COLUMN_APPEND_STATUS) : 0};
+  snprintf(rejection->topic, sizeof rejection->topic, "%s", PQgetvalue(result, row, COLUMN_TOPIC));
+}
+
+static void outbox_on_result(struct db_batch *batch, unsigned call, const PGresult *result) {
+  struct outbox *outbox = (struct outbox *)batch;
+  (void)call;
+  int rows = PQntuples(result);
+  if (outbox->call.statement == CHECK) {
+    outbox->delay_us = db_get_int8(result, 0, 0);
+    outbox->found_true = db_get_bool(result, 0, 1);
+    return;
+  }
+  if (outbox->call.statement != DRAIN && outbox->call.statement != DRAIN_HELD) {
+    outbox->found_true = rows == 1 && db_get_bool(result, 0, 0);
+    return;
+  }
+  for (int row = 0; row < rows; row++) {
+    outbox->found_any = true;
+    outbox->record_count += db_get_int4(result, row, COLUMN_RECORD_COUNT);
+    outbox->duplicate_count += db_get_int4(result, row, COLUMN_DUPLICATE_COUNT);
+    outbox_read_rejection(outbox, result, row);
+    outbox->found_held |= db_get_bool(result, row, COLUMN_IS_HELD);
+    outbox->found_more |= db_get_bool(result, row, COLUMN_MORE);
+    if (outbox->call.statement == DRAIN_HELD) {
+      outbox->held_log_id = db_get_int8(result, row, COLUMN_LOG_ID);
+      outbox->held_partition = db_get_int4(result, row, COLUMN_PARTITION);
+    }
+    if (db_is_null(result, row, COLUMN_END_OFFSET) || outbox->end_count == MAX_PARTITIONS) continue;
+    outbox->ends[outbox->end_count++] =
+        (struct partition_end){.log_id = db_get_int8(result, row, COLUMN_LOG_ID),
+                               .partition = db_get_int4(result, row, COLUMN_PARTITION),
+                               .end_offset = db_get_int8(result, row, COLUMN_END_OFFSET)};
+  }
+}
+
+static void outbox_take_over(struct outbox *outbox, int64_t now) {
+  outbox->has_lock = true;
+  outbox->is_resting = false;
+  outbox->must_wake_up = true;
+  outbox->has_held = true; /* maybe */
+  outbox->held_us = outbox->look_us = outbox->record_us = outbox->check_us = outbox->oldest_us =
+      now;
+  metric_set(outbox->active, 1);
+}
+
+static void outbox_show_delay(struct outbox *outbox, int64_t now) {
+  metric_set(outbox->delay, (double)(now - outbox->oldest_us) / 1e6);
+}
+
+static void outbox_note_check(struct outbox *outbox, int64_t now) {
+  outbox->oldest_us = now - outbox->delay_us;
+  outbox_show_delay(outbox, now);
+  /* Held records may also come from drain_outbox() or from a restore. */
+  if (outbox->delay_us > CHECK_INTERVAL_US) outbox->has_held = true;
+  if (!outbox->found_true) return;
+  report_event(REPORT_WARN,
+               "found staged records with transaction ids of another server; draining them now",
+               NULL);
+  outbox->look_us = now;
+}
+
+/* Counts and logs the records that the committed drain did not append. */
+static void outbox_report_drops(struct outbox *outbox) {
+  char number[24];
+  char partition[12];
+  if (outbox->duplicate_count > 0) {
+    metric_add(outbox->duplicates, (double)outbox->duplicate_count);
+    snprintf(number, sizeof number, "%" PRId64, outbox->duplicate_count);
+    report_event(REPORT_INFO, "dropped published records", "reason", "duplicate idempotency key",
+                 "records", number, NULL);
+  }
+  for (unsigned i = 0; i < outbox->rejection_count; i++) {
+    const struct rejection *rejection = &outbox->rejections[i];
+    snprintf(partition, sizeof partition, "%" PRId32, rejection->partition);
+    if (rejection->dropped_count > 0) {
+      /* The topic is part of the reason, because repeated events with one reason are folded. */
+      char reason[sizeof rejection->topic + 64];
+      snprintf(reason, sizeof reason, "topic %s was truncated or deleted", rejection->topic);
+      snprintf(number, sizeof number, "%" PRId32, rejection->dropped_count);
+      metric_add(outbox->dropped, rejection->dropped_count);
+      report_event(REPORT_WARN, "dropped published records", "reason", reason, "topic",
+                   rejection->topic, "partition", partition, "records", number, NULL);
+    } else {
+      snprintf(number, sizeof number, "%" PRId32, rejection->append_status);
+      report_event(REPORT_ERROR, "append() rejected published records; they stay staged", "topic",
+                   rejection->topic, "partition", partition, "status", number, NULL);
+    }
+  }
+}
+
+/* Looks begin in regular intervals, however long moving takes, with a quarter of that between them
+ * for whoever wants the same partitions. */
+static int64_t outbox_next_look(const struct outbox *outbox, int64_t now) {
+  if (outbox->found_more) return now;
+  if (outbox->is_resting) return now + REST_INTERVAL_US;
+  int64_t interval_us = outbox->options.interval_ms * 1000;
+  int64_t due = outbox->sent_us + interval_us;
+  return due > now + interval_us / 4 ? due : now + interval_us / 4;
+}
+
+/* After a look, or after moving what was held. */
+static void outbox_note_records(struct outbox *outbox, int64_t now) {
+  bool was_look = outbox->call.statement == DRAIN;
+  metric_add(outbox->records, (double)outbox->record_count);
+  outbox_report_drops(outbox);
+  for (unsigned i = 0; i < outbox->end_count; i++) {
+    const struct partition_end *end = &outbox->ends[i];
+    announce_end(outbox->options.announce, end->log_id, end->partition, end->end_offset);
+  }
+  if (outbox->found_any) outbox->record_us = now;
+  if (was_look) {
+    outbox->look_us = outbox_next_look(outbox, now);
+    if (outbox->found_held && !outbox->has_held) outbox->held_us = now;
+    outbox->has_held |= outbox->found_held;
+  } else {
+    outbox->has_held = outbox->found_any;
+    outbox->held_us = outbox->found_held ? now + HELD_PAUSE_US : now;
+  }
+}
+
+static void outbox_note_answer(struct outbox *outbox, int64_t now) {
+  switch (outbox->call.statement) {
+    case TAKE_LOCK:
+      outbox->look_us = now + ASK_INTERVAL_US;
+      if (outbox->found_true) outbox_take_over(outbox, now);
+      break;
+    case WAKE_UP:
+      outbox->must_wake_up = outbox->is_resting = false;
+      outbox->record_us = outbox->look_us = now;
+      break;
+    case CHECK:
+      outbox_note_check(outbox, now);
+      break;
+    case REST:
+      outbox->is_resting = outbox->found_true;
+      outbox->record_us = now; /* else asks again then */
+      break;
+    default:
+      outbox_note_records(outbox, now);
+  }
+}
+
+static void outbox_on_done(struct db_batch *batch, enum db_outcome outcome,
+                           const struct db_failure *failure) {
+  struct outbox *outbox = (struct outbox *)batch;
+  int64_t now = clock_monotonic_us();
+  outbox->is_busy = false;
+  if (outbox->call.statement == CHECK) {
+    int64_t pause_us = (now - outbox->sent_us) * CHECK_COST_FACTOR;
+    outbox->check_us = now + (pause_us > CHECK_INTERVAL_US ? pause_us : CHECK_INTERVAL_US);
+  }
+  if (outcome == DB_COMMITTED) {
+    outbox_note_answer(outbox, now);
+  } else {
+    outbox->pause_us = now + ERROR_PAUSE_US;
+    if (outbox->has_lock) outbox_show_delay(outbox, now);
+    if (outcome == DB_REFUSED && !outbox->is_closing) {
+      report_event(REPORT_ERROR,
+                   "published records could not be moved into the log; they stay staged",
+                   "sqlstate", failure->sqlstate, "reason", failure->message, NULL);
+    }
+  }
+  outbox_proceed(outbox);
+}
+
+/* A new session asks for the lock at once; it went with the old one. */
+static void outbox_on_state(struct db_connection *connection, void *owner, bool ready,
+                            const char *reason) {
+  struct outbox *outbox = owner;
+  (void)connection;
+  (void)reason;
+  outbox->has_lock = false;
+  metric_set(outbox->active, 0);
+  metric_set(outbox->delay, 0);
+  if (!ready) return;
+  outbox->look_us = 0;
+  outbox_proceed(outbox);
+}
+
+/* ------------------------------------------------------------------ life */
+
+struct outbox *outbox_open(const struct outbox_options *options) {
+  struct outbox *outbox = memory_allocate_zeroed(1, sizeof *outbox);
+  outbox->options = *options;
+  outbox->batch.on_result = outbox_on_result;
+  outbox->batch.on_done = outbox_on_done;
+  outbox->active = metric_with(
+      metric_gauge("pgcursus_outbox_active",
+                   "1 on the node that moves published records into the log.", NULL, NULL),
+      NULL, NULL);
+  outbox->delay = metric_with(
+      metric_gauge("pgcursus_outbox_delay_seconds",
+                   "Age of the oldest committed record of publish() that is not in the log yet.",
+                   NULL, NULL),
+      NULL, NULL);
+  outbox->records = metric_with(
+      metric_counter("pgcursus_outbox_records_total",
+                     "Records that SQL clients had published and this node moved into the log.",
+                     NULL, NULL),
+      NULL, NULL);
+  struct metric *dropped =
+      metric_counter("pgcursus_outbox_dropped_records_total",
+                     "Records of publish() that this broker dropped: topic_removed (the topic was "
+                     "truncated or deleted first) or duplicate (by idempotency key).",
+                     "reason", NULL);
+  outbox->dropped = metric_with(dropped, "topic_removed", NULL);
+  outbox->duplicates = metric_with(dropped, "duplicate", NULL);
+  ev_timer_init(&outbox->timer, outbox_on_timer, 0., 0.);
+  outbox->timer.data = outbox;
+  outbox->connection = db_connection_open(
+      &(struct db_connection_options){.database = options->database,
+                                      .setup = setup,
+                                      .statements = statements,
+                                      .statement_count = sizeof statements / sizeof *statements,
+                                      .answer_limit_ms = ANSWER_LIMIT_MS,
+                                      .on_state = outbox_on_state,
+                                      .owner = outbox});
+  return outbox;
+}
+
+void outbox_close(struct outbox *outbox) {
+  outbox->is_closing = true;
+  ev_timer_stop(outbox->options.database->loop, &outbox->timer);
+  db_connection_close(outbox->connection);
+  free(outbox);
+}

@@ -1,0 +1,548 @@
+/* Readers and their queries. Owns the read sessions; must never hold a reader for data that may
+ * come later: waiting is the caller's business (wake.h). */
+#include "log/read/read.h"
+
+#include <ev.h>
+#include <stddef.h>
+#include <stdlib.h>
+#include <uthash.h>
+
+#include "base/buffer.h"
+#include "base/clock.h"
+#include "base/deferred.h"
+#include "base/memory.h"
+#include "base/metrics.h"
+#include "db/array.h"
+#include "db/database.h"
+#include "db/queue.h"
+#include "log/read/row_decoder.h"
+#include "log/read/tail_cache.h"
+#include "log/wake.h"
+
+#define QUERIES_PER_SESSION 4u    /* in flight; more wait and are shared meanwhile */
+#define QUERY_MAX_BYTES (8 << 20) /* a longer read is made of several queries */
+
+/* Of what comes next for readers that go on, so much is fetched at a time, and begun when the cache
+ * has less than that. */
+#define READ_AHEAD_BYTES (1 << 20)
+
+struct query_key {
+  int64_t log_id;
+  int64_t partition;
+  int64_t offset;
+  int32_t committed; /* as wide as the next, so that the key has no padding */
+  int32_t known_epoch;
+};
+
+/* One fetch, on its way or waiting for a session. */
+struct query {
+  struct lane_item queued; /* first; its deadline is that of the first reader to give up */
+  struct db_batch batch;
+  struct read_pool *pool;
+  struct query_key key;
+  int64_t max_records, max_bytes;
+  bool is_ahead; /* sent for nobody; readers that come until it is answered wait for it */
+  struct read_request *readers;
+  union db_scalar scalars[FETCH_PARAMETERS];
+  struct db_parameter parameters[FETCH_PARAMETERS];
+  struct db_call call;
+  struct fetch_answer answer;
+  UT_hash_handle hh;
+};
+
+/* The slow look at every waited-for partition: one query for all of them. */
+struct poll {
+  struct db_batch batch; /* first */
+  struct read_pool *pool;
+  struct db_array logs, partitions;
+  uint32_t count;
+  struct db_parameter parameters[2];
+  struct db_call call;
+  bool in_flight;
+};
+
+struct read_pool {
+  struct read_options options;
+  struct lane *lane;
+  struct read_request *arrived;
+  struct read_request **arrived_tail;
+  struct query *unsent; /* hash by key of the queries in the lane that may be joined */
+  struct query *ahead;  /* hash by key of those that read ahead, until they are answered */
+  struct turn turn;     /* reads of one turn share queries */
+  ev_timer poll_timer;
+  struct poll poll;
+  struct metric_series *queries_total;
+  struct metric_series *cache_hits_total;
+};
+
+/* ------------------------------------------------------------------ readers */
+
+static bool wants_more(const struct read_request *request) {
+  return request->records < request->max_records && request->bytes < request->max_bytes;
+}
+
+/* Takes a batch when it continues what the reader has. False when it does not, when no more is
+ * wanted, and when it is not decided whether a reader of committed records may see it. */
+static bool take_batch(struct read_request *request, struct log_batch *batch) {
+  if (!wants_more(request) || batch->last_offset < request->next_offset) return false;
+  if (request->committed && log_batch_is_undecided(batch)) return false;
+  if (request->batch_count == request->batch_capacity) {
+    request->batch_capacity = request->batch_capacity ? request->batch_capacity * 2 : 8;
+    request->batches =
+        memory_resize(request->batches, request->batch_capacity * sizeof *request->batches);
+  }
+  request->batches[request->batch_count++] = log_batch_retain(batch);
+  /* Where compaction left holes, fewer records are skipped than offsets: at worst one batch more is
+   * taken. */
+  int64_t skipped = request->next_offset - batch->base_offset;
+  int64_t records = (int64_t)batch->record_count - (skipped > 0 ? skipped : 0);
+  request->records += records > 0 ? records : 0;
+  request->bytes += (int64_t)batch->memory;
+  request->next_offset = batch->last_offset + 1;
+  return true;
+}
+
+static void finish_reader(struct read_request *request, struct read_result *result) {
+  result->batches = request->batches;
+  result->batch_count = request->batch_count;
+  struct log_batch **batches = request->batches;
+  unsigned count = request->batch_count;
+  request->batches = NULL;
+  request->on_done(request, result);
+  for (unsigned i = 0; i < count; i++) log_batch_release(batches[i]);
+  free(batches);
+}
+
+static void fail_reader(struct read_request *request, enum read_status status, const char *reason) {
+  for (unsigned i = 0; i < request->batch_count; i++) log_batch_release(request->batches[i]);
+  request->batch_count = 0;
+  finish_reader(request, &(struct read_result){.status = status, .reason = reason});
+}
+
+/* ------------------------------------------------------------------ queries */
+
+static struct query_key query_key_of(const struct read_request *request, int64_t offset,
+                                     bool committed) {
+  return (struct query_key){.log_id = request->log_id,
+                            .partition = request->partition,
+                            .offset = offset,
+                            .committed = committed,
+                            .known_epoch = request->known_epoch};
+}
+
+static struct query *create_query(struct read_pool *pool, struct query_key key,
+                                  int64_t deadline_us) {
+  struct query *query = memory_allocate_zeroed(1, sizeof *query);
+  query->pool = pool;
+  query->key = key;
+  lane_submit(pool->lane, &query->queued, deadline_us);
+  return query;
+}
+
+static struct query *find_or_add_query(struct read_pool *pool, const struct read_request *request) {
+  struct query_key key = query_key_of(request, request->next_offset, request->committed);
+  struct query *query;
+  HASH_FIND(hh, pool->unsent, &key, sizeof key, query);
+  if (query) return query;
+  query = create_query(pool, key, request->deadline_us);
+  HASH_ADD(hh, pool->unsent, key, sizeof query->key, query);
+  return query;
+}
+
+/* Nobody can join it any more. */
+static void close_query(struct query *query) {
+  if (query->is_ahead) {
+    HASH_DEL(query->pool->ahead, query);
+  } else {
+    HASH_DEL(query->pool->unsent, query);
+  }
+}
+
+static void add_reader(struct query *query, struct read_request *request) {
+  if (request->deadline_us < query->queued.deadline_us) {
+    query->queued.deadline_us = request->deadline_us;
+  }
+  request->next = query->readers;
+  query->readers = request;
+}
+
+static void join_query(struct read_pool *pool, struct read_request *request) {
+  struct query *query = find_or_add_query(pool, request);
+  int64_t records = request->max_records - request->records;
+  int64_t bytes = request->max_bytes - request->bytes;
+  if (bytes > QUERY_MAX_BYTES) bytes = QUERY_MAX_BYTES;
+  if (records > query->max_records) query->max_records = records;
+  if (bytes > query->max_bytes) query->max_bytes = bytes;
+  add_reader(query, request);
+}
+
+/* What is undecided never comes from the cache: a reader of committed records is served below the
+ * stable offset as far as it is known. That offset never falls, and it lies beyond every batch that
+ * begins below or at it and whose own transaction, if any, is decided. */
+static void look_in_cache(struct read_pool *pool, struct read_request *request) {
+  struct tail_cache *cache = pool->options.cache;
+  int64_t known = request->committed ? tail_cache_stable(cache, request->log_id, request->partition)
+                                     : INT64_MAX;
+  int64_t stable = known;
+  while (wants_more(request) && request->next_offset <= stable) {
+    struct log_batch *batch =
+        tail_cache_find(cache, request->log_id, request->partition, request->next_offset);
+    if (batch == NULL) break;
+    if (!take_batch(request, batch)) break;
+    if (request->next_offset > stable) stable = request->next_offset;
+  }
+  if (stable > known) {
+    tail_cache_raise_stable(cache, request->log_id, request->partition, stable);
+  }
+}
+
+static bool has_everything(const struct read_request *request) {
+  return !wants_more(request) || (request->known_end && request->next_offset >= request->known_end);
+}
+
+/* What is below the stable offset is the same for every reader. */
+static struct query *find_query_ahead(struct read_pool *pool, const struct read_request *request,
+                                      int64_t offset) {
+  struct query_key key = query_key_of(request, offset, true);
+  struct query *query;
+  HASH_FIND(hh, pool->ahead, &key, sizeof key, query);
+  return query;
+}
+
+/* Who went on where cached records end will do so again, and PostgreSQL can look for what comes
+ * next while the reader is busy with what it has. Only what is known to be there is asked for, and
+ * nothing where the cache is so short that it has forgotten what the reader had before. */
+static void read_ahead(struct read_pool *pool, const struct read_request *request) {
+  struct tail_cache *cache = pool->options.cache;
+  int64_t log_id = request->log_id;
+  int32_t partition = request->partition;
+  int64_t stable = tail_cache_stable(cache, log_id, partition);
+  if (request->next_offset >= stable || !tail_cache_takes(cache, READ_AHEAD_BYTES) ||
+      !tail_cache_find(cache, log_id, partition, request->offset - 1)) {
+    return;
+  }
+  int64_t offset =
+      tail_cache_run_end(cache, log_id, partition, request->next_offset, READ_AHEAD_BYTES);
+  if (offset >= stable || find_query_ahead(pool, request, offset)) return;
+  struct query *query =
+      create_query(pool, query_key_of(request, offset, true), request->deadline_us);
+  query->is_ahead = true;
+  query->max_records = INT64_MAX;
+  query->max_bytes = READ_AHEAD_BYTES;
+  HASH_ADD(hh, pool->ahead, key, sizeof query->key, query);
+}
+
+/* Serves a reader from the cache when it has everything; else joins it to a query for the rest. */
+static void read_serve_request(struct read_pool *pool, struct read_request *request) {
+  if (request->needs_bounds) {
+    join_query(pool, request);
+    return;
+  }
+  look_in_cache(pool, request);
+  struct query *ahead = find_query_ahead(pool, request, request->next_offset);
+  if (has_everything(request)) {
+    metric_add(pool->cache_hits_total, 1);
+    read_ahead(pool, request);
+    finish_reader(request, &(struct read_result){.status = READ_OK, .reason = ""});
+  } else if (ahead) {
+    add_reader(ahead, request);
+  } else {
+    join_query(pool, request);
+  }
+}
+
+static void free_query(struct query *query) {
+  fetch_answer_release(&query->answer);
+  free(query);
+}
+
+static void fail_readers(struct read_request *request, enum read_status status,
+                         const char *reason) {
+  while (request) {
+    struct read_request *next = request->next;
+    fail_reader(request, status, reason);
+    request = next;
+  }
+}
+
+static void fail_query(struct query *query, enum read_status status, const char *reason) {
+  fail_readers(query->readers, status, reason);
+  free_query(query);
+}
+
+/* ------------------------------------------------------------------ answers */
+
+static struct query *query_of_batch(struct db_batch *batch) {
+  return (struct query *)((char *)batch - offsetof(struct query, batch));
+}
+
+static void read_on_query_result(struct db_batch *batch, unsigned call, const PGresult *result) {
+  struct query *query = query_of_batch(batch);
+  (void)call;
+  fetch_read_result(result, query->key.log_id, (int32_t)query->key.partition, &query->answer);
+}
+
+static void answer_reader(struct read_pool *pool, struct read_request *request,
+                          const struct fetch_answer *answer) {
+  unsigned before = request->batch_count;
+  for (unsigned i = 0; i < answer->batch_count; i++) take_batch(request, answer->batches[i]);
+  bool progressed = request->batch_count > before;
+  int64_t limit = request->committed ? answer->stable_offset : answer->end_offset;
+  if (progressed && wants_more(request) && request->next_offset < limit) {
+    read_serve_request(pool, request);
+    return;
+  }
+  read_ahead(pool, request);
+  finish_reader(request, &(struct read_result){.status = READ_OK,
+                                               .bounds_known = true,
+                                               .earliest_offset = answer->earliest_offset,
+                                               .end_offset = answer->end_offset,
+                                               .stable_offset = answer->stable_offset,
+                                               .log_end_offset = answer->log_end_offset,
+                                               .log_epoch = answer->log_epoch,
+                                               .known_epoch_end = answer->known_epoch_end,
+                                               .reason = ""});
+}
+
+static void query_committed(struct query *query) {
+  struct read_pool *pool = query->pool;
+  if (query->answer.malformed) {
+    fail_query(query, READ_FAILED, "the stored records cannot be read");
+    return;
+  }
+  if (!query->answer.log_is_current) {
+    tail_cache_drop_log(pool->options.cache, query->key.log_id);
+    fail_query(query, READ_STALE, "the topic was deleted or truncated");
+    return;
+  }
+  tail_cache_trim(pool->options.cache, query->key.log_id, (int32_t)query->key.partition,
+                  query->answer.earliest_offset);
+  int64_t from_offset = query->key.offset;
+  for (unsigned i = 0; i < query->answer.batch_count; i++) {
+    struct log_batch *batch = query->answer.batches[i];
+    if (from_offset > batch->base_offset) from_offset = batch->base_offset;
+    tail_cache_insert(pool->options.cache, batch, from_offset);
+    from_offset = batch->last_offset + 1;
+  }
+  tail_cache_raise_stable(pool->options.cache, query->key.log_id, (int32_t)query->key.partition,
+                          query->answer.stable_offset);
+  struct read_request *request = query->readers;
+  query->readers = NULL;
+  while (request) {
+    struct read_request *next = request->next;
+    if (query->is_ahead) {
+      read_serve_request(pool, request); /* it may know of more than this query could see */
+    } else {
+      answer_reader(pool, request, &query->answer);
+    }
+    request = next;
+  }
+  free_query(query);
+}
+
+/* The session ended before the answer. Asking again changes nothing, so the readers do, in a new
+ * query. */
+static void repeat_query(struct query *query) {
+  struct read_request *request = query->readers;
+  query->readers = NULL;
+  while (request) {
+    struct read_request *next = request->next;
+    join_query(query->pool, request);
+    request = next;
+  }
+  free_query(query);
+}
+
+static void read_on_query_done(struct db_batch *batch, enum db_outcome outcome,
+                               const struct db_failure *failure) {
+  struct query *query = query_of_batch(batch);
+  struct read_pool *pool = query->pool;
+  if (query->is_ahead) close_query(query);
+  if (outcome == DB_COMMITTED) {
+    query_committed(query);
+  } else if (outcome == DB_UNKNOWN || failure->fault == DB_FAULT_AWAY) {
+    repeat_query(query);
+  } else if (!db_fault_may_pass(failure->fault)) {
+    fail_query(query, READ_FAILED, failure->message);
+  } else {
+    fail_query(query, READ_UNAVAILABLE, failure->message);
+  }
+  lane_proceed(pool->lane);
+}
+
+/* ------------------------------------------------------------------ sending */
+
+static bool send_query(void *owner, struct db_connection *session) {
+  struct read_pool *pool = owner;
+  struct lane_item *queued = lane_next(pool->lane, NULL);
+  if (queued == NULL) return false;
+  struct query *query = (struct query *)queued;
+  lane_take(pool->lane, queued);
+  if (!query->is_ahead) close_query(query);
+  struct db_parameter *p = query->parameters;
+  union db_scalar *s = query->scalars;
+  p[0] = db_int8(&s[0], query->key.log_id);
+  p[1] = db_int4(&s[1], (int32_t)query->key.partition);
+  p[2] = db_int8(&s[2], query->key.offset);
+  p[3] = db_int8(&s[3], query->max_records);
+  p[4] = db_int8(&s[4], query->max_bytes);
+  p[5] = db_int8(&s[5], tail_cache_stable(pool->options.cache, query->key.log_id,
+                                          (int32_t)query->key.partition));
+  p[6] = db_bool(&s[6], query->key.committed != 0);
+  p[7] = db_int4(&s[7], query->key.known_epoch);
+  query->call = (struct db_call){.statement = STATEMENT_FETCH, .parameters = query->parameters};
+  query->batch.on_result = read_on_query_result;
+  query->batch.results_on_worker = true;
+  query->batch.on_done = read_on_query_done;
+  metric_add(pool->queries_total, 1);
+  db_connection_send(session, &query->batch, &query->call, 1);
+  return true;
+}
+
+static void read_on_turn_end(void *owner) {
+  struct read_pool *pool = owner;
+  struct read_request *request = pool->arrived;
+  pool->arrived = NULL;
+  pool->arrived_tail = &pool->arrived;
+  while (request) {
+    struct read_request *next = request->next;
+    read_serve_request(pool, request);
+    request = next;
+  }
+  lane_proceed(pool->lane);
+}
+
+void read_submit(struct read_pool *pool, struct read_request *request) {
+  request->batches = NULL;
+  request->batch_count = request->batch_capacity = 0;
+  request->next_offset = request->offset;
+  request->records = request->bytes = 0;
+  request->next = NULL;
+  *pool->arrived_tail = request;
+  pool->arrived_tail = &request->next;
+  turn_request(&pool->turn);
+}
+
+/* ------------------------------------------------------------------ deadlines */
+
+/* Readers of one query have deadlines of their own: it goes on while one has time left. */
+static void expire_readers(struct query *query) {
+  int64_t now = clock_monotonic_us();
+  struct read_request *request = query->readers;
+  query->readers = NULL;
+  query->queued.deadline_us = INT64_MAX;
+  while (request) {
+    struct read_request *next = request->next;
+    if (request->deadline_us > now) {
+      add_reader(query, request);
+    } else {
+      fail_reader(request, READ_TIMED_OUT, "the request's time ran out");
+    }
+    request = next;
+  }
+}
+
+static void end_query(void *owner, struct lane_item *queued, enum lane_end end,
+                      const char *reason) {
+  struct read_pool *pool = owner;
+  struct query *query = (struct query *)queued;
+  if (end == LANE_OVERDUE) expire_readers(query);
+  if (end == LANE_OVERDUE && query->readers) {
+    lane_put_back(pool->lane, queued);
+    return;
+  }
+  close_query(query);
+  fail_query(query, READ_UNAVAILABLE, reason);
+}
+
+/* ------------------------------------------------------------------ the slow look */
+
+static void add_partition(void *context, int64_t log_id, int32_t partition) {
+  struct poll *poll = context;
+  db_array_add_int8(&poll->logs, log_id);
+  db_array_add_int4(&poll->partitions, partition);
+}
+
+static void read_on_poll_result(struct db_batch *batch, unsigned call, const PGresult *result) {
+  struct poll *poll = (struct poll *)batch;
+  (void)call;
+  struct wake *wake = poll->pool->options.wake;
+  for (int row = 0; row < PQntuples(result); row++) {
+    if (PQgetisnull(result, row, 2)) {
+      wake_signal_log(wake, db_get_int8(result, row, 0));
+    } else {
+      wake_signal(wake, db_get_int8(result, row, 0), db_get_int4(result, row, 1),
+                  db_get_int8(result, row, 2));
+    }
+  }
+}
+
+static void read_on_poll_done(struct db_batch *batch, enum db_outcome outcome,
+                              const struct db_failure *failure) {
+  struct poll *poll = (struct poll *)batch;
+  (void)outcome;
+  (void)failure;
+  poll->in_flight = false;
+}
+
+static void read_on_poll(struct ev_loop *loop, ev_timer *timer, int events) {
+  struct read_pool *pool = timer->data;
+  struct poll *poll = &pool->poll;
+  (void)loop;
+  (void)events;
+  size_t count = wake_partition_count(pool->options.wake);
+  struct db_connection *session = lane_session(pool->lane);
+  if (count == 0 || poll->in_flight || session == NULL) return;
+  db_array_begin(&poll->logs, DB_INT8);
+  db_array_begin(&poll->partitions, DB_INT4);
+  wake_each_partition(pool->options.wake, add_partition, poll);
+  poll->parameters[0] = db_array_parameter(&poll->logs);
+  poll->parameters[1] = db_array_parameter(&poll->partitions);
+  poll->call = (struct db_call){.statement = STATEMENT_ENDS, .parameters = poll->parameters};
+  poll->in_flight = true;
+  db_connection_send(session, &poll->batch, &poll->call, 1);
+}
+
+/* ------------------------------------------------------------------ life */
+
+struct read_pool *read_pool_open(const struct read_options *options) {
+  static const char *const setup[] = {"SET default_transaction_read_only = on", NULL};
+  struct read_pool *pool = memory_allocate_zeroed(1, sizeof *pool);
+  pool->options = *options;
+  pool->arrived_tail = &pool->arrived;
+  pool->poll.pool = pool;
+  pool->poll.batch.on_result = read_on_poll_result;
+  pool->poll.batch.on_done = read_on_poll_done;
+  pool->queries_total = metric_with(metric_counter("pgcursus_read_queries_total",
+                                                   "Fetch queries sent to PostgreSQL.", NULL, NULL),
+                                    NULL, NULL);
+  pool->cache_hits_total =
+      metric_with(metric_counter("pgcursus_read_cache_hits_total",
+                                 "Reads served wholly from the tail cache.", NULL, NULL),
+                  NULL, NULL);
+  double interval = (double)options->poll_interval_ms / 1000.0;
+  turn_init(&pool->turn, options->database->loop, read_on_turn_end, pool);
+  ev_timer_init(&pool->poll_timer, read_on_poll, interval, interval);
+  pool->poll_timer.data = pool;
+  ev_timer_start(options->database->loop, &pool->poll_timer);
+  pool->lane = lane_open(&(struct lane_options){.database = options->database,
+                                                .statements = read_statements,
+                                                .statement_count = READ_STATEMENT_COUNT,
+                                                .setup = setup,
+                                                .sessions = options->connections,
+                                                .depth = QUERIES_PER_SESSION,
+                                                .send = send_query,
+                                                .end = end_query,
+                                                .owner = pool});
+  return pool;
+}
+
+void read_pool_close(struct read_pool *pool) {
+  turn_stop(&pool->turn);
+  ev_timer_stop(pool->options.database->loop, &pool->poll_timer);
+  fail_readers(pool->arrived, READ_UNAVAILABLE, "the node is stopping");
+  lane_close(pool->lane);
+  db_array_release(&pool->poll.logs);
+  db_array_release(&pool->poll.partitions);
+  free(pool);
+}

@@ -1,0 +1,114 @@
+/* From topic and key to a definition and a query, for every command on event streams. Refuses only
+ * what a definition that was just read says; a cached one may be out of date. */
+#include "protocol/crs2/aggregate.h"
+
+#include <string.h>
+
+#include "base/hash.h"
+#include "db/error_code.h"
+#include "protocol/crs2/commands.h"
+#include "protocol/crs2/crs2.h"
+#include "protocol/crs2/handlers.h"
+
+/* Definitions change rarely; more stale answers in a row than this mean that something else is
+ * wrong. */
+#define MAX_ATTEMPTS 50u
+
+static void aggregate_load_topic(struct aggregate *aggregate) {
+  struct call *call = aggregate->call;
+  aggregate->load.deadline_us = call->deadline_us;
+  topics_load(call->crs2->topics, &aggregate->load, call->arguments.topic);
+}
+
+/* ------------------------------------------------------------------ the question */
+
+static void aggregate_on_answer(struct request *request, const struct control_result *result) {
+  struct aggregate *aggregate = request->state;
+  struct call *call = aggregate->call;
+  if (result->status == CONTROL_REFUSED &&
+      refusal_code_of(slice_text(result->code)) == REFUSAL_STALE_LOG) {
+    if (++aggregate->attempts == MAX_ATTEMPTS) {
+      call_fail_control_status(call, CONTROL_UNAVAILABLE, "the topic keeps changing");
+      return;
+    }
+    topics_forget(call->crs2->topics, call->arguments.topic);
+    aggregate_load_topic(aggregate);
+  } else if (result->status != CONTROL_OK) {
+    call_fail_control(call, result);
+  } else {
+    aggregate->answer(aggregate, result->rows);
+  }
+}
+
+/* Proofs and ranges are asked for by partition. */
+static bool needs_replay(const struct aggregate *aggregate) {
+  return aggregate->statement->types[1] == DB_INT4;
+}
+
+static void aggregate_submit(struct aggregate *aggregate, const struct topic *topic) {
+  struct db_value values[CONTROL_MAX_PARAMETERS] = {db_number(topic->log_id)}, *next = values + 1;
+  if (needs_replay(aggregate)) *next++ = db_number(aggregate->partition);
+  *next++ = db_text(aggregate->call->arguments.key);
+  if (aggregate->set_values && !aggregate->set_values(aggregate, next)) return;
+  request_ask(&aggregate->call->request, aggregate->statement, values, aggregate_on_answer);
+}
+
+/* ------------------------------------------------------------------ the topic */
+
+static void aggregate_take_topic(struct aggregate *aggregate, const struct topic *topic) {
+  struct call *call = aggregate->call;
+  bool is_replay = needs_replay(aggregate);
+  int64_t wanted = is_replay ? call->arguments.partition : ABSENT;
+  if (!(is_replay ? topic->aggregate_replay : topic->event_sourcing)) {
+    if (!aggregate->is_fresh) {
+      aggregate_load_topic(aggregate);
+      return;
+    }
+    call->is_refused = true;
+    call_fail(call, is_replay ? "aggregate_replay_not_enabled" : "event_sourcing_not_enabled",
+              FIELD_SLICE("topic", call->arguments.topic));
+    return;
+  }
+  uint64_t hash = hash_fnv1a64(call->arguments.key);
+  aggregate->partition = (int32_t)(hash % (uint64_t)topic->partition_count);
+  if (wanted != ABSENT && wanted != aggregate->partition) {
+    call->is_refused = true;
+    call_fail(call, "aggregate_partition_mismatch",
+              FIELD_NUMBER(call, "expected", aggregate->partition),
+              FIELD_SLICE("got", call_field(call, "partition")));
+  } else if (command_check_rest(call, AFTER_TOPIC)) {
+    aggregate_submit(aggregate, topic);
+  }
+}
+
+static void aggregate_on_topic(struct topic_load *load, enum control_status status,
+                               struct topic *topic, const char *reason) {
+  struct aggregate *aggregate = (struct aggregate *)load;
+  struct call *call = aggregate->call;
+  if (status != CONTROL_OK) {
+    call_fail_control_status(call, status, reason);
+  } else if (topic == NULL) {
+    call_fail(call, "topic_not_found", FIELD_SLICE("topic", call->arguments.topic));
+  } else {
+    aggregate->is_fresh = true;
+    aggregate_take_topic(aggregate, topic);
+  }
+}
+
+void aggregate_ask(struct call *call, size_t size, const struct control_statement *statement,
+                   bool (*set_values)(struct aggregate *aggregate, struct db_value *values),
+                   void (*answer)(struct aggregate *aggregate, const PGresult *rows)) {
+  struct aggregate *aggregate = arena_allocate_zeroed(&call->arena, size);
+  call->state = aggregate;
+  aggregate->call = call;
+  aggregate->statement = statement;
+  aggregate->set_values = set_values;
+  aggregate->answer = answer;
+  aggregate->load.on_done = aggregate_on_topic;
+  struct topic *topic = topics_find(call->crs2->topics, call->arguments.topic);
+  if (topic) {
+    aggregate_take_topic(aggregate, topic);
+  } else {
+    aggregate_load_topic(aggregate);
+  }
+}

@@ -1,0 +1,165 @@
+/* What CRS2 commands need, and what CRS2 clients are told when they may not have it. */
+#include "protocol/crs2/auth.h"
+
+#include <stddef.h>
+#include <string.h>
+
+#include "auth/users.h"
+#include "base/text.h"
+#include "protocol/crs2/call.h"
+#include "protocol/crs2/commands.h"
+#include "protocol/crs2/crs2.h"
+#include "protocol/crs2/fields.h"
+#include "protocol/crs2/handlers.h"
+#include "protocol/crs2/session.h"
+#include "server/access.h"
+
+/* Of the 256 characters that a pattern may have. */
+#define MAX_PATTERN_BYTES 1024
+
+static void auth_fail_topic(struct call *call, struct slice topic, struct slice group) {
+  bool writes = call->command->permissions & CONFIG_PERMISSION_TOPIC_WRITE;
+  const struct error_field fields[] = {FIELD_TEXT("operation", writes ? "write" : "read"),
+                                       FIELD_SLICE("topic", topic), FIELD_SLICE("group", group)};
+  call_fail_with(call, "NOT_AUTHORIZED_FOR_TOPIC", fields, group.length ? 3 : 2, NULL);
+}
+
+static void auth_fail(struct call *call, const struct access_result *result) {
+  struct slice none = slice_of(NULL, 0);
+  switch (result->outcome) {
+    case ACCESS_LOGIN_REFUSED:
+      call_fail(call, "authentication_failed", FIELD_TEXT("mechanism", "PLAIN"));
+      break;
+    case ACCESS_LOGIN_LATE:
+      call_fail(call, "request_timeout", FIELD_TEXT("outcome", "not_accepted"));
+      break;
+    case ACCESS_NOBODY:
+      call_fail_command(call, "authentication_required");
+      break;
+    case ACCESS_UNKNOWN_USER:
+      call_fail(call, "authentication_failed",
+                FIELD_TEXT("principal", session_principal(call->session)));
+      break;
+    case ACCESS_NOT_PERMITTED:
+      call_fail(call, "NOT_AUTHORIZED_FOR_OPERATION", FIELD_TEXT("command", call->command->name),
+                FIELD_TEXT("permission", result->permission));
+      break;
+    case ACCESS_TOPIC_DENIED:
+      auth_fail_topic(call, result->topic, none);
+      break;
+    case ACCESS_GROUP_DENIED: /* the answer names what the client has named */
+      auth_fail_topic(call, call_field(call, "topic"), call_field(call, "group"));
+      break;
+    case ACCESS_SELECTION_DENIED:
+      auth_fail_topic(call, call_field(call, "pattern"), none);
+      break;
+    case ACCESS_GRANTED:
+    case ACCESS_UNDECIDED:
+      call_fail_control_status(call, result->status, result->reason);
+  }
+}
+
+/* ------------------------------------------------------------------ what a call concerns */
+
+/* The topics that `topics` or `pattern` selects, behind the one named. Of several selectors none
+ * will be used, nor a pattern that is too long. False: refused. */
+static bool auth_claim_selection(struct call *call, struct access_claim *claim) {
+  struct slice csv = call_field(call, "topics"), pattern = call_field(call, "pattern");
+  if (pattern.length && pattern.length <= MAX_PATTERN_BYTES) {
+    claim->pattern = pattern;
+    claim->matches = field_matches_pattern;
+    return true;
+  }
+  size_t named = 1, limit = (size_t)call->crs2->config->max_topics;
+  for (size_t i = 0; i < csv.length && named <= limit; i++) named += csv.data[i] == ',';
+  if (named > limit) { /* before anything is allocated for them */
+    call_fail(call, "invalid_subscription",
+              FIELD_TEXT("reason", "more topics are named than there can be"));
+    return false;
+  }
+  struct slice *names = arena_allocate(&call->arena, (named + 1) * sizeof *names);
+  if (claim->topic_count) names[0] = *claim->topics;
+  for (struct slice name; text_take_item(&csv, ',', &name);) {
+    if (field_check_topic_name(name) == NULL) names[claim->topic_count++] = name;
+  }
+  claim->topics = names;
+  return true;
+}
+
+static void auth_claim_transaction(const struct call *call, struct access_claim *claim) {
+  unsigned given;
+  for (const struct field *field = call->command->fields; field->names; field++) {
+    if (field->place == offsetof(struct arguments, transactional_id)) {
+      claim->transactional_id = field_find(field, &call->fields, &given);
+    }
+  }
+}
+
+/* The topics, the group and the transactional id that a call keeps to what is said of. Which they
+ * are is told by the command's row, so that no handler has to remember it. False: refused. */
+static bool auth_claim_topics(struct call *call, struct access_claim *claim) {
+  const struct command *command = call->command;
+  const struct users *users = call->crs2->users;
+  unsigned topical =
+      CONFIG_PERMISSION_TOPIC_READ | CONFIG_PERMISSION_TOPIC_WRITE | CONFIG_PERMISSION_GROUP;
+  bool is_open = users_are_read(users) && !users_must_log_in(users);
+  if (is_open) return true;
+  if (command->permissions & CONFIG_PERMISSION_TRANSACTION) auth_claim_transaction(call, claim);
+  if (!(command->permissions & topical)) return true;
+  if (command->permissions & CONFIG_PERMISSION_TOPIC_WRITE) claim->operation = TOPIC_WRITE_ACCESS;
+  call->concerned_topic = call->is_batch ? call->batch.topic : call_field(call, "topic");
+  claim->topics = &call->concerned_topic;
+  claim->topic_count = field_check_topic_name(call->concerned_topic) == NULL;
+  struct slice group = call_field(call, "group");
+  if ((command->permissions & CONFIG_PERMISSION_GROUP) && field_is_identifier(group)) {
+    claim->group = group;
+    claim->concerns_consumed = command->concerns == COMMAND_CONCERNS_GROUP;
+  }
+  return command->concerns != COMMAND_CONCERNS_SELECTION || auth_claim_selection(call, claim);
+}
+
+/* ------------------------------------------------------------------ checks */
+
+static void auth_on_checked(struct request *request, const struct access_result *result) {
+  struct call *call = (struct call *)request;
+  if (result->outcome == ACCESS_GRANTED) {
+    call->proceed(call);
+  } else {
+    auth_fail(call, result);
+  }
+}
+
+static void auth_check_claim(struct call *call) {
+  struct access_claim claim = {.permissions = command_permissions(call)};
+  if (auth_claim_topics(call, &claim)) access_check(&call->request, &claim, auth_on_checked);
+}
+
+static void auth_on_login(struct request *request, const struct access_result *result) {
+  struct call *call = (struct call *)request;
+  if (result->outcome == ACCESS_GRANTED) {
+    auth_check_claim(call);
+  } else {
+    auth_fail(call, result);
+  }
+}
+
+void auth_check(struct call *call, void (*proceed)(struct call *call)) {
+  struct slice principal = text_trim(call_field(call, "principal"));
+  struct slice token = call_field(call, "auth_token");
+  call->proceed = proceed;
+  if (call->command->permissions == 0) {
+    proceed(call);
+  } else if (call->is_batch || (principal.length == 0 && token.length == 0)) {
+    auth_check_claim(call);
+  } else if (principal.length == 0 || token.length == 0) {
+    call_fail(call, "invalid_auth", FIELD_TEXT("reason", "principal_and_auth_token_required"));
+  } else {
+    access_login(&call->request, principal, token, auth_on_login);
+  }
+}
+
+void auth_login(struct call *call, struct slice principal, struct slice token,
+                void (*proceed)(struct call *call)) {
+  call->proceed = proceed;
+  access_login(&call->request, principal, token, auth_on_checked);
+}

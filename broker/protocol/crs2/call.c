@@ -1,0 +1,186 @@
+/* Makes answers. Must not know any command. */
+#include "protocol/crs2/call.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/memory.h"
+#include "net/budget.h"
+#include "protocol/crs2/commands.h"
+#include "protocol/crs2/crs2.h"
+#include "protocol/crs2/handlers.h"
+#include "protocol/crs2/session.h"
+
+void call_release_payload(struct call *call) {
+  buffer_release(&call->encoded);
+  buffer_release(&call->decoded);
+  arena_release(&call->batch_arena);
+  call->payload = slice_of(NULL, 0);
+}
+
+void call_free_request(struct request *request) {
+  struct call *call = (struct call *)request;
+  if (call->on_free) call->on_free(call);
+  call_release_payload(call);
+  buffer_release(&call->text);
+}
+
+struct slice call_field(const struct call *call, const char *name) {
+  const struct slice *value = request_find(&call->fields, name);
+  return value ? *value : slice_of(NULL, 0);
+}
+
+bool call_has_field(const struct call *call, const char *name) {
+  return request_find(&call->fields, name) != NULL;
+}
+
+void call_on_answer(struct request *request, const struct control_result *result) {
+  struct call *call = (struct call *)request;
+  call->rows = result->rows;
+  if (result->status == CONTROL_OK) {
+    call->answer_rows(call, result->rows);
+  } else {
+    call_fail_control(call, result);
+  }
+}
+
+void call_ask_with(struct call *call, const struct control_statement *statement,
+                   void (*answer)(struct call *call, const PGresult *rows),
+                   const struct db_value *values) {
+  call->answer_rows = answer;
+  request_ask(&call->request, statement, values, call_on_answer);
+}
+
+/* ------------------------------------------------------------------ answering */
+
+static struct frame_header answer_header(const struct call *call, enum frame_status status) {
+  return (struct frame_header){.kind = call->command->is_streamed ? FRAME_STREAM : FRAME_RESPONSE,
+                               .compression = call->header.compression,
+                               .command = call->header.command,
+                               .status = status,
+                               .request_id = call->header.request_id};
+}
+
+void call_count(const struct call *call) {
+  static struct request_kind kinds[COMMAND_COUNT];
+  struct request_kind *kind = &kinds[call->command->id];
+  kind->name = call->command->name;
+  request_count(&call->request, kind);
+}
+
+static void finish(struct call *call) {
+  call_count(call);
+  request_finish(&call->request);
+}
+
+static void encode_small(struct call *call, enum frame_status status, struct slice payload) {
+  if (call->wants_no_answer || call->session == NULL) return;
+  struct frame_header header = answer_header(call, status);
+  call->cut_off = frame_encode(&call->answer, &header, payload);
+}
+
+static void build_frames(struct call *call) {
+  struct frame_header header = answer_header(call, FRAME_OK);
+  header.kind = call->frame_kind;
+  for (call->frame_index = 0; call->frame_index < call->frame_count; call->frame_index++) {
+    size_t start = frame_begin(&call->answer);
+    call->build(call, &call->answer);
+    call->cut_off = frame_finish(&call->answer, start, &header);
+    if (call->cut_off) return;
+  }
+}
+
+static void run_build(struct worker_job *job) {
+  build_frames((struct call *)((char *)job - offsetof(struct call, job)));
+}
+
+static void build_done(struct worker_job *job) {
+  struct call *call = (struct call *)((char *)job - offsetof(struct call, job));
+  if (call->built) call->built(call);
+  finish(call);
+}
+
+static void reply_built(struct call *call, size_t expected_bytes,
+                        void (*build)(struct call *call, struct buffer *out),
+                        void (*built)(struct call *call)) {
+  call->build = build;
+  call->built = built;
+  call->job.run = run_build;
+  call->job.done = build_done;
+  if (call_needs_worker(call, expected_bytes) && call->session != NULL) {
+    worker_pool_submit(call->crs2->workers, &call->job);
+    return;
+  }
+  if (call->session != NULL && !call->wants_no_answer) build_frames(call);
+  build_done(&call->job);
+}
+
+void call_reply_built(struct call *call, size_t expected_bytes,
+                      void (*build)(struct call *call, struct buffer *out),
+                      void (*built)(struct call *call)) {
+  call->frame_kind = FRAME_RESPONSE;
+  call->frame_count = 1;
+  reply_built(call, expected_bytes, build, built);
+}
+
+static void build_text(struct call *call, struct buffer *out) {
+  buffer_append_slice(out, buffer_slice(&call->text));
+}
+
+void call_reply_bytes(struct call *call, struct slice payload) {
+  if (call_needs_worker(call, payload.length)) {
+    buffer_append_slice(&call->text, payload);
+    call_reply_built(call, payload.length, build_text, NULL);
+    return;
+  }
+  encode_small(call, FRAME_OK, payload);
+  finish(call);
+}
+
+void call_reply_format(struct call *call, const char *format, ...) {
+  char *text = NULL;
+  va_list arguments;
+  va_start(arguments, format);
+  int length = vasprintf(&text, format, arguments);
+  va_end(arguments);
+  if (length < 0) abort();
+  call_reply_bytes(call, slice_of(text, (size_t)length));
+  free(text);
+}
+
+void call_reply_stream_frames(struct call *call, unsigned frame_count, size_t expected_bytes,
+                              void (*build)(struct call *call, struct buffer *out),
+                              void (*built)(struct call *call)) {
+  call->frame_kind = FRAME_STREAM;
+  call->frame_count = frame_count;
+  reply_built(call, expected_bytes, build, built);
+}
+
+void call_fail_with(struct call *call, const char *code, const struct error_field *fields,
+                    size_t field_count, const char *message) {
+  struct wire_error error = {.code = slice_text(code), .message = slice_text(message)};
+  error.error_class = error_class_of(error.code);
+  error.retryable = error_is_retryable(error.error_class);
+  /* The registry counts some refusals among the internal errors. Whoever watches the metrics must
+   * be able to tell them from faults. */
+  bool is_refusal = call->is_refused && error.error_class == ERROR_INTERNAL;
+  call->outcome = is_refusal ? "refused" : error_class_name(error.error_class);
+  struct error_field *copies = NULL;
+  if (field_count) {
+    copies = arena_allocate(&call->arena, field_count * sizeof *copies);
+    memcpy(copies, fields, field_count * sizeof *copies);
+  }
+  error.fields = copies;
+  error.field_count = (uint16_t)field_count;
+  struct buffer payload = {0};
+  call->cut_off = error_encode(&error, &payload);
+  if (call->cut_off == NULL) encode_small(call, FRAME_ERROR, buffer_slice(&payload));
+  buffer_release(&payload);
+  finish(call);
+}
+
+void call_fail_command(struct call *call, const char *code) {
+  call_fail(call, code, FIELD_TEXT("command", call->command->name));
+}

@@ -1,0 +1,125 @@
+/* APPEND_STREAM and TXN_APPEND_STREAM: an event under the check of its version. It goes the way of
+ * any record; what a refusal means for a client is said here. */
+#include <openssl/evp.h>
+#include <stdlib.h>
+
+#include "protocol/crs2/commands.h"
+#include "protocol/crs2/crs2.h"
+#include "protocol/crs2/handlers.h"
+#include "protocol/crs2/publish.h"
+
+#define DIGEST_BYTES 32u
+
+/* ------------------------------------------------------------------ answers */
+
+/* The transaction that has the stream is known by number only; its name has to be looked up. */
+static CONTROL_STATEMENT(transactional_id_of, .sql = "SELECT pgcursus.transactional_id_of($1)",
+                         .types = {DB_INT8}, .is_read_only = true);
+
+static void answer_reserved(struct call *call, const PGresult *rows) {
+  const struct publish *publish = call->state;
+  call_fail(call, "stream_version_reserved", FIELD_SLICE("topic", publish->produce.item.topic),
+            FIELD_SLICE("key", publish->produce.item.stream_key),
+            FIELD_SLICE("transactional_id", db_get_bytes(rows, 0, 0)));
+}
+
+static bool answer_append(struct publish *publish, const struct append_result *result) {
+  if (result->status == APPEND_OK || result->status == APPEND_DUPLICATE) {
+    call_reply_format(publish->call, "OK version=%lld offset=%lld partition=%d",
+                      (long long)publish->record.aggregate_version, (long long)result->last_offset,
+                      publish->produce.item.partition);
+  } else if (result->status == APPEND_RESERVED) {
+    call_ask(publish->call, &transactional_id_of, answer_reserved, db_number(result->current));
+  } else {
+    return false;
+  }
+  return true;
+}
+
+/* ------------------------------------------------------------------ the topic */
+
+static void place_by_key(struct publish *publish, const struct topic *topic) {
+  publish->produce.item.partition = (int32_t)(publish->key_hash % (uint64_t)topic->partition_count);
+}
+
+/* Once the row is built the fields may be gone. A definition that asks for others then means
+ * another topic of the same name, so the client has to look at it anew. */
+static enum produce_verdict check_append(struct publish *publish, const struct topic *topic) {
+  struct call *call = publish->call;
+  if (!topic->event_sourcing) {
+    PUBLISH_REFUSE(publish, "event_sourcing_not_enabled",
+                   FIELD_SLICE("topic", publish->produce.item.topic));
+  }
+  publish->is_idempotent = topic->aggregate_replay;
+  if (publish->produce.item.rows == NULL) {
+    unsigned turns = AFTER_TOPIC | (topic->aggregate_replay ? AFTER_REPLAY_TOPIC : 0);
+    if (!command_check_rest(call, turns)) return PRODUCE_REFUSED;
+    publish->producer_id = publish_keep(call, call->arguments.producer_id);
+    call->arguments.event_id = publish_keep(call, call->arguments.event_id);
+    if (!publish_take_record(publish)) return PRODUCE_REFUSED;
+  } else if (topic->aggregate_replay != (publish->record.event_id.length > 0)) {
+    call_fail_control_status(call, CONTROL_UNAVAILABLE, "the topic has just been created anew");
+    return PRODUCE_REFUSED;
+  }
+  place_by_key(publish, topic);
+  return PRODUCE_PASSED;
+}
+
+static enum produce_verdict check_in_transaction(struct publish *publish,
+                                                 const struct topic *topic) {
+  if (!topic->event_sourcing) {
+    PUBLISH_REFUSE(publish, "event_sourcing_not_enabled",
+                   FIELD_SLICE("topic", publish->produce.item.topic));
+  }
+  enum produce_verdict verdict = publish_check_replay_topic(publish, topic);
+  if (verdict == PRODUCE_PASSED) verdict = publish_check_write_access(publish, topic);
+  if (verdict != PRODUCE_PASSED) return verdict;
+  if (publish->produce.item.rows == NULL &&
+      (!command_check_rest(publish->call, AFTER_TOPIC) || !publish_take_record(publish))) {
+    return PRODUCE_REFUSED;
+  }
+  place_by_key(publish, topic);
+  return PRODUCE_PASSED;
+}
+
+/* ------------------------------------------------------------------ the requests */
+
+/* What has an identity is told from others by its id and this digest. */
+static const char *build_event(struct publish *publish) {
+  unsigned char digest[DIGEST_BYTES];
+  char text[2 * DIGEST_BYTES];
+  struct log_record *record = &publish->record;
+  if (record->event_id.length) {
+    static const char digits[] = "0123456789abcdef";
+    if (EVP_Digest(record->payload.data, record->payload.length, digest, NULL, EVP_sha256(),
+                   NULL) != 1) {
+      abort();
+    }
+    for (unsigned i = 0; i < sizeof text; i++) {
+      text[i] = digits[i % 2 ? digest[i / 2] & 15 : digest[i / 2] >> 4];
+    }
+    record->payload_digest = slice_of(text, sizeof text);
+  }
+  const char *refusal = publish_build_row(publish);
+  record->payload_digest = slice_of(NULL, 0);
+  return refusal;
+}
+
+void handle_append_stream(struct call *call) {
+  const struct arguments *given = &call->arguments;
+  struct publish *publish = publish_create(call, given->topic, given->producer_id);
+  struct append_item *item = &publish->produce.item;
+  item->stream_key = publish_keep(call, given->key);
+  item->wait_for_replicas = true;
+  publish->check = check_append;
+  publish->build = build_event;
+  publish->answer = answer_append;
+  publish_run(publish);
+}
+
+void handle_txn_append_stream(struct call *call) {
+  struct publish *publish = txn_publish_create(call);
+  publish->check = check_in_transaction;
+  publish->answer = txn_publish_answer;
+  publish_run(publish);
+}

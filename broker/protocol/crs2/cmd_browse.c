@@ -1,0 +1,64 @@
+/* BROWSE_MESSAGES: a page of a partition's committed records, for people and tools that look into a
+ * topic. Knows no group, moves no offset and never waits for records. */
+#include "protocol/crs2/call.h"
+#include "protocol/crs2/consume_response.h"
+#include "protocol/crs2/handlers.h"
+#include "protocol/crs2/reading.h"
+#include "protocol/crs2/session.h"
+
+struct browse {
+  struct reading reading; /* first */
+  int64_t end_offset;     /* of the page, if the log goes on for so long */
+  struct buffer batch;    /* the second frame, which tells what the first one says */
+};
+
+static void browse_build_frame(struct call *call, struct buffer *out) {
+  struct browse *browse = call->state;
+  const struct reading *reading = &browse->reading;
+  if (call->frame_index > 0) {
+    buffer_append_slice(out, buffer_slice(&browse->batch));
+    return;
+  }
+  const struct follow_source *source = &reading->follow.sources[0];
+  struct follow_place rest =
+      consume_answer_build(&reading->follow, call->arguments.topic,
+                           (int32_t)call->arguments.partition, browse->end_offset, &browse->batch);
+  int64_t next_offset = rest.source == 0 ? rest.offset : source->next_offset;
+  bool has_more = next_offset < source->stable_offset && next_offset < browse->end_offset;
+  buffer_append_format(out,
+                       "{\"status\":\"OK\",\"next_offset\":%lld,\"earliest_offset\":%lld,"
+                       "\"readable_end_offset\":%lld,\"has_more\":%s}",
+                       (long long)next_offset, (long long)source->earliest_offset,
+                       (long long)source->stable_offset, has_more ? "true" : "false");
+}
+
+static void browse_on_built(struct call *call) {
+  struct browse *browse = call->state;
+  buffer_release(&browse->batch);
+}
+
+static void browse_on_ready(struct follow *follow) {
+  struct reading *reading = reading_of(follow);
+  if (!reading_is_done(reading)) return;
+  reading_charge(reading, 2);
+  call_reply_stream_frames(reading->call, 2, follow->bytes, browse_build_frame, browse_on_built);
+}
+
+static void browse_on_found(struct reading *reading) {
+  follow_begin(&reading->follow, session_principal(reading->call->session),
+               client_peer(reading->call->client));
+}
+
+void handle_browse_messages(struct call *call) {
+  const struct arguments *given = &call->arguments;
+  struct browse *browse = reading_create(call, sizeof *browse, browse_on_found);
+  struct reading *reading = &browse->reading;
+  bool has_end = (uint64_t)given->to < INT64_MAX; /* nothing lies beyond a bigint */
+  browse->end_offset = has_end ? given->to + 1 : INT64_MAX;
+  reading->is_fresh = true; /* whoever browses is a person, who may just have changed the topic */
+  reading->follow.max_bytes = (size_t)given->max_bytes;
+  reading->follow.from_earliest = true;
+  reading->follow.needs_bounds = true;
+  reading->follow.on_ready = browse_on_ready;
+  reading_find(reading);
+}

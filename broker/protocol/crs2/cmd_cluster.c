@@ -1,0 +1,285 @@
+/* CLUSTER_STATUS, LIST_CLUSTER, ELECT_LEADER and FIND_COORDINATOR. The nodes of the answers are
+ * read from PostgreSQL each time: a node that was killed shows at once. */
+#include <string.h>
+#include <time.h>
+
+#include "base/text.h"
+#include "cluster/nodes.h"
+#include "cluster/placement.h"
+#include "db/control.h"
+#include "protocol/crs2/call.h"
+#include "protocol/crs2/commands.h"
+#include "protocol/crs2/crs2.h"
+#include "protocol/crs2/handlers.h"
+#include "protocol/crs2/json.h"
+#include "topic/topics.h"
+
+/* About what a partition takes in the answer to CLUSTER_STATUS, and a node's id in it. */
+#define STATUS_PARTITION_BYTES 240
+#define STATUS_REPLICA_BYTES 20
+
+static CONTROL_STATEMENT(cluster_state,
+                         .sql = "SELECT wal_position, leader FROM pgcursus.cluster_state()",
+                         .is_read_only = true);
+static CONTROL_STATEMENT(cluster_partitions,
+                         .sql =
+                             "SELECT topic, partition, leader_epoch, preferred_node, end_offset"
+                             " FROM pgcursus.cluster_partitions()",
+                         .is_read_only = true);
+enum cluster_partition_column {
+  CLUSTER_PARTITION_TOPIC,
+  CLUSTER_PARTITION_NUMBER,
+  CLUSTER_PARTITION_LEADER_EPOCH,
+  CLUSTER_PARTITION_PREFERRED_NODE,
+  CLUSTER_PARTITION_END_OFFSET,
+};
+static CONTROL_STATEMENT(elect_leader,
+                         .sql =
+                             "SELECT previous_leader, leader, leader_epoch, changed"
+                             " FROM pgcursus.elect_leader($1,$2,$3,$4,$5)",
+                         .types = {DB_TEXT, DB_INT4, DB_TEXT, DB_TEXT, DB_INT8});
+
+/* What the first questions of a command have told. */
+struct cluster {
+  struct node_list nodes;
+  int64_t wal_position;
+  struct slice leader; /* id of the node that keeps house; empty: none is known */
+};
+
+/* ------------------------------------------------------------------ LIST_CLUSTER */
+
+static const char *status_of(const struct node_entry *node) {
+  return node->is_alive ? "active" : "inactive";
+}
+
+static struct json_object *utc_json(int64_t microseconds) {
+  char text[40];
+  time_t seconds = (time_t)(microseconds / 1000000);
+  struct tm parts;
+  gmtime_r(&seconds, &parts);
+  strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &parts);
+  return json_object_new_string(text);
+}
+
+static void answer_list(struct call *call, const PGresult *rows) {
+  struct node_list nodes = node_list_read(rows, &call->arena);
+  struct json_object *list = json_object_new_array();
+  struct buffer out = {0};
+  for (size_t i = 0; i < nodes.count; i++) {
+    const struct node_entry *node = &nodes.entries[i];
+    struct json_object *item = json_object_new_object();
+    json_add_text(item, "id", node->id);
+    json_add_text(item, "addr", node->address);
+    json_add_text(item, "client_addr", node->address);
+    json_add_text(item, "status", status_of(node));
+    json_object_object_add(item, "last_seen", utc_json(node->last_seen));
+    json_object_array_add(list, item);
+  }
+  buffer_append_text(&out, "OK brokers=");
+  json_append(&out, list);
+  call_reply_bytes(call, buffer_slice(&out));
+  buffer_release(&out);
+}
+
+void handle_list_cluster(struct call *call) {
+  call_ask(call, &nodes_registered, answer_list);
+}
+
+/* ------------------------------------------------------------------ CLUSTER_STATUS */
+
+static struct json_object *broker_json(const struct node_entry *node) {
+  struct json_object *item = json_object_new_object();
+  json_add_text(item, "id", node->id);
+  json_add_text(item, "status", status_of(node));
+  json_add_text(item, "addr", node->address);
+  json_add_text(item, "client_addr", node->address);
+  return item;
+}
+
+static size_t count_alive(const struct cluster *cluster) {
+  size_t alive = 0;
+  for (size_t i = 0; i < cluster->nodes.count; i++) alive += cluster->nodes.entries[i].is_alive;
+  return alive;
+}
+
+/* The node that keeps house is what comes closest to a leader of the whole. */
+static void add_raft(struct json_object *status, const struct call *call) {
+  const struct cluster *cluster = call->state;
+  const struct node_entry *leader =
+      placement_find(cluster->nodes.entries, cluster->nodes.count, cluster->leader);
+  bool is_self = slice_equals_text(cluster->leader, call->crs2->node_id);
+  json_add_text(status, "raft_leader", leader ? leader->address : "");
+  json_add_text(status, "raft_state", is_self ? "Leader" : "Follower");
+  json_add_number(status, "raft_applied_index", cluster->wal_position);
+  json_add_number(status, "raft_commit_index", cluster->wal_position);
+  json_add_number(status, "raft_last_log_index", cluster->wal_position);
+  json_add_number(status, "raft_last_snapshot_index", 0);
+  json_add_number(status, "raft_last_snapshot_term", 0);
+}
+
+/* All but the partitions. */
+static struct json_object *summary_json(const struct call *call) {
+  const struct cluster *cluster = call->state;
+  int partitions = PQntuples(call->rows);
+  size_t alive = count_alive(cluster);
+  struct json_object *status = json_object_new_object();
+  add_raft(status, call);
+  json_add_number(status, "broker_count", (int64_t)cluster->nodes.count);
+  json_add_number(status, "active_brokers", (int64_t)alive);
+  json_add_number(status, "inactive_brokers", (int64_t)(cluster->nodes.count - alive));
+  json_add_number(status, "partition_count", partitions);
+  json_add_number(status, "leaderless_partitions", alive ? 0 : partitions);
+  json_add_number(status, "under_replicated_partitions",
+                  alive < cluster->nodes.count ? partitions : 0);
+  struct json_object *brokers = json_object_new_array();
+  for (size_t i = 0; i < cluster->nodes.count; i++) {
+    json_object_array_add(brokers, broker_json(&cluster->nodes.entries[i]));
+  }
+  json_object_object_add(status, "brokers", brokers);
+  return status;
+}
+
+/* Every registered node is a replica of every partition; those that are alive are in sync. */
+void append_replicas(struct buffer *out, const struct node_list *nodes) {
+  struct json_object *all = json_object_new_array(), *alive = json_object_new_array();
+  for (size_t i = 0; i < nodes->count; i++) {
+    const struct node_entry *node = &nodes->entries[i];
+    json_object_array_add(all, json_object_new_string(node->id));
+    if (node->is_alive) json_object_array_add(alive, json_object_new_string(node->id));
+  }
+  buffer_append_text(out, ",\"replicas\":");
+  json_append(out, all);
+  buffer_append_text(out, ",\"isr\":");
+  json_append(out, alive);
+}
+
+/* There may be a hundred thousand of them, so each is written straight into the answer. Names of
+ * topics need no escapes. */
+static void append_partition(struct buffer *out, const struct call *call, int row,
+                             struct slice replicas, struct slice status) {
+  const struct cluster *cluster = call->state;
+  const PGresult *rows = call->rows;
+  struct slice topic = db_get_bytes(rows, row, CLUSTER_PARTITION_TOPIC);
+  int32_t partition = db_get_int4(rows, row, CLUSTER_PARTITION_NUMBER);
+  const struct node_entry *leader =
+      placement_leader(cluster->nodes.entries, cluster->nodes.count, topic, partition,
+                       db_get_bytes(rows, row, CLUSTER_PARTITION_PREFERRED_NODE));
+  int length = (int)topic.length;
+  const char *name = (const char *)topic.data;
+  buffer_append_format(
+      out, "%s{\"key\":\"%.*s-%d\",\"topic\":\"%.*s\",\"partition\":%d,\"leader\":", row ? "," : "",
+      length, name, partition, length, name, partition);
+  text_append_json_string(out, slice_text(leader ? leader->id : ""));
+  buffer_append_format(out, ",\"leader_epoch\":%lld",
+                       (long long)db_get_int8(rows, row, CLUSTER_PARTITION_LEADER_EPOCH));
+  buffer_append_slice(out, replicas);
+  buffer_append_format(out, ",\"committed_hwm\":%lld",
+                       (long long)db_get_int8(rows, row, CLUSTER_PARTITION_END_OFFSET));
+  buffer_append_slice(out, status);
+}
+
+/* On a worker thread when there are many partitions: it reads what is the call's own. */
+static void build_status(struct call *call, struct buffer *out) {
+  const struct cluster *cluster = call->state;
+  size_t alive = count_alive(cluster);
+  struct buffer replicas = {0}, status = {0};
+  append_replicas(&replicas, &cluster->nodes);
+  buffer_append_format(&status, ",\"leader_available\":%s,\"under_replicated\":%s}",
+                       alive ? "true" : "false", alive < cluster->nodes.count ? "true" : "false");
+
+  buffer_append_text(out, "OK cluster=");
+  json_append_open(out, summary_json(call));
+  buffer_append_text(out, ",\"partitions\":[");
+  for (int row = 0; row < PQntuples(call->rows); row++) {
+    append_partition(out, call, row, buffer_slice(&replicas), buffer_slice(&status));
+  }
+  buffer_append_text(out, "]}");
+  buffer_release(&replicas);
+  buffer_release(&status);
+}
+
+static void answer_status(struct call *call, const PGresult *rows) {
+  const struct cluster *cluster = call->state;
+  size_t size_of_each = STATUS_PARTITION_BYTES + 2 * STATUS_REPLICA_BYTES * cluster->nodes.count;
+  size_t expected = (size_t)PQntuples(rows) * size_of_each;
+  call_set_charge(call, call->charged + 2 * expected);
+  call_reply_built(call, expected, build_status, NULL);
+}
+
+static void status_nodes_read(struct call *call, const PGresult *rows) {
+  struct cluster *cluster = call->state;
+  cluster->nodes = node_list_read(rows, &call->arena);
+  call_ask(call, &cluster_partitions, answer_status);
+}
+
+static void status_state_read(struct call *call, const PGresult *rows) {
+  struct cluster *cluster = call->state = arena_allocate_zeroed(&call->arena, sizeof *cluster);
+  cluster->wal_position = db_get_int8(rows, 0, 0);
+  cluster->leader = db_get_bytes(rows, 0, 1);
+  call_ask(call, &nodes_registered, status_nodes_read);
+}
+
+void handle_cluster_status(struct call *call) {
+  call_ask(call, &cluster_state, status_state_read);
+}
+
+/* ------------------------------------------------------------------ ELECT_LEADER */
+
+static void answer_election(struct call *call, const PGresult *rows) {
+  const struct arguments *given = &call->arguments;
+  call_reply_format(call,
+                    "OK topic=%.*s partition=%lld previous_leader=%.*s leader=%.*s "
+                    "leader_epoch=%lld changed=%s",
+                    SLICE_PRINT(given->topic), (long long)given->partition,
+                    SLICE_PRINT(db_get_bytes(rows, 0, 0)), SLICE_PRINT(db_get_bytes(rows, 0, 1)),
+                    (long long)db_get_int8(rows, 0, 2), db_get_bool(rows, 0, 3) ? "true" : "false");
+}
+
+/* The epoch that was read is compared when it is set: of two elections at once one is refused. */
+static void election_partition_read(struct call *call, const PGresult *rows) {
+  const struct arguments *given = &call->arguments;
+  const struct node_list *nodes = call->state;
+  if (PQntuples(rows) == 0 || db_is_null(rows, 0, TOPIC_PARTITION)) {
+    call_fail(call, "partition_not_found", FIELD_SLICE("topic", given->topic),
+              FIELD_NUMBER(call, "partition", given->partition));
+    return;
+  }
+  const struct node_entry *leader =
+      placement_leader(nodes->entries, nodes->count, given->topic, (int32_t)given->partition,
+                       db_get_bytes(rows, 0, TOPIC_PREFERRED_NODE));
+  call_ask(call, &elect_leader, answer_election, db_text(given->topic), db_number(given->partition),
+           db_text(given->broker), db_text(slice_text(leader ? leader->id : NULL)),
+           db_number(db_get_int8(rows, 0, TOPIC_LEADER_EPOCH)));
+}
+
+static void election_nodes_read(struct call *call, const PGresult *rows) {
+  struct node_list *nodes = call->state = arena_allocate(&call->arena, sizeof *nodes);
+  *nodes = node_list_read(rows, &call->arena);
+  call_ask(call, &topic_describe, election_partition_read, db_text(call->arguments.topic),
+           db_number(call->arguments.partition));
+}
+
+void handle_elect_leader(struct call *call) {
+  call_ask(call, &nodes_registered, election_nodes_read);
+}
+
+/* ------------------------------------------------------------------ FIND_COORDINATOR */
+
+/* Every node serves every group and transaction; naming one for each spreads clients over the
+ * nodes. */
+void handle_find_coordinator(struct call *call) {
+  const struct arguments *given = &call->arguments;
+  const struct crs2 *crs2 = call->crs2;
+  const char *id = "standalone", *address = crs2->advertised;
+  if (call->config->enabled_distribution) {
+    struct node_list nodes = nodes_list(crs2->nodes, &call->arena);
+    const struct node_entry *node = placement_choose(
+        nodes.entries, nodes.count, given->group.length ? given->group : given->transactional_id);
+    id = node ? node->id : crs2->node_id;
+    if (node) address = node->address;
+  }
+  const char *colon = strrchr(address, ':');
+  size_t host = colon ? (size_t)(colon - address) : strlen(address);
+  call_reply_format(call, "OK coordinator_id=%s host=%.*s port=%s", id, (int)host, address,
+                    colon ? colon + 1 : "");
+}

@@ -1,0 +1,34 @@
+/* AUTH, HELP and EXIT: commands about the connection itself. */
+#include "protocol/crs2/auth.h"
+#include "protocol/crs2/call.h"
+#include "protocol/crs2/commands.h"
+#include "protocol/crs2/handlers.h"
+
+static void answer_login(struct call *call) {
+  call_reply_format(call, "OK principal=%.*s authenticated=true",
+                    SLICE_PRINT(call->arguments.principal));
+}
+
+void handle_auth(struct call *call) {
+  auth_login(call, call->arguments.principal, call->arguments.token, answer_login);
+}
+
+void handle_help(struct call *call) {
+  struct buffer answer = {0};
+  size_t count;
+  const struct command *commands = command_table(&count);
+  const char *separator = "OK commands=";
+  for (size_t i = 0; i < count; i++) {
+    if (commands[i].handle == NULL || commands[i].is_unlisted) continue;
+    buffer_append_text(&answer, separator);
+    buffer_append_text(&answer, commands[i].name);
+    separator = ",";
+  }
+  call_reply_bytes(call, buffer_slice(&answer));
+  buffer_release(&answer);
+}
+
+void handle_exit(struct call *call) {
+  call->closes_client = true;
+  call_reply_format(call, "OK");
+}

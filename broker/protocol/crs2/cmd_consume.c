@@ -1,0 +1,135 @@
+/* CONSUME: reads records of one topic, or of every topic that a pattern matches, and waits for some
+ * when there are none. */
+#include <string.h>
+
+#include "base/clock.h"
+#include "protocol/crs2/call.h"
+#include "protocol/crs2/consume_response.h"
+#include "protocol/crs2/handlers.h"
+#include "protocol/crs2/positions.h"
+#include "protocol/crs2/reading.h"
+#include "protocol/crs2/session.h"
+
+#define MAX_PATTERN_BYTES 256
+
+#define DEFAULT_GROUP "default-group"
+
+struct consume {
+  struct reading reading; /* first */
+  struct follow_place rest;
+  bool is_built;
+};
+
+/* ------------------------------------------------------------------ positions */
+
+static struct position_key position_key(const struct reading *reading, unsigned source) {
+  const struct arguments *given = &reading->call->arguments;
+  return (struct position_key){.group = reading->group,
+                               .member = given->member,
+                               .topic = slice_text(reading->follow.sources[source].topic->name),
+                               .generation = given->generation,
+                               .partition = (int32_t)given->partition};
+}
+
+/* What this connection has delivered beyond the committed offset is not delivered again. */
+static void begin_behind_positions(struct reading *reading) {
+  if (reading->call->session == NULL) return;
+  const struct positions *positions = session_positions(reading->call->session);
+  for (unsigned i = 0; i < reading->follow.source_count; i++) {
+    struct reading_start *start = &reading->starts[i];
+    struct follow_source *source = &reading->follow.sources[i];
+    source->epoch_rule = EPOCH_VALIDATE;
+    source->leader_epoch = topic_leader_epoch(source->topic, source->partition);
+    if (start->committed < 0) continue;
+    const struct position_key key = position_key(reading, i);
+    int32_t leader_epoch;
+    int64_t position = positions_find(positions, &key, &leader_epoch);
+    if (position <= start->committed) continue;
+    source->offset = position;
+    source->leader_epoch = leader_epoch;
+    start->requested = (uint64_t)position;
+  }
+}
+
+/* Where the next CONSUME of this consumer goes on. */
+static void remember_positions(struct reading *reading) {
+  for (unsigned i = 0; i < reading->follow.source_count; i++) {
+    const struct follow_source *source = &reading->follow.sources[i];
+    const struct position_key key = position_key(reading, i);
+    if (!source->was_read) continue;
+    positions_put(session_positions(reading->call->session), &key, source->next_offset,
+                  source->leader_epoch);
+  }
+}
+
+/* A position beyond records that were lost goes back to the first of them. The request fails. */
+static void rewind_lost_positions(struct reading *reading) {
+  for (unsigned i = 0; i < reading->follow.source_count && reading->call->session; i++) {
+    const struct follow_source *source = &reading->follow.sources[i];
+    if (source->status != FOLLOW_TRUNCATED) continue;
+    const struct position_key key = position_key(reading, i);
+    positions_put(session_positions(reading->call->session), &key, source->end_offset,
+                  source->leader_epoch);
+  }
+}
+
+/* ------------------------------------------------------------------ the answer */
+
+static void consume_build_answer(struct call *call, struct buffer *out) {
+  struct consume *consume = call->state;
+  struct reading *reading = &consume->reading;
+  consume->rest = consume_answer_build(&reading->follow, call->arguments.topic,
+                                       (int32_t)call->arguments.partition, INT64_MAX, out);
+  consume->is_built = true;
+}
+
+static void consume_on_built(struct call *call) {
+  struct consume *consume = call->state;
+  follow_settle(&consume->reading.follow, consume->rest);
+  if (call->session && consume->is_built) remember_positions(&consume->reading);
+}
+
+static void consume_on_ready(struct follow *follow) {
+  struct reading *reading = reading_of(follow);
+  rewind_lost_positions(reading);
+  if (!reading_is_done(reading)) return;
+  reading_charge(reading, 1);
+  call_reply_built(reading->call, follow->bytes, consume_build_answer, consume_on_built);
+}
+
+/* The client has gone, or the node stops: no more waiting. */
+static void consume_on_cancel(struct request *request) {
+  struct consume *consume = request->state;
+  follow_hurry(&consume->reading.follow);
+}
+
+static void consume_on_found(struct reading *reading) {
+  begin_behind_positions(reading);
+  follow_begin(&reading->follow, session_principal(reading->call->session),
+               client_peer(reading->call->client));
+}
+
+/* ------------------------------------------------------------------ the request */
+
+void handle_consume(struct call *call) {
+  const struct arguments *given = &call->arguments;
+  struct consume *consume = reading_create(call, sizeof *consume, consume_on_found);
+  struct reading *reading = &consume->reading;
+  bool has_group = given->group.length && !slice_equals_text(given->group, "-");
+  reading->group = has_group ? given->group : slice_text(DEFAULT_GROUP);
+  reading->is_pattern = memchr(given->topic.data, '*', given->topic.length) != NULL ||
+                        memchr(given->topic.data, '?', given->topic.length) != NULL;
+  if (reading->is_pattern && given->topic.length > MAX_PATTERN_BYTES) {
+    call_fail(call, "command_failed",
+              FIELD_TEXT("reason", "a topic pattern has at most 256 characters"));
+    return;
+  }
+  if (given->wait_ms) {
+    int64_t until_us = clock_monotonic_us() + given->wait_ms * 1000;
+    reading->follow.until_us = until_us < call->deadline_us ? until_us : call->deadline_us;
+  }
+  reading->follow.max_bytes = FRAME_SAFE_PAYLOAD;
+  reading->follow.on_ready = consume_on_ready;
+  call->on_cancel = consume_on_cancel;
+  reading_find(reading);
+}

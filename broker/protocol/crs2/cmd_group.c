@@ -1,0 +1,209 @@
+/* REGISTER_GROUP, JOIN_GROUP, SYNC_GROUP, LEAVE_GROUP and HEARTBEAT. Groups live in PostgreSQL;
+ * what is kept of them here is the generation that heartbeats are answered with. */
+#include "config/config.h"
+#include "coordinator/heartbeats.h"
+#include "protocol/crs2/call.h"
+#include "protocol/crs2/commands.h"
+#include "protocol/crs2/crs2.h"
+#include "protocol/crs2/handlers.h"
+
+#define ID_SUFFIX_LENGTH 5u /* what joining adds to a member's name */
+#define MAX_ID_LENGTH 249u
+
+#define ASSIGNMENT_COLUMNS "group_id, generation, member_id, is_subscription, topic, partition"
+
+static CONTROL_STATEMENT(register_group, .sql = "SELECT pgcursus.register_group($1,$2,$3)",
+                         .types = {DB_TEXT, DB_TEXT, DB_TEXT}, .is_exclusive = true);
+static CONTROL_STATEMENT(join_group,
+                         .sql = "SELECT " ASSIGNMENT_COLUMNS
+                                " FROM pgcursus.join_group($1,$2,$3,$4)",
+                         .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8}, .is_exclusive = true);
+static CONTROL_STATEMENT(sync_group,
+                         .sql = "SELECT " ASSIGNMENT_COLUMNS
+                                " FROM pgcursus.sync_group($1,$2,$3,$4)",
+                         .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8}, .is_repeatable = true);
+static CONTROL_STATEMENT(leave_group, .sql = "SELECT pgcursus.leave_group($1,$2,$3,$4)",
+                         .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8}, .is_exclusive = true);
+static CONTROL_STATEMENT(check_group_topic, .sql = "SELECT pgcursus.check_group_topic($1,$2)",
+                         .types = {DB_TEXT, DB_TEXT}, .is_read_only = true);
+
+/* A row a partition; topic and partition are NULL in the only row of a member that has none. */
+enum assignment_column {
+  ASSIGNMENT_GROUP_ID,
+  ASSIGNMENT_GENERATION,
+  ASSIGNMENT_MEMBER,
+  ASSIGNMENT_IS_SUBSCRIPTION,
+  ASSIGNMENT_TOPIC,
+  ASSIGNMENT_PARTITION,
+};
+
+/* The topic and the generation, if the request names one. */
+static struct db_value topic_value(const struct arguments *given) {
+  return given->topic.length ? db_text(given->topic) : DB_NULL;
+}
+
+static struct db_value generation_value(const struct arguments *given) {
+  return db_number_if(given->generation >= 0, given->generation);
+}
+
+/* ------------------------------------------------------------------ refusals after the group's */
+
+static void refuse_field(struct call *call, const PGresult *rows) {
+  (void)rows;
+  command_refuse(call, call->state);
+}
+
+void group_refuse_after_topic(struct call *call, const struct field_refusal *refusal) {
+  struct field_refusal *late = arena_allocate(&call->arena, sizeof *late);
+  *late = *refusal;
+  call->state = late;
+  call_ask(call, &check_group_topic, refuse_field, db_text(call->arguments.group),
+           topic_value(&call->arguments));
+}
+
+/* ------------------------------------------------------------------ REGISTER_GROUP */
+
+static void answer_register(struct call *call, const PGresult *rows) {
+  const struct arguments *given = &call->arguments;
+  struct buffer out = {0};
+  buffer_append_text(&out, "OK group=");
+  buffer_append_slice(&out, given->group);
+  if (given->topic.length) {
+    buffer_append_text(&out, " topic=");
+    buffer_append_slice(&out, given->topic);
+  } else {
+    buffer_append_text(&out, " topics=");
+    buffer_append_slice(&out, given->topics.length ? given->topics : db_get_bytes(rows, 0, 0));
+    buffer_append_text(&out, " pattern=");
+    buffer_append_slice(&out, given->pattern);
+  }
+  buffer_append_text(&out, " registered=true");
+  call_reply_bytes(call, buffer_slice(&out));
+  buffer_release(&out);
+}
+
+void handle_register_group(struct call *call) {
+  const struct arguments *given = &call->arguments;
+  const char *selector = given->topic.length    ? "topic"
+                         : given->topics.length ? "topics"
+                                                : "pattern";
+  struct slice text = given->topic.length    ? given->topic
+                      : given->topics.length ? given->topics
+                                             : given->pattern;
+  call_ask(call, &register_group, answer_register, db_text(given->group),
+           db_text(slice_text(selector)), db_text(text));
+}
+
+/* ------------------------------------------------------------------ assignments */
+
+/* `assignments=[0,1]`, or `topic_assignments=a:P0,b:P1` for a subscription asked without a topic
+ * (2.3). */
+static void append_assignment(struct buffer *out, const struct call *call, const PGresult *rows) {
+  bool with_topics =
+      call->arguments.topic.length == 0 && db_get_bool(rows, 0, ASSIGNMENT_IS_SUBSCRIPTION);
+  buffer_append_text(out, with_topics ? "topic_assignments=" : "assignments=[");
+  for (int row = 0; row < PQntuples(rows); row++) {
+    if (db_is_null(rows, row, ASSIGNMENT_PARTITION)) break;
+    if (row) buffer_append_u8(out, ',');
+    if (with_topics) {
+      buffer_append_slice(out, db_get_bytes(rows, row, ASSIGNMENT_TOPIC));
+      buffer_append_text(out, ":P");
+    }
+    buffer_append_format(out, "%d", db_get_int4(rows, row, ASSIGNMENT_PARTITION));
+  }
+  if (!with_topics) buffer_append_u8(out, ']');
+}
+
+/* ------------------------------------------------------------------ JOIN_GROUP */
+
+/* SYNC_GROUP, HEARTBEAT and a resuming JOIN_GROUP ask the same of PostgreSQL. */
+static void ask_sync(struct call *call, void (*answer)(struct call *call, const PGresult *rows)) {
+  const struct arguments *given = &call->arguments;
+  call_ask(call, &sync_group, answer, db_text(given->group), db_text(given->member),
+           topic_value(given), generation_value(given));
+}
+
+/* With a generation it resumes. */
+static void answer_join(struct call *call, const PGresult *rows) {
+  bool is_resume = call->arguments.generation >= 0;
+  struct buffer out = {0};
+  if (!is_resume) heartbeats_forget_group(call->crs2->heartbeats, call->arguments.group);
+  buffer_append_format(
+      &out, "OK generation=%lld member=", (long long)db_get_int8(rows, 0, ASSIGNMENT_GENERATION));
+  buffer_append_slice(&out, db_get_bytes(rows, 0, ASSIGNMENT_MEMBER));
+  buffer_append_u8(&out, ' ');
+  append_assignment(&out, call, rows);
+  if (is_resume) buffer_append_text(&out, " resumed=true");
+  call_reply_bytes(call, buffer_slice(&out));
+  buffer_release(&out);
+}
+
+void handle_join_group(struct call *call) {
+  const struct arguments *given = &call->arguments;
+  if (given->generation >= 0) {
+    ask_sync(call, answer_join);
+  } else if (given->member.length > MAX_ID_LENGTH - ID_SUFFIX_LENGTH) {
+    call_fail_command(call, "invalid_member");
+  } else {
+    call_ask(call, &join_group, answer_join, db_text(given->group), db_text(given->member),
+             topic_value(given), db_number(call->config->consumer_session_timeout_ms));
+  }
+}
+
+/* ------------------------------------------------------------------ SYNC_GROUP */
+
+static void answer_sync(struct call *call, const PGresult *rows) {
+  struct buffer out = {0};
+  buffer_append_text(&out, "OK ");
+  append_assignment(&out, call, rows);
+  call_reply_bytes(call, buffer_slice(&out));
+  buffer_release(&out);
+}
+
+void handle_sync_group(struct call *call) {
+  ask_sync(call, answer_sync);
+}
+
+/* ------------------------------------------------------------------ LEAVE_GROUP and HEARTBEAT */
+
+static void answer_leave(struct call *call, const PGresult *rows) {
+  const struct arguments *given = &call->arguments;
+  (void)rows;
+  heartbeats_forget_group(call->crs2->heartbeats, given->group);
+  call_reply_format(call, "OK group=%.*s member=%.*s left=true", SLICE_PRINT(given->group),
+                    SLICE_PRINT(given->member));
+}
+
+void handle_leave_group(struct call *call) {
+  const struct arguments *given = &call->arguments;
+  call_ask(call, &leave_group, answer_leave, db_text(given->group), db_text(given->member),
+           topic_value(given), generation_value(given));
+}
+
+static void reply_heartbeat(struct call *call, int64_t generation) {
+  call_reply_format(call, "OK member=%.*s generation=%lld", SLICE_PRINT(call->arguments.member),
+                    (long long)generation);
+}
+
+static void answer_heartbeat(struct call *call, const PGresult *rows) {
+  const struct arguments *given = &call->arguments;
+  const uint64_t *changes = call->state;
+  int64_t generation = db_get_int8(rows, 0, ASSIGNMENT_GENERATION);
+  heartbeats_learn(call->crs2->heartbeats, *changes, given->group, given->member, given->topic,
+                   db_get_int8(rows, 0, ASSIGNMENT_GROUP_ID), generation);
+  reply_heartbeat(call, generation);
+}
+
+void handle_heartbeat(struct call *call) {
+  const struct arguments *given = &call->arguments;
+  struct heartbeats *heartbeats = call->crs2->heartbeats;
+  int64_t current;
+  const int64_t *claimed = given->generation >= 0 ? &given->generation : NULL;
+  if (heartbeats_beat(heartbeats, given->group, given->member, given->topic, claimed, &current)) {
+    reply_heartbeat(call, current);
+    return;
+  }
+  uint64_t *changes = call->state = arena_allocate(&call->arena, sizeof *changes);
+  *changes = heartbeats_changes(heartbeats);
+  ask_sync(call, answer_heartbeat);
+}

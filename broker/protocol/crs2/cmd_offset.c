@@ -1,0 +1,128 @@
+/* FETCH_OFFSET, COMMIT_OFFSET and BATCH_COMMIT. Who may commit what is decided by the SQL function
+ * that stores it, in the same transaction. */
+#include <stddef.h>
+#include <string.h>
+
+#include "coordinator/commit_batch.h"
+#include "protocol/crs2/call.h"
+#include "protocol/crs2/commands.h"
+#include "protocol/crs2/crs2.h"
+#include "protocol/crs2/handlers.h"
+#include "protocol/crs2/offset_list.h"
+#include "protocol/crs2/push.h"
+#include "topic/topics.h"
+
+/* ------------------------------------------------------------------ FETCH_OFFSET */
+
+static CONTROL_STATEMENT(
+    fetch_offset,
+    .sql = "SELECT next_offset, registration_epoch FROM pgcursus.fetch_offset($1,$2,$3)",
+    .types = {DB_TEXT, DB_TEXT, DB_INT4}, .is_read_only = true);
+enum fetch_offset_column { FETCH_NEXT_OFFSET, FETCH_REGISTRATION_EPOCH };
+
+static void answer_fetch(struct call *call, const PGresult *rows) {
+  bool is_found = !db_is_null(rows, 0, FETCH_NEXT_OFFSET);
+  struct buffer out = {0};
+  buffer_append_format(&out, "OK offset=%lld", (long long)db_get_int8(rows, 0, FETCH_NEXT_OFFSET));
+  if (call->arguments.include_found) {
+    buffer_append_text(&out, is_found ? " found=true" : " found=false");
+    if (call->arguments.include_epoch) {
+      buffer_append_format(&out, " registration_epoch=%lld",
+                           (long long)db_get_int8(rows, 0, FETCH_REGISTRATION_EPOCH));
+    }
+  }
+  call_reply_bytes(call, buffer_slice(&out));
+  buffer_release(&out);
+}
+
+void handle_fetch_offset(struct call *call) {
+  const struct arguments *given = &call->arguments;
+  call_ask(call, &fetch_offset, answer_fetch, db_text(given->group), db_text(given->topic),
+           db_number(given->partition));
+}
+
+/* ------------------------------------------------------------------ committing */
+
+struct commit {
+  struct offset_commit item; /* first */
+  struct call *call;
+  unsigned entry_count;
+  const int32_t *partitions;
+  const int64_t *offsets;
+};
+
+/* A push to the group on this node goes on from what was committed. */
+static void tell_pushes(const struct commit *commit) {
+  struct crs2 *crs2 = commit->call->crs2;
+  if (crs2->pushes == NULL) return;
+  const struct topic *topic = topics_find(crs2->topics, commit->item.topic);
+  for (unsigned i = 0; topic && i < commit->entry_count; i++) {
+    push_note_commit(crs2, commit->item.group, topic->log_id, commit->partitions[i],
+                     commit->offsets[i]);
+  }
+}
+
+static void commit_on_done(struct offset_commit *item, const struct control_result *result) {
+  struct commit *commit = (struct commit *)item;
+  struct call *call = commit->call;
+  if (result->status != CONTROL_OK) {
+    call_fail_control(call, result);
+    return;
+  }
+  tell_pushes(commit);
+  if (call->arguments.offsets) {
+    call_reply_format(call, "OK batched=%u", commit->entry_count);
+  } else {
+    call_reply_bytes(call, slice_text("OK"));
+  }
+}
+
+/* The entries stay where they are until the answer. */
+static void submit_commit(struct call *call, const int32_t *partitions, const int64_t *offsets,
+                          unsigned count) {
+  const struct arguments *given = &call->arguments;
+  struct commit *commit = arena_allocate_zeroed(&call->arena, sizeof *commit);
+  *commit = (struct commit){.item = {.group = given->group,
+                                     .topic = given->topic,
+                                     .member = given->member,
+                                     .generation = given->generation,
+                                     .registration_epoch = given->registration_epoch,
+                                     .deadline_us = call->deadline_us,
+                                     .on_done = commit_on_done},
+                            .call = call,
+                            .entry_count = count,
+                            .partitions = partitions,
+                            .offsets = offsets};
+  for (unsigned i = 0; i < count; i++) offset_commit_add(&commit->item, partitions[i], offsets[i]);
+  offset_commits_submit(call->crs2->offset_commits, &commit->item);
+}
+
+static CONTROL_STATEMENT(validate_commit,
+                         .sql = "SELECT pgcursus.validate_commit($1,$2,$3,$4,$5,$6,$7)",
+                         .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_INT8, DB_INT4, DB_INT8},
+                         .is_repeatable = true, .skips_standby = true);
+
+static void answer_validated(struct call *call, const PGresult *rows) {
+  (void)rows;
+  call_reply_bytes(call, slice_text("OK validated=true"));
+}
+
+void handle_commit_offset(struct call *call) {
+  const struct arguments *given = &call->arguments;
+  if (given->validate_only) { /* whether it would be accepted: writes nothing */
+    int64_t epoch = given->registration_epoch;
+    call_ask(call, &validate_commit, answer_validated, db_text(given->group), db_text(given->topic),
+             db_text(given->member), db_number(given->generation), db_number_if(epoch != 0, epoch),
+             db_number(given->partition), db_number_if(!given->ownership_only, given->offset));
+    return;
+  }
+  int32_t *partition = arena_allocate(&call->arena, sizeof *partition);
+  /* Nobody has a partition of a number above an integer's, which is all that matters. */
+  *partition = given->partition > INT32_MAX ? INT32_MAX : (int32_t)given->partition;
+  submit_commit(call, partition, &given->offset, 1);
+}
+
+void handle_batch_commit(struct call *call) {
+  const struct offset_list *list = call->arguments.offsets;
+  submit_commit(call, list->partitions, list->offsets, list->count);
+}

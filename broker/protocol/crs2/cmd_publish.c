@@ -1,0 +1,264 @@
+/* PUBLISH: what all commands that append have in common, and the form with one record in fields.
+ * Its checks stand in the order of the tables there. */
+#include <stddef.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/hash.h"
+#include "base/text.h"
+#include "protocol/crs2/commands.h"
+#include "protocol/crs2/crs2.h"
+#include "protocol/crs2/fields.h"
+#include "protocol/crs2/handlers.h"
+#include "protocol/crs2/publish.h"
+#include "protocol/crs2/session.h"
+#include "server/access.h"
+
+/* Payloads below this are kept until the answer; above it memory matters more than a second copy of
+ * a few fields. */
+#define KEEP_PAYLOAD_BYTES (64u * 1024u)
+
+/* Rows of payloads above this size are built by a worker. */
+#define LARGE_PAYLOAD_BYTES (1u << 20)
+
+/* What a frame adds to a record on its way to a consumer: the batch's head and the record's fixed
+ * fields (about 160 bytes), and the topic's name in both. */
+#define DELIVERY_OVERHEAD (256u + 2u * 249u)
+
+bool publish_acks_are_none(struct slice acks, bool is_batch) {
+  if (is_batch) return slice_equals_text(acks, "0") || slice_equals_text(acks, "none");
+  return slice_equals_text(text_trim(acks), "0");
+}
+
+const char publish_too_large[] = "the record is too large to be delivered in one frame";
+
+bool publish_fits_frame(const struct log_record *record) {
+  size_t size = log_record_bytes(record) + record->producer_id.length + DELIVERY_OVERHEAD;
+  return size <= FRAME_MAX_PAYLOAD;
+}
+
+void publish_add_record(struct columns *row, struct log_record record) {
+  if (record.payload.data == NULL) record.payload = slice_text("");
+  if (record.key.length == 0) record.key.data = NULL;
+  columns_add(row, &record);
+}
+
+static void publish_free_rows(struct call *call) {
+  struct publish *publish = call->state;
+  columns_free_list(publish->produce.item.rows);
+}
+
+/* ------------------------------------------------------------------ answers */
+
+static void publish_acknowledge(struct publish *publish, int64_t last_offset) {
+  struct call *call = publish->call;
+  struct buffer out = {0};
+  buffer_append_format(
+      &out, "{\"status\":\"OK\",\"last_offset\":%lld,\"producer_id\":", (long long)last_offset);
+  text_append_json_string(&out, publish->producer_id);
+  buffer_append_format(&out,
+                       ",\"producer_epoch\":%lld,\"seq_start\":%lld,\"seq_end\":%lld,\"leader\":",
+                       (long long)publish->producer_epoch, (long long)publish->first_sequence,
+                       (long long)publish->last_sequence);
+  text_append_json_string(&out, slice_text(call->crs2->advertised));
+  buffer_append_u8(&out, '}');
+  call_reply_bytes(call, buffer_slice(&out));
+  buffer_release(&out);
+}
+
+static void publish_on_appended(struct append_item *item, const struct append_result *result) {
+  struct publish *publish = (struct publish *)item;
+  if (publish->answer && publish->answer(publish, result)) return;
+  if (result->status == APPEND_OK || result->status == APPEND_DUPLICATE) {
+    publish_acknowledge(publish, result->last_offset);
+  } else {
+    publish_fail(publish, result);
+  }
+}
+
+/* ------------------------------------------------------------------ checks */
+
+enum produce_verdict publish_check_write_access(struct publish *publish,
+                                                const struct topic *topic) {
+  if (access_allows(&publish->call->request, TOPIC_WRITE_ACCESS, topic)) {
+    return PRODUCE_PASSED;
+  }
+  PUBLISH_REFUSE(publish, "NOT_AUTHORIZED_FOR_TOPIC", FIELD_TEXT("operation", "write"),
+                 FIELD_SLICE("topic", publish->produce.item.topic));
+}
+
+enum produce_verdict publish_check_replay_topic(struct publish *publish,
+                                                const struct topic *topic) {
+  if (!topic->aggregate_replay) return PRODUCE_PASSED;
+  PUBLISH_REFUSE(publish, "aggregate_publish_requires_append_stream",
+                 FIELD_SLICE("topic", publish->produce.item.topic));
+}
+
+enum produce_verdict publish_check_idempotent_acks(struct publish *publish) {
+  if (!publish->is_idempotent || publish->produce.item.wait_for_replicas) return PRODUCE_PASSED;
+  PUBLISH_REFUSE(publish, "invalid_acks",
+                 FIELD_TEXT("reason", "idempotent publish requires acks=all or acks=-1"));
+}
+
+enum produce_verdict publish_fail_partition(struct publish *publish, int64_t partition) {
+  PUBLISH_REFUSE(publish, "partition_not_found",
+                 FIELD_NUMBER(publish->call, "partition", partition));
+}
+
+enum produce_verdict publish_check_transaction_fields(struct publish *publish) {
+  if (!publish->has_transaction_fields) return PRODUCE_PASSED;
+  call_fail(publish->call, "transaction_metadata_forbidden", FIELD_TEXT("command", "PUBLISH"));
+  return PRODUCE_REFUSED;
+}
+
+/* ------------------------------------------------------------------ the append */
+
+static size_t payload_memory(const struct call *call) {
+  return call->encoded.capacity + call->decoded.capacity;
+}
+
+static enum produce_verdict publish_check_topic(struct produce *produce,
+                                                const struct topic *topic) {
+  struct publish *publish = (struct publish *)produce;
+  publish->is_idempotent = publish->wants_idempotence ||
+                           publish->call->crs2->config->enable_idempotence || topic->idempotent;
+  return publish->check(publish, topic);
+}
+
+static void publish_build_rows(struct produce *produce) {
+  struct publish *publish = (struct publish *)produce;
+  publish->refusal_reason = publish->build(publish);
+  if (publish->refusal_reason == NULL && payload_memory(publish->call) > KEEP_PAYLOAD_BYTES) {
+    call_release_payload(publish->call);
+  }
+}
+
+static bool publish_on_built(struct produce *produce) {
+  struct publish *publish = (struct publish *)produce;
+  struct call *call = publish->call;
+  if (publish->refusal_reason) {
+    call_fail(call, publish->refusal, FIELD_TEXT("reason", publish->refusal_reason));
+    return false;
+  }
+  call_set_charge(call, payload_memory(call) + call->arena.allocated + call->batch_arena.allocated +
+                            produce->item.bytes);
+  call->is_placed = true; /* appends to a partition keep the order they are submitted in */
+  return true;
+}
+
+static void publish_on_no_topic(struct produce *produce, enum control_status status,
+                                const char *reason) {
+  struct call *call = ((struct publish *)produce)->call;
+  if (status == CONTROL_OK) {
+    call_fail(call, "topic_not_found", FIELD_SLICE("topic", produce->item.topic));
+  } else {
+    call_fail_control_status(call, status, reason);
+  }
+}
+
+struct publish *publish_create(struct call *call, struct slice topic, struct slice producer_id) {
+  struct publish *publish = arena_allocate_zeroed(&call->arena, sizeof *publish);
+  publish->call = call;
+  publish->producer_id = publish_keep(call, producer_id);
+  publish->produce = (struct produce){.item = {.topic = publish_keep(call, topic),
+                                               .deadline_us = call->deadline_us,
+                                               .on_done = publish_on_appended},
+                                      .topics = call->crs2->topics,
+                                      .append = call->crs2->append,
+                                      .workers = call->crs2->workers,
+                                      .is_large = payload_memory(call) > LARGE_PAYLOAD_BYTES,
+                                      .check = publish_check_topic,
+                                      .build = publish_build_rows,
+                                      .on_built = publish_on_built,
+                                      .on_no_topic = publish_on_no_topic};
+  call->state = publish;
+  call->on_free = publish_free_rows;
+  return publish;
+}
+
+void publish_run(struct publish *publish) {
+  produce_submit(&publish->produce);
+}
+
+/* ------------------------------------------------------------------ one record */
+
+bool publish_take_record(struct publish *publish) {
+  struct call *call = publish->call;
+  const struct arguments *given = &call->arguments;
+  /* In a transaction it numbers the request, and the log numbers the records itself. */
+  int64_t sequence = publish->produce.item.transaction ? 0 : given->sequence;
+  publish->producer_epoch = given->epoch;
+  publish->first_sequence = publish->last_sequence = sequence;
+  publish->key_hash = hash_fnv1a64(given->key);
+  publish->key_murmur2 = hash_murmur2(given->key);
+  publish->record = (struct log_record){.payload = given->message,
+                                        .key = given->key,
+                                        .producer_id = publish->producer_id,
+                                        .producer_epoch = given->epoch,
+                                        .sequence = sequence,
+                                        .event_type = given->event_type,
+                                        .schema_version = given->schema_version,
+                                        .aggregate_version = given->version,
+                                        .metadata = given->metadata,
+                                        .event_id = given->event_id};
+  if (publish_fits_frame(&publish->record)) return true;
+  call->is_refused = true;
+  call_fail(call, "broker_error", FIELD_TEXT("reason", publish_too_large));
+  return false;
+}
+
+const char *publish_build_row(struct publish *publish) {
+  struct append_item *item = &publish->produce.item;
+  item->rows = columns_create();
+  publish_add_record(item->rows, publish->record);
+  item->rows->idempotent = publish->is_idempotent && publish->record.sequence >= 1;
+  item->may_repeat = item->rows->idempotent || item->transaction;
+  return NULL;
+}
+
+static int32_t choose_partition(const struct publish *publish, const struct topic *topic) {
+  const struct append_item *item = &publish->produce.item;
+  int64_t wanted = publish->call->arguments.partition;
+  if (wanted >= 0) return (int32_t)wanted;
+  if (topic->places_by_key && publish->record.key.length) {
+    return publish_place_by_key(publish, topic);
+  }
+  /* Checked again since the topic has changed: its turn stands. */
+  if (item->rows && item->partition < topic->partition_count) return item->partition;
+  return topics_next_partition(publish->call->crs2->topics, topic);
+}
+
+/* 13 to 18. */
+static enum produce_verdict check_record(struct publish *publish, const struct topic *topic) {
+  const struct arguments *given = &publish->call->arguments;
+  enum produce_verdict verdict = publish_check_replay_topic(publish, topic);
+  if (verdict != PRODUCE_PASSED) return verdict;
+  if (given->internal_txn_publish) {
+    call_fail_command(publish->call, "internal_txn_publish_forbidden");
+    return PRODUCE_REFUSED;
+  }
+  verdict = publish_check_write_access(publish, topic);
+  if (verdict == PRODUCE_PASSED) verdict = publish_check_idempotent_acks(publish);
+  if (verdict != PRODUCE_PASSED) return verdict;
+  if (given->partition >= topic->partition_count) {
+    return publish_fail_partition(publish, given->partition);
+  }
+  publish->produce.item.partition = choose_partition(publish, topic);
+  return publish_check_transaction_fields(publish);
+}
+
+void handle_publish(struct call *call) {
+  if (call->is_batch) {
+    handle_publish_batch(call);
+    return;
+  }
+  const struct arguments *given = &call->arguments;
+  struct publish *publish = publish_create(call, given->topic, given->producer_id);
+  publish->wants_idempotence = given->idempotent;
+  publish->has_transaction_fields = given->transactional_id.length > 0;
+  publish->produce.item.wait_for_replicas =
+      slice_equals_text(given->acks, "all") || slice_equals_text(given->acks, "-1");
+  publish->check = check_record;
+  publish->build = publish_build_row;
+  if (publish_take_record(publish)) publish_run(publish);
+}

@@ -1,0 +1,221 @@
+/* READ_STREAM and READ_STREAM_HISTORY: a JSON envelope and a batch, in two STREAM frames. Some
+ * failures are an envelope alone (crs2-wire 13.5). */
+#include <string.h>
+
+#include "base/text.h"
+#include "log/read/stream_page.h"
+#include "protocol/crs2/aggregate.h"
+#include "protocol/crs2/commands.h"
+#include "protocol/crs2/consume_response.h"
+#include "protocol/crs2/crs2.h"
+#include "protocol/crs2/handlers.h"
+#include "protocol/crs2/wire/batch.h"
+
+#define READ_DEFAULT_EVENTS 256
+#define READ_DEFAULT_BYTES (8 << 20)
+#define READ_EVENT_OVERHEAD 256
+
+#define HISTORY_EVENT_OVERHEAD 64
+
+/* What a batch adds to an event's strings: lengths, numbers, presence, two partitions. */
+#define WIRE_EVENT_OVERHEAD 96u
+
+struct read_stream {
+  struct aggregate aggregate; /* first */
+  bool is_paged;
+  struct stream_page page;
+  int32_t partition;
+};
+
+static bool is_history(const struct call *call) {
+  return call->command->id == COMMAND_READ_STREAM_HISTORY;
+}
+
+/* ------------------------------------------------------------------ frames */
+
+static void append_paging(const struct read_stream *read, struct buffer *out) {
+  const struct stream_page *page = &read->page;
+  if (read->is_paged) {
+    bool has_more = page->last_version < page->head_version;
+    buffer_append_format(out, ",\"has_more\":%s", has_more ? "true" : "false");
+    if (has_more) {
+      buffer_append_format(out, ",\"next_version\":%lld", (long long)page->last_version + 1);
+    }
+  }
+}
+
+static void append_read_members(const struct read_stream *read, struct buffer *out) {
+  const struct stream_page *page = &read->page;
+  buffer_append_format(out, ",\"count\":%u", page->event_count);
+  if (page->has_snapshot) {
+    buffer_append_format(
+        out, ",\"snapshot\":{\"version\":%lld,\"payload\":", (long long)page->snapshot_version);
+    text_append_json_string(out, page->snapshot_payload);
+    buffer_append_u8(out, '}');
+  }
+  append_paging(read, out);
+}
+
+/* The version after the last event that is returned; 0 when there is none. */
+static int64_t next_history_version(const struct read_stream *read) {
+  struct stream_page_iterator iterator;
+  struct log_record record;
+  int64_t next = 0;
+  stream_page_begin(&iterator, &read->page);
+  while (stream_page_next(&iterator, &record)) next = record.aggregate_version + 1;
+  return next;
+}
+
+static void append_history_members(const struct read_stream *read, struct buffer *out) {
+  const struct stream_page *page = &read->page;
+  int64_t to = read->aggregate.call->arguments.to;
+  int64_t upper = to == ABSENT ? page->head_version : to;
+  int64_t wanted = page->last_version - page->first_version + 1;
+  int64_t next = next_history_version(read);
+  const char *completeness = page->event_count == wanted ? "complete"
+                             : page->event_count == 0    ? "unknown"
+                                                         : "partial";
+  bool has_more = page->event_count == wanted && wanted > 0 && next <= upper;
+  if (next) buffer_append_format(out, ",\"next_version\":%lld", (long long)next);
+  buffer_append_format(out, ",\"head_version\":%lld,\"completeness\":\"%s\",\"has_more\":%s",
+                       (long long)page->head_version, completeness, has_more ? "true" : "false");
+}
+
+static void build_envelope(const struct read_stream *read, struct buffer *out) {
+  buffer_append_text(out, "{\"status\":\"OK\",\"topic\":");
+  text_append_json_string(out, read->aggregate.call->arguments.topic);
+  buffer_append_text(out, ",\"key\":");
+  text_append_json_string(out, read->aggregate.call->arguments.key);
+  buffer_append_format(out, ",\"partition\":%d", read->partition);
+  if (is_history(read->aggregate.call)) {
+    append_history_members(read, out);
+  } else {
+    append_read_members(read, out);
+  }
+  buffer_append_u8(out, '}');
+}
+
+static void build_batch(const struct read_stream *read, struct buffer *out) {
+  struct batch_writer writer;
+  batch_writer_begin(&writer, out, read->aggregate.call->arguments.topic, read->partition);
+  struct stream_page_iterator iterator;
+  struct log_record record;
+  bool goes_on = true;
+  stream_page_begin(&iterator, &read->page);
+  while (goes_on && stream_page_next(&iterator, &record)) {
+    struct record wire = consume_answer_convert(&record);
+    wire.key = read->aggregate.call->arguments.key; /* that of all */
+    goes_on = batch_writer_add(&writer, &wire) == NULL;
+  }
+  batch_writer_finish(&writer);
+}
+
+static void build_frame(struct call *call, struct buffer *out) {
+  const struct read_stream *read = call->state;
+  if (call->frame_index == 0) {
+    build_envelope(read, out);
+  } else {
+    build_batch(read, out);
+  }
+}
+
+/* ------------------------------------------------------------------ the answer */
+
+static size_t wire_size(const struct read_stream *read) {
+  const struct stream_page *page = &read->page;
+  size_t each = WIRE_EVENT_OVERHEAD + read->aggregate.call->arguments.topic.length +
+                read->aggregate.call->arguments.key.length;
+  return page->size + page->event_count * each;
+}
+
+static void fail_stream_index(struct read_stream *read) {
+  struct call *call = read->aggregate.call;
+  const struct stream_page *page = &read->page;
+  call_fail(call, "stream_index_failed",
+            FIELD_TEXT("reason",
+                       arena_format(&call->arena,
+                                    "versions %lld to %lld are wanted, and %u of them are retained",
+                                    (long long)page->first_version, (long long)page->last_version,
+                                    page->event_count)));
+}
+
+/* True when an answer to READ_STREAM can be given; else the call has been answered. */
+static bool check_page(struct read_stream *read) {
+  struct call *call = read->aggregate.call;
+  const struct stream_page *page = &read->page;
+  bool is_cut = page->last_version < page->head_version;
+  if (page->next_bytes && read->is_paged) {
+    call->is_refused = true;
+    call_fail(call, "event_exceeds_page_budget", FIELD_NUMBER(call, "version", page->first_version),
+              FIELD_NUMBER(call, "bytes", page->next_bytes),
+              FIELD_NUMBER(call, "maximum", call->arguments.max_bytes));
+  } else if ((is_cut && !read->is_paged) || wire_size(read) > FRAME_SAFE_PAYLOAD) {
+    call->is_refused = true;
+    call_fail_plain(call, "stream_requires_pagination");
+  } else if (page->event_count != page->last_version - page->first_version + 1) {
+    fail_stream_index(read);
+  } else {
+    return true;
+  }
+  return false;
+}
+
+static bool check_history(struct read_stream *read) {
+  struct call *call = read->aggregate.call;
+  const struct stream_page *page = &read->page;
+  if (call->arguments.to > page->head_version) {
+    command_fail_in_envelope(call, "invalid_to_version");
+  } else if (page->next_bytes) {
+    command_fail_in_envelope(
+        call, arena_format(&call->arena, "record_too_large version=%lld offset=%lld",
+                           (long long)page->first_version, (long long)page->next_offset));
+  } else {
+    return true;
+  }
+  return false;
+}
+
+static void read_stream_answer(struct aggregate *aggregate, const PGresult *rows) {
+  struct read_stream *read = (struct read_stream *)aggregate;
+  struct call *call = aggregate->call;
+  if (!stream_page_read(rows, &call->arena, &read->page)) {
+    call_fail(call, "stream_index_failed", FIELD_TEXT("reason", "the stored events are damaged"));
+    return;
+  }
+  read->partition = read->page.partition < 0 ? aggregate->partition : read->page.partition;
+  if (!(is_history(call) ? check_history(read) : check_page(read))) return;
+  size_t size = wire_size(read) + read->page.snapshot_payload.length;
+  call_set_charge(call, call->charged + 2 * size);
+  call_reply_stream_frames(call, 2, size, build_frame, NULL);
+}
+
+/* ------------------------------------------------------------------ the two commands */
+
+/* Without a limit READ_STREAM wants everything, and with one of the two the usual other. */
+static void choose_limits(struct read_stream *read, struct arguments *given) {
+  read->is_paged = given->max_records != ABSENT || given->max_bytes != ABSENT;
+  if (given->max_records == ABSENT) {
+    given->max_records = read->is_paged ? READ_DEFAULT_EVENTS : BATCH_MAX_RECORDS;
+  }
+  if (given->max_bytes == ABSENT) {
+    given->max_bytes = read->is_paged ? READ_DEFAULT_BYTES : FRAME_SAFE_PAYLOAD;
+  }
+}
+
+static bool set_page(struct aggregate *aggregate, struct db_value *values) {
+  struct arguments *given = &aggregate->call->arguments;
+  bool is_all = !is_history(aggregate->call);
+  if (is_all) choose_limits((struct read_stream *)aggregate, given);
+  values[0] = db_number(given->from);
+  values[1] = db_number_if(!is_all && given->to != ABSENT, given->to);
+  values[2] = db_number(is_all);
+  values[3] = db_number(given->max_records);
+  values[4] = db_number(given->max_bytes);
+  values[5] = db_number(is_all ? READ_EVENT_OVERHEAD : HISTORY_EVENT_OVERHEAD);
+  return true;
+}
+
+void handle_read_stream(struct call *call) {
+  aggregate_ask(call, sizeof(struct read_stream), &stream_page_statement, set_page,
+                read_stream_answer);
+}

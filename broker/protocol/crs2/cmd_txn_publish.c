@@ -1,0 +1,97 @@
+/* TXN_PUBLISH: one record in a transaction. What a PUBLISH does with a topic and an append is used
+ * as it is there; the answers are those of TXN_APPEND_STREAM too. */
+#include <string.h>
+
+#include "base/hash.h"
+#include "log/transactions.h"
+#include "protocol/crs2/commands.h"
+#include "protocol/crs2/crs2.h"
+#include "protocol/crs2/handlers.h"
+#include "protocol/crs2/publish.h"
+
+/* ------------------------------------------------------------------ answers */
+
+static void answer_overdue(struct call *call, const PGresult *rows) {
+  (void)rows;
+  publish_fail(call->state,
+               &(struct append_result){.status = APPEND_NOT_OPEN, .current = TRANSACTION_ABORTED});
+}
+
+/* Whatever touches a transaction past its deadline aborts it first. */
+static void end_overdue(struct publish *publish) {
+  call_ask(publish->call, &transaction_status, answer_overdue,
+           db_text(publish->transaction.transactional_id), db_number(TRANSACTION_MARKER_BATCH));
+}
+
+static void answer_appended(struct publish *publish, const struct append_result *result) {
+  struct call *call = publish->call;
+  const char *version = publish->record.aggregate_version
+                            ? arena_format(&call->arena, " version=%lld",
+                                           (long long)publish->record.aggregate_version)
+                            : "";
+  call_reply_format(call,
+                    "OK transactional_id=%s appended=true topic=%.*s partition=%d%s state=open",
+                    (const char *)publish->transaction.transactional_id.data,
+                    SLICE_PRINT(publish->produce.item.topic), (int)result->partition, version);
+}
+
+bool txn_publish_answer(struct publish *publish, const struct append_result *result) {
+  if (result->status == APPEND_OK || result->status == APPEND_DUPLICATE) {
+    answer_appended(publish, result);
+  } else if (result->status == APPEND_OVERDUE) {
+    end_overdue(publish);
+  } else {
+    return false;
+  }
+  return true;
+}
+
+/* ------------------------------------------------------------------ the request */
+
+/* Where no partition is asked for and no key decides, records take turns by their number, so that a
+ * request that is sent again, to whatever node, goes where it went before. */
+static int32_t choose_partition(const struct publish *publish, const struct topic *topic) {
+  const struct append_transaction *transaction = &publish->transaction;
+  if (transaction->requested_partition >= 0) return transaction->requested_partition;
+  if (topic->places_by_key && publish->record.key.length) {
+    return publish_place_by_key(publish, topic);
+  }
+  uint64_t turn = (uint64_t)transaction->client_sequence - 1 + (uint64_t)publish->producer_epoch +
+                  hash_fnv1a64(transaction->transactional_id);
+  return (int32_t)(turn % (uint64_t)topic->partition_count);
+}
+
+static enum produce_verdict txn_publish_check_topic(struct publish *publish,
+                                                    const struct topic *topic) {
+  enum produce_verdict verdict = publish_check_replay_topic(publish, topic);
+  if (verdict == PRODUCE_PASSED) verdict = publish_check_write_access(publish, topic);
+  if (verdict != PRODUCE_PASSED) return verdict;
+  if (publish->transaction.requested_partition >= topic->partition_count) {
+    return publish_fail_partition(publish, publish->transaction.requested_partition);
+  }
+  publish->produce.item.partition = choose_partition(publish, topic);
+  return PRODUCE_PASSED;
+}
+
+struct publish *txn_publish_create(struct call *call) {
+  struct arguments *given = &call->arguments;
+  struct publish *publish = publish_create(call, given->topic, given->producer_id);
+  given->transactional_id = publish_keep(call, given->transactional_id);
+  publish->transaction = (struct append_transaction){.transactional_id = given->transactional_id,
+                                                     .requested_partition = -1,
+                                                     .client_sequence = given->sequence};
+  publish->produce.item.transaction = &publish->transaction;
+  publish->produce.item.wait_for_replicas = true;
+  publish->build = publish_build_row;
+  return publish;
+}
+
+void handle_txn_publish(struct call *call) {
+  struct publish *publish = txn_publish_create(call);
+  int64_t partition = call->arguments.partition;
+  publish->transaction.requested_partition = partition > INT32_MAX ? INT32_MAX : (int32_t)partition;
+  publish->check = txn_publish_check_topic;
+  publish->answer = txn_publish_answer;
+  if (!publish_take_record(publish)) return;
+  publish_run(publish);
+}

@@ -1,0 +1,751 @@
+/* The command table, and the checks that come before every handler. */
+#include "protocol/crs2/commands.h"
+
+#include <stddef.h>
+#include <string.h>
+
+#include "base/memory.h"
+#include "config/config.h"
+#include "protocol/crs2/auth.h"
+#include "protocol/crs2/call.h"
+#include "protocol/crs2/crs2.h"
+#include "protocol/crs2/fields.h"
+#include "protocol/crs2/handlers.h"
+
+#define ADMIN CONFIG_PERMISSION_ADMIN
+#define READ CONFIG_PERMISSION_TOPIC_READ
+#define WRITE CONFIG_PERMISSION_TOPIC_WRITE
+#define GROUP CONFIG_PERMISSION_GROUP
+#define TRANSACTION CONFIG_PERMISSION_TRANSACTION
+
+#define COMMAND(name_, permissions_, handle_) \
+  .id = COMMAND_##name_, .name = #name_, .permissions = permissions_, .handle = handle_
+#define INTERNAL(name) \
+  { COMMAND(name, 0, NULL), "internal to the reference's brokers" }
+
+/* A field that is called like its argument, and one that is not, or has several names. */
+#define FIELD(argument) .names = #argument, .place = offsetof(struct arguments, argument)
+#define NAMED(names_, argument) .names = names_, .place = offsetof(struct arguments, argument)
+
+/* Rows that several commands have alike. */
+#define MISSING(names_, error) .names = names_, .rule = IS_THERE, .missing = error
+#define NOT_INTERNAL(error) .names = "topic", .rule = IS_NOT_INTERNAL, .invalid = error
+#define KNOWN_TOPIC FIELD(topic), IS_TOPIC, "topic_not_found {topic}"
+#define TOPIC KNOWN_TOPIC, "missing_topic {command}"
+#define TOPIC_TEXT FIELD(topic), IS_TEXT, "topic_not_found {topic}"
+#define GROUP_ID FIELD(group), IS_IDENTIFIER, "invalid_group {command}", "missing_group {command}"
+#define MEMBER_ID \
+  FIELD(member), IS_IDENTIFIER, "invalid_member {command}", "missing_member {command}"
+#define GENERATION FIELD(generation), IS_INTEGER, "invalid_generation {command}", .otherwise = -1
+#define PRODUCER                                                                                \
+  NAMED("producerId producer_id", producer_id), IS_IDENTIFIER, "invalid_producer_id {command}", \
+      "missing_producer_id {command}"
+#define TRANSACTIONAL_ID                                                      \
+  NAMED("transactional_id txn transaction", transactional_id), IS_IDENTIFIER, \
+      "invalid_transactional_id {command}"
+#define EPOCH FIELD(epoch), IS_INTEGER, "invalid_epoch {reason}", .minimum = INT64_MIN
+#define CLIENT_SEQUENCE                                                        \
+  NAMED("seqNum", sequence), IS_UNSIGNED, "invalid_seq_num {command, reason}", \
+      "invalid_seq_num {command, reason}", .minimum = 1
+#define STREAM_TOPIC MISSING("topic", "missing_topic")
+#define STREAM_KEY FIELD(key), IS_BYTES, .missing = "missing_key"
+#define EVENT_KEY FIELD(key), IS_BYTES, "invalid_key {reason}", .maximum = ARGUMENTS_MAX_KEY
+#define EVENT_TYPE FIELD(event_type), IS_TEXT, "invalid_event_type {reason}"
+#define EVENT_METADATA FIELD(metadata), IS_TEXT, "invalid_metadata {reason}"
+#define SCHEMA_VERSION                                                                 \
+  FIELD(schema_version), IS_UNSIGNED, "invalid_schema_version", .maximum = UINT32_MAX, \
+                                                                .otherwise = 1
+#define FROM_VERSION                                                                     \
+  NAMED("from_version", from), IS_UNSIGNED, "invalid_from_version {json}", .minimum = 1, \
+                                                                           .otherwise = 1
+#define READ_GROUP FIELD(group), IS_IDENTIFIER, "invalid_group {command}", .may_be_empty = true
+#define READ_MEMBER FIELD(member), IS_IDENTIFIER, "invalid_member {command}", .may_be_empty = true
+#define READ_ISOLATION                                        \
+  FIELD(isolation), IS_WORD, "invalid_isolation {isolation}", \
+      .may_be_empty = true, .words = "read_committed read_uncommitted"
+#define READ_PARTITION \
+  FIELD(partition), IS_INTEGER, "invalid_partition {command}", .minimum = INT64_MIN
+#define READ_OFFSET FIELD(offset), IS_UNSIGNED, "invalid_offset {command}", .maximum = -1
+#define READ_BATCH                                                                          \
+  NAMED("batch", max_records), IS_INTEGER, "invalid_batch {maximum}",                       \
+      .above = "fetch_batch_too_large {requested, maximum}", .minimum = 1, .maximum = 8192, \
+      .otherwise = 8192
+
+/* The end of the year 9999 in Unix milliseconds. */
+#define MAX_TIME_MS 253402300799999
+
+/* Listed rows stand in the order of HELP. The fields of a row are checked in their order. */
+static const struct command commands[] = {
+    {COMMAND(CREATE, ADMIN, handle_create),
+     "Creates a topic, or changes the fields that are given",
+     "OK topic=orders partitions=4 cleanup_policy=delete partitioner=hash_key auth_policy=open "
+     "read_acl= write_acl= retention_hours=0 retention_bytes=0 revision=1 replication_factor=3 "
+     "idempotent=false event_sourcing=false lifecycle_epoch=1 min_in_sync_replicas=default "
+     "effective_min_in_sync_replicas=1 [aggregate_replay=true]",
+     {
+         {FIELD(topic), IS_TOPIC, "invalid_topic_name {topic, reason}", "missing_topic {expected}"},
+         {FIELD(partitions), IS_INTEGER, "invalid_partitions {reason}", .minimum = 1,
+          .otherwise = ABSENT},
+         {FIELD(replication_factor), IS_INTEGER, "invalid_replication_factor {reason}",
+          .minimum = 1, .maximum = INT32_MAX, .otherwise = ABSENT},
+         {FIELD(idempotent), IS_BOOLEAN, "invalid_idempotent {value}", .otherwise = ABSENT},
+         {FIELD(event_sourcing), IS_BOOLEAN, "invalid_event_sourcing {value}", .otherwise = ABSENT},
+         {FIELD(aggregate_replay), IS_BOOLEAN, "invalid_aggregate_replay {value}",
+          .otherwise = ABSENT},
+         {FIELD(min_in_sync_replicas), IS_INTEGER, "invalid_min_in_sync_replicas {value}",
+          .minimum = 1, .otherwise = ABSENT},
+         {FIELD(cleanup_policy), IS_WORDS, "invalid_topic_policy {field, reason}",
+          .words = "delete compact"},
+         {FIELD(retention_hours), IS_INTEGER, "invalid_retention_hours {value}",
+          .minimum = INT64_MIN, .otherwise = ABSENT},
+         {FIELD(retention_bytes), IS_INTEGER, "invalid_retention_bytes {value}",
+          .minimum = INT64_MIN, .otherwise = ABSENT},
+         {FIELD(partitioner), IS_WORD, "invalid_topic_policy {field, reason}",
+          .words = "hash_key round_robin", .is_trimmed = true},
+         {FIELD(auth_policy), IS_WORD, "invalid_topic_policy {field, reason}",
+          .words = "open deny_write deny_read acl", .is_trimmed = true},
+         {FIELD(read_acl), IS_LIST, "invalid_topic_policy {field, reason}"},
+         {FIELD(write_acl), IS_LIST, "invalid_topic_policy {field, reason}"},
+     }},
+    {COMMAND(DELETE, ADMIN, handle_delete),
+     "Deletes a topic and its records",
+     "OK topic=orders deleted=true",
+     {
+         {FIELD(topic), IS_TOPIC, "invalid_topic_name {topic, reason}", "missing_topic {expected}"},
+         {NOT_INTERNAL("internal_topic_delete_forbidden {topic}")},
+         {FIELD(if_exists), IS_BOOLEAN, "invalid_if_exists {value}"},
+     }},
+    {COMMAND(TRUNCATE, ADMIN, handle_truncate),
+     "Empties a topic and keeps its definition",
+     "OK topic=orders truncated=true revision=2 lifecycle_epoch=2 leo=0 hwm=0",
+     {
+         {FIELD(topic), IS_TOPIC, "invalid_topic_name {topic, reason}", "missing_topic {expected}"},
+         {NOT_INTERNAL("internal_topic_truncate_forbidden {topic}")},
+         {FIELD(expected_revision), IS_UNSIGNED, "invalid_expected_revision {value}",
+          "missing_expected_revision {command}", .minimum = 1, .maximum = -1},
+     }},
+    {COMMAND(LIST, READ, handle_list), "Names the topics that the connection may read",
+     "OK count=2 topics=orders,payments"},
+    {COMMAND(PUBLISH, WRITE, handle_publish),
+     "Appends a record, or a batch in the place of fields",
+     "{'status':'OK', 'last_offset':7, 'producer_id':'shop', 'producer_epoch':0, 'seq_start':0, "
+     "'seq_end':0, 'leader':'10.0.0.1:9000'}",
+     {
+         {MISSING("topic", "missing_topic {command}")},
+         {FIELD(message), IS_BYTES, .missing = "missing_message {command}"},
+         {NAMED("producerId", producer_id), IS_IDENTIFIER, "invalid_producer_id {command}",
+          "missing_producer_id {command}"},
+         {NOT_INTERNAL("internal_topic_write_forbidden {topic}")},
+         {NAMED("isIdempotent", idempotent), IS_BOOLEAN, "invalid_is_idempotent {value}"},
+         {FIELD(acks), IS_WORD, "invalid_acks {value}", .words = "0 1 all -1", .is_trimmed = true,
+          .may_be_empty = true},
+         {NAMED("seqNum", sequence), IS_UNSIGNED, "invalid_seq_num {reason}"},
+         {EPOCH},
+         {NAMED("aggregate_version", version), IS_UNSIGNED, "invalid_aggregate_version {reason}",
+          .minimum = 1},
+         {FIELD(schema_version), IS_UNSIGNED, "invalid_schema_version {reason}",
+          .maximum = UINT32_MAX},
+         {FIELD(partition), IS_INTEGER, "invalid_partition {reason}", .minimum = INT64_MIN,
+          .otherwise = -1},
+         {EVENT_TYPE},
+         {EVENT_METADATA},
+         {FIELD(key), IS_BYTES},
+         {KNOWN_TOPIC},
+         {FIELD(internal_txn_publish), IS_BOOLEAN},
+         {NAMED("transactional_id transaction_state transaction_marker control_batch_type "
+                "control_batch_version control_batch_coordinator_epoch control_batch_key "
+                "control_batch_value",
+                transactional_id),
+          IS_BYTES},
+     },
+     .append_failure = "broker_error"},
+    {COMMAND(CONSUME, READ | GROUP, handle_consume),
+     "Reads records, waiting for some when asked to",
+     "a batch",
+     {
+         {FIELD(topic), IS_BYTES, .missing = "invalid_consume_syntax"},
+         {MISSING("partition", "invalid_consume_syntax")},
+         {MISSING("offset", "invalid_consume_syntax")},
+         {MISSING("member", "invalid_consume_syntax")},
+         {READ_GROUP},
+         {READ_MEMBER},
+         {READ_ISOLATION},
+         {READ_PARTITION},
+         {GENERATION, .minimum = INT64_MIN},
+         {READ_OFFSET},
+         {READ_BATCH},
+         {FIELD(wait_ms), IS_INTEGER, "invalid_wait_ms {maximum}",
+          .above = "fetch_wait_too_large {requested, maximum}", .maximum = 30000},
+     }},
+    {COMMAND(STREAM, READ | GROUP, handle_stream),
+     "Pushes records as they come; the connection carries nothing else from then on",
+     "stream frames",
+     {
+         {FIELD(topic), IS_BYTES, .missing = "invalid_stream_syntax"},
+         {MISSING("partition", "invalid_stream_syntax")},
+         {MISSING("group", "invalid_stream_syntax")},
+         {READ_GROUP},
+         {READ_MEMBER},
+         {READ_ISOLATION},
+         {READ_PARTITION},
+         {GENERATION, .minimum = INT64_MIN},
+         {READ_OFFSET},
+         {READ_BATCH},
+         {NAMED("autoOffsetReset", offset_reset), IS_WORD, .words = "latest"},
+     },
+     .is_streamed = true},
+    {COMMAND(JOIN_GROUP, GROUP, handle_join_group),
+     "Joins a consumer group",
+     "OK generation=3 member=worker-0028 assignments=[0,1] [resumed=true]",
+     {
+         {MISSING("group", "missing_group {command}")},
+         {MISSING("member", "missing_member {command}")},
+         {GROUP_ID},
+         {MEMBER_ID},
+         {TOPIC_TEXT},
+         {GENERATION, .may_be_empty = true, .turn = AFTER_GROUP},
+     },
+     .concerns = COMMAND_CONCERNS_GROUP},
+    {COMMAND(SYNC_GROUP, GROUP, handle_sync_group),
+     "Fetches a member's assignment",
+     "OK assignments=[0,1]",
+     {
+         {MISSING("group", "missing_group {command}")},
+         {MISSING("member", "missing_member {command}")},
+         {GROUP_ID},
+         {MEMBER_ID},
+         {TOPIC_TEXT},
+         {GENERATION, .missing = "missing_generation {command}", .turn = AFTER_GROUP},
+     },
+     .concerns = COMMAND_CONCERNS_GROUP},
+    {COMMAND(LEAVE_GROUP, GROUP, handle_leave_group),
+     "Leaves a consumer group",
+     "OK group=billing member=worker-0028 left=true",
+     {
+         {MISSING("topic group", "missing_topic {command}")},
+         {GROUP_ID},
+         {MEMBER_ID, .turn = AFTER_GROUP_ALONE},
+         {TOPIC_TEXT},
+         {GENERATION, .may_be_empty = true, .turn = AFTER_GROUP_ALONE},
+     },
+     .concerns = COMMAND_CONCERNS_GROUP},
+    {COMMAND(HEARTBEAT, GROUP, handle_heartbeat),
+     "Keeps a member alive",
+     "OK member=worker-0028 generation=3",
+     {
+         {MISSING("topic group", "missing_topic {command}")},
+         {GROUP_ID},
+         {MEMBER_ID, .turn = AFTER_GROUP_ALONE},
+         {TOPIC_TEXT},
+         {GENERATION, .may_be_empty = true, .turn = AFTER_GROUP},
+     },
+     .concerns = COMMAND_CONCERNS_GROUP},
+    {COMMAND(COMMIT_OFFSET, GROUP, handle_commit_offset),
+     "Commits one offset",
+     "OK [validated=true]",
+     {
+         {MISSING("topic", "missing_topic {command}")},
+         {FIELD(partition), IS_INTEGER, "invalid_partition", "missing_partition {command}"},
+         {GROUP_ID},
+         {FIELD(offset), IS_UNSIGNED, "invalid_offset", "missing_offset {command}"},
+         {TOPIC_TEXT},
+         {MEMBER_ID, .turn = AFTER_GROUP},
+         {GENERATION, .missing = "missing_generation {command}", .turn = AFTER_GROUP},
+         {FIELD(registration_epoch), IS_INTEGER, .minimum = 1, .may_be_empty = true},
+         {FIELD(validate_only), IS_BOOLEAN},
+         {FIELD(ownership_only), IS_BOOLEAN},
+     }},
+    {COMMAND(BATCH_COMMIT, GROUP, handle_batch_commit),
+     "Commits several offsets",
+     "OK batched=2",
+     {
+         {.names = "reservation_action",
+          .rule = IS_NOT_ALLOWED,
+          .invalid = "internal_command_unauthorized {command}"},
+         {MISSING("topic", "missing_topic {command}")},
+         {GROUP_ID},
+         {MEMBER_ID},
+         {GENERATION, .missing = "missing_generation {command}"},
+         {TOPIC_TEXT},
+         {FIELD(offsets), IS_OFFSETS, "invalid_batch_commit_entry {reason}",
+          "invalid_batch_commit_entry {reason}", .turn = AFTER_GROUP},
+         {FIELD(registration_epoch), IS_INTEGER, .minimum = 1, .may_be_empty = true},
+     }},
+    {COMMAND(FETCH_OFFSET, GROUP, handle_fetch_offset),
+     "Reads a committed offset",
+     "OK offset=8 [found=true] [registration_epoch=1]",
+     {
+         {MISSING("topic", "missing_topic {command}")},
+         {FIELD(partition), IS_INTEGER, "invalid_partition", "missing_partition {command}"},
+         {GROUP_ID},
+         {TOPIC_TEXT},
+         {FIELD(include_found), IS_BOOLEAN},
+         {FIELD(include_epoch), IS_BOOLEAN},
+     }},
+    {COMMAND(LIST_OFFSETS, READ, handle_list_offsets),
+     "Tells the first and next offsets of partitions, and the first `since` a time in Unix ms",
+     "OK topic=orders partitions=2 "
+     "offsets=P0:earliest=0:latest=8:leo=8:hwm=8,P1:earliest=0:latest=0:leo=0:hwm=0",
+     {
+         {TOPIC},
+         {FIELD(since), IS_UNSIGNED, "invalid_offset {command}", .maximum = MAX_TIME_MS,
+          .otherwise = ABSENT},
+         {FIELD(partition), IS_INTEGER, .otherwise = ABSENT, .may_be_empty = true},
+         {FIELD(partition), IS_INTEGER, "invalid_partition {command}", .minimum = INT64_MIN,
+          .otherwise = ABSENT, .may_be_empty = true, .turn = AFTER_TOPIC},
+     }},
+    {COMMAND(INIT_PRODUCER_ID, TRANSACTION, handle_init_producer_id),
+     "Starts a producer session",
+     "OK transactional_id=invoices producerId=txn-c44474038d459e40 epoch=0",
+     {{TRANSACTIONAL_ID, "missing_transactional_id {command}"}}},
+    {COMMAND(BEGIN_TXN, TRANSACTION, handle_begin_txn),
+     "Begins a transaction",
+     "OK transactional_id=invoices state=open producerId=txn-c44474038d459e40 epoch=0",
+     {{TRANSACTIONAL_ID, "missing_transactional_id {command}"}, {PRODUCER}, {EPOCH}}},
+    {COMMAND(TXN_PUBLISH, TRANSACTION | WRITE, handle_txn_publish),
+     "Appends a record in a transaction",
+     "OK transactional_id=invoices appended=true topic=orders partition=1 state=open",
+     {
+         {TRANSACTIONAL_ID, "missing_transactional_id {command}"},
+         {MISSING("topic", "missing_topic {command}")},
+         {FIELD(message), IS_BYTES, .missing = "missing_message {command}"},
+         {PRODUCER},
+         {EPOCH},
+         {FIELD(partition), IS_INTEGER, "invalid_partition {reason}", .minimum = -1,
+          .otherwise = -1},
+         {CLIENT_SEQUENCE},
+         {FIELD(key), IS_BYTES},
+         {TOPIC},
+         {NOT_INTERNAL("internal_topic_write_forbidden {topic}")},
+     },
+     .append_failure = "transaction_publish_failed",
+     .overlaps = true},
+    {COMMAND(TXN_APPEND_STREAM, TRANSACTION | WRITE, handle_txn_append_stream),
+     "Appends an event in a transaction",
+     "OK transactional_id=invoices appended=true topic=accounts partition=0 version=2 state=open",
+     {
+         {TRANSACTIONAL_ID, "missing_transactional_id {command}"},
+         {MISSING("topic", "missing_topic {command}")},
+         {MISSING("key", "missing_key {command}")},
+         {FIELD(message), IS_BYTES, .missing = "missing_message {command}"},
+         {NAMED("expected_version version", version), IS_UNSIGNED,
+          "invalid_expected_version {command, reason}",
+          "invalid_expected_version {command, reason}", .minimum = 1},
+         {PRODUCER},
+         {EPOCH},
+         {CLIENT_SEQUENCE},
+         {EVENT_KEY},
+         {EVENT_TYPE},
+         {EVENT_METADATA},
+         {TOPIC},
+         {NOT_INTERNAL("internal_topic_write_forbidden {topic}")},
+         {SCHEMA_VERSION, .turn = AFTER_TOPIC},
+     },
+     .append_failure = "transaction_stream_failed"},
+    {COMMAND(SEND_OFFSETS_TO_TXN, TRANSACTION | GROUP, handle_send_offsets_to_txn),
+     "Commits offsets with a transaction",
+     "OK transactional_id=invoices staged_offsets=1",
+     {
+         {TRANSACTIONAL_ID, "missing_transactional_id {command}"},
+         {MISSING("topic", "missing_topic {command}")},
+         {GROUP_ID},
+         {PRODUCER},
+         {EPOCH},
+         {MEMBER_ID},
+         {GENERATION, .missing = "missing_generation {command}"},
+         {TOPIC_TEXT},
+         {FIELD(offsets), IS_OFFSETS, "invalid_txn_offsets {reason}",
+          "invalid_txn_offsets {reason}", .turn = AFTER_GROUP},
+     }},
+    {COMMAND(END_TXN, TRANSACTION, handle_end_txn),
+     "Commits or aborts a transaction",
+     "OK transactional_id=invoices state=committed messages=2 offsets=1",
+     {
+         {TRANSACTIONAL_ID, "missing_transactional_id {command}"},
+         {PRODUCER},
+         {EPOCH},
+         {NAMED("result action state", result), IS_WORD, "invalid_transaction_result {value}",
+          "invalid_transaction_result {value}", .words = "commit abort"},
+     }},
+    {COMMAND(TXN_STATUS, TRANSACTION, handle_txn_status),
+     "Tells a transaction's state",
+     "OK transactional_id=invoices mode=exactly_once state=committed messages=2 participants=2 "
+     "offsets=1",
+     {
+         {TRANSACTIONAL_ID, .may_be_empty = true},
+         {FIELD(list), IS_BOOLEAN, .permissions = ADMIN | TRANSACTION},
+     }},
+    {COMMAND(REGISTER_GROUP, GROUP, handle_register_group),
+     "Registers a consumer group",
+     "OK group=billing topic=orders registered=true",
+     {
+         {.names = "topic topics pattern",
+          .rule = IS_ONLY_ONE,
+          .missing = "missing_topic {command}",
+          .invalid = "invalid_subscription {command, reason}"},
+         {GROUP_ID},
+         {FIELD(pattern), IS_PATTERN, "invalid_subscription {reason}"},
+         {FIELD(topics), IS_TEXT, "topic_not_found {topics}"},
+         {TOPIC_TEXT},
+     },
+     .concerns = COMMAND_CONCERNS_SELECTION},
+    {COMMAND(GROUP_STATUS, GROUP, handle_group_status),
+     "Describes a consumer group",
+     "{'status':'OK', 'group_name':'billing', 'topic_name':'orders', 'state':'Stable', "
+     "'generation':3, 'member_count':1, 'partition_count':2, "
+     "'members':[{'member_id':'worker-0028', 'last_heartbeat':'2026-12-17T19:01:27.2Z', "
+     "'assignments':[0,1]}], 'last_rebalance':'2026-12-17T19:01:27.2Z'}",
+     {{GROUP_ID}},
+     .concerns = COMMAND_CONCERNS_GROUP},
+    {COMMAND(LIST_GROUPS, GROUP, handle_list_groups), "Names the consumer groups",
+     "OK count=1 groups=billing"},
+    {COMMAND(DESCRIBE, READ, handle_describe),
+     "Describes a topic and its partitions as JSON",
+     "{'status':'OK', 'topic':'orders', 'definition':{...}, 'partitions':[{'id':0, "
+     "'leader':'10.0.0.1:9000', 'replicas':['node-1'], 'isr':['node-1'], 'leo':8, 'hwm':8}]}",
+     {
+         {FIELD(topic), IS_TOPIC, "topic_not_found {topic}", "missing_topic {expected}"},
+     }},
+    {COMMAND(APPEND_STREAM, WRITE, handle_append_stream),
+     "Appends an event to an aggregate",
+     "OK version=1 offset=0 partition=0",
+     {
+         {NOT_INTERNAL("internal_topic_write_forbidden {topic}")},
+         {STREAM_TOPIC},
+         {STREAM_KEY},
+         {KNOWN_TOPIC},
+         {FIELD(version), IS_UNSIGNED, "invalid_version", "missing_version", .turn = AFTER_TOPIC},
+         {FIELD(message), IS_BYTES, .missing = "missing_message", .turn = AFTER_TOPIC},
+         {FIELD(event_id), IS_BYTES, .missing = "missing_event_id", .turn = AFTER_REPLAY_TOPIC},
+         {NAMED("producerId", producer_id), IS_IDENTIFIER, "invalid_producer_id {command}",
+          "missing_producer_id", .turn = AFTER_REPLAY_TOPIC},
+         {NAMED("seqNum", sequence), IS_UNSIGNED, "invalid_producer_sequence",
+          "invalid_producer_sequence", .minimum = 1, .turn = AFTER_REPLAY_TOPIC},
+         {FIELD(epoch), IS_UNSIGNED, "invalid_producer_epoch", .turn = AFTER_REPLAY_TOPIC},
+         {FIELD(event_id), IS_TEXT, "invalid_event_id {reason}", .maximum = ARGUMENTS_MAX_KEY,
+          .turn = AFTER_REPLAY_TOPIC},
+         {SCHEMA_VERSION, .turn = AFTER_TOPIC},
+         {EVENT_TYPE, .turn = AFTER_TOPIC},
+         {EVENT_METADATA, .turn = AFTER_TOPIC},
+         {EVENT_KEY, .turn = AFTER_TOPIC},
+     },
+     .append_failure = "append_stream_failed"},
+    {COMMAND(READ_STREAM, READ, handle_read_stream),
+     "Reads an aggregate's events",
+     "{'status':'OK', 'topic':'accounts', 'key':'ann', 'partition':0, 'count':1} and a batch",
+     {
+         {STREAM_TOPIC},
+         {STREAM_KEY},
+         {KNOWN_TOPIC},
+         {FROM_VERSION, .turn = AFTER_TOPIC},
+         {NAMED("max_events", max_records), IS_UNSIGNED, "invalid_max_events", .minimum = 1,
+          .maximum = 4096, .otherwise = ABSENT, .turn = AFTER_TOPIC},
+         {FIELD(max_bytes), IS_UNSIGNED, "invalid_max_bytes", .minimum = 1024, .maximum = 33554432,
+          .otherwise = ABSENT, .turn = AFTER_TOPIC},
+     }},
+    {COMMAND(SAVE_SNAPSHOT, WRITE, handle_save_snapshot),
+     "Stores an aggregate's snapshot",
+     "OK version=1 partition=0",
+     {
+         {STREAM_TOPIC},
+         {STREAM_KEY},
+         {KNOWN_TOPIC},
+         {FIELD(version), IS_UNSIGNED, "invalid_version", "missing_version", .turn = AFTER_TOPIC},
+         {FIELD(message), IS_BYTES, .missing = "missing_message", .turn = AFTER_TOPIC},
+     }},
+    {COMMAND(READ_SNAPSHOT, READ, handle_read_snapshot),
+     "Reads an aggregate's snapshot",
+     "OK snapshot={'version':1, 'payload':'...'}",
+     {{STREAM_TOPIC}, {STREAM_KEY}, {KNOWN_TOPIC}}},
+    {COMMAND(STREAM_VERSION, READ, handle_stream_version),
+     "Tells an aggregate's version",
+     "OK version=1",
+     {{STREAM_TOPIC}, {STREAM_KEY}, {KNOWN_TOPIC}}},
+    {COMMAND(METADATA, READ, handle_metadata),
+     "Tells a topic's definition and where its partitions are served",
+     "OK topic=orders partitions=2 leaders=10.0.0.1:9000,10.0.0.2:9000 epochs=0,0 revision=1 "
+     "replication_factor=3 idempotent=false event_sourcing=false cleanup_policy=delete "
+     "partitioner=hash_key auth_policy=open read_acl= write_acl= retention_hours=0 "
+     "retention_bytes=0 lifecycle_epoch=1",
+     {{TOPIC}}},
+    {COMMAND(FIND_COORDINATOR, GROUP, handle_find_coordinator),
+     "Names the coordinating node",
+     "OK coordinator_id=node-1 host=10.0.0.1 port=9000",
+     {
+         {FIELD(group), IS_BYTES},
+         {NAMED("transactional_id txn transaction group", transactional_id), IS_BYTES,
+          .missing = "missing_coordinator_key {command}", .permissions = TRANSACTION},
+     }},
+    {COMMAND(LIST_CLUSTER, ADMIN, handle_list_cluster), "Lists the nodes",
+     "OK brokers=[{'id':'node-1', 'addr':'10.0.0.1:9000', 'status':'active', ...}]",
+     .standalone = "distribution_not_enabled"},
+    {COMMAND(CLUSTER_STATUS, ADMIN, handle_cluster_status),
+     "Describes the nodes and partitions as JSON",
+     "OK cluster={'broker_count':1, 'brokers':[...], 'partitions':[...], ...}",
+     .standalone = "distribution_required {command}"},
+    {COMMAND(ELECT_LEADER, ADMIN, handle_elect_leader),
+     "Moves a partition's preferred node",
+     "OK topic=orders partition=0 previous_leader=node-1 leader=node-2 leader_epoch=1 changed=true",
+     {
+         {FIELD(topic), IS_BYTES, .missing = "missing_topic {command}", .is_trimmed = true},
+         {FIELD(partition), IS_INTEGER, "invalid_partition {command}",
+          "invalid_partition {command}"},
+         {FIELD(broker), IS_BYTES, .missing = "missing_broker {command}", .is_trimmed = true},
+         {FIELD(topic), IS_TOPIC, "partition_not_found {topic, partition}", .is_trimmed = true},
+         {FIELD(partition), IS_INTEGER, "partition_not_found {topic, partition}",
+          .maximum = INT32_MAX},
+         {FIELD(broker), IS_TEXT, "leader_election_rejected {topic, partition, broker, reason}",
+          .is_trimmed = true},
+     },
+     .standalone = "distribution_required {command}"},
+    {COMMAND(HELP, 0, handle_help), "Names the commands", "OK commands=CREATE,DELETE,..."},
+    {COMMAND(EXIT, 0, handle_exit), "Answers OK and closes the connection", "OK"},
+    {COMMAND(ALTER_TOPIC_CONFIG, ADMIN, handle_alter_topic_config),
+     "Changes a topic's minimum of in-sync replicas",
+     "OK topic=orders min_in_sync_replicas=2 effective_min_in_sync_replicas=2",
+     {
+         {.names = "topic",
+          .rule = IS_THERE,
+          .missing = "missing_topic {command}",
+          .is_trimmed = true},
+         {FIELD(topic), IS_TOPIC, "invalid_topic_name {topic, reason}"},
+         {FIELD(min_in_sync_replicas), IS_INTEGER, "invalid_min_in_sync_replicas {value}",
+          "missing_min_in_sync_replicas {command}", .words = "default", .otherwise = ABSENT,
+          .minimum = 1, .is_trimmed = true},
+     }},
+    {COMMAND(AGGREGATE_REPLAY_PROOF, READ, handle_aggregate_replay_proof),
+     "Proves an aggregate's events complete",
+     "OK proof={'partition':0, 'event_count':1, 'status':'complete', ...}",
+     {
+         {FIELD(topic), IS_BYTES, .missing = "missing_topic"},
+         {NAMED("match_id key", key), IS_BYTES, .missing = "missing_match_id"},
+         {KNOWN_TOPIC},
+         {FIELD(partition), IS_INTEGER, .otherwise = ABSENT},
+         {NAMED("expected_last_sequence", sequence), IS_UNSIGNED, "invalid_expected_last_sequence",
+          .minimum = 1, .otherwise = ABSENT, .turn = AFTER_TOPIC},
+     }},
+    {COMMAND(AGGREGATE_EVENT_RANGE_READ, READ, handle_aggregate_event_range_read),
+     "Reads a range of an aggregate's events",
+     "OK range={'proof':{...}, 'events':[{'offset':0, 'event_id':'e1', ...}]}",
+     {
+         {FIELD(topic), IS_BYTES, .missing = "missing_topic"},
+         {NAMED("match_id key", key), IS_BYTES, .missing = "missing_match_id"},
+         {KNOWN_TOPIC},
+         {FIELD(partition), IS_INTEGER, .otherwise = ABSENT},
+         {NAMED("from_sequence", from), IS_UNSIGNED, "invalid_from_sequence",
+          "invalid_from_sequence", .minimum = 1, .turn = AFTER_TOPIC},
+         {NAMED("to_sequence", to), IS_UNSIGNED, "invalid_to_sequence", "invalid_to_sequence",
+          .floor = offsetof(struct arguments, from), .turn = AFTER_TOPIC},
+         {FIELD(max_records), IS_UNSIGNED, "invalid_max_records", .minimum = 1, .otherwise = 1000,
+          .turn = AFTER_TOPIC},
+     }},
+    {COMMAND(BROWSE_MESSAGES, READ, handle_browse_messages),
+     "Reads a page of committed records, and moves no offset",
+     "{'status':'OK', 'next_offset':8, 'earliest_offset':0, 'readable_end_offset':8, "
+     "'has_more':false} and a batch",
+     {
+         {FIELD(topic), IS_BYTES, .missing = "missing_topic {command}"},
+         {MISSING("partition", "missing_partition {command}")},
+         {READ_PARTITION},
+         {NAMED("from_offset", offset), IS_UNSIGNED, "invalid_offset {command}", .maximum = -1,
+          .may_be_empty = true},
+         {NAMED("to_offset", to), IS_UNSIGNED, "invalid_offset {command}", .maximum = -1,
+          .otherwise = INT64_MAX, .may_be_empty = true},
+         {FIELD(max_records), IS_INTEGER, "invalid_max_records {maximum}", .minimum = 1,
+          .ceiling = offsetof(struct arguments, browse_max_records), .otherwise = 100,
+          .may_be_empty = true},
+         {FIELD(max_bytes), IS_INTEGER, "invalid_max_bytes {maximum}", .minimum = 1,
+          .ceiling = offsetof(struct arguments, browse_max_bytes), .otherwise = 1 << 20,
+          .may_be_empty = true},
+     }},
+    {COMMAND(READ_STREAM_HISTORY, READ, handle_read_stream),
+     "Reads an aggregate's history, without snapshots",
+     "{'status':'OK', 'topic':'accounts', 'key':'ann', 'partition':0, 'next_version':2, "
+     "'head_version':1, 'completeness':'complete', 'has_more':false} and a batch",
+     {
+         {FIELD(topic), IS_BYTES, .missing = "missing_topic_or_key {json}"},
+         {FIELD(key), IS_BYTES, .missing = "missing_topic_or_key {json}"},
+         {KNOWN_TOPIC},
+         {FROM_VERSION, .turn = AFTER_TOPIC},
+         {NAMED("to_version", to), IS_UNSIGNED, "invalid_to_version {json}",
+          .floor = offsetof(struct arguments, from), .otherwise = ABSENT, .turn = AFTER_TOPIC},
+         {FIELD(max_records), IS_UNSIGNED, "invalid_max_records {json}", .minimum = 1,
+          .maximum = 1000, .otherwise = 100, .turn = AFTER_TOPIC},
+         {FIELD(max_bytes), IS_UNSIGNED, "invalid_max_bytes {json}", .minimum = 1,
+          .maximum = 4 << 20, .otherwise = 1 << 20, .turn = AFTER_TOPIC},
+     }},
+    {COMMAND(AUTH, 0, handle_auth),
+     "Authenticates the connection",
+     "OK principal=shop authenticated=true",
+     {
+         {FIELD(principal), IS_BYTES, .missing = "invalid_auth {command}", .is_trimmed = true},
+         {FIELD(token), IS_BYTES, .missing = "invalid_auth {command}"},
+     },
+     .is_unlisted = true},
+    INTERNAL(REPLICATE_MESSAGE),
+    INTERNAL(REPLICATE_SNAPSHOT),
+    INTERNAL(LIST_SNAPSHOTS),
+    INTERNAL(FETCH_SNAPSHOT),
+    INTERNAL(CATCHUP_SNAPSHOTS),
+    INTERNAL(RAFT_APPLY),
+    INTERNAL(INTERNAL_BATCH),
+    INTERNAL(JOIN_CLUSTER),
+    INTERNAL(LEAVE_CLUSTER),
+    INTERNAL(HEARTBEAT_CLUSTER),
+    INTERNAL(REPLICA_CATCHUP),
+};
+
+#define ROWS (sizeof commands / sizeof *commands)
+
+const struct command *command_table(size_t *count) {
+  *count = ROWS;
+  return commands;
+}
+
+const struct command *command_find(uint16_t id) {
+  static const struct command *by_id[COMMAND_COUNT];
+  static bool is_indexed;
+  if (!is_indexed) {
+    for (size_t i = 0; i < ROWS; i++) by_id[commands[i].id] = &commands[i];
+    is_indexed = true;
+  }
+  return id < COMMAND_COUNT ? by_id[id] : NULL;
+}
+
+unsigned command_permissions(const struct call *call) {
+  unsigned given = 0;
+  for (const struct field *field = call->command->fields; field->names; field++) {
+    field_find(field, &call->fields, &given);
+    if (given) return field->permissions ? field->permissions : call->command->permissions;
+  }
+  return call->command->permissions;
+}
+
+/* Whether the first name of a row is that of another too. */
+static bool is_same_field(const struct field *field, const struct field *other) {
+  size_t length = strcspn(field->names, " ");
+  return strcspn(other->names, " ") == length && strncmp(field->names, other->names, length) == 0;
+}
+
+void command_describe_fields(const struct command *command, struct buffer *out) {
+  const char *separator = "";
+  for (const struct field *field = command->fields; field->names; field++) {
+    const struct field *earlier = command->fields, *later = field;
+    if (field->rule == IS_NOT_ALLOWED || field->rule == IS_ONLY_ONE) continue;
+    while (earlier < field && !is_same_field(earlier, field)) earlier++;
+    if (earlier < field && earlier->rule != IS_ONLY_ONE) continue;
+    while (later->names && !(later->missing && is_same_field(later, field))) later++;
+    int length = (int)strcspn(field->names, " ");
+    buffer_append_format(out, later->names ? "%s%.*s" : "%s[%.*s]", separator, length,
+                         field->names);
+    separator = " ";
+  }
+}
+
+/* ------------------------------------------------------------------ refusals */
+
+#define MAX_ERROR_FIELDS 4 /* of the errors in the table */
+
+/* What a field of an error holds follows from its name; one that is called like a field of the
+ * request holds what was sent there. */
+static struct slice refusal_detail(struct call *call, const struct field_refusal *refusal,
+                                   const char *name) {
+  const struct field *field = refusal->field;
+  if (strcmp(name, "command") == 0) return slice_text(call->command->name);
+  if (strcmp(name, "reason") == 0) return slice_text(refusal->reason);
+  if (strcmp(name, "field") == 0) return slice_of(field->names, strcspn(field->names, " "));
+  if (strcmp(name, "value") == 0 || strcmp(name, "requested") == 0) return refusal->sent;
+  if (strcmp(name, "maximum") == 0) {
+    unsigned long long maximum = field_maximum(field, &call->arguments);
+    return slice_text(arena_format(&call->arena, "%llu", maximum));
+  }
+  if (strcmp(name, "expected") == 0) {
+    struct buffer usage = {0};
+    buffer_append_format(&usage, "%s ", call->command->name);
+    command_describe_fields(call->command, &usage);
+    const char *text = arena_copy_text(&call->arena, buffer_slice(&usage));
+    buffer_release(&usage);
+    return slice_text(text);
+  }
+  struct slice value = call_field(call, name);
+  return value.length ? value : refusal->sent;
+}
+
+static void build_envelope(struct call *call, struct buffer *out) {
+  buffer_append_slice(out, buffer_slice(&call->text));
+}
+
+void command_fail_in_envelope(struct call *call, const char *error) {
+  buffer_append_format(&call->text, "{\"error\":\"%s\",\"status\":\"ERROR\"}", error);
+  call_reply_stream_frames(call, 1, 0, build_envelope, NULL);
+}
+
+void command_refuse(struct call *call, const struct field_refusal *refusal) {
+  struct error_field fields[MAX_ERROR_FIELDS];
+  size_t count = 0;
+  char *rest = arena_copy_text(&call->arena, slice_text(refusal->error));
+  const char *code = strtok_r(rest, " {,}", &rest);
+  for (char *name; (name = strtok_r(NULL, " {,}", &rest)) != NULL;) {
+    if (strcmp(name, "json") == 0) {
+      command_fail_in_envelope(call, code);
+      return;
+    }
+    fields[count++] = (struct error_field){slice_text(name), refusal_detail(call, refusal, name)};
+  }
+  call_fail_with(call, code, fields, count, NULL);
+}
+
+bool command_check_rest(struct call *call, unsigned turns) {
+  struct field_refusal refusal;
+  if (arguments_read(call->command->fields, turns, &call->fields, &call->arena, &call->arguments,
+                     &refusal)) {
+    return true;
+  }
+  command_refuse(call, &refusal);
+  return false;
+}
+
+/* ------------------------------------------------------------------ dispatch */
+
+/* acks=0 asks for silence whatever becomes of the request, so it is looked at before anything else
+ * is. */
+static void note_silence(struct call *call) {
+  if (call->command->id != COMMAND_PUBLISH || call->is_refused_batch) return;
+  struct slice acks = call->is_batch ? call->batch.acks : call_field(call, "acks");
+  call->wants_no_answer = publish_acks_are_none(acks, call->is_batch);
+}
+
+/* Reads the arguments and lets the handler run. */
+static void run_handler(struct call *call) {
+  const struct command *command = call->command;
+  const struct config *config = call->crs2->config;
+  struct field_refusal refusal;
+  call->arguments.browse_max_records = config->browse_max_records;
+  call->arguments.browse_max_bytes = (int64_t)config->browse_max_bytes;
+  unsigned alone = call_field(call, "topic").length ? 0 : AFTER_GROUP_ALONE;
+  if (command->standalone && !config->enabled_distribution) {
+    refusal = (struct field_refusal){.error = command->standalone};
+    command_refuse(call, &refusal);
+  } else if (call->is_batch || arguments_read(command->fields, AT_ONCE, &call->fields, &call->arena,
+                                              &call->arguments, &refusal)) {
+    command->handle(call);
+  } else if (refusal.field->turn & (AFTER_GROUP | alone)) {
+    group_refuse_after_topic(call, &refusal);
+  } else {
+    command_refuse(call, &refusal);
+  }
+}
+
+void command_dispatch(struct call *call) {
+  note_silence(call);
+  if (call->command->handle == NULL) {
+    call_fail_command(call, "internal_command_unauthorized");
+  } else if (call->is_refused_batch) {
+    call_fail(call, "batch_decode_failed", FIELD_TEXT("reason", call->refusal));
+  } else if (call->is_batch && slice_equals_text(call->batch.topic, INTERNAL_TOPIC)) {
+    /* A batch has an order of its own here. */
+    call_fail(call, "internal_topic_write_forbidden", FIELD_SLICE("topic", call->batch.topic));
+  } else {
+    auth_check(call, run_handler);
+  }
+}

@@ -1,0 +1,109 @@
+/* Turns stored batches into a CBV2 batch (crs2-wire 10, 13.3). */
+#include "protocol/crs2/consume_response.h"
+
+#include <endian.h>
+#include <string.h>
+
+#include "log/headers.h"
+#include "protocol/crs2/wire/batch.h"
+#include "protocol/crs2/wire/frame.h"
+
+/* Headers may take six times as much as JSON: it is not made of more than this. */
+#define HEADERS_SHOWN_MAX (1u << 20)
+
+/* What a transaction adds to its records and markers. A record says `open` for ever: the log is
+ * immutable, and the marker tells the outcome. `control` is room for a marker's key and value. */
+static void add_transaction(const struct log_batch *batch, struct record *wire,
+                            uint8_t control[10]) {
+  wire->transactional_id = batch->transactional_id;
+  if (batch->kind == BATCH_DATA) {
+    wire->transaction_state = slice_text("open");
+    return;
+  }
+  bool commits = batch->kind == BATCH_COMMIT_MARKER;
+  uint32_t epoch = htobe32((uint32_t)batch->producer_epoch);
+  memcpy(control, (const uint8_t[10]){0, 0, 0, commits ? 0 : 1}, 10);
+  memcpy(control + 6, &epoch, 4);
+  wire->transaction_state = slice_text(commits ? "committed" : "aborted");
+  wire->transaction_marker = slice_text(commits ? "commit" : "abort");
+  wire->control_type = slice_text("transaction");
+  wire->control_version = 2;
+  wire->control_epoch = batch->producer_epoch;
+  wire->has_control_key = wire->has_control_value = true;
+  wire->control_key = slice_of(control, 4);
+  wire->control_value = slice_of(control + 4, 6);
+}
+
+/* CRS2 knows no headers: as JSON they are the metadata of a record that has none of its own, if a
+ * frame holds that. `json` is room for it. */
+static struct slice metadata_of(const struct log_record *record, struct buffer *json) {
+  if (record->metadata.length || record->headers.length == 0 ||
+      record->headers.length > HEADERS_SHOWN_MAX) {
+    return record->metadata;
+  }
+  json->length = 0;
+  headers_to_json(record, json);
+  bool fits = log_record_bytes(record) + json->length <= FRAME_SAFE_PAYLOAD;
+  return fits ? buffer_slice(json) : record->metadata;
+}
+
+struct record consume_answer_convert(const struct log_record *record) {
+  return (struct record){.offset = (uint64_t)record->offset,
+                         .payload = record->payload,
+                         .timestamp = record->timestamp,
+                         .producer_id = record->producer_id,
+                         .sequence = (uint64_t)record->sequence,
+                         .epoch = record->producer_epoch,
+                         .key = record->key,
+                         .event_type = record->event_type,
+                         .schema_version = (uint32_t)record->schema_version,
+                         .aggregate_version = (uint64_t)record->aggregate_version,
+                         .metadata = record->metadata,
+                         .event_id = record->event_id,
+                         .payload_digest = record->payload_digest};
+}
+
+/* Adds the records of a source. Returns the offset of the first that the batch has no room for, or
+ * -1. */
+static int64_t add_source(struct batch_writer *writer, const struct follow *follow,
+                          const struct visible *visible, int64_t end_offset, struct buffer *json) {
+  struct visible_iterator iterator;
+  struct log_record record;
+  visible_iterator_begin(&iterator, visible);
+  while (visible_iterator_next(&iterator, &record)) {
+    if (writer->count >= follow->max_records || record.offset >= end_offset) return record.offset;
+    const struct batch_writer saved = *writer;
+    size_t length = writer->out->length;
+    struct record wire = consume_answer_convert(&record);
+    if (record.headers.length) wire.metadata = metadata_of(&record, json);
+    uint8_t control[10];
+    const struct log_batch *batch = iterator.records.batch;
+    if (batch->transaction_id) add_transaction(batch, &wire, control);
+    if (batch_writer_add(writer, &wire) != NULL) return record.offset;
+    size_t size = writer->out->length - writer->start;
+    if (writer->count > 1 && size > follow->max_bytes) {
+      writer->out->length = length; /* it goes first in the next answer */
+      *writer = saved;
+      return record.offset;
+    }
+    if (size > follow->max_bytes) return record.offset + 1;
+  }
+  return -1;
+}
+
+struct follow_place consume_answer_build(const struct follow *follow, struct slice topic,
+                                         int32_t partition, int64_t end_offset,
+                                         struct buffer *out) {
+  struct batch_writer writer;
+  batch_writer_begin(&writer, out, topic, partition);
+  struct follow_place rest = {.offset = -1};
+  struct buffer json = {0};
+  for (; rest.source < follow->source_count; rest.source++) {
+    const struct visible *visible = &follow->sources[rest.source].visible;
+    rest.offset = add_source(&writer, follow, visible, end_offset, &json);
+    if (rest.offset >= 0) break;
+  }
+  batch_writer_finish(&writer);
+  buffer_release(&json);
+  return rest;
+}

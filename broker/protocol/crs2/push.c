@@ -1,0 +1,422 @@
+/* STREAM, and what follows when it is accepted: a gathering of the push's follower becomes a frame;
+ * the next begins when that has left. Must never commit an offset or hold records that are not
+ * being written.
+ *
+ * A refusal is one stream frame with status ERROR, and the connection stays usable. */
+#include "protocol/crs2/push.h"
+
+#include <ev.h>
+#include <stddef.h>
+#include <stdlib.h>
+#include <string.h>
+#include <utlist.h>
+
+#include "base/clock.h"
+#include "base/memory.h"
+#include "base/report.h"
+#include "base/text.h"
+#include "base/worker.h"
+#include "log/notify.h"
+#include "log/read/fetcher.h"
+#include "net/budget.h"
+#include "protocol/crs2/call.h"
+#include "protocol/crs2/consume_response.h"
+#include "protocol/crs2/crs2.h"
+#include "protocol/crs2/handlers.h"
+#include "protocol/crs2/reading.h"
+#include "protocol/crs2/wire/frame.h"
+#include "server/client.h"
+
+#define KEEPALIVE_US 5000000
+#define CLOSE_GRACE_MS 250
+
+/* How much later than a push its connection gives up on a peer that takes nothing: the push itself
+ * notices that, and says so. */
+#define WRITE_GRACE_MS 10000
+
+/* A push whose own announcement is not heard by then begins without. */
+#define ANNOUNCED_WITHIN_US 500000
+
+/* A frame's size; the lesser one while requests hold half of the memory budget. */
+#define FRAME_BYTES (256u << 10)
+#define FRAME_BYTES_WHEN_TIGHT (64u << 10)
+
+/* Frames above this size are built by a worker: one record may be as large as a frame allows. */
+#define LARGE_FRAME_BYTES (1u << 20)
+
+/* What a push is about; one thing at a time. */
+enum push_step {
+  STEP_ANNOUNCING, /* nothing is sent before the older pushes to its group were told to go */
+  STEP_FOLLOWING,
+  STEP_BUILDING, /* a frame */
+  STEP_WRITING,  /* until it has left */
+};
+
+struct push {
+  struct client_push client_push; /* first */
+  struct crs2 *crs2;
+  struct client *client; /* NULL: over; the struct waits for its follower or a worker */
+  struct push *prev, *next;
+  struct frame_header header;
+  char *group;
+  uint64_t serial;
+  enum push_step step;
+  int64_t begun_at_us;
+
+  struct follow follow;
+  struct follow_source source;
+  struct worker_job job;
+  struct buffer frame;
+  struct follow_place rest; /* what did not go into the frame */
+  const char *encode_refusal;
+
+  struct ev_timer timer;
+  int64_t sent_at_us;     /* when a frame was last queued */
+  int64_t progress_at_us; /* when the peer was last seen to take something */
+  size_t pending_seen;
+};
+
+/* ------------------------------------------------------------------ ending */
+
+static void push_free_when_idle(struct push *push) {
+  if (push->client || push->step == STEP_FOLLOWING || push->step == STEP_BUILDING) return;
+  push->crs2->unfinished--;
+  follow_end(&push->follow);
+  buffer_release(&push->frame);
+  free(push->group);
+  free(push);
+}
+
+/* Takes the push out of everything that could call it, but for what is in progress. */
+static void push_detach(struct push *push) {
+  push->client = NULL;
+  follow_hurry(&push->follow);
+  ev_timer_stop(push->crs2->loop, &push->timer);
+  DL_DELETE(push->crs2->pushes, push);
+  push->crs2->open_push_count--;
+}
+
+static const char *push_encode(const struct push *push, enum frame_status status,
+                               struct slice payload, struct buffer *out) {
+  struct frame_header header = push->header;
+  header.status = status;
+  return frame_encode(out, &header, payload);
+}
+
+/* Sends the close frame and lets go of the connection. */
+static void push_close(struct push *push, const char *reason) {
+  const struct follow_source *source = &push->source;
+  struct client *client = push->client;
+  struct buffer text = {0}, frame = {0};
+  buffer_append_format(&text, "STREAM_CONTROL type=CLOSE reason=%s offset=%lld", reason,
+                       source->offset < 0 ? 0 : (long long)source->offset);
+  if (source->status == FOLLOW_OUT_OF_RANGE || source->status == FOLLOW_TRUNCATED) {
+    buffer_append_format(&text, " requested=%lld earliest=%lld latest=%lld",
+                         (long long)source->offset, (long long)source->earliest_offset,
+                         (long long)source->end_offset);
+  }
+  report_event(REPORT_DEBUG, "closing a stream", "peer", client_peer(client), "topic",
+               source->topic->name, "reason", reason, NULL);
+  const char *refusal = push_encode(push, FRAME_STREAM_END, buffer_slice(&text), &frame);
+  buffer_release(&text);
+  if (refusal)
+    report_event(REPORT_ERROR, "a close frame cannot be encoded", "reason", refusal, NULL);
+  push_detach(push);
+  client_end_take_over(client, &frame, CLOSE_GRACE_MS, "end of stream");
+  buffer_release(&frame);
+  push_free_when_idle(push);
+}
+
+/* The protocol has no reason of its own for this; asked again, the broker gives the error. */
+static void push_close_denied(struct push *push) {
+  report_event(REPORT_INFO, "a stream ends: its client may not read the topic any more", "peer",
+               client_peer(push->client), "principal", push->client->principal, "topic",
+               push->source.topic->name, NULL);
+  push_close(push, "removed");
+}
+
+static void push_fail(struct push *push, const char *reason) {
+  report_event(REPORT_ERROR, "a stream failed", "peer", client_peer(push->client), "topic",
+               push->source.topic->name, "reason", reason, NULL);
+  push_close(push, "error");
+}
+
+/* ------------------------------------------------------------------ frames */
+
+static void push_send_frame(struct push *push, struct buffer *frame) {
+  push->sent_at_us = clock_monotonic_us();
+  client_write(push->client, frame);
+}
+
+static void push_limit_frame(struct push *push) {
+  bool is_tight = push->crs2->budget->used > push->crs2->budget->limit / 2;
+  push->follow.max_bytes = is_tight ? FRAME_BYTES_WHEN_TIGHT : FRAME_BYTES;
+}
+
+static void push_on_drained(struct push *push) {
+  push->progress_at_us = clock_monotonic_us();
+  if (push->step != STEP_WRITING) return; /* a keep-alive has left */
+  push->step = STEP_FOLLOWING;
+  push_limit_frame(push);
+  follow_next(&push->follow);
+}
+
+static struct push *push_of_job(struct worker_job *job) {
+  return (struct push *)((char *)job - offsetof(struct push, job));
+}
+
+/* On a worker thread when the records are many, so it touches only what is being built. */
+static void push_build_frame(struct worker_job *job) {
+  struct push *push = push_of_job(job);
+  struct frame_header header = push->header;
+  header.status = FRAME_OK;
+  size_t start = frame_begin(&push->frame);
+  push->rest = consume_answer_build(&push->follow, slice_text(push->source.topic->name),
+                                    push->source.partition, INT64_MAX, &push->frame);
+  push->encode_refusal = frame_finish(&push->frame, start, &header);
+}
+
+static void push_on_built(struct worker_job *job) {
+  struct push *push = push_of_job(job);
+  push->step = STEP_WRITING;
+  if (push->client == NULL) {
+    push_free_when_idle(push);
+  } else if (push->encode_refusal) {
+    push_fail(push, push->encode_refusal);
+  } else {
+    follow_settle(&push->follow, push->rest);
+    push_send_frame(push, &push->frame);
+  }
+}
+
+static void push_start_building(struct push *push) {
+  push->step = STEP_BUILDING;
+  push->job.run = push_build_frame;
+  push->job.done = push_on_built;
+  if (push->follow.bytes > LARGE_FRAME_BYTES) {
+    worker_pool_submit(push->crs2->workers, &push->job);
+    return;
+  }
+  push_build_frame(&push->job);
+  push_on_built(&push->job);
+}
+
+static void push_on_ready(struct follow *follow) {
+  struct push *push = (struct push *)((char *)follow - offsetof(struct push, follow));
+  push->step = STEP_WRITING; /* whatever it will be */
+  if (push->client == NULL) {
+    push_free_when_idle(push);
+    return;
+  }
+  switch (push->source.status) {
+    case FOLLOW_OK:
+      push_start_building(push);
+      break;
+    case FOLLOW_OUT_OF_RANGE:
+    case FOLLOW_TRUNCATED:
+      push_close(push, "offset_out_of_range");
+      break;
+    case FOLLOW_GONE:
+      push_close(push, "removed");
+      break;
+    case FOLLOW_DENIED:
+      push_close_denied(push);
+      break;
+    default:
+      push_fail(push, follow->reason);
+  }
+}
+
+static void push_start_following(struct push *push) {
+  push->step = STEP_FOLLOWING;
+  push_limit_frame(push);
+  push->source.epoch_rule = EPOCH_VALIDATE;
+  push->source.leader_epoch = topic_leader_epoch(push->source.topic, push->source.partition);
+  follow_begin(&push->follow, push->client->principal, client_peer(push->client));
+}
+
+static void push_on_event(struct client_push *client_push, enum push_event event) {
+  struct push *push = (struct push *)client_push;
+  switch (event) {
+    case PUSH_DRAINED:
+      push_on_drained(push);
+      break;
+    case PUSH_STOP:
+      push_close(push, "stopped");
+      break;
+    case PUSH_DENIED:
+      push_close_denied(push);
+      break;
+    case PUSH_CLOSED:
+      push_detach(push);
+      push_free_when_idle(push);
+  }
+}
+
+/* ------------------------------------------------------------------ time */
+
+/* False when the push has ended, and is gone. */
+static bool push_send_keepalive(struct push *push) {
+  struct buffer frame = {0};
+  const char *refusal = push_encode(push, FRAME_OK, slice_of(NULL, 0), &frame);
+  if (refusal) {
+    push_fail(push, refusal);
+    return false;
+  }
+  push_send_frame(push, &frame);
+  return true;
+}
+
+static void push_arm_timer(struct push *push, bool is_writing) {
+  int64_t now = clock_monotonic_us();
+  int64_t timeout_us = push->crs2->config->stream_timeout * 1000;
+  int64_t due = now + (timeout_us < KEEPALIVE_US ? timeout_us : KEEPALIVE_US);
+  if (!is_writing && push->sent_at_us + KEEPALIVE_US < due) due = push->sent_at_us + KEEPALIVE_US;
+  if (push->step == STEP_ANNOUNCING) due = push->begun_at_us + ANNOUNCED_WITHIN_US;
+  double seconds = due > now ? (double)(due - now) / 1e6 : 0.;
+  ev_timer_stop(push->crs2->loop, &push->timer);
+  ev_timer_set(&push->timer, seconds, 0.);
+  ev_timer_start(push->crs2->loop, &push->timer);
+}
+
+static void push_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
+  struct push *push = timer->data;
+  (void)loop;
+  (void)events;
+  int64_t now = clock_monotonic_us();
+  size_t pending = client_pending(push->client);
+  if (pending == 0 || pending != push->pending_seen) push->progress_at_us = now;
+  push->pending_seen = pending;
+  if (now - push->progress_at_us >= push->crs2->config->stream_timeout * 1000) {
+    push_close(push, "timeout");
+    return;
+  }
+  if (pending == 0 && now - push->sent_at_us >= KEEPALIVE_US && !push_send_keepalive(push)) return;
+  if (push->step == STEP_ANNOUNCING && now - push->begun_at_us >= ANNOUNCED_WITHIN_US) {
+    push_start_following(push);
+  }
+  push_arm_timer(push, pending > 0);
+}
+
+/* ------------------------------------------------------------------ beginning */
+
+static bool push_is_of(const struct push *push, struct slice topic, int64_t partition,
+                       struct slice group) {
+  return push->source.partition == partition && slice_equals_text(group, push->group) &&
+         slice_equals_text(topic, push->source.topic->name);
+}
+
+/* Other nodes close theirs. When nobody hears it there is nothing to wait for. */
+static void push_announce(struct push *push) {
+  static uint64_t last_serial;
+  push->serial = ++last_serial;
+  struct buffer text = {0};
+  buffer_append_format(&text, PUSH_ANNOUNCEMENT "%s %llu %d %s %s",
+                       announce_sender(push->crs2->announce), (unsigned long long)push->serial,
+                       push->source.partition, push->source.topic->name, push->group);
+  buffer_append_u8(&text, 0);
+  bool is_heard = announce_control(push->crs2->announce, (const char *)text.data);
+  buffer_release(&text);
+  if (!is_heard) push_start_following(push);
+}
+
+void push_hear(void *front_end, const char *text) {
+  struct crs2 *crs2 = front_end;
+  enum { SENDER, SERIAL, PARTITION, TOPIC, GROUP, WORDS };
+  struct slice rest = slice_text(text), words[WORDS];
+  for (unsigned i = 0; i < WORDS; i++) {
+    if (!text_take_item(&rest, ' ', &words[i])) return;
+  }
+  bool is_own = slice_equals_text(words[SENDER], announce_sender(crs2->announce));
+  uint64_t serial = strtoull((const char *)words[SERIAL].data, NULL, 10);
+  long partition = strtol((const char *)words[PARTITION].data, NULL, 10);
+  struct push *push, *next;
+  DL_FOREACH_SAFE(crs2->pushes, push, next) {
+    if (is_own) {
+      if (push->serial == serial && push->step == STEP_ANNOUNCING) push_start_following(push);
+    } else if (push->step != STEP_ANNOUNCING &&
+               push_is_of(push, words[TOPIC], partition, words[GROUP])) {
+      push_close(push, "removed");
+    }
+  }
+}
+
+/* Accepts the request, whose call ends without an answer, and follows its topic. */
+static void push_begin(struct reading *reading) {
+  struct call *call = reading->call;
+  struct crs2 *crs2 = call->crs2;
+  const struct follow_source *found = &reading->follow.sources[0];
+  struct push *push, *next;
+  DL_FOREACH_SAFE(crs2->pushes, push, next) {
+    if (push_is_of(push, call->arguments.topic, found->partition, reading->group)) {
+      push_close(push, "removed");
+    }
+  }
+  push = memory_allocate_zeroed(1, sizeof *push);
+  push->client_push =
+      (struct client_push){.permissions = call->permissions, .on_event = push_on_event};
+  push->crs2 = crs2;
+  push->client = call->client;
+  push->header = (struct frame_header){.kind = FRAME_STREAM,
+                                       .compression = call->header.compression,
+                                       .command = call->header.command,
+                                       .request_id = call->header.request_id};
+  push->group = memory_copy_text(arena_copy_text(&call->arena, reading->group));
+  push->source = *found;
+  topic_retain(found->topic);
+  push->follow = (struct follow){.node = crs2->follow,
+                                 .sources = &push->source,
+                                 .source_count = 1,
+                                 .below_stable = reading->follow.below_stable,
+                                 .only_committed = reading->follow.only_committed,
+                                 .max_records = reading->follow.max_records,
+                                 .until_us = FOLLOW_FOR_EVER,
+                                 .on_ready = push_on_ready};
+  push->begun_at_us = push->sent_at_us = push->progress_at_us = clock_monotonic_us();
+  ev_timer_init(&push->timer, push_on_timer, 0., 0.);
+  push->timer.data = push;
+  DL_APPEND(crs2->pushes, push);
+  crs2->open_push_count++;
+  crs2->unfinished++;
+  push_announce(push);
+  push_arm_timer(push, false);
+  call_count(call);
+  client_take_over(&call->request, &push->client_push,
+                   crs2->config->stream_timeout + WRITE_GRACE_MS);
+}
+
+/* The limit comes last: a request that would be refused anyway does not hear about room. */
+static void push_on_found(struct reading *reading) {
+  struct call *call = reading->call;
+  const struct arguments *given = &call->arguments;
+  struct follow_source *source = &reading->follow.sources[0];
+  if (call->crs2->open_push_count >= call->crs2->config->max_stream_connections) {
+    call_fail(call, "command_failed", FIELD_TEXT("reason", "max_stream_connections is reached"));
+  } else if (call->session == NULL) {
+    call_fail_plain(call, "request_cancelled"); /* nobody is left to hear it */
+  } else {
+    bool has_start = reading->starts[0].committed >= 0 || call_field(call, "offset").length;
+    if (!has_start && given->offset_reset.length) source->offset = FOLLOW_FROM_LATEST;
+    push_begin(reading);
+  }
+}
+
+void handle_stream(struct call *call) {
+  struct reading *reading = reading_create(call, sizeof *reading, push_on_found);
+  reading->group = call->arguments.group;
+  reading_find(reading);
+}
+
+/* ------------------------------------------------------------------ commits */
+
+void push_note_commit(struct crs2 *crs2, struct slice group, int64_t log_id, int32_t partition,
+                      int64_t next_offset) {
+  struct push *push;
+  DL_FOREACH(crs2->pushes, push) {
+    struct follow_source *source = &push->source;
+    if (source->topic->log_id != log_id || source->partition != partition) continue;
+    if (source->offset < next_offset && slice_equals_text(group, push->group)) {
+      source->offset = next_offset;
+    }
+  }
+}

@@ -1,0 +1,242 @@
+/* Topics, offsets, refusals: in the order in which the protocol checks them. */
+#include "protocol/crs2/reading.h"
+
+#include <stdlib.h>
+
+#include "base/memory.h"
+#include "protocol/crs2/call.h"
+#include "protocol/crs2/crs2.h"
+#include "protocol/crs2/fields.h"
+#include "protocol/crs2/handlers.h"
+#include "protocol/crs2/session.h"
+#include "server/access.h"
+
+#define MAX_ROUNDS 20u
+
+/* ------------------------------------------------------------------ life */
+
+static void reading_release(struct call *call) {
+  struct reading *reading = call->state;
+  follow_end(&reading->follow);
+}
+
+void *reading_create(struct call *call, size_t size, void (*on_found)(struct reading *reading)) {
+  struct reading *reading = arena_allocate_zeroed(&call->arena, size);
+  reading->call = call;
+  reading->on_found = on_found;
+  reading->request_bytes = call->charged;
+  reading->follow.node = call->crs2->follow;
+  reading->follow.deadline_us = call->deadline_us;
+  reading->follow.below_stable = reading->follow.only_committed =
+      !slice_equals_text(call->arguments.isolation, "read_uncommitted");
+  reading->follow.max_records = call->arguments.max_records;
+  call->state = reading;
+  call->on_free = reading_release;
+  return reading;
+}
+
+void reading_charge(struct reading *reading, size_t copies) {
+  call_set_charge(reading->call, reading->request_bytes + (1 + copies) * reading->follow.bytes);
+}
+
+/* ------------------------------------------------------------------ refusals */
+
+static void reading_fail_not_found(struct reading *reading) {
+  call_fail(reading->call, "topic_not_found", FIELD_SLICE("topic", reading->call->arguments.topic));
+}
+
+/* A pattern must not tell the names of topics that LIST hides. */
+static void reading_fail_denied(struct reading *reading) {
+  call_fail(reading->call, "NOT_AUTHORIZED_FOR_TOPIC", FIELD_TEXT("operation", "read"),
+            FIELD_SLICE("topic", reading->call->arguments.topic));
+}
+
+static void reading_fail_unavailable(struct call *call, bool is_late, bool is_final,
+                                     const char *reason) {
+  if (is_late) {
+    call_fail(call, "request_timeout", FIELD_TEXT("outcome", "not_accepted"));
+  } else {
+    call_fail(call, is_final ? "command_failed" : "coordinator_not_available",
+              FIELD_TEXT("reason", reason));
+  }
+}
+
+static void reading_look_again(struct reading *reading) {
+  follow_end(&reading->follow);
+  if (++reading->rounds > MAX_ROUNDS) {
+    reading_fail_unavailable(reading->call, false, false, "the topic keeps changing");
+  } else {
+    reading_find(reading);
+  }
+}
+
+bool reading_is_done(struct reading *reading) {
+  struct follow *follow = &reading->follow;
+  struct call *call = reading->call;
+  unsigned i = 0;
+  call->waited_us += follow->waited_us;
+  while (i < follow->source_count && follow->sources[i].status == FOLLOW_OK) i++;
+  if (i == follow->source_count) return true;
+  const struct follow_source *source = &follow->sources[i];
+  if (source->status == FOLLOW_GONE) {
+    reading_look_again(reading);
+  } else if (source->status == FOLLOW_DENIED) {
+    reading_fail_denied(reading);
+  } else if (source->status == FOLLOW_OUT_OF_RANGE || source->status == FOLLOW_TRUNCATED) {
+    unsigned long long requested = reading->starts[i].requested;
+    call_fail(call, "OFFSET_OUT_OF_RANGE",
+              FIELD_TEXT("requested", arena_format(&call->arena, "%llu", requested)),
+              FIELD_NUMBER(call, "earliest", source->earliest_offset),
+              FIELD_NUMBER(call, "latest", source->end_offset));
+  } else {
+    reading_fail_unavailable(call, source->status == FOLLOW_TIMED_OUT,
+                             source->status == FOLLOW_FAILED, follow->reason);
+  }
+  return false;
+}
+
+/* ------------------------------------------------------------------ where to begin */
+
+/* The committed offset goes before the one in the request. */
+static void reading_on_committed(struct offset_lookup *request, enum control_status status,
+                                 int64_t next_offset, const char *reason) {
+  struct reading_start *start = (struct reading_start *)request;
+  struct reading *reading = start->reading;
+  struct call *call = reading->call;
+  if (status != CONTROL_OK && reading->start_status == CONTROL_OK) {
+    reading->start_status = status;
+    reading->start_reason = arena_copy_text(&call->arena, slice_text(reason));
+  }
+  start->committed = next_offset < INT64_MAX ? next_offset : INT64_MAX - 1;
+  if (next_offset >= 0) {
+    reading->follow.sources[start - reading->starts].offset = start->committed;
+    start->requested = (uint64_t)start->committed;
+  }
+  if (--reading->starts_pending > 0) return;
+  if (reading->start_status != CONTROL_OK) {
+    reading_fail_unavailable(call, reading->start_status == CONTROL_TIMED_OUT,
+                             reading->start_status == CONTROL_FAILED, reading->start_reason);
+  } else {
+    reading->on_found(reading);
+  }
+}
+
+static void reading_find_starts(struct reading *reading) {
+  struct call *call = reading->call;
+  unsigned count = reading->follow.source_count;
+  reading->starts = arena_allocate_zeroed(&call->arena, count * sizeof *reading->starts);
+  for (unsigned i = 0; i < count; i++) {
+    reading->starts[i].requested = (uint64_t)call->arguments.offset;
+  }
+  if (reading->group.length == 0) {
+    reading->on_found(reading);
+    return;
+  }
+  reading->starts_pending = count;
+  for (unsigned i = 0; i < count; i++) {
+    struct reading_start *start = &reading->starts[i];
+    start->reading = reading;
+    start->request = (struct offset_lookup){.group = reading->group,
+                                            .log_id = reading->follow.sources[i].topic->log_id,
+                                            .partition = (int32_t)call->arguments.partition,
+                                            .deadline_us = call->deadline_us,
+                                            .on_done = reading_on_committed};
+    offset_lookups_submit(call->crs2->offset_lookups, &start->request);
+  }
+}
+
+/* ------------------------------------------------------------------ the topics */
+
+static bool has_partition(const struct reading *reading, const struct topic *topic) {
+  int64_t partition = reading->call->arguments.partition;
+  return partition >= 0 && partition < topic->partition_count;
+}
+
+static bool allows(const struct reading *reading, const struct topic *topic) {
+  return access_allows(&reading->call->request, TOPIC_READ_ACCESS, topic);
+}
+
+/* Takes the topics in order and makes checks 13 and 14 for each. */
+static void reading_take_topics(struct reading *reading, struct topic **topics, unsigned count) {
+  struct call *call = reading->call;
+  struct follow *follow = &reading->follow;
+  int64_t partition = call->arguments.partition;
+  /* Nothing lies beyond a bigint, so such an offset is one beyond the end. */
+  uint64_t offset = (uint64_t)call->arguments.offset;
+  if (offset >= INT64_MAX) offset = INT64_MAX - 1;
+  follow->sources = arena_allocate_zeroed(&call->arena, count * sizeof *follow->sources);
+  for (unsigned i = 0; i < count; i++) {
+    follow->sources[i] = (struct follow_source){.topic = topic_retain(topics[i]),
+                                                .partition = (int32_t)partition,
+                                                .offset = (int64_t)offset};
+    follow->source_count++;
+    if (!has_partition(reading, topics[i])) {
+      call_fail(call, "partition_not_found", FIELD_NUMBER(call, "partition", partition));
+      return;
+    }
+    if (!allows(reading, topics[i])) {
+      reading_fail_denied(reading);
+      return;
+    }
+  }
+  reading_find_starts(reading);
+}
+
+static void reading_on_topic(struct topic_load *load, enum control_status status,
+                             struct topic *topic, const char *reason) {
+  struct reading *reading = (struct reading *)((char *)load - offsetof(struct reading, load));
+  if (status != CONTROL_OK) {
+    call_fail_control_status(reading->call, status, reason);
+  } else if (topic == NULL) {
+    reading_fail_not_found(reading);
+  } else {
+    reading_take_topics(reading, &topic, 1);
+  }
+}
+
+static void reading_on_list(struct control_call *list, const struct control_result *result) {
+  struct reading *reading = (struct reading *)((char *)list - offsetof(struct reading, list));
+  if (result->status != CONTROL_OK) {
+    call_fail_control(reading->call, result);
+    return;
+  }
+  unsigned count = 0;
+  int rows = PQntuples(result->rows);
+  struct topic **topics = memory_allocate_zeroed((size_t)rows + 1, sizeof(struct topic *));
+  for (int row = 0; row < rows; row++) {
+    struct slice name = db_get_bytes(result->rows, row, TOPIC_LIST_NAME);
+    if (!field_matches_pattern(reading->call->arguments.topic, name)) continue;
+    topics[count++] = topic_from_list_row(result->rows, row);
+  }
+  if (count == 0) {
+    reading_fail_not_found(reading);
+  } else {
+    reading_take_topics(reading, topics, count);
+  }
+  for (unsigned i = 0; i < count; i++) topic_release(topics[i]);
+  free(topics);
+}
+
+void reading_find(struct reading *reading) {
+  struct crs2 *crs2 = reading->call->crs2;
+  int64_t deadline_us = reading->call->deadline_us;
+  struct slice name = reading->call->arguments.topic;
+  if (reading->is_pattern) {
+    reading->list = (struct control_call){
+        .statement = &topic_list, .deadline_us = deadline_us, .on_done = reading_on_list};
+    control_submit(crs2->control, &reading->list, NULL);
+    return;
+  }
+  if (field_check_topic_name(name) != NULL) {
+    reading_fail_not_found(reading);
+    return;
+  }
+  /* A refusal must not rest on a cached definition: another node may just have changed it. */
+  struct topic *topic = reading->is_fresh ? NULL : topics_find(crs2->topics, name);
+  if (topic && has_partition(reading, topic) && allows(reading, topic)) {
+    reading_take_topics(reading, &topic, 1);
+    return;
+  }
+  reading->load = (struct topic_load){.deadline_us = deadline_us, .on_done = reading_on_topic};
+  topics_load(crs2->topics, &reading->load, name);
+}

@@ -1,0 +1,207 @@
+/* Frames in and frames out. What a command means is none of its business, nor is the order of
+ * requests. */
+#include "protocol/crs2/session.h"
+
+#include "net/connection.h"
+#include "protocol/crs2/call.h"
+#include "protocol/crs2/commands.h"
+#include "protocol/crs2/crs2.h"
+#include "protocol/crs2/positions.h"
+#include "protocol/crs2/push.h"
+#include "protocol/crs2/wire/frame.h"
+#include "protocol/crs2/wire/negotiate.h"
+
+/* The longest handshake payload that can be valid: two versions, a count, four compressions. */
+#define HANDSHAKE_MAX_PAYLOAD 10u
+
+struct session {
+  struct client; /* first */
+  enum compression compression;
+  enum command_numbering numbering;
+  struct frame_header header;    /* taken off the input, as its payload is awaited */
+  const struct command *command; /* its command; NULL: none has been taken */
+  struct positions positions;
+};
+
+const char *session_principal(const struct session *session) {
+  return session ? session->principal : NULL;
+}
+
+struct positions *session_positions(struct session *session) {
+  return &session->positions;
+}
+
+static void session_free(struct client *client) {
+  positions_release(&((struct session *)client)->positions);
+}
+
+/* ------------------------------------------------------------------ the handshake */
+
+static void session_look_at_handshake(struct session *session, struct next_request *next) {
+  struct slice input = connection_input(session->connection);
+  next->length = FRAME_HEADER_SIZE;
+  if (input.length < FRAME_HEADER_SIZE) return;
+  struct frame_header *header = &session->header;
+  next->refusal = frame_decode_header(input.data, COMPRESSION_NONE, NUMBERING_STANDARD, header);
+  if (next->refusal) return;
+  if (header->kind != FRAME_NEGOTIATION_REQUEST) next->refusal = "no negotiation request";
+  if (header->encoded_length > HANDSHAKE_MAX_PAYLOAD) {
+    next->refusal = "the negotiation request is too long";
+  }
+  next->length += header->encoded_length;
+  next->is_known = true;
+}
+
+/* The answer to a handshake; a reason when there can be none. */
+static const char *session_negotiate(struct session *session, struct slice encoded,
+                                     struct buffer *out) {
+  const struct frame_header *header = &session->header;
+  struct buffer storage = {0}, answer = {0};
+  struct slice payload;
+  struct negotiation_request request;
+  const char *reason = frame_decode_payload(header, encoded, &storage, &payload);
+  if (reason == NULL) reason = negotiation_decode_request(payload, &request);
+  if (reason == NULL) reason = negotiation_select(&request, &session->compression);
+  buffer_release(&storage);
+  if (reason) return reason;
+  session->numbering =
+      header->command == COMMAND_NEGOTIATE ? NUMBERING_STANDARD : NUMBERING_SHIFTED;
+  const struct frame_header response = {.kind = FRAME_NEGOTIATION_RESPONSE,
+                                        .compression = COMPRESSION_NONE,
+                                        .command = header->command,
+                                        .status = FRAME_OK,
+                                        .request_id = header->request_id};
+  negotiation_encode_response(session->compression, &answer);
+  reason = frame_encode(out, &response, buffer_slice(&answer));
+  buffer_release(&answer);
+  return reason;
+}
+
+static void session_take_handshake(struct session *session) {
+  size_t length = session->header.encoded_length;
+  const uint8_t *encoded = connection_input(session->connection).data + FRAME_HEADER_SIZE;
+  struct buffer answer = {0};
+  const char *reason = session_negotiate(session, slice_of(encoded, length), &answer);
+  if (reason) {
+    client_cut_off((struct client *)session, reason);
+  } else {
+    connection_consume(session->connection, FRAME_HEADER_SIZE + length);
+    connection_write(session->connection, &answer);
+    client_greeted((struct client *)session);
+  }
+  buffer_release(&answer);
+}
+
+/* ------------------------------------------------------------------ requests */
+
+/* Takes the next header off the input, so that a payload then lies alone in its block and is handed
+ * over without a copy. */
+static void session_look(struct client *client, struct next_request *next) {
+  struct session *session = (struct session *)client;
+  struct frame_header *header = &session->header;
+  if (session->state == CLIENT_GREETING) {
+    session_look_at_handshake(session, next);
+    return;
+  }
+  if (session->command == NULL) {
+    struct slice input = connection_input(session->connection);
+    next->length = FRAME_HEADER_SIZE;
+    if (input.length < FRAME_HEADER_SIZE) return;
+    next->refusal =
+        frame_decode_header(input.data, session->compression, session->numbering, header);
+    if (next->refusal == NULL && header->kind != FRAME_REQUEST) next->refusal = "not a request";
+    if (next->refusal) return;
+    session->command = command_find(command_from_wire(session->numbering, header->command));
+    if (session->command == NULL) {
+      next->refusal = "not a command";
+      return;
+    }
+    connection_consume(session->connection, FRAME_HEADER_SIZE);
+  }
+  next->length = header->encoded_length;
+  /* As it arrives, and as it is stored or decompressed. */
+  next->memory = (size_t)header->encoded_length + header->decoded_length;
+  next->order = session->command->overlaps ? REQUEST_IN_ORDER : REQUEST_ALONE;
+  next->is_known = true;
+}
+
+/* Checks, decompresses and decodes the payload. Runs on a worker for large ones, so it touches the
+ * call only. */
+static void session_read_payload(struct call *call) {
+  call->refusal = frame_decode_payload(&call->header, buffer_slice(&call->encoded), &call->decoded,
+                                       &call->payload);
+  if (call->refusal) return;
+  if (call->decoded.length) buffer_release(&call->encoded);
+  if (batch_is_batch(call->payload)) {
+    call->is_batch = true;
+    if (call->command->id != COMMAND_PUBLISH) {
+      call->refusal = "a batch with a command other than PUBLISH";
+      return;
+    }
+    call->refusal = batch_decode(call->payload, &call->batch_arena, &call->batch);
+    call->is_refused_batch = call->refusal != NULL;
+    return;
+  }
+  call->refusal = request_decode(call->payload, &call->arena, &call->fields);
+}
+
+static void session_dispatch(struct call *call) {
+  call_set_charge(call, call->encoded.capacity + call->decoded.capacity + call->arena.allocated +
+                            call->batch_arena.allocated);
+  if (call->refusal && !call->is_refused_batch) {
+    call->cut_off = call->refusal; /* what came before it is still answered */
+    request_finish(&call->request);
+    return;
+  }
+  command_dispatch(call);
+}
+
+static struct call *session_call_of_job(struct worker_job *job) {
+  return (struct call *)((char *)job - offsetof(struct call, job));
+}
+
+static void session_run_read(struct worker_job *job) {
+  session_read_payload(session_call_of_job(job));
+}
+
+static void session_on_read(struct worker_job *job) {
+  session_dispatch(session_call_of_job(job));
+}
+
+static void session_begin(struct client *client) {
+  struct session *session = (struct session *)client;
+  if (session->state == CLIENT_GREETING) {
+    session_take_handshake(session);
+    return;
+  }
+  struct call *call = (struct call *)request_begin(client, sizeof *call);
+  call->command = session->command;
+  call->header = session->header;
+  session->command = NULL;
+  request_take_input(&call->request, call->header.encoded_length, &call->encoded);
+  if (call_needs_worker(call, call->header.decoded_length)) {
+    /* Others must not count on the memory that the worker is about to take. */
+    call_set_charge(call, client->expected.memory);
+    call->job.run = session_run_read;
+    call->job.done = session_on_read;
+    worker_pool_submit(call->crs2->workers, &call->job);
+  } else {
+    session_read_payload(call);
+    session_dispatch(call);
+  }
+}
+
+/* ------------------------------------------------------------------ the protocol */
+
+static const struct news crs2_news[] = {{PUSH_ANNOUNCEMENT, push_hear}, {NULL, NULL}};
+
+const struct protocol crs2_protocol = {
+    .magic = "CRS2",
+    .front_end_size = sizeof(struct crs2),
+    .client_size = sizeof(struct session),
+    .news = crs2_news,
+    .look = session_look,
+    .begin = session_begin,
+    .free_client = session_free,
+    .free_request = call_free_request,
+};

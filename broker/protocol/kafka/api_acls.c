@@ -1,0 +1,244 @@
+/* DescribeAcls, CreateAcls and DeleteAcls: the entries of auth/acls.h, in Kafka's numbers. */
+#include "admin/acl_entries.h"
+#include "auth/users.h"
+#include "db/control.h"
+#include "db/error_code.h"
+#include "protocol/kafka/apis.h"
+#include "protocol/kafka/kafka.h"
+#include "protocol/kafka/rights.h"
+
+/* 0 is unknown. A filter's pattern may also be that of a name which is a resource's. */
+static const struct acl_numbers acl_numbers = {.any = 1,
+                                               .first = {[ACL_PART_RESOURCE] = 2,
+                                                         [ACL_PART_PATTERN] = 3,
+                                                         [ACL_PART_OPERATION] = 2,
+                                                         [ACL_PART_PERMISSION] = 2}};
+#define PATTERN_MATCH 2
+
+static bool filter_read(struct acl_filter *filter, struct acl_message *wanted) {
+  *filter = (struct acl_filter){.is_of_resource = wanted->pattern == PATTERN_MATCH};
+  if (filter->is_of_resource) wanted->pattern = acl_numbers.any;
+  return acl_filter_read(filter, &acl_numbers, wanted);
+}
+
+/* ------------------------------------------------------------------ common checks */
+
+static enum kafka_error acls_check(const struct kafka_call *call, const char **reason) {
+  *reason = "clients need not log in here, so that there is nobody to write entries for";
+  if (!users_must_log_in(call->front_end->users)) return KAFKA_SECURITY_DISABLED;
+  *reason = "entries are read and written by administrators";
+  return kafka_permits(call, CONFIG_PERMISSION_ADMIN) ? KAFKA_NONE
+                                                      : KAFKA_CLUSTER_AUTHORIZATION_FAILED;
+}
+
+static enum kafka_error acls_failure(const struct control_result *result) {
+  if (result->status == CONTROL_REFUSED) return KAFKA_POLICY_VIOLATION;
+  return result->status == CONTROL_FAILED ? KAFKA_INVALID_REQUEST : KAFKA_REQUEST_TIMED_OUT;
+}
+
+/* The reason why a change was refused; null for any other failure. */
+static struct slice acls_reason(struct kafka_call *call, const struct control_result *result) {
+  if (result->status != CONTROL_REFUSED) return slice_of(NULL, 0);
+  const struct refusal refusal = refusal_read(result->code, result->detail, &call->arena);
+  return refusal_field(&refusal, "reason");
+}
+
+/* ------------------------------------------------------------------ DescribeAcls */
+
+static void describe_acls_refuse(struct kafka_call *call, enum kafka_error error,
+                                 const char *reason) {
+  struct describe_acls_response *response = call->response;
+  response->error_code = (int16_t)error;
+  response->error_message = slice_text(reason);
+  kafka_answer(call);
+}
+
+static bool is_same_resource(const PGresult *rows, int a, int b) {
+  for (int part = ACL_PART_RESOURCE; part <= ACL_PART_PATTERN; part++) {
+    if (!slice_equals(db_get_bytes(rows, a, part), db_get_bytes(rows, b, part))) return false;
+  }
+  return true;
+}
+
+/* Entries of one resource follow one another. */
+static void describe_acls_on_rows(struct request *base, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)base;
+  struct describe_acls_response *response = call->response;
+  const struct acl_filter *filter = call->state;
+  if (result->status != CONTROL_OK) {
+    describe_acls_refuse(call, acls_failure(result), "the entries cannot be read now");
+    return;
+  }
+  const PGresult *rows = result->rows;
+  int count = PQntuples(rows), last = -1;
+  KAFKA_ARRAY(call, response->resources, describe_acls_response_resources, count);
+  response->resources.count = 0;
+  struct describe_acls_response_resources *resource = NULL;
+  for (int row = 0; row < count; row++) {
+    if (!acl_filter_fits(filter, rows, row)) continue;
+    const struct acl_message shown = acl_entry_show(&acl_numbers, rows, row);
+    if (last < 0 || !is_same_resource(rows, last, row)) {
+      resource = &response->resources.items[response->resources.count++];
+      resource->resource_type = shown.resource;
+      resource->resource_name = shown.name;
+      resource->pattern_type = shown.pattern;
+      int end = row + 1;
+      while (end < count && is_same_resource(rows, row, end)) end++;
+      KAFKA_ARRAY(call, resource->acls, describe_acls_response_resources_acls, end - row);
+      resource->acls.count = 0;
+    }
+    last = row;
+    struct describe_acls_response_resources_acls *acl =
+        &resource->acls.items[resource->acls.count++];
+    acl->principal = shown.principal;
+    acl->host = shown.host;
+    acl->operation = shown.operation;
+    acl->permission_type = shown.permission;
+  }
+  kafka_answer(call);
+}
+
+void kafka_handle_describe_acls(struct kafka_call *call) {
+  const struct describe_acls_request *request = call->body;
+  struct acl_filter *filter = arena_allocate(&call->arena, sizeof *filter);
+  struct acl_message wanted = {.resource = request->resource_type_filter,
+                               .name = request->resource_name_filter,
+                               .pattern = request->pattern_type_filter,
+                               .principal = request->principal_filter,
+                               .host = request->host_filter,
+                               .operation = request->operation,
+                               .permission = request->permission_type};
+  const char *reason;
+  enum kafka_error error = acls_check(call, &reason);
+  if (error) {
+    describe_acls_refuse(call, error, reason);
+  } else if (!filter_read(filter, &wanted)) {
+    describe_acls_refuse(call, KAFKA_INVALID_REQUEST, "unknown numbers in the filter");
+  } else {
+    call->state = filter;
+    acl_entries_list(&call->request, describe_acls_on_rows);
+  }
+}
+
+/* ------------------------------------------------------------------ CreateAcls */
+
+static void create_acls_on_done(struct request *request, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)request;
+  struct create_acls_response *response = call->response;
+  for (int32_t i = 0; result->status != CONTROL_OK && i < response->results.count; i++) {
+    if (response->results.items[i].error_code) continue;
+    response->results.items[i].error_code = (int16_t)acls_failure(result);
+    response->results.items[i].error_message = acls_reason(call, result);
+  }
+  kafka_answer(call);
+}
+
+void kafka_handle_create_acls(struct kafka_call *call) {
+  const struct create_acls_request *request = call->body;
+  struct create_acls_response *response = call->response;
+  struct acl_change *change = acl_change_begin(&call->request);
+  const char *refusal;
+  enum kafka_error error = acls_check(call, &refusal);
+  KAFKA_ARRAY(call, response->results, create_acls_response_results, request->creations.count);
+  for (int32_t i = 0; i < request->creations.count; i++) {
+    const struct create_acls_request_creations *wanted = &request->creations.items[i];
+    struct create_acls_response_results *row = &response->results.items[i];
+    const struct acl_message entry = {.resource = wanted->resource_type,
+                                      .name = wanted->resource_name,
+                                      .pattern = wanted->resource_pattern_type,
+                                      .principal = wanted->principal,
+                                      .host = wanted->host,
+                                      .operation = wanted->operation,
+                                      .permission = wanted->permission_type};
+    const char *reason = error ? refusal : acl_change_add(change, &acl_numbers, &entry);
+    if (reason == NULL) continue;
+    row->error_code = error ? (int16_t)error : KAFKA_INVALID_REQUEST;
+    row->error_message = slice_text(reason);
+  }
+  acl_change_store(change, false, create_acls_on_done);
+}
+
+/* ------------------------------------------------------------------ DeleteAcls */
+
+static void delete_acls_on_done(struct request *request, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)request;
+  struct delete_acls_response *response = call->response;
+  for (int32_t i = 0; result->status != CONTROL_OK && i < response->filter_results.count; i++) {
+    response->filter_results.items[i].error_code = (int16_t)acls_failure(result);
+    response->filter_results.items[i].error_message = acls_reason(call, result);
+    response->filter_results.items[i].matching_acls.count = 0;
+  }
+  kafka_answer(call);
+}
+
+static void delete_acls_list(struct kafka_call *call, const PGresult *rows,
+                             const struct acl_filter *filter, struct acl_change *change,
+                             struct delete_acls_response_filter_results *answer) {
+  int count = PQntuples(rows), fitting = 0;
+  for (int row = 0; row < count; row++) fitting += acl_filter_fits(filter, rows, row);
+  KAFKA_ARRAY(call, answer->matching_acls, delete_acls_response_filter_results_matching_acls,
+              fitting);
+  answer->matching_acls.count = 0;
+  for (int row = 0; row < count; row++) {
+    if (!acl_filter_fits(filter, rows, row)) continue;
+    const struct acl_message shown = acl_entry_show(&acl_numbers, rows, row);
+    answer->matching_acls.items[answer->matching_acls.count++] =
+        (struct delete_acls_response_filter_results_matching_acls){
+            .resource_type = shown.resource,
+            .resource_name = shown.name,
+            .pattern_type = shown.pattern,
+            .principal = shown.principal,
+            .host = shown.host,
+            .operation = shown.operation,
+            .permission_type = shown.permission};
+    acl_change_add_row(change, rows, row);
+  }
+}
+
+static void delete_acls_on_rows(struct request *base, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)base;
+  const struct delete_acls_request *request = call->body;
+  struct delete_acls_response *response = call->response;
+  if (result->status != CONTROL_OK) {
+    delete_acls_on_done(base, result);
+    return;
+  }
+  struct acl_change *change = acl_change_begin(base);
+  for (int32_t i = 0; i < request->filters.count; i++) {
+    const struct delete_acls_request_filters *filter = &request->filters.items[i];
+    struct delete_acls_response_filter_results *answer = &response->filter_results.items[i];
+    struct acl_message wanted = {.resource = filter->resource_type_filter,
+                                 .name = filter->resource_name_filter,
+                                 .pattern = filter->pattern_type_filter,
+                                 .principal = filter->principal_filter,
+                                 .host = filter->host_filter,
+                                 .operation = filter->operation,
+                                 .permission = filter->permission_type};
+    struct acl_filter wanted_entries;
+    if (filter_read(&wanted_entries, &wanted)) {
+      delete_acls_list(call, result->rows, &wanted_entries, change, answer);
+    } else {
+      answer->error_code = KAFKA_INVALID_REQUEST;
+      answer->error_message = slice_text("unknown numbers in the filter");
+    }
+  }
+  acl_change_store(change, true, delete_acls_on_done);
+}
+
+void kafka_handle_delete_acls(struct kafka_call *call) {
+  const struct delete_acls_request *request = call->body;
+  struct delete_acls_response *response = call->response;
+  const char *reason;
+  enum kafka_error error = acls_check(call, &reason);
+  KAFKA_ARRAY(call, response->filter_results, delete_acls_response_filter_results,
+              request->filters.count);
+  if (error == KAFKA_NONE) {
+    acl_entries_list(&call->request, delete_acls_on_rows);
+    return;
+  }
+  for (int32_t i = 0; i < request->filters.count; i++) {
+    response->filter_results.items[i].error_code = (int16_t)error;
+    response->filter_results.items[i].error_message = slice_text(reason);
+  }
+  kafka_answer(call);
+}

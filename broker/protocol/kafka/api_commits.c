@@ -1,0 +1,521 @@
+/* OffsetCommit, TxnOffsetCommit and OffsetFetch: where groups stand. Their offsets are those of
+ * every protocol, with a text beside each that only some clients write. */
+#include "coordinator/offset_commit.h"
+#include "coordinator/transaction.h"
+#include "db/array.h"
+#include "db/control.h"
+#include "protocol/kafka/apis.h"
+#include "protocol/kafka/group_error.h"
+#include "protocol/kafka/kafka.h"
+#include "protocol/kafka/rights.h"
+#include "protocol/kafka/topics.h"
+#include "protocol/kafka/transaction_error.h"
+#include "server/brokers.h"
+
+#define MOST_METADATA 4096u
+
+/* Topics are named by id from then on, and in the second case of TxnOffsetCommit. */
+#define NAMES_BY_ID 10
+#define STAGES_BY_ID 6
+/* Clients say no more that a transaction begins: its first offsets do. */
+#define BEGINS_TRANSACTIONS 5
+
+static enum kafka_error commits_check_group(const struct kafka_call *call, struct slice group) {
+  if (!kafka_may_use_group(call, group, ACL_READ)) return KAFKA_GROUP_AUTHORIZATION_FAILED;
+  return kafka_text_is_valid(group) ? KAFKA_NONE : KAFKA_INVALID_GROUP_ID;
+}
+
+/* ------------------------------------------------------------------ OffsetCommit */
+
+struct commit_call {
+  struct group_commit; /* first */
+  /* Not NULL: they are the group's only when this transaction commits. */
+  const struct txn_offset_commit_request *staged;
+  struct topic_set set;
+};
+
+static void commit_free(struct kafka_call *call) {
+  topic_set_release(&((struct commit_call *)call->state)->set);
+}
+
+/* What was made of TxnOffsetCommit's request, the other way round. */
+static void *commit_staged_response(struct kafka_call *call) {
+  const struct offset_commit_response *given = call->response;
+  struct txn_offset_commit_response *response =
+      message_allocate(&call->arena, &txn_offset_commit_response_layout, 1);
+  KAFKA_ARRAY(call, response->topics, txn_offset_commit_response_topics, given->topics.count);
+  for (int32_t t = 0; t < given->topics.count; t++) {
+    const struct offset_commit_response_topics *topic = &given->topics.items[t];
+    struct txn_offset_commit_response_topics *answer = &response->topics.items[t];
+    answer->name = topic->name;
+    answer->topic_id = topic->topic_id;
+    KAFKA_ARRAY(call, answer->partitions, txn_offset_commit_response_topics_partitions,
+                topic->partitions.count);
+    for (int32_t p = 0; p < topic->partitions.count; p++) {
+      answer->partitions.items[p].partition_index = topic->partitions.items[p].partition_index;
+      answer->partitions.items[p].error_code = topic->partitions.items[p].error_code;
+    }
+  }
+  return response;
+}
+
+/* Goes for all partitions that have no error of their own. */
+static void commit_answer(struct kafka_call *call, enum kafka_error error) {
+  struct offset_commit_response *response = call->response;
+  for (int32_t t = 0; t < response->topics.count; t++) {
+    for (int32_t p = 0; p < response->topics.items[t].partitions.count; p++) {
+      struct offset_commit_response_topics_partitions *row =
+          &response->topics.items[t].partitions.items[p];
+      if (row->error_code == KAFKA_NONE) row->error_code = (int16_t)error;
+    }
+  }
+  if (((struct commit_call *)call->state)->staged) call->response = commit_staged_response(call);
+  kafka_answer(call);
+}
+
+static void commit_on_done(struct request *request, enum peer_status status) {
+  struct kafka_call *call = (struct kafka_call *)request;
+  if (status == PEER_UNKNOWN_GROUP) {
+    commit_answer(call, call->version >= 9 ? KAFKA_GROUP_ID_NOT_FOUND : KAFKA_ILLEGAL_GENERATION);
+  } else {
+    commit_answer(call, kafka_group_error(status));
+  }
+}
+
+static void commit_on_staged(struct request *request, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)request;
+  parked_end(call->state);
+  commit_answer(call, kafka_transaction_error(call, result));
+}
+
+static void commit_stage(struct request *base) {
+  struct kafka_call *call = (struct kafka_call *)base;
+  const struct commit_call *commit = call->state;
+  const struct txn_offset_commit_request *request = commit->staged;
+  const struct producer_session session = {request->transactional_id, request->producer_id,
+                                           request->producer_epoch};
+  producer_session_stage(base, &session, call->version >= BEGINS_TRANSACTIONS,
+                         (const struct group_commit *)commit, commit_on_staged);
+}
+
+static enum kafka_error commit_add(struct commit_call *commit, const struct topic_set_item *topic,
+                                   const struct offset_commit_request_topics_partitions *row) {
+  if (topic->error) return topic->error;
+  if (row->partition_index < 0 || row->partition_index >= topic->topic->partition_count) {
+    return KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
+  }
+  if (row->committed_metadata.length > MOST_METADATA) return KAFKA_OFFSET_METADATA_TOO_LARGE;
+  if (!kafka_text_is_storable(row->committed_metadata)) return KAFKA_INVALID_REQUEST;
+  group_commit_add((struct group_commit *)commit, topic->topic->log_id, row->partition_index,
+                   row->committed_offset, row->committed_leader_epoch, row->committed_metadata);
+  return KAFKA_NONE;
+}
+
+static void commit_on_topics(struct request *base) {
+  struct kafka_call *call = (struct kafka_call *)base;
+  const struct offset_commit_request *request = call->body;
+  struct offset_commit_response *response = call->response;
+  struct commit_call *commit = call->state;
+  for (int32_t t = 0; t < request->topics.count; t++) {
+    const struct offset_commit_request_topics *topic = &request->topics.items[t];
+    for (int32_t p = 0; p < topic->partitions.count; p++) {
+      enum kafka_error error =
+          commit_add(commit, &commit->set.items[t], &topic->partitions.items[p]);
+      response->topics.items[t].partitions.items[p].error_code = (int16_t)error;
+    }
+  }
+  group_commit_begin(&call->request, (struct group_commit *)commit);
+}
+
+static void commit_begin(struct kafka_call *call, bool by_id,
+                         const struct txn_offset_commit_request *staged) {
+  const struct offset_commit_request *request = call->body;
+  struct offset_commit_response *response = call->response;
+  struct commit_call *commit = arena_allocate_zeroed(&call->arena, sizeof *commit);
+  call->state = commit;
+  call->on_free = commit_free;
+  commit->group = request->group_id;
+  commit->member = request->member_id;
+  commit->generation = request->generation_id_or_member_epoch;
+  commit->on_done = commit_on_done;
+  commit->staged = staged;
+  if (staged) commit->ask = commit_stage;
+  kafka_topics_begin(&commit->set, call, USE_READ, request->topics.count);
+  commit->set.on_done = commit_on_topics;
+  commit->set.error_while_away = KAFKA_COORDINATOR_NOT_AVAILABLE;
+  KAFKA_ARRAY(call, response->topics, offset_commit_response_topics, request->topics.count);
+  for (int32_t t = 0; t < request->topics.count; t++) {
+    const struct offset_commit_request_topics *topic = &request->topics.items[t];
+    struct offset_commit_response_topics *answer = &response->topics.items[t];
+    answer->name = commit->set.items[t].name = topic->name;
+    answer->topic_id = topic->topic_id;
+    if (by_id) commit->set.items[t].id = &topic->topic_id;
+    KAFKA_ARRAY(call, answer->partitions, offset_commit_response_topics_partitions,
+                topic->partitions.count);
+    for (int32_t p = 0; p < topic->partitions.count; p++) {
+      answer->partitions.items[p].partition_index = topic->partitions.items[p].partition_index;
+    }
+  }
+  enum kafka_error error = commits_check_group(call, request->group_id);
+  if (error == KAFKA_NONE && !(kafka_text_is_valid(request->member_id) &&
+                               kafka_text_is_valid(request->group_instance_id))) {
+    error = KAFKA_UNKNOWN_MEMBER_ID;
+  }
+  if (staged && !(kafka_may_use_transaction(call, staged->transactional_id, ACL_WRITE) &&
+                  kafka_text_is_valid(staged->transactional_id))) {
+    error = KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
+  }
+  if (error) {
+    commit_answer(call, error);
+  } else {
+    topic_set_find(&commit->set);
+  }
+}
+
+void kafka_handle_offset_commit(struct kafka_call *call) {
+  commit_begin(call, call->version >= NAMES_BY_ID, NULL);
+}
+
+/* ------------------------------------------------------------------ TxnOffsetCommit */
+
+/* It says the same as OffsetCommit, and is served as one until it comes to the database. */
+void kafka_handle_txn_offset_commit(struct kafka_call *call) {
+  const struct txn_offset_commit_request *request = call->body;
+  struct offset_commit_request *commit =
+      message_allocate(&call->arena, &offset_commit_request_layout, 1);
+  commit->group_id = request->group_id;
+  commit->generation_id_or_member_epoch = request->generation_id_or_member_epoch;
+  commit->member_id = request->member_id;
+  commit->group_instance_id = request->group_instance_id;
+  KAFKA_ARRAY(call, commit->topics, offset_commit_request_topics, request->topics.count);
+  for (int32_t t = 0; t < request->topics.count; t++) {
+    const struct txn_offset_commit_request_topics *topic = &request->topics.items[t];
+    struct offset_commit_request_topics *copy = &commit->topics.items[t];
+    copy->name = topic->name;
+    copy->topic_id = topic->topic_id;
+    KAFKA_ARRAY(call, copy->partitions, offset_commit_request_topics_partitions,
+                topic->partitions.count);
+    for (int32_t p = 0; p < topic->partitions.count; p++) {
+      const struct txn_offset_commit_request_topics_partitions *row = &topic->partitions.items[p];
+      copy->partitions.items[p] = (struct offset_commit_request_topics_partitions){
+          .partition_index = row->partition_index,
+          .committed_offset = row->committed_offset,
+          .committed_leader_epoch = row->committed_leader_epoch,
+          .committed_metadata = row->committed_metadata};
+    }
+  }
+  call->body = commit;
+  call->response = message_allocate(&call->arena, &offset_commit_response_layout, 1);
+  commit_begin(call, call->version >= STAGES_BY_ID, request);
+}
+
+/* ------------------------------------------------------------------ OffsetFetch */
+
+static CONTROL_STATEMENT(committed_positions,
+                         .sql =
+                             "SELECT topic, log_id, partition, next_offset, leader_epoch, "
+                             "metadata, is_staged FROM pgcursus.committed_positions($1, $2, $3) "
+                             "ORDER BY topic COLLATE \"C\", partition",
+                         .types = {DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY},
+                         .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+enum position_column {
+  POSITION_TOPIC,
+  POSITION_LOG_ID,
+  POSITION_PARTITION,
+  POSITION_OFFSET,
+  POSITION_EPOCH,
+  POSITION_METADATA,
+  POSITION_IS_STAGED,
+};
+
+/* Until version 7 a request is about one group, and the answer has its topics at the top. Both are
+ * served as the later one, in which every group has its own. */
+struct fetch_offsets {
+  struct topic_set set; /* first: of the group in turn */
+  int32_t group;
+  const struct offset_fetch_request_groups *wanted;
+  struct offset_fetch_response_groups *answers;
+  int32_t count;
+  const PGresult *rows; /* all that the group has committed */
+};
+
+static void fetch_offsets_next(struct kafka_call *call);
+
+static void fetch_offsets_free(struct kafka_call *call) {
+  topic_set_release(call->state);
+}
+
+static void fetch_offsets_fill(struct kafka_call *call, const PGresult *rows, int row,
+                               struct offset_fetch_response_groups_topics_partitions *answer) {
+  const struct offset_fetch_request *request = call->body;
+  if (request->require_stable && db_get_bool(rows, row, POSITION_IS_STAGED)) {
+    answer->error_code = KAFKA_UNSTABLE_OFFSET_COMMIT;
+    return;
+  }
+  if (PQgetisnull(rows, row, POSITION_OFFSET)) return;
+  answer->committed_offset = db_get_int8(rows, row, POSITION_OFFSET);
+  if (!PQgetisnull(rows, row, POSITION_EPOCH)) {
+    answer->committed_leader_epoch = db_get_int4(rows, row, POSITION_EPOCH);
+  }
+  if (!PQgetisnull(rows, row, POSITION_METADATA)) {
+    answer->metadata = db_get_bytes(rows, row, POSITION_METADATA);
+  }
+}
+
+static void fetch_offsets_clear(struct offset_fetch_response_groups_topics_partitions *answer,
+                                int32_t partition) {
+  answer->partition_index = partition;
+  answer->committed_offset = -1;
+  answer->metadata = slice_text("");
+}
+
+static int fetch_offsets_skip_topic(const PGresult *rows, int row) {
+  int64_t log_id = db_get_int8(rows, row, POSITION_LOG_ID);
+  while (row < PQntuples(rows) && db_get_int8(rows, row, POSITION_LOG_ID) == log_id) row++;
+  return row;
+}
+
+static void fetch_offsets_end_group(struct kafka_call *call) {
+  struct fetch_offsets *fetch = call->state;
+  topic_set_release(&fetch->set);
+  fetch->group++;
+  fetch_offsets_next(call);
+}
+
+/* Everything that a group has committed, but for topics that the client may not read. */
+static void fetch_offsets_take_all(struct request *base) {
+  struct kafka_call *call = (struct kafka_call *)base;
+  struct fetch_offsets *fetch = call->state;
+  struct offset_fetch_response_groups *answer = &fetch->answers[fetch->group];
+  const PGresult *rows = fetch->rows;
+  KAFKA_ARRAY(call, answer->topics, offset_fetch_response_groups_topics, fetch->set.count);
+  answer->topics.count = 0;
+  for (int row = 0, place = 0; row < PQntuples(rows); place++) {
+    int first = row;
+    row = fetch_offsets_skip_topic(rows, row);
+    int error = fetch->set.items[place].error;
+    /* Without it the client would take the group for new there. */
+    if (error == KAFKA_COORDINATOR_NOT_AVAILABLE) answer->error_code = (int16_t)error;
+    if (error) continue;
+    struct offset_fetch_response_groups_topics *topic =
+        &answer->topics.items[answer->topics.count++];
+    topic->name = db_get_bytes(rows, first, POSITION_TOPIC);
+    topic->topic_id = brokers_topic_id(&call->request, db_get_int8(rows, first, POSITION_LOG_ID));
+    KAFKA_ARRAY(call, topic->partitions, offset_fetch_response_groups_topics_partitions,
+                row - first);
+    for (int i = first; i < row; i++) {
+      fetch_offsets_clear(&topic->partitions.items[i - first],
+                          db_get_int4(rows, i, POSITION_PARTITION));
+      fetch_offsets_fill(call, rows, i, &topic->partitions.items[i - first]);
+    }
+  }
+  fetch_offsets_end_group(call);
+}
+
+/* Rows of one topic follow one another. */
+static void fetch_offsets_look_at_all(struct kafka_call *call, const PGresult *rows) {
+  struct fetch_offsets *fetch = call->state;
+  int32_t count = 0;
+  for (int row = 0; row < PQntuples(rows); count++) row = fetch_offsets_skip_topic(rows, row);
+  fetch->rows = rows;
+  kafka_topics_begin(&fetch->set, call, USE_READ, count);
+  fetch->set.on_done = fetch_offsets_take_all;
+  fetch->set.error_while_away = KAFKA_COORDINATOR_NOT_AVAILABLE;
+  for (int row = 0, place = 0; place < count; place++) {
+    fetch->set.items[place].name = db_get_bytes(rows, row, POSITION_TOPIC);
+    row = fetch_offsets_skip_topic(rows, row);
+  }
+  topic_set_find(&fetch->set);
+}
+
+static int fetch_offsets_find(const PGresult *rows, struct db_rows of_topic, int32_t partition) {
+  int low = of_topic.first, high = of_topic.end;
+  while (low < high) {
+    int middle = low + (high - low) / 2;
+    if (db_get_int4(rows, middle, POSITION_PARTITION) < partition) {
+      low = middle + 1;
+    } else {
+      high = middle;
+    }
+  }
+  bool is_there = low < of_topic.end && db_get_int4(rows, low, POSITION_PARTITION) == partition;
+  return is_there ? low : -1;
+}
+
+/* What was asked for has been cleared, and gets what there is. */
+static void fetch_offsets_take(struct kafka_call *call, const PGresult *rows,
+                               const struct topic_set *set,
+                               struct offset_fetch_response_groups *answer) {
+  for (int32_t t = 0; t < answer->topics.count; t++) {
+    if (set->items[t].topic == NULL || set->items[t].error) continue;
+    struct offset_fetch_response_groups_topics *topic = &answer->topics.items[t];
+    struct db_rows found = db_find_rows(rows, POSITION_TOPIC, set->items[t].name);
+    for (int32_t p = 0; p < topic->partitions.count; p++) {
+      int row = fetch_offsets_find(rows, found, topic->partitions.items[p].partition_index);
+      if (row >= 0) fetch_offsets_fill(call, rows, row, &topic->partitions.items[p]);
+    }
+  }
+}
+
+static void fetch_offsets_on_rows(struct request *base, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)base;
+  struct fetch_offsets *fetch = call->state;
+  struct offset_fetch_response_groups *answer = &fetch->answers[fetch->group];
+  if (result->status != CONTROL_OK) {
+    answer->error_code = (int16_t)kafka_group_failure(result);
+  } else if (fetch->wanted[fetch->group].topics.count < 0) {
+    fetch_offsets_look_at_all(call, result->rows);
+    return;
+  } else {
+    fetch_offsets_take(call, result->rows, &fetch->set, answer);
+  }
+  fetch_offsets_end_group(call);
+}
+
+/* A topic that there is not has no offsets, which is no error; an id that is unknown is one. */
+static enum kafka_error fetch_offsets_error(const struct topic_set_item *topic) {
+  bool is_name =
+      topic->error == KAFKA_UNKNOWN_TOPIC_OR_PARTITION || topic->error == KAFKA_INVALID_TOPIC;
+  return is_name ? KAFKA_NONE : topic->error;
+}
+
+/* Rows for all that a group was asked about, without offsets. */
+static void fetch_offsets_list(struct kafka_call *call,
+                               const struct offset_fetch_request_groups *wanted,
+                               struct offset_fetch_response_groups *answer) {
+  if (wanted->topics.count < 0) return;
+  KAFKA_ARRAY(call, answer->topics, offset_fetch_response_groups_topics, wanted->topics.count);
+  for (int32_t t = 0; t < wanted->topics.count; t++) {
+    const struct offset_fetch_request_groups_topics *topic = &wanted->topics.items[t];
+    struct offset_fetch_response_groups_topics *row = &answer->topics.items[t];
+    row->name = topic->name;
+    row->topic_id = topic->topic_id;
+    KAFKA_ARRAY(call, row->partitions, offset_fetch_response_groups_topics_partitions,
+                topic->partition_indexes.count);
+    for (int32_t p = 0; p < topic->partition_indexes.count; p++) {
+      fetch_offsets_clear(&row->partitions.items[p], topic->partition_indexes.items[p]);
+    }
+  }
+}
+
+static void fetch_offsets_on_topics(struct request *base) {
+  struct kafka_call *call = (struct kafka_call *)base;
+  struct fetch_offsets *fetch = call->state;
+  const struct offset_fetch_request_groups *wanted = &fetch->wanted[fetch->group];
+  struct offset_fetch_response_groups *answer = &fetch->answers[fetch->group];
+  struct db_array log_ids = {0}, partitions = {0};
+  db_array_begin(&log_ids, DB_INT8);
+  db_array_begin(&partitions, DB_INT4);
+  bool is_all = wanted->topics.count < 0;
+  for (int32_t t = 0; t < wanted->topics.count; t++) {
+    const struct offset_fetch_request_groups_topics *topic = &wanted->topics.items[t];
+    const struct topic_set_item *found = &fetch->set.items[t];
+    struct offset_fetch_response_groups_topics *row = &answer->topics.items[t];
+    for (int32_t p = 0; p < topic->partition_indexes.count; p++) {
+      row->partitions.items[p].error_code = (int16_t)fetch_offsets_error(found);
+      if (found->error) continue;
+      db_array_add_int8(&log_ids, found->topic->log_id);
+      db_array_add_int4(&partitions, topic->partition_indexes.items[p]);
+    }
+  }
+  struct slice logs = db_array_keep(&log_ids, &call->arena);
+  struct slice numbers = db_array_keep(&partitions, &call->arena);
+  request_ask(&call->request, &committed_positions,
+              DB_VALUES(db_text(wanted->group_id), is_all ? DB_NULL : db_text(logs),
+                        is_all ? DB_NULL : db_text(numbers)),
+              fetch_offsets_on_rows);
+}
+
+static void fetch_offsets_answer_old(struct kafka_call *call,
+                                     const struct offset_fetch_response_groups *answer) {
+  struct offset_fetch_response *response = call->response;
+  response->error_code = answer->error_code;
+  KAFKA_ARRAY(call, response->topics, offset_fetch_response_topics, answer->topics.count);
+  for (int32_t t = 0; t < response->topics.count; t++) {
+    const struct offset_fetch_response_groups_topics *from = &answer->topics.items[t];
+    struct offset_fetch_response_topics *topic = &response->topics.items[t];
+    topic->name = from->name;
+    KAFKA_ARRAY(call, topic->partitions, offset_fetch_response_topics_partitions,
+                from->partitions.count);
+    for (int32_t p = 0; p < from->partitions.count; p++) {
+      topic->partitions.items[p] = (struct offset_fetch_response_topics_partitions){
+          .partition_index = from->partitions.items[p].partition_index,
+          .committed_offset = from->partitions.items[p].committed_offset,
+          .committed_leader_epoch = from->partitions.items[p].committed_leader_epoch,
+          .metadata = from->partitions.items[p].metadata,
+          .error_code = from->partitions.items[p].error_code,
+      };
+      /* Version 1 can say it only here, and without it the client would take the group for new. */
+      if (call->version < 2 && answer->error_code) {
+        topic->partitions.items[p].error_code = answer->error_code;
+      }
+    }
+  }
+}
+
+static void fetch_offsets_next(struct kafka_call *call) {
+  struct offset_fetch_response *response = call->response;
+  struct fetch_offsets *fetch = call->state;
+  for (; fetch->group < fetch->count; fetch->group++) {
+    const struct offset_fetch_request_groups *wanted = &fetch->wanted[fetch->group];
+    struct offset_fetch_response_groups *answer = &fetch->answers[fetch->group];
+    answer->group_id = wanted->group_id;
+    answer->error_code = (int16_t)commits_check_group(call, wanted->group_id);
+    fetch_offsets_list(call, wanted, answer);
+    if (answer->error_code) continue;
+    kafka_topics_begin(&fetch->set, call, USE_READ, wanted->topics.count);
+    fetch->set.on_done = fetch_offsets_on_topics;
+    fetch->set.error_while_away = KAFKA_COORDINATOR_NOT_AVAILABLE;
+    for (int32_t t = 0; t < wanted->topics.count; t++) {
+      fetch->set.items[t].name = wanted->topics.items[t].name;
+      if (call->version >= NAMES_BY_ID) {
+        fetch->set.items[t].id = &wanted->topics.items[t].topic_id;
+      }
+    }
+    topic_set_find(&fetch->set);
+    return;
+  }
+  if (call->version >= 8) {
+    response->groups.items = fetch->answers;
+    response->groups.count = fetch->count;
+  } else {
+    fetch_offsets_answer_old(call, fetch->answers);
+  }
+  kafka_answer(call);
+}
+
+/* A request of the older kind as one group of the later. */
+static void fetch_offsets_take_old(struct kafka_call *call, struct fetch_offsets *fetch) {
+  const struct offset_fetch_request *request = call->body;
+  struct offset_fetch_request_groups *group =
+      message_allocate(&call->arena, &offset_fetch_request_groups_layout, 1);
+  group->group_id = request->group_id;
+  if (request->topics.count > 0) {
+    KAFKA_ARRAY(call, group->topics, offset_fetch_request_groups_topics, request->topics.count);
+  }
+  group->topics.count = request->topics.count;
+  for (int32_t t = 0; t < request->topics.count; t++) {
+    const struct offset_fetch_request_topics *from = &request->topics.items[t];
+    group->topics.items[t].name = from->name;
+    group->topics.items[t].partition_indexes.items = from->partition_indexes.items;
+    group->topics.items[t].partition_indexes.count = from->partition_indexes.count;
+  }
+  fetch->wanted = group;
+  fetch->count = 1;
+}
+
+void kafka_handle_offset_fetch(struct kafka_call *call) {
+  const struct offset_fetch_request *request = call->body;
+  struct fetch_offsets *fetch = arena_allocate_zeroed(&call->arena, sizeof *fetch);
+  call->state = fetch;
+  call->on_free = fetch_offsets_free;
+  if (call->version >= 8) {
+    fetch->wanted = request->groups.items;
+    fetch->count = request->groups.count;
+  } else {
+    fetch_offsets_take_old(call, fetch);
+  }
+  fetch->answers =
+      message_allocate(&call->arena, &offset_fetch_response_groups_layout, fetch->count);
+  fetch_offsets_next(call);
+}

@@ -1,0 +1,535 @@
+/* DescribeConfigs, AlterConfigs and IncrementalAlterConfigs: what is set for topics and groups, and
+ * what this broker's own settings mean to tools. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "admin/broker_settings.h"
+#include "cluster/nodes.h"
+#include "coordinator/share_group.h"
+#include "db/array.h"
+#include "db/control.h"
+#include "protocol/kafka/apis.h"
+#include "protocol/kafka/changes.h"
+#include "protocol/kafka/kafka.h"
+#include "protocol/kafka/rights.h"
+#include "protocol/kafka/topics.h"
+#include "topic/topic_configs.h"
+
+enum resource_type {
+  RESOURCE_TOPIC = 2,
+  RESOURCE_BROKER = 4,
+  RESOURCE_LOGGERS = 8,
+  RESOURCE_CLIENT_METRICS = 16,
+  RESOURCE_GROUP = 32,
+};
+
+/* Nothing asked for means everything. */
+static bool is_wanted(const struct describe_configs_request_resources *resource, const char *name) {
+  int32_t i = 0;
+  while (i < resource->configuration_keys.count &&
+         !slice_equals_text(resource->configuration_keys.items[i], name)) {
+    i++;
+  }
+  return resource->configuration_keys.count <= 0 || i < resource->configuration_keys.count;
+}
+
+static void add_config(struct kafka_call *call, struct describe_configs_response_results *result,
+                       const char *name, struct slice value, enum topic_config_type type,
+                       enum kafka_config_source source) {
+  const struct describe_configs_request *request = call->body;
+  static const int8_t types[] = {
+      [TOPIC_CONFIG_BOOLEAN] = 1, [TOPIC_CONFIG_STRING] = 2, [TOPIC_CONFIG_INT] = 3,
+      [TOPIC_CONFIG_LONG] = 5,    [TOPIC_CONFIG_DOUBLE] = 6, [TOPIC_CONFIG_LIST] = 7};
+  struct describe_configs_response_results_configs *row =
+      &result->configs.items[result->configs.count++];
+  row->name = slice_text(name);
+  row->value = value;
+  row->config_source = (int8_t)source;
+  row->config_type = types[type];
+  if (!request->include_synonyms) return;
+  KAFKA_ARRAY(call, row->synonyms, describe_configs_response_results_configs_synonyms, 1);
+  row->synonyms.items->name = row->name;
+  row->synonyms.items->value = value;
+  row->synonyms.items->source = (int8_t)source;
+}
+
+/* ------------------------------------------------------------------ topics */
+
+/* What a topic has that does not set it. */
+static struct slice initial_value(struct kafka_call *call, const struct topic_config *config) {
+  return slice_text(broker_settings_topic_default(&call->request, config));
+}
+
+/* What a topic sets itself; without data when it does not. */
+static struct slice own_value(const PGresult *rows, struct db_rows of_topic, const char *name) {
+  for (int row = of_topic.first; row < of_topic.end; row++) {
+    if (slice_equals_text(db_get_bytes(rows, row, SETTING_NAME), name)) {
+      return db_get_bytes(rows, row, SETTING_VALUE);
+    }
+  }
+  return slice_of(NULL, 0);
+}
+
+/* Other protocols take any name: what was set there is shown behind the others. */
+static void describe_unknown(struct kafka_call *call, const PGresult *rows, struct db_rows of_topic,
+                             const struct describe_configs_request_resources *resource,
+                             struct describe_configs_response_results *result) {
+  for (int row = of_topic.first; row < of_topic.end; row++) {
+    struct slice name = db_get_bytes(rows, row, SETTING_NAME);
+    if (name.length == 0 || topic_config_find(name)) continue;
+    const char *text = arena_copy_text(&call->arena, name);
+    if (!is_wanted(resource, text)) continue;
+    add_config(call, result, text, db_get_bytes(rows, row, SETTING_VALUE), TOPIC_CONFIG_STRING,
+               KAFKA_SOURCE_TOPIC);
+  }
+}
+
+static void describe_topic(struct kafka_call *call, const PGresult *rows,
+                           const struct describe_configs_request_resources *resource,
+                           struct describe_configs_response_results *result) {
+  struct db_rows set = db_find_rows(rows, SETTING_TOPIC, resource->resource_name);
+  if (set.first == set.end) {
+    result->error_code = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
+    return;
+  }
+  KAFKA_ARRAY(call, result->configs, describe_configs_response_results_configs,
+              topic_config_count + (unsigned)(set.end - set.first));
+  result->configs.count = 0;
+  for (unsigned i = 0; i < topic_config_count; i++) {
+    const struct topic_config *config = &topic_configs[i];
+    if (!is_wanted(resource, config->name)) continue;
+    struct slice value = own_value(rows, set, config->name);
+    if (value.data) {
+      add_config(call, result, config->name, value, config->type, KAFKA_SOURCE_TOPIC);
+    } else {
+      value = initial_value(call, config);
+      add_config(
+          call, result, config->name, value, config->type,
+          slice_equals_text(value, config->initial) ? KAFKA_SOURCE_DEFAULT : KAFKA_SOURCE_BROKER);
+    }
+  }
+  describe_unknown(call, rows, set, resource, result);
+}
+
+/* ------------------------------------------------------------------ brokers */
+
+static void describe_broker(struct kafka_call *call,
+                            const struct describe_configs_request_resources *resource,
+                            struct describe_configs_response_results *result) {
+  char own[16];
+  snprintf(own, sizeof own, "%d", (int)nodes_own_number(call->front_end->nodes));
+  if (resource->resource_name.length && !slice_equals_text(resource->resource_name, own)) {
+    result->error_code = KAFKA_INVALID_REQUEST;
+    result->error_message = slice_text("ask the broker that has this number");
+    return;
+  }
+  struct broker_setting *settings;
+  unsigned count = broker_settings_list(&call->request, &settings);
+  KAFKA_ARRAY(call, result->configs, describe_configs_response_results_configs, count);
+  result->configs.count = 0;
+  for (unsigned i = 0; i < count; i++) {
+    if (!is_wanted(resource, settings[i].name)) continue;
+    add_config(call, result, settings[i].name, slice_text(settings[i].value), settings[i].type,
+               settings[i].is_default ? KAFKA_SOURCE_DEFAULT : KAFKA_SOURCE_BROKER);
+    struct describe_configs_response_results_configs *row =
+        &result->configs.items[result->configs.count - 1];
+    row->read_only = true;
+    row->is_sensitive = settings[i].value == NULL;
+  }
+}
+
+/* ------------------------------------------------------------------ DescribeConfigs */
+
+/* ------------------------------------------------------------------ groups */
+
+/* Where a share group begins in a partition that is new to it. */
+#define START_OF_GROUP "share.auto.offset.reset"
+#define LATEST "latest"
+#define EARLIEST "earliest"
+
+static enum kafka_error check_group(const struct kafka_call *call, struct slice group) {
+  if (!kafka_permits(call, CONFIG_PERMISSION_ADMIN)) return KAFKA_GROUP_AUTHORIZATION_FAILED;
+  return group.length > 0 && kafka_text_is_valid(group) ? KAFKA_NONE : KAFKA_INVALID_GROUP_ID;
+}
+
+static void describe_group(struct kafka_call *call, const struct control_result *settings,
+                           const struct describe_configs_request_resources *resource,
+                           struct describe_configs_response_results *result) {
+  const char *reason;
+  result->error_code = (int16_t)check_group(call, resource->resource_name);
+  if (!result->error_code && settings->status != CONTROL_OK) {
+    result->error_code = (int16_t)kafka_topic_failure(call, settings, &reason);
+  }
+  if (result->error_code || !is_wanted(resource, START_OF_GROUP)) return;
+  struct db_rows own = db_find_rows(settings->rows, QUEUE_NAME, resource->resource_name);
+  bool is_set = own.first < own.end;
+  bool from_end = !is_set || db_get_bool(settings->rows, own.first, QUEUE_FROM_END);
+  KAFKA_ARRAY(call, result->configs, describe_configs_response_results_configs, 1);
+  result->configs.count = 0;
+  add_config(call, result, START_OF_GROUP, slice_text(from_end ? LATEST : EARLIEST),
+             TOPIC_CONFIG_STRING, is_set ? KAFKA_SOURCE_GROUP : KAFKA_SOURCE_DEFAULT);
+}
+
+/* ------------------------------------------------------------------ describing */
+
+/* What is set: first for topics, then for groups. */
+struct describe_call {
+  struct control_result topics, groups;
+};
+
+static void describe_resource(struct kafka_call *call,
+                              const struct describe_configs_request_resources *resource,
+                              struct describe_configs_response_results *result) {
+  const struct describe_call *set = call->state;
+  const char *reason;
+  switch (resource->resource_type) {
+    case RESOURCE_TOPIC:
+      if (!kafka_permits(call, CONFIG_PERMISSION_ADMIN)) {
+        result->error_code = KAFKA_TOPIC_AUTHORIZATION_FAILED;
+      } else if (!topic_name_is_valid(resource->resource_name)) {
+        result->error_code = KAFKA_INVALID_TOPIC;
+      } else if (set->topics.status != CONTROL_OK) {
+        result->error_code = (int16_t)kafka_topic_failure(call, &set->topics, &reason);
+      } else {
+        describe_topic(call, set->topics.rows, resource, result);
+      }
+      break;
+    case RESOURCE_BROKER:
+      if (kafka_permits(call, CONFIG_PERMISSION_ADMIN)) {
+        describe_broker(call, resource, result);
+      } else {
+        result->error_code = KAFKA_CLUSTER_AUTHORIZATION_FAILED;
+      }
+      break;
+    case RESOURCE_LOGGERS:
+    case RESOURCE_CLIENT_METRICS:
+      break; /* there are none */
+    case RESOURCE_GROUP:
+      describe_group(call, &set->groups, resource, result);
+      break;
+    default:
+      result->error_code = KAFKA_INVALID_REQUEST;
+  }
+}
+
+static void describe_on_groups(struct request *base, const struct control_result *settings) {
+  struct kafka_call *call = (struct kafka_call *)base;
+  const struct describe_configs_request *request = call->body;
+  struct describe_configs_response *response = call->response;
+  ((struct describe_call *)call->state)->groups = *settings;
+  KAFKA_ARRAY(call, response->results, describe_configs_response_results, request->resources.count);
+  for (int32_t i = 0; i < request->resources.count; i++) {
+    const struct describe_configs_request_resources *resource = &request->resources.items[i];
+    struct describe_configs_response_results *result = &response->results.items[i];
+    result->resource_type = resource->resource_type;
+    result->resource_name = resource->resource_name;
+    describe_resource(call, resource, result);
+  }
+  kafka_answer(call);
+}
+
+static void describe_on_topics(struct request *base, const struct control_result *settings) {
+  struct kafka_call *call = (struct kafka_call *)base;
+  const struct describe_configs_request *request = call->body;
+  struct db_array names = {0};
+  ((struct describe_call *)call->state)->topics = *settings;
+  db_array_begin(&names, DB_TEXT);
+  for (int32_t i = 0; i < request->resources.count; i++) {
+    const struct describe_configs_request_resources *resource = &request->resources.items[i];
+    if (resource->resource_type == RESOURCE_GROUP && kafka_text_is_valid(resource->resource_name)) {
+      db_array_add_bytes(&names, resource->resource_name);
+    }
+  }
+  bool has_groups = names.count > 0;
+  struct slice groups = db_array_keep(&names, &call->arena);
+  if (has_groups) {
+    request_ask(base, &queue_settings, DB_VALUES(db_text(groups)), describe_on_groups);
+  } else {
+    describe_on_groups(base, settings);
+  }
+}
+
+void kafka_handle_describe_configs(struct kafka_call *call) {
+  const struct describe_configs_request *request = call->body;
+  struct db_array names = {0};
+  call->state = arena_allocate_zeroed(&call->arena, sizeof(struct describe_call));
+  db_array_begin(&names, DB_TEXT);
+  for (int32_t i = 0; i < request->resources.count; i++) {
+    const struct describe_configs_request_resources *resource = &request->resources.items[i];
+    if (resource->resource_type == RESOURCE_TOPIC && topic_name_is_valid(resource->resource_name)) {
+      db_array_add_bytes(&names, resource->resource_name);
+    }
+  }
+  request_ask(&call->request, &topic_configs_read,
+              DB_VALUES(db_text(db_array_keep(&names, &call->arena))), describe_on_topics);
+}
+
+/* ------------------------------------------------------------------ altering */
+
+enum alter_operation { ALTER_SET, ALTER_RESET, ALTER_APPEND, ALTER_SUBTRACT };
+
+/* AlterConfigs is served as the later request, in which each change says what it does. */
+struct alter_call {
+  struct changes; /* first */
+  const struct incremental_alter_configs_request *request;
+  struct incremental_alter_configs_response *response;
+  bool replaces;            /* what is not named goes back to its default */
+  const PGresult *settings; /* that there are, where lists are edited */
+};
+
+static void alter_answer(struct kafka_call *call) {
+  const struct alter_call *alter = call->state;
+  if (alter->replaces) {
+    struct alter_configs_response *response = call->response;
+    KAFKA_ARRAY(call, response->responses, alter_configs_response_responses,
+                alter->response->responses.count);
+    for (int32_t i = 0; i < response->responses.count; i++) {
+      const struct incremental_alter_configs_response_responses *row =
+          &alter->response->responses.items[i];
+      response->responses.items[i] =
+          (struct alter_configs_response_responses){.error_code = row->error_code,
+                                                    .error_message = row->error_message,
+                                                    .resource_type = row->resource_type,
+                                                    .resource_name = row->resource_name};
+    }
+  }
+  kafka_answer(call);
+}
+
+/* The value that a topic gets by an edited list. */
+static struct slice alter_edit(struct kafka_call *call, struct slice topic,
+                               const struct topic_config *config, struct slice items,
+                               bool removes) {
+  const struct alter_call *alter = call->state;
+  struct db_rows set = db_find_rows(alter->settings, SETTING_TOPIC, topic);
+  struct slice list = own_value(alter->settings, set, config->name);
+  if (list.data == NULL) list = initial_value(call, config);
+  return topic_config_edit_list(list, items, removes, &call->arena);
+}
+
+static enum kafka_error alter_add(
+    struct kafka_call *call, struct slice topic,
+    const struct incremental_alter_configs_request_resources_configs *change,
+    struct buffer *columns, struct buffer *others, const char **reason) {
+  const struct topic_config *config = topic_config_find(change->name);
+  bool resets = change->config_operation == ALTER_RESET;
+  struct slice value = resets ? slice_of(NULL, 0) : change->value;
+  *reason =
+      arena_format(&call->arena, "unrecognized topic config \"%.*s\"", SLICE_PRINT(change->name));
+  if (config == NULL) {
+    /* What another protocol has set can be taken away. */
+    const struct topic_config unknown = {.name = arena_copy_text(&call->arena, change->name)};
+    if (!resets || !kafka_text_is_valid(change->name)) return KAFKA_INVALID_CONFIG;
+    topic_config_append(&unknown, value, columns, others);
+    return KAFKA_NONE;
+  }
+  if (!resets && value.data == NULL) {
+    *reason = "a value is missing";
+    return KAFKA_INVALID_REQUEST;
+  }
+  if (change->config_operation > ALTER_RESET) {
+    *reason = arena_format(&call->arena, "topic config \"%s\" is not a list", config->name);
+    if (config->type != TOPIC_CONFIG_LIST) return KAFKA_INVALID_CONFIG;
+    value = alter_edit(call, topic, config, value, change->config_operation == ALTER_SUBTRACT);
+  }
+  *reason = value.data ? topic_config_check(config, value, &call->arena) : NULL;
+  if (*reason) return KAFKA_INVALID_CONFIG;
+  topic_config_append(config, value, columns, others);
+  return KAFKA_NONE;
+}
+
+static enum kafka_error alter_check(
+    struct kafka_call *call, const struct incremental_alter_configs_request_resources *resource,
+    const char **reason) {
+  bool is_topic = resource->resource_type == RESOURCE_TOPIC;
+  *reason = "configs are altered by administrators";
+  if (!kafka_permits(call, CONFIG_PERMISSION_ADMIN)) {
+    return is_topic ? KAFKA_TOPIC_AUTHORIZATION_FAILED : KAFKA_CLUSTER_AUTHORIZATION_FAILED;
+  }
+  *reason = "settings are in the node's configuration";
+  if (!is_topic) return KAFKA_INVALID_REQUEST;
+  *reason = "no topic can have this name";
+  if (!topic_name_is_valid(resource->resource_name)) return KAFKA_INVALID_TOPIC;
+  *reason = "a config is named twice";
+  bool *is_named = arena_allocate_zeroed(&call->arena, topic_config_count);
+  for (int32_t i = 0; i < resource->configs.count; i++) {
+    const struct topic_config *config = topic_config_find(resource->configs.items[i].name);
+    if (config == NULL) continue;
+    if (is_named[config - topic_configs]) return KAFKA_INVALID_REQUEST;
+    is_named[config - topic_configs] = true;
+  }
+  return KAFKA_NONE;
+}
+
+static void alter_on_done(struct request *request, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)request;
+  struct alter_call *alter = call->state;
+  struct incremental_alter_configs_response_responses *row =
+      &alter->response->responses.items[alter->next++];
+  topics_forget(call->front_end->topics, row->resource_name);
+  if (result->status != CONTROL_OK) {
+    const char *reason;
+    row->error_code = (int16_t)kafka_topic_failure(call, result, &reason);
+    row->error_message = slice_text(reason);
+  }
+  changes_go_on(&call->request);
+}
+
+static void alter_on_group_done(struct request *request, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)request;
+  struct alter_call *alter = call->state;
+  struct incremental_alter_configs_response_responses *row =
+      &alter->response->responses.items[alter->next++];
+  const char *reason;
+  if (result->status != CONTROL_OK) {
+    row->error_code = (int16_t)kafka_topic_failure(call, result, &reason);
+    row->error_message = slice_text(reason);
+  }
+  changes_go_on(&call->request);
+}
+
+static bool alter_begin_group(struct kafka_call *call,
+                              const struct incremental_alter_configs_request_resources *resource,
+                              struct incremental_alter_configs_response_responses *row) {
+  const struct alter_call *alter = call->state;
+  struct slice start = slice_of(NULL, 0);
+  enum kafka_error error = check_group(call, resource->resource_name);
+  row->error_message = slice_text("administrators alter configs of groups, which have a name");
+  for (int32_t i = 0; i < resource->configs.count && !error; i++) {
+    const struct incremental_alter_configs_request_resources_configs *change =
+        &resource->configs.items[i];
+    bool resets = change->config_operation == ALTER_RESET;
+    row->error_message = slice_text("groups have " START_OF_GROUP ", " LATEST " or " EARLIEST);
+    if (!slice_equals_text(change->name, START_OF_GROUP) ||
+        change->config_operation > ALTER_RESET ||
+        (!resets && !slice_equals_text(change->value, LATEST) &&
+         !slice_equals_text(change->value, EARLIEST))) {
+      error = KAFKA_INVALID_CONFIG;
+    }
+    start = resets ? slice_of(NULL, 0) : change->value;
+  }
+  row->error_code = (int16_t)error;
+  if (error) return false;
+  row->error_message = slice_of(NULL, 0);
+  if (alter->request->validate_only || (resource->configs.count == 0 && !alter->replaces)) {
+    return false;
+  }
+  request_ask(&call->request, &queue_set,
+              DB_VALUES(db_text(resource->resource_name),
+                        db_number_if(start.data != NULL, slice_equals_text(start, LATEST))),
+              alter_on_group_done);
+  return true;
+}
+
+/* All changes of a topic, or none. */
+static bool alter_begin(struct kafka_call *call, int32_t place) {
+  const struct alter_call *alter = call->state;
+  const struct incremental_alter_configs_request_resources *resource =
+      &alter->request->resources.items[place];
+  struct incremental_alter_configs_response_responses *row =
+      &alter->response->responses.items[place];
+  const char *reason;
+  row->resource_type = resource->resource_type;
+  row->resource_name = resource->resource_name;
+  if (resource->resource_type == RESOURCE_GROUP) return alter_begin_group(call, resource, row);
+  enum kafka_error error = alter_check(call, resource, &reason);
+  struct buffer columns = {0}, others = {0};
+  for (int32_t i = 0; error == KAFKA_NONE && i < resource->configs.count; i++) {
+    error = alter_add(call, resource->resource_name, &resource->configs.items[i], &columns, &others,
+                      &reason);
+  }
+  struct slice column_object = topic_config_end(&columns, &call->arena);
+  struct slice other_object = topic_config_end(&others, &call->arena);
+  if (error) {
+    row->error_code = (int16_t)error;
+    row->error_message = slice_text(reason);
+    return false;
+  }
+  request_ask(
+      &call->request, &topic_configs_set,
+      DB_VALUES(db_text(resource->resource_name), db_text(column_object), db_text(other_object),
+                db_text(slice_text(call->config->log_cleanup_policy)), db_number(alter->replaces),
+                db_number(alter->request->validate_only)),
+      alter_on_done);
+  return true;
+}
+
+static void alter_on_settings(struct request *request, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)request;
+  struct alter_call *alter = call->state;
+  const char *reason;
+  if (result->status == CONTROL_OK) {
+    alter->settings = result->rows;
+    changes_go_on(&call->request);
+    return;
+  }
+  enum kafka_error error = kafka_topic_failure(call, result, &reason);
+  for (int32_t i = 0; i < alter->count; i++) {
+    alter->response->responses.items[i].error_code = (int16_t)error;
+    alter->response->responses.items[i].error_message = slice_text(reason);
+  }
+  alter_answer(call);
+}
+
+static struct alter_call *alter_create(struct kafka_call *call,
+                                       const struct incremental_alter_configs_request *request,
+                                       struct incremental_alter_configs_response *response) {
+  struct alter_call *alter =
+      changes_create(call, sizeof *alter, request->resources.count, alter_begin);
+  alter->on_done = alter_answer;
+  alter->request = request;
+  alter->response = response;
+  KAFKA_ARRAY(call, response->responses, incremental_alter_configs_response_responses,
+              request->resources.count);
+  return alter;
+}
+
+void kafka_handle_incremental_alter_configs(struct kafka_call *call) {
+  const struct incremental_alter_configs_request *request = call->body;
+  alter_create(call, request, call->response);
+  struct db_array edited = {0};
+  db_array_begin(&edited, DB_TEXT);
+  for (int32_t r = 0; r < request->resources.count; r++) {
+    const struct incremental_alter_configs_request_resources *resource =
+        &request->resources.items[r];
+    bool edits = false;
+    for (int32_t i = 0; i < resource->configs.count; i++) {
+      edits = edits || resource->configs.items[i].config_operation > ALTER_RESET;
+    }
+    if (edits && topic_name_is_valid(resource->resource_name)) {
+      db_array_add_bytes(&edited, resource->resource_name);
+    }
+  }
+  bool needs_settings = edited.count > 0;
+  struct slice names = db_array_keep(&edited, &call->arena);
+  if (needs_settings) {
+    request_ask(&call->request, &topic_configs_read, DB_VALUES(db_text(names)), alter_on_settings);
+  } else {
+    changes_go_on(&call->request);
+  }
+}
+
+void kafka_handle_alter_configs(struct kafka_call *call) {
+  const struct alter_configs_request *request = call->body;
+  struct incremental_alter_configs_request *later =
+      message_allocate(&call->arena, &incremental_alter_configs_request_layout, 1);
+  later->validate_only = request->validate_only;
+  KAFKA_ARRAY(call, later->resources, incremental_alter_configs_request_resources,
+              request->resources.count);
+  for (int32_t r = 0; r < request->resources.count; r++) {
+    const struct alter_configs_request_resources *from = &request->resources.items[r];
+    struct incremental_alter_configs_request_resources *resource = &later->resources.items[r];
+    resource->resource_type = from->resource_type;
+    resource->resource_name = from->resource_name;
+    KAFKA_ARRAY(call, resource->configs, incremental_alter_configs_request_resources_configs,
+                from->configs.count);
+    for (int32_t i = 0; i < from->configs.count; i++) {
+      resource->configs.items[i].name = from->configs.items[i].name;
+      resource->configs.items[i].value = from->configs.items[i].value;
+    }
+  }
+  struct alter_call *alter = alter_create(
+      call, later, message_allocate(&call->arena, &incremental_alter_configs_response_layout, 1));
+  alter->replaces = true;
+  changes_go_on(&call->request);
+}

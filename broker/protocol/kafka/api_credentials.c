@@ -1,0 +1,172 @@
+/* DescribeUserScramCredentials and AlterUserScramCredentials: the tokens of users, as tools see
+ * them. Users themselves, with their permissions, are made with `pgcursus user`. */
+#include "db/array.h"
+#include "db/control.h"
+#include "protocol/kafka/apis.h"
+#include "protocol/kafka/changes.h"
+#include "protocol/kafka/kafka.h"
+#include "protocol/kafka/rights.h"
+
+enum scram_mechanism { SCRAM_SHA256 = 1, SCRAM_SHA512 = 2 };
+
+/* Clients refuse fewer. */
+#define LEAST_ITERATIONS 4096
+
+/* ------------------------------------------------------------------ DescribeUserScramCredentials
+ */
+
+static CONTROL_STATEMENT(user_credentials,
+                         .sql =
+                             "SELECT principal, iterations, CASE WHEN hash_sha512 IS NOT NULL THEN "
+                             "iterations_sha512 END FROM pgcursus.login_users() "
+                             "WHERE $1 IS NULL OR principal = ANY ($1) "
+                             "ORDER BY principal COLLATE \"C\"",
+                         .types = {DB_TEXT_ARRAY}, .is_read_only = true);
+enum user_credentials_column { CREDENTIAL_USER, CREDENTIAL_SHA256, CREDENTIAL_SHA512 };
+
+static void credentials_list(struct kafka_call *call, const PGresult *rows, int row,
+                             struct describe_user_scram_credentials_response_results *result) {
+  KAFKA_ARRAY(call, result->credential_infos,
+              describe_user_scram_credentials_response_results_credential_infos, 2);
+  result->credential_infos.count = 0;
+  for (int mechanism = SCRAM_SHA256; mechanism <= SCRAM_SHA512; mechanism++) {
+    if (PQgetisnull(rows, row, mechanism)) continue; /* the columns have the same numbers */
+    struct describe_user_scram_credentials_response_results_credential_infos *info =
+        &result->credential_infos.items[result->credential_infos.count++];
+    info->mechanism = (int8_t)mechanism;
+    info->iterations = db_get_int4(rows, row, mechanism);
+  }
+}
+
+static void credentials_on_rows(struct request *base, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)base;
+  const struct describe_user_scram_credentials_request *request = call->body;
+  struct describe_user_scram_credentials_response *response = call->response;
+  if (result->status != CONTROL_OK) {
+    response->error_code = KAFKA_REQUEST_TIMED_OUT;
+    response->error_message = slice_text(arena_copy_text(&call->arena, slice_text(result->code)));
+    kafka_answer(call);
+    return;
+  }
+  bool is_all = request->users.count <= 0;
+  KAFKA_ARRAY(call, response->results, describe_user_scram_credentials_response_results,
+              is_all ? PQntuples(result->rows) : request->users.count);
+  for (int32_t i = 0; i < response->results.count; i++) {
+    struct describe_user_scram_credentials_response_results *row = &response->results.items[i];
+    struct db_rows found = {i, i + 1};
+    row->user =
+        is_all ? db_get_bytes(result->rows, i, CREDENTIAL_USER) : request->users.items[i].name;
+    if (!is_all) found = db_find_rows(result->rows, CREDENTIAL_USER, row->user);
+    if (found.first < found.end) {
+      credentials_list(call, result->rows, found.first, row);
+    } else {
+      row->error_code = KAFKA_RESOURCE_NOT_FOUND;
+      row->error_message = slice_text("there is no such user in the database");
+    }
+  }
+  kafka_answer(call);
+}
+
+void kafka_handle_describe_user_scram_credentials(struct kafka_call *call) {
+  const struct describe_user_scram_credentials_request *request = call->body;
+  struct describe_user_scram_credentials_response *response = call->response;
+  if (!kafka_permits(call, CONFIG_PERMISSION_ADMIN)) {
+    response->error_code = KAFKA_CLUSTER_AUTHORIZATION_FAILED;
+    kafka_answer(call);
+    return;
+  }
+  struct db_array names = {0};
+  db_array_begin(&names, DB_TEXT);
+  for (int32_t i = 0; i < request->users.count; i++) {
+    if (kafka_text_is_valid(request->users.items[i].name)) {
+      db_array_add_bytes(&names, request->users.items[i].name);
+    }
+  }
+  struct slice wanted = db_array_keep(&names, &call->arena);
+  request_ask(&call->request, &user_credentials,
+              DB_VALUES(request->users.count <= 0 ? DB_NULL : db_text(wanted)),
+              credentials_on_rows);
+}
+
+/* ------------------------------------------------------------------ AlterUserScramCredentials */
+
+static CONTROL_STATEMENT(set_credential,
+                         .sql = "SELECT pgcursus.set_credential($1, $2, $3, $4, $5)",
+                         .types = {DB_TEXT, DB_BOOL, DB_BYTEA, DB_INT4, DB_BYTEA},
+                         .is_repeatable = true);
+
+/* The request's deletions, and behind them what it sets. */
+static void credential_answer(struct kafka_call *call, int32_t place, enum kafka_error error,
+                              const char *reason) {
+  struct alter_user_scram_credentials_response *response = call->response;
+  struct alter_user_scram_credentials_response_results *row = &response->results.items[place];
+  row->error_code = (int16_t)error;
+  if (reason) row->error_message = slice_text(reason);
+}
+
+static void credential_on_set(struct request *request, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)request;
+  int32_t place = ((struct changes *)call->state)->next++;
+  if (result->status != CONTROL_OK) {
+    bool has_failed = result->status == CONTROL_FAILED;
+    credential_answer(call, place,
+                      has_failed ? KAFKA_UNACCEPTABLE_CREDENTIAL : KAFKA_REQUEST_TIMED_OUT,
+                      arena_copy_text(&call->arena, slice_text(result->code)));
+  } else if (!db_get_bool(result->rows, 0, 0)) {
+    credential_answer(call, place, KAFKA_RESOURCE_NOT_FOUND,
+                      "there is no such user: add it with its permissions first (pgcursus user)");
+  }
+  changes_go_on(request);
+}
+
+static bool credential_begin(struct kafka_call *call, int32_t place) {
+  const struct alter_user_scram_credentials_request *request = call->body;
+  struct alter_user_scram_credentials_response *response = call->response;
+  if (place < request->deletions.count) {
+    response->results.items[place].user = request->deletions.items[place].name;
+    credential_answer(call, place, KAFKA_INVALID_REQUEST,
+                      "a user is removed as a whole (pgcursus user remove)");
+    return false;
+  }
+  const struct alter_user_scram_credentials_request_upsertions *wanted =
+      &request->upsertions.items[place - request->deletions.count];
+  bool is_sha512 = wanted->mechanism == SCRAM_SHA512;
+  size_t size = is_sha512 ? 64 : 32;
+  response->results.items[place].user = wanted->name;
+  if (wanted->mechanism != SCRAM_SHA256 && !is_sha512) {
+    credential_answer(call, place, KAFKA_UNSUPPORTED_SASL_MECHANISM, "no such mechanism");
+  } else if (!kafka_text_is_valid(wanted->name)) {
+    credential_answer(call, place, KAFKA_UNACCEPTABLE_CREDENTIAL, "nobody can have this name");
+  } else if (wanted->iterations < LEAST_ITERATIONS || wanted->iterations > 2000000 ||
+             wanted->salted_password.length != size || wanted->salt.length < 16 ||
+             wanted->salt.length > 64) {
+    credential_answer(call, place, KAFKA_UNACCEPTABLE_CREDENTIAL,
+                      "4096 to 2000000 iterations and a salt of 16 to 64 bytes are needed");
+  } else {
+    request_ask(&call->request, &set_credential,
+                DB_VALUES(db_text(wanted->name), db_number(is_sha512), db_text(wanted->salt),
+                          db_number(wanted->iterations), db_text(wanted->salted_password)),
+                credential_on_set);
+    return true;
+  }
+  return false;
+}
+
+void kafka_handle_alter_user_scram_credentials(struct kafka_call *call) {
+  const struct alter_user_scram_credentials_request *request = call->body;
+  struct alter_user_scram_credentials_response *response = call->response;
+  int32_t count = request->deletions.count + request->upsertions.count;
+  KAFKA_ARRAY(call, response->results, alter_user_scram_credentials_response_results, count);
+  if (kafka_permits(call, CONFIG_PERMISSION_ADMIN)) {
+    changes_create(call, sizeof(struct changes), count, credential_begin);
+    changes_go_on(&call->request);
+    return;
+  }
+  for (int32_t i = 0; i < count; i++) {
+    response->results.items[i].user =
+        i < request->deletions.count ? request->deletions.items[i].name
+                                     : request->upsertions.items[i - request->deletions.count].name;
+    credential_answer(call, i, KAFKA_CLUSTER_AUTHORIZATION_FAILED, NULL);
+  }
+  kafka_answer(call);
+}

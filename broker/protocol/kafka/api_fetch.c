@@ -1,0 +1,480 @@
+/* Fetch: the batches of many partitions, once there are enough of them or the client has waited
+ * long enough.
+ *
+ * An idle consumer asks for the same partitions at the same offsets twice a second. So the follower
+ * that served the last request is kept with the connection: while nothing was announced it knows
+ * that there is nothing to read, and asks PostgreSQL nothing. Nobody but the connection needs it,
+ * and any node may serve the next request as well. */
+#include "protocol/kafka/fetch.h"
+
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/memory.h"
+#include "log/read/fetcher.h"
+#include "log/read/tail_cache.h"
+#include "protocol/kafka/apis.h"
+#include "protocol/kafka/kafka.h"
+#include "protocol/kafka/topics.h"
+#include "protocol/kafka/wire/record_batch.h"
+
+/* An answer's records, whatever the client asks for: copying them holds the loop. */
+#define MOST_BYTES (16 << 20)
+/* More than this is encoded by a worker. */
+#define LARGE_BYTES (1u << 20)
+/* Of an answer, beside its records; it may have more. */
+#define BYTES_BESIDE 1000
+/* Topics are named by id from then on. */
+#define NAMES_BY_ID 13
+#define KNOWS_STORAGE_ERROR 6
+
+struct kafka_following {
+  struct follow; /* first */
+  struct kafka_call *call;
+  struct follow_source *places;
+  unsigned place_count;
+};
+
+/* A batch of the answer. */
+struct fetch_batch {
+  struct log_batch *batch; /* retained */
+  struct buffer bytes;     /* encoded for this answer; empty when that goes with the batch */
+};
+
+/* A request in progress. */
+struct fetch_call {
+  struct topic_set set; /* first */
+  struct kafka_following *following;
+  /* The partitions that are followed, in the order of the sources. */
+  struct fetch_response_responses_partitions **rows;
+  unsigned row_count;
+  struct fetch_batch *batches; /* of all partitions, in their order */
+  struct slice *pieces;        /* what the client gets of each */
+  unsigned batch_count;
+  bool is_hurried;
+};
+
+static void following_free(struct kafka_following *following) {
+  if (following == NULL) return;
+  follow_end((struct follow *)following);
+  free(following->places);
+  free(following);
+}
+
+void kafka_end_following(struct kafka_client *client) {
+  following_free(client->following);
+  client->following = NULL;
+}
+
+static void fetch_free(struct kafka_call *call) {
+  struct fetch_call *fetch = call->state;
+  for (unsigned i = 0; i < fetch->batch_count; i++) {
+    log_batch_release(fetch->batches[i].batch);
+    buffer_release(&fetch->batches[i].bytes);
+  }
+  topic_set_release(&fetch->set);
+}
+
+/* ------------------------------------------------------------------ the answer */
+
+static enum kafka_error fetch_error(const struct kafka_call *call, enum follow_status status) {
+  switch (status) {
+    case FOLLOW_OK:
+    case FOLLOW_TIMED_OUT:
+      return KAFKA_NONE; /* there was nothing to read in time */
+    case FOLLOW_FENCED:
+      return KAFKA_FENCED_LEADER_EPOCH;
+    case FOLLOW_OUT_OF_RANGE:
+      return KAFKA_OFFSET_OUT_OF_RANGE;
+    case FOLLOW_GONE:
+      return call->version >= NAMES_BY_ID ? KAFKA_UNKNOWN_TOPIC_ID
+                                          : KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
+    case FOLLOW_DENIED:
+      return KAFKA_TOPIC_AUTHORIZATION_FAILED;
+    case FOLLOW_UNAVAILABLE:
+      return call->version < KNOWS_STORAGE_ERROR ? KAFKA_NOT_LEADER_OR_FOLLOWER
+                                                 : KAFKA_STORAGE_ERROR;
+    default:
+      return KAFKA_UNKNOWN_SERVER_ERROR;
+  }
+}
+
+static void fetch_fail(struct fetch_response_responses_partitions *row, enum kafka_error error) {
+  row->error_code = (int16_t)error;
+  row->high_watermark = row->last_stable_offset = row->log_start_offset = -1;
+  row->aborted_transactions.count = -1;
+}
+
+#define ABORTED_LOOKED_AT 32
+
+/* Consumers drop the records of aborted transactions themselves, by this list. One that is named
+ * twice does no harm, so that only the last few are looked through: there may be thousands. */
+static void fetch_list_aborted(struct kafka_call *call, const struct visible *visible,
+                               struct fetch_response_responses_partitions *row) {
+  KAFKA_ARRAY(call, row->aborted_transactions,
+              fetch_response_responses_partitions_aborted_transactions, visible->part_count);
+  int32_t count = 0;
+  for (unsigned i = 0; i < visible->part_count; i++) {
+    const struct log_batch *batch = visible->parts[i].batch;
+    if (batch->kind != BATCH_DATA || batch->transaction_id == 0 ||
+        batch->decision != TRANSACTION_DECIDED_ABORT) {
+      continue;
+    }
+    int32_t known = count > ABORTED_LOOKED_AT ? count - ABORTED_LOOKED_AT : 0;
+    while (known < count &&
+           row->aborted_transactions.items[known].producer_id != batch->transaction_id) {
+      known++;
+    }
+    if (known < count) continue;
+    row->aborted_transactions.items[count].producer_id = batch->transaction_id;
+    row->aborted_transactions.items[count].first_offset = batch->base_offset;
+    count++;
+  }
+  row->aborted_transactions.count = count;
+}
+
+static int64_t greater(int64_t a, int64_t b) {
+  return a > b ? a : b;
+}
+
+/* `pieces` are the batches of the source. */
+static void fetch_fill(struct kafka_call *call, const struct follow_source *source,
+                       const struct slice *pieces,
+                       struct fetch_response_responses_partitions *row) {
+  const struct fetch_request *request = call->body;
+  if (source->status == FOLLOW_TRUNCATED) { /* KIP-595 */
+    fetch_fail(row, KAFKA_NONE);
+    row->diverging_epoch.epoch = source->leader_epoch;
+    row->diverging_epoch.end_offset = source->end_offset;
+    return;
+  }
+  enum kafka_error error = fetch_error(call, source->status);
+  if (error) {
+    fetch_fail(row, error);
+    return;
+  }
+  row->records = (struct message_pieces){pieces, (int32_t)source->visible.part_count};
+  /* Where the partition was not read, since others had filled the answer, the end is not known; one
+   * record more than the client has keeps it from taking this for the end. */
+  int64_t least = source->next_offset + !source->was_read;
+  row->high_watermark = greater(follow_end_of(source), least);
+  row->last_stable_offset = source->end_offset ? greater(source->stable_offset, source->next_offset)
+                                               : row->high_watermark;
+  row->log_start_offset = source->end_offset ? source->earliest_offset : -1;
+  if (request->isolation_level == 0) {
+    row->aborted_transactions.count = -1;
+  } else {
+    fetch_list_aborted(call, &source->visible, row);
+  }
+}
+
+/* The follower stays with the connection, unless it has failed or would not wait any more. One that
+ * has not waited has not listened for news either. */
+static void fetch_keep(struct kafka_call *call, struct kafka_following *following) {
+  struct kafka_client *client = (struct kafka_client *)call->client;
+  bool is_good =
+      client != NULL && following->until_us != 0 && !((struct fetch_call *)call->state)->is_hurried;
+  for (unsigned i = 0; i < following->place_count; i++) {
+    if (following->places[i].status != FOLLOW_OK) is_good = false;
+  }
+  if (is_good) {
+    follow_settle((struct follow *)following,
+                  (struct follow_place){.source = following->place_count});
+    client->following = following;
+  } else {
+    following_free(following);
+  }
+}
+
+static void fetch_answer(struct kafka_call *call) {
+  struct fetch_call *fetch = call->state;
+  struct fetch_response *response = call->response;
+  struct kafka_following *following = fetch->following;
+  const struct slice *pieces = fetch->pieces;
+  size_t bytes = 0;
+  for (unsigned i = 0; i < fetch->batch_count; i++) bytes += pieces[i].length;
+  for (unsigned i = 0; i < fetch->row_count; i++) {
+    fetch_fill(call, &following->places[i], pieces, fetch->rows[i]);
+    pieces += following->places[i].visible.part_count;
+  }
+  response->throttle_time_ms = request_meter(&call->request, QUOTA_FETCHED, bytes);
+  buffer_reserve(&call->answer, bytes + BYTES_BESIDE);
+  fetch_keep(call, following);
+  kafka_answer(call);
+}
+
+/* ------------------------------------------------------------------ the batches */
+
+/* Takes what the follower has gathered. Returns how much of it has to be encoded. */
+static size_t fetch_gather(struct kafka_call *call) {
+  struct fetch_call *fetch = call->state;
+  const struct kafka_following *following = fetch->following;
+  unsigned count = 0;
+  size_t bytes = 0;
+  for (unsigned i = 0; i < following->place_count; i++) {
+    count += following->places[i].visible.part_count;
+  }
+  fetch->batches = arena_allocate_zeroed(&call->arena, count * sizeof *fetch->batches);
+  fetch->pieces = arena_allocate_zeroed(&call->arena, count * sizeof *fetch->pieces);
+  for (unsigned i = 0; i < following->place_count; i++) {
+    const struct visible *visible = &following->places[i].visible;
+    for (unsigned k = 0; k < visible->part_count; k++) {
+      struct log_batch *batch = log_batch_retain(visible->parts[k].batch);
+      bool is_encoded = batch->renderer == &kafka_protocol;
+      if (is_encoded) fetch->pieces[fetch->batch_count] = buffer_slice(&batch->rendering);
+      if (!is_encoded) bytes += batch->memory;
+      fetch->batches[fetch->batch_count++].batch = batch;
+    }
+  }
+  return bytes;
+}
+
+/* On a worker thread when it is much. */
+static void fetch_encode(struct worker_job *job) {
+  const struct fetch_call *fetch = request_of_job(job)->state;
+  for (unsigned i = 0; i < fetch->batch_count; i++) {
+    if (fetch->pieces[i].data) continue;
+    record_batch_encode(fetch->batches[i].batch, &fetch->batches[i].bytes);
+    fetch->pieces[i] = buffer_slice(&fetch->batches[i].bytes);
+  }
+}
+
+/* All consumers of a batch get the same bytes, and those of a cached one are made once. */
+static void fetch_on_encoded(struct worker_job *job) {
+  struct kafka_call *call = (struct kafka_call *)request_of_job(job);
+  const struct fetch_call *fetch = call->state;
+  for (unsigned i = 0; i < fetch->batch_count; i++) {
+    struct fetch_batch *item = &fetch->batches[i];
+    if (item->bytes.length == 0) continue;
+    tail_cache_keep_rendering(call->front_end->cache, item->batch, &kafka_protocol, &item->bytes);
+  }
+  fetch_answer(call);
+}
+
+static void fetch_on_ready(struct follow *follow) {
+  struct kafka_call *call = ((struct kafka_following *)follow)->call;
+  call->on_cancel = NULL;
+  call->waited_us = follow->waited_us;
+  call->job.run = fetch_encode;
+  call->job.done = fetch_on_encoded;
+  if (fetch_gather(call) > LARGE_BYTES) {
+    /* Others must not count on the memory of what is gathered and of the answer. */
+    request_set_charge(&call->request, call->charged + 2 * follow->bytes);
+    worker_pool_submit(call->front_end->workers, &call->job);
+  } else {
+    fetch_encode(&call->job);
+    fetch_on_encoded(&call->job);
+  }
+}
+
+static void fetch_on_cancel(struct request *request) {
+  struct fetch_call *fetch = ((struct kafka_call *)request)->state;
+  fetch->is_hurried = true;
+  follow_hurry((struct follow *)fetch->following);
+}
+
+/* ------------------------------------------------------------------ following */
+
+/* One that can go on from where the client says it is. */
+static bool following_fits(const struct kafka_following *following,
+                           const struct follow_source *wanted, unsigned count, bool below_stable) {
+  if (following == NULL || following->place_count != count ||
+      following->below_stable != below_stable) {
+    return false;
+  }
+  for (unsigned i = 0; i < count; i++) {
+    const struct follow_source *place = &following->places[i];
+    if (place->topic->log_id != wanted[i].topic->log_id ||
+        place->partition != wanted[i].partition || place->next_offset != wanted[i].offset ||
+        place->epoch_rule != wanted[i].epoch_rule ||
+        place->leader_epoch != wanted[i].leader_epoch) {
+      return false;
+    }
+  }
+  return true;
+}
+
+static struct kafka_following *following_begin(struct kafka_call *call,
+                                               const struct follow_source *wanted, unsigned count,
+                                               bool below_stable) {
+  struct kafka_following *following = memory_allocate_zeroed(1, sizeof *following);
+  following->places = memory_allocate_zeroed(count, sizeof *following->places);
+  following->place_count = count;
+  for (unsigned i = 0; i < count; i++) {
+    following->places[i] = wanted[i];
+    topic_retain(wanted[i].topic);
+  }
+  following->node = call->front_end->follow;
+  following->sources = following->places;
+  following->source_count = count;
+  following->below_stable = below_stable;
+  following->max_records = INT64_MAX;
+  following->on_ready = fetch_on_ready;
+  return following;
+}
+
+/* Follows the partitions that can be read. An error elsewhere is answered without a wait. */
+static void fetch_follow(struct kafka_call *call, const struct follow_source *wanted,
+                         unsigned count, bool may_wait) {
+  const struct fetch_request *request = call->body;
+  struct kafka_client *client = (struct kafka_client *)call->client;
+  struct fetch_call *fetch = call->state;
+  bool below_stable = request->isolation_level != 0;
+  int64_t until_us = 0;
+  if (may_wait && request->min_bytes > 0 && request->max_wait_ms > 0) {
+    until_us = clock_monotonic_us() + (int64_t)request->max_wait_ms * 1000;
+    if (until_us > call->deadline_us) until_us = call->deadline_us;
+  }
+  /* Who does not wait is told how things stand now, and not what a follower has heard of. */
+  bool goes_on = until_us != 0 && following_fits(client->following, wanted, count, below_stable);
+  if (!goes_on) kafka_end_following(client);
+  struct kafka_following *following =
+      goes_on ? client->following : following_begin(call, wanted, count, below_stable);
+  client->following = NULL;
+  fetch->following = following;
+  following->call = call;
+  following->max_bytes = request->max_bytes < MOST_BYTES && request->max_bytes > 0
+                             ? (size_t)request->max_bytes
+                             : MOST_BYTES;
+  following->min_bytes = request->min_bytes > 0 ? (size_t)request->min_bytes : 0;
+  following->deadline_us = call->deadline_us;
+  following->until_us = until_us;
+  call->on_cancel = fetch_on_cancel;
+  if (goes_on) {
+    follow_next((struct follow *)following);
+  } else {
+    follow_begin((struct follow *)following, client->principal, client_peer(call->client));
+  }
+}
+
+/* ------------------------------------------------------------------ the request */
+
+static enum kafka_error fetch_check(const struct kafka_call *call,
+                                    const struct topic_set_item *topic,
+                                    const struct fetch_request_topics_partitions *wanted) {
+  const struct fetch_request *request = call->body;
+  if (request->replica_id >= 0 || request->replica_state.replica_id >= 0) {
+    return KAFKA_INVALID_REQUEST; /* only consumers are served */
+  }
+  if (topic->error) return topic->error;
+  if (wanted->partition < 0 || wanted->partition >= topic->topic->partition_count) {
+    return KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
+  }
+  enum kafka_error error = kafka_check_leader_epoch(
+      wanted->current_leader_epoch, topic_leader_epoch(topic->topic, wanted->partition));
+  return error == KAFKA_NONE && wanted->fetch_offset < 0 ? KAFKA_OFFSET_OUT_OF_RANGE : error;
+}
+
+static struct follow_source fetch_source(struct topic *topic,
+                                         const struct fetch_request_topics_partitions *wanted) {
+  struct follow_source source = {
+      .topic = topic,
+      .partition = wanted->partition,
+      .offset = wanted->fetch_offset,
+      .max_bytes = wanted->partition_max_bytes > 0 ? (size_t)wanted->partition_max_bytes : 1,
+  };
+  /* The epoch is checked again with each read: a failover may come while the request waits. */
+  if (wanted->last_fetched_epoch >= 0) {
+    source.epoch_rule = EPOCH_VALIDATE;
+    source.leader_epoch = wanted->last_fetched_epoch;
+  } else if (wanted->current_leader_epoch >= 0) {
+    source.epoch_rule = EPOCH_FENCE;
+    source.leader_epoch = wanted->current_leader_epoch;
+  }
+  return source;
+}
+
+/* The place in the request at which each partition of a topic is named last: that counts where one
+ * is named twice. */
+static const int32_t *fetch_find_last(struct kafka_call *call, const struct topic_set_item *topic,
+                                      const struct fetch_request_topics *wanted) {
+  if (topic->error) return NULL;
+  int32_t count = topic->topic->partition_count;
+  int32_t *last = arena_allocate(&call->arena, (size_t)count * sizeof *last);
+  for (int32_t p = 0; p < wanted->partitions.count; p++) {
+    int32_t partition = wanted->partitions.items[p].partition;
+    if (partition >= 0 && partition < count) last[partition] = p;
+  }
+  return last;
+}
+
+static void fetch_on_topics(struct request *base) {
+  struct kafka_call *call = (struct kafka_call *)base;
+  const struct fetch_request *request = call->body;
+  struct fetch_response *response = call->response;
+  struct fetch_call *fetch = call->state;
+  if (call->client == NULL) { /* nobody waits any more */
+    kafka_finish_silently(call);
+    return;
+  }
+  unsigned most = 0, count = 0;
+  for (int32_t t = 0; t < request->topics.count; t++) {
+    most += (unsigned)request->topics.items[t].partitions.count;
+  }
+  struct follow_source *wanted = arena_allocate_zeroed(&call->arena, most * sizeof *wanted);
+  fetch->rows = arena_allocate(&call->arena, most * sizeof *fetch->rows);
+  bool may_wait = true;
+  for (int32_t t = 0; t < request->topics.count; t++) {
+    const struct fetch_request_topics *topic = &request->topics.items[t];
+    struct fetch_response_responses *answer = &response->responses.items[t];
+    answer->topic = topic->topic;
+    answer->topic_id = topic->topic_id;
+    KAFKA_ARRAY(call, answer->partitions, fetch_response_responses_partitions,
+                topic->partitions.count);
+    answer->partitions.count = 0;
+    const int32_t *last = fetch_find_last(call, &fetch->set.items[t], topic);
+    for (int32_t p = 0; p < topic->partitions.count; p++) {
+      const struct fetch_request_topics_partitions *partition = &topic->partitions.items[p];
+      enum kafka_error error = fetch_check(call, &fetch->set.items[t], partition);
+      if (error == KAFKA_NONE && last[partition->partition] != p) continue;
+      struct fetch_response_responses_partitions *row =
+          &answer->partitions.items[answer->partitions.count++];
+      row->partition_index = partition->partition;
+      if (error) {
+        fetch_fail(row, error);
+        may_wait = false;
+        continue;
+      }
+      fetch->rows[count] = row;
+      wanted[count++] = fetch_source(fetch->set.items[t].topic, partition);
+    }
+  }
+  fetch->row_count = count;
+  if (count == 0) {
+    kafka_answer(call);
+  } else {
+    fetch_follow(call, wanted, count, may_wait);
+  }
+}
+
+void kafka_handle_fetch(struct kafka_call *call) {
+  const struct fetch_request *request = call->body;
+  struct fetch_response *response = call->response;
+  /* The next request may come to another node, which would know no session. This is how clients are
+   * told that there is none: they name all partitions each time then. */
+  if (request->session_epoch > 0) {
+    response->error_code = KAFKA_FETCH_SESSION_ID_NOT_FOUND;
+    kafka_answer(call);
+    return;
+  }
+  struct fetch_call *fetch = arena_allocate_zeroed(&call->arena, sizeof *fetch);
+  call->state = fetch;
+  call->on_free = fetch_free;
+  kafka_topics_begin(&fetch->set, call, USE_READ, request->topics.count);
+  fetch->set.on_done = fetch_on_topics;
+  fetch->set.error_while_away = fetch_error(call, FOLLOW_UNAVAILABLE);
+  KAFKA_ARRAY(call, response->responses, fetch_response_responses, request->topics.count);
+  for (int32_t t = 0; t < request->topics.count; t++) {
+    const struct fetch_request_topics *topic = &request->topics.items[t];
+    struct topic_set_item *item = &fetch->set.items[t];
+    item->name = topic->topic;
+    if (call->version >= NAMES_BY_ID) item->id = &topic->topic_id;
+    for (int32_t p = 0; p < topic->partitions.count; p++) {
+      int32_t partition = topic->partitions.items[p].partition;
+      if (partition >= item->least_partitions && partition < INT32_MAX) {
+        item->least_partitions = partition + 1;
+      }
+    }
+  }
+  topic_set_find(&fetch->set);
+}

@@ -1,0 +1,233 @@
+/* DeleteGroups and OffsetDelete: what administrators take away from groups. */
+#include "db/array.h"
+#include "db/control.h"
+#include "db/error_code.h"
+#include "protocol/kafka/apis.h"
+#include "protocol/kafka/changes.h"
+#include "protocol/kafka/group_error.h"
+#include "protocol/kafka/kafka.h"
+#include "protocol/kafka/rights.h"
+#include "protocol/kafka/topics.h"
+
+static enum kafka_error admin_check_group(const struct kafka_call *call, struct slice group) {
+  if (!kafka_may_use_group(call, group, ACL_DELETE)) return KAFKA_GROUP_AUTHORIZATION_FAILED;
+  return kafka_text_is_valid(group) ? KAFKA_NONE : KAFKA_INVALID_GROUP_ID;
+}
+
+/* ------------------------------------------------------------------ DeleteGroups */
+
+static enum kafka_error remove_error(const struct control_result *result) {
+  if (result->status == CONTROL_OK) return KAFKA_NONE;
+  if (result->status != CONTROL_REFUSED) return kafka_group_failure(result);
+  switch (refusal_code_of(slice_text(result->code))) {
+    case REFUSAL_GROUP_NOT_FOUND:
+      return KAFKA_GROUP_ID_NOT_FOUND;
+    case REFUSAL_GROUP_IN_USE:
+      return KAFKA_NON_EMPTY_GROUP;
+    default:
+      return KAFKA_UNKNOWN_SERVER_ERROR;
+  }
+}
+
+static void remove_on_done(struct request *request, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)request;
+  struct delete_groups_response *response = call->response;
+  struct changes *changes = call->state;
+  response->results.items[changes->next++].error_code = (int16_t)remove_error(result);
+  changes_go_on(&call->request);
+}
+
+/* Who may not read what the group consumes must not make its readers begin anew. */
+static void remove_on_checked(struct request *request, const struct access_result *result) {
+  struct kafka_call *call = (struct kafka_call *)request;
+  struct delete_groups_response *response = call->response;
+  struct changes *changes = call->state;
+  struct delete_groups_response_results *row = &response->results.items[changes->next];
+  if (result->outcome == ACCESS_GRANTED) {
+    request_ask(request, &peer_remove_group, DB_VALUES(db_text(row->group_id)), remove_on_done);
+    return;
+  }
+  changes->next++;
+  row->error_code = result->outcome == ACCESS_UNDECIDED ? KAFKA_COORDINATOR_NOT_AVAILABLE
+                                                        : KAFKA_GROUP_AUTHORIZATION_FAILED;
+  changes_go_on(request);
+}
+
+static bool remove_begin(struct kafka_call *call, int32_t place) {
+  const struct delete_groups_request *request = call->body;
+  struct delete_groups_response *response = call->response;
+  struct slice group = request->groups_names.items[place];
+  struct delete_groups_response_results *row = &response->results.items[place];
+  row->group_id = group;
+  row->error_code = (int16_t)admin_check_group(call, group);
+  if (row->error_code) return false;
+  const struct access_claim claim = {
+      .permissions = CONFIG_PERMISSION_GROUP, .group = group, .concerns_consumed = true};
+  access_check(&call->request, &claim, remove_on_checked);
+  return true;
+}
+
+void kafka_handle_delete_groups(struct kafka_call *call) {
+  const struct delete_groups_request *request = call->body;
+  struct delete_groups_response *response = call->response;
+  KAFKA_ARRAY(call, response->results, delete_groups_response_results, request->groups_names.count);
+  changes_create(call, sizeof(struct changes), request->groups_names.count, remove_begin);
+  changes_go_on(&call->request);
+}
+
+/* ------------------------------------------------------------------ OffsetDelete */
+
+static CONTROL_STATEMENT(group_subscriptions,
+                         .sql =
+                             "SELECT member_id, member_format, protocol_type, metadata FROM "
+                             "pgcursus.peer_groups(ARRAY[$1])",
+                         .types = {DB_TEXT}, .is_read_only = true);
+enum group_subscriptions_column {
+  SUBSCRIPTION_MEMBER,
+  SUBSCRIPTION_FORMAT,
+  SUBSCRIPTION_TYPE,
+  SUBSCRIPTION_METADATA,
+};
+
+/* A negative offset takes back what was committed. */
+static CONTROL_STATEMENT(
+    remove_offsets,
+    .sql =
+        "SELECT c.status FROM (SELECT cardinality($2) AS count) n, LATERAL "
+        "pgcursus.commit_positions($1, NULL, NULL, true, $2, $3, array_fill(-1::bigint, "
+        "ARRAY[n.count]), array_fill(NULL::int, ARRAY[n.count]), array_fill(NULL::text, "
+        "ARRAY[n.count])) c",
+    .types = {DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY}, .isolation = CONTROL_READ_COMMITTED,
+    .is_repeatable = true);
+
+static void forget_free(struct kafka_call *call) {
+  topic_set_release(call->state);
+}
+
+static void forget_refuse(struct kafka_call *call, enum kafka_error error) {
+  struct offset_delete_response *response = call->response;
+  response->error_code = (int16_t)error;
+  response->topics.count = 0;
+  kafka_answer(call);
+}
+
+static void forget_on_done(struct request *request, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)request;
+  if (result->status != CONTROL_OK) {
+    forget_refuse(call, kafka_group_failure(result));
+  } else if (db_get_int4(result->rows, 0, 0) != 0) { /* the group is just being changed */
+    forget_refuse(call, KAFKA_COORDINATOR_NOT_AVAILABLE);
+  } else {
+    kafka_answer(call);
+  }
+}
+
+/* Marks the topics that a member reads: what it has committed there is still needed. */
+static void forget_spare(struct kafka_call *call, struct slice subscription) {
+  struct topic_set *set = call->state;
+  struct consumer_protocol_subscription consumer = {0};
+  struct cursor cursor = cursor_over(subscription);
+  (void)cursor_u16(&cursor); /* later versions only add to the first */
+  if (!message_decode(&consumer_protocol_subscription_layout, 0, &cursor, &call->arena,
+                      &consumer)) {
+    return;
+  }
+  for (unsigned i = 0; i < set->count; i++) {
+    struct topic_set_item *item = &set->items[i];
+    for (int32_t t = 0; item->error == 0 && t < consumer.topics.count; t++) {
+      if (slice_equals(consumer.topics.items[t], item->name)) {
+        item->error = KAFKA_GROUP_SUBSCRIBED_TO_TOPIC;
+      }
+    }
+  }
+}
+
+/* Which topics members read can be told of Kafka's consumers only. */
+static enum kafka_error forget_look_at_members(struct kafka_call *call, const PGresult *rows) {
+  int count = PQntuples(rows);
+  if (count == 0) return KAFKA_GROUP_ID_NOT_FOUND;
+  for (int row = 0; row < count; row++) {
+    if (PQgetisnull(rows, row, SUBSCRIPTION_MEMBER)) continue;
+    if (!slice_equals_text(db_get_bytes(rows, row, SUBSCRIPTION_FORMAT), "classic") ||
+        !slice_equals_text(db_get_bytes(rows, row, SUBSCRIPTION_TYPE), "consumer")) {
+      return KAFKA_NON_EMPTY_GROUP;
+    }
+    forget_spare(call, db_get_bytes(rows, row, SUBSCRIPTION_METADATA));
+  }
+  return KAFKA_NONE;
+}
+
+static void forget_on_members(struct request *base, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)base;
+  const struct offset_delete_request *request = call->body;
+  struct offset_delete_response *response = call->response;
+  const struct topic_set *set = call->state;
+  enum kafka_error error = result->status == CONTROL_OK ? forget_look_at_members(call, result->rows)
+                                                        : kafka_group_failure(result);
+  if (error) {
+    forget_refuse(call, error);
+    return;
+  }
+  struct db_array log_ids = {0}, partitions = {0};
+  db_array_begin(&log_ids, DB_INT8);
+  db_array_begin(&partitions, DB_INT4);
+  for (int32_t t = 0; t < request->topics.count; t++) {
+    const struct topic_set_item *topic = &set->items[t];
+    for (int32_t p = 0; p < request->topics.items[t].partitions.count; p++) {
+      int32_t partition = request->topics.items[t].partitions.items[p].partition_index;
+      int fault = topic->error;
+      if (fault == 0 && (partition < 0 || partition >= topic->topic->partition_count)) {
+        fault = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
+      }
+      response->topics.items[t].partitions.items[p].error_code = (int16_t)fault;
+      if (fault) continue;
+      db_array_add_int8(&log_ids, topic->topic->log_id);
+      db_array_add_int4(&partitions, partition);
+    }
+  }
+  bool is_empty = log_ids.count == 0;
+  struct slice logs = db_array_keep(&log_ids, &call->arena);
+  struct slice numbers = db_array_keep(&partitions, &call->arena);
+  if (is_empty) {
+    kafka_answer(call);
+  } else {
+    request_ask(&call->request, &remove_offsets,
+                DB_VALUES(db_text(request->group_id), db_text(logs), db_text(numbers)),
+                forget_on_done);
+  }
+}
+
+static void forget_on_topics(struct request *base) {
+  struct kafka_call *call = (struct kafka_call *)base;
+  const struct offset_delete_request *request = call->body;
+  request_ask(&call->request, &group_subscriptions, DB_VALUES(db_text(request->group_id)),
+              forget_on_members);
+}
+
+void kafka_handle_offset_delete(struct kafka_call *call) {
+  const struct offset_delete_request *request = call->body;
+  struct offset_delete_response *response = call->response;
+  struct topic_set *set = arena_allocate_zeroed(&call->arena, sizeof *set);
+  call->state = set;
+  call->on_free = forget_free;
+  enum kafka_error error = admin_check_group(call, request->group_id);
+  if (error) {
+    forget_refuse(call, error);
+    return;
+  }
+  kafka_topics_begin(set, call, USE_READ, request->topics.count);
+  set->on_done = forget_on_topics;
+  set->error_while_away = KAFKA_COORDINATOR_NOT_AVAILABLE;
+  KAFKA_ARRAY(call, response->topics, offset_delete_response_topics, request->topics.count);
+  for (int32_t t = 0; t < request->topics.count; t++) {
+    const struct offset_delete_request_topics *topic = &request->topics.items[t];
+    response->topics.items[t].name = set->items[t].name = topic->name;
+    KAFKA_ARRAY(call, response->topics.items[t].partitions,
+                offset_delete_response_topics_partitions, topic->partitions.count);
+    for (int32_t p = 0; p < topic->partitions.count; p++) {
+      response->topics.items[t].partitions.items[p].partition_index =
+          topic->partitions.items[p].partition_index;
+    }
+  }
+  topic_set_find(set);
+}

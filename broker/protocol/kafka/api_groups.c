@@ -1,0 +1,269 @@
+/* JoinGroup, SyncGroup, Heartbeat and LeaveGroup: how the members of a group divide its partitions
+ * among themselves (coordinator/classic_group.h), in Kafka's words. */
+#include "coordinator/classic_group.h"
+#include "protocol/kafka/apis.h"
+#include "protocol/kafka/group_error.h"
+#include "protocol/kafka/kafka.h"
+#include "protocol/kafka/rights.h"
+
+enum kafka_error kafka_group_error(enum peer_status status) {
+  switch (status) {
+    case PEER_DONE:
+      return KAFKA_NONE;
+    case PEER_ID_NEEDED:
+      return KAFKA_MEMBER_ID_REQUIRED;
+    case PEER_UNKNOWN_GROUP:
+    case PEER_UNKNOWN_MEMBER:
+      return KAFKA_UNKNOWN_MEMBER_ID;
+    case PEER_FENCED:
+      return KAFKA_FENCED_INSTANCE_ID;
+    case PEER_WRONG_GENERATION:
+      return KAFKA_ILLEGAL_GENERATION;
+    case PEER_INCONSISTENT:
+      return KAFKA_INCONSISTENT_GROUP_PROTOCOL;
+    case PEER_REBALANCING:
+      return KAFKA_REBALANCE_IN_PROGRESS;
+    case PEER_GIVEN_UP:
+    case PEER_UNAVAILABLE:
+      return KAFKA_COORDINATOR_NOT_AVAILABLE;
+    case PEER_FAILED:
+      break;
+  }
+  return KAFKA_UNKNOWN_SERVER_ERROR;
+}
+
+enum kafka_error kafka_group_failure(const struct control_result *result) {
+  return kafka_group_error(peers_failure(result));
+}
+
+/* The checks that every request of a group begins with. */
+static enum kafka_error group_check(const struct kafka_call *call, struct slice group,
+                                    struct slice member, struct slice instance) {
+  if (!kafka_may_use_group(call, group, ACL_READ)) return KAFKA_GROUP_AUTHORIZATION_FAILED;
+  if (group.length == 0 || !kafka_text_is_valid(group)) return KAFKA_INVALID_GROUP_ID;
+  if (!kafka_text_is_valid(member) || !kafka_text_is_valid(instance)) {
+    return KAFKA_UNKNOWN_MEMBER_ID;
+  }
+  return KAFKA_NONE;
+}
+
+/* ------------------------------------------------------------------ JoinGroup */
+
+#define LEAST_SESSION_MS 1000
+#define MOST_SESSION_MS 1800000
+
+static void join_refuse(struct kafka_call *call, enum kafka_error error, struct slice member_id) {
+  struct join_group_response *response = call->response;
+  response->error_code = (int16_t)error;
+  response->generation_id = -1;
+  response->member_id = member_id;
+  if (call->version < 7) response->protocol_name = slice_text("");
+  kafka_answer(call);
+}
+
+static void join_on_done(struct request *request, const struct peer_answer *answer) {
+  struct kafka_call *call = (struct kafka_call *)request;
+  struct join_group_response *response = call->response;
+  if (answer->status != PEER_DONE) {
+    join_refuse(call, kafka_group_error(answer->status), answer->member_id);
+    return;
+  }
+  response->generation_id = (int32_t)answer->generation;
+  response->protocol_type = answer->protocol_type;
+  response->protocol_name = answer->protocol;
+  response->leader = answer->leader_id;
+  response->member_id = answer->member_id;
+  response->skip_assignment = answer->skips_assignment;
+  KAFKA_ARRAY(call, response->members, join_group_response_members, answer->member_count);
+  for (uint32_t i = 0; i < answer->member_count; i++) {
+    response->members.items[i].member_id = answer->members[i].id;
+    response->members.items[i].group_instance_id = answer->members[i].instance;
+    response->members.items[i].metadata = answer->members[i].metadata;
+  }
+  kafka_answer(call);
+}
+
+/* What consumers read is told to those who look at groups; others have layouts of their own. */
+static void join_note_topics(struct kafka_call *call, struct peer_join *join,
+                             struct slice metadata) {
+  struct consumer_protocol_subscription subscription;
+  const struct message_layout *layout = &consumer_protocol_subscription_layout;
+  struct cursor cursor = cursor_over(metadata);
+  int version = (int16_t)cursor_u16(&cursor);
+  if (version > layout->versions.last) version = layout->versions.last;
+  if (version < 0 || !message_decode(layout, version, &cursor, &call->arena, &subscription)) return;
+  struct db_array topics = {0};
+  db_array_begin(&topics, DB_TEXT);
+  for (int32_t i = 0; i < subscription.topics.count; i++) {
+    struct slice topic = subscription.topics.items[i];
+    if (kafka_text_is_valid(topic)) db_array_add_bytes(&topics, topic);
+  }
+  join->topics = db_array_keep(&topics, &call->arena);
+}
+
+static enum kafka_error join_check(const struct kafka_call *call) {
+  const struct join_group_request *request = call->body;
+  enum kafka_error error =
+      group_check(call, request->group_id, request->member_id, request->group_instance_id);
+  if (error) return error;
+  if (request->session_timeout_ms < LEAST_SESSION_MS ||
+      request->session_timeout_ms > MOST_SESSION_MS) {
+    return KAFKA_INVALID_SESSION_TIMEOUT;
+  }
+  if (!kafka_text_is_valid(request->protocol_type)) return KAFKA_INCONSISTENT_GROUP_PROTOCOL;
+  for (int32_t i = 0; i < request->protocols.count; i++) {
+    if (!kafka_text_is_valid(request->protocols.items[i].name)) {
+      return KAFKA_INCONSISTENT_GROUP_PROTOCOL;
+    }
+  }
+  return kafka_text_is_valid(call->client_id) ? KAFKA_NONE : KAFKA_INVALID_REQUEST;
+}
+
+void kafka_handle_join_group(struct kafka_call *call) {
+  const struct join_group_request *request = call->body;
+  enum kafka_error error = join_check(call);
+  if (error) {
+    join_refuse(call, error, request->member_id);
+    return;
+  }
+  bool has_instance = request->group_instance_id.data != NULL;
+  struct peer_join *join = arena_allocate_zeroed(&call->arena, sizeof *join);
+  join->group = request->group_id;
+  join->member = request->member_id;
+  join->new_id =
+      peers_new_id(&call->request, has_instance ? request->group_instance_id : call->client_id);
+  join->instance = request->group_instance_id;
+  join->client_id = call->client_id;
+  join->session_ms = request->session_timeout_ms;
+  join->rebalance_ms =
+      call->version >= 1 ? request->rebalance_timeout_ms : request->session_timeout_ms;
+  join->format = "classic";
+  join->type = request->protocol_type;
+  join->needs_id = call->version >= 4;
+  join->may_skip = call->version >= 9;
+  join->first_wait_ms = call->config->group_initial_rebalance_delay_ms;
+  join->on_done = join_on_done;
+  for (int32_t i = 0; i < request->protocols.count; i++) {
+    peer_join_add(join, request->protocols.items[i].name, request->protocols.items[i].metadata);
+  }
+  if (request->protocols.count > 0 && slice_equals_text(request->protocol_type, "consumer")) {
+    join_note_topics(call, join, request->protocols.items[0].metadata);
+  }
+  peers_join(&call->request, join);
+}
+
+/* ------------------------------------------------------------------ SyncGroup */
+
+static void sync_refuse(struct kafka_call *call, enum kafka_error error) {
+  struct sync_group_response *response = call->response;
+  response->error_code = (int16_t)error;
+  response->assignment = slice_text("");
+  kafka_answer(call);
+}
+
+static void sync_on_done(struct request *request, const struct peer_answer *answer) {
+  struct kafka_call *call = (struct kafka_call *)request;
+  struct sync_group_response *response = call->response;
+  if (answer->status != PEER_DONE) {
+    sync_refuse(call, kafka_group_error(answer->status));
+    return;
+  }
+  response->protocol_type = answer->protocol_type;
+  response->protocol_name = answer->protocol;
+  response->assignment = answer->assignment;
+  kafka_answer(call);
+}
+
+void kafka_handle_sync_group(struct kafka_call *call) {
+  const struct sync_group_request *request = call->body;
+  enum kafka_error error =
+      group_check(call, request->group_id, request->member_id, request->group_instance_id);
+  if (error == KAFKA_NONE && (!kafka_text_is_valid(request->protocol_type) ||
+                              !kafka_text_is_valid(request->protocol_name))) {
+    error = KAFKA_INCONSISTENT_GROUP_PROTOCOL;
+  }
+  if (error) {
+    sync_refuse(call, error);
+    return;
+  }
+  struct peer_sync *sync = arena_allocate_zeroed(&call->arena, sizeof *sync);
+  sync->group = request->group_id;
+  sync->member = request->member_id;
+  sync->instance = request->group_instance_id;
+  sync->generation = request->generation_id;
+  sync->type = request->protocol_type;
+  sync->protocol = request->protocol_name;
+  sync->on_done = sync_on_done;
+  for (int32_t i = 0; i < request->assignments.count; i++) {
+    const struct sync_group_request_assignments *row = &request->assignments.items[i];
+    /* Nobody has another id. */
+    if (kafka_text_is_valid(row->member_id)) peer_sync_add(sync, row->member_id, row->assignment);
+  }
+  peers_sync(&call->request, sync);
+}
+
+/* ------------------------------------------------------------------ Heartbeat */
+
+static void beat_answer(struct kafka_call *call, enum kafka_error error) {
+  struct heartbeat_response *response = call->response;
+  response->error_code = (int16_t)error;
+  kafka_answer(call);
+}
+
+static void beat_on_done(struct request *request, enum peer_status status) {
+  beat_answer((struct kafka_call *)request, kafka_group_error(status));
+}
+
+void kafka_handle_heartbeat(struct kafka_call *call) {
+  const struct heartbeat_request *request = call->body;
+  enum kafka_error error =
+      group_check(call, request->group_id, request->member_id, request->group_instance_id);
+  if (error) {
+    beat_answer(call, error);
+  } else {
+    peers_beat(&call->request, request->group_id, request->member_id, request->group_instance_id,
+               request->generation_id, beat_on_done);
+  }
+}
+
+/* ------------------------------------------------------------------ LeaveGroup */
+
+/* Until version 2 there is one member, and its error is the request's. */
+static void leave_on_done(struct request *base, enum peer_status status,
+                          const enum peer_status *of_members) {
+  struct kafka_call *call = (struct kafka_call *)base;
+  const struct leave_group_request *request = call->body;
+  struct leave_group_response *response = call->response;
+  if (status == PEER_DONE && call->version < 3) status = of_members[0];
+  response->error_code = (int16_t)kafka_group_error(status);
+  if (status == PEER_DONE && call->version >= 3) {
+    KAFKA_ARRAY(call, response->members, leave_group_response_members, request->members.count);
+    for (int32_t i = 0; i < request->members.count; i++) {
+      response->members.items[i].member_id = request->members.items[i].member_id;
+      response->members.items[i].group_instance_id = request->members.items[i].group_instance_id;
+      response->members.items[i].error_code = (int16_t)kafka_group_error(of_members[i]);
+    }
+  }
+  kafka_answer(call);
+}
+
+void kafka_handle_leave_group(struct kafka_call *call) {
+  const struct leave_group_request *request = call->body;
+  struct leave_group_response *response = call->response;
+  enum kafka_error error =
+      group_check(call, request->group_id, request->member_id, slice_of(NULL, 0));
+  uint32_t count = call->version < 3 ? 1 : (uint32_t)request->members.count;
+  struct peer_member *members = arena_allocate_zeroed(&call->arena, (count + 1) * sizeof *members);
+  members[0].id = request->member_id;
+  for (int32_t i = 0; i < request->members.count && error == KAFKA_NONE; i++) {
+    members[i].id = request->members.items[i].member_id;
+    members[i].instance = request->members.items[i].group_instance_id;
+    error = group_check(call, request->group_id, members[i].id, members[i].instance);
+  }
+  if (error) {
+    response->error_code = (int16_t)error;
+    kafka_answer(call);
+  } else {
+    peers_leave(&call->request, request->group_id, members, count, leave_on_done);
+  }
+}

@@ -1,0 +1,215 @@
+/* Metadata, DescribeCluster and FindCoordinator: where things are. */
+#include "protocol/kafka/apis.h"
+#include "protocol/kafka/kafka.h"
+#include "protocol/kafka/rights.h"
+#include "protocol/kafka/topics.h"
+#include "server/brokers.h"
+
+/* Since when a client may ask for no topic at all, say whether topics are to be made, and ask by
+ * id. */
+#define ALL_TOPICS_ARE_NULL 1
+#define CREATION_IS_ASKED_FOR 4
+#define ASKS_BY_ID 12
+
+struct metadata {
+  struct topic_set set; /* first */
+  const struct broker_list *cluster;
+  bool names_all; /* what the client may not see is left out then */
+};
+
+static void metadata_describe(struct kafka_call *call, const struct broker_list *cluster,
+                              const struct topic *topic, struct metadata_response_topics *row) {
+  const struct metadata_request *request = call->body;
+  row->topic_id = brokers_topic_id(&call->request, topic->log_id);
+  KAFKA_ARRAY(call, row->partitions, metadata_response_topics_partitions, topic->partition_count);
+  for (int32_t i = 0; i < topic->partition_count; i++) {
+    struct metadata_response_topics_partitions *partition = &row->partitions.items[i];
+    partition->partition_index = i;
+    const struct broker *leader = brokers_leader(cluster, topic, i);
+    partition->leader_id = leader->number;
+    partition->leader_epoch = topic_leader_epoch(topic, i);
+    partition->replica_nodes.count =
+        brokers_list_replicas(&call->request, cluster, leader, topic->replication_factor,
+                              &partition->replica_nodes.items);
+    partition->isr_nodes.items = partition->replica_nodes.items;
+    partition->isr_nodes.count = partition->replica_nodes.count;
+  }
+  if (request->include_topic_authorized_operations) {
+    row->topic_authorized_operations = kafka_topic_operations(call, topic);
+  }
+}
+
+static void metadata_answer(struct request *base) {
+  struct kafka_call *call = (struct kafka_call *)base;
+  const struct metadata_request *request = call->body;
+  struct metadata_response *response = call->response;
+  struct metadata *metadata = call->state;
+  const struct broker_list *cluster = metadata->cluster;
+  KAFKA_ARRAY(call, response->brokers, metadata_response_brokers, cluster->count);
+  for (unsigned i = 0; i < cluster->count; i++) {
+    response->brokers.items[i].node_id = cluster->all[i].number;
+    response->brokers.items[i].host = cluster->all[i].host;
+    response->brokers.items[i].port = cluster->all[i].port;
+  }
+  response->cluster_id = brokers_cluster_id(&call->request);
+  response->controller_id = cluster->all[0].number;
+  if (request->include_cluster_authorized_operations) {
+    response->cluster_authorized_operations = kafka_cluster_operations(call);
+  }
+  KAFKA_ARRAY(call, response->topics, metadata_response_topics, metadata->set.count);
+  int32_t count = 0;
+  topic_set_note_repeated(&metadata->set);
+  for (unsigned i = 0; i < metadata->set.count; i++) {
+    const struct topic_set_item *item = &metadata->set.items[i];
+    if (item->is_repeated || (metadata->names_all && item->error)) continue;
+    struct metadata_response_topics *row = &response->topics.items[count++];
+    row->error_code = (int16_t)item->error;
+    row->name = item->name;
+    if (item->id) row->topic_id = *item->id;
+    if (item->error == KAFKA_NONE) metadata_describe(call, cluster, item->topic, row);
+  }
+  response->topics.count = count;
+  kafka_answer(call);
+}
+
+/* ------------------------------------------------------------------ which topics */
+
+static void metadata_on_list(struct request *request, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)request;
+  struct metadata *metadata = call->state;
+  if (result->status != CONTROL_OK) {
+    /* "There are none" would make consumers give up what they have. */
+    kafka_cut_off(call, "the topics cannot be listed now");
+    return;
+  }
+  int count = PQntuples(result->rows);
+  kafka_topics_begin(&metadata->set, call, USE_SEE, count);
+  for (int i = 0; i < count; i++) {
+    struct topic_set_item *item = &metadata->set.items[i];
+    item->topic = topic_from_list_row(result->rows, i);
+    /* The whole definition, if it is known, also says which nodes were elected. */
+    struct topic *known = topics_find_log(call->front_end->topics, item->topic->log_id);
+    if (known && known->revision == item->topic->revision &&
+        slice_equals(buffer_slice(&known->leader_epochs),
+                     buffer_slice(&item->topic->leader_epochs))) {
+      topic_release(item->topic);
+      item->topic = topic_retain(known);
+    }
+    item->name = slice_text(item->topic->name);
+    item->error =
+        kafka_may(call, USE_SEE, item->topic) ? KAFKA_NONE : KAFKA_TOPIC_AUTHORIZATION_FAILED;
+  }
+  metadata_answer(&call->request);
+}
+
+static void metadata_on_found(struct request *base) {
+  struct kafka_call *call = (struct kafka_call *)base;
+  const struct metadata_request *request = call->body;
+  struct metadata *metadata = call->state;
+  bool creates = call->version < CREATION_IS_ASKED_FOR || request->allow_auto_topic_creation;
+  if (creates && call->config->auto_create_topics) {
+    topic_set_create_missing(&metadata->set, metadata_answer);
+  } else {
+    metadata_answer(&call->request);
+  }
+}
+
+static void metadata_free(struct kafka_call *call) {
+  topic_set_release(call->state);
+}
+
+void kafka_handle_metadata(struct kafka_call *call) {
+  const struct metadata_request *request = call->body;
+  int32_t count = request->topics.count;
+  struct metadata *metadata = arena_allocate_zeroed(&call->arena, sizeof *metadata);
+  call->state = metadata;
+  call->on_free = metadata_free;
+  metadata->cluster = brokers_list(&call->request);
+  metadata->set.on_done = metadata_on_found;
+  if (count < 0 || (count == 0 && call->version < ALL_TOPICS_ARE_NULL)) {
+    metadata->names_all = true;
+    request_ask(&call->request, &topic_list, NULL, metadata_on_list);
+    return;
+  }
+  kafka_topics_begin(&metadata->set, call, USE_SEE, count);
+  for (int32_t i = 0; i < count; i++) {
+    const struct metadata_request_topics *topic = &request->topics.items[i];
+    struct topic_set_item *item = &metadata->set.items[i];
+    item->name = topic->name;
+    if (topic->name.data) continue;
+    item->id = &topic->topic_id;
+    if (call->version < ASKS_BY_ID) item->error = KAFKA_INVALID_REQUEST;
+  }
+  topic_set_find(&metadata->set);
+}
+
+/* ------------------------------------------------------------------ DescribeCluster */
+
+void kafka_handle_describe_cluster(struct kafka_call *call) {
+  const struct describe_cluster_request *request = call->body;
+  struct describe_cluster_response *response = call->response;
+  const struct broker_list *cluster = brokers_list(&call->request);
+  response->endpoint_type = request->endpoint_type;
+  if (request->endpoint_type != 1) {
+    response->error_code = KAFKA_MISMATCHED_ENDPOINT_TYPE;
+    response->error_message = slice_text("this endpoint is a broker's");
+    kafka_answer(call);
+    return;
+  }
+  response->cluster_id = brokers_cluster_id(&call->request);
+  response->controller_id = cluster->all[0].number;
+  KAFKA_ARRAY(call, response->brokers, describe_cluster_response_brokers, cluster->count);
+  for (unsigned i = 0; i < cluster->count; i++) {
+    response->brokers.items[i].broker_id = cluster->all[i].number;
+    response->brokers.items[i].host = cluster->all[i].host;
+    response->brokers.items[i].port = cluster->all[i].port;
+  }
+  if (request->include_cluster_authorized_operations) {
+    response->cluster_authorized_operations = kafka_cluster_operations(call);
+  }
+  kafka_answer(call);
+}
+
+/* ------------------------------------------------------------------ FindCoordinator */
+
+enum coordinator_type { COORDINATOR_OF_GROUP, COORDINATOR_OF_TRANSACTION, COORDINATOR_OF_SHARE };
+
+static void find_one(const struct kafka_call *call, const struct broker_list *cluster,
+                     struct slice key, struct find_coordinator_response_coordinators *row) {
+  const struct find_coordinator_request *request = call->body;
+  row->key = key;
+  if (request->key_type > COORDINATOR_OF_SHARE || request->key_type < 0 ||
+      (request->key_type == COORDINATOR_OF_SHARE && call->version < 6)) {
+    row->error_code = KAFKA_INVALID_REQUEST;
+    row->error_message = slice_text("no such type of key");
+    row->node_id = row->port = -1;
+    return;
+  }
+  const struct broker *broker = brokers_coordinator(cluster, key);
+  row->node_id = broker->number;
+  row->host = broker->host;
+  row->port = broker->port;
+}
+
+/* Until version 3 there is one key, and its answer is the response itself. */
+void kafka_handle_find_coordinator(struct kafka_call *call) {
+  const struct find_coordinator_request *request = call->body;
+  struct find_coordinator_response *response = call->response;
+  const struct broker_list *cluster = brokers_list(&call->request);
+  if (call->version >= 4) {
+    KAFKA_ARRAY(call, response->coordinators, find_coordinator_response_coordinators,
+                request->coordinator_keys.count);
+    for (int32_t i = 0; i < request->coordinator_keys.count; i++) {
+      find_one(call, cluster, request->coordinator_keys.items[i], &response->coordinators.items[i]);
+    }
+  } else {
+    struct find_coordinator_response_coordinators row = {0};
+    find_one(call, cluster, request->key, &row);
+    response->error_code = row.error_code;
+    response->error_message = row.error_message;
+    response->node_id = row.node_id;
+    response->host = row.host;
+    response->port = row.port;
+  }
+  kafka_answer(call);
+}

@@ -1,0 +1,263 @@
+/* ListOffsets and OffsetForLeaderEpoch: where partitions begin and end, and where in them a time
+ * begins. */
+#include "db/array.h"
+#include "db/control.h"
+#include "protocol/kafka/apis.h"
+#include "protocol/kafka/kafka.h"
+#include "protocol/kafka/topics.h"
+#include "topic/partitions.h"
+#include "topic/topics.h"
+
+#define KNOWS_OFFSET_NOT_AVAILABLE 5
+
+/* A time that is none. */
+enum wanted_time {
+  WANTED_LATEST = -1,
+  WANTED_EARLIEST = -2,
+  WANTED_GREATEST_TIME = -3,
+  WANTED_EARLIEST_LOCAL = -4,
+  WANTED_LATEST_TIERED = -5,
+  WANTED_EARLIEST_TO_TIER = -6,
+};
+
+/* The first version that knows it. */
+static int wanted_since(int64_t time) {
+  static const int versions[] = {1, 1, 7, 8, 9, 11};
+  return time >= 0 ? 1 : time >= WANTED_EARLIEST_TO_TIER ? versions[-time - 1] : INT32_MAX;
+}
+
+/* Partitions that PostgreSQL is asked about, in this order. */
+struct offsets_call {
+  struct topic_set set; /* first */
+  struct db_array log_ids, partitions, times;
+  void **rows; /* of the response */
+  unsigned count;
+  int since; /* the first version that knows a storage error */
+};
+
+static enum kafka_error offsets_error_while_away(const struct kafka_call *call) {
+  const struct offsets_call *offsets = call->state;
+  return call->version < offsets->since ? KAFKA_NOT_LEADER_OR_FOLLOWER : KAFKA_STORAGE_ERROR;
+}
+
+static void offsets_free(struct kafka_call *call) {
+  topic_set_release(call->state);
+}
+
+static struct offsets_call *offsets_begin(struct kafka_call *call, int32_t topics, int since,
+                                          void (*on_topics)(struct request *)) {
+  struct offsets_call *offsets = arena_allocate_zeroed(&call->arena, sizeof *offsets);
+  call->state = offsets;
+  call->on_free = offsets_free;
+  kafka_topics_begin(&offsets->set, call, USE_READ, topics);
+  offsets->set.on_done = on_topics;
+  offsets->since = since;
+  offsets->set.error_while_away = offsets_error_while_away(call);
+  db_array_begin(&offsets->log_ids, DB_INT8);
+  db_array_begin(&offsets->partitions, DB_INT4);
+  db_array_begin(&offsets->times, DB_INT8);
+  return offsets;
+}
+
+/* `time` is NULL where only the bounds matter. For OffsetForLeaderEpoch it is the epoch. */
+static void offsets_add(struct offsets_call *offsets, const struct topic *topic, int32_t partition,
+                        const int64_t *time, void *row) {
+  db_array_add_int8(&offsets->log_ids, topic->log_id);
+  db_array_add_int4(&offsets->partitions, partition);
+  if (time) {
+    db_array_add_int8(&offsets->times, *time);
+  } else {
+    db_array_add_null(&offsets->times);
+  }
+  offsets->rows[offsets->count++] = row;
+}
+
+static void offsets_ask(struct kafka_call *call, const struct control_statement *statement,
+                        void (*on_found)(struct request *, const struct control_result *)) {
+  struct offsets_call *offsets = call->state;
+  struct slice log_ids = db_array_keep(&offsets->log_ids, &call->arena);
+  struct slice partitions = db_array_keep(&offsets->partitions, &call->arena);
+  struct slice times = db_array_keep(&offsets->times, &call->arena);
+  if (offsets->count == 0) {
+    kafka_answer(call);
+    return;
+  }
+  request_ask(&call->request, statement,
+              DB_VALUES(db_text(log_ids), db_text(partitions), db_text(times)), on_found);
+}
+
+/* What a failure means for a partition. */
+static enum kafka_error offsets_error(const struct kafka_call *call,
+                                      const struct control_result *result) {
+  bool has_failed = result->status == CONTROL_FAILED || result->status == CONTROL_REFUSED;
+  return has_failed ? KAFKA_UNKNOWN_SERVER_ERROR : offsets_error_while_away(call);
+}
+
+static enum kafka_error offsets_check(const struct topic_set_item *topic, int32_t partition) {
+  if (topic->error) return topic->error;
+  bool exists = partition >= 0 && partition < topic->topic->partition_count;
+  return exists ? KAFKA_NONE : KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
+}
+
+/* ------------------------------------------------------------------ ListOffsets */
+
+static void list_offsets_fill(const struct kafka_call *call, const PGresult *rows, int row,
+                              int64_t wanted, int32_t requested_epoch,
+                              struct list_offsets_response_topics_partitions *answer) {
+  const struct list_offsets_request *request = call->body;
+  bool is_committed = request->isolation_level != 0;
+  int64_t end = db_get_int8(rows, row, is_committed ? BOUNDS_STABLE : BOUNDS_END);
+  int32_t leader_epoch = db_get_int4(rows, row, BOUNDS_LEADER_EPOCH);
+  answer->error_code = (int16_t)(PQgetisnull(rows, row, BOUNDS_END)
+                                     ? KAFKA_UNKNOWN_TOPIC_OR_PARTITION
+                                     : kafka_check_leader_epoch(requested_epoch, leader_epoch));
+  if (answer->error_code) return;
+  if (wanted == WANTED_LATEST && db_get_bool(rows, row, BOUNDS_IS_CATCHING_UP)) { /* KIP-207 */
+    answer->error_code = call->version >= KNOWS_OFFSET_NOT_AVAILABLE ? KAFKA_OFFSET_NOT_AVAILABLE
+                                                                     : KAFKA_LEADER_NOT_AVAILABLE;
+  } else if (wanted == WANTED_LATEST) {
+    answer->offset = end;
+  } else if (wanted == WANTED_EARLIEST || wanted == WANTED_EARLIEST_LOCAL) {
+    answer->offset = db_get_int8(rows, row, BOUNDS_EARLIEST);
+  } else if (!PQgetisnull(rows, row, BOUNDS_OFFSET) &&
+             db_get_int8(rows, row, BOUNDS_OFFSET) < end &&
+             (wanted == WANTED_GREATEST_TIME || db_get_int8(rows, row, BOUNDS_TIME) >= wanted)) {
+    answer->offset = db_get_int8(rows, row, BOUNDS_OFFSET);
+    answer->timestamp = db_get_int8(rows, row, BOUNDS_TIME);
+  }
+  if (answer->offset < 0) return;
+  answer->leader_epoch =
+      wanted == WANTED_LATEST ? leader_epoch : db_get_int4(rows, row, BOUNDS_OFFSET_EPOCH);
+}
+
+static void list_offsets_on_found(struct request *request, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)request;
+  struct offsets_call *offsets = call->state;
+  for (unsigned i = 0; i < offsets->count; i++) {
+    struct list_offsets_response_topics_partitions *row = offsets->rows[i];
+    int64_t wanted = row->timestamp; /* both were kept there until now */
+    int32_t requested_epoch = row->leader_epoch;
+    row->timestamp = row->leader_epoch = -1;
+    if (result->status == CONTROL_OK) {
+      list_offsets_fill(call, result->rows, (int)i, wanted, requested_epoch, row);
+    } else {
+      row->error_code = (int16_t)offsets_error(call, result);
+    }
+  }
+  kafka_answer(call);
+}
+
+static void list_offsets_on_topics(struct request *base) {
+  struct kafka_call *call = (struct kafka_call *)base;
+  const struct list_offsets_request *request = call->body;
+  struct list_offsets_response *response = call->response;
+  struct offsets_call *offsets = call->state;
+  for (int32_t t = 0; t < request->topics.count; t++) {
+    const struct topic_set_item *topic = &offsets->set.items[t];
+    for (int32_t p = 0; p < request->topics.items[t].partitions.count; p++) {
+      const struct list_offsets_request_topics_partitions *wanted =
+          &request->topics.items[t].partitions.items[p];
+      struct list_offsets_response_topics_partitions *row =
+          &response->topics.items[t].partitions.items[p];
+      enum kafka_error error = offsets_check(topic, wanted->partition_index);
+      if (error == KAFKA_NONE && call->version < wanted_since(wanted->timestamp)) {
+        error = KAFKA_UNSUPPORTED_VERSION;
+      }
+      row->partition_index = wanted->partition_index;
+      row->error_code = (int16_t)error;
+      if (error || wanted->timestamp <= WANTED_LATEST_TIERED) continue; /* there are no tiers */
+      /* The greatest number finds the greatest time. That also serves a client that asks for this
+       * very number, because list_offsets_fill() compares the result. */
+      int64_t time = wanted->timestamp == WANTED_GREATEST_TIME ? INT64_MAX : wanted->timestamp;
+      row->timestamp = wanted->timestamp;
+      row->leader_epoch = wanted->current_leader_epoch;
+      offsets_add(offsets, topic->topic, wanted->partition_index, time >= 0 ? &time : NULL, row);
+    }
+  }
+  offsets_ask(call, &partition_bounds, list_offsets_on_found);
+}
+
+void kafka_handle_list_offsets(struct kafka_call *call) {
+  const struct list_offsets_request *request = call->body;
+  struct list_offsets_response *response = call->response;
+  struct offsets_call *offsets =
+      offsets_begin(call, request->topics.count, 6, list_offsets_on_topics);
+  unsigned most = 0;
+  KAFKA_ARRAY(call, response->topics, list_offsets_response_topics, request->topics.count);
+  for (int32_t t = 0; t < request->topics.count; t++) {
+    const struct list_offsets_request_topics *topic = &request->topics.items[t];
+    response->topics.items[t].name = offsets->set.items[t].name = topic->name;
+    KAFKA_ARRAY(call, response->topics.items[t].partitions, list_offsets_response_topics_partitions,
+                topic->partitions.count);
+    most += (unsigned)topic->partitions.count;
+  }
+  offsets->rows = arena_allocate(&call->arena, most * sizeof *offsets->rows);
+  topic_set_find(&offsets->set);
+}
+
+/* ------------------------------------------------------------------ OffsetForLeaderEpoch */
+
+/* KIP-101, KIP-320. A consumer whose position is beyond the end of its epoch has read records that
+ * were lost, and goes back to that end. */
+static void epochs_on_found(struct request *request, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)request;
+  struct offsets_call *offsets = call->state;
+  for (unsigned i = 0; i < offsets->count; i++) {
+    struct offset_for_leader_epoch_response_topics_partitions *row = offsets->rows[i];
+    int32_t requested_epoch = row->leader_epoch; /* kept there until now */
+    row->leader_epoch = -1;
+    if (result->status != CONTROL_OK) {
+      row->error_code = (int16_t)offsets_error(call, result);
+    } else if (PQgetisnull(result->rows, (int)i, EPOCH_END_CURRENT)) {
+      row->error_code = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
+    } else {
+      row->error_code = (int16_t)kafka_check_leader_epoch(
+          requested_epoch, db_get_int4(result->rows, (int)i, EPOCH_END_CURRENT));
+    }
+    if (row->error_code) continue;
+    row->leader_epoch = db_get_int4(result->rows, (int)i, EPOCH_END_LEADER_EPOCH);
+    row->end_offset = db_get_int8(result->rows, (int)i, EPOCH_END_OFFSET);
+  }
+  kafka_answer(call);
+}
+
+static void epochs_on_topics(struct request *base) {
+  struct kafka_call *call = (struct kafka_call *)base;
+  const struct offset_for_leader_epoch_request *request = call->body;
+  struct offset_for_leader_epoch_response *response = call->response;
+  struct offsets_call *offsets = call->state;
+  for (int32_t t = 0; t < request->topics.count; t++) {
+    const struct topic_set_item *topic = &offsets->set.items[t];
+    for (int32_t p = 0; p < request->topics.items[t].partitions.count; p++) {
+      const struct offset_for_leader_epoch_request_topics_partitions *wanted =
+          &request->topics.items[t].partitions.items[p];
+      struct offset_for_leader_epoch_response_topics_partitions *row =
+          &response->topics.items[t].partitions.items[p];
+      enum kafka_error error = offsets_check(topic, wanted->partition);
+      row->partition = wanted->partition;
+      row->error_code = (int16_t)error;
+      if (error || wanted->leader_epoch < 0) continue;
+      row->leader_epoch = wanted->current_leader_epoch;
+      offsets_add(offsets, topic->topic, wanted->partition, &(int64_t){wanted->leader_epoch}, row);
+    }
+  }
+  offsets_ask(call, &partition_epoch_ends, epochs_on_found);
+}
+
+void kafka_handle_offset_for_leader_epoch(struct kafka_call *call) {
+  const struct offset_for_leader_epoch_request *request = call->body;
+  struct offset_for_leader_epoch_response *response = call->response;
+  struct offsets_call *offsets = offsets_begin(call, request->topics.count, 3, epochs_on_topics);
+  unsigned most = 0;
+  KAFKA_ARRAY(call, response->topics, offset_for_leader_epoch_response_topics,
+              request->topics.count);
+  for (int32_t t = 0; t < request->topics.count; t++) {
+    const struct offset_for_leader_epoch_request_topics *topic = &request->topics.items[t];
+    response->topics.items[t].topic = offsets->set.items[t].name = topic->topic;
+    KAFKA_ARRAY(call, response->topics.items[t].partitions,
+                offset_for_leader_epoch_response_topics_partitions, topic->partitions.count);
+    most += (unsigned)topic->partitions.count;
+  }
+  offsets->rows = arena_allocate(&call->arena, most * sizeof *offsets->rows);
+  topic_set_find(&offsets->set);
+}

@@ -1,0 +1,457 @@
+/* Produce: each partition's batch is appended for itself, and the answer leaves when all are done.
+ */
+#include <stdatomic.h>
+#include <stddef.h>
+#include <stdio.h>
+
+#include "base/clock.h"
+#include "log/append/produce.h"
+#include "protocol/kafka/apis.h"
+#include "protocol/kafka/kafka.h"
+#include "protocol/kafka/rights.h"
+#include "protocol/kafka/topics.h"
+#include "protocol/kafka/wire/record_batch.h"
+
+/* Rows of batches above this size are built by a worker. */
+#define LARGE_BATCH_BYTES (1u << 20)
+#define LARGE_COMPRESSED_BYTES (4u << 10)
+#define LARGE_COMPRESSED_RECORDS 4096
+
+/* What a batch may have when the topic says nothing else. */
+#define DEFAULT_MAX_BATCH_BYTES 1048588u
+
+/* A record with this timestamp has none, and passes any limit. */
+#define NO_TIMESTAMP (-1)
+
+/* The first version that knows a storage error. */
+#define KNOWS_STORAGE_ERROR 4
+/* Topics are named by id from then on. */
+#define NAMES_BY_ID 13
+/* Clients say no more that a transaction begins: its first records do. */
+#define BEGINS_TRANSACTIONS 12
+#define KNOWS_ABORTABLE 11
+
+struct produce_call;
+
+/* One partition of a request. */
+struct produced {
+  struct produce; /* first */
+  struct produce_call *of;
+  struct produce_response_responses_partition_responses *row;
+  struct slice bytes;
+  struct record_batch batch;
+  struct arena arena;       /* touched by one thread at a time */
+  struct buffer plain;      /* the batch's records, decompressed; likewise */
+  bool needs_keys;          /* the topic is compacted */
+  size_t max_record_bytes;  /* max.decompressed.message.bytes */
+  int64_t earliest_time;    /* milliseconds; no record may be older */
+  int64_t latest_time;      /* milliseconds; no record may be from later */
+  bool is_stamped;          /* records get the time of their appending */
+  enum kafka_error refusal; /* found while its rows were built */
+  const char *reason;
+};
+
+struct produce_call {
+  struct topic_set set; /* first */
+  struct kafka_call *call;
+  struct produced *parts;
+  unsigned part_count;
+  unsigned pending;           /* without an answer, and one while they are being submitted */
+  unsigned unplaced;          /* not yet in the queue of their partition; likewise */
+  size_t looked_at;           /* bytes decompressed to see how many they are */
+  atomic_size_t decompressed; /* bytes of all parts, which workers may build side by side */
+  bool has_failed;
+};
+
+/* ------------------------------------------------------------------ the answer */
+
+static void produce_settle(struct produce_call *produce) {
+  if (--produce->pending > 0) return;
+  const struct produce_request *request = produce->call->body;
+  if (request->acks != 0) {
+    struct produce_response *response = produce->call->response;
+    response->throttle_time_ms =
+        request_meter(&produce->call->request, QUOTA_SENT, produce->call->received);
+    kafka_answer(produce->call);
+  } else if (produce->has_failed) {
+    /* Nothing is answered to acks=0, and this is how the client learns to look again. */
+    kafka_cut_off(produce->call, "a batch without acknowledgement could not be stored");
+  } else {
+    kafka_finish_silently(produce->call);
+  }
+}
+
+/* When a batch fails with a retriable error, the batches that the producer has sent after it have a
+ * sequence gap. OUT_OF_ORDER_SEQUENCE_NUMBER would make librdkafka bump its epoch and resend all
+ * unacknowledged batches under new sequences, which duplicates those that were stored. So such a
+ * gap is retriable too, for as long as those batches can be in progress. */
+static enum kafka_error produce_soften_gap(const struct kafka_call *call, enum kafka_error error) {
+  struct kafka_client *client = (struct kafka_client *)call->client;
+  if (client == NULL) return error;
+  int64_t now_us = clock_monotonic_us();
+  if (error == KAFKA_OUT_OF_ORDER_SEQUENCE_NUMBER && now_us < client->expects_gaps_until_us) {
+    return KAFKA_NOT_ENOUGH_REPLICAS;
+  }
+  if (error == KAFKA_REQUEST_TIMED_OUT || error == KAFKA_NOT_ENOUGH_REPLICAS ||
+      error == KAFKA_STORAGE_ERROR || error == KAFKA_NOT_LEADER_OR_FOLLOWER) {
+    client->expects_gaps_until_us = now_us + 2 * call->config->client_request_timeout_ms * 1000;
+  }
+  return error;
+}
+
+static void produce_fail(struct produced *part, enum kafka_error error, const char *reason) {
+  error = produce_soften_gap(part->of->call, error);
+  part->row->error_code = (int16_t)error;
+  part->row->error_message =
+      slice_text(arena_copy_text(&part->of->call->arena, slice_text(reason)));
+  part->row->base_offset = -1;
+  part->of->has_failed = true;
+}
+
+/* Once no part can be overtaken any more, the connection's next request may begin. */
+static void produce_place(struct produce_call *produce) {
+  if (--produce->unplaced == 0) produce->call->is_placed = true;
+}
+
+/* The part ends before it was appended. */
+static void produce_refuse(struct produced *part, enum kafka_error error, const char *reason) {
+  struct produce_call *produce = part->of;
+  produce_fail(part, error, reason);
+  produce_place(produce);
+  produce_settle(produce);
+}
+
+static enum kafka_error produce_error(const struct kafka_call *call, enum append_status status) {
+  switch (status) {
+    case APPEND_OK:
+    case APPEND_DUPLICATE:
+      return KAFKA_NONE;
+    case APPEND_STALE:
+    case APPEND_NO_PARTITION:
+      return KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
+    case APPEND_TOO_FEW_REPLICAS:
+      return KAFKA_NOT_ENOUGH_REPLICAS;
+    case APPEND_STALE_EPOCH:
+    case APPEND_FENCED:
+    case APPEND_OVERDUE:
+      return KAFKA_INVALID_PRODUCER_EPOCH;
+    case APPEND_NO_TRANSACTION:
+      return KAFKA_INVALID_PRODUCER_ID_MAPPING;
+    case APPEND_NOT_OPEN:
+      return call->version < KNOWS_ABORTABLE ? KAFKA_INVALID_TXN_STATE
+                                             : KAFKA_TRANSACTION_ABORTABLE;
+    case APPEND_SEQUENCE_GAP:
+    case APPEND_WRONG_FIRST_SEQUENCE:
+    case APPEND_ORIGINAL_UNKNOWN:
+      return KAFKA_OUT_OF_ORDER_SEQUENCE_NUMBER;
+    case APPEND_UNAVAILABLE:
+      return call->version < KNOWS_STORAGE_ERROR ? KAFKA_NOT_LEADER_OR_FOLLOWER
+                                                 : KAFKA_STORAGE_ERROR;
+    case APPEND_UNKNOWN:
+    case APPEND_TIMED_OUT:
+      return KAFKA_REQUEST_TIMED_OUT;
+    default:
+      return KAFKA_UNKNOWN_SERVER_ERROR;
+  }
+}
+
+static void produce_on_appended(struct append_item *item, const struct append_result *result) {
+  struct produced *part = (struct produced *)item;
+  enum kafka_error error = produce_error(part->of->call, result->status);
+  if (error) {
+    produce_fail(part, error, produce_describe(result));
+  } else {
+    part->row->base_offset = result->last_offset - part->batch.record_count + 1;
+    if (part->is_stamped && result->appended_at) {
+      part->row->log_append_time_ms = result->appended_at / 1000;
+    }
+  }
+  produce_settle(part->of);
+}
+
+/* ------------------------------------------------------------------ one partition */
+
+static enum produce_verdict produce_check(struct produce *produce, const struct topic *topic) {
+  struct produced *part = (struct produced *)produce;
+  const struct kafka_call *call = part->of->call;
+  enum kafka_error error = KAFKA_NONE;
+  const char *reason = NULL;
+  if (!kafka_may(call, USE_WRITE, topic)) {
+    error = KAFKA_TOPIC_AUTHORIZATION_FAILED;
+    reason = "writing to this topic is not allowed";
+  } else if (part->row->index < 0 || part->row->index >= topic->partition_count) {
+    error = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
+    reason = "no such partition";
+  } else if (topic->aggregate_replay) {
+    error = KAFKA_POLICY_VIOLATION;
+    reason = "events of this topic are appended to streams only";
+  }
+  int64_t now_ms = clock_wall_us() / 1000;
+  part->needs_keys = strstr(topic->cleanup_policy, "compact") != NULL;
+  part->is_stamped = topic->stamps_on_append;
+  part->max_record_bytes = (size_t)topic->max_record_bytes;
+  part->earliest_time =
+      topic->max_behind_ms < INT64_MAX ? now_ms - topic->max_behind_ms : INT64_MIN;
+  part->latest_time =
+      topic->max_ahead_ms < INT64_MAX - now_ms ? now_ms + topic->max_ahead_ms : INT64_MAX;
+  if (error == KAFKA_NONE) return PRODUCE_PASSED;
+  if (!part->is_fresh) return PRODUCE_DOUBTFUL;
+  if (part->item.rows) { /* it has been placed, and the topic has changed since */
+    produce_fail(part, error, reason);
+    produce_settle(part->of);
+  } else {
+    produce_refuse(part, error, reason);
+  }
+  return PRODUCE_REFUSED;
+}
+
+static void produce_on_no_topic(struct produce *produce, enum control_status status,
+                                const char *reason) {
+  struct produced *part = (struct produced *)produce;
+  enum kafka_error error = status == CONTROL_OK ? KAFKA_UNKNOWN_TOPIC_OR_PARTITION
+                                                : produce_error(part->of->call, APPEND_UNAVAILABLE);
+  if (status == CONTROL_OK) reason = "no such topic";
+  if (part->item.rows) {
+    produce_fail(part, error, reason);
+    produce_settle(part->of);
+  } else {
+    produce_refuse(part, error, reason);
+  }
+}
+
+/* Whatever is wrong with single records is said of each, and none is stored. */
+static void produce_judge(struct produced *part, int32_t index, const struct log_record *record,
+                          size_t encoded_bytes) {
+  const char *text = NULL;
+  enum kafka_error error = KAFKA_NONE;
+  if (part->needs_keys && record->key.data == NULL) {
+    error = KAFKA_INVALID_RECORD;
+    text = "records of a compacted topic need a key";
+  } else if (record->has_timestamp && record->timestamp > part->latest_time) {
+    error = KAFKA_INVALID_TIMESTAMP;
+    text = "the record's timestamp is further ahead than message.timestamp.after.max.ms allows";
+  } else if (record->has_timestamp && record->timestamp != NO_TIMESTAMP &&
+             record->timestamp < part->earliest_time) {
+    error = KAFKA_INVALID_TIMESTAMP;
+    text = "the record's timestamp is older than message.timestamp.before.max.ms allows";
+  } else if (part->plain.length > 0 && encoded_bytes > part->max_record_bytes) {
+    error = KAFKA_INVALID_RECORD;
+    text = "the decompressed record is larger than max.decompressed.message.bytes";
+  }
+  if (error == KAFKA_NONE) return;
+  if (part->refusal == KAFKA_NONE) {
+    KAFKA_ARRAY(part, part->row->record_errors,
+                produce_response_responses_partition_responses_record_errors,
+                part->batch.record_count);
+    part->row->record_errors.count = 0;
+    part->refusal = error;
+    part->reason = text;
+  }
+  struct produce_response_responses_partition_responses_record_errors *row =
+      &part->row->record_errors.items[part->row->record_errors.count++];
+  row->batch_index = index;
+  row->batch_index_error_message = slice_text(text);
+}
+
+/* Rows of one batch go on with its sequences, which are counted from 1 here and go round after
+ * 2147483647 there. */
+static struct columns *produce_begin_row(const struct produced *part) {
+  struct columns *row = columns_create();
+  row->idempotent = part->batch.producer_id >= 0;
+  return row;
+}
+
+static void produce_read_records(struct produced *part) {
+  const struct record_batch *batch = &part->batch;
+  bool is_transactional = part->item.session.length > 0; /* the log knows that producer's name */
+  char producer[40];
+  snprintf(producer, sizeof producer, is_transactional ? "%lld" : "producer %lld",
+           (long long)batch->producer_id);
+  struct record_batch_reader reader;
+  struct log_record record;
+  struct columns **last = &part->item.rows;
+  record_batch_read(&reader, batch, &part->arena);
+  while (record_batch_next(&reader, &record)) {
+    if (batch->producer_id >= 0) {
+      record.producer_id = slice_text(producer);
+      record.producer_epoch = batch->producer_epoch;
+      record.sequence = ((batch->base_sequence + (int64_t)reader.index - 1) & INT32_MAX) + 1;
+    }
+    if (part->is_stamped) record.has_timestamp = false;
+    produce_judge(part, reader.index - 1, &record, reader.record_bytes);
+    if (*last && !columns_have_room(*last, log_record_bytes(&record))) last = &(*last)->next;
+    if (*last == NULL) *last = produce_begin_row(part);
+    columns_add(*last, &record);
+  }
+  if (!record_batch_is_read(&reader)) {
+    part->refusal = KAFKA_INVALID_RECORD;
+    part->reason = "the records do not add up to what the batch says";
+  }
+}
+
+/* What one batch may hold is also the most that all of a request hold: else a small request could
+ * take all memory. May run on a worker. */
+static void produce_build(struct produce *produce) {
+  struct produced *part = (struct produced *)produce;
+  part->refusal =
+      record_batch_decompress(&part->batch, RECORD_BATCH_MAX_PLAIN, &part->plain, &part->reason);
+  size_t before = atomic_fetch_add(&part->of->decompressed, part->plain.length);
+  if (part->refusal == KAFKA_NONE && before + part->plain.length > RECORD_BATCH_MAX_PLAIN) {
+    part->refusal = KAFKA_MESSAGE_TOO_LARGE;
+    part->reason = "the request's batches are too large when they are decompressed";
+  }
+  if (part->refusal == KAFKA_NONE) produce_read_records(part);
+  buffer_release(&part->plain);
+}
+
+static bool produce_on_built(struct produce *produce) {
+  struct produced *part = (struct produced *)produce;
+  if (part->refusal) {
+    produce_refuse(part, part->refusal, part->reason);
+    return false;
+  }
+  struct request *request = &part->of->call->request;
+  request_set_charge(request, request->charged + part->item.bytes);
+  part->item.may_repeat = part->batch.producer_id >= 0;
+  produce_place(part->of);
+  return true;
+}
+
+/* What the batch says about itself, and what goes for the whole request. */
+static enum kafka_error produce_look(struct produced *part, const struct topic *topic,
+                                     const char **reason) {
+  const struct kafka_call *call = part->of->call;
+  const struct produce_request *request = call->body;
+  if (request->acks < -1 || request->acks > 1) {
+    *reason = "acks are -1, 0 or 1";
+    return KAFKA_INVALID_REQUIRED_ACKS;
+  }
+  size_t most = topic && topic->max_batch_bytes >= 0 ? (size_t)topic->max_batch_bytes
+                                                     : DEFAULT_MAX_BATCH_BYTES;
+  enum kafka_error error =
+      record_batch_open(part->bytes, call->version, most, &part->batch, reason);
+  if (error) return error;
+  if (!(part->batch.attributes & RECORD_BATCH_TRANSACTIONAL)) return KAFKA_NONE;
+  if (request->transactional_id.length == 0 || !kafka_text_is_valid(request->transactional_id)) {
+    *reason = "the transaction has no name";
+  } else if (!kafka_may_use_transaction(call, request->transactional_id, ACL_WRITE)) {
+    *reason = "transactions are not allowed";
+  } else {
+    return KAFKA_NONE;
+  }
+  return KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
+}
+
+/* A few bytes may hold a lot: so small batches are decompressed to see, and that is given up when
+ * much comes out. */
+static bool produce_is_large(struct produced *part) {
+  const char *reason;
+  if (part->bytes.length > LARGE_BATCH_BYTES) return true;
+  if ((part->batch.attributes & RECORD_BATCH_CODEC) == 0) return false;
+  if (part->bytes.length > LARGE_COMPRESSED_BYTES ||
+      part->batch.record_count > LARGE_COMPRESSED_RECORDS ||
+      part->of->looked_at > RECORD_BATCH_MAX_PLAIN) {
+    return true;
+  }
+  enum kafka_error error =
+      record_batch_decompress(&part->batch, LARGE_BATCH_BYTES, &part->plain, &reason);
+  part->of->looked_at += part->plain.length;
+  if (error) buffer_release(&part->plain);
+  return error == KAFKA_MESSAGE_TOO_LARGE;
+}
+
+static void produce_begin_part(struct produced *part, const struct topic_set_item *topic) {
+  const struct produce_request *request = part->of->call->body;
+  struct kafka_call *call = part->of->call;
+  const char *reason = "no such topic";
+  enum kafka_error error = topic->error;
+  if (error == KAFKA_NONE) error = produce_look(part, topic->topic, &reason);
+  if (error) {
+    produce_refuse(part, error, reason);
+    return;
+  }
+  *(struct produce *)part = (struct produce){
+      .item = {.topic = topic->name,
+               .partition = part->row->index,
+               .deadline_us = call->deadline_us,
+               .wait_for_replicas = request->acks == -1,
+               .is_whole = part->batch.producer_id >= 0,
+               .on_done = produce_on_appended},
+      .topics = call->front_end->topics,
+      .append = call->front_end->append,
+      .workers = call->front_end->workers,
+      .is_large = produce_is_large(part),
+      .check = produce_check,
+      .build = produce_build,
+      .on_built = produce_on_built,
+      .on_no_topic = produce_on_no_topic,
+  };
+  if (part->batch.attributes & RECORD_BATCH_TRANSACTIONAL) {
+    part->item.session = request->transactional_id;
+    part->item.may_begin = call->version >= BEGINS_TRANSACTIONS;
+  }
+  produce_submit((struct produce *)part);
+}
+
+/* ------------------------------------------------------------------ the request */
+
+static void produce_on_topics(struct request *base) {
+  struct kafka_call *call = (struct kafka_call *)base;
+  const struct produce_request *request = call->body;
+  struct produce_response *response = call->response;
+  struct produce_call *produce = call->state;
+  struct produced *part = produce->parts;
+  produce->pending = produce->unplaced = produce->part_count + 1;
+  for (int32_t t = 0; t < request->topic_data.count; t++) {
+    const struct produce_request_topic_data *topic = &request->topic_data.items[t];
+    for (int32_t p = 0; p < topic->partition_data.count; p++, part++) {
+      part->of = produce;
+      part->row = &response->responses.items[t].partition_responses.items[p];
+      part->row->index = topic->partition_data.items[p].index;
+      part->bytes = topic->partition_data.items[p].records;
+      produce_begin_part(part, &produce->set.items[t]);
+    }
+  }
+  produce_place(produce);
+  produce_settle(produce);
+}
+
+static void produce_free(struct kafka_call *call) {
+  struct produce_call *produce = call->state;
+  for (unsigned i = 0; i < produce->part_count; i++) {
+    columns_free_list(produce->parts[i].item.rows);
+    arena_release(&produce->parts[i].arena);
+    buffer_release(&produce->parts[i].plain);
+  }
+  topic_set_release(&produce->set);
+}
+
+void kafka_handle_produce(struct kafka_call *call) {
+  const struct produce_request *request = call->body;
+  struct produce_response *response = call->response;
+  struct produce_call *produce = arena_allocate_zeroed(&call->arena, sizeof *produce);
+  call->state = produce;
+  call->on_free = produce_free;
+  produce->call = call;
+  int64_t limit_us = call->started_us + (int64_t)request->timeout_ms * 1000;
+  if (request->timeout_ms > 0 && limit_us < call->deadline_us) call->deadline_us = limit_us;
+  int32_t count = request->topic_data.count;
+  kafka_topics_begin(&produce->set, call, USE_WRITE, count);
+  produce->set.on_done = produce_on_topics;
+  produce->set.error_while_away = produce_error(call, APPEND_UNAVAILABLE);
+  KAFKA_ARRAY(call, response->responses, produce_response_responses, count);
+  for (int32_t t = 0; t < count; t++) {
+    const struct produce_request_topic_data *topic = &request->topic_data.items[t];
+    struct produce_response_responses *answer = &response->responses.items[t];
+    answer->name = topic->name;
+    answer->topic_id = topic->topic_id;
+    produce->set.items[t].name = topic->name;
+    if (call->version >= NAMES_BY_ID) produce->set.items[t].id = &topic->topic_id;
+    KAFKA_ARRAY(call, answer->partition_responses, produce_response_responses_partition_responses,
+                topic->partition_data.count);
+    produce->part_count += (unsigned)topic->partition_data.count;
+  }
+  produce->parts =
+      arena_allocate_zeroed(&call->arena, produce->part_count * sizeof *produce->parts);
+  topic_set_find(&produce->set);
+}

@@ -1,0 +1,216 @@
+/* DescribeClientQuotas and AlterClientQuotas: auth/quotas.h by Kafka's names. A quota is a
+ * user's, that of a client id, or of both together; a name that is null is the default of its kind.
+ */
+#include <math.h>
+
+#include "base/text.h"
+#include "db/array.h"
+#include "db/control.h"
+#include "protocol/kafka/apis.h"
+#include "protocol/kafka/changes.h"
+#include "protocol/kafka/kafka.h"
+#include "protocol/kafka/rights.h"
+
+static CONTROL_STATEMENT(listed_quotas,
+                         .sql =
+                             "SELECT principal, client_id, producer_byte_rate, consumer_byte_rate "
+                             "FROM pgcursus.list_client_quotas()",
+                         .is_read_only = true);
+static CONTROL_STATEMENT(set_client_quota,
+                         .sql = "SELECT pgcursus.set_client_quota($1, $2, $3::jsonb)",
+                         .types = {DB_TEXT, DB_TEXT, DB_TEXT}, .is_repeatable = true);
+
+/* The columns of both tables: names, then rates. */
+enum quota_part {
+  PART_USER,
+  PART_CLIENT_ID,
+  QUOTA_NAMES,
+  PART_SENT = QUOTA_NAMES,
+  PART_FETCHED,
+  PARTS
+};
+static const char *const part_words[PARTS] = {"user", "client-id", "producer_byte_rate",
+                                              "consumer_byte_rate"};
+
+/* What stands in the table for a default, and for a name that does not matter. */
+#define DEFAULT_NAME "*"
+#define NO_NAME ""
+
+/* PARTS when there is none of this name from `first` on. */
+static int part_of(struct slice word, int first) {
+  int part = first;
+  while (part < PARTS && !slice_equals_text(word, part_words[part])) part++;
+  return part;
+}
+
+/* ------------------------------------------------------------------ DescribeClientQuotas */
+
+enum match_type { MATCH_NAME, MATCH_DEFAULT, MATCH_ANY };
+
+/* Whether the row has what each component asks for, and with `strict` no other name. */
+static bool quota_fits(const struct describe_client_quotas_request *request, const PGresult *rows,
+                       int row) {
+  bool is_asked[QUOTA_NAMES] = {0};
+  for (int32_t i = 0; i < request->components.count; i++) {
+    const struct describe_client_quotas_request_components *wanted = &request->components.items[i];
+    int part = part_of(wanted->entity_type, 0);
+    if (part >= QUOTA_NAMES) return false; /* by address there are none */
+    struct slice name = db_get_bytes(rows, row, part);
+    is_asked[part] = true;
+    bool is_default = slice_equals_text(name, DEFAULT_NAME);
+    if (name.length == 0 || (wanted->match_type == MATCH_DEFAULT && !is_default) ||
+        (wanted->match_type == MATCH_NAME && (is_default || !slice_equals(name, wanted->match)))) {
+      return false;
+    }
+  }
+  for (int part = 0; request->strict && part < QUOTA_NAMES; part++) {
+    if (!is_asked[part] && db_get_bytes(rows, row, part).length > 0) return false;
+  }
+  return true;
+}
+
+static void quota_list(struct kafka_call *call, const PGresult *rows, int row,
+                       struct describe_client_quotas_response_entries *entry) {
+  KAFKA_ARRAY(call, entry->entity, describe_client_quotas_response_entries_entity, QUOTA_NAMES);
+  KAFKA_ARRAY(call, entry->values, describe_client_quotas_response_entries_values, 2);
+  entry->entity.count = entry->values.count = 0;
+  for (int part = 0; part < QUOTA_NAMES; part++) {
+    struct slice name = db_get_bytes(rows, row, part);
+    if (name.length == 0) continue;
+    struct describe_client_quotas_response_entries_entity *entity =
+        &entry->entity.items[entry->entity.count++];
+    entity->entity_type = slice_text(part_words[part]);
+    entity->entity_name = slice_equals_text(name, DEFAULT_NAME) ? slice_of(NULL, 0) : name;
+  }
+  for (int part = PART_SENT; part < PARTS; part++) {
+    if (db_is_null(rows, row, part)) continue;
+    struct describe_client_quotas_response_entries_values *value =
+        &entry->values.items[entry->values.count++];
+    value->key = slice_text(part_words[part]);
+    value->value = (double)db_get_int8(rows, row, part);
+  }
+}
+
+static void quotas_on_rows(struct request *base, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)base;
+  struct describe_client_quotas_response *response = call->response;
+  if (result->status != CONTROL_OK) {
+    response->error_code = KAFKA_REQUEST_TIMED_OUT;
+    response->entries.count = -1;
+    kafka_answer(call);
+    return;
+  }
+  int count = PQntuples(result->rows);
+  KAFKA_ARRAY(call, response->entries, describe_client_quotas_response_entries, count);
+  response->entries.count = 0;
+  for (int row = 0; row < count; row++) {
+    if (!quota_fits(call->body, result->rows, row)) continue;
+    quota_list(call, result->rows, row, &response->entries.items[response->entries.count++]);
+  }
+  kafka_answer(call);
+}
+
+void kafka_handle_describe_client_quotas(struct kafka_call *call) {
+  struct describe_client_quotas_response *response = call->response;
+  if (kafka_permits(call, CONFIG_PERMISSION_ADMIN)) {
+    request_ask(&call->request, &listed_quotas, NULL, quotas_on_rows);
+    return;
+  }
+  response->error_code = KAFKA_CLUSTER_AUTHORIZATION_FAILED;
+  response->entries.count = -1;
+  kafka_answer(call);
+}
+
+/* ------------------------------------------------------------------ AlterClientQuotas */
+
+static const char *quota_read_names(const struct alter_client_quotas_request_entries *entry,
+                                    struct slice names[QUOTA_NAMES]) {
+  for (int part = 0; part < QUOTA_NAMES; part++) names[part] = slice_text(NO_NAME);
+  for (int32_t i = 0; i < entry->entity.count; i++) {
+    const struct alter_client_quotas_request_entries_entity *entity = &entry->entity.items[i];
+    int part = part_of(entity->entity_type, 0);
+    if (part >= QUOTA_NAMES) return "quotas are for a user, a client-id or both";
+    if (names[part].length > 0) return "a kind of name is given twice";
+    names[part] = entity->entity_name.data ? entity->entity_name : slice_text(DEFAULT_NAME);
+    if (names[part].length == 0 || !kafka_text_is_valid(names[part]) ||
+        (entity->entity_name.data && slice_equals_text(names[part], DEFAULT_NAME))) {
+      return "nobody can have this name";
+    }
+  }
+  return entry->entity.count > 0 ? NULL : "a quota is somebody's";
+}
+
+/* Appends the members of a JSON object. */
+static const char *quota_read_rates(const struct alter_client_quotas_request_entries *entry,
+                                    struct buffer *rates) {
+  for (int32_t i = 0; i < entry->ops.count; i++) {
+    const struct alter_client_quotas_request_entries_ops *change = &entry->ops.items[i];
+    int part = part_of(change->key, PART_SENT);
+    if (part == PARTS) return "only producer_byte_rate and consumer_byte_rate are limited here";
+    buffer_append_format(rates, "%s\"%s\":", i ? "," : "", part_words[part]);
+    if (change->remove) {
+      buffer_append_text(rates, "null");
+    } else if (change->value > 0 && change->value < 9e18) {
+      buffer_append_format(rates, "%lld", (long long)ceil(change->value));
+    } else {
+      return "a rate is above 0";
+    }
+  }
+  return NULL;
+}
+
+static void quota_refuse(struct alter_client_quotas_response_entries *row, enum kafka_error error,
+                         const char *reason) {
+  row->error_code = (int16_t)error;
+  row->error_message = slice_text(reason);
+}
+
+static void quota_on_set(struct request *request, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)request;
+  struct alter_client_quotas_response *response = call->response;
+  struct changes *changes = call->state;
+  struct alter_client_quotas_response_entries *row = &response->entries.items[changes->next++];
+  if (result->status != CONTROL_OK) {
+    quota_refuse(row, KAFKA_REQUEST_TIMED_OUT, "it could not be stored now");
+  }
+  changes_go_on(request);
+}
+
+static bool quota_begin(struct kafka_call *call, int32_t place) {
+  const struct alter_client_quotas_request *request = call->body;
+  struct alter_client_quotas_response *response = call->response;
+  const struct alter_client_quotas_request_entries *entry = &request->entries.items[place];
+  struct alter_client_quotas_response_entries *row = &response->entries.items[place];
+  KAFKA_ARRAY(call, row->entity, alter_client_quotas_response_entries_entity, entry->entity.count);
+  for (int32_t i = 0; i < entry->entity.count; i++) {
+    row->entity.items[i].entity_type = entry->entity.items[i].entity_type;
+    row->entity.items[i].entity_name = entry->entity.items[i].entity_name;
+  }
+  if (!kafka_permits(call, CONFIG_PERMISSION_ADMIN)) {
+    quota_refuse(row, KAFKA_CLUSTER_AUTHORIZATION_FAILED, "quotas are set by administrators");
+    return false;
+  }
+  struct slice names[QUOTA_NAMES];
+  struct buffer rates = {0};
+  buffer_append_u8(&rates, '{');
+  const char *reason = quota_read_names(entry, names);
+  if (reason == NULL) reason = quota_read_rates(entry, &rates);
+  buffer_append_u8(&rates, '}');
+  struct slice object = slice_text(arena_copy_text(&call->arena, buffer_slice(&rates)));
+  buffer_release(&rates);
+  if (reason) quota_refuse(row, KAFKA_INVALID_REQUEST, reason);
+  if (reason || request->validate_only) return false;
+  request_ask(&call->request, &set_client_quota,
+              DB_VALUES(db_text(names[PART_USER]), db_text(names[PART_CLIENT_ID]), db_text(object)),
+              quota_on_set);
+  return true;
+}
+
+void kafka_handle_alter_client_quotas(struct kafka_call *call) {
+  const struct alter_client_quotas_request *request = call->body;
+  struct alter_client_quotas_response *response = call->response;
+  KAFKA_ARRAY(call, response->entries, alter_client_quotas_response_entries,
+              request->entries.count);
+  changes_create(call, sizeof(struct changes), request->entries.count, quota_begin);
+  changes_go_on(&call->request);
+}

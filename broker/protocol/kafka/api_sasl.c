@@ -1,0 +1,199 @@
+/* SaslHandshake and SaslAuthenticate: a client names a mechanism, and then the messages of that are
+ * exchanged. Tokens are compared, and proofs checked, by cluster/users. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "auth/scram.h"
+#include "auth/users.h"
+#include "base/memory.h"
+#include "protocol/kafka/apis.h"
+#include "protocol/kafka/kafka.h"
+#include "protocol/kafka/login.h"
+#include "server/access.h"
+
+enum login_mechanism { LOGIN_PLAIN, LOGIN_SCRAM_SHA256, LOGIN_SCRAM_SHA512, LOGIN_MECHANISMS };
+
+enum login_step { LOGIN_BEGINS, LOGIN_AWAITS_PROOF, LOGIN_IS_DONE };
+
+/* Of a connection, and of the request that is being decided: that may outlive the connection. */
+struct kafka_login {
+  struct user_proof proof; /* first */
+  unsigned references;
+  enum login_mechanism mechanism;
+  enum login_step step;
+  bool is_bare;
+  struct scram scram;
+  struct buffer answer;
+};
+
+bool kafka_login_is_bare(const struct kafka_client *client) {
+  const struct kafka_login *login = client->login;
+  return login && login->is_bare && login->step != LOGIN_IS_DONE;
+}
+
+static void login_release(struct kafka_login *login) {
+  if (login == NULL || --login->references > 0) return;
+  scram_release(&login->scram);
+  buffer_release(&login->answer);
+  free(login);
+}
+
+void kafka_login_end(struct kafka_client *client) {
+  login_release(client->login);
+  client->login = NULL;
+}
+
+/* ------------------------------------------------------------------ SaslHandshake */
+
+/* The server proves itself by the same hash, which is seen here only. */
+static bool sasl_check_proof(struct user_proof *proof, const uint8_t *hash) {
+  struct kafka_login *login = (struct kafka_login *)proof;
+  if (!scram_is_proved(&login->scram, hash)) return false;
+  login->answer.length = 0;
+  scram_prove(&login->scram, hash, &login->answer);
+  return true;
+}
+
+void kafka_handle_sasl_handshake(struct kafka_call *call) {
+  static const char *const names[] = {"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"};
+  const struct sasl_handshake_request *request = call->body;
+  struct sasl_handshake_response *response = call->response;
+  struct kafka_client *client = (struct kafka_client *)call->client;
+  response->error_code = KAFKA_UNSUPPORTED_SASL_MECHANISM;
+  if (client->login && client->login->step == LOGIN_IS_DONE) {
+    response->error_code = KAFKA_ILLEGAL_SASL_STATE;
+  } else if (users_must_log_in(call->front_end->users)) { /* else there is nothing to log in to */
+    struct slice *mechanisms = arena_allocate(&call->arena, LOGIN_MECHANISMS * sizeof *mechanisms);
+    kafka_login_end(client);
+    for (unsigned i = 0; i < LOGIN_MECHANISMS; i++) {
+      mechanisms[i] = slice_text(names[i]);
+      if (!slice_equals(request->mechanism, mechanisms[i])) continue;
+      client->login = memory_allocate_zeroed(1, sizeof *client->login);
+      client->login->proof.is_good = sasl_check_proof;
+      client->login->references = 1;
+      client->login->mechanism = (enum login_mechanism)i;
+      client->login->is_bare = call->version == 0;
+      response->error_code = KAFKA_NONE;
+    }
+    response->mechanisms.items = mechanisms;
+    response->mechanisms.count = LOGIN_MECHANISMS;
+  }
+  kafka_answer(call);
+}
+
+/* ------------------------------------------------------------------ SaslAuthenticate */
+
+static void sasl_answer(struct kafka_call *call, struct slice message) {
+  struct sasl_authenticate_response *response = call->response;
+  response->auth_bytes = message;
+  if (!call->is_bare) {
+    kafka_answer(call);
+    return;
+  }
+  buffer_append_string(&call->answer, message);
+  kafka_finish_silently(call);
+}
+
+/* The text does not say whether there is such a user. */
+static void sasl_refuse(struct kafka_call *call) {
+  struct sasl_authenticate_response *response = call->response;
+  if (call->is_bare) {
+    kafka_cut_off(call, "a login was refused");
+    return;
+  }
+  response->error_code = KAFKA_SASL_AUTHENTICATION_FAILED;
+  response->error_message = slice_text("no such principal, or another token");
+  response->auth_bytes = slice_text("");
+  call->closes_client = true;
+  kafka_answer(call);
+}
+
+static void sasl_on_decided(struct request *request, const struct access_result *result) {
+  struct kafka_call *call = (struct kafka_call *)request;
+  if (result->outcome == ACCESS_GRANTED) {
+    call->login->step = LOGIN_IS_DONE;
+    sasl_answer(call, buffer_slice(&call->login->answer));
+  } else if (result->outcome == ACCESS_LOGIN_REFUSED) {
+    sasl_refuse(call);
+  } else {
+    /* Clients give up for good after a refusal, and come again after this. */
+    kafka_cut_off(call, "a login cannot be decided now");
+  }
+}
+
+/* For whom the client wants to act, itself, and its token, with a NUL between them. */
+static void sasl_take_token(struct kafka_call *call, struct slice message) {
+  struct slice acts_for, principal;
+  const uint8_t *end = message.length ? memchr(message.data, 0, message.length) : NULL;
+  if (end == NULL) {
+    sasl_refuse(call);
+    return;
+  }
+  acts_for = slice_of(message.data, (size_t)(end - message.data));
+  message = slice_of(end + 1, message.length - acts_for.length - 1);
+  end = message.length ? memchr(message.data, 0, message.length) : NULL;
+  principal = slice_of(message.data, end ? (size_t)(end - message.data) : 0);
+  if (end == NULL || (acts_for.length && !slice_equals(acts_for, principal))) {
+    sasl_refuse(call);
+    return;
+  }
+  struct slice token = slice_of(end + 1, message.length - principal.length - 1);
+  access_login(&call->request, principal, token, sasl_on_decided);
+}
+
+static void sasl_challenge(struct kafka_call *call, struct slice message) {
+  struct kafka_login *login = call->login;
+  bool is_long = login->mechanism == LOGIN_SCRAM_SHA512;
+  login->proof.algorithm = is_long ? TOKEN_SHA512 : TOKEN_SHA256;
+  if (!scram_begin(&login->scram, login->proof.algorithm, message)) {
+    sasl_refuse(call);
+    return;
+  }
+  struct user_salt salt;
+  users_find_salt(call->front_end->users, buffer_slice(&login->scram.user), login->proof.algorithm,
+                  &salt);
+  uint8_t random[24];
+  char text[2 * sizeof random + 1];
+  token_random(random, sizeof random);
+  for (size_t i = 0; i < sizeof random; i++) snprintf(text + 2 * i, 3, "%02x", random[i]);
+  scram_challenge(&login->scram, slice_of(salt.bytes, salt.length), salt.iterations,
+                  slice_text(text), &login->answer);
+  login->step = LOGIN_AWAITS_PROOF;
+  sasl_answer(call, buffer_slice(&login->answer));
+}
+
+static void sasl_take_proof(struct kafka_call *call, struct slice message) {
+  struct kafka_login *login = call->login;
+  if (scram_take_proof(&login->scram, message)) {
+    access_prove(&call->request, buffer_slice(&login->scram.user), &login->proof, sasl_on_decided);
+  } else {
+    sasl_refuse(call);
+  }
+}
+
+static void sasl_free(struct kafka_call *call) {
+  login_release(call->login);
+}
+
+void kafka_handle_sasl_authenticate(struct kafka_call *call) {
+  const struct sasl_authenticate_request *request = call->body;
+  struct sasl_authenticate_response *response = call->response;
+  struct kafka_login *login = ((struct kafka_client *)call->client)->login;
+  if (login) {
+    login->references++;
+    call->login = login;
+    call->on_free = sasl_free;
+  }
+  if (login == NULL || login->step == LOGIN_IS_DONE) {
+    response->error_code = KAFKA_ILLEGAL_SASL_STATE;
+    response->error_message = slice_text("a handshake goes before a login");
+    response->auth_bytes = slice_text("");
+    kafka_answer(call);
+  } else if (login->mechanism == LOGIN_PLAIN) {
+    sasl_take_token(call, request->auth_bytes);
+  } else if (login->step == LOGIN_BEGINS) {
+    sasl_challenge(call, request->auth_bytes);
+  } else {
+    sasl_take_proof(call, request->auth_bytes);
+  }
+}

@@ -1,0 +1,517 @@
+/* ShareFetch and ShareAcknowledge: records of a work queue for one member, and what became of them.
+ *
+ * A ShareFetch settles what it acknowledges, and then brings new records. Both have an error of
+ * their own for each partition. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "coordinator/share_group.h"
+#include "log/read/fetcher.h"
+#include "protocol/kafka/apis.h"
+#include "protocol/kafka/fetch.h"
+#include "protocol/kafka/group_error.h"
+#include "protocol/kafka/kafka.h"
+#include "protocol/kafka/share_session.h"
+#include "protocol/kafka/topics.h"
+#include "protocol/kafka/wire/record_batch.h"
+#include "server/brokers.h"
+
+/* An answer's records, whatever the client asks for. */
+#define MOST_RECORDS 10000
+#define MOST_BYTES (16 << 20)
+/* More than this is encoded by a worker. */
+#define LARGE_BYTES (1u << 20)
+
+/* Both requests name topics alike. */
+typedef struct share_fetch_request_topics share_topic;
+typedef struct share_fetch_request_topics_partitions share_partition;
+typedef struct share_fetch_request_topics_partitions_acknowledgement_batches share_stretch;
+_Static_assert(
+    sizeof(share_topic) == sizeof(struct share_acknowledge_request_topics) &&
+        sizeof(share_partition) == sizeof(struct share_acknowledge_request_topics_partitions) &&
+        sizeof(share_stretch) ==
+            sizeof(struct share_acknowledge_request_topics_partitions_acknowledgement_batches),
+    "the topics of both requests differ");
+
+/* A partition that a request is about. */
+struct share_part {
+  struct share_place;             /* first */
+  bool is_read;                   /* records of it are wanted */
+  const share_partition *settled; /* what the client says of those that it has; NULL: nothing */
+  const struct topic *topic;      /* where there is no error */
+  enum kafka_error error, settle_error;
+  const struct work_lot *lots; /* what the client gets */
+  unsigned lot_count;
+  struct buffer records; /* the same, as it is sent */
+};
+
+struct share_call {
+  struct work_take; /* first */
+  int32_t epoch;
+  bool may_renew;
+  struct share_part *parts; /* in order, none twice */
+  unsigned part_count;
+  struct topic_set set;
+  void (*then)(struct kafka_call *call); /* once all is settled */
+};
+
+static void share_free(struct kafka_call *call) {
+  struct share_call *share = call->state;
+  for (unsigned i = 0; i < share->part_count; i++) buffer_release(&share->parts[i].records);
+  work_take_release((struct work_take *)share);
+  topic_set_release(&share->set);
+}
+
+/* ------------------------------------------------------------------ what became of records */
+
+enum acknowledge_type { TYPE_GAP, TYPE_ACCEPT, TYPE_RELEASE, TYPE_REJECT, TYPE_RENEW };
+
+/* A type goes for a whole stretch, or there is one for each offset. */
+static bool settle_is_possible(const struct share_call *share, const share_partition *settled) {
+  int8_t greatest = share->may_renew ? TYPE_RENEW : TYPE_REJECT;
+  int64_t next = 0;
+  for (int32_t i = 0; i < settled->acknowledgement_batches.count; i++) {
+    const share_stretch *stretch = &settled->acknowledgement_batches.items[i];
+    int64_t span = stretch->last_offset - stretch->first_offset;
+    int32_t types = stretch->acknowledge_types.count;
+    if (stretch->first_offset < next || stretch->last_offset < stretch->first_offset ||
+        stretch->last_offset == INT64_MAX || types < 1 || (types > 1 && types - 1 != span)) {
+      return false;
+    }
+    for (int32_t t = 0; t < types; t++) {
+      int8_t type = stretch->acknowledge_types.items[t];
+      if (type < TYPE_GAP || type > greatest) return false;
+    }
+    next = stretch->last_offset + 1;
+  }
+  return true;
+}
+
+/* Neighbours of one type go together. */
+static void settle_add(struct work_settlement *settlement, const struct share_part *part,
+                       const share_stretch *stretch) {
+  static const enum work_outcome outcomes[] = {[TYPE_GAP] = WORK_SKIPPED,
+                                               [TYPE_ACCEPT] = WORK_ACCEPTED,
+                                               [TYPE_RELEASE] = WORK_RELEASED,
+                                               [TYPE_REJECT] = WORK_REJECTED,
+                                               [TYPE_RENEW] = WORK_EXTENDED};
+  const int8_t *types = stretch->acknowledge_types.items;
+  int32_t count = stretch->acknowledge_types.count;
+  int64_t first = stretch->first_offset;
+  for (int32_t i = 0; i < count; i++) {
+    if (i + 1 < count && types[i + 1] == types[i]) continue;
+    int64_t last = i + 1 < count ? stretch->first_offset + i : stretch->last_offset;
+    work_settlement_add(settlement, part->topic->log_id, part->partition, first, last,
+                        outcomes[types[i]]);
+    first = last + 1;
+  }
+}
+
+static void share_on_released(struct request *request, const struct control_result *result) {
+  (void)result; /* else others wait until the leases end */
+  struct kafka_call *call = (struct kafka_call *)request;
+  ((struct share_call *)call->state)->then(call);
+}
+
+/* A session that ends gives back what came with it. */
+static void share_release(struct kafka_call *call) {
+  const struct share_call *share = call->state;
+  struct db_array logs = {0}, partitions = {0};
+  db_array_begin(&logs, DB_INT8);
+  db_array_begin(&partitions, DB_INT4);
+  for (unsigned i = 0; i < share->part_count; i++) {
+    if (share->parts[i].error) continue;
+    db_array_add_int8(&logs, share->parts[i].topic->log_id);
+    db_array_add_int4(&partitions, share->parts[i].partition);
+  }
+  struct slice all_logs = db_array_keep(&logs, &call->arena);
+  work_release(&call->request, share->group, share->worker, all_logs,
+               db_array_keep(&partitions, &call->arena), share_on_released);
+}
+
+static void share_on_settled(struct request *request, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)request;
+  struct share_call *share = call->state;
+  for (unsigned i = 0; i < share->part_count && result; i++) {
+    struct share_part *part = &share->parts[i];
+    if (part->settled == NULL || part->settle_error) continue;
+    if (result->status != CONTROL_OK) {
+      part->settle_error = kafka_group_failure(result);
+    } else if (!work_was_settled(result->rows, part->topic->log_id, part->partition)) {
+      part->settle_error = KAFKA_INVALID_RECORD_STATE;
+    }
+  }
+  if (share->epoch == SHARE_SESSION_ENDS) {
+    share_release(call);
+  } else {
+    share->then(call);
+  }
+}
+
+static void share_on_topics(struct request *request) {
+  struct kafka_call *call = (struct kafka_call *)request;
+  struct share_call *share = call->state;
+  struct work_settlement settlement = {.group = share->group, .worker = share->worker};
+  const struct topic_set_item *topic = share->set.items; /* of each id, in the order of the parts */
+  for (unsigned i = 0; i < share->part_count; i++) {
+    struct share_part *part = &share->parts[i];
+    if (memcmp(topic->id, &part->topic_id, sizeof part->topic_id) != 0) topic++;
+    part->topic = topic->topic;
+    part->error = (enum kafka_error)topic->error;
+    if (!part->error && (part->partition < 0 || part->partition >= part->topic->partition_count)) {
+      part->error = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
+    }
+    if (part->settled == NULL) continue;
+    if (part->settle_error == KAFKA_NONE) part->settle_error = part->error;
+    for (int32_t k = 0;
+         k < part->settled->acknowledgement_batches.count && part->settle_error == KAFKA_NONE;
+         k++) {
+      settle_add(&settlement, part, &part->settled->acknowledgement_batches.items[k]);
+    }
+  }
+  if (settlement.logs.count == 0) {
+    share_on_settled(request, NULL);
+  } else {
+    work_settle(request, &settlement, share_on_settled);
+  }
+}
+
+/* ------------------------------------------------------------------ what both begin with */
+
+/* Joins places of the session with what the request says of records. */
+static void share_gather(struct share_call *share, struct arena *arena,
+                         const struct share_place *places, unsigned place_count,
+                         const share_topic *topics, int32_t topic_count) {
+  size_t most = place_count;
+  for (int32_t i = 0; i < topic_count; i++) most += (size_t)topics[i].partitions.count;
+  struct share_part *parts = arena_allocate_zeroed(arena, (most + 1) * sizeof *parts);
+  unsigned count = 0;
+  for (unsigned i = 0; i < place_count; i++) {
+    parts[count].topic_id = places[i].topic_id;
+    parts[count].partition = places[i].partition;
+    parts[count++].is_read = true;
+  }
+  for (int32_t i = 0; i < topic_count; i++) {
+    for (int32_t k = 0; k < topics[i].partitions.count; k++) {
+      const share_partition *settled = &topics[i].partitions.items[k];
+      if (settled->acknowledgement_batches.count <= 0) continue;
+      parts[count].topic_id = topics[i].topic_id;
+      parts[count].partition = settled->partition_index;
+      if (!settle_is_possible(share, settled)) parts[count].settle_error = KAFKA_INVALID_REQUEST;
+      parts[count++].settled = settled;
+    }
+  }
+  qsort(parts, count, sizeof *parts, share_place_compare);
+  share->parts = parts;
+  for (unsigned i = 0; i < count; i++) {
+    struct share_part *last = share->part_count > 0 ? &parts[share->part_count - 1] : NULL;
+    if (last == NULL || share_place_compare(last, &parts[i]) != 0) {
+      parts[share->part_count++] = parts[i];
+      continue;
+    }
+    last->is_read = last->is_read || parts[i].is_read;
+    if (parts[i].settled == NULL) continue;
+    last->settle_error = last->settled ? KAFKA_INVALID_REQUEST : parts[i].settle_error;
+    last->settled = parts[i].settled;
+  }
+}
+
+static void share_find_topics(struct kafka_call *call) {
+  struct share_call *share = call->state;
+  int32_t count = 0;
+  struct message_uuid **ids = arena_allocate(&call->arena, (share->part_count + 1) * sizeof *ids);
+  for (unsigned i = 0; i < share->part_count; i++) {
+    struct message_uuid *id = &share->parts[i].topic_id;
+    if (count == 0 || memcmp(ids[count - 1], id, sizeof *id) != 0) ids[count++] = id;
+  }
+  kafka_topics_begin(&share->set, call, USE_READ, count);
+  share->set.error_while_away = KAFKA_STORAGE_ERROR;
+  share->set.on_done = share_on_topics;
+  for (int32_t i = 0; i < count; i++) share->set.items[i].id = ids[i];
+  topic_set_find(&share->set);
+}
+
+/* Settles what the request says of records, and then calls `then`. Of the session's places the call
+ * is about all or none. */
+static void share_begin(struct kafka_call *call, const struct share_call *asked,
+                        unsigned place_count, const share_topic *topics, int32_t topic_count) {
+  struct kafka_client *client = (struct kafka_client *)call->client;
+  struct share_call *share = arena_allocate_zeroed(&call->arena, sizeof *share);
+  *share = *asked;
+  call->state = share;
+  call->on_free = share_free;
+  share_gather(share, &call->arena, client->share->places, place_count, topics, topic_count);
+  if (share->epoch == SHARE_SESSION_ENDS) kafka_end_share_session(client);
+  share_find_topics(call);
+}
+
+void kafka_end_share_session(struct kafka_client *client) {
+  share_session_free(client->share);
+  client->share = NULL;
+}
+
+/* ------------------------------------------------------------------ what both end with */
+
+/* Leaves the parts that the client is to be told of. */
+static void share_keep_told(struct share_call *share) {
+  unsigned count = 0;
+  for (unsigned i = 0; i < share->part_count; i++) {
+    const struct share_part *part = &share->parts[i];
+    if (part->settled || part->lot_count > 0 || (part->is_read && part->error)) {
+      share->parts[count++] = *part;
+    }
+  }
+  share->part_count = count;
+}
+
+/* How many parts, from one on, are of its topic. */
+static unsigned share_count_partitions(const struct share_call *share, unsigned first) {
+  unsigned end = first + 1;
+  while (end < share->part_count &&
+         memcmp(&share->parts[end].topic_id, &share->parts[first].topic_id,
+                sizeof(struct message_uuid)) == 0) {
+    end++;
+  }
+  return end - first;
+}
+
+/* ------------------------------------------------------------------ ShareAcknowledge */
+
+static void acknowledge_answer(struct kafka_call *call) {
+  struct share_acknowledge_response *response = call->response;
+  struct share_call *share = call->state;
+  for (unsigned i = 0; i < share->part_count; i++) share->parts[i].is_read = false;
+  share_keep_told(share);
+  response->acquisition_lock_timeout_ms = WORK_LEASE_MS;
+  KAFKA_ARRAY(call, response->responses, share_acknowledge_response_responses, share->part_count);
+  response->responses.count = 0;
+  for (unsigned first = 0, count; first < share->part_count; first += count) {
+    struct share_acknowledge_response_responses *topic =
+        &response->responses.items[response->responses.count++];
+    count = share_count_partitions(share, first);
+    topic->topic_id = share->parts[first].topic_id;
+    KAFKA_ARRAY(call, topic->partitions, share_acknowledge_response_responses_partitions, count);
+    for (unsigned i = 0; i < count; i++) {
+      topic->partitions.items[i].partition_index = share->parts[first + i].partition;
+      topic->partitions.items[i].error_code = (int16_t)share->parts[first + i].settle_error;
+    }
+  }
+  kafka_answer(call);
+}
+
+void kafka_handle_share_acknowledge(struct kafka_call *call) {
+  const struct share_acknowledge_request *request = call->body;
+  struct share_acknowledge_response *response = call->response;
+  struct kafka_client *client = (struct kafka_client *)call->client;
+  enum kafka_error error = kafka_check_share_member(call, request->group_id, request->member_id);
+  if (!error) {
+    error = request->share_session_epoch == SHARE_SESSION_BEGINS
+                ? KAFKA_INVALID_SHARE_SESSION_EPOCH
+                : share_session_advance(&client->share, request->group_id, request->member_id,
+                                        request->share_session_epoch);
+  }
+  if (error) {
+    response->error_code = (int16_t)error;
+    kafka_answer(call);
+    return;
+  }
+  share_begin(call,
+              &(struct share_call){.group = request->group_id,
+                                   .worker = request->member_id,
+                                   .epoch = request->share_session_epoch,
+                                   .may_renew = request->is_renew_ack,
+                                   .then = acknowledge_answer},
+              request->share_session_epoch == SHARE_SESSION_ENDS ? client->share->place_count : 0,
+              (const share_topic *)request->topics.items, request->topics.count);
+}
+
+/* ------------------------------------------------------------------ ShareFetch */
+
+static void fetch_fill(struct kafka_call *call, const struct share_part *part,
+                       struct share_fetch_response_responses_partitions *row) {
+  struct slice *records = arena_allocate(&call->arena, sizeof *records);
+  *records = buffer_slice(&part->records);
+  row->partition_index = part->partition;
+  row->error_code = part->is_read ? (int16_t)part->error : 0;
+  row->acknowledge_error_code = (int16_t)part->settle_error;
+  row->records = (struct message_pieces){records, 1};
+  KAFKA_ARRAY(call, row->acquired_records,
+              share_fetch_response_responses_partitions_acquired_records, part->lot_count);
+  for (unsigned i = 0; i < part->lot_count; i++) {
+    row->acquired_records.items[i].first_offset = part->lots[i].first_offset;
+    row->acquired_records.items[i].last_offset = part->lots[i].last_offset;
+    row->acquired_records.items[i].delivery_count = (int16_t)part->lots[i].delivery_count;
+  }
+}
+
+static void fetch_answer(struct kafka_call *call) {
+  struct share_fetch_response *response = call->response;
+  struct share_call *share = call->state;
+  size_t bytes = 0;
+  share_keep_told(share);
+  response->acquisition_lock_timeout_ms = WORK_LEASE_MS;
+  KAFKA_ARRAY(call, response->responses, share_fetch_response_responses, share->part_count);
+  response->responses.count = 0;
+  for (unsigned first = 0, count; first < share->part_count; first += count) {
+    struct share_fetch_response_responses *topic =
+        &response->responses.items[response->responses.count++];
+    count = share_count_partitions(share, first);
+    topic->topic_id = share->parts[first].topic_id;
+    KAFKA_ARRAY(call, topic->partitions, share_fetch_response_responses_partitions, count);
+    for (unsigned i = 0; i < count; i++) {
+      fetch_fill(call, &share->parts[first + i], &topic->partitions.items[i]);
+      bytes += share->parts[first + i].records.length;
+    }
+  }
+  response->throttle_time_ms = request_meter(&call->request, QUOTA_FETCHED, bytes);
+  kafka_answer(call);
+}
+
+/* On a worker thread when it is much. Only what the client has got: a stored batch may have
+ * thousands of records more. */
+static void fetch_encode(struct worker_job *job) {
+  const struct share_call *share = request_of_job(job)->state;
+  for (unsigned i = 0; i < share->part_count; i++) {
+    struct share_part *part = &share->parts[i];
+    for (unsigned l = 0; l < part->lot_count; l++) {
+      const struct work_lot *lot = &part->lots[l];
+      for (unsigned k = 0; k < lot->records.part_count; k++) {
+        record_batch_encode_some(lot->records.parts[k].batch, lot->first_offset, lot->last_offset,
+                                 &part->records);
+      }
+    }
+  }
+}
+
+static void fetch_on_encoded(struct worker_job *job) {
+  fetch_answer((struct kafka_call *)request_of_job(job));
+}
+
+static void fetch_fail(struct share_call *share, const struct control_result *result) {
+  /* Nothing came in time, or the member has yet to join. */
+  bool is_empty = result->status == CONTROL_REFUSED || result->status == CONTROL_TIMED_OUT;
+  enum kafka_error error = is_empty                           ? KAFKA_NONE
+                           : result->status == CONTROL_FAILED ? KAFKA_UNKNOWN_SERVER_ERROR
+                                                              : KAFKA_STORAGE_ERROR;
+  for (unsigned i = 0; i < share->part_count; i++) {
+    if (share->parts[i].error == KAFKA_NONE) share->parts[i].error = error;
+  }
+}
+
+static void fetch_on_taken(struct request *request, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)request;
+  struct share_call *share = call->state;
+  size_t bytes = 0;
+  if (result->status != CONTROL_OK) {
+    fetch_fail(share, result);
+    fetch_answer(call);
+    return;
+  }
+  for (unsigned i = 0; i < share->lot_count; i++) {
+    const struct work_lot *lot = &share->lots[i];
+    const struct share_place place = {.topic_id = brokers_topic_id(request, lot->log_id),
+                                      .partition = lot->partition};
+    struct share_part *part =
+        bsearch(&place, share->parts, share->part_count, sizeof *share->parts, share_place_compare);
+    if (part->lot_count++ == 0) part->lots = lot;
+    follow_count(&lot->records, lot->last_offset + 1);
+    bytes += lot->records.bytes;
+  }
+  call->job.run = fetch_encode;
+  call->job.done = fetch_on_encoded;
+  if (bytes > LARGE_BYTES) {
+    request_set_charge(request, call->charged + 2 * bytes);
+    worker_pool_submit(call->front_end->workers, &call->job);
+  } else {
+    fetch_encode(&call->job);
+    fetch_on_encoded(&call->job);
+  }
+}
+
+/* After what was acknowledged has been settled. */
+static void fetch_take(struct kafka_call *call) {
+  const struct share_fetch_request *request = call->body;
+  struct share_call *share = call->state;
+  if (request->max_records <= 0 || share->epoch == SHARE_SESSION_ENDS || call->client == NULL) {
+    fetch_answer(call);
+    return;
+  }
+  share->sources = arena_allocate_zeroed(&call->arena, share->part_count * sizeof *share->sources);
+  for (unsigned i = 0; i < share->part_count; i++) {
+    const struct share_part *part = &share->parts[i];
+    if (!part->is_read || part->error) continue;
+    share->sources[share->source_count++] =
+        (struct work_source){.topic = part->topic, .partition = part->partition};
+  }
+  share->most_records = request->max_records < MOST_RECORDS ? request->max_records : MOST_RECORDS;
+  share->most_bytes =
+      request->max_bytes > 0 && request->max_bytes < MOST_BYTES ? request->max_bytes : MOST_BYTES;
+  share->wait_ms = request->max_wait_ms < call->config->client_request_timeout_ms
+                       ? request->max_wait_ms
+                       : call->config->client_request_timeout_ms;
+  share->from_end = true;
+  share->may_join_late = true; /* it learns by its next heartbeat that it has to */
+  share->on_done = fetch_on_taken;
+  work_take(&call->request, (struct work_take *)share);
+}
+
+/* Which partitions the request adds to its session, and which it takes away. */
+static enum kafka_error fetch_change_session(struct kafka_call *call) {
+  const struct share_fetch_request *request = call->body;
+  struct kafka_client *client = (struct kafka_client *)call->client;
+  size_t most = 0;
+  for (int32_t i = 0; i < request->topics.count; i++) {
+    most += (size_t)request->topics.items[i].partitions.count;
+  }
+  for (int32_t i = 0; i < request->forgotten_topics_data.count; i++) {
+    most += (size_t)request->forgotten_topics_data.items[i].partitions.count;
+  }
+  struct share_place *added = arena_allocate(&call->arena, (most + 1) * sizeof *added);
+  unsigned added_count = 0, removed_count = 0;
+  for (int32_t i = 0; i < request->topics.count; i++) {
+    const struct share_fetch_request_topics *topic = &request->topics.items[i];
+    for (int32_t k = 0; k < topic->partitions.count; k++) {
+      bool settles = topic->partitions.items[k].acknowledgement_batches.count > 0;
+      if (settles && request->share_session_epoch == SHARE_SESSION_BEGINS) {
+        return KAFKA_INVALID_REQUEST; /* nobody can have records yet */
+      }
+      added[added_count++] =
+          (struct share_place){topic->topic_id, topic->partitions.items[k].partition_index};
+    }
+  }
+  struct share_place *removed = added + added_count;
+  for (int32_t i = 0; i < request->forgotten_topics_data.count; i++) {
+    const struct share_fetch_request_forgotten_topics_data *topic =
+        &request->forgotten_topics_data.items[i];
+    for (int32_t k = 0; k < topic->partitions.count; k++) {
+      removed[removed_count++] = (struct share_place){topic->topic_id, topic->partitions.items[k]};
+    }
+  }
+  return share_session_change(client->share, added, added_count, removed, removed_count);
+}
+
+void kafka_handle_share_fetch(struct kafka_call *call) {
+  const struct share_fetch_request *request = call->body;
+  struct share_fetch_response *response = call->response;
+  struct kafka_client *client = (struct kafka_client *)call->client;
+  enum kafka_error error = kafka_check_share_member(call, request->group_id, request->member_id);
+  if (!error) {
+    error = share_session_advance(&client->share, request->group_id, request->member_id,
+                                  request->share_session_epoch);
+  }
+  if (!error && request->share_session_epoch != SHARE_SESSION_ENDS) {
+    error = fetch_change_session(call);
+  }
+  if (error) {
+    response->error_code = (int16_t)error;
+    kafka_answer(call);
+    return;
+  }
+  share_begin(call,
+              &(struct share_call){.group = request->group_id,
+                                   .worker = request->member_id,
+                                   .epoch = request->share_session_epoch,
+                                   .may_renew = request->is_renew_ack,
+                                   .then = fetch_take},
+              client->share->place_count, request->topics.items, request->topics.count);
+}

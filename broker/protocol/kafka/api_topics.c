@@ -1,0 +1,276 @@
+/* CreateTopics, DeleteTopics and CreatePartitions: one change after the other, each for itself. */
+#include <stdlib.h>
+
+#include "protocol/kafka/apis.h"
+#include "protocol/kafka/changes.h"
+#include "protocol/kafka/kafka.h"
+#include "protocol/kafka/rights.h"
+#include "protocol/kafka/topics.h"
+#include "server/brokers.h"
+#include "server/create_topic.h"
+#include "topic/topic_configs.h"
+
+/* What CreateTopics asks for. */
+struct wanted_topic {
+  struct slice name;
+  int32_t place; /* in the request */
+  bool is_named_twice;
+};
+
+struct topic_changes {
+  struct changes;              /* first */
+  struct topic_set set;        /* empty where nobody has to be found */
+  struct wanted_topic *wanted; /* CreateTopics: what each answer is about */
+};
+
+/* Answers for a change to a topic that was there, and begins the next one. */
+static void changes_settle(struct kafka_call *call, struct slice topic,
+                           const struct control_result *result, int16_t *error_code,
+                           struct slice *error_message) {
+  topics_forget(call->front_end->topics, topic);
+  if (result->status != CONTROL_OK) {
+    const char *reason;
+    *error_code = (int16_t)kafka_topic_failure(call, result, &reason);
+    *error_message = slice_text(reason);
+  }
+  changes_go_on(&call->request);
+}
+
+/* ------------------------------------------------------------------ CreateTopics */
+
+static bool create_refuse(struct create_topics_response_topics *row, enum kafka_error error,
+                          const char *reason) {
+  row->error_code = (int16_t)error;
+  row->error_message = slice_text(reason);
+  row->configs.count = -1;
+  return false;
+}
+
+static void create_on_done(struct request *request, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)request;
+  struct create_topics_response *response = call->response;
+  struct topic_changes *changes = call->state;
+  struct create_topics_response_topics *row = &response->topics.items[changes->next++];
+  if (result->status == CONTROL_OK && PQntuples(result->rows) == 1) {
+    row->topic_id = brokers_topic_id(&call->request, db_get_int8(result->rows, 0, TOPIC_LOG_ID));
+    row->num_partitions = db_get_int4(result->rows, 0, TOPIC_PARTITION_COUNT);
+    row->replication_factor = (int16_t)db_get_int4(result->rows, 0, TOPIC_REPLICATION_FACTOR);
+  } else {
+    const char *reason;
+    enum kafka_error error = kafka_topic_failure(call, result, &reason);
+    create_refuse(row, error, reason);
+  }
+  changes_go_on(&call->request);
+}
+
+/* Partitions 0, 1, 2 … must be named; whom they are given to does not matter. */
+static bool create_takes_assignments(struct kafka_call *call,
+                                     const struct create_topics_request_topics *topic) {
+  int32_t count = topic->assignments.count;
+  if (count <= 0) return true;
+  bool *is_named = arena_allocate_zeroed(&call->arena, (size_t)count);
+  for (int32_t i = 0; i < count; i++) {
+    int32_t partition = topic->assignments.items[i].partition_index;
+    if (partition < 0 || partition >= count || is_named[partition]) return false;
+    is_named[partition] = true;
+  }
+  return true;
+}
+
+static int compare_wanted(const void *a, const void *b) {
+  const struct wanted_topic *left = a, *right = b;
+  int order = slice_compare(left->name, right->name);
+  return order ? order : (left->place > right->place) - (left->place < right->place);
+}
+
+static int compare_places(const void *a, const void *b) {
+  const struct wanted_topic *left = a, *right = b;
+  return (left->place > right->place) - (left->place < right->place);
+}
+
+/* The topics of a request, each name once and in their order. */
+static void create_list_wanted(struct kafka_call *call, struct topic_changes *changes) {
+  const struct create_topics_request *request = call->body;
+  int32_t count = request->topics.count > 0 ? request->topics.count : 0;
+  struct wanted_topic *wanted =
+      arena_allocate_zeroed(&call->arena, (size_t)count * sizeof *changes->wanted);
+  for (int32_t i = 0; i < count; i++) {
+    wanted[i] = (struct wanted_topic){.name = request->topics.items[i].name, .place = i};
+  }
+  if (count > 0) qsort(wanted, (size_t)count, sizeof *wanted, compare_wanted);
+  for (int32_t i = 0; i < count; i++) {
+    if (changes->count > 0 && slice_equals(wanted[changes->count - 1].name, wanted[i].name)) {
+      wanted[changes->count - 1].is_named_twice = true;
+    } else {
+      wanted[changes->count++] = wanted[i];
+    }
+  }
+  if (count > 0) qsort(wanted, (size_t)changes->count, sizeof *wanted, compare_places);
+  changes->wanted = wanted;
+}
+
+static enum kafka_error create_check(struct kafka_call *call, const struct wanted_topic *wanted,
+                                     const char **reason) {
+  const struct create_topics_request *request = call->body;
+  const struct create_topics_request_topics *topic = &request->topics.items[wanted->place];
+  bool is_assigned = topic->assignments.count > 0;
+  *reason = "topics are made by administrators";
+  if (!kafka_permits(call, CONFIG_PERMISSION_ADMIN)) return KAFKA_TOPIC_AUTHORIZATION_FAILED;
+  *reason = "the topic is named twice";
+  if (wanted->is_named_twice) return KAFKA_INVALID_REQUEST;
+  *reason = "no topic can have this name";
+  if (!topic_name_is_valid(topic->name) || memchr(topic->name.data, '=', topic->name.length)) {
+    return KAFKA_INVALID_TOPIC;
+  }
+  *reason = "with assignments both numbers are -1";
+  if (is_assigned && (topic->num_partitions != -1 || topic->replication_factor != -1)) {
+    return KAFKA_INVALID_REQUEST;
+  }
+  *reason = "partitions are numbered from 0 without a gap";
+  if (!create_takes_assignments(call, topic)) return KAFKA_INVALID_REPLICA_ASSIGNMENT;
+  *reason = "the number of partitions is above 0, or -1 for the default";
+  if (topic->num_partitions == 0 || topic->num_partitions < -1) return KAFKA_INVALID_PARTITIONS;
+  *reason = "the replication factor is above 0, or -1 for the default";
+  if (topic->replication_factor == 0 || topic->replication_factor < -1) {
+    return KAFKA_INVALID_REPLICATION_FACTOR;
+  }
+  for (int32_t i = 0; i < topic->configs.count; i++) {
+    struct slice name = topic->configs.items[i].name, value = topic->configs.items[i].value;
+    const struct topic_config *config = topic_config_find(name);
+    if (config == NULL) {
+      *reason = arena_format(&call->arena, "unrecognized topic config \"%.*s\"", SLICE_PRINT(name));
+    } else {
+      *reason = value.data ? topic_config_check(config, value, &call->arena) : NULL;
+    }
+    if (*reason) return KAFKA_INVALID_CONFIG;
+  }
+  *reason = NULL;
+  return KAFKA_NONE;
+}
+
+static bool create_begin(struct kafka_call *call, int32_t place) {
+  const struct create_topics_request *request = call->body;
+  struct create_topics_response *response = call->response;
+  const struct wanted_topic *wanted = &((struct topic_changes *)call->state)->wanted[place];
+  const struct create_topics_request_topics *topic = &request->topics.items[wanted->place];
+  struct create_topics_response_topics *row = &response->topics.items[place];
+  const char *reason;
+  enum kafka_error error = create_check(call, wanted, &reason);
+  row->name = topic->name;
+  if (error) return create_refuse(row, error, reason);
+  struct buffer columns = {0}, others = {0};
+  KAFKA_ARRAY(call, row->configs, create_topics_response_topics_configs, topic->configs.count);
+  for (int32_t i = 0; i < topic->configs.count; i++) {
+    const struct create_topics_request_topics_configs *config = &topic->configs.items[i];
+    row->configs.items[i].name = config->name;
+    row->configs.items[i].value = config->value;
+    row->configs.items[i].config_source = KAFKA_SOURCE_TOPIC;
+    topic_config_append(topic_config_find(config->name), config->value, &columns, &others);
+  }
+  int32_t partitions =
+      topic->assignments.count > 0 ? topic->assignments.count : topic->num_partitions;
+  create_topic(&call->request, topic->name, partitions, topic->replication_factor,
+               topic_config_end(&columns, &call->arena), topic_config_end(&others, &call->arena),
+               request->validate_only, create_on_done);
+  return true;
+}
+
+void kafka_handle_create_topics(struct kafka_call *call) {
+  struct create_topics_response *response = call->response;
+  struct topic_changes *changes = changes_create(call, sizeof *changes, 0, create_begin);
+  create_list_wanted(call, changes);
+  KAFKA_ARRAY(call, response->topics, create_topics_response_topics, changes->count);
+  changes_go_on(&call->request);
+}
+
+/* ------------------------------------------------------------------ DeleteTopics */
+
+static void delete_on_done(struct request *request, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)request;
+  struct delete_topics_response *response = call->response;
+  struct topic_changes *changes = call->state;
+  struct delete_topics_response_responses *row = &response->responses.items[changes->next++];
+  changes_settle(call, row->name, result, &row->error_code, &row->error_message);
+}
+
+static bool delete_begin(struct kafka_call *call, int32_t place) {
+  struct delete_topics_response *response = call->response;
+  struct delete_topics_response_responses *row = &response->responses.items[place];
+  const struct topic_set_item *item = &((struct topic_changes *)call->state)->set.items[place];
+  row->name = item->topic || !item->id ? item->name : slice_of(NULL, 0);
+  if (item->id) row->topic_id = *item->id;
+  row->error_code = (int16_t)item->error;
+  if (item->error) return false;
+  if (!item->id) row->topic_id = brokers_topic_id(&call->request, item->topic->log_id);
+  request_ask(&call->request, &topic_delete, DB_VALUES(db_text(item->name), db_number(false)),
+              delete_on_done);
+  return true;
+}
+
+static void changes_free(struct kafka_call *call) {
+  topic_set_release(&((struct topic_changes *)call->state)->set);
+}
+
+/* Until version 5 there are names only. */
+void kafka_handle_delete_topics(struct kafka_call *call) {
+  const struct delete_topics_request *request = call->body;
+  struct delete_topics_response *response = call->response;
+  bool has_ids = call->version >= 6;
+  int32_t count = has_ids ? request->topics.count : request->topic_names.count;
+  struct topic_changes *changes = changes_create(call, sizeof *changes, count, delete_begin);
+  call->on_free = changes_free;
+  KAFKA_ARRAY(call, response->responses, delete_topics_response_responses, count);
+  kafka_topics_begin(&changes->set, call, USE_CHANGE, count);
+  changes->set.on_done = changes_go_on;
+  changes->set.error_while_away = KAFKA_REQUEST_TIMED_OUT;
+  static const struct message_uuid none;
+  for (int32_t i = 0; i < count; i++) {
+    struct topic_set_item *item = &changes->set.items[i];
+    item->name = has_ids ? request->topics.items[i].name : request->topic_names.items[i];
+    if (!has_ids) continue;
+    const struct message_uuid *id = &request->topics.items[i].topic_id;
+    bool has_id = memcmp(id, &none, sizeof none) != 0;
+    if (has_id) item->id = id;
+    if (has_id == (item->name.data != NULL)) item->error = KAFKA_INVALID_REQUEST;
+  }
+  topic_set_find(&changes->set);
+}
+
+/* ------------------------------------------------------------------ CreatePartitions */
+
+static void partitions_on_done(struct request *request, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)request;
+  struct create_partitions_response *response = call->response;
+  struct topic_changes *changes = call->state;
+  struct create_partitions_response_results *row = &response->results.items[changes->next++];
+  changes_settle(call, row->name, result, &row->error_code, &row->error_message);
+}
+
+static bool partitions_begin(struct kafka_call *call, int32_t place) {
+  const struct create_partitions_request *request = call->body;
+  struct create_partitions_response *response = call->response;
+  const struct create_partitions_request_topics *topic = &request->topics.items[place];
+  struct create_partitions_response_results *row = &response->results.items[place];
+  row->name = topic->name;
+  if (!kafka_permits(call, CONFIG_PERMISSION_ADMIN)) {
+    row->error_code = KAFKA_TOPIC_AUTHORIZATION_FAILED;
+  } else if (!topic_name_is_valid(topic->name)) {
+    row->error_code = KAFKA_INVALID_TOPIC;
+  }
+  if (row->error_code) return false;
+  request_ask(
+      &call->request, &topic_add_partitions,
+      DB_VALUES(db_text(topic->name), db_number(topic->count), db_number(request->validate_only),
+                db_number(call->config->max_partitions_per_topic),
+                db_number(call->config->max_partitions)),
+      partitions_on_done);
+  return true;
+}
+
+void kafka_handle_create_partitions(struct kafka_call *call) {
+  const struct create_partitions_request *request = call->body;
+  struct create_partitions_response *response = call->response;
+  KAFKA_ARRAY(call, response->results, create_partitions_response_results, request->topics.count);
+  changes_create(call, sizeof(struct topic_changes), request->topics.count, partitions_begin);
+  changes_go_on(&call->request);
+}

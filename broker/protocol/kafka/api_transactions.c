@@ -1,0 +1,274 @@
+/* InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn and EndTxn: a producer's sessions and the
+ * life of its transactions. The rules are in sql/functions/transaction, so any node may be asked.
+ * Records come by Produce (api_produce.c), offsets by TxnOffsetCommit (api_commits.c). */
+#include "coordinator/transaction.h"
+#include "db/error_code.h"
+#include "protocol/kafka/apis.h"
+#include "protocol/kafka/group_error.h"
+#include "protocol/kafka/kafka.h"
+#include "protocol/kafka/rights.h"
+#include "protocol/kafka/topics.h"
+#include "protocol/kafka/transaction_error.h"
+
+enum { INIT_PRODUCER_ID = 22, END_TXN = 26, TXN_OFFSET_COMMIT = 28 }; /* keys of APIs */
+
+/* Each transaction has an epoch of its own from this version of EndTxn on. */
+#define ENDS_SESSIONS 5
+
+/* ------------------------------------------------------------------ errors */
+
+/* Older clients know one error for whatever is over. */
+static enum kafka_error transaction_fenced(const struct kafka_call *call) {
+  int first = call->api->key == INIT_PRODUCER_ID ? 4 : 2;
+  bool knows_fenced = call->version >= first && call->api->key != TXN_OFFSET_COMMIT;
+  return knows_fenced ? KAFKA_PRODUCER_FENCED : KAFKA_INVALID_PRODUCER_EPOCH;
+}
+
+enum kafka_error kafka_transaction_error(const struct kafka_call *call,
+                                         const struct control_result *result) {
+  if (result->status == CONTROL_OK) return KAFKA_NONE;
+  if (result->status != CONTROL_REFUSED) return kafka_group_failure(result);
+  switch (refusal_code_of(slice_text(result->code))) {
+    case REFUSAL_PRODUCER_NOT_FOUND:
+      return call->api->key == INIT_PRODUCER_ID ? transaction_fenced(call)
+                                                : KAFKA_INVALID_PRODUCER_ID_MAPPING;
+    case REFUSAL_PRODUCER_FENCED:
+      return transaction_fenced(call);
+    case REFUSAL_TRANSACTION_TIMED_OUT:
+      return call->api->key == END_TXN && call->version >= ENDS_SESSIONS ? KAFKA_INVALID_TXN_STATE
+                                                                         : transaction_fenced(call);
+    case REFUSAL_TRANSACTION_COMMITTING:
+    case REFUSAL_TRANSACTION_NOT_ABORTABLE:
+      return KAFKA_CONCURRENT_TRANSACTIONS;
+    case REFUSAL_TRANSACTION_ABORTED:
+    case REFUSAL_TRANSACTION_NOT_BEGUN:
+    case REFUSAL_TRANSACTION_ALREADY_COMMITTED:
+    case REFUSAL_COMMIT_REFUSED:
+    case REFUSAL_OFFSETS_REFUSED:
+      return KAFKA_INVALID_TXN_STATE;
+    case REFUSAL_GROUP_NOT_FOUND:
+    case REFUSAL_WRONG_GENERATION:
+      return KAFKA_ILLEGAL_GENERATION;
+    case REFUSAL_MEMBER_NOT_FOUND:
+      return KAFKA_UNKNOWN_MEMBER_ID;
+    case REFUSAL_PRODUCER_REFUSED:
+      return KAFKA_POLICY_VIOLATION;
+    default:
+      return KAFKA_UNKNOWN_SERVER_ERROR;
+  }
+}
+
+/* The checks that every request with a transactional id begins with. */
+static enum kafka_error transaction_check(const struct kafka_call *call, struct slice id) {
+  if (!kafka_may_use_transaction(call, id, ACL_WRITE)) {
+    return KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
+  }
+  return id.length > 0 && kafka_text_is_valid(id) ? KAFKA_NONE : KAFKA_INVALID_REQUEST;
+}
+
+/* ------------------------------------------------------------------ InitProducerId */
+
+static void init_answer(struct kafka_call *call, enum kafka_error error, int64_t id,
+                        int64_t epoch) {
+  struct init_producer_id_response *response = call->response;
+  response->error_code = (int16_t)error;
+  response->producer_id = error ? -1 : id;
+  response->producer_epoch = error ? -1 : (int16_t)epoch;
+  kafka_answer(call);
+}
+
+/* Without a transactional id a producer needs a number that nobody else has. */
+static void init_number(struct kafka_call *call) {
+  if (!kafka_permits(call, CONFIG_PERMISSION_TOPIC_WRITE)) {
+    init_answer(call, KAFKA_CLUSTER_AUTHORIZATION_FAILED, -1, -1);
+    return;
+  }
+  int64_t number = producer_new_number();
+  init_answer(call, number < 0 ? KAFKA_UNKNOWN_SERVER_ERROR : KAFKA_NONE, number, 0);
+}
+
+static void init_on_begun(struct request *base, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)base;
+  enum kafka_error error = kafka_transaction_error(call, result);
+  int64_t producer = -1, epoch = -1;
+  if (error == KAFKA_NONE) producer_session_take(result->rows, &producer, &epoch);
+  init_answer(call, error, producer, epoch);
+}
+
+void kafka_handle_init_producer_id(struct kafka_call *call) {
+  const struct init_producer_id_request *request = call->body;
+  if (request->transactional_id.data == NULL) {
+    init_number(call);
+    return;
+  }
+  bool goes_on = request->producer_id != -1; /* the client has had a session */
+  enum kafka_error error = transaction_check(call, request->transactional_id);
+  if (error == KAFKA_NONE && goes_on != (request->producer_epoch != -1)) {
+    error = KAFKA_INVALID_REQUEST;
+  }
+  if (error == KAFKA_NONE &&
+      (request->transaction_timeout_ms < 1 ||
+       request->transaction_timeout_ms > call->config->transaction_max_timeout_ms)) {
+    error = KAFKA_INVALID_TRANSACTION_TIMEOUT;
+  }
+  if (error) {
+    init_answer(call, error, -1, -1);
+    return;
+  }
+  const struct producer_session last = {request->transactional_id, request->producer_id,
+                                        request->producer_epoch};
+  producer_session_begin(&call->request, &last, request->transaction_timeout_ms, init_on_begun);
+}
+
+/* ------------------------------------------------------------------ AddPartitionsToTxn */
+
+/* The log itself knows to which partitions a transaction has written. So this only begins it. */
+static void add_partitions_answer(struct kafka_call *call, enum kafka_error error) {
+  struct add_partitions_to_txn_response *response = call->response;
+  for (int32_t t = 0; t < response->results_by_topic_v3_and_below.count; t++) {
+    struct add_partitions_to_txn_response_results_by_topic_v3_and_below *topic =
+        &response->results_by_topic_v3_and_below.items[t];
+    for (int32_t p = 0; p < topic->results_by_partition.count; p++) {
+      int16_t *own = &topic->results_by_partition.items[p].partition_error_code;
+      if (*own == KAFKA_NONE) *own = (int16_t)error;
+    }
+  }
+  kafka_answer(call);
+}
+
+static void add_partitions_on_begun(struct request *base, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)base;
+  add_partitions_answer(call, kafka_transaction_error(call, result));
+}
+
+static enum kafka_error add_partitions_check(const struct topic_set_item *topic,
+                                             int32_t partition) {
+  if (topic->error) return topic->error;
+  bool is_there = partition >= 0 && partition < topic->topic->partition_count;
+  return is_there ? KAFKA_NONE : KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
+}
+
+/* All of them, or none. */
+static void add_partitions_on_topics(struct request *base) {
+  struct kafka_call *call = (struct kafka_call *)base;
+  const struct add_partitions_to_txn_request *request = call->body;
+  struct add_partitions_to_txn_response *response = call->response;
+  const struct topic_set *set = call->state;
+  bool is_whole = true;
+  for (int32_t t = 0; t < response->results_by_topic_v3_and_below.count; t++) {
+    struct add_partitions_to_txn_response_results_by_topic_v3_and_below *topic =
+        &response->results_by_topic_v3_and_below.items[t];
+    for (int32_t p = 0; p < topic->results_by_partition.count; p++) {
+      enum kafka_error error = add_partitions_check(
+          &set->items[t], topic->results_by_partition.items[p].partition_index);
+      topic->results_by_partition.items[p].partition_error_code = (int16_t)error;
+      if (error) is_whole = false;
+    }
+  }
+  if (!is_whole) {
+    add_partitions_answer(call, KAFKA_OPERATION_NOT_ATTEMPTED);
+    return;
+  }
+  const struct producer_session session = {request->v3_and_below_transactional_id,
+                                           request->v3_and_below_producer_id,
+                                           request->v3_and_below_producer_epoch};
+  producer_session_begin_transaction(&call->request, &session, add_partitions_on_begun);
+}
+
+static void add_partitions_free(struct kafka_call *call) {
+  topic_set_release(call->state);
+}
+
+void kafka_handle_add_partitions_to_txn(struct kafka_call *call) {
+  const struct add_partitions_to_txn_request *request = call->body;
+  struct add_partitions_to_txn_response *response = call->response;
+  struct topic_set *set = arena_allocate_zeroed(&call->arena, sizeof *set);
+  int32_t count = request->v3_and_below_topics.count;
+  call->state = set;
+  call->on_free = add_partitions_free;
+  kafka_topics_begin(set, call, USE_WRITE, count);
+  set->on_done = add_partitions_on_topics;
+  set->error_while_away = KAFKA_COORDINATOR_NOT_AVAILABLE;
+  KAFKA_ARRAY(call, response->results_by_topic_v3_and_below,
+              add_partitions_to_txn_response_results_by_topic_v3_and_below, count);
+  for (int32_t t = 0; t < count; t++) {
+    const struct add_partitions_to_txn_request_v3_and_below_topics *topic =
+        &request->v3_and_below_topics.items[t];
+    struct add_partitions_to_txn_response_results_by_topic_v3_and_below *answer =
+        &response->results_by_topic_v3_and_below.items[t];
+    answer->name = set->items[t].name = topic->name;
+    KAFKA_ARRAY(call, answer->results_by_partition,
+                add_partitions_to_txn_response_results_by_topic_v3_and_below_results_by_partition,
+                topic->partitions.count);
+    for (int32_t p = 0; p < topic->partitions.count; p++) {
+      answer->results_by_partition.items[p].partition_index = topic->partitions.items[p];
+    }
+  }
+  enum kafka_error error = transaction_check(call, request->v3_and_below_transactional_id);
+  if (error) {
+    add_partitions_answer(call, error);
+  } else {
+    topic_set_find(set);
+  }
+}
+
+/* ------------------------------------------------------------------ AddOffsetsToTxn */
+
+static void add_offsets_answer(struct kafka_call *call, enum kafka_error error) {
+  struct add_offsets_to_txn_response *response = call->response;
+  response->error_code = (int16_t)error;
+  kafka_answer(call);
+}
+
+static void add_offsets_on_begun(struct request *base, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)base;
+  add_offsets_answer(call, kafka_transaction_error(call, result));
+}
+
+void kafka_handle_add_offsets_to_txn(struct kafka_call *call) {
+  const struct add_offsets_to_txn_request *request = call->body;
+  enum kafka_error error = transaction_check(call, request->transactional_id);
+  if (error == KAFKA_NONE && !kafka_may_use_group(call, request->group_id, ACL_READ)) {
+    error = KAFKA_GROUP_AUTHORIZATION_FAILED;
+  }
+  if (error) {
+    add_offsets_answer(call, error);
+    return;
+  }
+  const struct producer_session session = {request->transactional_id, request->producer_id,
+                                           request->producer_epoch};
+  producer_session_begin_transaction(&call->request, &session, add_offsets_on_begun);
+}
+
+/* ------------------------------------------------------------------ EndTxn */
+
+static void end_answer(struct kafka_call *call, enum kafka_error error) {
+  struct end_txn_response *response = call->response;
+  response->error_code = (int16_t)error;
+  kafka_answer(call);
+}
+
+static void end_on_done(struct request *base, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)base;
+  struct end_txn_response *response = call->response;
+  enum kafka_error error = kafka_transaction_error(call, result);
+  if (error == KAFKA_NONE && call->version >= ENDS_SESSIONS) {
+    int64_t epoch;
+    producer_session_take(result->rows, &response->producer_id, &epoch);
+    response->producer_epoch = (int16_t)epoch;
+  }
+  end_answer(call, error);
+}
+
+void kafka_handle_end_txn(struct kafka_call *call) {
+  const struct end_txn_request *request = call->body;
+  enum kafka_error error = transaction_check(call, request->transactional_id);
+  if (error) {
+    end_answer(call, error);
+    return;
+  }
+  const struct producer_session session = {request->transactional_id, request->producer_id,
+                                           request->producer_epoch};
+  producer_session_end_transaction(&call->request, &session, request->committed,
+                                   call->version >= ENDS_SESSIONS, end_on_done);
+}

@@ -1,0 +1,164 @@
+/* The table of APIs, and the one that tells clients of it. */
+#include <stddef.h>
+
+#include "base/text.h"
+#include "cluster/nodes.h"
+#include "protocol/kafka/apis.h"
+#include "protocol/kafka/kafka.h"
+#include "server/brokers.h"
+
+#define API(number, shown, messages, rights, share)                                     \
+  {                                                                                     \
+    .key = (number), .name = (shown), .request = &messages##_request_layout,            \
+    .response = &messages##_response_layout, .permissions = (rights), .order = (share), \
+    .handle = kafka_handle_##messages                                                   \
+  }
+
+/* By key. */
+const struct kafka_api kafka_apis[] = {
+    API(0, "Produce", produce, CONFIG_PERMISSION_TOPIC_WRITE, REQUEST_IN_ORDER),
+    API(1, "Fetch", fetch, CONFIG_PERMISSION_TOPIC_READ, REQUEST_ALONE),
+    API(2, "ListOffsets", list_offsets, CONFIG_PERMISSION_TOPIC_READ, REQUEST_ALONE),
+    API(3, "Metadata", metadata, 0, REQUEST_ALONE),
+    API(8, "OffsetCommit", offset_commit, CONFIG_PERMISSION_GROUP, REQUEST_ALONE),
+    API(9, "OffsetFetch", offset_fetch, CONFIG_PERMISSION_GROUP, REQUEST_ALONE),
+    API(10, "FindCoordinator", find_coordinator, 0, REQUEST_ALONE),
+    API(11, "JoinGroup", join_group, CONFIG_PERMISSION_GROUP, REQUEST_ALONE),
+    API(12, "Heartbeat", heartbeat, CONFIG_PERMISSION_GROUP, REQUEST_ALONE),
+    API(13, "LeaveGroup", leave_group, CONFIG_PERMISSION_GROUP, REQUEST_ALONE),
+    API(14, "SyncGroup", sync_group, CONFIG_PERMISSION_GROUP, REQUEST_ALONE),
+    API(15, "DescribeGroups", describe_groups, CONFIG_PERMISSION_GROUP, REQUEST_ALONE),
+    API(16, "ListGroups", list_groups, CONFIG_PERMISSION_GROUP, REQUEST_ALONE),
+    API(17, "SaslHandshake", sasl_handshake, 0, REQUEST_ALONE),
+    API(18, "ApiVersions", api_versions, 0, REQUEST_ALONE),
+    API(19, "CreateTopics", create_topics, CONFIG_PERMISSION_ADMIN, REQUEST_ALONE),
+    API(20, "DeleteTopics", delete_topics, CONFIG_PERMISSION_ADMIN, REQUEST_ALONE),
+    API(21, "DeleteRecords", delete_records, CONFIG_PERMISSION_ADMIN, REQUEST_ALONE),
+    API(22, "InitProducerId", init_producer_id, CONFIG_PERMISSION_TOPIC_WRITE, REQUEST_ALONE),
+    API(23, "OffsetForLeaderEpoch", offset_for_leader_epoch, CONFIG_PERMISSION_TOPIC_READ,
+        REQUEST_ALONE),
+    API(24, "AddPartitionsToTxn", add_partitions_to_txn, CONFIG_PERMISSION_TRANSACTION,
+        REQUEST_ALONE),
+    API(25, "AddOffsetsToTxn", add_offsets_to_txn, CONFIG_PERMISSION_TRANSACTION, REQUEST_ALONE),
+    API(26, "EndTxn", end_txn, CONFIG_PERMISSION_TRANSACTION, REQUEST_ALONE),
+    API(28, "TxnOffsetCommit", txn_offset_commit, CONFIG_PERMISSION_TRANSACTION, REQUEST_ALONE),
+    API(29, "DescribeAcls", describe_acls, CONFIG_PERMISSION_ADMIN, REQUEST_ALONE),
+    API(30, "CreateAcls", create_acls, CONFIG_PERMISSION_ADMIN, REQUEST_ALONE),
+    API(31, "DeleteAcls", delete_acls, CONFIG_PERMISSION_ADMIN, REQUEST_ALONE),
+    API(32, "DescribeConfigs", describe_configs, CONFIG_PERMISSION_ADMIN, REQUEST_ALONE),
+    API(33, "AlterConfigs", alter_configs, CONFIG_PERMISSION_ADMIN, REQUEST_ALONE),
+    API(35, "DescribeLogDirs", describe_log_dirs, CONFIG_PERMISSION_ADMIN, REQUEST_ALONE),
+    API(36, "SaslAuthenticate", sasl_authenticate, 0, REQUEST_ALONE),
+    API(37, "CreatePartitions", create_partitions, CONFIG_PERMISSION_ADMIN, REQUEST_ALONE),
+    API(42, "DeleteGroups", delete_groups, CONFIG_PERMISSION_GROUP, REQUEST_ALONE),
+    API(44, "IncrementalAlterConfigs", incremental_alter_configs, CONFIG_PERMISSION_ADMIN,
+        REQUEST_ALONE),
+    API(47, "OffsetDelete", offset_delete, CONFIG_PERMISSION_GROUP, REQUEST_ALONE),
+    API(48, "DescribeClientQuotas", describe_client_quotas, CONFIG_PERMISSION_ADMIN, REQUEST_ALONE),
+    API(49, "AlterClientQuotas", alter_client_quotas, CONFIG_PERMISSION_ADMIN, REQUEST_ALONE),
+    API(50, "DescribeUserScramCredentials", describe_user_scram_credentials,
+        CONFIG_PERMISSION_ADMIN, REQUEST_ALONE),
+    API(51, "AlterUserScramCredentials", alter_user_scram_credentials, CONFIG_PERMISSION_ADMIN,
+        REQUEST_ALONE),
+    API(60, "DescribeCluster", describe_cluster, 0, REQUEST_ALONE),
+    API(61, "DescribeProducers", describe_producers, CONFIG_PERMISSION_TOPIC_READ, REQUEST_ALONE),
+    API(65, "DescribeTransactions", describe_transactions, CONFIG_PERMISSION_TRANSACTION,
+        REQUEST_ALONE),
+    API(66, "ListTransactions", list_transactions, CONFIG_PERMISSION_TRANSACTION, REQUEST_ALONE),
+    API(76, "ShareGroupHeartbeat", share_group_heartbeat, CONFIG_PERMISSION_GROUP, REQUEST_ALONE),
+    API(77, "ShareGroupDescribe", share_group_describe, CONFIG_PERMISSION_GROUP, REQUEST_ALONE),
+    API(78, "ShareFetch", share_fetch, CONFIG_PERMISSION_GROUP | CONFIG_PERMISSION_TOPIC_READ,
+        REQUEST_ALONE),
+    API(79, "ShareAcknowledge", share_acknowledge,
+        CONFIG_PERMISSION_GROUP | CONFIG_PERMISSION_TOPIC_READ, REQUEST_ALONE),
+    API(90, "DescribeShareGroupOffsets", describe_share_group_offsets, CONFIG_PERMISSION_GROUP,
+        REQUEST_ALONE),
+    API(91, "AlterShareGroupOffsets", alter_share_group_offsets, CONFIG_PERMISSION_GROUP,
+        REQUEST_ALONE),
+    API(92, "DeleteShareGroupOffsets", delete_share_group_offsets, CONFIG_PERMISSION_GROUP,
+        REQUEST_ALONE),
+};
+const unsigned kafka_api_count = sizeof kafka_apis / sizeof *kafka_apis;
+
+const struct kafka_api *kafka_find_api(int16_t key) {
+  for (unsigned i = 0; i < kafka_api_count; i++) {
+    if (kafka_apis[i].key == key) return &kafka_apis[i];
+  }
+  return NULL;
+}
+
+/* ------------------------------------------------------------------ ApiVersions */
+
+/* [a-zA-Z0-9]([a-zA-Z0-9.-]*[a-zA-Z0-9])? */
+static bool is_software_name(struct slice text) {
+  for (size_t i = 0; i < text.length; i++) {
+    uint8_t byte = text.data[i];
+    bool is_inside = i > 0 && i + 1 < text.length;
+    if ((byte >= 'a' && byte <= 'z') || (byte >= 'A' && byte <= 'Z') ||
+        (byte >= '0' && byte <= '9') || (is_inside && (byte == '.' || byte == '-'))) {
+      continue;
+    }
+    return false;
+  }
+  return text.length > 0;
+}
+
+static enum kafka_error check_api_versions(const struct kafka_call *call) {
+  const struct api_versions_request *request = call->body;
+  if (!kafka_api_has_version(call->api, call->version)) return KAFKA_UNSUPPORTED_VERSION;
+  if (call->version >= 3 && (!is_software_name(request->client_software_name) ||
+                             !is_software_name(request->client_software_version))) {
+    return KAFKA_INVALID_REQUEST;
+  }
+  bool names_cluster = request->cluster_id.data != NULL, names_node = request->node_id != -1;
+  if (!names_cluster && !names_node) return KAFKA_NONE;
+  if (!names_cluster || !names_node) return KAFKA_INVALID_REQUEST;
+  int32_t own_number = nodes_own_number(call->front_end->nodes);
+  if (own_number == 0) return KAFKA_NONE; /* it has just started, and cannot tell yet */
+  /* The client has found its way to another cluster, or to another broker of this one. */
+  return slice_equals(request->cluster_id, brokers_cluster_id(&call->request)) &&
+                 request->node_id == own_number
+             ? KAFKA_NONE
+             : KAFKA_REBOOTSTRAP_REQUIRED;
+}
+
+static void list_api(struct api_versions_response_api_keys *row, const struct kafka_api *api) {
+  row->api_key = api->key;
+  row->min_version = api->request->versions.first;
+  row->max_version = api->request->versions.last;
+  /* Some clients take it for granted that a broker which knows compressed records knows the oldest
+   * versions, too, and send theirs uncompressed otherwise. Such a request closes the connection. */
+  if (api->key == 0) row->min_version = 0;
+}
+
+/* Clients that see this let each transaction have an epoch of its own, and leave out the requests
+ * that begin one. Some older ones fail at a least version of 0, which is what is supported. */
+static void list_features(struct kafka_call *call) {
+  struct api_versions_response *response = call->response;
+  const struct slice name = slice_text("transaction.version");
+  response->finalized_features_epoch = 1;
+  KAFKA_ARRAY(call, response->finalized_features, api_versions_response_finalized_features, 1);
+  *response->finalized_features.items = (struct api_versions_response_finalized_features){
+      .name = name, .min_version_level = 2, .max_version_level = 2};
+  if (call->version < 4) return;
+  KAFKA_ARRAY(call, response->supported_features, api_versions_response_supported_features, 1);
+  *response->supported_features.items =
+      (struct api_versions_response_supported_features){.name = name, .max_version = 2};
+}
+
+void kafka_handle_api_versions(struct kafka_call *call) {
+  struct api_versions_response *response = call->response;
+  enum kafka_error error = check_api_versions(call);
+  response->error_code = (int16_t)error;
+  if (error == KAFKA_NONE) {
+    KAFKA_ARRAY(call, response->api_keys, api_versions_response_api_keys, kafka_api_count);
+    for (unsigned i = 0; i < kafka_api_count; i++) {
+      list_api(&response->api_keys.items[i], &kafka_apis[i]);
+    }
+    list_features(call);
+  } else if (error == KAFKA_UNSUPPORTED_VERSION) {
+    KAFKA_ARRAY(call, response->api_keys, api_versions_response_api_keys, 1);
+    list_api(response->api_keys.items, call->api);
+  }
+  kafka_answer(call);
+}

@@ -1,0 +1,22 @@
+#include "protocol/kafka/changes.h"
+
+#include "protocol/kafka/kafka.h"
+
+void *changes_create(struct kafka_call *call, size_t size, int32_t count,
+                     bool (*begin)(struct kafka_call *, int32_t)) {
+  struct changes *changes = arena_allocate_zeroed(&call->arena, size);
+  changes->count = count;
+  changes->begin = begin;
+  changes->on_done = kafka_answer;
+  call->state = changes;
+  return changes;
+}
+
+void changes_go_on(struct request *request) {
+  struct kafka_call *call = (struct kafka_call *)request;
+  struct changes *changes = call->state;
+  for (; changes->next < changes->count; changes->next++) {
+    if (changes->begin(call, changes->next)) return;
+  }
+  changes->on_done(call);
+}

@@ -1,0 +1,48 @@
+#include "protocol/kafka/topics.h"
+
+#include "db/error_code.h"
+#include "protocol/kafka/kafka.h"
+
+enum kafka_error kafka_topic_failure(struct kafka_call *call, const struct control_result *result,
+                                     const char **reason) {
+  *reason = arena_copy_text(&call->arena, slice_text(result->code));
+  if (result->status != CONTROL_REFUSED) {
+    return result->status == CONTROL_FAILED ? KAFKA_UNKNOWN_SERVER_ERROR : KAFKA_REQUEST_TIMED_OUT;
+  }
+  struct refusal refusal = refusal_read(result->code, result->detail, &call->arena);
+  struct slice said = refusal_field(&refusal, "reason");
+  if (said.data) *reason = (const char *)said.data;
+  switch (refusal.code) {
+    case REFUSAL_TOPIC_EXISTS:
+      *reason = "the topic exists";
+      return KAFKA_TOPIC_ALREADY_EXISTS;
+    case REFUSAL_TOPIC_NOT_FOUND:
+      *reason = "no such topic";
+      return KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
+    case REFUSAL_TOPIC_REFUSED:
+      return KAFKA_INVALID_PARTITIONS;
+    case REFUSAL_TOPIC_IN_USE:
+      return KAFKA_POLICY_VIOLATION;
+    case REFUSAL_INVALID_TOPIC_POLICY:
+    case REFUSAL_INVALID_MIN_IN_SYNC_REPLICAS:
+      return KAFKA_INVALID_CONFIG;
+    default:
+      return KAFKA_UNKNOWN_SERVER_ERROR;
+  }
+}
+
+static int kafka_creation_error(struct request *request, const struct control_result *result) {
+  const char *reason;
+  return kafka_topic_failure((struct kafka_call *)request, result, &reason);
+}
+
+void kafka_topics_begin(struct topic_set *set, struct kafka_call *call, enum topic_use use,
+                        int32_t count) {
+  static const struct topic_set_errors errors = {.impossible = KAFKA_INVALID_TOPIC,
+                                                 .unknown = KAFKA_UNKNOWN_TOPIC_OR_PARTITION,
+                                                 .unknown_id = KAFKA_UNKNOWN_TOPIC_ID,
+                                                 .denied = KAFKA_TOPIC_AUTHORIZATION_FAILED,
+                                                 .away = KAFKA_LEADER_NOT_AVAILABLE,
+                                                 .of_creation = kafka_creation_error};
+  topic_set_begin(set, &call->request, &errors, use, count);
+}

@@ -1,0 +1,321 @@
+/* Layout of a batch: a header of 61 bytes, then the records, compressed as a whole if at all. All
+ * numbers inside a record are variable-length ones. */
+#include "protocol/kafka/wire/record_batch.h"
+
+#include "base/crc32c.h"
+#include "log/record_headers.h"
+
+/* Offsets in the header. */
+#define BATCH_LENGTH_AT 8u
+#define BATCH_MAGIC_AT 16u
+#define BATCH_CRC_AT 17u
+#define BATCH_SUMMED_AT 21u
+#define BATCH_MAX_TIMESTAMP_AT 35u
+#define BATCH_COUNT_AT 57u
+
+#define BATCH_MAGIC 2
+
+/* ------------------------------------------------------------------ numbers */
+
+static int64_t read_varint(struct cursor *cursor, unsigned max_bytes) {
+  uint64_t value = 0;
+  for (unsigned i = 0; i < max_bytes; i++) {
+    uint8_t byte = cursor_u8(cursor);
+    value |= (uint64_t)(byte & 0x7F) << (7 * i);
+    if (byte < 0x80) return (int64_t)(value >> 1) ^ -(int64_t)(value & 1);
+  }
+  cursor->failed = true;
+  return 0;
+}
+
+static int32_t read_varint32(struct cursor *cursor) {
+  int64_t value = read_varint(cursor, 5);
+  if (value < INT32_MIN || value > INT32_MAX) cursor->failed = true;
+  return (int32_t)value;
+}
+
+static uint64_t zigzag(int64_t value) {
+  return (uint64_t)value << 1 ^ (uint64_t)(value >> 63);
+}
+
+static size_t varint_size(int64_t value) {
+  uint64_t rest = zigzag(value) | 1;
+  return (size_t)(63 - __builtin_clzll(rest)) / 7 + 1;
+}
+
+static uint8_t *put_varint(uint8_t *at, int64_t value) {
+  uint64_t rest = zigzag(value);
+  for (; rest >= 0x80; rest >>= 7) *at++ = (uint8_t)(rest | 0x80);
+  *at++ = (uint8_t)rest;
+  return at;
+}
+
+/* ------------------------------------------------------------------ from producers */
+
+enum kafka_error record_batch_open(struct slice bytes, int produce_version, size_t max_bytes,
+                                   struct record_batch *batch, const char **reason) {
+  struct cursor cursor = cursor_over(bytes);
+  *reason = "the records are not one whole batch of the present format";
+  if (bytes.length < RECORD_BATCH_HEADER_SIZE || bytes.data[BATCH_MAGIC_AT] != BATCH_MAGIC) {
+    return KAFKA_INVALID_RECORD;
+  }
+  int64_t base_offset = (int64_t)cursor_u64(&cursor);
+  uint32_t length = cursor_u32(&cursor);
+  (void)cursor_take(&cursor, BATCH_CRC_AT - BATCH_LENGTH_AT - 4);
+  uint32_t crc = cursor_u32(&cursor);
+  batch->attributes = cursor_u16(&cursor);
+  int32_t last_offset_delta = (int32_t)cursor_u32(&cursor);
+  batch->base_timestamp = (int64_t)cursor_u64(&cursor);
+  (void)cursor_u64(&cursor); /* the greatest timestamp is looked for among the records */
+  batch->producer_id = (int64_t)cursor_u64(&cursor);
+  batch->producer_epoch = (int16_t)cursor_u16(&cursor);
+  batch->base_sequence = (int32_t)cursor_u32(&cursor);
+  batch->record_count = (int32_t)cursor_u32(&cursor);
+  batch->records = slice_of(cursor.position, cursor_remaining(&cursor));
+  if (length != bytes.length - BATCH_LENGTH_AT - 4) return KAFKA_INVALID_RECORD;
+  if ((batch->attributes & RECORD_BATCH_CODEC) == COMPRESSION_ZSTD && produce_version < 7) {
+    *reason = "zstd needs version 7 of the request";
+    return KAFKA_UNSUPPORTED_COMPRESSION_TYPE;
+  }
+  *reason = "the base offset is not 0";
+  if (base_offset != 0) return KAFKA_INVALID_RECORD;
+  *reason = "the batch is larger than max.message.bytes";
+  if (bytes.length > max_bytes) return KAFKA_MESSAGE_TOO_LARGE;
+  *reason = "the checksum is wrong";
+  if (crc32c(slice_of(bytes.data + BATCH_SUMMED_AT, bytes.length - BATCH_SUMMED_AT)) != crc) {
+    return KAFKA_CORRUPT_MESSAGE;
+  }
+  *reason = "the batch contradicts itself";
+  if (batch->record_count < 1 || last_offset_delta != batch->record_count - 1 ||
+      (batch->attributes & RECORD_BATCH_CONTROL) ||
+      (batch->producer_id >= 0 && batch->base_sequence < 0)) {
+    return KAFKA_INVALID_RECORD;
+  }
+  *reason = NULL;
+  return KAFKA_NONE;
+}
+
+enum kafka_error record_batch_decompress(struct record_batch *batch, uint32_t most,
+                                         struct buffer *plain, const char **reason) {
+  enum compression codec = (enum compression)(batch->attributes & RECORD_BATCH_CODEC);
+  if (codec == COMPRESSION_NONE) return KAFKA_NONE;
+  *reason = compress_decode_unsized(codec, batch->records, most, plain);
+  if (*reason == compress_too_long) return KAFKA_MESSAGE_TOO_LARGE;
+  if (*reason) return KAFKA_INVALID_RECORD;
+  batch->records = buffer_slice(plain);
+  batch->attributes &= ~(unsigned)RECORD_BATCH_CODEC;
+  return KAFKA_NONE;
+}
+
+void record_batch_read(struct record_batch_reader *reader, const struct record_batch *batch,
+                       struct arena *arena) {
+  *reader = (struct record_batch_reader){
+      .batch = batch, .cursor = cursor_over(batch->records), .arena = arena};
+}
+
+/* A length and that many bytes; -1: NULL. */
+static struct slice read_bytes(struct cursor *cursor) {
+  int32_t length = read_varint32(cursor);
+  if (length < -1) cursor->failed = true;
+  return length < 0 || cursor->failed ? slice_of(NULL, 0) : cursor_take(cursor, (size_t)length);
+}
+
+/* Makes a block of log/headers.h of the headers. */
+static void read_headers(struct record_batch_reader *reader, struct cursor *cursor, int32_t count,
+                         struct log_record *record) {
+  /* Each takes two bytes or more, and at most eight in the block beside its texts. */
+  if (count < 0 || (size_t)count > cursor_remaining(cursor) / 2) {
+    cursor->failed = true;
+    return;
+  }
+  if (count == 0) return;
+  uint8_t *block = arena_allocate(reader->arena, 4 + 8 * (size_t)count + cursor_remaining(cursor));
+  uint8_t *at = block + 4;
+  for (int32_t i = 0; i < count; i++) {
+    struct slice key = read_bytes(cursor), value = read_bytes(cursor);
+    if (key.data == NULL) cursor->failed = true;
+    if (cursor->failed) return;
+    record_header_to_field(key, value, record);
+    uint32_t key_length = htobe32((uint32_t)key.length);
+    uint32_t value_length = value.data ? htobe32((uint32_t)value.length) : UINT32_MAX;
+    memcpy(at, &key_length, 4);
+    memcpy(at + 4, key.data, key.length);
+    memcpy(at + 4 + key.length, &value_length, 4);
+    if (value.data) memcpy(at + 8 + key.length, value.data, value.length);
+    at += 8 + key.length + value.length;
+  }
+  uint32_t stored = htobe32((uint32_t)count);
+  memcpy(block, &stored, 4);
+  record->headers = slice_of(block, (size_t)(at - block));
+}
+
+bool record_batch_next(struct record_batch_reader *reader, struct log_record *record) {
+  const struct record_batch *batch = reader->batch;
+  struct cursor *cursor = &reader->cursor;
+  if (cursor->failed || reader->index == batch->record_count) return false;
+  int32_t length = read_varint32(cursor);
+  if (length < 0) cursor->failed = true;
+  struct cursor body = cursor_over(cursor_take(cursor, cursor->failed ? 0 : (size_t)length));
+  *record = (struct log_record){0};
+  (void)cursor_u8(&body); /* attributes, of which there are none */
+  int64_t timestamp_delta = read_varint(&body, 10);
+  (void)read_varint32(&body); /* the i-th record gets the i-th offset, whatever it says */
+  record->key = read_bytes(&body);
+  record->payload = read_bytes(&body);
+  read_headers(reader, &body, read_varint32(&body), record);
+  /* Every value is kept, also -1 (no timestamp). The sum wraps around, as it does in Java. */
+  record->has_timestamp = true;
+  record->timestamp = (int64_t)((uint64_t)batch->base_timestamp + (uint64_t)timestamp_delta);
+  if (!cursor_is_finished(&body)) cursor->failed = true;
+  reader->index++;
+  reader->record_bytes = (size_t)length;
+  return !cursor->failed;
+}
+
+bool record_batch_is_read(const struct record_batch_reader *reader) {
+  return reader->index == reader->batch->record_count && cursor_is_finished(&reader->cursor);
+}
+
+/* ------------------------------------------------------------------ to consumers */
+
+static uint8_t *put_bytes(uint8_t *at, struct slice bytes) {
+  at = put_varint(at, bytes.data ? (int64_t)bytes.length : -1);
+  if (bytes.length) memcpy(at, bytes.data, bytes.length);
+  return at + bytes.length;
+}
+
+static size_t bytes_size(struct slice bytes) {
+  return bytes.data ? varint_size((int64_t)bytes.length) + bytes.length : 1;
+}
+
+/* The headers of a stored block, in Kafka's encoding: how many, and how long; and then the bytes.
+ */
+static uint32_t measure_headers(struct slice stored, size_t *bytes) {
+  struct cursor block = cursor_over(stored);
+  uint32_t count = cursor_u32(&block);
+  struct slice key, value;
+  for (uint32_t i = 0; i < count && record_header_next(&block, &key, &value); i++) {
+    *bytes += bytes_size(key) + bytes_size(value);
+  }
+  return block.failed ? 0 : count;
+}
+
+static uint8_t *put_headers(uint8_t *at, struct slice stored, uint32_t count) {
+  struct cursor block = cursor_over(stored);
+  struct slice key, value;
+  (void)cursor_u32(&block);
+  for (uint32_t i = 0; i < count; i++) {
+    if (record_header_next(&block, &key, &value)) at = put_bytes(put_bytes(at, key), value);
+  }
+  return at;
+}
+
+static void append_record(const struct log_record *record, int64_t timestamp_delta,
+                          int64_t offset_delta, struct buffer *out) {
+  struct record_own_headers own;
+  record_headers_of_fields(record, &own);
+  size_t header_bytes = 0;
+  uint32_t header_count =
+      record->headers.length ? measure_headers(record->headers, &header_bytes) : 0;
+  for (unsigned i = 0; i < own.count; i++) {
+    header_bytes += bytes_size(slice_text(own.items[i].key)) + bytes_size(own.items[i].value);
+  }
+  int64_t all_headers = (int64_t)header_count + own.count;
+  size_t length = 1 + varint_size(timestamp_delta) + varint_size(offset_delta) +
+                  bytes_size(record->key) + bytes_size(record->payload) + varint_size(all_headers) +
+                  header_bytes;
+  uint8_t *start = buffer_extend(out, varint_size((int64_t)length) + length);
+  uint8_t *at = put_varint(start, (int64_t)length);
+  *at++ = 0;
+  at = put_varint(put_varint(at, timestamp_delta), offset_delta);
+  at = put_bytes(put_bytes(at, record->key), record->payload);
+  at = put_varint(at, all_headers);
+  at = put_headers(at, record->headers, header_count);
+  for (unsigned i = 0; i < own.count; i++) {
+    at = put_bytes(put_bytes(at, slice_text(own.items[i].key)), own.items[i].value);
+  }
+}
+
+static void append_marker(const struct log_batch *batch, struct buffer *out) {
+  uint8_t key[4] = {0, 0, 0, batch->kind == BATCH_COMMIT_MARKER};
+  static const uint8_t value[6];
+  const struct log_record record = {.key = slice_of(key, sizeof key),
+                                    .payload = slice_of(value, sizeof value)};
+  append_record(&record, 0, 0, out);
+}
+
+/* Appends the records between two offsets and counts them; returns the greatest timestamp. */
+static int64_t append_records(const struct log_batch *batch, int64_t first_offset,
+                              int64_t last_offset, int64_t base_timestamp, int64_t appended_ms,
+                              struct buffer *out, uint32_t *count) {
+  int64_t greatest = base_timestamp;
+  struct batch_iterator iterator;
+  struct log_record record;
+  batch_iterator_begin(&iterator, batch);
+  while (batch_iterator_next(&iterator, &record) && record.offset <= last_offset) {
+    if (record.offset < first_offset) continue;
+    int64_t timestamp = record.has_timestamp ? record.timestamp : appended_ms;
+    if (*count == 0 || timestamp > greatest) greatest = timestamp;
+    append_record(&record, timestamp - base_timestamp, record.offset - first_offset, out);
+    (*count)++;
+  }
+  return greatest;
+}
+
+/* The first record's timestamp, or 0 when another one is too far from it for a 64-bit delta. */
+static int64_t choose_base_timestamp(const struct log_batch *batch) {
+  struct log_batch_timestamps timestamps = log_batch_find_timestamps(batch);
+  int64_t delta;
+  bool overflows = __builtin_sub_overflow(timestamps.min, timestamps.first, &delta) ||
+                   __builtin_sub_overflow(timestamps.max, timestamps.first, &delta);
+  return overflows ? 0 : timestamps.first;
+}
+
+void record_batch_encode(const struct log_batch *batch, struct buffer *out) {
+  buffer_reserve(out, batch->memory); /* about what it takes, so that nothing is moved */
+  record_batch_encode_some(batch, batch->base_offset, batch->last_offset, out);
+}
+
+void record_batch_encode_some(const struct log_batch *batch, int64_t first_offset,
+                              int64_t last_offset, struct buffer *out) {
+  bool is_marker = batch->kind != BATCH_DATA;
+  bool has_timestamps = batch->columns[COLUMN_TIMESTAMPS].length > 0;
+  int64_t appended_ms = batch->appended_at / 1000;
+  int64_t base_timestamp = is_marker ? appended_ms : choose_base_timestamp(batch);
+  unsigned attributes = (is_marker ? RECORD_BATCH_CONTROL : 0u) |
+                        (batch->transaction_id ? RECORD_BATCH_TRANSACTIONAL : 0u) |
+                        (has_timestamps || is_marker ? 0u : RECORD_BATCH_LOG_TIME);
+  size_t start = out->length;
+  if (first_offset < batch->base_offset) first_offset = batch->base_offset;
+  if (last_offset > batch->last_offset) last_offset = batch->last_offset;
+  buffer_append_u64(out, (uint64_t)first_offset);
+  buffer_append_u32(out, 0); /* the length, set below, as the checksum */
+  buffer_append_u32(out, (uint32_t)batch->log_epoch);
+  buffer_append_u8(out, BATCH_MAGIC);
+  buffer_append_u32(out, 0);
+  buffer_append_u16(out, (uint16_t)attributes);
+  buffer_append_u32(out, (uint32_t)(last_offset - first_offset));
+  buffer_append_u64(out, (uint64_t)base_timestamp);
+  buffer_append_u64(out, (uint64_t)base_timestamp); /* the greatest, set below */
+  /* Consumers tell transactions apart by this number and by nothing else. */
+  buffer_append_u64(out, batch->transaction_id ? (uint64_t)batch->transaction_id : UINT64_MAX);
+  buffer_append_u16(out, batch->transaction_id ? 0 : UINT16_MAX);
+  buffer_append_u32(out, UINT32_MAX); /* sequence */
+  buffer_append_u32(out, 0);          /* the number of records, likewise */
+  int64_t greatest = base_timestamp;
+  uint32_t count = is_marker;
+  if (is_marker) {
+    append_marker(batch, out);
+  } else {
+    greatest =
+        append_records(batch, first_offset, last_offset, base_timestamp, appended_ms, out, &count);
+  }
+  uint64_t stored = htobe64((uint64_t)greatest);
+  memcpy(out->data + start + BATCH_MAX_TIMESTAMP_AT, &stored, sizeof stored);
+  buffer_patch_u32(out, start + BATCH_COUNT_AT, count);
+  buffer_patch_u32(out, start + BATCH_LENGTH_AT,
+                   (uint32_t)(out->length - start - BATCH_LENGTH_AT - 4));
+  struct slice summed =
+      slice_of(out->data + start + BATCH_SUMMED_AT, out->length - start - BATCH_SUMMED_AT);
+  buffer_patch_u32(out, start + BATCH_CRC_AT, crc32c(summed));
+}

@@ -1,0 +1,82 @@
+/* What the core refuses, in the errors of this protocol. */
+#include <string.h>
+
+#include "db/control.h"
+#include "db/error_code.h"
+#include "protocol/srwv/srwv.h"
+
+static const enum srwv_error srwv_refusals[REFUSAL_COUNT] = {
+    [REFUSAL_UNKNOWN] = SRWV_UNKNOWN_ERROR,
+    [REFUSAL_TOPIC_NOT_FOUND] = SRWV_TOPIC_NOT_FOUND,
+    [REFUSAL_TOPIC_EXISTS] = SRWV_INVALID_REQUEST,
+    [REFUSAL_TOPIC_REFUSED] = SRWV_INVALID_REQUEST,
+    [REFUSAL_TOPIC_REVISION_CONFLICT] = SRWV_INVALID_REQUEST,
+    [REFUSAL_TOPIC_IN_USE] = SRWV_INVALID_REQUEST,
+    [REFUSAL_TOPIC_ACCESS_DENIED] = SRWV_AUTHORIZATION_FAILED,
+    [REFUSAL_INVALID_TOPIC_POLICY] = SRWV_INVALID_CONFIG,
+    [REFUSAL_INVALID_MIN_IN_SYNC_REPLICAS] = SRWV_INVALID_CONFIG,
+    [REFUSAL_PARTITION_NOT_FOUND] = SRWV_PARTITION_NOT_FOUND,
+    [REFUSAL_STALE_LOG] = SRWV_TOPIC_NOT_FOUND,
+    [REFUSAL_GROUP_NOT_FOUND] = SRWV_GROUP_NOT_FOUND,
+    [REFUSAL_GROUP_IN_USE] = SRWV_GROUP_NOT_EMPTY,
+    [REFUSAL_GROUP_REBALANCING] = SRWV_REBALANCE_IN_PROGRESS,
+    [REFUSAL_MEMBER_NOT_FOUND] = SRWV_UNKNOWN_MEMBER_ID,
+    [REFUSAL_WRONG_GENERATION] = SRWV_ILLEGAL_GENERATION,
+    [REFUSAL_NOT_OWNER] = SRWV_ILLEGAL_GENERATION,
+    [REFUSAL_OFFSET_OUT_OF_RANGE] = SRWV_INVALID_OFFSET,
+    [REFUSAL_PRODUCER_NOT_FOUND] = SRWV_UNKNOWN_PRODUCER_ID,
+    [REFUSAL_PRODUCER_FENCED] = SRWV_INVALID_PRODUCER_EPOCH,
+    [REFUSAL_TRANSACTION_COMMITTING] = SRWV_INVALID_TXN_STATE,
+    [REFUSAL_TRANSACTION_NOT_ABORTABLE] = SRWV_INVALID_TXN_STATE,
+    [REFUSAL_TRANSACTION_ABORTED] = SRWV_INVALID_TXN_STATE,
+    [REFUSAL_TRANSACTION_TIMED_OUT] = SRWV_TRANSACTION_TIMEOUT,
+    [REFUSAL_TRANSACTION_ALREADY_COMMITTED] = SRWV_INVALID_TXN_STATE,
+    [REFUSAL_COMMIT_REFUSED] = SRWV_INVALID_TXN_STATE,
+    [REFUSAL_OFFSETS_REFUSED] = SRWV_INVALID_TXN_STATE,
+    [REFUSAL_SUBJECT_NOT_FOUND] = SRWV_SUBJECT_NOT_FOUND,
+    [REFUSAL_VERSION_NOT_FOUND] = SRWV_VERSION_NOT_FOUND,
+    [REFUSAL_SCHEMA_NOT_FOUND] = SRWV_SCHEMA_NOT_FOUND,
+    [REFUSAL_DELETED_ALREADY] = SRWV_SUBJECT_NOT_FOUND,
+    [REFUSAL_BUCKET_NOT_FOUND] = SRWV_KV_BUCKET_NOT_FOUND,
+    [REFUSAL_BUCKET_EXISTS] = SRWV_KV_BUCKET_ALREADY_EXISTS,
+    [REFUSAL_VALUE_TOO_LONG] = SRWV_KV_VALUE_TOO_LARGE,
+    [REFUSAL_STORE_NOT_FOUND] = SRWV_OBJ_STORE_NOT_FOUND,
+    [REFUSAL_OBJECT_NOT_FOUND] = SRWV_OBJ_OBJECT_NOT_FOUND,
+};
+
+enum srwv_error srwv_error_while_away(const struct srwv_call *call) {
+  return call->opcode->access >= SRWV_FOR_GROUPS ? SRWV_COORDINATOR_NOT_AVAILABLE
+                                                 : SRWV_UNKNOWN_ERROR;
+}
+
+/* The refusal's own reason; else its word and what it is about: "topic exists: orders". */
+static const char *srwv_describe(struct srwv_call *call, const char *word,
+                                 const struct refusal *refusal) {
+  struct slice reason = refusal_field(refusal, "reason");
+  if (reason.data) return (const char *)reason.data;
+  char *text = arena_copy_text(&call->arena, slice_text(word));
+  for (char *at = strchr(text, '_'); at; at = strchr(at, '_')) *at = ' ';
+  if (refusal->field_count == 0) return text;
+  return arena_format(&call->arena, "%s: %.*s", text, SLICE_PRINT(refusal->fields[0].value));
+}
+
+enum srwv_error srwv_error_of(struct srwv_call *call, const struct control_result *result,
+                              const char **text) {
+  if (result->status == CONTROL_REFUSED) {
+    const struct refusal refusal = refusal_read(result->code, result->detail, &call->arena);
+    enum srwv_error error = srwv_refusals[refusal.code];
+    *text = srwv_describe(call, result->code, &refusal);
+    return error ? error : SRWV_INVALID_REQUEST;
+  }
+  *text = arena_copy_text(&call->arena, slice_text(result->code));
+  if (result->status == CONTROL_FAILED) return SRWV_UNKNOWN_ERROR;
+  call->outcome = "availability";
+  if (result->status == CONTROL_TIMED_OUT) return SRWV_TIMEOUT;
+  return srwv_error_while_away(call);
+}
+
+void srwv_fail_with(struct srwv_call *call, const struct control_result *result) {
+  const char *text;
+  enum srwv_error error = srwv_error_of(call, result, &text);
+  srwv_fail(call, error, "%s", text);
+}

@@ -1,0 +1,35 @@
+#include "protocol/srwv/fetch_result.h"
+
+struct srwv_gathered srwv_append_gathered(const struct follow_source *source, size_t max_bytes,
+                                          void (*append)(const struct log_record *record,
+                                                         int64_t appended_ms, struct buffer *out),
+                                          struct buffer *out) {
+  struct srwv_gathered gathered = {.rest_offset = -1};
+  struct visible_iterator iterator;
+  struct log_record record;
+  size_t count_at = out->length, start = count_at + 4;
+  buffer_append_u32(out, 0);
+  visible_iterator_begin(&iterator, &source->visible);
+  while (visible_iterator_next(&iterator, &record)) {
+    size_t before = out->length;
+    append(&record, iterator.records.batch->appended_at / 1000, out);
+    if (gathered.count > 0 && out->length - start > max_bytes) {
+      buffer_cut(out, before);
+      gathered.rest_offset = record.offset;
+      break;
+    }
+    gathered.last_offset = record.offset;
+    gathered.count++;
+  }
+  buffer_patch_u32(out, count_at, gathered.count);
+  return gathered;
+}
+
+int64_t srwv_high_watermark(const struct follow_source *source) {
+  int64_t end = source->end_offset > source->known_end ? source->end_offset : source->known_end;
+  /* An open transaction held something back when PostgreSQL was asked last. */
+  if (source->stable_offset < source->end_offset) end = source->stable_offset;
+  /* Records came from the cache, which does not say how far the log goes. */
+  bool was_read = source->visible.records > 0 || end == 0;
+  return was_read && end < source->next_offset ? source->next_offset : end;
+}

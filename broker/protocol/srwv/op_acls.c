@@ -1,0 +1,146 @@
+/* DescribeAcls, CreateAcls and DeleteAcls: the entries of auth/acls.h, in this protocol's
+ * numbers. */
+#include "admin/acl_entries.h"
+#include "auth/users.h"
+#include "db/control.h"
+#include "protocol/srwv/handlers.h"
+#include "protocol/srwv/srwv.h"
+
+static const struct acl_numbers acl_numbers = {.any = 0,
+                                               .first = {[ACL_PART_RESOURCE] = 1,
+                                                         [ACL_PART_PATTERN] = 1,
+                                                         [ACL_PART_OPERATION] = 1,
+                                                         [ACL_PART_PERMISSION] = 1}};
+
+static const char *const no_logins =
+    "clients need not log in here, so that there is nobody to write entries for";
+
+/* ------------------------------------------------------------------ finding */
+
+static void acls_list(struct srwv_call *call, const struct control_result *result,
+                      struct acl_change *removal) {
+  struct srwv_describe_acls_response *response = call->response;
+  const struct acl_filter *filter = call->state;
+  int count = PQntuples(result->rows);
+  SRWV_ARRAY(call, response->acls, describe_acls_response_acls, count);
+  response->acls.count = 0;
+  for (int row = 0; row < count; row++) {
+    if (!acl_filter_fits(filter, result->rows, row)) continue;
+    const struct acl_message shown = acl_entry_show(&acl_numbers, result->rows, row);
+    response->acls.items[response->acls.count++] =
+        (struct srwv_describe_acls_response_acls){.resource_type = shown.resource,
+                                                  .resource_name = shown.name,
+                                                  .pattern_type = shown.pattern,
+                                                  .principal = shown.principal,
+                                                  .host = shown.host,
+                                                  .operation = shown.operation,
+                                                  .permission = shown.permission};
+    if (removal) acl_change_add_row(removal, result->rows, row);
+  }
+}
+
+/* Reads the entries, and keeps what is looked for as the call's state. */
+static void acls_find(struct srwv_call *call,
+                      void (*on_rows)(struct request *, const struct control_result *)) {
+  const struct srwv_describe_acls_request *request = call->body;
+  const struct acl_message wanted = {.resource = request->resource_type,
+                                     .name = request->resource_name,
+                                     .pattern = request->pattern_type,
+                                     .principal = request->principal,
+                                     .host = request->host,
+                                     .operation = request->operation,
+                                     .permission = request->permission};
+  struct acl_filter *filter = arena_allocate_zeroed(&call->arena, sizeof *filter);
+  filter->ignores_case = true;
+  if (!users_must_log_in(call->front_end->users)) {
+    srwv_fail(call, SRWV_SECURITY_DISABLED, "%s", no_logins);
+  } else if (!acl_filter_read(filter, &acl_numbers, &wanted)) {
+    srwv_fail(call, SRWV_INVALID_ACL_FILTER, "unknown numbers in the filter");
+  } else {
+    call->state = filter;
+    acl_entries_list(&call->request, on_rows);
+  }
+}
+
+static void describe_on_rows(struct request *request, const struct control_result *result) {
+  struct srwv_call *call = (struct srwv_call *)request;
+  if (result->status != CONTROL_OK) {
+    srwv_fail_with(call, result);
+    return;
+  }
+  acls_list(call, result, NULL);
+  srwv_answer(call);
+}
+
+void srwv_handle_describe_acls(struct srwv_call *call) {
+  acls_find(call, describe_on_rows);
+}
+
+/* ------------------------------------------------------------------ DeleteAcls */
+
+static void delete_on_done(struct request *request, const struct control_result *result) {
+  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_describe_acls_response *response = call->response;
+  if (result->status == CONTROL_OK) {
+    srwv_answer(call);
+  } else {
+    response->acls.count = 0;
+    srwv_fail_with(call, result);
+  }
+}
+
+static void delete_on_rows(struct request *request, const struct control_result *result) {
+  struct srwv_call *call = (struct srwv_call *)request;
+  if (result->status != CONTROL_OK) {
+    srwv_fail_with(call, result);
+    return;
+  }
+  struct acl_change *removal = acl_change_begin(request);
+  acls_list(call, result, removal);
+  acl_change_store(removal, true, delete_on_done);
+}
+
+void srwv_handle_delete_acls(struct srwv_call *call) {
+  acls_find(call, delete_on_rows);
+}
+
+/* ------------------------------------------------------------------ CreateAcls */
+
+static void create_on_done(struct request *request, const struct control_result *result) {
+  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_create_acls_response *response = call->response;
+  const char *text = NULL;
+  enum srwv_error error =
+      result->status == CONTROL_OK ? SRWV_NONE : srwv_error_of(call, result, &text);
+  for (int32_t i = 0; i < response->results.count; i++) {
+    if (response->results.items[i].error_code) continue;
+    response->results.items[i].error_code = (uint16_t)error;
+    response->results.items[i].message = slice_text(text);
+  }
+  srwv_answer(call);
+}
+
+/* Each entry has a result of its own. */
+void srwv_handle_create_acls(struct srwv_call *call) {
+  const struct srwv_create_acls_request *request = call->body;
+  struct srwv_create_acls_response *response = call->response;
+  struct acl_change *change = acl_change_begin(&call->request);
+  bool is_possible = users_must_log_in(call->front_end->users);
+  SRWV_ARRAY(call, response->results, create_acls_response_results, request->entries.count);
+  for (int32_t i = 0; i < response->results.count; i++) {
+    const struct srwv_create_acls_request_entries *wanted = &request->entries.items[i];
+    const struct acl_message entry = {.resource = wanted->resource_type,
+                                      .name = wanted->resource_name,
+                                      .pattern = wanted->pattern_type,
+                                      .principal = wanted->principal,
+                                      .host = wanted->host.data ? wanted->host : slice_text("*"),
+                                      .operation = wanted->operation,
+                                      .permission = wanted->permission};
+    const char *reason = is_possible ? acl_change_add(change, &acl_numbers, &entry) : no_logins;
+    if (reason == NULL) continue;
+    response->results.items[i].error_code =
+        is_possible ? SRWV_INVALID_REQUEST : SRWV_SECURITY_DISABLED;
+    response->results.items[i].message = slice_text(reason);
+  }
+  acl_change_store(change, false, create_on_done);
+}

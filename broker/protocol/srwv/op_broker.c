@@ -1,0 +1,85 @@
+/* What administrators ask of one broker: its settings, and what it leaves to others to decide. */
+#include "admin/broker_settings.h"
+#include "cluster/nodes.h"
+#include "protocol/srwv/handlers.h"
+#include "protocol/srwv/srwv.h"
+
+/* ------------------------------------------------------------------ ElectLeader */
+
+static void elect_on_topics(struct request *base) {
+  struct srwv_call *call = (struct srwv_call *)base;
+  const struct srwv_elect_leader_request *request = call->body;
+  struct srwv_elect_leader_response *response = call->response;
+  SRWV_ARRAY(call, response->results, elect_leader_response_results, call->topics.count);
+  for (int32_t i = 0; i < response->results.count; i++) {
+    const struct topic_set_item *item = &call->topics.items[i];
+    struct srwv_elect_leader_response_results *row = &response->results.items[i];
+    row->topic = item->name;
+    row->partition = request->partitions.items[i].partition;
+    bool is_there =
+        item->error || (row->partition >= 0 && row->partition < item->topic->partition_count);
+    row->error_code = (uint16_t)(is_there ? item->error : SRWV_PARTITION_NOT_FOUND);
+    if (row->error_code) row->message = slice_text(srwv_topic_problem(row->error_code));
+  }
+  srwv_answer(call);
+}
+
+void srwv_handle_elect_leader(struct srwv_call *call) {
+  const struct srwv_elect_leader_request *request = call->body;
+  srwv_begin_topics(call, USE_CHANGE, request->partitions.count);
+  for (unsigned i = 0; i < call->topics.count; i++) {
+    struct slice name = request->partitions.items[i].topic;
+    call->topics.items[i].name = name;
+    if (!srwv_name_is_possible(name)) call->topics.items[i].error = SRWV_INVALID_REQUEST;
+  }
+  call->topics.on_done = elect_on_topics;
+  topic_set_find(&call->topics);
+}
+
+/* ------------------------------------------------------------------ settings */
+
+/* Nothing asked for means everything. */
+static bool config_is_wanted(const struct srwv_describe_broker_config_request *request,
+                             const char *name) {
+  int32_t i = 0;
+  while (i < request->keys.count && !slice_equals_text(request->keys.items[i], name)) i++;
+  return request->keys.count <= 0 || i < request->keys.count;
+}
+
+void srwv_handle_describe_broker_config(struct srwv_call *call) {
+  const struct srwv_describe_broker_config_request *request = call->body;
+  struct srwv_describe_broker_config_response *response = call->response;
+  if (request->broker_id != -1 && request->broker_id != nodes_own_number(call->front_end->nodes)) {
+    srwv_fail(call, SRWV_INVALID_REQUEST, "ask the broker that has this number");
+    return;
+  }
+  struct broker_setting *settings;
+  unsigned count = broker_settings_list(&call->request, &settings);
+  SRWV_ARRAY(call, response->configs, describe_broker_config_response_configs, count);
+  response->configs.count = 0;
+  for (unsigned i = 0; i < count; i++) {
+    if (!config_is_wanted(request, settings[i].name)) continue;
+    bool is_secret = settings[i].value == NULL;
+    response->configs.items[response->configs.count++] =
+        (struct srwv_describe_broker_config_response_configs){
+            .name = slice_text(settings[i].name),
+            .value = slice_text(is_secret ? "********" : settings[i].value),
+            .is_read_only = true,
+            .is_default = settings[i].is_default,
+            .is_sensitive = is_secret};
+  }
+  srwv_answer(call);
+}
+
+/* A node that took settings from a client would be another one after its next start. */
+void srwv_handle_alter_broker_config(struct srwv_call *call) {
+  srwv_fail(call, SRWV_INVALID_CONFIG, "settings are in the node's configuration");
+}
+
+/* ------------------------------------------------------------------ the marketplace */
+
+/* An empty catalogue would be a lie that somebody finds out late. */
+void srwv_handle_plugins(struct srwv_call *call) {
+  srwv_fail(call, SRWV_PLUGIN_MANAGER_DISABLED,
+            "this broker loads no plugins; extend it with SQL functions");
+}

@@ -1,0 +1,121 @@
+/* GetMetadata, FindCoordinator and the cluster's own opcodes: where things are. A broker has the
+ * number that it has for Kafka's clients. */
+#include "protocol/srwv/handlers.h"
+#include "protocol/srwv/srwv.h"
+#include "server/brokers.h"
+
+/* ------------------------------------------------------------------ GetMetadata */
+
+static void metadata_describe(struct srwv_call *call, const struct broker_list *brokers,
+                              const struct topic_set_item *item,
+                              struct srwv_get_metadata_response_topics *row) {
+  row->name = item->name;
+  row->error_code = (int16_t)item->error;
+  if (item->error) return;
+  SRWV_ARRAY(call, row->partitions, get_metadata_response_topics_partitions,
+             item->topic->partition_count);
+  for (int32_t i = 0; i < row->partitions.count; i++) {
+    row->partitions.items[i].partition = i;
+    row->partitions.items[i].leader_id = brokers_leader(brokers, item->topic, i)->number;
+  }
+}
+
+/* Where nobody has named a topic, those that the client may not see are left out. */
+static void metadata_answer(struct request *base) {
+  struct srwv_call *call = (struct srwv_call *)base;
+  const struct srwv_get_metadata_request *request = call->body;
+  struct srwv_get_metadata_response *response = call->response;
+  const struct broker_list *brokers = brokers_list(base);
+  SRWV_ARRAY(call, response->brokers, get_metadata_response_brokers, brokers->count);
+  for (unsigned i = 0; i < brokers->count; i++) {
+    response->brokers.items[i].broker_id = brokers->all[i].number;
+    response->brokers.items[i].host = brokers->all[i].host;
+    response->brokers.items[i].port = brokers->all[i].port;
+  }
+  int32_t count = 0;
+  SRWV_ARRAY(call, response->topics, get_metadata_response_topics, call->topics.count);
+  topic_set_note_repeated(&call->topics);
+  for (unsigned i = 0; i < call->topics.count; i++) {
+    const struct topic_set_item *item = &call->topics.items[i];
+    if (item->name.data == NULL || item->is_repeated) continue;
+    if (item->error && request->topics.count <= 0) continue;
+    metadata_describe(call, brokers, item, &response->topics.items[count++]);
+  }
+  response->topics.count = count;
+  srwv_answer(call);
+}
+
+void srwv_handle_get_metadata(struct srwv_call *call) {
+  const struct srwv_get_metadata_request *request = call->body;
+  if (request->topics.count <= 0) {
+    srwv_list_topics(call, metadata_answer);
+    return;
+  }
+  srwv_begin_topics(call, USE_SEE, request->topics.count);
+  for (int32_t i = 0; i < request->topics.count; i++) {
+    call->topics.items[i].name = request->topics.items[i];
+  }
+  call->topics.on_done = metadata_answer;
+  topic_set_find(&call->topics);
+}
+
+/* ------------------------------------------------------------------ brokers */
+
+void srwv_handle_find_coordinator(struct srwv_call *call) {
+  const struct srwv_find_coordinator_request *request = call->body;
+  struct srwv_find_coordinator_response *response = call->response;
+  const struct broker *broker = brokers_coordinator(brokers_list(&call->request), request->key);
+  response->coordinator_id = broker->number;
+  response->host = broker->host;
+  response->port = broker->port;
+  srwv_answer(call);
+}
+
+void srwv_handle_list_brokers(struct srwv_call *call) {
+  struct srwv_list_brokers_response *response = call->response;
+  const struct broker_list *brokers = brokers_list(&call->request);
+  SRWV_ARRAY(call, response->brokers, list_brokers_response_brokers, brokers->count);
+  for (unsigned i = 0; i < brokers->count; i++) {
+    response->brokers.items[i].broker_id = brokers->all[i].number;
+    response->brokers.items[i].host = brokers->all[i].host;
+    response->brokers.items[i].port = brokers->all[i].port;
+    response->brokers.items[i].is_controller = i == 0;
+    response->brokers.items[i].is_alive = true;
+  }
+  srwv_answer(call);
+}
+
+static void info_answer(struct request *request) {
+  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_get_cluster_info_response *response = call->response;
+  const struct broker_list *brokers = brokers_list(request);
+  response->broker_id = brokers->own->number;
+  response->host = brokers->own->host;
+  response->port = brokers->own->port;
+  response->controller_id = brokers->all[0].number;
+  response->is_controller = brokers->own == &brokers->all[0];
+  response->controller_epoch = 1;
+  for (unsigned i = 0; i < call->topics.count; i++) {
+    if (call->topics.items[i].error) continue;
+    response->topic_count++;
+    response->total_partitions += call->topics.items[i].topic->partition_count;
+  }
+  srwv_answer(call);
+}
+
+void srwv_handle_get_cluster_info(struct srwv_call *call) {
+  srwv_list_topics(call, info_answer);
+}
+
+/* ------------------------------------------------------------------ reassignments */
+
+void srwv_handle_alter_partition_reassignments(struct srwv_call *call) {
+  const struct srwv_alter_partition_reassignments_request *request = call->body;
+  struct srwv_alter_partition_reassignments_response *response = call->response;
+  response->partition_count = request->reassignments.count > 0 ? request->reassignments.count : 0;
+  srwv_answer(call);
+}
+
+void srwv_handle_list_partition_reassignments(struct srwv_call *call) {
+  srwv_answer(call);
+}

@@ -1,0 +1,114 @@
+/* AlterConfig and DescribeConfig. Names that nobody knows are kept and shown, without effect. */
+#include "base/text.h"
+#include "coordinator/classic_group.h"
+#include "db/array.h"
+#include "protocol/srwv/configs.h"
+#include "protocol/srwv/handlers.h"
+#include "protocol/srwv/srwv.h"
+#include "topic/topic_configs.h"
+
+void srwv_configs_add(struct srwv_call *call, struct srwv_configs *configs, struct slice name,
+                      struct slice value) {
+  if (name.length == 0 || configs->error) return;
+  if (value.data == NULL) value = slice_text("");
+  const struct topic_config *known = topic_config_find(name);
+  bool is_text = peers_name_is_valid(name) && text_is_utf8(value) &&
+                 (value.length == 0 || memchr(value.data, 0, value.length) == NULL);
+  if (!is_text) {
+    configs->error =
+        arena_format(&call->arena, "invalid topic config \"%.*s\": expected UTF-8 text without NUL",
+                     SLICE_PRINT(name));
+  } else if (known) {
+    configs->error = topic_config_check(known, value, &call->arena);
+  }
+  if (configs->error) return;
+  if (slice_equals_text(name, "storage.mode") && !slice_equals_text(value, "replicated")) {
+    configs->is_unreplicated = true;
+  }
+  if (known) {
+    topic_config_append(known, value, &configs->column_members, &configs->other_members);
+    return;
+  }
+  char text[1001];
+  memcpy(text, name.data, name.length);
+  text[name.length] = '\0';
+  topic_config_append(&(struct topic_config){.name = text}, value, &configs->column_members,
+                      &configs->other_members);
+}
+
+bool srwv_configs_end(struct srwv_call *call, struct srwv_configs *configs) {
+  configs->columns = topic_config_end(&configs->column_members, &call->arena);
+  configs->others = topic_config_end(&configs->other_members, &call->arena);
+  if (configs->error) {
+    srwv_fail(call, SRWV_INVALID_CONFIG, "%s", configs->error);
+  } else if (configs->is_unreplicated) {
+    srwv_fail(call, SRWV_INVALID_REQUEST, "storage.mode is always replicated here");
+  }
+  return !configs->error && !configs->is_unreplicated;
+}
+
+/* ------------------------------------------------------------------ AlterConfig */
+
+static void alter_on_done(struct request *request, const struct control_result *result) {
+  struct srwv_call *call = (struct srwv_call *)request;
+  topics_forget(call->front_end->topics, call->topics.items->name);
+  if (result->status == CONTROL_OK) {
+    srwv_answer(call);
+  } else {
+    srwv_fail_with(call, result);
+  }
+}
+
+static void alter_on_topic(struct srwv_call *call, struct topic *topic) {
+  const struct srwv_alter_config_request *request = call->body;
+  struct srwv_configs configs = {0};
+  for (int32_t i = 0; i < request->configs.count; i++) {
+    srwv_configs_add(call, &configs, request->configs.items[i].key,
+                     request->configs.items[i].value);
+  }
+  if (!srwv_configs_end(call, &configs)) return;
+  request_ask(
+      &call->request, &topic_configs_set,
+      DB_VALUES(db_text(slice_text(topic->name)), db_text(configs.columns), db_text(configs.others),
+                db_text(slice_text(call->config->log_cleanup_policy)), db_number(false),
+                db_number(false)),
+      alter_on_done);
+}
+
+void srwv_handle_alter_config(struct srwv_call *call) {
+  const struct srwv_alter_config_request *request = call->body;
+  srwv_find_topic(call, request->topic, USE_CHANGE, false, alter_on_topic);
+}
+
+/* ------------------------------------------------------------------ DescribeConfig */
+
+static void describe_on_rows(struct request *base, const struct control_result *result) {
+  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_describe_config_response *response = call->response;
+  if (result->status != CONTROL_OK) {
+    srwv_fail_with(call, result);
+    return;
+  }
+  int count = PQntuples(result->rows);
+  if (count > 0 && PQgetisnull(result->rows, 0, SETTING_NAME)) count = 0;
+  response->topic = call->topics.items->name;
+  SRWV_ARRAY(call, response->configs, describe_config_response_configs, count);
+  for (int i = 0; i < count; i++) {
+    response->configs.items[i].key = db_get_bytes(result->rows, i, SETTING_NAME);
+    response->configs.items[i].value = db_get_bytes(result->rows, i, SETTING_VALUE);
+  }
+  srwv_answer(call);
+}
+
+static void describe_on_topic(struct srwv_call *call, struct topic *topic) {
+  struct db_array names = {0};
+  db_array_begin(&names, DB_TEXT);
+  db_array_add_bytes(&names, slice_text(topic->name));
+  request_ask(&call->request, &topic_configs_read,
+              DB_VALUES(db_text(db_array_keep(&names, &call->arena))), describe_on_rows);
+}
+
+void srwv_handle_describe_config(struct srwv_call *call) {
+  const struct srwv_describe_config_request *request = call->body;
+  srwv_find_topic(call, request->topic, USE_SEE, false, describe_on_topic);
+}

@@ -1,0 +1,38 @@
+/* Ping and Authenticate. */
+#include "base/clock.h"
+#include "protocol/srwv/handlers.h"
+#include "protocol/srwv/srwv.h"
+#include "server/access.h"
+
+void srwv_handle_ping(struct srwv_call *call) {
+  struct srwv_pong_response *response = call->response;
+  response->server_time = clock_wall_us() / 1000;
+  srwv_answer(call);
+}
+
+static void authenticate_on_done(struct request *request, const struct access_result *result) {
+  struct srwv_call *call = (struct srwv_call *)request;
+  const struct srwv_authenticate_request *asked = call->body;
+  struct srwv_authenticate_response *response = call->response;
+  switch (result->outcome) {
+    case ACCESS_GRANTED:
+      response->principal = asked->principal;
+      srwv_answer(call);
+      break;
+    case ACCESS_LOGIN_REFUSED:
+      srwv_fail(call, SRWV_AUTHENTICATION_FAILED, "the login is refused");
+      break;
+    case ACCESS_LOGIN_LATE:
+      srwv_fail(call, SRWV_TIMEOUT, "too many are logging in");
+      break;
+    default:
+      call->outcome = "availability";
+      srwv_fail(call, SRWV_UNKNOWN_ERROR, "the users are not known yet");
+  }
+}
+
+/* Who is refused keeps the principal that it had. */
+void srwv_handle_authenticate(struct srwv_call *call) {
+  const struct srwv_authenticate_request *request = call->body;
+  access_login(&call->request, request->principal, request->token, authenticate_on_done);
+}

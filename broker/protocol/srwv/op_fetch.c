@@ -1,0 +1,197 @@
+/* Fetch: records from an offset on, or a wait for them. Aborted records and those of open
+ * transactions are never seen.
+ *
+ * An idle consumer asks for the same offset again and again. So the follower that served a request
+ * stays with the connection: while nothing was announced it knows that there is nothing to read,
+ * and asks PostgreSQL nothing. */
+#include <stdlib.h>
+#include <utlist.h>
+
+#include "base/clock.h"
+#include "base/memory.h"
+#include "protocol/srwv/fetch_result.h"
+#include "protocol/srwv/handlers.h"
+#include "protocol/srwv/srwv.h"
+#include "protocol/srwv/wire/records.h"
+
+#define DEFAULT_BYTES (1 << 20)
+#define MOST_BYTES (16 << 20)
+
+/* That a connection keeps, the latest. */
+#define MOST_FOLLOWERS 64u
+
+struct srwv_follower {
+  struct follow; /* first */
+  struct follow_source source;
+  struct srwv_call *call;
+  int64_t from_offset;      /* nothing can be seen from here to where the source stands */
+  int64_t end;              /* of the partition, when the answer began */
+  struct follow_place rest; /* what did not go into the answer */
+  struct srwv_follower *prev, *next;
+};
+
+static void follower_free(struct srwv_follower *follower) {
+  follow_end((struct follow *)follower);
+  free(follower);
+}
+
+void srwv_end_followers(struct srwv_client *client) {
+  struct srwv_follower *follower, *next;
+  DL_FOREACH_SAFE(client->followers, follower, next) follower_free(follower);
+  client->followers = NULL;
+}
+
+/* One that has watched the partition stays, unless it has failed. */
+static void follower_keep(struct srwv_follower *follower) {
+  struct srwv_client *client = srwv_client_of(follower->call);
+  unsigned count;
+  struct srwv_follower *kept;
+  if (client == NULL || follower->source.status != FOLLOW_OK || follower->until_us == 0 ||
+      follower->is_hurried) {
+    follower_free(follower);
+    return;
+  }
+  DL_COUNT(client->followers, kept, count);
+  if (count == MOST_FOLLOWERS) {
+    kept = client->followers;
+    DL_DELETE(client->followers, kept);
+    follower_free(kept);
+  }
+  DL_APPEND(client->followers, follower);
+}
+
+/* Takes the one that can go on from there, if there is one. */
+static struct srwv_follower *follower_take(struct srwv_client *client, const struct topic *topic,
+                                           int32_t partition, int64_t offset) {
+  struct srwv_follower *follower;
+  DL_FOREACH(client->followers, follower) {
+    const struct follow_source *source = &follower->source;
+    if (source->topic->log_id == topic->log_id && source->partition == partition) break;
+  }
+  if (follower == NULL) return NULL;
+  DL_DELETE(client->followers, follower);
+  if (follower->from_offset <= offset && offset <= follower->source.next_offset) return follower;
+  follower_free(follower);
+  return NULL;
+}
+
+/* ------------------------------------------------------------------ the answer */
+
+static void fetch_fail(struct srwv_call *call, const struct srwv_follower *follower) {
+  const char *name = follower->source.topic->name;
+  switch (follower->source.status) {
+    case FOLLOW_GONE:
+      srwv_fail(call, SRWV_TOPIC_NOT_FOUND, "topic %s is gone", name);
+      break;
+    case FOLLOW_DENIED:
+      srwv_fail(call, SRWV_AUTHORIZATION_FAILED, "the client may not read topic %s any more", name);
+      break;
+    case FOLLOW_TIMED_OUT:
+      srwv_fail(call, SRWV_TIMEOUT, "topic %s could not be read in time", name);
+      break;
+    case FOLLOW_UNAVAILABLE:
+      call->outcome = "availability";
+      srwv_fail(call, SRWV_UNKNOWN_ERROR, "topic %s cannot be read now", name);
+      break;
+    default:
+      srwv_fail(call, SRWV_UNKNOWN_ERROR, "topic %s cannot be read: %s", name, follower->reason);
+  }
+}
+
+/* Who gets nothing and sees the end ahead takes it that records were removed, and skips what has
+ * just come. */
+static void fetch_build(struct srwv_call *call, struct buffer *out) {
+  const struct srwv_fetch_request *request = call->body;
+  struct srwv_follower *follower = call->state;
+  const struct follow_source *source = &follower->source;
+  int64_t end = follower->end;
+  if (source->visible.records == 0 && end > request->offset) end = request->offset;
+  buffer_reserve(out, source->visible.bytes); /* about what it takes, so that nothing is moved */
+  buffer_append_u64(out, (uint64_t)end);
+  const struct srwv_gathered gathered =
+      srwv_append_gathered(source, follower->max_bytes, srwv_record_append, out);
+  if (gathered.count > 0) follower->from_offset = gathered.last_offset + 1;
+  follower->rest = gathered.rest_offset < 0 ? (struct follow_place){.source = 1}
+                                            : (struct follow_place){.offset = gathered.rest_offset};
+}
+
+static void fetch_free(struct srwv_call *call) {
+  struct srwv_follower *follower = call->state;
+  follow_settle((struct follow *)follower, follower->rest);
+  follower_keep(follower);
+}
+
+static void fetch_on_ready(struct follow *follow) {
+  struct srwv_follower *follower = (struct srwv_follower *)follow;
+  struct srwv_call *call = follower->call;
+  call->on_cancel = NULL;
+  follower->end = srwv_high_watermark(&follower->source);
+  if (follower->source.status == FOLLOW_OK) {
+    srwv_answer_built(call, follower->bytes, fetch_build);
+  } else {
+    fetch_fail(call, follower);
+  }
+}
+
+/* ------------------------------------------------------------------ the request */
+
+static void fetch_on_cancel(struct request *request) {
+  follow_hurry(((struct srwv_call *)request)->state);
+}
+
+static struct srwv_follower *follower_begin(struct srwv_call *call, struct topic *topic) {
+  const struct srwv_fetch_request *request = call->body;
+  struct srwv_follower *follower = memory_allocate_zeroed(1, sizeof *follower);
+  follower->source = (struct follow_source){
+      .topic = topic_retain(topic), .partition = request->partition, .offset = request->offset};
+  follower->node = call->front_end->follow;
+  follower->sources = &follower->source;
+  follower->source_count = 1;
+  follower->below_stable = follower->only_committed = true;
+  follower->from_earliest = follower->waits_beyond = true;
+  follower->max_records = INT64_MAX;
+  follower->from_offset = request->offset;
+  follower->on_ready = fetch_on_ready;
+  return follower;
+}
+
+static void fetch_on_topic(struct srwv_call *call, struct topic *topic) {
+  const struct srwv_fetch_request *request = call->body;
+  struct srwv_client *client = srwv_client_of(call);
+  if (request->offset < 0) {
+    srwv_fail(call, SRWV_INVALID_OFFSET, "an offset is 0 or more, not %lld",
+              (long long)request->offset);
+    return;
+  }
+  if (client == NULL) { /* nobody waits any more */
+    srwv_fail(call, SRWV_UNKNOWN_ERROR, "the client has gone");
+    return;
+  }
+  struct srwv_follower *follower =
+      follower_take(client, topic, request->partition, request->offset);
+  bool goes_on = follower != NULL;
+  if (!goes_on) follower = follower_begin(call, topic);
+  follower->call = call;
+  follower->max_bytes = request->max_bytes <= 0           ? DEFAULT_BYTES
+                        : request->max_bytes > MOST_BYTES ? MOST_BYTES
+                                                          : (size_t)request->max_bytes;
+  /* The wait is the client's; the time for questions to PostgreSQL begins behind it. */
+  int64_t wait_us = request->max_wait_ms > 0 ? (int64_t)request->max_wait_ms * 1000 : 0;
+  follower->until_us = wait_us ? clock_monotonic_us() + wait_us : 0;
+  call->deadline_us += wait_us;
+  follower->deadline_us = call->deadline_us;
+  follower->rest = (struct follow_place){.offset = request->offset};
+  call->state = follower;
+  call->on_free = fetch_free;
+  if (goes_on) {
+    follow_next((struct follow *)follower);
+  } else {
+    follow_begin((struct follow *)follower, client->principal, client_peer(call->client));
+  }
+  request_wait(&call->request, fetch_on_cancel);
+}
+
+void srwv_handle_fetch(struct srwv_call *call) {
+  const struct srwv_fetch_request *request = call->body;
+  srwv_find_partition(call, request->topic, request->partition, USE_READ, true, fetch_on_topic);
+}

@@ -1,0 +1,195 @@
+/* JoinGroup, SyncGroup, LeaveGroup and Heartbeat: how the members of a group divide its partitions
+ * among themselves (coordinator/classic_group.h). Clients of this protocol take errors for faults
+ * where others just try again, so fewer are made here. */
+#include "coordinator/classic_group.h"
+#include "db/array.h"
+#include "protocol/srwv/groups.h"
+#include "protocol/srwv/handlers.h"
+#include "protocol/srwv/srwv.h"
+
+#define DEFAULT_SESSION_MS 10000
+#define LEAST_SESSION_MS 1000
+#define MOST_SESSION_MS 1800000
+
+enum srwv_error srwv_error_of_peer(enum peer_status status) {
+  switch (status) {
+    case PEER_DONE:
+      return SRWV_NONE;
+    case PEER_UNKNOWN_GROUP:
+      return SRWV_GROUP_NOT_FOUND;
+    case PEER_UNKNOWN_MEMBER:
+    case PEER_FENCED:
+    case PEER_ID_NEEDED:
+      return SRWV_UNKNOWN_MEMBER_ID;
+    case PEER_WRONG_GENERATION:
+      return SRWV_ILLEGAL_GENERATION;
+    case PEER_INCONSISTENT:
+      return SRWV_INCONSISTENT_GROUP_PROTOCOL;
+    case PEER_REBALANCING:
+      return SRWV_REBALANCE_IN_PROGRESS;
+    case PEER_GIVEN_UP:
+    case PEER_UNAVAILABLE:
+      return SRWV_COORDINATOR_NOT_AVAILABLE;
+    case PEER_FAILED:
+      break;
+  }
+  return SRWV_UNKNOWN_ERROR;
+}
+
+void srwv_answer_peer(struct srwv_call *call, enum peer_status status) {
+  enum srwv_error error = srwv_error_of_peer(status);
+  if (error) {
+    srwv_fail(call, error, "the group refuses it");
+  } else {
+    srwv_answer(call);
+  }
+}
+
+bool srwv_check_group(struct srwv_call *call, struct slice group, struct slice member) {
+  if (group.length == 0 || !peers_name_is_valid(group) || !peers_name_is_valid(member)) {
+    srwv_fail(call, SRWV_INVALID_REQUEST, "no group, or no member, can have this name");
+    return false;
+  }
+  if (access_allows_use(&call->request, ACL_GROUP, group, ACL_READ)) return true;
+  srwv_fail(call, SRWV_GROUP_AUTHORIZATION_FAILED, "the client may not use this group");
+  return false;
+}
+
+/* ------------------------------------------------------------------ JoinGroup */
+
+static void join_on_done(struct request *request, const struct peer_answer *answer) {
+  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_join_group_response *response = call->response;
+  response->error_code = (uint16_t)srwv_error_of_peer(answer->status);
+  if (answer->status == PEER_DONE) {
+    response->generation_id = (int32_t)answer->generation;
+    response->protocol_name = answer->protocol;
+    response->leader_id = answer->leader_id;
+    response->member_id = answer->member_id;
+    SRWV_ARRAY(call, response->members, join_group_response_members, answer->member_count);
+  }
+  for (int32_t i = 0; i < response->members.count; i++) {
+    response->members.items[i].member_id = answer->members[i].id;
+    response->members.items[i].group_instance_id = answer->members[i].instance;
+    response->members.items[i].metadata = answer->members[i].metadata;
+  }
+  srwv_answer(call);
+}
+
+static int64_t join_session_ms(int32_t asked) {
+  if (asked <= 0) return DEFAULT_SESSION_MS;
+  return asked < LEAST_SESSION_MS  ? LEAST_SESSION_MS
+         : asked > MOST_SESSION_MS ? MOST_SESSION_MS
+                                   : asked;
+}
+
+/* What consumers read is told to those who look at groups. Others have layouts of their own. */
+static struct slice join_topics(struct srwv_call *call, struct slice metadata) {
+  struct srwv_consumer_subscription subscription;
+  struct cursor cursor = cursor_over(metadata);
+  struct db_array topics = {0};
+  db_array_begin(&topics, DB_TEXT);
+  if (message_decode(&srwv_consumer_subscription_layout, 0, &cursor, &call->arena, &subscription)) {
+    for (int32_t i = 0; i < subscription.topics.count; i++) {
+      struct slice topic = subscription.topics.items[i];
+      if (topic_name_is_valid(topic)) db_array_add_bytes(&topics, topic);
+    }
+  }
+  return db_array_keep(&topics, &call->arena);
+}
+
+static bool join_check(struct srwv_call *call) {
+  const struct srwv_join_group_request *request = call->body;
+  if (!srwv_check_group(call, request->group_id, request->member_id)) return false;
+  bool is_valid = peers_name_is_valid(request->client_id) &&
+                  peers_name_is_valid(request->group_instance_id) &&
+                  peers_name_is_valid(request->protocol_type);
+  for (int32_t i = 0; i < request->protocols.count; i++) {
+    is_valid = is_valid && peers_name_is_valid(request->protocols.items[i].name);
+  }
+  if (!is_valid) srwv_fail(call, SRWV_INVALID_REQUEST, "a name is too long, or no text");
+  return is_valid;
+}
+
+/* An id that nobody knows is a new member's: a client whose session has expired sends its old one.
+ */
+void srwv_handle_join_group(struct srwv_call *call) {
+  const struct srwv_join_group_request *request = call->body;
+  if (!join_check(call)) return;
+  bool is_new = request->member_id.length == 0;
+  struct peer_join *join = arena_allocate_zeroed(&call->arena, sizeof *join);
+  join->group = request->group_id;
+  join->new_id = is_new ? peers_new_id(&call->request, request->client_id) : request->member_id;
+  if (request->group_instance_id.length) join->instance = request->group_instance_id;
+  join->client_id = request->client_id;
+  join->session_ms = join_session_ms(request->session_timeout_ms);
+  join->rebalance_ms =
+      request->rebalance_timeout_ms > 0 ? request->rebalance_timeout_ms : join->session_ms;
+  join->format = SRWV_MEMBER_FORMAT;
+  join->type = request->protocol_type.length ? request->protocol_type : slice_text("consumer");
+  join->leaves_unheard = is_new;
+  join->on_done = join_on_done;
+  for (int32_t i = 0; i < request->protocols.count; i++) {
+    peer_join_add(join, request->protocols.items[i].name, request->protocols.items[i].metadata);
+  }
+  if (request->protocols.count > 0 && slice_equals_text(join->type, "consumer")) {
+    join->topics = join_topics(call, request->protocols.items[0].metadata);
+  }
+  peers_join(&call->request, join);
+}
+
+/* ------------------------------------------------------------------ SyncGroup */
+
+static void sync_on_done(struct request *request, const struct peer_answer *answer) {
+  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_sync_group_response *response = call->response;
+  response->assignment = answer->assignment;
+  srwv_answer_peer(call, answer->status);
+}
+
+void srwv_handle_sync_group(struct srwv_call *call) {
+  const struct srwv_sync_group_request *request = call->body;
+  if (!srwv_check_group(call, request->group_id, request->member_id)) return;
+  struct peer_sync *sync = arena_allocate_zeroed(&call->arena, sizeof *sync);
+  sync->group = request->group_id;
+  sync->member = request->member_id.data ? request->member_id : slice_text("");
+  sync->generation = request->generation_id;
+  sync->is_lenient = true;
+  sync->on_done = sync_on_done;
+  for (int32_t i = 0; i < request->assignments.count; i++) {
+    struct slice member = request->assignments.items[i].member_id;
+    if (peers_name_is_valid(member)) {
+      peer_sync_add(sync, member, request->assignments.items[i].assignment);
+    }
+  }
+  peers_sync(&call->request, sync);
+}
+
+/* ------------------------------------------------------------------ LeaveGroup and Heartbeat */
+
+/* Who was no member has left, too. */
+static void leave_on_done(struct request *request, enum peer_status status,
+                          const enum peer_status *of_members) {
+  bool is_unknown = status == PEER_DONE && of_members[0] == PEER_UNKNOWN_GROUP;
+  srwv_answer_peer((struct srwv_call *)request, is_unknown ? PEER_UNKNOWN_GROUP : status);
+}
+
+void srwv_handle_leave_group(struct srwv_call *call) {
+  const struct srwv_leave_group_request *request = call->body;
+  if (!srwv_check_group(call, request->group_id, request->member_id)) return;
+  struct peer_member *member = arena_allocate_zeroed(&call->arena, sizeof *member);
+  member->id = request->member_id;
+  peers_leave(&call->request, request->group_id, member, 1, leave_on_done);
+}
+
+static void heartbeat_on_done(struct request *request, enum peer_status status) {
+  srwv_answer_peer((struct srwv_call *)request, status);
+}
+
+void srwv_handle_heartbeat(struct srwv_call *call) {
+  const struct srwv_heartbeat_request *request = call->body;
+  if (!srwv_check_group(call, request->group_id, request->member_id)) return;
+  struct slice member = request->member_id.data ? request->member_id : slice_text("");
+  peers_beat(&call->request, request->group_id, member, slice_of(NULL, 0), request->generation_id,
+             heartbeat_on_done);
+}

@@ -1,0 +1,291 @@
+/* KvWatch, and the pushes that follow. A watch knows only how far it has come: what has changed
+ * since is read when there is news and the client has taken what it was sent. */
+#include <ev.h>
+#include <stddef.h>
+#include <stdlib.h>
+#include <strings.h>
+#include <sys/random.h>
+#include <utlist.h>
+
+#include "base/memory.h"
+#include "db/control.h"
+#include "db/values.h"
+#include "kv/watch.h"
+#include "log/wake.h"
+#include "net/budget.h"
+#include "protocol/srwv/handlers.h"
+#include "protocol/srwv/srwv.h"
+#include "protocol/srwv/stores.h"
+#include "server/access.h"
+
+/* Clients begin to listen for pushes only when they have read the answer. */
+#define FIRST_PUSH_SECONDS 0.05
+/* Until it looks again when PostgreSQL cannot be asked, or memory is short. */
+#define PAUSE_SECONDS 0.2
+
+enum watch_step {
+  WATCH_RESTS, /* until its timer ends */
+  WATCH_READS,
+  WATCH_WAITS,  /* for news */
+  WATCH_BUILDS, /* frames */
+  WATCH_WRITES, /* until they have left */
+};
+
+struct srwv_watch {
+  struct client_push; /* first */
+  struct front_end *front_end;
+  struct srwv_client *client; /* NULL: over; the struct waits for its answer or a worker */
+  struct srwv_watch *previous, *following; /* of the client */
+  struct message_uuid id;
+  char *bucket, *resource; /* its name, and that for ACLs */
+  char *key;               /* NULL: any */
+  enum watch_step step;
+  struct bucket_question question;
+  struct wake_waiter waiter; /* registered before it reads, until it has something to send */
+  bool has_news;             /* have come while it read */
+  struct ev_timer timer;
+  struct worker_job job;
+  struct bucket_rows *rows; /* that frames are made of */
+  struct buffer frames;
+  bool compresses;
+};
+
+/* ------------------------------------------------------------------ the end */
+
+static void watch_free_when_idle(struct srwv_watch *watch) {
+  if (watch->client || watch->step == WATCH_READS || watch->step == WATCH_BUILDS) return;
+  watch->front_end->unfinished--;
+  bucket_rows_release(watch->rows);
+  buffer_release(&watch->frames);
+  free(watch->bucket);
+  free(watch->resource);
+  free(watch->key);
+  free(watch);
+}
+
+/* Without a word: the protocol has none for it. */
+static void watch_end(struct srwv_watch *watch, bool is_closed) {
+  struct srwv_client *client = watch->client;
+  DL_DELETE2(client->watches, watch, previous, following);
+  watch->client = NULL;
+  ev_timer_stop(watch->front_end->loop, &watch->timer);
+  wake_remove(watch->front_end->wake, &watch->waiter);
+  if (!is_closed) client_remove_push((struct client *)client, (struct client_push *)watch);
+  watch_free_when_idle(watch);
+}
+
+/* In the order in which .NET writes the bytes of an id. */
+static bool watch_has_id(const struct srwv_watch *watch, struct slice text) {
+  static const uint8_t order[] = {3, 2, 1, 0, 5, 4, 7, 6, 8, 9, 10, 11, 12, 13, 14, 15};
+  char digits[33];
+  for (unsigned i = 0; i < sizeof order; i++) {
+    snprintf(digits + (size_t)2 * i, 3, "%02x", watch->id.bytes[order[i]]);
+  }
+  return text.length == 32 && strncasecmp(digits, (const char *)text.data, 32) == 0;
+}
+
+bool srwv_end_watch(struct srwv_client *client, struct slice id) {
+  struct srwv_watch *watch;
+  DL_FOREACH2(client->watches, watch, following) {
+    if (!watch_has_id(watch, id)) continue;
+    watch_end(watch, false);
+    return true;
+  }
+  return false;
+}
+
+/* ------------------------------------------------------------------ pushes */
+
+static void watch_rest(struct srwv_watch *watch, double seconds) {
+  watch->step = WATCH_RESTS;
+  ev_timer_stop(watch->front_end->loop, &watch->timer);
+  ev_timer_set(&watch->timer, seconds, 0.);
+  ev_timer_start(watch->front_end->loop, &watch->timer);
+}
+
+static void watch_listen(struct srwv_watch *watch) {
+  struct wake *wake = watch->front_end->wake;
+  wake_remove(wake, &watch->waiter);
+  watch->waiter.offset = watch->question.after + 1;
+  wake_add(wake, &watch->waiter, watch->question.bucket_id, 0);
+}
+
+static void watch_read(struct srwv_watch *watch) {
+  if (!access_allows_client((struct client *)watch->client, ACL_TOPIC, slice_text(watch->resource),
+                            ACL_READ)) {
+    watch_end(watch, false);
+  } else if (memory_budget_is_over(watch->front_end->budget)) {
+    watch_rest(watch, PAUSE_SECONDS);
+  } else {
+    watch->step = WATCH_READS;
+    watch->has_news = false;
+    watch_listen(watch);
+    bucket_news_ask(watch->front_end->bucket_news, &watch->question);
+  }
+}
+
+/* On a worker thread when the values are large, so it touches only what is being built. */
+static void watch_build(struct worker_job *job) {
+  struct srwv_watch *watch = (struct srwv_watch *)((char *)job - offsetof(struct srwv_watch, job));
+  const PGresult *rows = watch->rows->rows;
+  for (int i = 0; i < PQntuples(rows); i++) {
+    if (db_is_null(rows, i, NEWS_OPERATION)) continue;
+    const struct srwv_kv_watch_event event = {
+        .watch_id = watch->id,
+        .bucket = slice_text(watch->bucket),
+        .key = db_get_bytes(rows, i, NEWS_KEY),
+        .value = db_get_bytes(rows, i, NEWS_VALUE),
+        .revision = db_get_int8(rows, i, NEWS_REVISION),
+        .created_ticks = srwv_ticks(db_get_int8(rows, i, NEWS_CREATED_AT) + DB_EPOCH_US),
+        .operation = (int8_t)db_get_int2(rows, i, NEWS_OPERATION)};
+    size_t start = srwv_frame_begin(&watch->frames);
+    message_encode(&srwv_kv_watch_event_layout, 0, &event, &watch->frames);
+    srwv_frame_finish(
+        &watch->frames, start,
+        &(struct srwv_response_header){.flags = SRWV_STREAMING, .opcode = SRWV_OPCODE_KV_WATCH},
+        watch->compresses);
+  }
+}
+
+static void watch_on_built(struct worker_job *job) {
+  struct srwv_watch *watch = (struct srwv_watch *)((char *)job - offsetof(struct srwv_watch, job));
+  watch->step = WATCH_WRITES;
+  bucket_rows_release(watch->rows);
+  watch->rows = NULL;
+  if (watch->client) {
+    client_write((struct client *)watch->client, &watch->frames);
+  } else {
+    watch_free_when_idle(watch);
+  }
+}
+
+static void watch_on_news(struct bucket_question *question, enum control_status status,
+                          struct bucket_rows *rows) {
+  struct srwv_watch *watch =
+      (struct srwv_watch *)((char *)question - offsetof(struct srwv_watch, question));
+  int count = rows ? PQntuples(rows->rows) : 0;
+  watch->step = WATCH_RESTS; /* whatever it will be */
+  watch->rows = rows;
+  if (watch->client == NULL) {
+    watch_free_when_idle(watch);
+    return;
+  }
+  if (status == CONTROL_REFUSED) {
+    watch_end(watch, false);
+    return;
+  }
+  if (status != CONTROL_OK || count == 0) {
+    watch_rest(watch, PAUSE_SECONDS);
+    return;
+  }
+  watch->question.after = db_get_int8(rows->rows, count - 1, NEWS_REVISION);
+  if (count == 1 && db_is_null(rows->rows, 0, NEWS_OPERATION)) {
+    bucket_rows_release(rows);
+    watch->rows = NULL;
+    watch->step = WATCH_WAITS;
+    if (watch->has_news) {
+      watch_read(watch);
+    } else {
+      watch_listen(watch);
+    }
+    return;
+  }
+  wake_remove(watch->front_end->wake, &watch->waiter);
+  watch->step = WATCH_BUILDS;
+  watch->compresses = srwv_compresses((struct client *)watch->client);
+  watch->job.run = watch_build;
+  watch->job.done = watch_on_built;
+  if (rows->bytes > SRWV_LARGE_BYTES) {
+    worker_pool_submit(watch->front_end->workers, &watch->job);
+  } else {
+    watch_build(&watch->job);
+    watch_on_built(&watch->job);
+  }
+}
+
+static void watch_on_wake(struct wake_waiter *waiter) {
+  struct srwv_watch *watch =
+      (struct srwv_watch *)((char *)waiter - offsetof(struct srwv_watch, waiter));
+  watch->has_news = true;
+  if (watch->step == WATCH_WAITS) watch_read(watch);
+}
+
+static void watch_on_timer(struct ev_loop *loop, struct ev_timer *timer, int events) {
+  (void)loop;
+  (void)events;
+  watch_read(timer->data);
+}
+
+static void watch_on_event(struct client_push *push, enum push_event event) {
+  struct srwv_watch *watch = (struct srwv_watch *)push;
+  if (event != PUSH_DRAINED) {
+    watch_end(watch, event == PUSH_CLOSED);
+  } else if (watch->step == WATCH_WRITES) {
+    watch_read(watch);
+  }
+}
+
+/* ------------------------------------------------------------------ KvWatch */
+
+static CONTROL_STATEMENT(watch_start, .sql = "SELECT * FROM pgcursus.watch_start($1)",
+                         .types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+
+static void watch_begin(struct srwv_call *call, int64_t bucket_id, int64_t revision) {
+  const struct srwv_kv_watch_request *request = call->body;
+  struct srwv_kv_watch_response *response = call->response;
+  struct srwv_watch *watch = memory_allocate_zeroed(1, sizeof *watch);
+  watch->permissions = call->opcode->permissions;
+  watch->on_event = watch_on_event;
+  watch->front_end = call->front_end;
+  watch->client = srwv_client_of(call);
+  watch->id = response->watch_id;
+  watch->bucket = memory_copy_slice(request->bucket);
+  watch->resource = memory_format("_kv_%.*s", SLICE_PRINT(request->bucket));
+  if (request->key.data) watch->key = memory_copy_slice(request->key);
+  watch->question = (struct bucket_question){.bucket_id = bucket_id,
+                                             .after = revision,
+                                             .key = slice_text(watch->key),
+                                             .on_done = watch_on_news};
+  watch->waiter.on_wake = watch_on_wake;
+  ev_timer_init(&watch->timer, watch_on_timer, 0., 0.);
+  watch->timer.data = watch;
+  watch->front_end->unfinished++;
+  DL_APPEND2(watch->client->watches, watch, previous, following);
+  client_add_push(call->client, (struct client_push *)watch);
+  watch_rest(watch, FIRST_PUSH_SECONDS);
+}
+
+/* What was the last change before the answer, so that none is missed that comes after it. */
+static void watch_on_start(struct request *request, const struct control_result *result) {
+  enum { BUCKET_ID, REVISION };
+  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_kv_watch_response *response = call->response;
+  struct srwv_watch *each;
+  int64_t count = 0;
+  if (result->status != CONTROL_OK) {
+    srwv_fail_with(call, result);
+    return;
+  }
+  if (call->client == NULL) {
+    srwv_fail(call, SRWV_UNKNOWN_ERROR, "the client has gone");
+    return;
+  }
+  DL_FOREACH2(srwv_client_of(call)->watches, each, following) count++;
+  if (count >= call->config->srwv_max_subscriptions) {
+    srwv_fail(call, SRWV_MAX_SUBSCRIPTIONS_EXCEEDED, "this connection has %lld watches",
+              (long long)count);
+  } else if (getrandom(&response->watch_id, sizeof response->watch_id, 0) !=
+             sizeof response->watch_id) {
+    srwv_fail(call, SRWV_UNKNOWN_ERROR, "there are no random numbers");
+  } else {
+    watch_begin(call, db_get_int8(result->rows, 0, BUCKET_ID),
+                db_get_int8(result->rows, 0, REVISION));
+    srwv_answer(call);
+  }
+}
+
+void srwv_handle_kv_watch(struct srwv_call *call) {
+  const struct srwv_kv_watch_request *request = call->body;
+  if (!srwv_kv_check(call, request->bucket, request->key, ACL_READ)) return;
+  request_ask(&call->request, &watch_start, DB_VALUES(db_text(request->bucket)), watch_on_start);
+}

@@ -1,0 +1,140 @@
+/* CommitOffset, FetchOffset and ListOffsets. A group's offsets are those of every protocol. */
+#include <stddef.h>
+
+#include "coordinator/offset_commit.h"
+#include "coordinator/offset_lookups.h"
+#include "protocol/srwv/groups.h"
+#include "protocol/srwv/handlers.h"
+#include "protocol/srwv/srwv.h"
+#include "topic/partitions.h"
+
+/* ------------------------------------------------------------------ CommitOffset */
+
+static void commit_on_done(struct request *request, enum peer_status status) {
+  srwv_answer_peer((struct srwv_call *)request, status);
+}
+
+/* Who names no generation commits as anybody may, also beside members. */
+static void commit_on_topic(struct srwv_call *call, struct topic *topic) {
+  const struct srwv_commit_offset_request *request = call->body;
+  bool is_member = request->generation_id > 0;
+  struct group_commit *commit = arena_allocate_zeroed(&call->arena, sizeof *commit);
+  commit->group = request->group_id;
+  commit->member = is_member ? request->member_id : slice_of(NULL, 0);
+  commit->generation = is_member ? request->generation_id : -1;
+  commit->is_forced = !is_member;
+  commit->on_done = commit_on_done;
+  group_commit_add(commit, topic->log_id, request->partition, request->offset, -1,
+                   slice_of(NULL, 0));
+  group_commit_begin(&call->request, commit);
+}
+
+void srwv_handle_commit_offset(struct srwv_call *call) {
+  const struct srwv_commit_offset_request *request = call->body;
+  if (!srwv_check_group(call, request->group_id, request->member_id)) return;
+  if (request->offset < 0) {
+    srwv_fail(call, SRWV_INVALID_OFFSET, "an offset is 0 or more");
+  } else {
+    srwv_find_partition(call, request->topic, request->partition, USE_READ, false, commit_on_topic);
+  }
+}
+
+/* ------------------------------------------------------------------ FetchOffset */
+
+struct fetch_offset {
+  struct offset_lookup lookup; /* first */
+  struct srwv_call *call;
+};
+
+static void fetch_offset_answer(struct srwv_call *call, int64_t offset) {
+  struct srwv_fetch_offset_response *response = call->response;
+  response->offset = offset;
+  srwv_answer(call);
+}
+
+static void fetch_offset_on_found(struct offset_lookup *lookup, enum control_status status,
+                                  int64_t next_offset, const char *reason) {
+  struct srwv_call *call = ((struct fetch_offset *)lookup)->call;
+  if (status == CONTROL_OK) {
+    fetch_offset_answer(call, next_offset);
+  } else {
+    srwv_fail_with(call, &(struct control_result){.status = status, .code = reason});
+  }
+}
+
+static void fetch_offset_on_topic(struct srwv_call *call, struct topic *topic) {
+  const struct srwv_fetch_offset_request *request = call->body;
+  struct fetch_offset *fetch = arena_allocate_zeroed(&call->arena, sizeof *fetch);
+  fetch->call = call;
+  fetch->lookup.group = request->group_id;
+  fetch->lookup.log_id = topic->log_id;
+  fetch->lookup.partition = request->partition;
+  fetch->lookup.deadline_us = call->deadline_us;
+  fetch->lookup.on_done = fetch_offset_on_found;
+  offset_lookups_submit(call->front_end->offset_lookups, &fetch->lookup);
+}
+
+/* A topic that there is not has no offsets, which is no error. */
+static void fetch_offset_on_refused(struct srwv_call *call, enum srwv_error error,
+                                    const char *reason) {
+  if (error == SRWV_TOPIC_NOT_FOUND || error == SRWV_INVALID_REQUEST) {
+    fetch_offset_answer(call, -1);
+  } else {
+    srwv_fail(call, error, "%s", reason);
+  }
+}
+
+void srwv_handle_fetch_offset(struct srwv_call *call) {
+  const struct srwv_fetch_offset_request *request = call->body;
+  if (!srwv_check_group(call, request->group_id, slice_of(NULL, 0))) return;
+  call->on_refused = fetch_offset_on_refused;
+  srwv_find_topic(call, request->topic, USE_READ, false, fetch_offset_on_topic);
+}
+
+/* ------------------------------------------------------------------ ListOffsets */
+
+enum wanted_time { WANTED_LATEST = -1, WANTED_EARLIEST = -2 };
+
+static void list_offsets_on_bounds(struct request *base, const struct control_result *result) {
+  struct srwv_call *call = (struct srwv_call *)base;
+  const struct srwv_list_offsets_request *request = call->body;
+  struct srwv_list_offsets_response *response = call->response;
+  if (result->status != CONTROL_OK) {
+    srwv_fail_with(call, result);
+    return;
+  }
+  const PGresult *rows = result->rows;
+  if (PQgetisnull(rows, 0, BOUNDS_END)) {
+    srwv_fail(call, SRWV_TOPIC_NOT_FOUND, "the topic is gone");
+    return;
+  }
+  int64_t end = db_get_int8(rows, 0, BOUNDS_STABLE);
+  response->offset = end;
+  if (request->timestamp == WANTED_EARLIEST) {
+    response->offset = db_get_int8(rows, 0, BOUNDS_EARLIEST);
+  } else if (!PQgetisnull(rows, 0, BOUNDS_OFFSET) && db_get_int8(rows, 0, BOUNDS_OFFSET) < end &&
+             db_get_int8(rows, 0, BOUNDS_TIME) >= request->timestamp) {
+    response->offset = db_get_int8(rows, 0, BOUNDS_OFFSET);
+  }
+  srwv_answer(call);
+}
+
+static void list_offsets_on_topic(struct srwv_call *call, struct topic *topic) {
+  const struct srwv_list_offsets_request *request = call->body;
+  if (request->timestamp < WANTED_EARLIEST) {
+    srwv_fail(call, SRWV_INVALID_REQUEST, "%lld is no time", (long long)request->timestamp);
+    return;
+  }
+  /* INT64_MAX finds the greatest time, so list_offsets_on_bounds() compares the result. */
+  int64_t time = request->timestamp < 0 ? NO_NUMBER : request->timestamp;
+  struct db_value values[PARTITION_QUESTION_VALUES];
+  partition_questions_encode(&(struct partition_question){topic->log_id, request->partition, time},
+                             1, &call->arena, values);
+  request_ask(&call->request, &partition_bounds, values, list_offsets_on_bounds);
+}
+
+void srwv_handle_list_offsets(struct srwv_call *call) {
+  const struct srwv_list_offsets_request *request = call->body;
+  srwv_find_partition(call, request->topic, request->partition, USE_READ, true,
+                      list_offsets_on_topic);
+}

@@ -1,0 +1,216 @@
+/* Produce and ProduceBatch, which differ in their answers only. The answer means that the records
+ * are as durable as the cluster can make them. On a connection with a session they belong to its
+ * transaction. */
+#include <stddef.h>
+#include <stdio.h>
+
+#include "log/append/produce.h"
+#include "protocol/srwv/handlers.h"
+#include "protocol/srwv/srwv.h"
+#include "protocol/srwv/wire/records.h"
+
+struct produced {
+  struct produce; /* first */
+  struct srwv_call *call;
+  bool is_malformed;
+};
+
+/* ------------------------------------------------------------------ answers */
+
+static bool produce_is_batch(const struct srwv_call *call) {
+  return call->opcode->response == &srwv_produce_batch_ack_response_layout;
+}
+
+static void produce_answer_batch(struct srwv_call *call, enum srwv_error error, int64_t offset) {
+  const struct srwv_produce_request *request = call->body;
+  struct srwv_produce_batch_ack_response *response = call->response;
+  SRWV_ARRAY(call, response->topics, produce_batch_ack_response_topics, 1);
+  SRWV_ARRAY(call, response->topics.items->partitions, produce_batch_ack_response_topics_partitions,
+             1);
+  response->topics.items->topic = request->topic;
+  response->topics.items->partitions.items->partition = request->partition;
+  response->topics.items->partitions.items->error_code = (int16_t)error;
+  response->topics.items->partitions.items->base_offset = offset;
+  srwv_answer(call);
+}
+
+static void produce_fail(struct srwv_call *call, enum srwv_error error, const char *reason) {
+  if (produce_is_batch(call)) {
+    produce_answer_batch(call, error, -1);
+  } else {
+    srwv_fail(call, error, "%s", reason);
+  }
+}
+
+static enum srwv_error produce_error(enum append_status status) {
+  switch (status) {
+    case APPEND_OK:
+    case APPEND_DUPLICATE:
+      return SRWV_NONE;
+    case APPEND_STALE:
+      return SRWV_TOPIC_NOT_FOUND;
+    case APPEND_NO_PARTITION:
+      return SRWV_PARTITION_NOT_FOUND;
+    case APPEND_TIMED_OUT:
+      return SRWV_TIMEOUT;
+    case APPEND_FENCED:
+      return SRWV_INVALID_PRODUCER_EPOCH;
+    case APPEND_NO_TRANSACTION:
+      return SRWV_UNKNOWN_PRODUCER_ID;
+    case APPEND_NOT_OPEN:
+      return SRWV_INVALID_TXN_STATE;
+    case APPEND_OVERDUE:
+      return SRWV_TRANSACTION_TIMEOUT;
+    default:
+      return SRWV_UNKNOWN_ERROR;
+  }
+}
+
+static void produce_on_appended(struct append_item *item, const struct append_result *result) {
+  struct srwv_call *call = ((struct produced *)item)->call;
+  const struct srwv_produce_request *request = call->body;
+  enum srwv_error error = produce_error(result->status);
+  int64_t base_offset = result->last_offset - request->record_count + 1;
+  if (result->status == APPEND_UNAVAILABLE || result->status == APPEND_UNKNOWN ||
+      result->status == APPEND_TOO_FEW_REPLICAS) {
+    call->outcome = "availability";
+  }
+  if (error == SRWV_NONE && call->client && call->session.transactional_id.length) {
+    srwv_client_of(call)->binding.is_open = true;
+  }
+  if (error) {
+    produce_fail(call, error, produce_describe(result));
+  } else if (produce_is_batch(call)) {
+    produce_answer_batch(call, SRWV_NONE, base_offset);
+  } else {
+    struct srwv_produce_ack_response *response = call->response;
+    response->base_offset = base_offset;
+    response->count = request->record_count;
+    srwv_answer(call);
+  }
+}
+
+/* ------------------------------------------------------------------ appending */
+
+enum srwv_error srwv_check_append(const struct srwv_call *call, const struct topic *topic,
+                                  int32_t partition, size_t bytes, const char **reason) {
+  *reason = "the client may not write to this topic";
+  if (!access_may(&call->request, USE_WRITE, topic)) return SRWV_AUTHORIZATION_FAILED;
+  *reason = "the topic has no such partition";
+  if (partition < 0 || partition >= topic->partition_count) return SRWV_PARTITION_NOT_FOUND;
+  *reason = "events of this topic are appended to streams only";
+  if (topic->aggregate_replay) return SRWV_INVALID_REQUEST;
+  *reason = "the records are larger than the topic's max.message.bytes";
+  if (topic->max_batch_bytes >= 0 && bytes > (size_t)topic->max_batch_bytes) {
+    return SRWV_MESSAGE_TOO_LARGE;
+  }
+  return SRWV_NONE;
+}
+
+static enum produce_verdict produce_check(struct produce *produce, const struct topic *topic) {
+  struct srwv_call *call = ((struct produced *)produce)->call;
+  const struct srwv_produce_request *request = call->body;
+  const char *reason;
+  enum srwv_error error =
+      srwv_check_append(call, topic, request->partition, request->records.length, &reason);
+  if (error == SRWV_NONE) return PRODUCE_PASSED;
+  if (!produce->is_fresh) return PRODUCE_DOUBTFUL;
+  produce_fail(call, error, reason);
+  return PRODUCE_REFUSED;
+}
+
+static void produce_on_no_topic(struct produce *produce, enum control_status status,
+                                const char *reason) {
+  struct srwv_call *call = ((struct produced *)produce)->call;
+  if (status == CONTROL_OK) {
+    produce_fail(call, SRWV_TOPIC_NOT_FOUND, "the topic is gone");
+  } else {
+    call->outcome = "availability";
+    produce_fail(call, status == CONTROL_TIMED_OUT ? SRWV_TIMEOUT : SRWV_UNKNOWN_ERROR, reason);
+  }
+}
+
+/* May run on a worker. */
+static void produce_build(struct produce *produce) {
+  struct produced *produced = (struct produced *)produce;
+  const struct srwv_produce_request *request = produced->call->body;
+  struct cursor cursor = cursor_over(request->records);
+  struct columns **last = &produced->item.rows;
+  struct log_record record;
+  char producer[24];
+  snprintf(producer, sizeof producer, "%lld", (long long)produced->call->session.producer);
+  for (int32_t i = 0; i < request->record_count; i++) {
+    if (!srwv_record_read(&cursor, &record)) {
+      produced->is_malformed = true;
+      return;
+    }
+    if (produced->item.session.length) {
+      record.producer_id = slice_text(producer);
+      record.producer_epoch = produced->call->session.epoch;
+    }
+    if (*last && !columns_have_room(*last, log_record_bytes(&record))) last = &(*last)->next;
+    if (*last == NULL) *last = columns_create();
+    columns_add(*last, &record);
+  }
+}
+
+static bool produce_on_built(struct produce *produce) {
+  struct produced *produced = (struct produced *)produce;
+  struct srwv_call *call = produced->call;
+  if (produced->is_malformed) {
+    produce_fail(call, SRWV_INVALID_REQUEST, "the payload is too short for its records");
+    return false;
+  }
+  request_set_charge(&call->request, call->charged + produced->item.bytes);
+  call->is_placed = true;
+  return true;
+}
+
+/* ------------------------------------------------------------------ the request */
+
+static void produce_free(struct srwv_call *call) {
+  struct produced *produced = call->state;
+  columns_free_list(produced->item.rows);
+}
+
+static void produce_on_topic(struct srwv_call *call, struct topic *topic) {
+  const struct srwv_produce_request *request = call->body;
+  struct produced *produced = arena_allocate_zeroed(&call->arena, sizeof *produced);
+  produced->call = call;
+  produced->item = (struct append_item){.topic = slice_text(topic->name),
+                                        .partition = request->partition,
+                                        .deadline_us = call->deadline_us,
+                                        .wait_for_replicas = true,
+                                        .session = call->session.transactional_id,
+                                        .may_begin = call->may_begin,
+                                        .on_done = produce_on_appended};
+  produced->topics = call->front_end->topics;
+  produced->append = call->front_end->append;
+  produced->workers = call->front_end->workers;
+  produced->is_large = request->records.length > SRWV_LARGE_BYTES;
+  produced->check = produce_check;
+  produced->build = produce_build;
+  produced->on_built = produce_on_built;
+  produced->on_no_topic = produce_on_no_topic;
+  call->state = produced;
+  call->on_free = produce_free;
+  produce_submit((struct produce *)produced);
+}
+
+void srwv_handle_produce(struct srwv_call *call) {
+  const struct srwv_produce_request *request = call->body;
+  struct slice id = call->session.transactional_id;
+  if (request->record_count <= 0) {
+    produce_fail(call, SRWV_INVALID_REQUEST, "there are no records");
+  } else if (id.length && !srwv_may_use_transaction(call, id)) {
+    produce_fail(call, SRWV_AUTHORIZATION_FAILED, "the client may not use its transactional id");
+  } else {
+    if (call->client) srwv_client_of(call)->binding.has_sent = true;
+    srwv_find_topic(call, request->topic, USE_WRITE, true, produce_on_topic);
+  }
+}
+
+void srwv_handle_produce_batch(struct srwv_call *call) {
+  call->on_refused = produce_fail;
+  srwv_handle_produce(call);
+}

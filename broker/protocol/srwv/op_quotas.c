@@ -1,0 +1,177 @@
+/* Quotas of clients, as every protocol has them (auth/quotas.h). The protocol knows one limit
+ * for everybody, which is the quota of users who have none of their own. */
+#include "base/clock.h"
+#include "base/text.h"
+#include "db/control.h"
+#include "protocol/srwv/handlers.h"
+#include "protocol/srwv/srwv.h"
+
+static CONTROL_STATEMENT(quota_config,
+                         .sql =
+                             "SELECT is_enforced, producer_byte_rate, consumer_byte_rate FROM "
+                             "pgcursus.quota_config()",
+                         .is_read_only = true);
+static CONTROL_STATEMENT(set_quota_config, .sql = "SELECT pgcursus.set_quota_config($1, $2::jsonb)",
+                         .types = {DB_BOOL, DB_TEXT}, .is_repeatable = true);
+
+/* Any number of bytes; in a change: as before. */
+#define NO_RATE (-1)
+
+/* Goes on once this node knows the quotas as they are now. */
+static void quotas_wait(struct srwv_call *call, void (*on_done)(struct srwv_call *call)) {
+  quotas_wait_until_read(call->front_end->quotas, srwv_call_again(call, on_done));
+}
+
+/* ------------------------------------------------------------------ GetQuotaConfig */
+
+static void config_on_row(struct request *request, const struct control_result *result) {
+  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_get_quota_config_response *response = call->response;
+  if (result->status != CONTROL_OK) {
+    srwv_fail_with(call, result);
+    return;
+  }
+  const PGresult *row = result->rows;
+  response->enabled = db_get_bool(row, 0, 0);
+  response->produce_rate_limit = db_is_null(row, 0, 1) ? NO_RATE : db_get_int8(row, 0, 1);
+  response->fetch_rate_limit = db_is_null(row, 0, 2) ? NO_RATE : db_get_int8(row, 0, 2);
+  response->request_rate_limit = NO_RATE;
+  srwv_answer(call);
+}
+
+void srwv_handle_get_quota_config(struct srwv_call *call) {
+  request_ask(&call->request, &quota_config, NULL, config_on_row);
+}
+
+/* ------------------------------------------------------------------ SetQuotaConfig */
+
+static void config_on_set(struct request *request, const struct control_result *result) {
+  struct srwv_call *call = (struct srwv_call *)request;
+  if (result->status != CONTROL_OK) {
+    srwv_fail_with(call, result);
+    return;
+  }
+  quotas_wait(call, srwv_answer);
+}
+
+/* A member of a JSON object, without a rate for NO_RATE. */
+static const char *config_member(struct srwv_call *call, const char *name, int64_t rate) {
+  return rate == NO_RATE ? arena_format(&call->arena, "\"%s\":null", name)
+                         : arena_format(&call->arena, "\"%s\":%lld", name, (long long)rate);
+}
+
+/* Clients send one of two forms, which their lengths tell apart. In the longer one NO_RATE takes a
+ * limit away; how long somebody may wait, and how much may come at once, is the same for all here.
+ */
+void srwv_handle_set_quota_config(struct srwv_call *call) {
+  const struct srwv_set_quota_config_request *request = call->body;
+  struct srwv_long_quota_config given;
+  struct slice payload = srwv_payload(call);
+  struct cursor cursor = cursor_over(payload);
+  bool is_long = payload.length == 41 &&
+                 message_decode(&srwv_long_quota_config_layout, 0, &cursor, &call->arena, &given);
+  int64_t sent = is_long ? given.producer_bytes_per_second : request->produce_rate_limit;
+  int64_t fetched = is_long ? given.consumer_bytes_per_second : request->fetch_rate_limit;
+  int enabled = is_long ? given.enabled : request->enabled;
+  if (sent < NO_RATE || sent == 0 || fetched < NO_RATE || fetched == 0 ||
+      (!is_long && request->request_rate_limit != NO_RATE)) {
+    srwv_fail(call, SRWV_INVALID_CONFIG, "bytes a second are limited, to 1 at least");
+    return;
+  }
+  bool sets_sent = is_long || sent != NO_RATE, sets_fetched = is_long || fetched != NO_RATE;
+  const char *rates = arena_format(
+      &call->arena, "{%s%s%s}", sets_sent ? config_member(call, "producer_byte_rate", sent) : "",
+      sets_sent && sets_fetched ? "," : "",
+      sets_fetched ? config_member(call, "consumer_byte_rate", fetched) : "");
+  request_ask(&call->request, &set_quota_config,
+              DB_VALUES(db_number_if(enabled >= 0, enabled), db_text(slice_text(rates))),
+              config_on_set);
+}
+
+/* ------------------------------------------------------------------ clients */
+
+/* A client is a user's name, or the address of somebody who has not logged in. Behind a slash is
+ * what Kafka's clients call themselves, where a quota is about that. */
+static struct slice client_name(struct srwv_call *call, const struct quota_use *use) {
+  if (use->client_id.length == 0) return use->principal;
+  return slice_text(arena_format(&call->arena, "%.*s/%.*s", SLICE_PRINT(use->principal),
+                                 SLICE_PRINT(use->client_id)));
+}
+
+static int64_t client_rate(const struct quota_use *use, enum quota_direction direction) {
+  return use->rates[direction] > 0 ? (int64_t)use->rates[direction] : NO_RATE;
+}
+
+static int64_t client_tokens(const struct quota_use *use, enum quota_direction direction) {
+  return use->rates[direction] > 0 ? (int64_t)use->left[direction] : NO_RATE;
+}
+
+static bool client_waits(const struct quota_use *use) {
+  return use->left[QUOTA_SENT] < 0 || use->left[QUOTA_FETCHED] < 0;
+}
+
+/* ------------------------------------------------------------------ DescribeClientQuotas */
+
+/* Some clients send one name without a count, which no list can be taken for. */
+static bool clients_read(struct srwv_call *call, struct srwv_quota_clients *clients) {
+  const struct srwv_describe_client_quotas_request *request = call->body;
+  struct srwv_quota_client *one = arena_allocate(&call->arena, sizeof *one);
+  struct cursor cursor = cursor_over(request->clients);
+  if (message_decode(&srwv_quota_clients_layout, 0, &cursor, &call->arena, clients) &&
+      cursor.position == cursor.end) {
+    return true;
+  }
+  cursor = cursor_over(request->clients);
+  clients->client_ids.items = &one->client_id;
+  clients->client_ids.count = 1;
+  return message_decode(&srwv_quota_client_layout, 0, &cursor, &call->arena, one);
+}
+
+void srwv_handle_describe_client_quotas(struct srwv_call *call) {
+  struct srwv_describe_client_quotas_response *response = call->response;
+  struct srwv_quota_clients clients;
+  if (!clients_read(call, &clients)) {
+    srwv_fail(call, SRWV_INVALID_REQUEST, "the names of clients are expected");
+    return;
+  }
+  int64_t monotonic_us = clock_monotonic_us(), now_us = clock_wall_us();
+  SRWV_ARRAY(call, response->clients, describe_client_quotas_response_clients,
+             clients.client_ids.count);
+  for (int32_t i = 0; i < response->clients.count; i++) {
+    struct slice name = clients.client_ids.items[i];
+    struct quota_use use = {.client_id = name};
+    if (!text_take_item(&use.client_id, '/', &use.principal)) use.principal = name;
+    quotas_look(call->front_end->quotas, &use);
+    int64_t idle_us = monotonic_us - use.counted_at_us;
+    response->clients.items[i] = (struct srwv_describe_client_quotas_response_clients){
+        .client_id = name,
+        .produce_rate = client_rate(&use, QUOTA_SENT),
+        .fetch_rate = client_rate(&use, QUOTA_FETCHED),
+        .produce_tokens = client_tokens(&use, QUOTA_SENT),
+        .fetch_tokens = client_tokens(&use, QUOTA_FETCHED),
+        .is_throttled = client_waits(&use),
+        .last_activity_ms = use.counted_at_us ? (now_us - idle_us) / 1000 : 0};
+  }
+  srwv_answer(call);
+}
+
+/* ------------------------------------------------------------------ ListClientQuotas */
+
+static void list_answer(struct srwv_call *call) {
+  struct srwv_list_client_quotas_response *response = call->response;
+  struct quota_use *uses;
+  unsigned count = quotas_list(call->front_end->quotas, &call->arena, &uses);
+  SRWV_ARRAY(call, response->clients, list_client_quotas_response_clients, count);
+  for (unsigned i = 0; i < count; i++) {
+    response->clients.items[i] = (struct srwv_list_client_quotas_response_clients){
+        .client_id = client_name(call, &uses[i]),
+        .produce_rate = client_rate(&uses[i], QUOTA_SENT),
+        .fetch_rate = client_rate(&uses[i], QUOTA_FETCHED),
+        .is_throttled = client_waits(&uses[i])};
+  }
+  srwv_answer(call);
+}
+
+void srwv_handle_list_client_quotas(struct srwv_call *call) {
+  quotas_wait(call, list_answer);
+}

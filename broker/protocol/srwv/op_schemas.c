@@ -1,0 +1,353 @@
+/* Schemas of records. The registry is that of every protocol (registry/registry.h). */
+#include <json-c/json.h>
+#include <string.h>
+#include <strings.h>
+
+#include "base/text.h"
+#include "db/array.h"
+#include "protocol/srwv/handlers.h"
+#include "protocol/srwv/srwv.h"
+#include "registry/registry.h"
+
+/* ------------------------------------------------------------------ what they share */
+
+/* False, and answered, when the subject is none or not for the client. */
+static bool schema_check(struct srwv_call *call, struct slice subject,
+                         enum acl_operation operation) {
+  if (!registry_name_is_valid(subject)) {
+    srwv_fail(call, SRWV_INVALID_REQUEST, "no subject can have this name");
+  } else if (!registry_allows(&call->request, subject, operation)) {
+    srwv_fail(call, SRWV_AUTHORIZATION_FAILED, "the subject %.*s is not for this client",
+              SLICE_PRINT(subject));
+  } else {
+    return true;
+  }
+  return false;
+}
+
+static struct srwv_call *schema_call(struct request *request, const struct control_result *result) {
+  struct srwv_call *call = (struct srwv_call *)request;
+  if (result->status == CONTROL_OK) return call;
+  srwv_fail_with(call, result);
+  return NULL;
+}
+
+static void schema_fail(struct srwv_call *call, const struct registry_answer *answer) {
+  switch (answer->outcome) {
+    case REGISTRY_INVALID:
+      srwv_fail(call, SRWV_INVALID_SCHEMA, "%.*s", SLICE_PRINT(answer->reason));
+      break;
+    case REGISTRY_INCOMPATIBLE:
+      srwv_fail(call, SRWV_INCOMPATIBLE_SCHEMA, "%.*s", SLICE_PRINT(text_trim(answer->reason)));
+      break;
+    default:
+      srwv_fail_with(call, answer->result);
+  }
+}
+
+/* NULL, and answered, when there is nothing to be done with it. Names that nobody knows mean Avro.
+ */
+static struct registry_draft *schema_draft(struct srwv_call *call, struct slice subject,
+                                           struct slice type, struct slice text) {
+  struct registry_draft *draft = arena_allocate_zeroed(&call->arena, sizeof *draft);
+  if (type.length == strlen("FLATBUFFERS") &&
+      strncasecmp((const char *)type.data, "FLATBUFFERS", type.length) == 0) {
+    srwv_fail(call, SRWV_INVALID_SCHEMA,
+              "schemas of FLATBUFFERS are not kept, since they could not be compared");
+    return NULL;
+  }
+  draft->subject = subject;
+  draft->text = text;
+  if (!schema_type_find(type, &draft->type)) draft->type = SCHEMA_AVRO;
+  return draft;
+}
+
+/* ------------------------------------------------------------------ subjects */
+
+static void list_on_rows(struct request *request, const struct control_result *result) {
+  struct srwv_call *call = schema_call(request, result);
+  if (call == NULL) return;
+  struct srwv_list_subjects_response *response = call->response;
+  size_t rows = (size_t)PQntuples(result->rows);
+  response->subjects.items = arena_allocate(&call->arena, (rows + 1) * sizeof(struct slice));
+  for (size_t i = 0; i < rows; i++) {
+    struct slice subject = db_get_bytes(result->rows, (int)i, 0);
+    if (!registry_allows(request, subject, ACL_DESCRIBE)) continue;
+    response->subjects.items[response->subjects.count++] = subject;
+  }
+  srwv_answer(call);
+}
+
+void srwv_handle_list_subjects(struct srwv_call *call) {
+  const struct srwv_list_subjects_request *request = call->body;
+  request_ask(
+      &call->request, &list_subjects,
+      DB_VALUES(db_text(slice_text("")), db_number(request->include_deleted), db_number(false)),
+      list_on_rows);
+}
+
+/* A column of version numbers. */
+static void schema_read_versions(struct srwv_call *call, const PGresult *rows, int32_t **versions,
+                                 int32_t *count) {
+  *count = PQntuples(rows);
+  *versions = arena_allocate(&call->arena, ((size_t)*count + 1) * sizeof **versions);
+  for (int i = 0; i < *count; i++) (*versions)[i] = db_get_int4(rows, i, 0);
+}
+
+static void versions_on_rows(struct request *request, const struct control_result *result) {
+  struct srwv_call *call = schema_call(request, result);
+  if (call == NULL) return;
+  struct srwv_get_subject_versions_response *response = call->response;
+  schema_read_versions(call, result->rows, &response->versions.items, &response->versions.count);
+  srwv_answer(call);
+}
+
+void srwv_handle_get_subject_versions(struct srwv_call *call) {
+  const struct srwv_get_subject_versions_request *request = call->body;
+  if (!schema_check(call, request->subject, ACL_DESCRIBE)) return;
+  request_ask(
+      &call->request, &list_subject_versions,
+      DB_VALUES(db_text(request->subject), db_number(request->include_deleted), db_number(false)),
+      versions_on_rows);
+}
+
+/* ------------------------------------------------------------------ schemas */
+
+static void register_on_done(struct request *request, const struct registry_answer *answer) {
+  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_register_schema_response *response = call->response;
+  if (answer->outcome != REGISTRY_DONE) {
+    schema_fail(call, answer);
+    return;
+  }
+  response->schema_id = answer->schema_id;
+  response->version = answer->version;
+  srwv_answer(call);
+}
+
+void srwv_handle_register_schema(struct srwv_call *call) {
+  const struct srwv_register_schema_request *request = call->body;
+  if (!schema_check(call, request->subject, ACL_WRITE)) return;
+  struct registry_draft *draft =
+      schema_draft(call, request->subject, request->schema_type, request->schema);
+  if (draft == NULL) return;
+  draft->on_done = register_on_done;
+  registry_register(&call->request, draft);
+}
+
+static void schema_show_references(struct srwv_call *call, struct slice text) {
+  struct srwv_get_schema_by_id_response *response = call->response;
+  struct json_object *list = text.data ? json_tokener_parse((const char *)text.data) : NULL;
+  const struct registry_reference *references;
+  size_t count;
+  if (!registry_read_references(&call->request, list, &references, &count)) count = 0;
+  SRWV_ARRAY(call, response->references, get_schema_by_id_response_references, count);
+  for (size_t i = 0; i < count; i++) {
+    response->references.items[i].name = references[i].name;
+    response->references.items[i].subject = references[i].subject;
+    response->references.items[i].version = references[i].version;
+  }
+  json_object_put(list);
+}
+
+/* The other fields are there. Texts of this protocol are short. */
+static void schema_answer(struct srwv_call *call, struct slice type, struct slice text,
+                          struct slice refers_to) {
+  struct srwv_get_schema_by_id_response *response = call->response;
+  enum schema_type found = SCHEMA_AVRO;
+  if (text.length > INT16_MAX) {
+    srwv_fail(call, SRWV_MESSAGE_TOO_LARGE,
+              "the schema has %zu bytes, and this protocol takes %d: ask for it by HTTP",
+              text.length, INT16_MAX);
+    return;
+  }
+  schema_type_find(type, &found);
+  response->schema_type = (int8_t)found;
+  response->schema = text;
+  schema_show_references(call, refers_to);
+  srwv_answer(call);
+}
+
+/* Whoever may see one of the subjects that have it sees the schema. */
+static void by_id_on_row(struct request *request, const struct control_result *result) {
+  struct srwv_call *call = schema_call(request, result);
+  if (call == NULL) return;
+  const struct srwv_get_schema_by_id_request *asked = call->body;
+  struct srwv_get_schema_by_id_response *response = call->response;
+  struct cursor subjects, versions;
+  uint32_t count = db_array_open(&subjects, db_get_bytes(result->rows, 0, MEANING_SUBJECTS));
+  db_array_open(&versions, db_get_bytes(result->rows, 0, MEANING_VERSIONS));
+  for (; count > 0; count--) {
+    response->subject = db_array_next(&subjects);
+    response->version = db_array_next_int4(&versions);
+    if (registry_allows(request, response->subject, ACL_DESCRIBE)) break;
+  }
+  if (count == 0) {
+    srwv_fail(call, SRWV_AUTHORIZATION_FAILED, "the schema %d is not for this client",
+              asked->schema_id);
+    return;
+  }
+  response->id = asked->schema_id;
+  schema_answer(call, db_get_bytes(result->rows, 0, MEANING_TYPE),
+                db_get_bytes(result->rows, 0, MEANING_TEXT),
+                db_get_bytes(result->rows, 0, MEANING_REFERS_TO));
+}
+
+void srwv_handle_get_schema_by_id(struct srwv_call *call) {
+  const struct srwv_get_schema_by_id_request *request = call->body;
+  request_ask(&call->request, &schema_of_id,
+              DB_VALUES(db_number(request->schema_id), db_number(true)), by_id_on_row);
+}
+
+static void by_version_on_row(struct request *request, const struct control_result *result) {
+  struct srwv_call *call = schema_call(request, result);
+  if (call == NULL) return;
+  const struct srwv_get_schema_by_version_request *asked = call->body;
+  struct srwv_get_schema_by_id_response *response = call->response;
+  response->id = db_get_int4(result->rows, 0, SCHEMA_ID);
+  response->subject = asked->subject;
+  response->version = db_get_int4(result->rows, 0, SCHEMA_VERSION);
+  schema_answer(call, db_get_bytes(result->rows, 0, SCHEMA_TYPE),
+                db_get_bytes(result->rows, 0, SCHEMA_TEXT),
+                db_get_bytes(result->rows, 0, SCHEMA_REFERS_TO));
+}
+
+void srwv_handle_get_schema_by_version(struct srwv_call *call) {
+  const struct srwv_get_schema_by_version_request *request = call->body;
+  if (!schema_check(call, request->subject, ACL_DESCRIBE)) return;
+  request_ask(
+      &call->request, &find_schema,
+      DB_VALUES(db_text(request->subject), db_number(request->version), DB_NULL, db_number(false)),
+      by_version_on_row);
+}
+
+/* ------------------------------------------------------------------ deleting */
+
+/* For good means at once here. */
+static void schema_delete(struct srwv_call *call, struct slice subject, struct db_value version,
+                          bool is_permanent,
+                          void (*on_done)(struct request *, const struct control_result *)) {
+  if (!schema_check(call, subject, ACL_DELETE)) return;
+  request_ask(&call->request, &delete_subject_versions,
+              DB_VALUES(db_text(subject), version, db_number(is_permanent), db_number(true)),
+              on_done);
+}
+
+static void delete_subject_on_done(struct request *request, const struct control_result *result) {
+  struct srwv_call *call = schema_call(request, result);
+  if (call == NULL) return;
+  struct srwv_delete_subject_response *response = call->response;
+  schema_read_versions(call, result->rows, &response->deleted_versions.items,
+                       &response->deleted_versions.count);
+  srwv_answer(call);
+}
+
+void srwv_handle_delete_subject(struct srwv_call *call) {
+  const struct srwv_delete_subject_request *request = call->body;
+  schema_delete(call, request->subject, DB_NULL, request->permanent, delete_subject_on_done);
+}
+
+static void delete_version_on_done(struct request *request, const struct control_result *result) {
+  struct srwv_call *call = schema_call(request, result);
+  if (call == NULL) return;
+  struct srwv_delete_schema_version_response *response = call->response;
+  response->deleted_version = db_get_int4(result->rows, 0, 0);
+  srwv_answer(call);
+}
+
+void srwv_handle_delete_schema_version(struct srwv_call *call) {
+  const struct srwv_delete_schema_version_request *request = call->body;
+  schema_delete(call, request->subject, db_number(request->version), request->permanent,
+                delete_version_on_done);
+}
+
+/* ------------------------------------------------------------------ compatibility */
+
+static void check_on_done(struct request *request, const struct registry_answer *answer) {
+  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_check_compatibility_response *response = call->response;
+  response->is_compatible = answer->outcome == REGISTRY_DONE;
+  if (answer->outcome == REGISTRY_INCOMPATIBLE) {
+    struct slice rest = answer->reason, line;
+    response->messages.items =
+        arena_allocate(&call->arena, (answer->reason.length + 1) * sizeof(struct slice));
+    while (text_take_item(&rest, '\n', &line)) {
+      response->messages.items[response->messages.count++] = line;
+    }
+  } else if (answer->outcome != REGISTRY_DONE) {
+    schema_fail(call, answer);
+    return;
+  }
+  srwv_answer(call);
+}
+
+void srwv_handle_check_compatibility(struct srwv_call *call) {
+  const struct srwv_check_compatibility_request *request = call->body;
+  if (!schema_check(call, request->subject, ACL_DESCRIBE)) return;
+  struct registry_draft *draft =
+      schema_draft(call, request->subject, request->schema_type, request->schema);
+  if (draft == NULL) return;
+  draft->version = request->version > 0 ? request->version : 0;
+  draft->on_done = check_on_done;
+  registry_compare(&call->request, draft);
+}
+
+/* Without the separators that the words have in PostgreSQL: BACKWARDTRANSITIVE. */
+static struct slice compatibility_for_client(struct srwv_call *call, struct slice word) {
+  char *text = arena_copy_text(&call->arena, word), *end = text;
+  for (const char *at = text; *at; at++) {
+    if (*at != '_') *end++ = *at;
+  }
+  return slice_of(text, (size_t)(end - text));
+}
+
+static void config_on_row(struct request *request, const struct control_result *result) {
+  struct srwv_call *call = schema_call(request, result);
+  if (call == NULL) return;
+  const struct srwv_get_compatibility_config_request *asked = call->body;
+  struct srwv_get_compatibility_config_response *response = call->response;
+  response->compatibility =
+      compatibility_for_client(call, db_get_bytes(result->rows, 0, SETTINGS_COMPATIBILITY));
+  response->is_global = asked->subject.length == 0;
+  srwv_answer(call);
+}
+
+void srwv_handle_get_compatibility_config(struct srwv_call *call) {
+  const struct srwv_get_compatibility_config_request *request = call->body;
+  struct slice subject = request->subject.length ? request->subject : slice_text("");
+  if (subject.length && !schema_check(call, subject, ACL_DESCRIBE)) return;
+  request_ask(&call->request, &read_subject_settings, DB_VALUES(db_text(subject)), config_on_row);
+}
+
+static void set_config_on_done(struct request *request, const struct control_result *result) {
+  struct srwv_call *call = schema_call(request, result);
+  if (call) srwv_answer(call);
+}
+
+void srwv_handle_set_compatibility_config(struct srwv_call *call) {
+  const struct srwv_set_compatibility_config_request *request = call->body;
+  struct srwv_set_compatibility_config_response *response = call->response;
+  struct slice subject = request->subject.length ? request->subject : slice_text("");
+  struct slice asked =
+      request->compatibility.data ? request->compatibility : slice_text("BACKWARD");
+  const char *word = registry_find_compatibility(asked);
+  if (subject.length && !schema_check(call, subject, ACL_ALTER)) return;
+  if (word == NULL) {
+    srwv_fail(call, SRWV_INVALID_CONFIG, "%.*s is no compatibility", SLICE_PRINT(asked));
+    return;
+  }
+  response->compatibility = compatibility_for_client(call, slice_text(word));
+  const char *settings = arena_format(&call->arena, "{\"compatibility\": \"%s\"}", word);
+  request_ask(&call->request, &set_subject_settings,
+              DB_VALUES(db_text(subject), db_text(slice_text(settings))), set_config_on_done);
+}
+
+void srwv_handle_get_schema_types(struct srwv_call *call) {
+  struct srwv_get_schema_types_response *response = call->response;
+  response->types.items = arena_allocate(&call->arena, SCHEMA_TYPES * sizeof(struct slice));
+  for (; response->types.count < SCHEMA_TYPES; response->types.count++) {
+    response->types.items[response->types.count] =
+        slice_text(schema_type_names[response->types.count]);
+  }
+  srwv_answer(call);
+}

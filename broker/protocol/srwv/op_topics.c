@@ -1,0 +1,199 @@
+/* Topics: making, changing, showing and deleting them. */
+#include "db/control.h"
+#include "protocol/srwv/configs.h"
+#include "protocol/srwv/handlers.h"
+#include "protocol/srwv/srwv.h"
+#include "server/brokers.h"
+#include "server/create_topic.h"
+#include "topic/partitions.h"
+
+/* A change of a topic has ended. */
+static void topic_on_changed(struct request *request, const struct control_result *result) {
+  struct srwv_call *call = (struct srwv_call *)request;
+  if (result->status == CONTROL_OK) {
+    srwv_answer(call);
+  } else {
+    srwv_fail_with(call, result);
+  }
+}
+
+/* ------------------------------------------------------------------ CreateTopic */
+
+void srwv_handle_create_topic(struct srwv_call *call) {
+  const struct srwv_create_topic_request *request = call->body;
+  struct srwv_configs configs = {0};
+  if (!srwv_name_is_possible(request->name) ||
+      memchr(request->name.data, '=', request->name.length)) {
+    srwv_fail(call, SRWV_INVALID_REQUEST, "no topic can be called \"%.*s\"",
+              SLICE_PRINT(request->name));
+    return;
+  }
+  if (request->partitions == 0 || request->partitions < -1) {
+    srwv_fail(call, SRWV_INVALID_REQUEST, "a topic has partitions, or -1 for the default, not %d",
+              request->partitions);
+    return;
+  }
+  for (int32_t i = 0; i < request->configs.count; i++) {
+    srwv_configs_add(call, &configs, request->configs.items[i].key,
+                     request->configs.items[i].value);
+  }
+  if (!srwv_configs_end(call, &configs)) return;
+  create_topic(&call->request, request->name, request->partitions, request->replication_factor,
+               configs.columns, configs.others, false, topic_on_changed);
+}
+
+/* ------------------------------------------------------------------ DeleteTopic */
+
+static void delete_on_done(struct request *request, const struct control_result *result) {
+  struct srwv_call *call = (struct srwv_call *)request;
+  topics_forget(call->front_end->topics, call->topics.items->name);
+  topic_on_changed(request, result);
+}
+
+static void delete_on_topic(struct srwv_call *call, struct topic *topic) {
+  request_ask(&call->request, &topic_delete,
+              DB_VALUES(db_text(slice_text(topic->name)), db_number(false)), delete_on_done);
+}
+
+void srwv_handle_delete_topic(struct srwv_call *call) {
+  const struct srwv_delete_topic_request *request = call->body;
+  srwv_find_topic(call, request->name, USE_CHANGE, false, delete_on_topic);
+}
+
+/* ------------------------------------------------------------------ ListTopics */
+
+static void list_answer(struct request *request) {
+  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_list_topics_response *response = call->response;
+  int32_t count = 0;
+  SRWV_ARRAY(call, response->topics, list_topics_response_topics, call->topics.count);
+  for (unsigned i = 0; i < call->topics.count; i++) {
+    const struct topic_set_item *item = &call->topics.items[i];
+    if (item->error) continue;
+    response->topics.items[count].name = item->name;
+    response->topics.items[count++].partition_count = item->topic->partition_count;
+  }
+  response->topics.count = count;
+  srwv_answer(call);
+}
+
+void srwv_handle_list_topics(struct srwv_call *call) {
+  srwv_list_topics(call, list_answer);
+}
+
+/* ------------------------------------------------------------------ DescribeTopic */
+
+static void describe_on_bounds(struct request *request, const struct control_result *result) {
+  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_describe_topic_response *response = call->response;
+  const struct topic *topic = call->topics.items->topic;
+  const struct broker_list *brokers = brokers_list(request);
+  if (result->status != CONTROL_OK) {
+    srwv_fail_with(call, result);
+    return;
+  }
+  response->topic = slice_text(topic->name);
+  response->topic_id = brokers_topic_id(request, topic->log_id);
+  response->partition_count = topic->partition_count;
+  response->replication_factor = (int16_t)topic->replication_factor;
+  SRWV_ARRAY(call, response->partitions, describe_topic_response_partitions,
+             topic->partition_count);
+  for (int32_t i = 0; i < topic->partition_count; i++) {
+    struct srwv_describe_topic_response_partitions *row = &response->partitions.items[i];
+    const struct broker *leader = brokers_leader(brokers, topic, i);
+    row->partition = i;
+    row->leader = leader->number;
+    row->leader_epoch = db_get_int4(result->rows, i, BOUNDS_LEADER_EPOCH);
+    row->replicas.count = brokers_list_replicas(request, brokers, leader, topic->replication_factor,
+                                                &row->replicas.items);
+    row->isr.items = row->replicas.items;
+    row->isr.count = row->replicas.count;
+    row->high_watermark = db_get_int8(result->rows, i, BOUNDS_STABLE);
+    row->log_start_offset = db_get_int8(result->rows, i, BOUNDS_EARLIEST);
+  }
+  srwv_answer(call);
+}
+
+static void describe_on_topic(struct srwv_call *call, struct topic *topic) {
+  size_t count = (size_t)topic->partition_count;
+  struct partition_question *questions = arena_allocate(&call->arena, count * sizeof *questions);
+  struct db_value values[PARTITION_QUESTION_VALUES];
+  for (size_t i = 0; i < count; i++) {
+    questions[i] = (struct partition_question){topic->log_id, (int32_t)i, NO_NUMBER};
+  }
+  partition_questions_encode(questions, count, &call->arena, values);
+  request_ask(&call->request, &partition_bounds, values, describe_on_bounds);
+}
+
+void srwv_handle_describe_topic(struct srwv_call *call) {
+  const struct srwv_describe_topic_request *request = call->body;
+  srwv_find_topic(call, request->topic, USE_SEE, false, describe_on_topic);
+}
+
+/* ------------------------------------------------------------------ CreatePartitions */
+
+static void partitions_on_topic(struct srwv_call *call, struct topic *topic) {
+  const struct srwv_create_partitions_request *request = call->body;
+  request_ask(&call->request, &topic_add_partitions,
+              DB_VALUES(db_text(slice_text(topic->name)), db_number(request->total_partitions),
+                        db_number(false), db_number(call->config->max_partitions_per_topic),
+                        db_number(call->config->max_partitions)),
+              delete_on_done);
+}
+
+void srwv_handle_create_partitions(struct srwv_call *call) {
+  const struct srwv_create_partitions_request *request = call->body;
+  srwv_find_topic(call, request->topic, USE_CHANGE, false, partitions_on_topic);
+}
+
+/* ------------------------------------------------------------------ DeleteRecords */
+
+#define TRIM_ALL (-1)
+
+static void trim_ask(struct srwv_call *call, int64_t before_offset);
+
+/* An offset beyond the end means all that there is. */
+static void trim_on_done(struct request *base, const struct control_result *result) {
+  struct srwv_call *call = (struct srwv_call *)base;
+  const struct srwv_delete_records_request *request = call->body;
+  struct srwv_delete_records_response *response = call->response;
+  if (result->status != CONTROL_OK) {
+    srwv_fail_with(call, result);
+  } else if (db_get_bool(result->rows, 0, TRIM_IS_BEYOND)) {
+    trim_ask(call, TRIM_ALL);
+  } else {
+    response->topic = request->topic;
+    response->partition = request->partition;
+    response->low_watermark = db_get_int8(result->rows, 0, TRIM_EARLIEST);
+    srwv_answer(call);
+  }
+}
+
+static void trim_ask(struct srwv_call *call, int64_t before_offset) {
+  const struct srwv_delete_records_request *request = call->body;
+  int64_t log_id = call->topics.items->topic->log_id;
+  struct db_value values[PARTITION_QUESTION_VALUES];
+  partition_questions_encode(
+      &(struct partition_question){log_id, request->partition, before_offset}, 1, &call->arena,
+      values);
+  request_ask(&call->request, &partition_trim, values, trim_on_done);
+}
+
+static void trim_on_topic(struct srwv_call *call, struct topic *topic) {
+  const struct srwv_delete_records_request *request = call->body;
+  if (request->partition < topic->partition_count) {
+    trim_ask(call, request->before_offset);
+  } else {
+    srwv_fail(call, SRWV_TOPIC_NOT_FOUND, "topic %s has no partition %d", topic->name,
+              request->partition);
+  }
+}
+
+void srwv_handle_delete_records(struct srwv_call *call) {
+  const struct srwv_delete_records_request *request = call->body;
+  if (request->partition < 0 || request->before_offset < TRIM_ALL) {
+    srwv_fail(call, SRWV_INVALID_REQUEST, "partition and offset are not below 0");
+    return;
+  }
+  srwv_find_topic(call, request->topic, USE_CHANGE, false, trim_on_topic);
+}

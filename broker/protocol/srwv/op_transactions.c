@@ -1,0 +1,420 @@
+/* InitProducerId and what follows it in a transaction (coordinator/transaction.h).
+ *
+ * Produce does not name a transaction, so the connection does. InitProducerId, AddPartitionsToTxn
+ * and AddOffsetsToTxn bind it to a transactional id, and what is produced on it then belongs to
+ * that id's transaction (op_produce.c). EndTxn ends the binding, and later records are plain.
+ *
+ * A binding covers one transaction: once that has begun, records cannot begin another. The requests
+ * that change a binding run alone on their connection (opcodes.c). */
+#include <stdlib.h>
+
+#include "base/memory.h"
+#include "coordinator/offset_commit.h"
+#include "coordinator/transaction.h"
+#include "db/array.h"
+#include "db/error_code.h"
+#include "protocol/srwv/groups.h"
+#include "protocol/srwv/handlers.h"
+#include "protocol/srwv/srwv.h"
+
+/* ------------------------------------------------------------------ errors */
+
+/* Why a client may not use a transactional id. */
+static enum srwv_error txn_look(const struct srwv_call *call, struct slice id) {
+  if (id.length == 0) return SRWV_INVALID_TXN_STATE;
+  if (!peers_name_is_valid(id)) return SRWV_INVALID_REQUEST;
+  return srwv_may_use_transaction(call, id) ? SRWV_NONE : SRWV_AUTHORIZATION_FAILED;
+}
+
+static enum srwv_error txn_error(struct srwv_call *call, const struct control_result *result) {
+  const char *text;
+  return result->status == CONTROL_OK ? SRWV_NONE : srwv_error_of(call, result, &text);
+}
+
+/* For answers that have nothing but an error, or are empty then. */
+static void txn_answer(struct srwv_call *call, enum srwv_error error) {
+  if (error) {
+    srwv_fail(call, error, "the transaction refuses it");
+  } else {
+    srwv_answer(call);
+  }
+}
+
+bool srwv_may_use_transaction(const struct srwv_call *call, struct slice id) {
+  return access_has(&call->request, CONFIG_PERMISSION_TRANSACTION) &&
+         access_allows_use(&call->request, ACL_TRANSACTIONAL_ID, id, ACL_WRITE);
+}
+
+/* ------------------------------------------------------------------ the binding */
+
+static bool binding_is_to(const struct srwv_binding *binding, struct slice id) {
+  return id.length > 0 && slice_equals(binding->session.transactional_id, id);
+}
+
+static bool binding_has_session(const struct srwv_binding *binding,
+                                const struct producer_session *session) {
+  return binding_is_to(binding, session->transactional_id) &&
+         binding->session.producer == session->producer && binding->session.epoch == session->epoch;
+}
+
+static bool binding_is_open_for_another(const struct srwv_call *call, struct slice id) {
+  if (call->client == NULL) return false;
+  const struct srwv_binding *binding = &srwv_client_of(call)->binding;
+  return binding->is_open && !binding_is_to(binding, id);
+}
+
+void srwv_bind(struct srwv_client *client, const struct producer_session *session) {
+  struct srwv_binding *binding = &client->binding;
+  struct slice old_id = binding->session.transactional_id, id = session->transactional_id;
+  if (old_id.length == 0 && id.length == 0) return;
+  *binding = (struct srwv_binding){.follows_another = old_id.length > 0 && id.length > 0 &&
+                                                      !slice_equals(old_id, id)};
+  free((void *)old_id.data);
+  if (id.length == 0) return;
+  binding->session = *session;
+  binding->session.transactional_id = slice_text(memory_copy_slice(id));
+}
+
+/* Binds the connection to a transaction that AddPartitionsToTxn or AddOffsetsToTxn has begun.
+ * Returns the request's error. */
+static enum srwv_error binding_take_begun(struct srwv_call *call,
+                                          const struct producer_session *session,
+                                          const struct control_result *result) {
+  enum srwv_error error = txn_error(call, result);
+  if (error || call->client == NULL) return error;
+  if (binding_is_open_for_another(call, session->transactional_id)) return SRWV_INVALID_TXN_STATE;
+  struct srwv_client *client = srwv_client_of(call);
+  if (!binding_has_session(&client->binding, session)) srwv_bind(client, session);
+  client->binding.is_open = true;
+  return SRWV_NONE;
+}
+
+/* Applies an EndTxn to the binding, whatever its outcome will be. False: the client may believe
+ * that records belong to this transaction which were sent outside it. */
+static bool binding_end(struct srwv_client *client, const struct producer_session *session) {
+  struct srwv_binding *binding = &client->binding;
+  if (binding_has_session(binding, session)) {
+    srwv_bind(client, &(struct producer_session){0});
+  } else if (binding->follows_another && binding->has_sent) {
+    return false;
+  }
+  if (binding->session.transactional_id.length == 0) {
+    *binding = (struct srwv_binding){.follows_another = true};
+  }
+  return true;
+}
+
+/* ------------------------------------------------------------------ InitProducerId */
+
+static void init_answer(struct srwv_call *call, const struct producer_session *session) {
+  struct srwv_init_producer_id_response *response = call->response;
+  if (call->client) srwv_bind(srwv_client_of(call), session);
+  response->producer_id = session->producer;
+  response->producer_epoch = (int16_t)session->epoch;
+  srwv_answer(call);
+}
+
+/* An id that nobody has begun has no session to go on from. */
+static void init_on_begun(struct request *base, const struct control_result *result) {
+  struct srwv_call *call = (struct srwv_call *)base;
+  const struct srwv_init_producer_id_request *request = call->body;
+  struct producer_session session = {.transactional_id = request->transactional_id};
+  enum srwv_error error = txn_error(call, result);
+  if (error) {
+    txn_answer(call, error == SRWV_UNKNOWN_PRODUCER_ID ? SRWV_INVALID_PRODUCER_EPOCH : error);
+    return;
+  }
+  producer_session_take(result->rows, &session.producer, &session.epoch);
+  init_answer(call, &session);
+}
+
+/* Without a transactional id a producer needs nothing but a number. */
+static void init_number(struct srwv_call *call) {
+  const struct producer_session session = {.producer = producer_new_number()};
+  if (!access_has(&call->request, CONFIG_PERMISSION_TOPIC_WRITE)) {
+    txn_answer(call, SRWV_AUTHORIZATION_FAILED);
+  } else if (session.producer < 0) {
+    txn_answer(call, SRWV_UNKNOWN_ERROR);
+  } else {
+    init_answer(call, &session);
+  }
+}
+
+static void init_begin(struct srwv_call *call) {
+  const struct srwv_init_producer_id_request *request = call->body;
+  const struct producer_session last = {request->transactional_id, request->producer_id,
+                                        request->producer_epoch};
+  int64_t timeout_ms = request->timeout_ms, most_ms = call->config->transaction_max_timeout_ms;
+  if (timeout_ms <= 0) timeout_ms = call->config->transaction_timeout_ms;
+  producer_session_begin(&call->request, &last, timeout_ms < most_ms ? timeout_ms : most_ms,
+                         init_on_begun);
+}
+
+static void init_on_bound_session(struct request *base, const struct control_result *result) {
+  struct srwv_call *call = (struct srwv_call *)base;
+  const PGresult *rows = result->rows;
+  if (result->status != CONTROL_OK) {
+    txn_answer(call, txn_error(call, result));
+  } else if (PQntuples(rows) == 1 &&
+             db_get_int8(rows, 0, SESSION_PRODUCER) == call->session.producer &&
+             db_get_int8(rows, 0, SESSION_EPOCH) == call->session.epoch &&
+             slice_equals_text(db_get_bytes(rows, 0, SESSION_STATE), "open")) {
+    txn_answer(call, SRWV_INVALID_TXN_STATE);
+  } else {
+    init_begin(call);
+  }
+}
+
+/* The connection's transaction may have timed out, or have been ended from another connection. */
+static void init_check_bound_session(struct srwv_call *call) {
+  struct db_array ids = {0};
+  db_array_begin(&ids, DB_TEXT);
+  db_array_add_bytes(&ids, call->session.transactional_id);
+  struct slice asked = db_array_keep(&ids, &call->arena);
+  request_ask(&call->request, &producer_session_details, DB_VALUES(db_text(asked)),
+              init_on_bound_session);
+}
+
+void srwv_handle_init_producer_id(struct srwv_call *call) {
+  const struct srwv_init_producer_id_request *request = call->body;
+  if (request->transactional_id.length == 0) {
+    init_number(call);
+    return;
+  }
+  enum srwv_error error = txn_look(call, request->transactional_id);
+  if (error == SRWV_NONE && (request->producer_id == -1) != (request->producer_epoch == -1)) {
+    error = SRWV_INVALID_PRODUCER_EPOCH;
+  }
+  if (error) {
+    txn_answer(call, error);
+  } else if (binding_is_open_for_another(call, request->transactional_id)) {
+    init_check_bound_session(call);
+  } else {
+    init_begin(call);
+  }
+}
+
+/* ------------------------------------------------------------------ requests by partition */
+
+/* Both requests that name partitions are answered alike. */
+typedef struct srwv_add_partitions_to_txn_response txn_partitions;
+
+static void txn_begin_topics(struct srwv_call *call, enum topic_use use, int32_t count) {
+  txn_partitions *response = call->response;
+  srwv_begin_topics(call, use, count);
+  SRWV_ARRAY(call, response->topics, add_partitions_to_txn_response_topics, count);
+}
+
+/* Gives the rows of its partitions, for their numbers. */
+static struct srwv_add_partitions_to_txn_response_topics_partitions *txn_add_topic(
+    struct srwv_call *call, int32_t place, struct slice name, int32_t partition_count) {
+  txn_partitions *response = call->response;
+  call->topics.items[place].name = response->topics.items[place].topic = name;
+  if (!srwv_name_is_possible(name)) call->topics.items[place].error = SRWV_INVALID_REQUEST;
+  SRWV_ARRAY(call, response->topics.items[place].partitions,
+             add_partitions_to_txn_response_topics_partitions, partition_count);
+  return response->topics.items[place].partitions.items;
+}
+
+/* The error goes for all partitions that have none of their own. */
+static void txn_answer_partitions(struct srwv_call *call, enum srwv_error error) {
+  txn_partitions *response = call->response;
+  for (int32_t t = 0; t < response->topics.count; t++) {
+    for (int32_t p = 0; p < response->topics.items[t].partitions.count; p++) {
+      uint16_t *own = &response->topics.items[t].partitions.items[p].error_code;
+      if (*own == SRWV_NONE) *own = (uint16_t)error;
+    }
+  }
+  srwv_answer(call);
+}
+
+static void txn_find_topics(struct srwv_call *call, struct slice transactional_id,
+                            void (*on_done)(struct request *request)) {
+  enum srwv_error error = txn_look(call, transactional_id);
+  call->topics.on_done = on_done;
+  if (error) {
+    txn_answer_partitions(call, error);
+  } else {
+    topic_set_find(&call->topics);
+  }
+}
+
+/* Notes which topics and partitions there are not. */
+static void txn_check_partitions(struct srwv_call *call) {
+  txn_partitions *response = call->response;
+  for (int32_t t = 0; t < response->topics.count; t++) {
+    const struct topic_set_item *topic = &call->topics.items[t];
+    for (int32_t p = 0; p < response->topics.items[t].partitions.count; p++) {
+      struct srwv_add_partitions_to_txn_response_topics_partitions *row =
+          &response->topics.items[t].partitions.items[p];
+      bool is_there =
+          topic->error || (row->partition >= 0 && row->partition < topic->topic->partition_count);
+      row->error_code = (uint16_t)(is_there ? topic->error : SRWV_PARTITION_NOT_FOUND);
+    }
+  }
+}
+
+/* ------------------------------------------------------------------ AddPartitionsToTxn */
+
+static void add_partitions_on_begun(struct request *base, const struct control_result *result) {
+  struct srwv_call *call = (struct srwv_call *)base;
+  const struct srwv_add_partitions_to_txn_request *request = call->body;
+  const struct producer_session session = {request->transactional_id, request->producer_id,
+                                           request->producer_epoch};
+  txn_answer_partitions(call, binding_take_begun(call, &session, result));
+}
+
+/* The log itself knows to which partitions a transaction has written. So this only begins it. */
+static void add_partitions_begin(struct request *base) {
+  struct srwv_call *call = (struct srwv_call *)base;
+  const struct srwv_add_partitions_to_txn_request *request = call->body;
+  const struct producer_session session = {request->transactional_id, request->producer_id,
+                                           request->producer_epoch};
+  txn_check_partitions(call);
+  producer_session_begin_transaction(base, &session, add_partitions_on_begun);
+}
+
+/* What Produce would make is made here. */
+static void add_partitions_on_topics(struct request *request) {
+  srwv_create_missing((struct srwv_call *)request, add_partitions_begin);
+}
+
+void srwv_handle_add_partitions_to_txn(struct srwv_call *call) {
+  const struct srwv_add_partitions_to_txn_request *request = call->body;
+  txn_begin_topics(call, USE_WRITE, request->topics.count);
+  for (int32_t t = 0; t < request->topics.count; t++) {
+    const struct srwv_add_partitions_to_txn_request_topics *topic = &request->topics.items[t];
+    struct srwv_add_partitions_to_txn_response_topics_partitions *rows =
+        txn_add_topic(call, t, topic->topic, topic->partitions.count);
+    for (int32_t p = 0; p < topic->partitions.count; p++) {
+      rows[p].partition = topic->partitions.items[p];
+    }
+  }
+  txn_find_topics(call, request->transactional_id, add_partitions_on_topics);
+}
+
+/* ------------------------------------------------------------------ AddOffsetsToTxn */
+
+static void add_offsets_on_begun(struct request *base, const struct control_result *result) {
+  struct srwv_call *call = (struct srwv_call *)base;
+  const struct srwv_add_offsets_to_txn_request *request = call->body;
+  const struct producer_session session = {request->transactional_id, request->producer_id,
+                                           request->producer_epoch};
+  txn_answer(call, binding_take_begun(call, &session, result));
+}
+
+void srwv_handle_add_offsets_to_txn(struct srwv_call *call) {
+  const struct srwv_add_offsets_to_txn_request *request = call->body;
+  const struct producer_session session = {request->transactional_id, request->producer_id,
+                                           request->producer_epoch};
+  if (!srwv_check_group(call, request->group_id, slice_of(NULL, 0))) return;
+  enum srwv_error error = txn_look(call, session.transactional_id);
+  if (error) {
+    txn_answer(call, error);
+  } else {
+    producer_session_begin_transaction(&call->request, &session, add_offsets_on_begun);
+  }
+}
+
+/* ------------------------------------------------------------------ TxnOffsetCommit */
+
+/* The connection's binding, if it is to the session that the request names; else NULL. */
+static struct srwv_binding *stage_binding(const struct srwv_call *call) {
+  const struct srwv_txn_offset_commit_request *request = call->body;
+  const struct producer_session session = {request->transactional_id, request->producer_id,
+                                           request->producer_epoch};
+  if (call->client == NULL) return NULL;
+  struct srwv_binding *binding = &srwv_client_of(call)->binding;
+  return binding_has_session(binding, &session) ? binding : NULL;
+}
+
+static void stage_on_done(struct request *request, const struct control_result *result) {
+  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_binding *binding = stage_binding(call);
+  if (binding && result->status == CONTROL_OK) binding->is_open = true;
+  parked_end(request->state);
+  txn_answer_partitions(call, txn_error(call, result));
+}
+
+static void stage_ask(struct request *base) {
+  const struct srwv_call *call = (struct srwv_call *)base;
+  const struct srwv_txn_offset_commit_request *request = call->body;
+  const struct producer_session session = {request->transactional_id, request->producer_id,
+                                           request->producer_epoch};
+  const struct srwv_binding *binding = stage_binding(call);
+  producer_session_stage(base, &session, !binding || !binding->is_open, base->state, stage_on_done);
+}
+
+static void stage_on_given_up(struct request *request, enum peer_status status) {
+  txn_answer_partitions((struct srwv_call *)request, srwv_error_of_peer(status));
+}
+
+static enum srwv_error stage_look(
+    const struct srwv_txn_offset_commit_request_topics_partitions *row) {
+  if (row->offset < 0) return SRWV_INVALID_OFFSET;
+  return peers_name_is_valid(row->metadata) ? SRWV_NONE : SRWV_INVALID_REQUEST;
+}
+
+static void stage_on_topics(struct request *base) {
+  struct srwv_call *call = (struct srwv_call *)base;
+  const struct srwv_txn_offset_commit_request *request = call->body;
+  txn_partitions *response = call->response;
+  struct group_commit *commit = arena_allocate_zeroed(&call->arena, sizeof *commit);
+  commit->group = request->group_id;
+  commit->generation = -1;
+  commit->ask = stage_ask;
+  commit->on_done = stage_on_given_up;
+  txn_check_partitions(call);
+  for (int32_t t = 0; t < request->topics.count; t++) {
+    for (int32_t p = 0; p < request->topics.items[t].partitions.count; p++) {
+      const struct srwv_txn_offset_commit_request_topics_partitions *row =
+          &request->topics.items[t].partitions.items[p];
+      uint16_t *error = &response->topics.items[t].partitions.items[p].error_code;
+      if (*error == SRWV_NONE) *error = (uint16_t)stage_look(row);
+      if (*error) continue;
+      group_commit_add(commit, call->topics.items[t].topic->log_id, row->partition, row->offset, -1,
+                       row->metadata);
+    }
+  }
+  group_commit_begin(base, commit);
+}
+
+void srwv_handle_txn_offset_commit(struct srwv_call *call) {
+  const struct srwv_txn_offset_commit_request *request = call->body;
+  if (!srwv_check_group(call, request->group_id, slice_of(NULL, 0))) return;
+  txn_begin_topics(call, USE_READ, request->topics.count);
+  for (int32_t t = 0; t < request->topics.count; t++) {
+    const struct srwv_txn_offset_commit_request_topics *topic = &request->topics.items[t];
+    struct srwv_add_partitions_to_txn_response_topics_partitions *rows =
+        txn_add_topic(call, t, topic->topic, topic->partitions.count);
+    for (int32_t p = 0; p < topic->partitions.count; p++) {
+      rows[p].partition = topic->partitions.items[p].partition;
+    }
+  }
+  txn_find_topics(call, request->transactional_id, stage_on_topics);
+}
+
+/* ------------------------------------------------------------------ EndTxn */
+
+/* Where nothing was begun there is nothing to commit, which is no error. */
+static void end_on_done(struct request *base, const struct control_result *result) {
+  struct srwv_call *call = (struct srwv_call *)base;
+  bool is_empty = result->status == CONTROL_REFUSED &&
+                  refusal_code_of(slice_text(result->code)) == REFUSAL_TRANSACTION_NOT_BEGUN;
+  txn_answer(call, is_empty ? SRWV_NONE : txn_error(call, result));
+}
+
+void srwv_handle_end_txn(struct srwv_call *call) {
+  const struct srwv_end_txn_request *request = call->body;
+  const struct producer_session session = {request->transactional_id, request->producer_id,
+                                           request->producer_epoch};
+  enum srwv_error error = txn_look(call, session.transactional_id);
+  if (error == SRWV_NONE && call->client && !binding_end(srwv_client_of(call), &session)) {
+    error = SRWV_INVALID_TXN_STATE;
+  }
+  if (error) {
+    txn_answer(call, error);
+  } else {
+    producer_session_end_transaction(&call->request, &session, request->commit, false, end_on_done);
+  }
+}

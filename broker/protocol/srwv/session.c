@@ -1,0 +1,360 @@
+/* From bytes to requests and back. Requests of one connection run side by side, and each answer
+ * leaves when it is there. */
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdio.h>
+
+#include "auth/table_cache.h"
+#include "coordinator/park.h"
+#include "net/connection.h"
+#include "protocol/srwv/handlers.h"
+#include "protocol/srwv/srwv.h"
+#include "server/access.h"
+
+/* ------------------------------------------------------------------ the prelude */
+
+/* Answers at once, since there is no request yet. */
+static void srwv_write(struct client *client, const struct srwv_response_header *header,
+                       const struct message_layout *layout, const void *message) {
+  struct buffer out = {0};
+  size_t start = srwv_frame_begin(&out);
+  message_encode(layout, 0, message, &out);
+  srwv_frame_finish(&out, start, header, false);
+  connection_write(client->connection, &out);
+  buffer_release(&out);
+}
+
+static void srwv_take_prelude(struct client *client) {
+  uint8_t version = connection_input(client->connection).data[SRWV_PRELUDE_SIZE - 1];
+  connection_consume(client->connection, SRWV_PRELUDE_SIZE);
+  if (version == SRWV_VERSION) {
+    const struct srwv_handshake handshake = {
+        .version = SRWV_VERSION,
+        .compression = client->front_end->config->srwv_compression != CONFIG_SRWV_PLAIN,
+        .streaming = 1};
+    srwv_write(client, &(struct srwv_response_header){.opcode = SRWV_OPCODE_HANDSHAKE},
+               &srwv_handshake_layout, &handshake);
+    client_greeted(client);
+    return;
+  }
+  char text[64];
+  snprintf(text, sizeof text, "version %u of the protocol is not spoken here, but %u", version,
+           SRWV_VERSION);
+  srwv_write(
+      client,
+      &(struct srwv_response_header){.opcode = SRWV_OPCODE_ERROR, .error = SRWV_INVALID_REQUEST},
+      &srwv_error_response_layout, &(struct srwv_error_response){.message = slice_text(text)});
+  client_cut_off(client, "another version of the protocol");
+}
+
+/* ------------------------------------------------------------------ requests in */
+
+/* How large a compressed payload becomes is in its first bytes. */
+static void srwv_look(struct client *client, struct next_request *next) {
+  struct slice input = connection_input(client->connection);
+  struct srwv_request_header header;
+  if (client->state == CLIENT_GREETING) {
+    *next = (struct next_request){.length = SRWV_PRELUDE_SIZE, .is_known = true};
+    return;
+  }
+  next->length = SRWV_REQUEST_HEADER_SIZE;
+  if (input.length < next->length) return;
+  if (!srwv_frame_read_header(input.data, &header)) {
+    next->refusal = "a frame of an impossible length";
+    return;
+  }
+  size_t plain = header.payload_length;
+  if ((header.flags & SRWV_COMPRESSED) && header.payload_length > 4) {
+    next->length += 4;
+    if (input.length < next->length) return;
+    plain = srwv_plain_size(input.data + SRWV_REQUEST_HEADER_SIZE, header.payload_length);
+    if (plain > SRWV_MAX_PAYLOAD) plain = 0; /* it will be refused */
+  }
+  next->length = SRWV_REQUEST_HEADER_SIZE + header.payload_length;
+  next->memory = header.payload_length + plain;
+  next->order = REQUEST_AS_READY;
+  const struct srwv_opcode *opcode = srwv_find_opcode(header.opcode);
+  next->begins_last = opcode && opcode->begins_last;
+  next->is_known = true;
+}
+
+static void srwv_handle(struct srwv_call *call) {
+  const struct srwv_opcode *opcode = call->opcode;
+  struct cursor cursor = cursor_over(srwv_payload(call));
+  void *body = message_allocate(&call->arena, opcode->request, 1);
+  call->body = body;
+  if (!message_decode(opcode->request, 0, &cursor, &call->arena, body)) {
+    srwv_fail(call, SRWV_INVALID_REQUEST, "the payload is too short for %s", opcode->name);
+    return;
+  }
+  request_set_charge(&call->request,
+                     call->bytes.capacity + call->plain.capacity + call->arena.allocated);
+  opcode->handle(call);
+}
+
+struct srwv_wait {
+  struct table_wait wait; /* first */
+  struct srwv_call *call;
+  void (*on_done)(struct srwv_call *call);
+};
+
+static void srwv_on_known(struct table_wait *table_wait) {
+  struct srwv_wait *wait = (struct srwv_wait *)table_wait;
+  wait->on_done(wait->call);
+}
+
+struct table_wait *srwv_call_again(struct srwv_call *call,
+                                   void (*on_done)(struct srwv_call *call)) {
+  struct srwv_wait *wait = arena_allocate_zeroed(&call->arena, sizeof *wait);
+  *wait = (struct srwv_wait){.wait.on_done = srwv_on_known, .call = call, .on_done = on_done};
+  return &wait->wait;
+}
+
+static void srwv_on_access(struct request *request, const struct access_result *result) {
+  struct srwv_call *call = (struct srwv_call *)request;
+  bool is_group = call->opcode->access == SRWV_FOR_GROUPS;
+  switch (result->outcome) {
+    case ACCESS_GRANTED:
+      srwv_handle(call);
+      break;
+    case ACCESS_NOBODY:
+      srwv_fail(call, SRWV_AUTHENTICATION_FAILED, "log in first");
+      break;
+    case ACCESS_UNKNOWN_USER:
+      srwv_fail(call, SRWV_AUTHENTICATION_FAILED, "there is no such user any more");
+      break;
+    case ACCESS_NOT_PERMITTED:
+      srwv_fail(call, is_group ? SRWV_GROUP_AUTHORIZATION_FAILED : SRWV_AUTHORIZATION_FAILED,
+                "%s needs the permission %s", call->opcode->name, result->permission);
+      break;
+    default:
+      srwv_fail(call, srwv_error_while_away(call), "the users are not known yet");
+  }
+}
+
+static void srwv_dispatch(struct srwv_call *call) {
+  if (call->opcode == NULL) {
+    srwv_fail(call, SRWV_INVALID_REQUEST, "opcode %04X is not served", call->header.opcode);
+    return;
+  }
+  call->is_placed = !call->opcode->keeps_order;
+  call->response = message_allocate(&call->arena, call->opcode->response, 1);
+  if (call->opcode->access == SRWV_FOR_ALL) {
+    srwv_handle(call);
+    return;
+  }
+  const struct access_claim claim = {.permissions = call->opcode->permissions,
+                                     .is_any = call->opcode->any_permission};
+  access_check(&call->request, &claim, srwv_on_access);
+}
+
+/* ------------------------------------------------------------------ compressed ones */
+
+static struct srwv_call *srwv_call_of_job(struct worker_job *job) {
+  return (struct srwv_call *)((char *)job - offsetof(struct srwv_call, job));
+}
+
+/* What is too large stays compressed. */
+static void srwv_run_decompress(struct worker_job *job) {
+  struct srwv_call *call = srwv_call_of_job(job);
+  struct slice body = buffer_slice(&call->bytes);
+  if (srwv_decompress(body, &call->plain)) buffer_release(&call->bytes);
+}
+
+static void srwv_on_decompressed(struct worker_job *job) {
+  struct srwv_call *call = srwv_call_of_job(job);
+  if (call->plain.length) {
+    srwv_dispatch(call);
+  } else if (srwv_plain_size(call->bytes.data, call->bytes.length) > SRWV_MAX_PAYLOAD) {
+    srwv_fail(call, SRWV_MESSAGE_TOO_LARGE, "the payload is too large when it is decompressed");
+  } else {
+    srwv_fail(call, SRWV_INVALID_REQUEST, "the payload is not what its compressed form says");
+  }
+}
+
+/* The client may go, and what it has sent still belongs to its transaction. */
+static void srwv_take_session(struct srwv_call *call) {
+  const struct srwv_binding *binding = &srwv_client_of(call)->binding;
+  struct slice id = binding->session.transactional_id;
+  if (id.length == 0) return;
+  call->session = binding->session;
+  call->may_begin = !binding->is_open;
+  call->session.transactional_id = slice_text(arena_copy_text(&call->arena, id));
+}
+
+static void srwv_begin(struct client *client) {
+  if (client->state == CLIENT_GREETING) {
+    srwv_take_prelude(client);
+    return;
+  }
+  size_t memory = client->expected.memory;
+  struct srwv_call *call = (struct srwv_call *)request_begin(client, sizeof *call);
+  /* Its length was looked at before. */
+  bool is_possible =
+      srwv_frame_read_header(connection_input(client->connection).data, &call->header);
+  (void)is_possible;
+  connection_consume(client->connection, SRWV_REQUEST_HEADER_SIZE);
+  request_take_input(&call->request, call->header.payload_length, &call->bytes);
+  call->opcode = srwv_find_opcode(call->header.opcode);
+  srwv_take_session(call);
+  if (!(call->header.flags & SRWV_COMPRESSED)) {
+    srwv_dispatch(call);
+    return;
+  }
+  ((struct srwv_client *)client)->takes_compressed = true;
+  call->job.run = srwv_run_decompress;
+  call->job.done = srwv_on_decompressed;
+  if (memory > SRWV_LARGE_BYTES) {
+    /* Others must not count on the memory that the worker is about to take. */
+    request_set_charge(&call->request, memory);
+    worker_pool_submit(call->front_end->workers, &call->job);
+  } else {
+    srwv_run_decompress(&call->job);
+    srwv_on_decompressed(&call->job);
+  }
+}
+
+/* ------------------------------------------------------------------ answers out */
+
+bool srwv_compresses(const struct client *client) {
+  const struct srwv_client *own = (const struct srwv_client *)client;
+  unsigned mode = client->front_end->config->srwv_compression;
+  return mode == CONFIG_SRWV_ALWAYS || (mode == CONFIG_SRWV_ON_DEMAND && own->takes_compressed);
+}
+
+/* By the classes that requests of all protocols are counted by; NULL: it went as it should. */
+static const char *srwv_outcome(enum srwv_error error) {
+  switch (error) {
+    case SRWV_NONE:
+    case SRWV_REBALANCE_IN_PROGRESS:
+      return NULL;
+    case SRWV_TIMEOUT:
+    case SRWV_COORDINATOR_NOT_AVAILABLE:
+      return "availability";
+    case SRWV_UNKNOWN_ERROR:
+      return "internal";
+    default:
+      return "refused";
+  }
+}
+
+static void srwv_build_error(struct srwv_call *call, struct buffer *out) {
+  message_encode(&srwv_error_response_layout, 0,
+                 &(struct srwv_error_response){.message = slice_text(call->error_text)}, out);
+}
+
+static void srwv_run_build(struct worker_job *job) {
+  struct srwv_call *call = srwv_call_of_job(job);
+  size_t start = srwv_frame_begin(&call->answer), payload = call->answer.length;
+  call->build(call, &call->answer);
+  if (call->answer.length - payload > SRWV_MAX_PAYLOAD) {
+    buffer_cut(&call->answer, payload);
+    call->error = SRWV_MESSAGE_TOO_LARGE;
+    call->error_text = "the answer would be larger than a frame";
+    call->answer_opcode = SRWV_OPCODE_ERROR;
+    srwv_build_error(call, &call->answer);
+  }
+  srwv_frame_finish(&call->answer, start,
+                    &(struct srwv_response_header){.request_id = call->header.request_id,
+                                                   .opcode = call->answer_opcode,
+                                                   .error = call->error},
+                    call->compresses);
+}
+
+static void srwv_on_built(struct worker_job *job) {
+  static struct request_kind kinds[256], unknown = {.name = "SRWV unknown"};
+  struct srwv_call *call = srwv_call_of_job(job);
+  struct request_kind *kind = call->opcode ? &kinds[call->opcode - srwv_opcodes] : &unknown;
+  if (call->opcode) kind->name = call->opcode->counted_as;
+  if (call->outcome == NULL) call->outcome = srwv_outcome(call->error);
+  request_count(&call->request, kind);
+  request_finish(&call->request);
+}
+
+static void srwv_send(struct srwv_call *call, uint16_t opcode, size_t bytes,
+                      void (*build)(struct srwv_call *call, struct buffer *out)) {
+  call->answer_opcode = opcode;
+  call->build = build;
+  call->job.run = srwv_run_build;
+  call->job.done = srwv_on_built;
+  bool is_wanted = call->client && !(call->header.flags & SRWV_NO_RESPONSE);
+  if (is_wanted) call->compresses = srwv_compresses(call->client);
+  if (is_wanted && bytes > SRWV_LARGE_BYTES) {
+    worker_pool_submit(call->front_end->workers, &call->job);
+    return;
+  }
+  if (is_wanted) srwv_run_build(&call->job);
+  srwv_on_built(&call->job);
+}
+
+void srwv_answer_built(struct srwv_call *call, size_t bytes,
+                       void (*build)(struct srwv_call *call, struct buffer *out)) {
+  srwv_send(call, call->opcode->answer_number, bytes, build);
+}
+
+static void srwv_build_response(struct srwv_call *call, struct buffer *out) {
+  message_encode(call->opcode->response, 0, call->response, out);
+}
+
+/* Responses that can say what went wrong begin with it. */
+static uint16_t *srwv_error_field(const struct srwv_call *call) {
+  bool has_one = call->response && call->opcode->response->field_count > 0 &&
+                 call->opcode->response->fields[0].is_error;
+  return has_one ? call->response : NULL;
+}
+
+void srwv_answer_large(struct srwv_call *call, size_t bytes) {
+  const uint16_t *error = srwv_error_field(call);
+  if (error) call->error = (enum srwv_error) * error;
+  srwv_answer_built(call, bytes, srwv_build_response);
+}
+
+void srwv_answer(struct srwv_call *call) {
+  srwv_answer_large(call, 0);
+}
+
+void srwv_fail(struct srwv_call *call, enum srwv_error error, const char *format, ...) {
+  uint16_t *field = srwv_error_field(call);
+  if (field) {
+    *field = (uint16_t)error;
+    srwv_answer(call);
+    return;
+  }
+  char text[512];
+  va_list arguments;
+  va_start(arguments, format);
+  int length = vsnprintf(text, sizeof text, format, arguments);
+  va_end(arguments);
+  size_t kept = (size_t)length < sizeof text ? (size_t)length : sizeof text - 1;
+  call->error_text = arena_copy_text(&call->arena, slice_of(text, kept));
+  call->error = error;
+  srwv_send(call, SRWV_OPCODE_ERROR, 0, srwv_build_error);
+}
+
+/* ------------------------------------------------------------------ the protocol */
+
+static void srwv_free_request(struct request *request) {
+  struct srwv_call *call = (struct srwv_call *)request;
+  if (call->on_free) call->on_free(call);
+  topic_set_release(&call->topics);
+  buffer_release(&call->bytes);
+  buffer_release(&call->plain);
+}
+
+static void srwv_free_client(struct client *client) {
+  srwv_end_followers((struct srwv_client *)client);
+  srwv_bind((struct srwv_client *)client, &(struct producer_session){0});
+}
+
+static const struct news srwv_news[] = {{"group ", parked_on_news}, {NULL, NULL}};
+
+const struct protocol srwv_protocol = {
+    .magic = "SRWV",
+    .front_end_size = sizeof(struct front_end),
+    .client_size = sizeof(struct srwv_client),
+    .news = srwv_news,
+    .look = srwv_look,
+    .begin = srwv_begin,
+    .free_client = srwv_free_client,
+    .free_request = srwv_free_request,
+};

@@ -1,0 +1,118 @@
+/* The one topic that most requests name. */
+#include "protocol/srwv/srwv.h"
+
+static int srwv_creation_error(struct request *request, const struct control_result *result) {
+  const char *text;
+  return (int)srwv_error_of((struct srwv_call *)request, result, &text);
+}
+
+bool srwv_name_is_possible(struct slice name) {
+  return topic_name_is_valid(name) && !slice_equals_text(name, "__consumer_offsets");
+}
+
+const char *srwv_topic_problem(int error) {
+  switch (error) {
+    case SRWV_INVALID_REQUEST:
+      return "no topic can have this name";
+    case SRWV_TOPIC_NOT_FOUND:
+      return "there is no such topic";
+    case SRWV_PARTITION_NOT_FOUND:
+      return "the topic has no such partition";
+    case SRWV_AUTHORIZATION_FAILED:
+      return "the client may not do this with the topic";
+    default:
+      return "the topic cannot be looked for now";
+  }
+}
+
+static void srwv_take_topic(struct request *request) {
+  struct srwv_call *call = (struct srwv_call *)request;
+  struct topic_set_item *item = call->topics.items;
+  if (item->error == SRWV_NONE && call->needs_partition &&
+      (call->partition < 0 || call->partition >= item->topic->partition_count)) {
+    item->error = SRWV_PARTITION_NOT_FOUND;
+  }
+  const char *problem = srwv_topic_problem(item->error);
+  if (item->error == SRWV_NONE) {
+    call->on_found(call, item->topic);
+  } else if (call->on_refused) {
+    call->on_refused(call, (enum srwv_error)item->error, problem);
+  } else {
+    srwv_fail(call, (enum srwv_error)item->error, "%s: %.*s", problem, SLICE_PRINT(item->name));
+  }
+}
+
+/* Who may not make a topic that is missing is told so. */
+void srwv_create_missing(struct srwv_call *call, void (*on_done)(struct request *request)) {
+  bool may_create = access_has(&call->request, CONFIG_PERMISSION_ADMIN);
+  if (!call->config->auto_create_topics) {
+    on_done(&call->request);
+    return;
+  }
+  for (unsigned i = 0; i < call->topics.count && !may_create; i++) {
+    int *error = &call->topics.items[i].error;
+    if (*error == SRWV_TOPIC_NOT_FOUND) *error = SRWV_AUTHORIZATION_FAILED;
+  }
+  call->state = &call->topics;
+  topic_set_create_missing(&call->topics, on_done);
+}
+
+static void srwv_take_or_create(struct request *request) {
+  srwv_create_missing((struct srwv_call *)request, srwv_take_topic);
+}
+
+void srwv_begin_topics(struct srwv_call *call, enum topic_use use, int32_t count) {
+  static const struct topic_set_errors errors = {.impossible = SRWV_INVALID_REQUEST,
+                                                 .unknown = SRWV_TOPIC_NOT_FOUND,
+                                                 .unknown_id = SRWV_TOPIC_NOT_FOUND,
+                                                 .denied = SRWV_AUTHORIZATION_FAILED,
+                                                 .away = SRWV_UNKNOWN_ERROR,
+                                                 .of_creation = srwv_creation_error};
+  topic_set_begin(&call->topics, &call->request, &errors, use, count);
+  call->topics.error_while_away = (int)srwv_error_while_away(call);
+}
+
+void srwv_find_topic(struct srwv_call *call, struct slice name, enum topic_use use, bool creates,
+                     void (*on_found)(struct srwv_call *call, struct topic *topic)) {
+  srwv_begin_topics(call, use, 1);
+  /* What is cached may not know a partition that was added a moment ago. */
+  if (call->needs_partition && call->partition < INT32_MAX) {
+    call->topics.items->least_partitions = call->partition + 1;
+  }
+  call->topics.on_done = creates ? srwv_take_or_create : srwv_take_topic;
+  call->topics.items->name = name;
+  if (!srwv_name_is_possible(name)) call->topics.items->error = SRWV_INVALID_REQUEST;
+  call->on_found = on_found;
+  topic_set_find(&call->topics);
+}
+
+void srwv_find_partition(struct srwv_call *call, struct slice name, int32_t partition,
+                         enum topic_use use, bool creates,
+                         void (*on_found)(struct srwv_call *call, struct topic *topic)) {
+  call->needs_partition = true;
+  call->partition = partition;
+  srwv_find_topic(call, name, use, creates, on_found);
+}
+
+static void srwv_take_list(struct request *request, const struct control_result *result) {
+  struct srwv_call *call = (struct srwv_call *)request;
+  if (result->status != CONTROL_OK) {
+    srwv_fail_with(call, result);
+    return;
+  }
+  int count = PQntuples(result->rows);
+  void (*on_done)(struct request * request) = call->topics.on_done;
+  srwv_begin_topics(call, USE_SEE, count);
+  for (int i = 0; i < count; i++) {
+    struct topic_set_item *item = &call->topics.items[i];
+    item->topic = topic_from_list_row(result->rows, i);
+    item->name = slice_text(item->topic->name);
+    item->error = access_may(request, USE_SEE, item->topic) ? SRWV_NONE : SRWV_AUTHORIZATION_FAILED;
+  }
+  on_done(request);
+}
+
+void srwv_list_topics(struct srwv_call *call, void (*on_done)(struct request *request)) {
+  call->topics.on_done = on_done;
+  request_ask(&call->request, &topic_list, NULL, srwv_take_list);
+}

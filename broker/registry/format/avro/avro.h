@@ -1,0 +1,89 @@
+/* An Avro schema as a graph of types. */
+#ifndef PGCURSUS_REGISTRY_FORMAT_AVRO_AVRO_H
+#define PGCURSUS_REGISTRY_FORMAT_AVRO_AVRO_H
+
+#include <json-c/json.h>
+
+#include "registry/format/name_index.h"
+#include "registry/format/schema_private.h"
+
+enum avro_kind {
+  AVRO_NULL,
+  AVRO_BOOLEAN,
+  AVRO_INT,
+  AVRO_LONG,
+  AVRO_FLOAT,
+  AVRO_DOUBLE,
+  AVRO_BYTES,
+  AVRO_STRING,
+  AVRO_PRIMITIVES,
+  AVRO_ARRAY = AVRO_PRIMITIVES,
+  AVRO_MAP,
+  AVRO_UNION,
+  AVRO_FIXED,
+  AVRO_ENUM,
+  AVRO_RECORD,
+  AVRO_KINDS
+};
+
+extern const char *const avro_kind_names[AVRO_KINDS];
+
+struct avro_type {
+  struct slice name; /* with its namespace; what a union tells its branches apart by */
+  enum avro_kind kind;
+  const struct slice *aliases; /* with their namespaces */
+  size_t alias_count;
+  /* Those of the text itself are numbered from 1 in the order of their definitions; 0: an import
+   * has it, or it has no name. */
+  unsigned number;
+  struct json_object *definition; /* NULL: there is no more to know than the kind */
+  union {
+    const struct avro_type *items; /* of an array, or a map's values */
+    struct {
+      const struct avro_type **branches;
+      struct slice *branch_names; /* in the same places */
+      size_t branch_count;
+      struct name_index branch_index;
+    };
+    int64_t size;
+    struct {
+      const struct slice *symbols;
+      size_t symbol_count;
+      struct name_index symbol_index;
+      bool has_default;
+    };
+    struct {
+      struct avro_field *fields;
+      size_t field_count;
+      struct name_index field_index;
+    };
+  };
+};
+
+struct avro_field {
+  struct slice name;
+  const struct avro_type *type;
+  const struct slice *aliases;
+  size_t alias_count;
+  bool has_default;
+  const char *order; /* NULL: ascending, as it is when nothing is said */
+  struct json_object *definition;
+};
+
+struct avro_schema {
+  struct schema;
+  const struct avro_type *top;
+};
+
+/* The arguments of "%s%.*s": what messages call a type. */
+#define AVRO_PRINT(type) avro_kind_prefix((type)->kind), SLICE_PRINT((type)->name)
+const char *avro_kind_prefix(enum avro_kind kind);
+
+/* Whether JSON can be a default of that type. `steps` is what was done so far, and begins at 0. */
+bool avro_is_value(const struct avro_type *type, struct json_object *value, unsigned *steps);
+
+bool avro_parse(struct schema *schema, const struct schema_source *source);
+void avro_write_normal(const struct schema *schema, struct buffer *out);
+bool avro_reads(struct comparison *comparison);
+
+#endif

@@ -1,0 +1,367 @@
+/* From JSON to types. A name stands for what was defined before it, in the text or in an import;
+ * imports are parsed when a name needs them, so their order does not matter. */
+#include <stdarg.h>
+#include <stdio.h>
+#include <uthash.h>
+
+#include "base/text.h"
+#include "registry/format/avro/avro.h"
+#include "registry/format/json_text.h"
+
+/* All of a schema and its imports. What asks for more is no schema that somebody works with. */
+#define MAX_NAMED_TYPES 20000
+
+struct named_type {
+  const struct avro_type *type;
+  UT_hash_handle hh;
+};
+
+struct parser {
+  struct schema *schema;
+  const struct schema_source *source;
+  struct named_type *named;
+  bool *is_import_used; /* for each import */
+  bool is_in_import;
+  unsigned defined;           /* types of the text itself */
+  struct slice record, field; /* what is being parsed, for messages */
+  unsigned default_steps;
+};
+
+static const struct avro_type *parse_type(struct parser *parser, struct json_object *value,
+                                          struct slice space);
+
+/* Says what is wrong, and where. */
+static void *refuse(struct parser *parser, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+
+static void *refuse(struct parser *parser, const char *format, ...) {
+  va_list arguments;
+  char text[500];
+  va_start(arguments, format);
+  vsnprintf(text, sizeof text, format, arguments);
+  va_end(arguments);
+  if (parser->field.length)
+    schema_refuse(parser->source, "field \"%.*s\" of record \"%.*s\": %s",
+                  SLICE_PRINT(parser->field), SLICE_PRINT(parser->record), text);
+  else
+    schema_refuse(parser->source, "%s", text);
+  return NULL;
+}
+
+/* Primitives without attributes are the same everywhere. */
+static const struct avro_type *find_primitive(struct slice name) {
+#define PRIMITIVE(number, text) \
+  [number] = {.kind = number, .name = {(const uint8_t *)(text), sizeof(text) - 1} }
+  static const struct avro_type primitives[AVRO_PRIMITIVES] = {
+      PRIMITIVE(AVRO_NULL, "null"),   PRIMITIVE(AVRO_BOOLEAN, "boolean"),
+      PRIMITIVE(AVRO_INT, "int"),     PRIMITIVE(AVRO_LONG, "long"),
+      PRIMITIVE(AVRO_FLOAT, "float"), PRIMITIVE(AVRO_DOUBLE, "double"),
+      PRIMITIVE(AVRO_BYTES, "bytes"), PRIMITIVE(AVRO_STRING, "string"),
+  };
+#undef PRIMITIVE
+  for (unsigned i = 0; i < AVRO_PRIMITIVES; i++)
+    if (slice_equals(name, primitives[i].name)) return &primitives[i];
+  return NULL;
+}
+
+/* A letter or underscore, then also digits. */
+static bool is_name(struct slice name) {
+  for (size_t i = 0; i < name.length; i++) {
+    uint8_t byte = name.data[i], letter = (uint8_t)(byte | 0x20);
+    bool is_letter = byte == '_' || (letter >= 'a' && letter <= 'z');
+    if (!is_letter && (i == 0 || byte < '0' || byte > '9')) return false;
+  }
+  return name.length > 0;
+}
+
+/* What other systems call a field may be anything. */
+static bool is_text(struct slice name) {
+  return name.data != NULL;
+}
+
+static bool is_full_name(struct slice name) {
+  struct slice part = {0};
+  bool ends_with_dot = name.length && name.data[name.length - 1] == '.';
+  if (name.length == 0 || ends_with_dot) return false;
+  while (text_take_item(&name, '.', &part))
+    if (!is_name(part)) return false;
+  return true;
+}
+
+static struct slice join_name(struct parser *parser, struct slice space, struct slice name) {
+  if (space.length == 0 || memchr(name.data, '.', name.length)) return name;
+  const char *full =
+      arena_format(&parser->schema->arena, "%.*s.%.*s", SLICE_PRINT(space), SLICE_PRINT(name));
+  return slice_text(full);
+}
+
+static const struct avro_type *find_defined(const struct parser *parser, struct slice name) {
+  struct named_type *found = NULL;
+  HASH_FIND(hh, parser->named, name.data, name.length, found);
+  return found ? found->type : NULL;
+}
+
+/* Parses one import, where names stand for what they mean at the top. */
+static bool parse_import(struct parser *parser, size_t number) {
+  const struct schema_import *import = &parser->source->imports[number];
+  struct parser outer = *parser;
+  parser->is_import_used[number] = true;
+  parser->is_in_import = true;
+  parser->record = parser->field = slice_of(NULL, 0);
+  struct json_object *value = json_parse(parser->schema, parser->source, import->text);
+  bool is_parsed = value && parse_type(parser, value, slice_of(NULL, 0));
+  parser->is_in_import = outer.is_in_import;
+  parser->record = outer.record;
+  parser->field = outer.field;
+  return is_parsed || schema_refuse_import(parser->source, import->name);
+}
+
+/* Parses imports until one has defined the name: first that which is called like it. */
+static bool parse_imports_for(struct parser *parser, struct slice name) {
+  const struct schema_source *source = parser->source;
+  for (int any = 0; any < 2; any++) {
+    for (size_t i = 0; i < source->import_count; i++) {
+      if (parser->is_import_used[i] || (!any && !slice_equals(source->imports[i].name, name)))
+        continue;
+      if (!parse_import(parser, i)) return false;
+      if (find_defined(parser, name)) return true;
+    }
+  }
+  return true;
+}
+
+/* What a name without a dot stands for is looked for in the namespace around it, then in none. */
+static const struct avro_type *find_type(struct parser *parser, struct slice name,
+                                         struct slice space) {
+  const struct avro_type *type = find_primitive(name);
+  if (type) return type;
+  if (!is_full_name(name))
+    return refuse(parser, "\"%.*s\" is no name of a type", SLICE_PRINT(name));
+  struct slice full = join_name(parser, space, name);
+  type = find_defined(parser, full);
+  if (!type) type = find_defined(parser, name);
+  if (type) return type;
+  if (!parse_imports_for(parser, full)) return NULL;
+  type = find_defined(parser, full);
+  if (!type) type = find_defined(parser, name);
+  return type ? type : refuse(parser, "the type \"%.*s\" is not defined", SLICE_PRINT(full));
+}
+
+static struct avro_type *new_type(struct parser *parser, enum avro_kind kind,
+                                  struct json_object *definition) {
+  struct avro_type *type = arena_allocate_zeroed(&parser->schema->arena, sizeof *type);
+  type->kind = kind;
+  type->name = slice_text(avro_kind_names[kind]);
+  type->definition = definition;
+  return type;
+}
+
+/* An array of names. False: it is something else. None are fine. */
+static bool parse_names(struct parser *parser, struct json_object *array,
+                        bool (*is_valid)(struct slice), struct slice **names, size_t *count) {
+  if (!array) return true;
+  if (!json_object_is_type(array, json_type_array)) return false;
+  *count = json_object_array_length(array);
+  *names = arena_allocate(&parser->schema->arena, (*count + 1) * sizeof **names);
+  for (size_t i = 0; i < *count; i++) {
+    (*names)[i] = json_string(json_object_array_get_idx(array, i));
+    if (!is_valid((*names)[i])) return false;
+  }
+  return true;
+}
+
+/* The name, the aliases and the number of a type that can be referred to. */
+static bool define_type(struct parser *parser, struct avro_type *type, struct slice space) {
+  struct json_object *own_space = json_member(type->definition, "namespace");
+  struct slice name = json_string(json_member(type->definition, "name")), *aliases = NULL;
+  if (!name.data) return refuse(parser, "a %s has no name", avro_kind_names[type->kind]);
+  type->name = join_name(parser, own_space ? json_string(own_space) : space, name);
+  if (!is_full_name(type->name) || find_primitive(type->name))
+    return refuse(parser, "\"%.*s\" cannot be the name of a type", SLICE_PRINT(type->name));
+  if (find_defined(parser, type->name))
+    return refuse(parser, "the type \"%.*s\" is defined twice", SLICE_PRINT(type->name));
+  if (HASH_COUNT(parser->named) >= MAX_NAMED_TYPES)
+    return refuse(parser, "there are more than %d types with names", MAX_NAMED_TYPES);
+
+  if (!parse_names(parser, json_member(type->definition, "aliases"), is_full_name, &aliases,
+                   &type->alias_count))
+    return refuse(parser, "the aliases of \"%.*s\" are no array of names", SLICE_PRINT(type->name));
+  for (size_t i = 0; i < type->alias_count; i++)
+    aliases[i] = join_name(parser, schema_namespace(type->name), aliases[i]);
+  type->aliases = aliases;
+
+  struct named_type *named = arena_allocate_zeroed(&parser->schema->arena, sizeof *named);
+  named->type = type;
+  HASH_ADD_KEYPTR(hh, parser->named, type->name.data, type->name.length, named);
+  if (!parser->is_in_import) type->number = ++parser->defined;
+  return true;
+}
+
+static bool parse_enum(struct parser *parser, struct avro_type *type) {
+  struct json_object *symbols = json_member(type->definition, "symbols");
+  struct json_object *other = json_member(type->definition, "default");
+  struct slice *names = NULL;
+  if (!symbols || !parse_names(parser, symbols, is_name, &names, &type->symbol_count))
+    return refuse(parser, "the symbols of enum \"%.*s\" are no array of names",
+                  SLICE_PRINT(type->name));
+  type->symbols = names;
+  const struct slice *twice = name_index_build(&type->symbol_index, &parser->schema->arena, names,
+                                               type->symbol_count, sizeof *names);
+  if (twice)
+    return refuse(parser, "enum \"%.*s\" has the symbol \"%.*s\" twice", SLICE_PRINT(type->name),
+                  SLICE_PRINT(*twice));
+  type->has_default = other != NULL;
+  if (other && !name_index_find(&type->symbol_index, json_string(other)))
+    return refuse(parser, "the default of enum \"%.*s\" is none of its symbols",
+                  SLICE_PRINT(type->name));
+  return true;
+}
+
+static bool parse_size(struct parser *parser, struct avro_type *type) {
+  struct json_object *size = json_member(type->definition, "size");
+  type->size = json_object_get_int64(size);
+  if (json_object_is_type(size, json_type_int) && type->size >= 0 && type->size <= INT32_MAX)
+    return true;
+  return refuse(parser, "the size of fixed \"%.*s\" is no number of bytes",
+                SLICE_PRINT(type->name));
+}
+
+/* Letters may be of any size. */
+static bool parse_order(struct json_object *order, struct avro_field *field) {
+  static const char *const others[] = {"descending", "ignore"};
+  struct slice word = json_string(order);
+  if (!order || (word.data && strcasecmp((const char *)word.data, "ascending") == 0)) return true;
+  for (size_t i = 0; word.data && i < 2; i++)
+    if (strcasecmp((const char *)word.data, others[i]) == 0) field->order = others[i];
+  return field->order != NULL;
+}
+
+static bool parse_field(struct parser *parser, struct json_object *value, struct slice space,
+                        struct avro_field *field) {
+  struct slice *aliases = NULL;
+  struct json_object *type = json_member(value, "type");
+  field->definition = value;
+  field->name = json_string(json_member(value, "name"));
+  if (!is_name(field->name))
+    return refuse(parser, "record \"%.*s\" has a field without a valid name",
+                  SLICE_PRINT(parser->record));
+  parser->field = field->name;
+  if (!type) return refuse(parser, "it has no type");
+  if (!parse_names(parser, json_member(value, "aliases"), is_text, &aliases, &field->alias_count))
+    return refuse(parser, "its aliases are no array of names");
+  field->aliases = aliases;
+  if (!parse_order(json_member(value, "order"), field))
+    return refuse(parser, "its order is none of ascending, descending and ignore");
+  field->type = parse_type(parser, type, space);
+  if (!field->type) return false;
+  struct json_object *other = NULL;
+  field->has_default = json_object_object_get_ex(value, "default", &other);
+  if (!field->has_default || avro_is_value(field->type, other, &parser->default_steps)) return true;
+  return refuse(parser, "its default is no value of its type, %s%.*s", AVRO_PRINT(field->type));
+}
+
+static bool parse_record(struct parser *parser, struct avro_type *type) {
+  struct json_object *fields = json_member(type->definition, "fields");
+  if (!json_object_is_type(fields, json_type_array))
+    return refuse(parser, "record \"%.*s\" has no fields", SLICE_PRINT(type->name));
+  struct slice outer_record = parser->record, outer_field = parser->field;
+  size_t count = json_object_array_length(fields);
+  struct avro_field *list =
+      arena_allocate_zeroed(&parser->schema->arena, (count + 1) * sizeof *list);
+  for (size_t i = 0; i < count; i++) {
+    parser->record = type->name;
+    parser->field = slice_of(NULL, 0);
+    if (!parse_field(parser, json_object_array_get_idx(fields, i), schema_namespace(type->name),
+                     &list[i]))
+      return false;
+  }
+  type->fields = list;
+  type->field_count = count;
+  parser->record = outer_record;
+  parser->field = outer_field;
+  const struct slice *twice =
+      name_index_build(&type->field_index, &parser->schema->arena, list, count, sizeof *list);
+  if (!twice) return true;
+  return refuse(parser, "record \"%.*s\" has the field \"%.*s\" twice", SLICE_PRINT(type->name),
+                SLICE_PRINT(*twice));
+}
+
+static const struct avro_type *parse_union(struct parser *parser, struct json_object *array,
+                                           struct slice space) {
+  struct arena *arena = &parser->schema->arena;
+  struct avro_type *type = new_type(parser, AVRO_UNION, NULL);
+  size_t count = type->branch_count = json_object_array_length(array);
+  type->branches = arena_allocate(arena, (count + 1) * sizeof(void *));
+  type->branch_names = arena_allocate(arena, (count + 1) * sizeof(struct slice));
+  for (size_t i = 0; i < count; i++) {
+    const struct avro_type *branch = parse_type(parser, json_object_array_get_idx(array, i), space);
+    if (!branch) return NULL;
+    if (branch->kind == AVRO_UNION) return refuse(parser, "a union directly contains a union");
+    type->branches[i] = branch;
+    type->branch_names[i] = branch->name;
+  }
+  const struct slice *twice =
+      name_index_build(&type->branch_index, arena, type->branch_names, count, sizeof(struct slice));
+  return twice ? refuse(parser, "a union contains %.*s twice", SLICE_PRINT(*twice)) : type;
+}
+
+static const struct avro_type *parse_container(struct parser *parser, struct avro_type *type,
+                                               const char *member, struct slice space) {
+  struct json_object *items = json_member(type->definition, member);
+  if (!items) return refuse(parser, "%s has no \"%s\"", avro_kind_names[type->kind], member);
+  type->items = parse_type(parser, items, space);
+  return type->items ? type : NULL;
+}
+
+static const struct avro_type *parse_object(struct parser *parser, struct json_object *object,
+                                            struct slice space) {
+  struct slice name = json_string(json_member(object, "type"));
+  if (!name.data) return refuse(parser, "a type's \"type\" is no name");
+  if (slice_equals_text(name, "array"))
+    return parse_container(parser, new_type(parser, AVRO_ARRAY, object), "items", space);
+  if (slice_equals_text(name, "map"))
+    return parse_container(parser, new_type(parser, AVRO_MAP, object), "values", space);
+
+  static const struct {
+    const char *name;
+    enum avro_kind kind;
+    bool (*parse)(struct parser *parser, struct avro_type *type);
+  } named[] = {{"record", AVRO_RECORD, parse_record},
+               {"error", AVRO_RECORD, parse_record},
+               {"enum", AVRO_ENUM, parse_enum},
+               {"fixed", AVRO_FIXED, parse_size}};
+  for (size_t i = 0; i < sizeof named / sizeof *named; i++) {
+    if (!slice_equals_text(name, named[i].name)) continue;
+    struct avro_type *type = new_type(parser, named[i].kind, object);
+    return define_type(parser, type, space) && named[i].parse(parser, type) ? type : NULL;
+  }
+
+  const struct avro_type *known = find_type(parser, name, space);
+  if (!known || known->kind >= AVRO_PRIMITIVES || json_object_object_length(object) == 1)
+    return known;
+  return new_type(parser, known->kind, object);
+}
+
+static const struct avro_type *parse_type(struct parser *parser, struct json_object *value,
+                                          struct slice space) {
+  switch (json_object_get_type(value)) {
+    case json_type_string:
+      return find_type(parser, json_string(value), space);
+    case json_type_array:
+      return parse_union(parser, value, space);
+    case json_type_object:
+      return parse_object(parser, value, space);
+    default:
+      return refuse(parser, "a type is a name, an object or an array");
+  }
+}
+
+bool avro_parse(struct schema *schema, const struct schema_source *source) {
+  struct parser parser = {.schema = schema, .source = source};
+  parser.is_import_used = arena_allocate_zeroed(&schema->arena, source->import_count + 1);
+  struct json_object *value = json_parse(schema, source, source->text);
+  const struct avro_type *top = value ? parse_type(&parser, value, slice_of(NULL, 0)) : NULL;
+  ((struct avro_schema *)schema)->top = top;
+  HASH_CLEAR(hh, parser.named);
+  return top != NULL;
+}

@@ -1,0 +1,114 @@
+/* Avro schemas in one form: every name as short as its place allows, attributes in a fixed order,
+ * and what users have added kept. */
+#include "base/text.h"
+#include "registry/format/avro/avro.h"
+#include "registry/format/json_text.h"
+
+struct writer {
+  struct buffer *out;
+  unsigned defined; /* of the types with a number, whose definitions come in its order */
+};
+
+static void write_type(struct writer *writer, const struct avro_type *type, struct slice space);
+
+static void write_texts(struct buffer *out, const char *name, const struct slice *texts,
+                        size_t count) {
+  buffer_append_format(out, ",\"%s\":[", name);
+  for (size_t i = 0; i < count; i++) {
+    if (i) buffer_append_u8(out, ',');
+    text_append_json_string(out, texts[i]);
+  }
+  buffer_append_u8(out, ']');
+}
+
+static void write_fields(struct writer *writer, const struct avro_type *type) {
+  static const char *const written[] = {"name", "type", "aliases", "order", NULL};
+  struct buffer *out = writer->out;
+  buffer_append_text(out, ",\"fields\":[");
+  for (size_t i = 0; i < type->field_count; i++) {
+    const struct avro_field *field = &type->fields[i];
+    buffer_append_text(out, i ? ",{\"name\":" : "{\"name\":");
+    text_append_json_string(out, field->name);
+    buffer_append_text(out, ",\"type\":");
+    write_type(writer, field->type, schema_namespace(type->name));
+    if (field->alias_count) write_texts(out, "aliases", field->aliases, field->alias_count);
+    if (field->order) buffer_append_format(out, ",\"order\":\"%s\"", field->order);
+    json_write_members(out, field->definition, written);
+    buffer_append_u8(out, '}');
+  }
+  buffer_append_u8(out, ']');
+}
+
+static void write_name(struct buffer *out, const struct avro_type *type, struct slice space) {
+  struct slice own_space = schema_namespace(type->name);
+  buffer_append_text(out, ",\"name\":");
+  text_append_json_string(out, schema_simple_name(type->name));
+  if (!slice_equals(own_space, space)) {
+    buffer_append_text(out, ",\"namespace\":");
+    text_append_json_string(out, own_space);
+  }
+  if (type->alias_count) write_texts(out, "aliases", type->aliases, type->alias_count);
+}
+
+/* A type's object: what it is, what that takes, and all other attributes. A primitive's name will
+ * do where there are none. */
+static void write_definition(struct writer *writer, const struct avro_type *type,
+                             struct slice space) {
+  static const char *const written[] = {"type",    "name",  "namespace", "aliases", "fields",
+                                        "symbols", "items", "values",    "size",    NULL};
+  struct buffer *out = writer->out;
+  size_t start = out->length;
+  buffer_append_text(out, "{\"type\":");
+  json_write_sorted(out, json_member(type->definition, "type"));
+  size_t without_attributes = out->length;
+  if (type->number) write_name(out, type, space);
+  switch (type->kind) {
+    case AVRO_ARRAY:
+    case AVRO_MAP:
+      buffer_append_text(out, type->kind == AVRO_MAP ? ",\"values\":" : ",\"items\":");
+      write_type(writer, type->items, space);
+      break;
+    case AVRO_FIXED:
+      buffer_append_format(out, ",\"size\":%lld", (long long)type->size);
+      break;
+    case AVRO_ENUM:
+      write_texts(out, "symbols", type->symbols, type->symbol_count);
+      break;
+    case AVRO_RECORD:
+      write_fields(writer, type);
+      break;
+    default:
+      break;
+  }
+  json_write_members(out, type->definition, written);
+  buffer_append_u8(out, '}');
+  if (type->kind >= AVRO_PRIMITIVES || out->length > without_attributes + 1) return;
+  buffer_cut(out, start);
+  text_append_json_string(out, type->name);
+}
+
+static void write_union(struct writer *writer, const struct avro_type *type, struct slice space) {
+  buffer_append_u8(writer->out, '[');
+  for (size_t i = 0; i < type->branch_count; i++) {
+    if (i) buffer_append_u8(writer->out, ',');
+    write_type(writer, type->branches[i], space);
+  }
+  buffer_append_u8(writer->out, ']');
+}
+
+static void write_type(struct writer *writer, const struct avro_type *type, struct slice space) {
+  bool has_name = type->kind >= AVRO_FIXED;
+  if (type->kind == AVRO_UNION) {
+    write_union(writer, type, space);
+  } else if (!type->definition || (has_name && type->number <= writer->defined)) {
+    text_append_json_string(writer->out, type->name);
+  } else {
+    if (has_name) writer->defined = type->number;
+    write_definition(writer, type, space);
+  }
+}
+
+void avro_write_normal(const struct schema *schema, struct buffer *out) {
+  struct writer writer = {.out = out};
+  write_type(&writer, ((const struct avro_schema *)schema)->top, slice_of(NULL, 0));
+}

@@ -1,0 +1,121 @@
+/* What all comparisons need: reasons with their place, limits, and a memory of what was compared.
+ */
+#include "registry/format/comparison.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <uthash.h>
+
+/* Far more than the schemas of people need. */
+#define MAX_STEPS 1000000
+#define MAX_DEPTH 1000
+
+#define MAX_REASONS 50
+#define MAX_PATH 500
+#define MAX_REASON 1000
+
+/* A pair that is met again while it is being compared is taken to fit. If it turns out not to, what
+ * was concluded from that is void, and another pass begins with that knowledge. */
+struct compared_pair {
+  struct {
+    const void *reader, *writer;
+  } key;
+  unsigned pass; /* the last that looked at it */
+  bool is_open;  /* it is being compared */
+  bool was_taken;
+  bool fits;
+  bool is_explained; /* its reasons have been noted */
+  UT_hash_handle hh;
+};
+
+bool comparison_run(struct comparison *comparison, bool (*compare)(struct comparison *comparison)) {
+  size_t mark = comparison->reasons->length;
+  bool fits;
+  do {
+    comparison->pass++;
+    comparison->must_repeat = false;
+    comparison->reason_count = 0;
+    buffer_cut(comparison->reasons, mark);
+    fits = compare(comparison);
+  } while (comparison->must_repeat && !comparison->is_exhausted);
+  HASH_CLEAR(hh, comparison->pairs);
+  arena_release(&comparison->arena);
+  buffer_release(&comparison->path);
+  if (!comparison->is_exhausted) return fits;
+  buffer_append_text(comparison->reasons, "the schemas are too large to be compared\n");
+  return false;
+}
+
+bool comparison_refuse(struct comparison *comparison, const char *format, ...) {
+  if (comparison->silent || comparison->reason_count >= MAX_REASONS) return false;
+  comparison->reason_count++;
+  struct slice path = buffer_slice(&comparison->path);
+  if (path.length > MAX_PATH) {
+    path = slice_of(path.data + path.length - MAX_PATH, MAX_PATH);
+    buffer_append_text(comparison->reasons, "...");
+  }
+  buffer_append_slice(comparison->reasons, path);
+  if (path.length) buffer_append_text(comparison->reasons, ": ");
+  char text[MAX_REASON];
+  va_list arguments;
+  va_start(arguments, format);
+  vsnprintf(text, sizeof text, format, arguments);
+  va_end(arguments);
+  buffer_append_text(comparison->reasons, text);
+  buffer_append_u8(comparison->reasons, '\n');
+  return false;
+}
+
+size_t comparison_enter(struct comparison *comparison, const char *separator, struct slice name) {
+  size_t mark = comparison->path.length;
+  comparison->depth++;
+  buffer_append_text(&comparison->path, separator);
+  buffer_append_slice(&comparison->path, name);
+  return mark;
+}
+
+void comparison_leave(struct comparison *comparison, size_t mark) {
+  comparison->depth--;
+  buffer_cut(&comparison->path, mark);
+}
+
+bool comparison_may_go_on(struct comparison *comparison) {
+  if (comparison->depth >= MAX_DEPTH || comparison->steps >= MAX_STEPS)
+    comparison->is_exhausted = true;
+  comparison->steps++;
+  return !comparison->is_exhausted;
+}
+
+static struct compared_pair *find_pair(struct comparison *comparison, const void *reader,
+                                       const void *writer) {
+  struct compared_pair wanted = {.key = {reader, writer}}, *pair;
+  HASH_FIND(hh, comparison->pairs, &wanted.key, sizeof wanted.key, pair);
+  if (pair) return pair;
+  pair = arena_allocate_zeroed(&comparison->arena, sizeof *pair);
+  pair->key = wanted.key;
+  pair->fits = true;
+  HASH_ADD(hh, comparison->pairs, key, sizeof pair->key, pair);
+  return pair;
+}
+
+bool comparison_once(struct comparison *comparison, const void *reader, const void *writer,
+                     bool (*compare)(struct comparison *comparison, const void *reader,
+                                     const void *writer)) {
+  struct compared_pair *pair = find_pair(comparison, reader, writer);
+  if (pair->is_open) {
+    pair->was_taken |= pair->fits;
+    return pair->fits;
+  }
+  if (pair->pass != comparison->pass) pair->is_explained = false;
+  bool is_known = pair->pass == comparison->pass || !pair->fits;
+  /* One that failed while nobody wanted the reasons fails again for their sake. */
+  if (is_known && (pair->fits || pair->is_explained || comparison->silent)) return pair->fits;
+  pair->pass = comparison->pass;
+  pair->is_open = true;
+  pair->is_explained = !comparison->silent;
+  if (!compare(comparison, reader, writer)) pair->fits = false;
+  comparison->must_repeat |= !pair->fits && pair->was_taken;
+  pair->was_taken = false;
+  pair->is_open = false;
+  return pair->fits;
+}

@@ -1,0 +1,106 @@
+/* Parses JSON with json-c, and says where it is wrong. What the library would do silently with what
+ * people may send is looked at before: it takes some hundred bytes for each object, and the nearest
+ * number that it can hold for a larger one. */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/text.h"
+#include "registry/format/json_text.h"
+
+#define MAX_DEPTH 200
+
+/* Objects and arrays of a schema with its imports: some 40 MB when they are parsed. */
+#define MAX_CONTAINERS 50000
+
+struct json_document {
+  struct json_document *next;
+  struct json_object *value;
+};
+
+void json_free(struct schema *schema) {
+  for (struct json_document *document = schema->documents; document; document = document->next)
+    json_object_put(document->value);
+}
+
+/* Numbers with a fraction or an exponent keep their text. */
+static bool is_number_kept(struct slice number) {
+  char digits[32] = "";
+  for (size_t i = 0; i < number.length; i++)
+    if (strchr(".eE", number.data[i])) return true;
+  if (number.length >= sizeof digits) return false;
+  memcpy(digits, number.data, number.length);
+  errno = 0;
+  if (*digits == '-')
+    (void)strtoll(digits, NULL, 10);
+  else
+    (void)strtoull(digits, NULL, 10);
+  return errno == 0;
+}
+
+static size_t number_length(const uint8_t *at, const uint8_t *end) {
+  size_t length = 0;
+  while (at + length < end && at[length] && strchr("+-.0123456789eE", at[length])) length++;
+  return length;
+}
+
+static size_t string_length(const uint8_t *at, const uint8_t *end) {
+  const uint8_t *next = at + 1;
+  while (next < end && *next != '"') next += *next == '\\' ? 2 : 1;
+  return (size_t)(next < end ? next + 1 - at : end - at);
+}
+
+static bool check_content(struct schema *schema, const struct schema_source *source,
+                          struct slice text) {
+  const uint8_t *at = text.data, *end = at + text.length;
+  if (!text_is_utf8(text)) return schema_refuse(source, "it is not UTF-8");
+  while (at < end) {
+    size_t length = number_length(at, end);
+    if (length && !is_number_kept(slice_of(at, length)))
+      return schema_refuse(source, "the number %.*s is too large",
+                           (int)(length < 100 ? length : 100), (const char *)at);
+    if (*at == '{' || *at == '[') schema->containers++;
+    if (*at == '"') length = string_length(at, end);
+    at += length ? length : 1;
+  }
+  if (schema->containers <= MAX_CONTAINERS) return true;
+  return schema_refuse(source, "the schema has more than %d objects and arrays", MAX_CONTAINERS);
+}
+
+static void refuse_at(const struct schema_source *source, struct slice text, size_t offset,
+                      const char *reason) {
+  unsigned line = 1, column = 1;
+  for (size_t i = 0; i < offset && i < text.length; i++) {
+    column = text.data[i] == '\n' ? 1 : column + 1;
+    line += text.data[i] == '\n';
+  }
+  schema_refuse(source, "line %u, column %u: %s", line, column, reason);
+}
+
+struct json_object *json_parse(struct schema *schema, const struct schema_source *source,
+                               struct slice text) {
+  if (text.length == 0) text = slice_text("");
+  if (!check_content(schema, source, text)) return NULL;
+  struct json_tokener *tokener = json_tokener_new_ex(MAX_DEPTH);
+  json_tokener_set_flags(tokener, JSON_TOKENER_STRICT);
+  struct json_object *value =
+      json_tokener_parse_ex(tokener, (const char *)text.data, (int)text.length);
+  size_t offset = json_tokener_get_parse_end(tokener);
+  /* A number or a word might go on. */
+  if (json_tokener_get_error(tokener) == json_tokener_continue)
+    value = json_tokener_parse_ex(tokener, " ", 1);
+  enum json_tokener_error error = json_tokener_get_error(tokener);
+  json_tokener_free(tokener);
+  if (value) {
+    struct json_document *document = arena_allocate(&schema->arena, sizeof *document);
+    *document = (struct json_document){schema->documents, value};
+    schema->documents = document;
+  } else if (error == json_tokener_success) {
+    schema_refuse(source, "null is no schema");
+  } else {
+    refuse_at(
+        source, text, offset,
+        error == json_tokener_continue ? "it ends too early" : json_tokener_error_desc(error));
+  }
+  return value;
+}

@@ -1,0 +1,253 @@
+#include "registry/format/json_schema/json_reference.h"
+
+#include <ctype.h>
+#include <stdlib.h>
+#include <uthash.h>
+
+#include "base/text.h"
+#include "registry/format/json_text.h"
+
+/* More than that nobody gives a name. */
+#define MAX_ADDRESSES 10000
+
+struct json_address {
+  struct json_place place;
+  UT_hash_handle hh;
+};
+
+static struct slice text_before(struct slice text, char border) {
+  const uint8_t *end = text.length ? memchr(text.data, border, text.length) : NULL;
+  return end ? slice_of(text.data, (size_t)(end - text.data)) : text;
+}
+
+static bool starts_with(struct slice text, const char *start) {
+  size_t length = strlen(start);
+  return text.length >= length && memcmp(text.data, start, length) == 0;
+}
+
+static struct slice without_start(struct slice text, size_t length) {
+  return length ? slice_of(text.data + length, text.length - length) : text;
+}
+
+/* The URI that a reference means within a resource (RFC 3986, section 5.2, as far as schemas use
+ * it). */
+static struct slice join_uri(struct arena *arena, struct slice base, struct slice reference) {
+  bool has_scheme = text_before(reference, ':').length < text_before(reference, '/').length;
+  if (has_scheme) return reference;
+  size_t start = base.length;
+  if (starts_with(reference, "/")) {
+    const uint8_t *host = base.length ? memmem(base.data, base.length, "://", 3) : NULL;
+    start = host ? (size_t)(host + 3 - base.data) : 0;
+    start += text_before(without_start(base, start), '/').length;
+  } else {
+    while (start && base.data[start - 1] != '/') start--;
+  }
+  while (starts_with(reference, "./") || starts_with(reference, "../")) {
+    bool is_up = reference.data[1] == '.';
+    reference = without_start(reference, is_up ? 3 : 2);
+    for (start -= is_up && start; is_up && start && base.data[start - 1] != '/';) start--;
+  }
+  return slice_text(arena_format(arena, "%.*s%.*s", SLICE_PRINT(slice_of(base.data, start)),
+                                 SLICE_PRINT(reference)));
+}
+
+static struct json_address *find_address(const struct json_library *library, struct slice uri) {
+  struct json_address *address = NULL;
+  if (uri.length) HASH_FIND(hh, library->addresses, uri.data, uri.length, address);
+  return address;
+}
+
+/* The first that has an address keeps it. */
+static void add_address(struct json_library *library, struct slice uri, struct json_place place) {
+  if (uri.length == 0 || find_address(library, uri) ||
+      HASH_COUNT(library->addresses) >= MAX_ADDRESSES)
+    return;
+  struct json_address *address = arena_allocate_zeroed(&library->schema->arena, sizeof *address);
+  address->place = place;
+  HASH_ADD_KEYPTR(hh, library->addresses, uri.data, uri.length, address);
+}
+
+static struct slice id_of(struct json_object *value, enum json_draft draft) {
+  struct slice id = json_string(json_member(value, draft == JSON_DRAFT_4 ? "id" : "$id"));
+  return starts_with(id, "#") ? id : text_before(id, '#');
+}
+
+/* Notes every id and anchor below a place. */
+static void add_addresses(struct json_library *library, struct json_place place) {
+  static const char *const anchors[] = {"$anchor", "$dynamicAnchor"};
+  struct arena *arena = &library->schema->arena;
+  struct slice uri = place.resource->uri, id = id_of(place.value, place.resource->draft);
+  if (json_object_is_type(place.value, json_type_array)) {
+    for (size_t i = 0; i < json_object_array_length(place.value); i++)
+      add_addresses(library,
+                    (struct json_place){json_object_array_get_idx(place.value, i), place.resource});
+    return;
+  }
+  if (!json_object_is_type(place.value, json_type_object)) return;
+  if (starts_with(id, "#")) {
+    add_address(library,
+                slice_text(arena_format(arena, "%.*s%.*s", SLICE_PRINT(uri), SLICE_PRINT(id))),
+                place);
+  } else if (id.length && place.value != place.resource->root) {
+    struct json_resource *resource = arena_allocate(arena, sizeof *resource);
+    *resource =
+        (struct json_resource){join_uri(arena, uri, id), place.value, place.resource->draft};
+    place.resource = resource;
+    add_address(library, resource->uri, place);
+  }
+  for (size_t i = 0; i < 2; i++) {
+    struct slice anchor = json_string(json_member(place.value, anchors[i]));
+    if (anchor.length)
+      add_address(library,
+                  slice_text(arena_format(arena, "%.*s#%.*s", SLICE_PRINT(place.resource->uri),
+                                          SLICE_PRINT(anchor))),
+                  place);
+  }
+  json_object_object_foreach(place.value, name, value) {
+    (void)name;
+    add_addresses(library, (struct json_place){value, place.resource});
+  }
+}
+
+static enum json_draft draft_of(struct json_object *value, enum json_draft usual) {
+  static const struct {
+    const char *part;
+    enum json_draft draft;
+  } drafts[] = {{"draft-04", JSON_DRAFT_4},
+                {"draft-06", JSON_DRAFT_6},
+                {"draft-07", JSON_DRAFT_7},
+                {"2019-09", JSON_DRAFT_2019},
+                {"2020-12", JSON_DRAFT_2020}};
+  struct slice uri = json_string(json_member(value, "$schema"));
+  for (size_t i = 0; uri.length && i < sizeof drafts / sizeof *drafts; i++)
+    if (memmem(uri.data, uri.length, drafts[i].part, strlen(drafts[i].part)))
+      return drafts[i].draft;
+  return usual;
+}
+
+/* `uri` is what others call the text, and its own id another name for it. */
+static struct json_place add_text(struct json_library *library, struct json_object *value,
+                                  struct slice uri, enum json_draft usual) {
+  struct arena *arena = &library->schema->arena;
+  struct json_resource *resource = arena_allocate(arena, sizeof *resource);
+  *resource = (struct json_resource){uri, value, draft_of(value, usual)};
+  struct slice id = id_of(value, resource->draft);
+  struct json_place place = {value, resource};
+  add_address(library, uri, place);
+  if (id.length && !starts_with(id, "#")) resource->uri = join_uri(arena, uri, id);
+  add_address(library, resource->uri, place);
+  add_addresses(library, place);
+  return place;
+}
+
+bool json_library_open(struct json_library *library, struct schema *schema,
+                       const struct schema_source *source, struct json_place *top) {
+  *library = (struct json_library){.schema = schema, .source = source};
+  struct json_object *value = json_parse(schema, source, source->text);
+  if (value) *top = add_text(library, value, slice_of(NULL, 0), JSON_DRAFT_7);
+  return value != NULL;
+}
+
+void json_library_close(struct json_library *library) {
+  HASH_CLEAR(hh, library->addresses);
+}
+
+struct json_place json_step(const struct json_library *library, struct json_place place,
+                            struct json_object *value) {
+  struct slice id = id_of(value, place.resource->draft);
+  place.value = value;
+  if (id.length == 0 || starts_with(id, "#")) return place;
+  struct slice uri = join_uri(&library->schema->arena, place.resource->uri, id);
+  const struct json_address *address = find_address(library, uri);
+  return address && address->place.value == value ? address->place : place;
+}
+
+/* An import is called as the reference is, or as the URI that it means. */
+static bool load_import(struct json_library *library, struct slice reference, struct slice uri,
+                        enum json_draft usual, struct json_place *place) {
+  const struct schema_source *source = library->source;
+  for (size_t i = 0; i < source->import_count; i++) {
+    const struct schema_import *import = &source->imports[i];
+    struct slice name =
+        starts_with(import->name, "./") ? without_start(import->name, 2) : import->name;
+    struct slice wanted = starts_with(reference, "./") ? without_start(reference, 2) : reference;
+    if (!slice_equals(name, wanted) && !slice_equals(import->name, uri)) continue;
+    struct json_object *value = json_parse(library->schema, source, import->text);
+    if (!value) return schema_refuse_import(source, import->name);
+    *place = add_text(library, value, uri, usual);
+    return true;
+  }
+  return schema_refuse(source, "the $ref \"%.*s\" leads to no schema and no reference",
+                       SLICE_PRINT(reference));
+}
+
+/* A part of a pointer as the member's name that it stands for (RFC 6901, and 3986 for the %). */
+static char *decode_part(struct arena *arena, struct slice part) {
+  char *name = arena_copy_text(arena, part), *end = name;
+  for (const char *at = name; *at; at++) {
+    unsigned byte = (unsigned char)*at;
+    if (*at == '%' && isxdigit((unsigned char)at[1]) && isxdigit((unsigned char)at[2])) {
+      char digits[] = {at[1], at[2], 0};
+      byte = (unsigned)strtoul(digits, NULL, 16);
+      at += 2;
+    }
+    *end++ = (char)byte;
+  }
+  *end = 0;
+  end = name;
+  for (const char *at = name; *at; at++) {
+    bool is_escaped = *at == '~' && (at[1] == '0' || at[1] == '1');
+    *end++ = is_escaped ? (at[1] == '0' ? '~' : '/') : *at;
+    at += is_escaped;
+  }
+  *end = 0;
+  return name;
+}
+
+/* `definitions` and `$defs` are one: drafts differ in it, and schemas are moved between them. */
+static struct json_object *find_part(struct json_object *value, const char *name) {
+  if (json_object_is_type(value, json_type_array)) {
+    char *end;
+    unsigned long place = strtoul(name, &end, 10);
+    return *name && !*end && place < json_object_array_length(value)
+               ? json_object_array_get_idx(value, place)
+               : NULL;
+  }
+  struct json_object *found = json_member(value, name);
+  if (!found && strcmp(name, "$defs") == 0) found = json_member(value, "definitions");
+  if (!found && strcmp(name, "definitions") == 0) found = json_member(value, "$defs");
+  return found;
+}
+
+static bool follow_pointer(const struct json_library *library, struct slice pointer,
+                           struct json_place *place) {
+  struct slice part;
+  pointer = without_start(pointer, 1);
+  while (place->value && text_take_item(&pointer, '/', &part))
+    *place = json_step(library, *place,
+                       find_part(place->value, decode_part(&library->schema->arena, part)));
+  return place->value != NULL;
+}
+
+bool json_resolve(struct json_library *library, struct json_place from, struct slice reference,
+                  struct json_place *found) {
+  struct arena *arena = &library->schema->arena;
+  struct slice path = text_before(reference, '#');
+  struct slice fragment = without_start(reference, path.length + (path.length < reference.length));
+  struct slice uri = path.length ? join_uri(arena, from.resource->uri, path) : from.resource->uri;
+  const struct json_address *address = path.length ? find_address(library, uri) : NULL;
+  *found = address ? address->place : (struct json_place){from.resource->root, from.resource};
+  if (path.length && !address && !load_import(library, path, uri, from.resource->draft, found))
+    return false;
+  if (fragment.length == 0) return true;
+  if (starts_with(fragment, "/")) {
+    if (follow_pointer(library, fragment, found)) return true;
+  } else {
+    struct slice anchor = slice_text(
+        arena_format(arena, "%.*s#%.*s", SLICE_PRINT(found->resource->uri), SLICE_PRINT(fragment)));
+    address = find_address(library, anchor);
+    if (address) *found = address->place;
+    if (address) return true;
+  }
+  return schema_refuse(library->source, "the $ref \"%.*s\" leads nowhere", SLICE_PRINT(reference));
+}

@@ -1,0 +1,306 @@
+/* Finds what the names in a file stand for, in it and in what it imports, and checks what the
+ * language demands of names and numbers. */
+#include <stdlib.h>
+
+#include "registry/format/protobuf/proto_option.h"
+
+/* Bytes of scopes in which names are looked for, each of which may cost a look: some tenths of a
+ * second. */
+#define MAX_STEPS 4000000
+
+/* They are gone through for each option that is one of them. */
+#define MAX_ENUM_VALUES 5000
+
+struct linker {
+  struct proto_schema *schema;
+  const struct schema_source *source;
+  struct arena *arena;
+  struct proto_list types;
+  unsigned steps;
+};
+
+/* An import that nobody has brought is missed when one of its types is. */
+static struct slice find_import(const struct linker *linker, struct slice path) {
+  for (size_t i = 0; i < linker->source->import_count; i++)
+    if (slice_equals(linker->source->imports[i].name, path)) return linker->source->imports[i].text;
+  return proto_known_import(path);
+}
+
+static bool is_loaded(const struct linker *linker, struct slice path) {
+  const struct proto_list *files = &linker->schema->files;
+  for (uint32_t i = 0; i < files->count; i++)
+    if (slice_equals(((const struct proto_file *)files->items[i])->path, path)) return true;
+  return false;
+}
+
+static bool load_file(struct linker *linker, struct slice path) {
+  struct slice text = find_import(linker, path);
+  if (is_loaded(linker, path) || !text.data) return true;
+  struct proto_file *file = proto_add(&linker->schema->files, linker->arena, sizeof *file);
+  file->path = path;
+  return proto_parse_file(linker->arena, linker->source, text, file) ||
+         schema_refuse_import(linker->source, path);
+}
+
+/* The list grows while it is gone through. */
+static bool load_imports(struct linker *linker) {
+  for (uint32_t i = 0; i < linker->schema->files.count; i++) {
+    const struct proto_file *file = linker->schema->files.items[i];
+    for (uint32_t j = 0; j < file->imports.count; j++)
+      if (!load_file(linker, *(const struct slice *)file->imports.items[j])) return false;
+  }
+  return true;
+}
+
+static bool join_name(struct linker *linker, struct slice scope, struct slice name,
+                      struct slice *full) {
+  if (scope.length + name.length + 2 > PROTO_MAX_NAME)
+    return schema_refuse(linker->source,
+                         "a name with all packages and messages around it is longer than %d bytes",
+                         PROTO_MAX_NAME);
+  *full = scope.length ? slice_text(arena_format(linker->arena, "%.*s.%.*s", SLICE_PRINT(scope),
+                                                 SLICE_PRINT(name)))
+                       : name;
+  return true;
+}
+
+/* The language has no such thing, but descriptors may. */
+static bool refuse_unnamed(const struct linker *linker) {
+  return schema_refuse(linker->source, "a type or a field has no name");
+}
+
+static bool define_type(struct linker *linker, const struct proto_file *file, struct slice scope,
+                        struct proto_type *type) {
+  if (type->name.length == 0) return refuse_unnamed(linker);
+  type->file = file;
+  proto_append(&linker->types, linker->arena, type);
+  return join_name(linker, scope, type->name, &type->full_name);
+}
+
+static bool define_types(struct linker *linker, const struct proto_file *file, struct slice scope,
+                         const struct proto_list *messages, const struct proto_list *enums) {
+  for (uint32_t i = 0; i < enums->count; i++) {
+    ((struct proto_enum *)enums->items[i])->is_enum = true;
+    if (!define_type(linker, file, scope, enums->items[i])) return false;
+  }
+  for (uint32_t i = 0; i < messages->count; i++) {
+    struct proto_message *message = messages->items[i];
+    if (!define_type(linker, file, scope, messages->items[i]) ||
+        !define_types(linker, file, message->full_name, &message->messages, &message->enums))
+      return false;
+  }
+  return true;
+}
+
+static bool define_all(struct linker *linker) {
+  struct proto_schema *schema = linker->schema;
+  for (uint32_t i = 0; i < schema->files.count; i++) {
+    const struct proto_file *file = schema->files.items[i];
+    if (!define_types(linker, file, file->package, &file->messages, &file->enums)) return false;
+  }
+  const struct slice *twice = name_index_build_list(&schema->types, linker->arena,
+                                                    linker->types.items, linker->types.count);
+  return !twice ||
+         schema_refuse(linker->source, "the type \"%.*s\" is defined twice", SLICE_PRINT(*twice));
+}
+
+/* Puts the full name in place of the other. */
+static struct proto_type *find_type(struct linker *linker, struct slice scope, struct slice *name) {
+  linker->steps += (unsigned)scope.length + 1;
+  if (linker->steps > MAX_STEPS) {
+    schema_refuse(linker->source, "the schema refers to too many types");
+    return NULL;
+  }
+  struct proto_type *type = proto_find(&linker->schema->types, scope, *name);
+  if (type)
+    *name = slice_text(arena_format(linker->arena, ".%.*s", SLICE_PRINT(type->full_name)));
+  else
+    schema_refuse(linker->source,
+                  "\"%.*s\" refers to \"%.*s\", which is defined neither here nor in an import",
+                  SLICE_PRINT(scope), SLICE_PRINT(*name));
+  return type;
+}
+
+static bool link_field(struct linker *linker, struct slice scope, struct proto_field *field) {
+  field->full_name = field->name;
+  if (field->name.length == 0) return refuse_unnamed(linker);
+  if (field->kind < 0 || field->kind >= PROTO_KINDS)
+    return schema_refuse(linker->source, "the type of \"%.*s\" is none", SLICE_PRINT(field->name));
+  if (field->kind && proto_kind_names[field->kind]) {
+    field->type_name = slice_of(NULL, 0);
+    return true;
+  }
+  field->type = find_type(linker, scope, &field->type_name);
+  if (!field->type) return false;
+  if (field->type->is_enum)
+    field->kind = PROTO_ENUM;
+  else if (field->kind != PROTO_GROUP)
+    field->kind = PROTO_MESSAGE;
+  return true;
+}
+
+static bool has_name_of(struct linker *linker, const struct proto_field *field,
+                        const struct proto_type *type) {
+  struct slice name = field->name;
+  if (field->kind == PROTO_GROUP)
+    return name.length == type->name.length &&
+           strncasecmp((const char *)name.data, (const char *)type->name.data, name.length) == 0;
+  return slice_equals(type->name, proto_entry_name(linker->arena, name));
+}
+
+/* The types that the language defines within a field: a map's pairs, and groups. */
+static bool own_types(struct linker *linker, struct slice scope, const struct proto_list *fields) {
+  for (uint32_t i = 0; i < fields->count; i++) {
+    struct proto_field *field = fields->items[i];
+    struct proto_message *type = (struct proto_message *)field->type;
+    bool is_own = type && !type->is_enum && (type->is_map_entry || field->kind == PROTO_GROUP) &&
+                  slice_equals(schema_namespace(type->full_name), scope) &&
+                  has_name_of(linker, field, field->type);
+    if (field->kind == PROTO_GROUP && (!is_own || type->is_owned))
+      return schema_refuse(linker->source, "the group \"%.*s\" has no definition of its own",
+                           SLICE_PRINT(field->name));
+    field->is_owner = is_own && !type->is_owned;
+    if (is_own) type->is_owned = true;
+  }
+  return true;
+}
+
+static bool link_extensions(struct linker *linker, struct slice scope,
+                            const struct proto_list *extensions) {
+  for (uint32_t i = 0; i < extensions->count; i++) {
+    struct proto_field *field = extensions->items[i];
+    if (!find_type(linker, scope, &field->extendee) || !link_field(linker, scope, field) ||
+        !join_name(linker, scope, field->name, &field->full_name))
+      return false;
+    proto_append(&linker->schema->extensions, linker->arena, field);
+  }
+  return own_types(linker, scope, extensions);
+}
+
+static bool index_fields(struct linker *linker, struct proto_message *message) {
+  const struct proto_list *fields = &message->fields;
+  size_t size = fields->count * sizeof *message->by_number;
+  message->by_number = arena_allocate(linker->arena, size);
+  if (size) memcpy(message->by_number, fields->items, size);
+  if (size)
+    qsort(message->by_number, fields->count, sizeof *message->by_number, proto_compare_numbers);
+  for (uint32_t i = 1; i < fields->count; i++) {
+    const struct proto_field *field = message->by_number[i], *other = message->by_number[i - 1];
+    if (field->number == other->number)
+      return schema_refuse(linker->source,
+                           "message \"%.*s\": \"%.*s\" and \"%.*s\" both have the number %d",
+                           SLICE_PRINT(message->full_name), SLICE_PRINT(other->name),
+                           SLICE_PRINT(field->name), field->number);
+  }
+  const struct slice *twice =
+      name_index_build_list(&message->field_index, linker->arena, fields->items, fields->count);
+  return !twice || schema_refuse(linker->source, "message \"%.*s\" has two fields \"%.*s\"",
+                                 SLICE_PRINT(message->full_name), SLICE_PRINT(*twice));
+}
+
+static bool link_oneofs(struct linker *linker, const struct proto_message *message) {
+  for (uint32_t i = 0; i < message->fields.count; i++) {
+    struct proto_field *field = message->by_number[i];
+    if (field->oneof == 0) continue;
+    if (field->oneof < 0 || (uint32_t)field->oneof > message->oneofs.count)
+      return schema_refuse(linker->source, "field \"%.*s\" is in a oneof that is not there",
+                           SLICE_PRINT(field->name));
+    struct proto_oneof *oneof = message->oneofs.items[field->oneof - 1];
+    proto_append(&oneof->fields, linker->arena, field);
+  }
+  for (uint32_t i = 0; i < message->oneofs.count; i++) {
+    const struct proto_oneof *oneof = message->oneofs.items[i];
+    if (oneof->fields.count == 0)
+      return schema_refuse(linker->source, "the oneof \"%.*s\" has no fields",
+                           SLICE_PRINT(oneof->name));
+  }
+  return true;
+}
+
+/* Also where the language was given what it means by a map. */
+static bool is_map_entry(const struct proto_options *options) {
+  struct cursor cursor = cursor_over(options->bytes);
+  struct proto_entry entry;
+  bool is_entry = false;
+  while (proto_take_entry(&cursor, &entry)) is_entry |= entry.number == 7 && entry.value;
+  for (uint32_t i = 0; i < options->unknown.count; i++) {
+    const struct proto_option *option = options->unknown.items[i];
+    is_entry |=
+        slice_equals_text(option->name, "map_entry") && slice_equals_text(option->value, "true");
+  }
+  return is_entry;
+}
+
+/* A key is an integer, a bool or a string. */
+static bool check_map_entry(struct linker *linker, struct proto_message *message) {
+  static const unsigned other = 1u << PROTO_DOUBLE | 1u << PROTO_FLOAT | 1u << PROTO_GROUP |
+                                1u << PROTO_MESSAGE | 1u << PROTO_BYTES | 1u << PROTO_ENUM;
+  message->is_map_entry = is_map_entry(&message->options);
+  if (!message->is_map_entry) return true;
+  if (message->fields.count == 2 && message->by_number[0]->number == 1 &&
+      message->by_number[1]->number == 2 && !(other & 1u << message->by_number[0]->kind))
+    return true;
+  return schema_refuse(linker->source, "map \"%.*s\": its key is no integer, bool or string",
+                       SLICE_PRINT(message->full_name));
+}
+
+static bool link_enums(const struct linker *linker, const struct proto_list *enums) {
+  for (uint32_t i = 0; i < enums->count; i++) {
+    const struct proto_enum *type = enums->items[i];
+    if (type->values.count == 0 || type->values.count > MAX_ENUM_VALUES)
+      return schema_refuse(linker->source, "enum \"%.*s\" has no values, or more than %d",
+                           SLICE_PRINT(type->full_name), MAX_ENUM_VALUES);
+  }
+  return true;
+}
+
+static bool link_messages(struct linker *linker, const struct proto_list *messages) {
+  for (uint32_t i = 0; i < messages->count; i++) {
+    struct proto_message *message = messages->items[i];
+    message->place = i;
+    for (uint32_t j = 0; j < message->fields.count; j++)
+      if (!link_field(linker, message->full_name, message->fields.items[j])) return false;
+    if (!index_fields(linker, message) || !link_oneofs(linker, message) ||
+        !check_map_entry(linker, message) || !link_enums(linker, &message->enums) ||
+        !link_messages(linker, &message->messages) ||
+        !own_types(linker, message->full_name, &message->fields) ||
+        !link_extensions(linker, message->full_name, &message->extensions))
+      return false;
+  }
+  return true;
+}
+
+static bool link_services(struct linker *linker, const struct proto_file *file) {
+  for (uint32_t i = 0; i < file->services.count; i++) {
+    const struct proto_service *service = file->services.items[i];
+    for (uint32_t j = 0; j < service->methods.count; j++) {
+      struct proto_method *method = service->methods.items[j];
+      if (!find_type(linker, file->package, &method->input) ||
+          !find_type(linker, file->package, &method->output))
+        return false;
+    }
+  }
+  return true;
+}
+
+bool proto_link(struct proto_schema *schema, const struct schema_source *source) {
+  struct linker linker = {.schema = schema, .source = source, .arena = &schema->arena};
+  /* It says what options there are. */
+  if (!slice_equals_text(schema->file->package, "google.protobuf") &&
+      !load_file(&linker, slice_text("google/protobuf/descriptor.proto")))
+    return false;
+  if (!load_imports(&linker) || !define_all(&linker)) return false;
+  for (uint32_t i = 0; i < schema->files.count; i++) {
+    const struct proto_file *file = schema->files.items[i];
+    if (!link_messages(&linker, &file->messages) || !link_enums(&linker, &file->enums) ||
+        !link_extensions(&linker, file->package, &file->extensions) ||
+        !link_services(&linker, file))
+      return false;
+  }
+  if (schema->extensions.count)
+    qsort(schema->extensions.items, schema->extensions.count, sizeof(void *),
+          proto_compare_numbers);
+  (void)name_index_build_list(&schema->extension_index, linker.arena, schema->extensions.items,
+                              schema->extensions.count);
+  return true;
+}

@@ -1,0 +1,216 @@
+#include "registry/format/protobuf/proto_scan.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/text.h"
+
+#define MAX_NUMBER_LENGTH 64
+
+static uint8_t byte_at(const struct proto_scanner *scanner, size_t offset) {
+  return offset < scanner->text.length ? scanner->text.data[offset] : 0;
+}
+
+static bool is_digit(uint8_t byte) {
+  return byte >= '0' && byte <= '9';
+}
+
+static bool is_word_byte(uint8_t byte) {
+  uint8_t letter = (uint8_t)(byte | 0x20);
+  return (letter >= 'a' && letter <= 'z') || byte == '_' || byte == '.' || is_digit(byte);
+}
+
+static unsigned line_of(const struct proto_scanner *scanner) {
+  size_t end = (size_t)(scanner->written.data - scanner->text.data);
+  unsigned line = 1;
+  for (size_t i = 0; i < end && scanner->written.data; i++) line += scanner->text.data[i] == '\n';
+  return line;
+}
+
+bool proto_fail(struct proto_scanner *scanner, const char *expected) {
+  if (scanner->has_failed || !scanner->source) return false;
+  scanner->has_failed = true;
+  struct slice found = scanner->written;
+  if (found.length > 50) found.length = 50;
+  if (found.length == 0) found = slice_text("the end");
+  return schema_refuse(scanner->source, "line %u: expected %s, found %.*s", line_of(scanner),
+                       expected, SLICE_PRINT(found));
+}
+
+/* Past white space and comments. */
+static size_t skip_space(const struct proto_scanner *scanner, size_t at) {
+  struct slice text = scanner->text;
+  while (at < text.length) {
+    const uint8_t *end = NULL;
+    if (text_is_space(text.data[at])) {
+      at++;
+      continue;
+    }
+    if (text.data[at] != '/') break;
+    if (byte_at(scanner, at + 1) == '/') {
+      end = memchr(text.data + at, '\n', text.length - at);
+    } else if (byte_at(scanner, at + 1) == '*') {
+      end = memmem(text.data + at + 2, text.length - at - 2, "*/", 2);
+      if (end) end++;
+    } else {
+      break;
+    }
+    at = end ? (size_t)(end - text.data) + 1 : text.length;
+  }
+  return at;
+}
+
+/* How long a number is, with its fraction and exponent. */
+static size_t number_length(const struct proto_scanner *scanner, size_t at) {
+  size_t start = at;
+  while (is_word_byte(byte_at(scanner, at)) ||
+         ((byte_at(scanner, at) == '+' || byte_at(scanner, at) == '-') &&
+          (byte_at(scanner, at - 1) | 0x20) == 'e' && (byte_at(scanner, start + 1) | 0x20) != 'x'))
+    at++;
+  return at - start;
+}
+
+/* With both quotes, or 0: it does not end on its line. */
+static size_t quoted_length(const struct proto_scanner *scanner, size_t at) {
+  size_t start = at;
+  uint8_t quote = byte_at(scanner, at++);
+  for (; at < scanner->text.length && scanner->text.data[at] != '\n'; at++) {
+    if (scanner->text.data[at] == quote) return at + 1 - start;
+    if (scanner->text.data[at] == '\\') at++;
+  }
+  return 0;
+}
+
+void proto_next(struct proto_scanner *scanner) {
+  size_t at = skip_space(scanner, scanner->next), length = 1;
+  uint8_t first = byte_at(scanner, at);
+  if (at >= scanner->text.length) {
+    scanner->token = PROTO_TOKEN_END;
+    length = 0;
+  } else if (is_digit(first) || (first == '.' && is_digit(byte_at(scanner, at + 1)))) {
+    scanner->token = PROTO_TOKEN_NUMBER;
+    length = number_length(scanner, at);
+  } else if (is_word_byte(first)) {
+    scanner->token = PROTO_TOKEN_WORD;
+    while (is_word_byte(byte_at(scanner, at + length))) length++;
+  } else if (first == '"' || first == '\'') {
+    scanner->token = PROTO_TOKEN_TEXT;
+    length = quoted_length(scanner, at);
+  } else {
+    scanner->token = PROTO_TOKEN_SIGN;
+  }
+  scanner->written = slice_of(scanner->text.data + at, length);
+  scanner->next = at + length;
+  if (scanner->token == PROTO_TOKEN_TEXT && length == 0) {
+    scanner->token = PROTO_TOKEN_END;
+    scanner->written.length = 1;
+    scanner->next = scanner->text.length;
+    proto_fail(scanner, "a text that ends on its line");
+  }
+}
+
+struct proto_scanner proto_scan(struct slice text, const struct schema_source *source) {
+  struct proto_scanner scanner = {.source = source, .text = text};
+  proto_next(&scanner);
+  return scanner;
+}
+
+bool proto_is(const struct proto_scanner *scanner, const char *written) {
+  return slice_equals_text(scanner->written, written);
+}
+
+bool proto_accept(struct proto_scanner *scanner, const char *written) {
+  if (!proto_is(scanner, written)) return false;
+  proto_next(scanner);
+  return true;
+}
+
+bool proto_expect(struct proto_scanner *scanner, const char *written) {
+  return proto_accept(scanner, written) || proto_fail(scanner, written);
+}
+
+bool proto_take_word(struct proto_scanner *scanner, const char *what, struct slice *word) {
+  if (scanner->token != PROTO_TOKEN_WORD) return proto_fail(scanner, what);
+  *word = scanner->written;
+  proto_next(scanner);
+  return true;
+}
+
+/* Of at most `most` digits to a base of at most 16. */
+static uint32_t read_digits(struct slice *rest, unsigned base, unsigned most) {
+  uint32_t value = 0;
+  while (rest->length && most--) {
+    uint8_t byte = rest->data[0], letter = (uint8_t)(byte | 0x20);
+    unsigned digit = is_digit(byte)                   ? byte - (unsigned)'0'
+                     : letter >= 'a' && letter <= 'f' ? letter - (unsigned)'a' + 10
+                                                      : base;
+    if (digit >= base) break;
+    value = value * base + digit;
+    *rest = slice_of(rest->data + 1, rest->length - 1);
+  }
+  return value;
+}
+
+static void append_utf8(struct buffer *out, uint32_t point) {
+  if (point < 0x80) {
+    buffer_append_u8(out, (uint8_t)point);
+    return;
+  }
+  unsigned more = point < 0x800 ? 1 : point < 0x10000 ? 2 : 3;
+  static const uint8_t leads[] = {0, 0xC0, 0xE0, 0xF0};
+  buffer_append_u8(out, (uint8_t)(leads[more] | point >> 6 * more));
+  while (more--) buffer_append_u8(out, (uint8_t)(0x80 | (point >> 6 * more & 0x3F)));
+}
+
+/* What follows a backslash. */
+static void append_escaped(struct buffer *out, struct slice *rest) {
+  static const char letters[] = "n\nt\tr\ra\ab\bf\fv\v";
+  uint8_t byte = rest->data[0];
+  if (byte >= '0' && byte <= '7') {
+    buffer_append_u8(out, (uint8_t)read_digits(rest, 8, 3));
+    return;
+  }
+  *rest = slice_of(rest->data + 1, rest->length - 1);
+  if (byte == 'x' || byte == 'X') {
+    buffer_append_u8(out, (uint8_t)read_digits(rest, 16, 2));
+  } else if (byte == 'u' || byte == 'U') {
+    append_utf8(out, read_digits(rest, 16, byte == 'u' ? 4 : 8) & 0x1FFFFF);
+  } else {
+    for (const char *letter = letters; *letter; letter += 2)
+      if (byte == (uint8_t)*letter) byte = (uint8_t)letter[1];
+    buffer_append_u8(out, byte);
+  }
+}
+
+bool proto_take_text(struct proto_scanner *scanner, struct arena *arena, struct slice *text) {
+  if (scanner->token != PROTO_TOKEN_TEXT) return proto_fail(scanner, "a text in quotes");
+  struct buffer out = {0};
+  for (; scanner->token == PROTO_TOKEN_TEXT; proto_next(scanner)) {
+    struct slice rest = slice_of(scanner->written.data + 1, scanner->written.length - 2);
+    while (rest.length) {
+      uint8_t byte = rest.data[0];
+      rest = slice_of(rest.data + 1, rest.length - 1);
+      if (byte == '\\' && rest.length)
+        append_escaped(&out, &rest);
+      else
+        buffer_append_u8(&out, byte);
+    }
+  }
+  *text = slice_of(arena_copy_text(arena, buffer_slice(&out)), out.length);
+  buffer_release(&out);
+  return true;
+}
+
+bool proto_take_integer(struct proto_scanner *scanner, bool *is_negative, uint64_t *bits) {
+  char digits[MAX_NUMBER_LENGTH] = "", *end;
+  *is_negative = proto_accept(scanner, "-");
+  if (scanner->token != PROTO_TOKEN_NUMBER || scanner->written.length >= sizeof digits)
+    return proto_fail(scanner, "an integer");
+  memcpy(digits, scanner->written.data, scanner->written.length);
+  errno = 0;
+  *bits = strtoull(digits, &end, 0);
+  if (errno || *end) return proto_fail(scanner, "an integer");
+  if (*is_negative) *bits = -*bits;
+  proto_next(scanner);
+  return true;
+}

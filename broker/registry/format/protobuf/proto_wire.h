@@ -1,0 +1,27 @@
+/* Protobuf's binary form, an entry at a time. */
+#ifndef PGCURSUS_REGISTRY_FORMAT_PROTOBUF_PROTO_WIRE_H
+#define PGCURSUS_REGISTRY_FORMAT_PROTOBUF_PROTO_WIRE_H
+
+#include "base/buffer.h"
+#include "base/cursor.h"
+
+enum proto_wire { PROTO_VARINT = 0, PROTO_64_BITS = 1, PROTO_LENGTH = 2, PROTO_32_BITS = 5 };
+
+struct proto_entry {
+  uint32_t number;
+  enum proto_wire wire;
+  uint64_t value;       /* but for PROTO_LENGTH */
+  struct slice bytes;   /* of PROTO_LENGTH */
+  struct slice written; /* the whole entry */
+};
+
+/* False at the end, and when it is not well-formed: then the cursor has failed. */
+bool proto_take_entry(struct cursor *cursor, struct proto_entry *entry);
+
+/* One of several values that are packed behind one another: without a number before it. */
+bool proto_take_packed(struct cursor *cursor, enum proto_wire wire, struct proto_entry *entry);
+
+void proto_put_number(struct buffer *out, uint32_t number, enum proto_wire wire, uint64_t value);
+void proto_put_bytes(struct buffer *out, uint32_t number, struct slice bytes);
+
+#endif

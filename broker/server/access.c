@@ -1,0 +1,454 @@
+/* Logins, permissions and the policies of topics. Holds no secret: cluster/users compares tokens.
+ */
+#include "server/access.h"
+
+#include <stddef.h>
+#include <string.h>
+
+#include "auth/group_topics.h"
+#include "auth/users.h"
+#include "server/client.h"
+#include "server/request.h"
+
+static void access_answer(struct request *request, access_done *on_done,
+                          enum access_outcome outcome) {
+  on_done(request, &(struct access_result){.outcome = outcome});
+}
+
+static void access_answer_undecided(struct request *request, access_done *on_done,
+                                    enum control_status status, const char *reason) {
+  on_done(request,
+          &(struct access_result){.outcome = ACCESS_UNDECIDED, .status = status, .reason = reason});
+}
+
+/* ------------------------------------------------------------------ before the users are read */
+
+struct access_wait {
+  struct users_wait wait; /* first */
+  struct table_wait acls;
+  struct request *request;
+  access_done *on_done;
+  void (*proceed)(struct access_wait *wait);
+  struct access_claim claim;
+  struct slice principal, token;
+  struct user_proof *proof;
+};
+
+static void access_wait_is_over(struct access_wait *wait, bool is_known) {
+  if (is_known) {
+    wait->proceed(wait);
+  } else {
+    access_answer_undecided(wait->request, wait->on_done, CONTROL_UNAVAILABLE,
+                            "it is not known yet who may do what");
+  }
+}
+
+static void access_on_users_read(struct users_wait *users_wait) {
+  struct access_wait *wait = (struct access_wait *)users_wait;
+  access_wait_is_over(wait, users_are_read(wait->request->front_end->users));
+}
+
+static void access_on_acls_read(struct table_wait *acls_wait) {
+  struct access_wait *wait =
+      (struct access_wait *)((char *)acls_wait - offsetof(struct access_wait, acls));
+  access_wait_is_over(wait, acls_are_read(wait->request->front_end->acls));
+}
+
+/* A node that has just started does not know yet whether its database asks for logins. */
+static bool access_knows_users(const struct users *users) {
+  return users_are_read(users) || users_must_log_in(users);
+}
+
+bool access_is_known(const struct front_end *front_end) {
+  return access_knows_users(front_end->users) &&
+         (!users_must_log_in(front_end->users) || acls_are_read(front_end->acls));
+}
+
+/* Until the users are known or, if they are, the entries. */
+static void access_wait(const struct access_wait *wait) {
+  const struct front_end *front_end = wait->request->front_end;
+  struct access_wait *copy = arena_allocate(&wait->request->arena, sizeof *copy);
+  *copy = *wait;
+  copy->wait.on_done = access_on_users_read;
+  copy->acls.on_done = access_on_acls_read;
+  if (access_knows_users(front_end->users)) {
+    acls_wait_until_read(front_end->acls, &copy->acls);
+  } else {
+    users_wait_until_read(front_end->users, &copy->wait);
+  }
+}
+
+/* ------------------------------------------------------------------ logins */
+
+struct access_login {
+  struct user_login login; /* first */
+  struct request *request;
+  access_done *on_done;
+};
+
+static void access_on_login(struct user_login *user_login, enum login_outcome outcome) {
+  struct access_login *login = (struct access_login *)user_login;
+  struct request *request = login->request;
+  request->on_cancel = NULL;
+  switch (outcome) {
+    case LOGIN_ACCEPTED:
+      client_set_principal(request->client,
+                           arena_copy_text(&request->arena, login->login.principal));
+      access_answer(request, login->on_done, ACCESS_GRANTED);
+      break;
+    case LOGIN_REFUSED:
+      access_answer(request, login->on_done, ACCESS_LOGIN_REFUSED);
+      break;
+    case LOGIN_LATE:
+      access_answer(request, login->on_done, ACCESS_LOGIN_LATE);
+      break;
+    case LOGIN_UNKNOWN:
+      access_answer_undecided(request, login->on_done, CONTROL_UNAVAILABLE,
+                              "the users have not been read yet");
+  }
+}
+
+/* A client that has gone must not keep its place among those who wait. */
+static void access_cancel_login(struct request *request) {
+  struct access_login *login = request->state;
+  if (request->client == NULL) users_cancel_login(request->front_end->users, &login->login);
+}
+
+static void access_begin_login(struct request *request, struct slice principal, struct slice token,
+                               struct user_proof *proof, access_done *on_done);
+
+static void access_proceed_login(struct access_wait *wait) {
+  access_begin_login(wait->request, wait->principal, wait->token, wait->proof, wait->on_done);
+}
+
+static void access_begin_login(struct request *request, struct slice principal, struct slice token,
+                               struct user_proof *proof, access_done *on_done) {
+  struct users *users = request->front_end->users;
+  if (!access_knows_users(users)) {
+    access_wait(&(struct access_wait){.request = request,
+                                      .on_done = on_done,
+                                      .proceed = access_proceed_login,
+                                      .principal = principal,
+                                      .token = token,
+                                      .proof = proof});
+    return;
+  }
+  if (!users_must_log_in(users)) {
+    access_answer(request, on_done, ACCESS_LOGIN_REFUSED);
+    return;
+  }
+  const char *peer = arena_copy_text(&request->arena, slice_text(client_peer(request->client)));
+  const char *port = strrchr(peer, ':');
+  struct access_login *login = arena_allocate_zeroed(&request->arena, sizeof *login);
+  login->login =
+      (struct user_login){.principal = principal,
+                          .token = token,
+                          .proof = proof,
+                          .address = slice_of(peer, port ? (size_t)(port - peer) : strlen(peer)),
+                          .deadline_us = request->deadline_us,
+                          .on_done = access_on_login};
+  login->request = request;
+  login->on_done = on_done;
+  request->state = login;
+  request->on_cancel = access_cancel_login;
+  users_login(users, &login->login);
+}
+
+void access_login(struct request *request, struct slice principal, struct slice token,
+                  access_done *on_done) {
+  access_begin_login(request, principal, token, NULL, on_done);
+}
+
+void access_prove(struct request *request, struct slice principal, struct user_proof *proof,
+                  access_done *on_done) {
+  access_begin_login(request, principal, slice_of(NULL, 0), proof, on_done);
+}
+
+/* ------------------------------------------------------------------ permissions */
+
+bool access_permits(const struct users *users, const char *principal, unsigned permissions) {
+  unsigned granted;
+  if (permissions == 0 || !users_must_log_in(users)) return true;
+  return principal && users_find(users, slice_text(principal), &granted) &&
+         (permissions & ~granted) == 0;
+}
+
+/* Nobody has an empty name. */
+static const char *access_principal(const struct request *request) {
+  const struct client *client = request->client;
+  return client == NULL ? NULL : client->has_lost_user ? "" : client->principal;
+}
+
+const char *access_user(const struct request *request) {
+  return users_acting_for(request->front_end->users, access_principal(request));
+}
+
+bool access_has(const struct request *request, unsigned permissions) {
+  return access_permits(request->front_end->users, access_principal(request), permissions);
+}
+
+/* Administrators are above the entries, which they write; but not above a topic's policy. */
+static enum acl_verdict access_judge(const struct parts *parts, const char *principal,
+                                     const char *peer, enum acl_resource resource,
+                                     struct slice name, enum acl_operation operation) {
+  if (!users_must_log_in(parts->users) ||
+      access_permits(parts->users, principal, CONFIG_PERMISSION_ADMIN)) {
+    return ACL_SILENT;
+  }
+  principal = users_acting_for(parts->users, principal);
+  const char *port = peer ? strrchr(peer, ':') : NULL;
+  struct slice address = slice_of(port ? peer : NULL, port ? (size_t)(port - peer) : 0);
+  if (port && *peer == '[') address = slice_of(peer + 1, address.length - 2);
+  return acls_judge(parts->acls, resource, name, operation, principal, address);
+}
+
+static const char *access_peer(const struct request *request) {
+  return request->client ? client_peer(request->client) : NULL;
+}
+
+bool access_allows(const struct request *request, enum topic_operation operation,
+                   const struct topic *topic) {
+  const char *principal = access_user(request);
+  enum acl_verdict verdict = access_judge((const struct parts *)request->front_end, principal,
+                                          access_peer(request), ACL_TOPIC, slice_text(topic->name),
+                                          operation == TOPIC_READ_ACCESS ? ACL_READ : ACL_WRITE);
+  return verdict == ACL_SILENT ? topic_allows(topic, operation, principal) : verdict == ACL_ALLOWS;
+}
+
+bool access_may_read(const struct parts *parts, const char *principal, const char *peer,
+                     const struct topic *topic) {
+  principal = users_acting_for(parts->users, principal);
+  enum acl_verdict verdict =
+      access_judge(parts, principal, peer, ACL_TOPIC, slice_text(topic->name), ACL_READ);
+  return verdict == ACL_SILENT ? topic_allows(topic, TOPIC_READ_ACCESS, principal)
+                               : verdict == ACL_ALLOWS;
+}
+
+bool access_allows_use(const struct request *request, enum acl_resource resource, struct slice name,
+                       enum acl_operation operation) {
+  return access_judge((const struct parts *)request->front_end, access_principal(request),
+                      access_peer(request), resource, name, operation) != ACL_DENIES;
+}
+
+bool access_allows_client(const struct client *client, enum acl_resource resource,
+                          struct slice name, enum acl_operation operation) {
+  return access_judge((const struct parts *)client->front_end, client->principal,
+                      client_peer(client), resource, name, operation) != ACL_DENIES;
+}
+
+/* Who may only describe a topic sees that it is there. */
+static bool access_may_see(const struct request *request, const struct topic *topic) {
+  return access_may(request, USE_READ, topic) || access_may(request, USE_WRITE, topic) ||
+         (access_has(request, CONFIG_PERMISSION_TOPIC_READ) &&
+          access_judge((const struct parts *)request->front_end, access_principal(request),
+                       access_peer(request), ACL_TOPIC, slice_text(topic->name),
+                       ACL_DESCRIBE) == ACL_ALLOWS);
+}
+
+bool access_may(const struct request *request, enum topic_use use, const struct topic *topic) {
+  switch (use) {
+    case USE_SEE:
+      return access_may_see(request, topic);
+    case USE_READ:
+      return access_has(request, CONFIG_PERMISSION_TOPIC_READ) &&
+             access_allows(request, TOPIC_READ_ACCESS, topic);
+    case USE_WRITE:
+      return access_has(request, CONFIG_PERMISSION_TOPIC_WRITE) &&
+             access_allows(request, TOPIC_WRITE_ACCESS, topic);
+    case USE_CHANGE:
+      return access_has(request, CONFIG_PERMISSION_ADMIN);
+  }
+  return false;
+}
+
+/* The first permission missing, or NULL. */
+static const char *access_name_missing(unsigned missing) {
+  const struct config_permission_name *row = config_permission_names;
+  while (row->name && !(missing & row->permission)) row++;
+  return row->name;
+}
+
+static struct access_result access_check_user(const struct request *request,
+                                              const struct access_claim *claim) {
+  const char *principal = access_principal(request);
+  unsigned granted;
+  if (principal == NULL) return (struct access_result){.outcome = ACCESS_NOBODY};
+  if (!users_find(request->front_end->users, slice_text(principal), &granted)) {
+    return (struct access_result){.outcome = ACCESS_UNKNOWN_USER};
+  }
+  bool has_one = claim->is_any && (claim->permissions & granted) != 0;
+  const char *missing = has_one ? NULL : access_name_missing(claim->permissions & ~granted);
+  return (struct access_result){.outcome = missing ? ACCESS_NOT_PERMITTED : ACCESS_GRANTED,
+                                .permission = missing};
+}
+
+/* What entries say of the group and of the transactional id. */
+static struct access_result access_check_names(const struct request *request,
+                                               const struct access_claim *claim) {
+  if (claim->group.length && !access_allows_use(request, ACL_GROUP, claim->group, ACL_READ)) {
+    return (struct access_result){.outcome = ACCESS_GROUP_DENIED};
+  }
+  if (claim->transactional_id.length &&
+      !access_allows_use(request, ACL_TRANSACTIONAL_ID, claim->transactional_id, ACL_WRITE)) {
+    return (struct access_result){.outcome = ACCESS_NOT_PERMITTED,
+                                  .permission = access_name_missing(CONFIG_PERMISSION_TRANSACTION)};
+  }
+  return (struct access_result){.outcome = ACCESS_GRANTED};
+}
+
+/* ------------------------------------------------------------------ topics */
+
+/* Goes through the topics that are named, then through those of the group, then through those that
+ * match. */
+struct access_look {
+  struct topic_load load; /* first */
+  struct request *request;
+  struct access_claim claim;
+  access_done *on_done;
+  void *state;    /* what the request had before */
+  size_t next;    /* of the topics */
+  bool is_listed; /* they are the group's by now */
+};
+
+static void access_look_at_topics(struct access_look *look);
+
+static void access_end_look(const struct access_look *look, const struct access_result *result) {
+  look->request->state = look->state;
+  look->on_done(look->request, result);
+}
+
+static void access_end_undecided(const struct access_look *look, enum control_status status,
+                                 const char *reason) {
+  access_end_look(look, &(struct access_result){
+                            .outcome = ACCESS_UNDECIDED, .status = status, .reason = reason});
+}
+
+static void access_on_topic(struct topic_load *load, enum control_status status,
+                            struct topic *topic, const char *reason) {
+  struct access_look *look = (struct access_look *)load;
+  if (status != CONTROL_OK) {
+    access_end_undecided(look, status, reason);
+  } else if (topic && !access_allows(look->request, look->claim.operation, topic)) {
+    const struct access_result denied = {
+        .outcome = look->is_listed ? ACCESS_GROUP_DENIED : ACCESS_TOPIC_DENIED,
+        .topic = look->is_listed ? slice_of(NULL, 0) : look->claim.topics[look->next]};
+    access_end_look(look, &denied);
+  } else {
+    look->next++;
+    access_look_at_topics(look);
+  }
+}
+
+static void access_on_topics_listed(struct request *request, const struct control_result *result) {
+  struct access_look *look = request->state;
+  if (result->status != CONTROL_OK) {
+    access_end_undecided(look, result->status, result->code);
+    return;
+  }
+  bool allows = true;
+  for (int row = 0; allows && row < PQntuples(result->rows); row++) {
+    struct slice name = db_get_bytes(result->rows, row, TOPIC_LIST_NAME);
+    if (!look->claim.matches(look->claim.pattern, name)) continue;
+    struct topic *topic = topic_from_list_row(result->rows, row);
+    allows = access_allows(request, look->claim.operation, topic);
+    topic_release(topic);
+  }
+  access_end_look(
+      look, &(struct access_result){.outcome = allows ? ACCESS_GRANTED : ACCESS_SELECTION_DENIED});
+}
+
+static void access_on_group_listed(struct request *request, const struct control_result *result) {
+  struct access_look *look = request->state;
+  if (result->status != CONTROL_OK) {
+    access_end_undecided(look, result->status, result->code);
+    return;
+  }
+  size_t count = (size_t)PQntuples(result->rows);
+  group_topics_put(request->front_end->group_topics, look->claim.group, result->rows);
+  struct slice *names = arena_allocate(&request->arena, (count + 1) * sizeof *names);
+  for (size_t i = 0; i < count; i++) {
+    names[i] = db_get_bytes(result->rows, (int)i, GROUP_TOPICS_NAME);
+  }
+  look->claim.topics = names;
+  look->claim.topic_count = count;
+  look->next = 0;
+  look->is_listed = true;
+  access_look_at_topics(look);
+}
+
+static void access_look_at_topics(struct access_look *look) {
+  struct request *request = look->request;
+  const struct access_claim *claim = &look->claim;
+  for (; look->next < claim->topic_count; look->next++) {
+    struct slice name = claim->topics[look->next];
+    const struct topic *topic = topics_find(request->front_end->topics, name);
+    if (topic && access_allows(request, claim->operation, topic)) continue;
+    look->load =
+        (struct topic_load){.on_done = access_on_topic, .deadline_us = request->deadline_us};
+    topics_load(request->front_end->topics, &look->load, name);
+    return;
+  }
+  if (claim->concerns_consumed && !look->is_listed) {
+    request_ask(request, &group_topics_statement, DB_VALUES(db_text(claim->group)),
+                access_on_group_listed);
+  } else if (claim->matches) {
+    request_ask(request, &topic_list, NULL, access_on_topics_listed);
+  } else {
+    access_end_look(look, &(struct access_result){.outcome = ACCESS_GRANTED});
+  }
+}
+
+/* Heartbeats come often, as publishes do, and must not ask PostgreSQL each time. */
+static bool access_needs_no_look(const struct request *request, const struct access_claim *claim) {
+  const struct front_end *front_end = request->front_end;
+  if (claim->matches) return false;
+  for (size_t i = 0; i < claim->topic_count; i++) {
+    const struct topic *topic = topics_find(front_end->topics, claim->topics[i]);
+    if (topic == NULL || !access_allows(request, claim->operation, topic)) return false;
+  }
+  if (!claim->concerns_consumed) return true;
+  size_t count;
+  const struct group_topic *topics =
+      group_topics_find(front_end->group_topics, claim->group, &count);
+  for (size_t i = 0; i < count; i++) {
+    const struct topic *topic = topics_find(front_end->topics, slice_text(topics[i].name));
+    if (!topic || topic->log_id != topics[i].log_id ||
+        !access_allows(request, claim->operation, topic)) {
+      return false;
+    }
+  }
+  return topics != NULL;
+}
+
+/* ------------------------------------------------------------------ */
+
+static void access_proceed_check(struct access_wait *wait) {
+  access_check(wait->request, &wait->claim, wait->on_done);
+}
+
+void access_check(struct request *request, const struct access_claim *claim, access_done *on_done) {
+  const struct users *users = request->front_end->users;
+  if (!claim->is_any) request->permissions = claim->permissions;
+  if (claim->permissions && !access_is_known(request->front_end)) {
+    access_wait(&(struct access_wait){
+        .request = request, .on_done = on_done, .proceed = access_proceed_check, .claim = *claim});
+    return;
+  }
+  if (claim->permissions == 0 || !users_must_log_in(users)) {
+    access_answer(request, on_done, ACCESS_GRANTED);
+    return;
+  }
+  struct access_result result = access_check_user(request, claim);
+  if (result.outcome == ACCESS_GRANTED) result = access_check_names(request, claim);
+  if (result.outcome != ACCESS_GRANTED || access_needs_no_look(request, claim)) {
+    on_done(request, &result);
+    return;
+  }
+  struct access_look *look = arena_allocate_zeroed(&request->arena, sizeof *look);
+  look->request = request;
+  look->claim = *claim;
+  look->on_done = on_done;
+  look->state = request->state;
+  request->state = look;
+  access_look_at_topics(look);
+}

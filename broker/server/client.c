@@ -1,0 +1,445 @@
+/* Begins requests, lets their answers go, and decides what closes a connection. What a request
+ * means is none of its business. */
+#include "server/client.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <utlist.h>
+
+#include "auth/users.h"
+#include "base/memory.h"
+#include "base/report.h"
+#include "net/connection.h"
+#include "net/listener.h"
+#include "server/access.h"
+#include "server/request.h"
+
+/* Requests of one client in progress at a time, where they may overlap, and the memory of one that
+ * begins beside others: 64 KiB as it arrives and as it is decoded. */
+#define MAX_OVERLAPPING 64u
+#define MAX_OVERLAPPING_BYTES (128u << 10)
+/* Beside them those that wait for something that may never come, and hold up nobody. */
+#define MAX_WAITING 256u
+
+#define CLOSE_GRACE_MS 5000
+
+static void client_process(struct client *client);
+
+void client_set_principal(struct client *client, const char *principal) {
+  if (client == NULL) return;
+  free(client->principal);
+  client->principal = memory_copy_text(principal);
+  client->has_lost_user = false;
+  if (client->connection) listener_trust(client->connection);
+}
+
+const char *client_peer(const struct client *client) {
+  if (client == NULL) return "gone";
+  return client->peer ? client->peer : connection_peer(client->connection);
+}
+
+static void client_free(struct client *client) {
+  const struct protocol *protocol = client->front_end->protocol;
+  if (protocol->free_client) protocol->free_client(client);
+  free(client->principal);
+  free(client);
+}
+
+/* ------------------------------------------------------------------ ending */
+
+static void client_end(struct client *client, const char *reason) {
+  client->state = CLIENT_ENDING;
+  connection_close_after_output(client->connection, CLOSE_GRACE_MS, reason);
+}
+
+void client_cut_off(struct client *client, const char *reason) {
+  report_event(REPORT_INFO, "closing a connection", "peer", client_peer(client), "reason", reason,
+               NULL);
+  if (connection_output_pending(client->connection) > 0) {
+    client_end(client, reason);
+  } else {
+    connection_close(client->connection, reason);
+  }
+}
+
+/* ------------------------------------------------------------------ deadlines */
+
+/* The first byte of a request starts the time in which it must be there. */
+static void client_watch_input(struct client *client, bool is_receiving) {
+  const struct config *config = client->front_end->config;
+  int64_t idle_ms = client->pushes || client->requests ? 0 : config->client_idle_timeout_ms;
+  if (is_receiving && client->is_receiving) return;
+  client->is_receiving = is_receiving;
+  connection_set_deadline(client->connection,
+                          is_receiving ? config->client_request_timeout_ms : idle_ms);
+}
+
+static void client_stop_watching(struct client *client) {
+  client->is_receiving = false;
+  connection_set_deadline(client->connection, 0);
+}
+
+void client_greeted(struct client *client) {
+  client->state = CLIENT_OPEN;
+  client_watch_input(client, false);
+}
+
+static void client_on_deadline(struct connection *connection, void *owner) {
+  struct client *client = owner;
+  (void)connection;
+  if (client->state == CLIENT_GREETING) {
+    client_cut_off(client, "the handshake took too long");
+  } else if (client->is_receiving) {
+    client_cut_off(client, "a frame took too long to arrive");
+  } else {
+    client_cut_off(client, "idle for too long");
+  }
+}
+
+/* ------------------------------------------------------------------ answers */
+
+/* Sends the answer of a request and frees that. False when the client is cut off. */
+static bool client_answer(struct client *client, struct request *request) {
+  const char *refusal = request->cut_off;
+  bool closes = request->closes_client;
+  struct buffer answer = request->answer;
+  request->answer = (struct buffer){0};
+  DL_DELETE(client->requests, request);
+  client->request_count--;
+  request_free(request);
+  if (refusal) {
+    client_cut_off(client, refusal);
+  } else {
+    if (answer.length) connection_write(client->connection, &answer);
+    if (closes) client_end(client, "the client said so");
+  }
+  buffer_release(&answer);
+  return !refusal;
+}
+
+static void client_answer_finished(struct client *client) {
+  struct request *request, *next;
+  DL_FOREACH_SAFE(client->requests, request, next) {
+    if (request->is_finished) {
+      if (!client_answer(client, request)) return;
+    } else if (request->order != REQUEST_AS_READY) {
+      return; /* what comes behind it waits for it */
+    }
+  }
+}
+
+/* ------------------------------------------------------------------ requests */
+
+enum client_step {
+  STEP_BEGUN,
+  STEP_WAITS_FOR_INPUT,
+  STEP_WAITS_FOR_MEMORY, /* it is told when its turn comes */
+  STEP_WAITS_FOR_ANSWER, /* of a request, or for the client to take answers */
+  STEP_OVER,             /* no more requests */
+};
+
+/* Requests that are not just waiting. Where answers leave in order all count. */
+static unsigned client_count_working(const struct client *client) {
+  unsigned count = 0;
+  const struct request *request;
+  if (client->requests && client->requests->order != REQUEST_AS_READY) return client->request_count;
+  DL_FOREACH(client->requests, request) count += request->on_cancel == NULL;
+  return count;
+}
+
+static bool client_may_overlap(const struct client *client, unsigned working) {
+  const struct request *last = client->requests->prev;
+  return last->order != REQUEST_ALONE && last->is_placed && working < MAX_OVERLAPPING &&
+         client->request_count < MAX_OVERLAPPING + MAX_WAITING;
+}
+
+/* Begins the next request if it may begin now. Beside others only what is there, small, and as good
+ * as they are: whatever else is right or wrong with it waits until these are answered. */
+static enum client_step client_step(struct client *client) {
+  struct connection *connection = client->connection;
+  const struct protocol *protocol = client->front_end->protocol;
+  unsigned working = client_count_working(client);
+  bool is_beside = client->requests != NULL, is_busy = working > 0;
+  if (connection == NULL || client->state >= CLIENT_PUSHED) return STEP_OVER;
+  if (connection_output_is_full(connection)) return STEP_WAITS_FOR_ANSWER;
+  if (client->front_end->is_draining)
+    return is_beside ? STEP_WAITS_FOR_ANSWER : STEP_WAITS_FOR_INPUT;
+  if (client->is_held_back) return STEP_WAITS_FOR_ANSWER;
+  if (is_beside && !client_may_overlap(client, working)) return STEP_WAITS_FOR_ANSWER;
+  struct next_request *next = &client->expected;
+  *next = (struct next_request){0};
+  protocol->look(client, next);
+  bool is_large = next->is_known && next->memory > MAX_OVERLAPPING_BYTES;
+  if ((is_busy && (next->refusal || is_large || next->begins_last)) ||
+      (is_beside && next->is_known && next->order == REQUEST_ALONE)) {
+    return STEP_WAITS_FOR_ANSWER;
+  }
+  if (next->refusal) {
+    client_cut_off(client, next->refusal);
+    return STEP_OVER;
+  }
+  size_t there = connection_input(connection).length;
+  bool has_begun = there > 0 || next->is_known;
+  if (!is_busy && client->state == CLIENT_OPEN) client_watch_input(client, has_begun);
+  if (!next->is_known || there < next->length) {
+    connection_want_input(connection, has_begun ? next->length : 1);
+    return STEP_WAITS_FOR_INPUT;
+  }
+  if (!connection_may_begin(connection, next->memory)) {
+    return is_beside ? STEP_WAITS_FOR_ANSWER : STEP_WAITS_FOR_MEMORY;
+  }
+  if (client->state == CLIENT_OPEN) client_stop_watching(client);
+  protocol->begin(client);
+  return STEP_BEGUN;
+}
+
+/* What a push's client sends is read, so that its end is noticed, and dropped. */
+static void client_ignore_input(struct client *client) {
+  struct connection *connection = client->connection;
+  connection_consume(connection, connection_input(connection).length);
+  connection_want_input(connection, 1);
+  connection_hold(connection, false);
+}
+
+/* Goes on with everything that can go on. Answers that come at once, and whatever else calls back
+ * meanwhile, are looked after by the loop and do not recurse. */
+static void client_process(struct client *client) {
+  enum client_step step;
+  client->is_processing = true;
+  do {
+    client_answer_finished(client);
+    step = client_step(client);
+  } while (step == STEP_BEGUN);
+  client->is_processing = false;
+  if (client->connection == NULL) { /* closed meanwhile, and left to us */
+    client_free(client);
+  } else if (client->state == CLIENT_PUSHED) {
+    client_ignore_input(client);
+  } else if (step == STEP_WAITS_FOR_INPUT && client->requests == NULL &&
+             (client->has_ended || client->front_end->is_draining)) {
+    client_end(client, client->has_ended ? "end of input" : "the node is stopping");
+  } else if (client->state != CLIENT_ENDING) {
+    connection_hold(client->connection, step == STEP_WAITS_FOR_ANSWER);
+  }
+}
+
+void client_go_on(struct client *client) {
+  if (!client->is_processing) client_process(client);
+}
+
+/* Tells the client's pushes, and ends the waits of its requests, for something that may never come.
+ * PUSH_DENIED concerns those that take more than the client may do now. */
+static void client_interrupt(struct client *client, enum push_event event) {
+  const struct users *users = client->front_end->users;
+  bool all = event != PUSH_DENIED;
+  bool was_processing = client->is_processing;
+  client->is_processing = true; /* so that nothing is freed before all have been told */
+  struct client_push *push, *next_push;
+  DL_FOREACH_SAFE(client->pushes, push, next_push) {
+    if (all || !access_permits(users, client->principal, push->permissions)) {
+      push->on_event(push, event);
+    }
+  }
+  struct request *request, *next;
+  DL_FOREACH_SAFE(client->requests, request, next) {
+    if (request->on_cancel && !request->is_finished &&
+        (all || !access_permits(users, client->principal, request->permissions))) {
+      request->on_cancel(request);
+    }
+  }
+  if (!was_processing) client_process(client);
+}
+
+/* ------------------------------------------------------------------ quotas */
+
+static void client_tell_drained(struct client *client) {
+  struct client_push *push, *next;
+  if (client->is_held_back) {
+    client->owes_drained = true;
+    return;
+  }
+  DL_FOREACH_SAFE(client->pushes, push, next) push->on_event(push, PUSH_DRAINED);
+}
+
+static void client_on_release(struct ev_loop *loop, ev_timer *timer, int events) {
+  struct client *client = timer->data;
+  (void)loop;
+  (void)events;
+  bool owes_drained = client->owes_drained;
+  client->is_held_back = client->owes_drained = false;
+  if (owes_drained) client_tell_drained(client);
+  if (client->state == CLIENT_OPEN) client_process(client);
+}
+
+int32_t client_meter(struct client *client, enum quota_direction direction, struct slice client_id,
+                     size_t bytes) {
+  struct front_end *front_end = client->front_end;
+  const char *peer = client_peer(client), *port = strrchr(peer, ':');
+  struct slice principal = client->principal
+                               ? slice_text(users_acting_for(front_end->users, client->principal))
+                               : slice_of(peer, port ? (size_t)(port - peer) : strlen(peer));
+  int64_t wait_ms = quotas_charge(front_end->quotas, direction, principal, client_id, bytes);
+  ev_tstamp wait = (double)wait_ms / 1e3;
+  if (wait_ms == 0 ||
+      (client->is_held_back && ev_timer_remaining(front_end->loop, &client->release) >= wait)) {
+    return (int32_t)wait_ms;
+  }
+  ev_timer_stop(front_end->loop, &client->release);
+  ev_timer_init(&client->release, client_on_release, wait, 0.);
+  client->release.data = client;
+  ev_timer_start(front_end->loop, &client->release);
+  client->is_held_back = true;
+  return (int32_t)wait_ms;
+}
+
+/* ------------------------------------------------------------------ pushes */
+
+void client_add_push(struct client *client, struct client_push *push) {
+  DL_APPEND(client->pushes, push);
+}
+
+void client_remove_push(struct client *client, struct client_push *push) {
+  DL_DELETE(client->pushes, push);
+  if (!client->is_processing) client_process(client);
+}
+
+void client_take_over(struct request *request, struct client_push *push, int64_t write_timeout_ms) {
+  struct client *client = request->client;
+  DL_DELETE(client->requests, request);
+  client->request_count--;
+  request_free(request);
+  client_add_push(client, push);
+  client->state = CLIENT_PUSHED;
+  client_stop_watching(client);
+  connection_set_write_timeout(client->connection, write_timeout_ms);
+  if (client->has_ended) {
+    connection_close(client->connection, "end of input");
+  } else if (client->front_end->is_draining) {
+    push->on_event(push, PUSH_STOP);
+  } else if (!client->is_processing) {
+    client_ignore_input(client);
+  }
+}
+
+void client_write(struct client *client, struct buffer *bytes) {
+  client_meter(client, QUOTA_FETCHED, slice_of(NULL, 0), bytes->length);
+  connection_write(client->connection, bytes);
+  connection_request_drained(client->connection);
+}
+
+size_t client_pending(const struct client *client) {
+  return connection_output_pending(client->connection);
+}
+
+void client_end_take_over(struct client *client, struct buffer *bytes, int64_t grace_ms,
+                          const char *reason) {
+  client->pushes = NULL;
+  client->state = CLIENT_ENDING;
+  connection_write(client->connection, bytes);
+  connection_close_after_output(client->connection, grace_ms, reason);
+}
+
+/* ------------------------------------------------------------------ the connection's events */
+
+static void client_on_input(struct connection *connection, void *owner) {
+  struct client *client = owner;
+  (void)connection;
+  if (client->is_processing) return;
+  if (client->state == CLIENT_PUSHED) {
+    client_ignore_input(client);
+  } else {
+    client_process(client);
+  }
+}
+
+static void client_on_end_of_input(struct connection *connection, void *owner) {
+  struct client *client = owner;
+  (void)connection;
+  client->has_ended = true;
+  if (client->state == CLIENT_GREETING) {
+    connection_close(connection, "end of input in the handshake");
+  } else if (client->state == CLIENT_PUSHED) {
+    connection_close(connection, "end of input");
+  } else {
+    client_interrupt(client, PUSH_STOP);
+  }
+}
+
+static void client_on_output_drained(struct connection *connection, void *owner) {
+  struct client *client = owner;
+  (void)connection;
+  client_tell_drained(client);
+  if (!client->is_processing && client->state == CLIENT_OPEN) client_process(client);
+}
+
+static void client_on_closed(struct connection *connection, void *owner, const char *reason) {
+  struct client *client = owner;
+  report_event(REPORT_DEBUG, "connection closed", "peer", connection_peer(connection), "reason",
+               reason, NULL);
+  DL_DELETE(client->front_end->clients, client);
+  ev_timer_stop(client->front_end->loop, &client->release);
+  struct request *requests = client->requests, *request, *next;
+  struct client_push *push, *next_push;
+  DL_FOREACH_SAFE(client->pushes, push, next_push) push->on_event(push, PUSH_CLOSED);
+  client->pushes = NULL;
+  client->requests = NULL;
+  client->connection = NULL;
+  DL_FOREACH_SAFE(requests, request, next) {
+    request->client = NULL;
+    if (request->is_finished) {
+      request_free(request);
+    } else if (request->on_cancel) {
+      request->on_cancel(request);
+    }
+  }
+  if (!client->is_processing) client_free(client);
+}
+
+/* ------------------------------------------------------------------ for the front end */
+
+/* Who shows the certificate of a user need not log in. */
+static void client_take_certificate(struct client *client) {
+  const struct users *users = client->front_end->users;
+  char name[256];
+  unsigned permissions;
+  connection_certificate_name(client->connection, name, sizeof name);
+  if (*name && users_must_log_in(users) && users_find(users, slice_text(name), &permissions)) {
+    client_set_principal(client, name);
+  }
+}
+
+void client_accept(struct connection *connection, void *context) {
+  static const struct connection_handler handler = {
+      .on_input = client_on_input,
+      .on_end_of_input = client_on_end_of_input,
+      .on_output_drained = client_on_output_drained,
+      .on_deadline = client_on_deadline,
+      .on_closed = client_on_closed,
+  };
+  struct front_end *front_end = context;
+  struct client *client = memory_allocate_zeroed(1, front_end->protocol->client_size);
+  client->front_end = front_end;
+  client->connection = connection;
+  DL_APPEND(front_end->clients, client);
+  connection_attach(connection, &handler, client);
+  client_take_certificate(client);
+  connection_want_input(connection, SNIFF_LENGTH);
+}
+
+void client_stop(struct client *client) {
+  if (client->state < CLIENT_PUSHED && client->requests == NULL && client->pushes == NULL) {
+    client_end(client, "the node is stopping");
+  } else {
+    client_interrupt(client, PUSH_STOP);
+  }
+}
+
+void client_check_rights(struct client *client) {
+  const struct users *users = client->front_end->users;
+  unsigned permissions;
+  if (client->principal && users_must_log_in(users) &&
+      !users_find(users, slice_text(client->principal), &permissions)) {
+    client->has_lost_user = true;
+  }
+  client_interrupt(client, PUSH_DENIED);
+}

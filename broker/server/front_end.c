@@ -1,0 +1,81 @@
+/* The front ends of a node, and what is done with all their clients at once. */
+#include "server/front_end.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <utlist.h>
+
+#include "base/memory.h"
+#include "log/transactions.h"
+#include "server/client.h"
+
+void news_tell(const struct news *news, void *owner, const char *text) {
+  for (; news && news->word; news++) {
+    size_t length = strlen(news->word);
+    if (strncmp(text, news->word, length) == 0) news->on_news(owner, text + length);
+  }
+}
+
+void front_ends_open(struct front_ends *front_ends, const struct protocol *const protocols[],
+                     const struct parts *parts) {
+  transaction_register_metrics();
+  unsigned count = 0;
+  while (protocols[count]) count++;
+  front_ends->doors = memory_allocate_zeroed(count + 1, sizeof *front_ends->doors);
+  for (unsigned i = 0; i < count; i++) {
+    const struct protocol *protocol = protocols[i];
+    struct front_end *front_end = memory_allocate_zeroed(1, protocol->front_end_size);
+    *(struct parts *)front_end = *parts;
+    front_end->protocol = protocol;
+    LL_APPEND(front_ends->first, front_end);
+    struct sniff_protocol *door = &front_ends->doors[i];
+    *door = (struct sniff_protocol){
+        .accept = client_accept, .context = front_end, .longest_first = protocol->longest_first};
+    memcpy(door->magic, protocol->magic, sizeof door->magic);
+  }
+  front_ends->sniff = (struct sniff){.protocols = front_ends->doors,
+                                     .handshake_timeout_ms = parts->config->handshake_timeout_ms};
+}
+
+void front_ends_close(struct front_ends *front_ends) {
+  struct front_end *front_end, *next;
+  LL_FOREACH_SAFE(front_ends->first, front_end, next) free(front_end);
+  free(front_ends->doors);
+}
+
+void front_ends_set_config(struct front_ends *front_ends, struct config *config) {
+  struct front_end *front_end;
+  LL_FOREACH(front_ends->first, front_end) front_end->config = config;
+}
+
+void front_ends_tell(struct front_ends *front_ends, const char *text) {
+  struct front_end *front_end;
+  LL_FOREACH(front_ends->first, front_end) {
+    news_tell(front_end->protocol->news, front_end, text);
+  }
+}
+
+void front_ends_check_users(struct front_ends *front_ends) {
+  struct front_end *front_end;
+  LL_FOREACH(front_ends->first, front_end) {
+    struct client *client, *next;
+    DL_FOREACH_SAFE(front_end->clients, client, next) client_check_rights(client);
+  }
+}
+
+void front_ends_drain(struct front_ends *front_ends) {
+  struct front_end *front_end;
+  LL_FOREACH(front_ends->first, front_end) {
+    front_end->is_draining = true;
+    struct client *client, *next;
+    DL_FOREACH_SAFE(front_end->clients, client, next) client_stop(client);
+  }
+}
+
+bool front_ends_are_idle(const struct front_ends *front_ends) {
+  const struct front_end *front_end;
+  LL_FOREACH(front_ends->first, front_end) {
+    if (front_end->clients || front_end->unfinished) return false;
+  }
+  return true;
+}

@@ -1,0 +1,166 @@
+/* The life of a request: what it holds is counted when it begins and given back when it ends. */
+#include "server/request.h"
+
+#include <stdlib.h>
+#include <utlist.h>
+
+#include "auth/users.h"
+#include "base/clock.h"
+#include "base/memory.h"
+#include "base/metrics.h"
+#include "db/control.h"
+#include "log/transactions.h"
+#include "net/budget.h"
+#include "net/connection.h"
+#include "net/listener.h"
+#include "server/client.h"
+
+struct request *request_begin_apart(struct client *client, struct memory_account *account,
+                                    size_t size) {
+  struct front_end *front_end = client->front_end;
+  struct request *request = memory_allocate_zeroed(1, size);
+  request->client = client;
+  request->front_end = front_end;
+  request->config = config_retain(front_end->config);
+  request->account = account;
+  memory_account_begin_request(account);
+  request->started_us = clock_monotonic_us();
+  request->deadline_us = request->started_us + front_end->config->client_request_timeout_ms * 1000;
+  front_end->unfinished++;
+  return request;
+}
+
+struct request *request_begin(struct client *client, size_t size) {
+  struct request *request =
+      request_begin_apart(client, connection_account(client->connection), size);
+  request->order = client->expected.order;
+  DL_APPEND(client->requests, request);
+  client->request_count++;
+  if (!users_must_log_in(client->front_end->users)) listener_trust(client->connection);
+  return request;
+}
+
+void request_take_input(struct request *request, size_t length, struct buffer *body) {
+  connection_take_input(request->client->connection, length, body);
+  request->charged += length;
+  request->received += length;
+}
+
+void request_wait(struct request *request, void (*on_cancel)(struct request *request)) {
+  request->on_cancel = on_cancel;
+  if (request->client && request->order == REQUEST_AS_READY) client_go_on(request->client);
+}
+
+void request_set_charge(struct request *request, size_t bytes) {
+  if (bytes > request->charged) {
+    memory_account_charge(request->account, bytes - request->charged);
+  } else {
+    memory_account_release(request->account, request->charged - bytes);
+  }
+  request->charged = bytes;
+}
+
+/* ------------------------------------------------------------------ PostgreSQL */
+
+struct question {
+  struct control_call call; /* first */
+  struct request *request;
+  void (*on_done)(struct request *request, const struct control_result *result);
+  PGresult *rows;
+  struct question *next; /* utlist */
+};
+
+static void request_on_answer(struct control_call *call, const struct control_result *given) {
+  struct question *question = (struct question *)call;
+  struct request *request = question->request;
+  struct control_result result = *given;
+  PQclear(question->rows);
+  question->rows = result.rows;
+  if (transaction_take_step(call, &result, request->front_end->announce)) {
+    control_submit(request->front_end->control, call, NULL);
+  } else {
+    question->on_done(request, &result);
+  }
+}
+
+void request_ask(struct request *request, const struct control_statement *statement,
+                 const struct db_value *values,
+                 void (*on_done)(struct request *request, const struct control_result *result)) {
+  struct question *question = arena_allocate_zeroed(&request->arena, sizeof *question);
+  question->call = (struct control_call){.statement = statement,
+                                         .deadline_us = request->deadline_us,
+                                         .on_done = request_on_answer,
+                                         .keeps_rows = true};
+  question->request = request;
+  question->on_done = on_done;
+  LL_PREPEND(request->questions, question);
+  control_submit(request->front_end->control, &question->call, values);
+}
+
+void request_drop_rows(struct request *request, const PGresult *rows) {
+  struct question *question;
+  LL_FOREACH(request->questions, question) {
+    if (question->rows != rows) continue;
+    PQclear(question->rows);
+    question->rows = NULL;
+  }
+}
+
+/* ------------------------------------------------------------------ the end */
+
+void request_free(struct request *request) {
+  struct front_end *front_end = request->front_end;
+  struct question *question;
+  front_end->protocol->free_request(request);
+  LL_FOREACH(request->questions, question) PQclear(question->rows);
+  request_set_charge(request, 0);
+  buffer_release(&request->answer);
+  arena_release(&request->arena);
+  memory_account_end_request(request->account);
+  config_free(request->config);
+  free(request);
+  front_end->unfinished--;
+}
+
+void request_count(const struct request *request, struct request_kind *kind) {
+  static struct metric *total, *seconds;
+  static const double bounds[] = {0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05,
+                                  0.1,    0.2,   0.5,   1,     2,    5,    30};
+  if (total == NULL) {
+    total = metric_counter("pgcursus_requests_total",
+                           "Requests answered, by command and outcome: ok, the class of the error, "
+                           "or refused where that class would be internal and the node is not at "
+                           "fault.",
+                           "command", "outcome");
+    seconds =
+        metric_histogram("pgcursus_request_seconds",
+                         "Time from a whole request to its answer, but for waits for records.",
+                         "command", NULL, bounds, sizeof bounds / sizeof *bounds);
+  }
+  if (kind->ok == NULL) {
+    kind->ok = metric_with(total, kind->name, "ok");
+    kind->seconds = metric_with(seconds, kind->name, NULL);
+  }
+  metric_add(request->outcome ? metric_with(total, kind->name, request->outcome) : kind->ok, 1);
+  metric_observe(kind->seconds,
+                 (double)(clock_monotonic_us() - request->started_us - request->waited_us) / 1e6);
+}
+
+int32_t request_meter(struct request *request, enum quota_direction direction, size_t bytes) {
+  request->is_metered = true;
+  return request->client ? client_meter(request->client, direction, request->client_id, bytes) : 0;
+}
+
+void request_finish(struct request *request) {
+  if (!request->is_metered && (request->permissions & CONFIG_PERMISSION_TOPIC_WRITE)) {
+    request_meter(request, QUOTA_SENT, request->received);
+  } else if (!request->is_metered && (request->permissions & CONFIG_PERMISSION_TOPIC_READ)) {
+    request_meter(request, QUOTA_FETCHED, request->answer.length);
+  }
+  request->is_finished = true;
+  if (request->client) {
+    client_go_on(request->client);
+  } else {
+    request_free(request);
+  }
+}

@@ -1,0 +1,221 @@
+#include "server/topic_set.h"
+
+#include <stddef.h>
+#include <stdlib.h>
+
+#include "db/error_code.h"
+#include "server/brokers.h"
+#include "server/create_topic.h"
+#include "server/request.h"
+
+#define TOPIC_NAME_LENGTH 249u
+
+bool topic_name_is_valid(struct slice name) {
+  if (name.length == 0 || name.length > TOPIC_NAME_LENGTH || slice_equals_text(name, ".") ||
+      slice_equals_text(name, "..")) {
+    return false;
+  }
+  for (size_t i = 0; i < name.length; i++) {
+    uint8_t byte = name.data[i];
+    bool is_letter = (byte | 0x20) >= 'a' && (byte | 0x20) <= 'z';
+    /* "=" is CRS2's; such topics are served, and not made. */
+    if (!is_letter && !(byte >= '0' && byte <= '9') && !(byte && strchr("._-=", byte))) {
+      return false;
+    }
+  }
+  return true;
+}
+
+void topic_set_begin(struct topic_set *set, struct request *request,
+                     const struct topic_set_errors *errors, enum topic_use use, int32_t count) {
+  set->request = request;
+  set->errors = errors;
+  set->use = use;
+  set->count = count > 0 ? (unsigned)count : 0;
+  set->error_while_away = errors->away;
+  set->items = arena_allocate_zeroed(&request->arena, set->count * sizeof *set->items);
+  for (unsigned i = 0; i < set->count; i++) set->items[i].set = set;
+}
+
+void topic_set_release(struct topic_set *set) {
+  for (unsigned i = 0; i < set->count; i++) topic_release(set->items[i].topic);
+  set->count = 0;
+}
+
+/* ------------------------------------------------------------------ finding */
+
+struct topic_set_barrier {
+  struct control_call call; /* first */
+  struct topic_set *set;
+};
+
+static bool topic_set_is_unknown(const struct topic_set_item *item) {
+  const struct topic_set_errors *errors = item->set->errors;
+  return item->error == (item->id ? errors->unknown_id : errors->unknown);
+}
+
+static void topic_set_on_barrier(struct control_call *call, const struct control_result *result) {
+  struct topic_set *set = ((struct topic_set_barrier *)call)->set;
+  for (unsigned i = 0; i < set->count && result->status != CONTROL_OK; i++) {
+    if (topic_set_is_unknown(&set->items[i])) set->items[i].error = set->error_while_away;
+  }
+  set->on_done(set->request);
+}
+
+/* A client that retries a deletion takes "unknown topic" for success, so that answer to a change
+ * waits until the synchronous standbys have the deletion. */
+static void topic_set_settle(struct topic_set *set) {
+  if (--set->pending > 0) return;
+  for (unsigned i = 0; i < set->count && set->use == USE_CHANGE; i++) {
+    if (!topic_set_is_unknown(&set->items[i])) continue;
+    struct topic_set_barrier *barrier = arena_allocate(&set->request->arena, sizeof *barrier);
+    *barrier = (struct topic_set_barrier){.call = {.statement = &control_barrier,
+                                                   .deadline_us = set->request->deadline_us,
+                                                   .on_done = topic_set_on_barrier},
+                                          .set = set};
+    control_submit(set->request->front_end->control, &barrier->call, NULL);
+    return;
+  }
+  set->on_done(set->request);
+}
+
+static void topic_set_take(struct topic_set_item *item, struct topic *topic) {
+  const struct topic_set *set = item->set;
+  item->topic = topic_retain(topic);
+  item->name = slice_text(topic->name);
+  item->error = access_may(set->request, set->use, topic) ? 0 : set->errors->denied;
+}
+
+static struct topic_set_item *topic_set_take_loaded(struct topic_load *load,
+                                                    enum control_status status,
+                                                    struct topic *topic) {
+  struct topic_set_item *item =
+      (struct topic_set_item *)((char *)load - offsetof(struct topic_set_item, load));
+  const struct topic_set_errors *errors = item->set->errors;
+  if (status != CONTROL_OK) {
+    item->error = item->set->error_while_away;
+  } else if (topic) {
+    topic_set_take(item, topic);
+  } else {
+    item->error = item->id ? errors->unknown_id : errors->unknown;
+  }
+  return item;
+}
+
+static void topic_set_on_loaded(struct topic_load *load, enum control_status status,
+                                struct topic *topic, const char *reason) {
+  (void)reason;
+  topic_set_settle(topic_set_take_loaded(load, status, topic)->set);
+}
+
+/* Whoever may use what is cached need not wait. */
+static bool topic_set_take_cached(struct topic_set_item *item, int64_t log_id) {
+  struct request *request = item->set->request;
+  struct topics *topics = request->front_end->topics;
+  struct topic *topic =
+      item->id ? topics_find_log(topics, log_id) : topics_find(topics, item->name);
+  if (topic == NULL || topic->partition_count < item->least_partitions ||
+      !access_may(request, item->set->use, topic)) {
+    return false;
+  }
+  topic_set_take(item, topic);
+  return true;
+}
+
+static void topic_set_look(struct topic_set_item *item) {
+  struct topic_set *set = item->set;
+  struct topics *topics = set->request->front_end->topics;
+  int64_t log_id = item->id ? brokers_log_of_id(set->request, item->id) : 0;
+  if (item->error || topic_set_take_cached(item, log_id)) return;
+  if (item->id && log_id == 0) {
+    item->error = set->errors->unknown_id;
+  } else if (!item->id && !topic_name_is_valid(item->name)) {
+    item->error = set->errors->impossible;
+  } else {
+    set->pending++;
+    item->load = (struct topic_load){.deadline_us = set->request->deadline_us,
+                                     .on_done = topic_set_on_loaded};
+    if (item->id) {
+      topics_load_log(topics, &item->load, log_id);
+    } else {
+      topics_load(topics, &item->load, item->name);
+    }
+  }
+}
+
+void topic_set_find(struct topic_set *set) {
+  set->pending = 1;
+  for (unsigned i = 0; i < set->count; i++) topic_set_look(&set->items[i]);
+  topic_set_settle(set);
+}
+
+/* By log, then as they were named. */
+static int topic_set_compare(const void *left, const void *right) {
+  const struct topic_set_item *one = *(struct topic_set_item *const *)left;
+  const struct topic_set_item *other = *(struct topic_set_item *const *)right;
+  int64_t log = one->topic ? one->topic->log_id : 0;
+  int64_t other_log = other->topic ? other->topic->log_id : 0;
+  if (log != other_log) return log < other_log ? -1 : 1;
+  return one < other ? -1 : 1;
+}
+
+void topic_set_note_repeated(struct topic_set *set) {
+  struct topic_set_item **sorted =
+      arena_allocate(&set->request->arena, set->count * sizeof(struct topic_set_item *));
+  for (unsigned i = 0; i < set->count; i++) sorted[i] = &set->items[i];
+  if (set->count > 0) qsort(sorted, set->count, sizeof *sorted, topic_set_compare);
+  for (unsigned i = 1; i < set->count; i++) {
+    const struct topic *topic = sorted[i]->topic, *before = sorted[i - 1]->topic;
+    sorted[i]->is_repeated = topic && before && topic->log_id == before->log_id;
+  }
+}
+
+/* ------------------------------------------------------------------ making what is missing */
+
+static void topic_set_create_next(struct topic_set *set);
+
+static void topic_set_on_other(struct topic_load *load, enum control_status status,
+                               struct topic *topic, const char *reason) {
+  (void)reason;
+  topic_set_create_next(topic_set_take_loaded(load, status, topic)->set);
+}
+
+static void topic_set_on_made(struct request *request, const struct control_result *result) {
+  struct topic_set *set = request->state;
+  struct topic_set_item *item = &set->items[set->pending++];
+  if (result->status == CONTROL_OK && PQntuples(result->rows) == 1) {
+    item->topic = topic_from_row(result->rows, 0);
+    item->error = 0;
+  } else if (result->status == CONTROL_REFUSED &&
+             refusal_code_of(slice_text(result->code)) == REFUSAL_TOPIC_EXISTS) {
+    /* Somebody else was faster. */
+    item->load =
+        (struct topic_load){.deadline_us = request->deadline_us, .on_done = topic_set_on_other};
+    topics_load(request->front_end->topics, &item->load, item->name);
+    return;
+  } else {
+    item->error = result->status == CONTROL_REFUSED ? set->errors->of_creation(request, result)
+                                                    : set->error_while_away;
+  }
+  topic_set_create_next(set);
+}
+
+/* One after the other: they would wait for one another anyway. */
+static void topic_set_create_next(struct topic_set *set) {
+  for (; set->pending < set->count; set->pending++) {
+    const struct topic_set_item *item = &set->items[set->pending];
+    bool can_be_made = item->error == set->errors->unknown && !item->id &&
+                       memchr(item->name.data, '=', item->name.length) == NULL;
+    if (!can_be_made || !access_has(set->request, CONFIG_PERMISSION_ADMIN)) continue;
+    struct slice none = slice_text("{}");
+    create_topic(set->request, item->name, 0, 0, none, none, false, topic_set_on_made);
+    return;
+  }
+  set->on_done(set->request);
+}
+
+void topic_set_create_missing(struct topic_set *set, void (*on_done)(struct request *request)) {
+  set->on_done = on_done;
+  set->pending = 0;
+  topic_set_create_next(set);
+}

@@ -1,0 +1,69 @@
+/* Kafka's topic configs: their types, defaults and valid values, and what each does here. */
+#ifndef PGCURSUS_TOPIC_TOPIC_CONFIGS_H
+#define PGCURSUS_TOPIC_TOPIC_CONFIGS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/arena.h"
+#include "base/buffer.h"
+#include "base/slice.h"
+#include "db/control.h"
+
+enum topic_config_type {
+  TOPIC_CONFIG_BOOLEAN,
+  TOPIC_CONFIG_STRING,
+  TOPIC_CONFIG_INT,
+  TOPIC_CONFIG_LONG,
+  TOPIC_CONFIG_DOUBLE,
+  TOPIC_CONFIG_LIST,
+};
+
+/* The configs that topics have: a row for each, in order of the names of the topics, and one
+ * without a config for a topic that has none. And a change: see set_topic_configs.sql. */
+extern const struct control_statement topic_configs_read, topic_configs_set;
+enum topic_configs_column { SETTING_TOPIC, SETTING_NAME, SETTING_VALUE };
+
+/* A config that makes a promise about records is either enforced or rejected. */
+enum topic_config_effect {
+  TOPIC_CONFIG_ENFORCED = 1, /* stored in a column of the topic, and acted on */
+  TOPIC_CONFIG_DEFAULT_ONLY, /* any value but the default is rejected */
+  TOPIC_CONFIG_STORAGE_ONLY, /* concerns only Kafka's files and replicas: stored and described */
+};
+
+struct topic_config {
+  const char *name;
+  enum topic_config_effect effect;
+  enum topic_config_type type;
+  const char *initial; /* Kafka's default; see broker_settings_topic_default() */
+  const char *choices; /* of a string or a list, separated by commas; NULL: any */
+  int64_t min, max;    /* of an integer; max 0: that of its type */
+  const char *column;  /* ENFORCED: its name for set_topic_configs() */
+  const char *hint;    /* DEFAULT_ONLY: why other values are rejected */
+};
+
+extern const struct topic_config topic_configs[];
+extern const unsigned topic_config_count;
+
+/* NULL: there is none of this name. */
+const struct topic_config *topic_config_find(struct slice name);
+
+/* Validates a value for a config. Returns NULL if it is accepted, else an error message in `arena`
+ * that names both. */
+const char *topic_config_check(const struct topic_config *config, struct slice value,
+                               struct arena *arena);
+
+/* Adds a config to the JSON objects that set_topic_configs() takes, columns and others. A value
+ * without data is null, the default. */
+void topic_config_append(const struct topic_config *config, struct slice value,
+                         struct buffer *columns, struct buffer *others);
+
+/* The object whose members are in the buffer, which is released. */
+struct slice topic_config_end(struct buffer *members, struct arena *arena);
+
+/* A list without the items of another one or, unless `removes`, with them at its end if they are
+ * not there. */
+struct slice topic_config_edit_list(struct slice list, struct slice items, bool removes,
+                                    struct arena *arena);
+
+#endif

@@ -1,0 +1,467 @@
+/* The cache of topic definitions. Never the authority: PostgreSQL is. */
+#include "topic/topics.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <uthash.h>
+#include <utlist.h>
+
+#include "base/clock.h"
+#include "base/deferred.h"
+#include "base/memory.h"
+#include "db/array.h"
+
+#define TRUST_WITHOUT_LISTENING_US 1000000
+
+struct cached {
+  char *name;
+  struct topic *topic; /* NULL: forgotten */
+  int64_t log_id;      /* that it had */
+  int64_t loaded_at_us;
+  uint64_t turn;
+  UT_hash_handle hh;
+  UT_hash_handle by_log; /* of those that have a log_id */
+};
+
+/* The question for one name. There is one at a time. */
+struct loading {
+  struct control_call call; /* first */
+  struct topics *topics;
+  char *name;
+  struct topic_load *asked;   /* whose answer is on its way */
+  struct topic_load *waiting; /* for the next question */
+  bool is_changed;            /* it was announced since the question left */
+  struct loading *prev_planned, *next_planned;
+  UT_hash_handle hh;
+};
+
+struct topics {
+  struct topics_options options;
+  struct cached *cached;
+  struct cached *cached_by_log;
+  bool listening;
+  struct loading *loading;
+  struct loading *planned; /* to be asked at the end of the turn */
+  struct turn turn;
+};
+
+/* ------------------------------------------------------------------ statements */
+
+CONTROL_STATEMENT(topic_create,
+                  .sql = "SELECT " TOPIC_COLUMNS
+                         " FROM pgcursus.create_topic($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,"
+                         "$12,$13,$14,$15,$16,$17,$18,$19)",
+                  .types = {DB_TEXT, DB_INT4, DB_INT4, DB_BOOL, DB_BOOL, DB_BOOL, DB_INT8, DB_TEXT,
+                            DB_INT8, DB_INT8, DB_TEXT, DB_TEXT, DB_TEXT_ARRAY, DB_TEXT_ARRAY,
+                            DB_INT4, DB_TEXT, DB_INT8, DB_INT8, DB_INT8},
+                  .is_repeatable = true);
+CONTROL_STATEMENT(topic_alter, .sql = "SELECT " TOPIC_COLUMNS " FROM pgcursus.alter_topic($1,$2)",
+                  .types = {DB_TEXT, DB_INT8});
+CONTROL_STATEMENT(topic_truncate,
+                  .sql = "SELECT " TOPIC_COLUMNS " FROM pgcursus.truncate_topic($1,$2::numeric)",
+                  .types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED);
+CONTROL_STATEMENT(topic_delete, .sql = "SELECT pgcursus.delete_topic($1,$2)",
+                  .types = {DB_TEXT, DB_BOOL}, .isolation = CONTROL_READ_COMMITTED);
+CONTROL_STATEMENT(topic_add_partitions, .sql = "SELECT pgcursus.add_partitions($1,$2,$3,$4,$5)",
+                  .types = {DB_TEXT, DB_INT4, DB_BOOL, DB_INT8, DB_INT8});
+CONTROL_STATEMENT(topic_describe,
+                  .sql = "SELECT " TOPIC_DESCRIBE_COLUMNS " FROM pgcursus.describe_topic($1,$2)",
+                  .types = {DB_TEXT, DB_INT4}, .is_read_only = true);
+CONTROL_STATEMENT(topic_list,
+                  .sql =
+                      "SELECT topic, auth_policy, read_acl, log_id, partition_count, revision,"
+                      " pgcursus.leader_epochs(log_id) FROM pgcursus.list_topics()",
+                  .is_read_only = true);
+static CONTROL_STATEMENT(topic_definition,
+                         .sql = "SELECT " TOPIC_COLUMNS " FROM pgcursus.topic_definition($1)",
+                         .types = {DB_TEXT}, .is_read_only = true);
+static CONTROL_STATEMENT(topic_definition_of_log,
+                         .sql =
+                             "SELECT " TOPIC_COLUMNS
+                             " FROM pgcursus.topic_definition(pgcursus.topic_of_log($1::bigint))",
+                         .types = {DB_TEXT}, .is_read_only = true);
+
+/* In place of a name, which cannot begin like this: the number of a log follows. */
+#define LOG_MARK '#'
+
+/* ------------------------------------------------------------------ one topic */
+
+static char *copy_text(const PGresult *rows, int row, int column) {
+  return memory_copy_slice(db_get_bytes(rows, row, column));
+}
+
+struct topic *topic_from_row(const PGresult *rows, int row) {
+  struct topic *topic = memory_allocate_zeroed(1, sizeof *topic);
+  topic->references = 1;
+  topic->name = copy_text(rows, row, TOPIC_NAME);
+  topic->log_id = db_get_int8(rows, row, TOPIC_LOG_ID);
+  topic->partition_count = db_get_int4(rows, row, TOPIC_PARTITION_COUNT);
+  topic->replication_factor = db_get_int4(rows, row, TOPIC_REPLICATION_FACTOR);
+  topic->idempotent = db_get_bool(rows, row, TOPIC_IDEMPOTENT);
+  topic->event_sourcing = db_get_bool(rows, row, TOPIC_EVENT_SOURCING);
+  topic->aggregate_replay = db_get_bool(rows, row, TOPIC_AGGREGATE_REPLAY);
+  topic->min_in_sync_replicas = db_get_int4(rows, row, TOPIC_MIN_IN_SYNC_REPLICAS);
+  topic->cleanup_policy = copy_text(rows, row, TOPIC_CLEANUP_POLICY);
+  topic->retention_hours = db_get_int8(rows, row, TOPIC_RETENTION_HOURS);
+  topic->retention_bytes = db_get_int8(rows, row, TOPIC_RETENTION_BYTES);
+  topic->partitioner = copy_text(rows, row, TOPIC_PARTITIONER);
+  topic->auth_policy = copy_text(rows, row, TOPIC_AUTH_POLICY);
+  topic->read_acl = copy_text(rows, row, TOPIC_READ_ACL);
+  topic->write_acl = copy_text(rows, row, TOPIC_WRITE_ACL);
+  topic->revision = db_get_int8(rows, row, TOPIC_REVISION);
+  topic->lifecycle_epoch = db_get_int8(rows, row, TOPIC_LIFECYCLE_EPOCH);
+  struct cursor rules;
+  db_array_open(&rules, db_get_bytes(rows, row, TOPIC_RULES));
+  topic->max_batch_bytes = (int32_t)db_array_next_int8(&rules);
+  topic->max_ahead_ms = db_array_next_int8(&rules);
+  topic->stamps_on_append = db_array_next_int8(&rules) != 0;
+  topic->max_behind_ms = db_array_next_int8(&rules);
+  topic->max_record_bytes = (int32_t)db_array_next_int8(&rules);
+  buffer_append_slice(&topic->preferred, db_get_bytes(rows, row, TOPIC_PREFERRED_NODES));
+  buffer_append_slice(&topic->leader_epochs, db_get_bytes(rows, row, TOPIC_LEADER_EPOCHS));
+  topic->places_by_murmur2 = strcmp(topic->partitioner, "murmur2") == 0;
+  topic->places_by_key = topic->places_by_murmur2 || strcmp(topic->partitioner, "hash_key") == 0;
+  return topic;
+}
+
+struct topic *topic_from_list_row(const PGresult *rows, int row) {
+  struct topic *topic = memory_allocate_zeroed(1, sizeof *topic);
+  topic->references = 1;
+  topic->name = copy_text(rows, row, TOPIC_LIST_NAME);
+  topic->auth_policy = copy_text(rows, row, TOPIC_LIST_AUTH_POLICY);
+  topic->read_acl = copy_text(rows, row, TOPIC_LIST_READ_ACL);
+  topic->log_id = db_get_int8(rows, row, TOPIC_LIST_LOG_ID);
+  topic->partition_count = db_get_int4(rows, row, TOPIC_LIST_PARTITION_COUNT);
+  topic->revision = db_get_int8(rows, row, TOPIC_LIST_REVISION);
+  buffer_append_slice(&topic->leader_epochs, db_get_bytes(rows, row, TOPIC_LIST_LEADER_EPOCHS));
+  return topic;
+}
+
+struct topic *topic_retain(struct topic *topic) {
+  topic->references++;
+  return topic;
+}
+
+void topic_release(struct topic *topic) {
+  if (topic == NULL || --topic->references > 0) return;
+  free(topic->name);
+  free(topic->cleanup_policy);
+  free(topic->partitioner);
+  free(topic->auth_policy);
+  free(topic->read_acl);
+  free(topic->write_acl);
+  buffer_release(&topic->preferred);
+  buffer_release(&topic->leader_epochs);
+  free(topic);
+}
+
+struct slice topic_preferred_node(const struct topic *topic, int32_t partition) {
+  struct cursor nodes;
+  struct slice node = slice_of(NULL, 0);
+  uint32_t count = db_array_open(&nodes, buffer_slice(&topic->preferred));
+  if (partition < 0 || (uint32_t)partition >= count) return node;
+  for (int32_t i = 0; i <= partition; i++) node = db_array_next(&nodes);
+  return node;
+}
+
+int32_t topic_leader_epoch(const struct topic *topic, int32_t partition) {
+  struct cursor epochs;
+  uint32_t count = db_array_open(&epochs, buffer_slice(&topic->leader_epochs));
+  if (partition < 0 || (uint32_t)partition >= count) return 0;
+  cursor_take(&epochs, (size_t)partition * 8); /* a length and a value for each element */
+  return db_array_next_int4(&epochs);
+}
+
+/* ------------------------------------------------------------------ policy */
+
+static bool list_contains(const char *list, const char *name) {
+  size_t length = strlen(name);
+  for (const char *item = list; *item;) {
+    size_t item_length = strcspn(item, ",");
+    if (item_length == length && memcmp(item, name, length) == 0) return true;
+    item += item_length;
+    if (*item == ',') item++;
+  }
+  return false;
+}
+
+bool topic_policy_allows(const char *auth_policy, const char *acl, enum topic_operation operation,
+                         const char *principal) {
+  if (strcmp(auth_policy, "open") == 0) return true;
+  if (strcmp(auth_policy, "deny_write") == 0) return operation == TOPIC_READ_ACCESS;
+  if (strcmp(auth_policy, "deny_read") == 0) return operation == TOPIC_WRITE_ACCESS;
+  if (principal == NULL) return false;
+  return list_contains(acl, principal) || list_contains(acl, "*");
+}
+
+bool topic_allows(const struct topic *topic, enum topic_operation operation,
+                  const char *principal) {
+  const char *acl = operation == TOPIC_READ_ACCESS ? topic->read_acl : topic->write_acl;
+  return topic_policy_allows(topic->auth_policy, acl, operation, principal);
+}
+
+int64_t topic_effective_min_in_sync(const struct topic *topic, int64_t broker_minimum) {
+  int64_t minimum = topic->min_in_sync_replicas ? topic->min_in_sync_replicas : broker_minimum;
+  return minimum < 1 ? 1 : minimum;
+}
+
+/* ------------------------------------------------------------------ the cache */
+
+static struct loading *find_loading(const struct topics *topics, struct slice name) {
+  struct loading *loading;
+  HASH_FIND(hh, topics->loading, name.data, name.length, loading);
+  return loading;
+}
+
+/* What was asked for by its log may be any topic. */
+static void mark_changed(struct topics *topics, struct slice name) {
+  struct loading *loading, *next;
+  HASH_ITER(hh, topics->loading, loading, next) {
+    if (loading->name[0] == LOG_MARK || slice_equals_text(name, loading->name)) {
+      loading->is_changed = true;
+    }
+  }
+}
+
+static void mark_all_changed(struct topics *topics) {
+  struct loading *loading, *next;
+  HASH_ITER(hh, topics->loading, loading, next) loading->is_changed = true;
+}
+
+static struct cached *find_cached(struct topics *topics, struct slice name) {
+  struct cached *cached;
+  HASH_FIND(hh, topics->cached, name.data, name.length, cached);
+  return cached;
+}
+
+struct topic *topics_find(struct topics *topics, struct slice name) {
+  if (name.length == 0) return NULL;
+  struct cached *cached = find_cached(topics, name);
+  if (cached == NULL || cached->topic == NULL) return NULL;
+  if (!topics->listening &&
+      clock_monotonic_us() - cached->loaded_at_us > TRUST_WITHOUT_LISTENING_US) {
+    return NULL;
+  }
+  return cached->topic;
+}
+
+struct topic *topics_find_log(struct topics *topics, int64_t log_id) {
+  struct cached *cached;
+  HASH_FIND(by_log, topics->cached_by_log, &log_id, sizeof log_id, cached);
+  return cached && cached->topic ? topics_find(topics, slice_text(cached->name)) : NULL;
+}
+
+static void set_log(struct topics *topics, struct cached *cached, int64_t log_id) {
+  if (cached->log_id == log_id) return;
+  if (cached->log_id) HASH_DELETE(by_log, topics->cached_by_log, cached);
+  cached->log_id = log_id;
+  if (log_id) HASH_ADD(by_log, topics->cached_by_log, log_id, sizeof log_id, cached);
+}
+
+static struct cached *find_or_add(struct topics *topics, const struct topic *topic) {
+  struct slice name = slice_text(topic->name);
+  struct cached *cached = find_cached(topics, name);
+  if (cached) return cached;
+  cached = memory_allocate_zeroed(1, sizeof *cached);
+  cached->name = memory_copy_text(topic->name);
+  HASH_ADD_KEYPTR(hh, topics->cached, cached->name, name.length, cached);
+  return cached;
+}
+
+void topics_put(struct topics *topics, struct topic *topic) {
+  struct cached *cached = find_or_add(topics, topic);
+  /* An older answer must not replace a newer one. */
+  if (cached->topic && cached->topic->log_id == topic->log_id &&
+      cached->topic->revision > topic->revision) {
+    return;
+  }
+  topic_retain(topic);
+  topic_release(cached->topic);
+  cached->topic = topic;
+  set_log(topics, cached, topic->log_id);
+  cached->loaded_at_us = clock_monotonic_us();
+}
+
+int64_t topics_forget(struct topics *topics, struct slice name) {
+  mark_changed(topics, name);
+  struct cached *cached = name.length ? find_cached(topics, name) : NULL;
+  if (cached == NULL) return 0;
+  topic_release(cached->topic);
+  cached->topic = NULL;
+  return cached->log_id;
+}
+
+void topics_forget_all(struct topics *topics) {
+  mark_all_changed(topics);
+  struct cached *cached, *next;
+  HASH_ITER(hh, topics->cached, cached, next) {
+    topic_release(cached->topic);
+    cached->topic = NULL;
+  }
+}
+
+/* Names that are gone keep only their place; a topic that does not exist must leave nothing behind.
+ */
+static void drop_entry(struct topics *topics, struct slice name) {
+  struct cached *cached = find_cached(topics, name);
+  if (cached == NULL) return;
+  set_log(topics, cached, 0);
+  HASH_DEL(topics->cached, cached);
+  topic_release(cached->topic);
+  free(cached->name);
+  free(cached);
+}
+
+void topics_set_listening(struct topics *topics, bool listening) {
+  topics->listening = listening;
+  topics_forget_all(topics); /* what changed while nobody listened is unknown */
+}
+
+int32_t topics_next_partition(struct topics *topics, const struct topic *topic) {
+  struct cached *cached = find_or_add(topics, topic);
+  return (int32_t)(cached->turn++ % (uint64_t)topic->partition_count);
+}
+
+/* ------------------------------------------------------------------ loading */
+
+static void free_loading(struct loading *loading) {
+  free(loading->name);
+  free(loading);
+}
+
+/* Asks at the end of the turn, for everybody who waits by then. */
+static void plan(struct topics *topics, struct loading *loading) {
+  DL_APPEND2(topics->planned, loading, prev_planned, next_planned);
+  turn_request(&topics->turn);
+}
+
+static void answer_all(struct topic_load *loads, enum control_status status, struct topic *topic,
+                       const char *reason) {
+  struct topic_load *load, *next;
+  DL_FOREACH_SAFE(loads, load, next) load->on_done(load, status, topic, reason);
+}
+
+/* Who still has time asks again: the question had the earliest of all deadlines. */
+static struct topic_load *take_expired(struct loading *loading, struct topic_load *loads) {
+  int64_t now = clock_monotonic_us();
+  struct topic_load *load, *next, *expired = NULL;
+  DL_FOREACH_SAFE(loads, load, next) {
+    DL_DELETE(loads, load);
+    if (load->deadline_us > now) {
+      DL_APPEND(loading->waiting, load);
+    } else {
+      DL_APPEND(expired, load);
+    }
+  }
+  return expired;
+}
+
+/* Those who asked after the question had left get an answer of their own, but not when this one is
+ * that PostgreSQL cannot be asked. */
+static void on_loaded(struct control_call *call, const struct control_result *result) {
+  struct loading *loading = (struct loading *)call;
+  struct topics *topics = loading->topics;
+  struct topic_load *loads = loading->asked;
+  struct topic *topic = NULL;
+  loading->asked = NULL;
+  if (result->status == CONTROL_TIMED_OUT) {
+    loads = take_expired(loading, loads);
+  } else if (result->status != CONTROL_OK) {
+    DL_CONCAT(loads, loading->waiting);
+    loading->waiting = NULL;
+  } else if (PQntuples(result->rows) == 0) {
+    drop_entry(topics, slice_text(loading->name));
+  } else {
+    topic = topic_from_row(result->rows, 0);
+    /* A change announced while this was on its way may be newer than what was read. */
+    if (!loading->is_changed) topics_put(topics, topic);
+  }
+  bool is_over = loading->waiting == NULL;
+  if (is_over) {
+    HASH_DEL(topics->loading, loading);
+  } else {
+    plan(topics, loading);
+  }
+  answer_all(loads, result->status, topic, result->code);
+  topic_release(topic);
+  if (is_over) free_loading(loading);
+}
+
+static void ask(struct loading *loading) {
+  struct topic_load *load;
+  loading->asked = loading->waiting;
+  loading->waiting = NULL;
+  loading->is_changed = false;
+  bool is_log = loading->name[0] == LOG_MARK;
+  loading->call =
+      (struct control_call){.statement = is_log ? &topic_definition_of_log : &topic_definition,
+                            .deadline_us = INT64_MAX,
+                            .on_done = on_loaded};
+  DL_FOREACH(loading->asked, load) {
+    if (load->deadline_us < loading->call.deadline_us) {
+      loading->call.deadline_us = load->deadline_us;
+    }
+  }
+  control_submit(loading->topics->options.control, &loading->call,
+                 DB_VALUES(db_text(slice_text(loading->name + is_log))));
+}
+
+static void ask_planned(void *owner) {
+  struct topics *topics = owner;
+  struct loading *loading, *next, *planned = topics->planned;
+  topics->planned = NULL;
+  DL_FOREACH_SAFE2(planned, loading, next, next_planned) ask(loading);
+}
+
+void topics_load(struct topics *topics, struct topic_load *load, struct slice name) {
+  struct loading *loading = find_loading(topics, name);
+  if (loading == NULL) {
+    loading = memory_allocate_zeroed(1, sizeof *loading);
+    loading->topics = topics;
+    loading->name = memory_copy_slice(name);
+    HASH_ADD_KEYPTR(hh, topics->loading, loading->name, name.length, loading);
+    plan(topics, loading);
+  }
+  DL_APPEND(loading->waiting, load);
+}
+
+void topics_load_log(struct topics *topics, struct topic_load *load, int64_t log_id) {
+  char name[24];
+  snprintf(name, sizeof name, "%c%lld", LOG_MARK, (long long)log_id);
+  topics_load(topics, load, slice_text(name));
+}
+
+/* ------------------------------------------------------------------ life */
+
+struct topics *topics_create(const struct topics_options *options) {
+  struct topics *topics = memory_allocate_zeroed(1, sizeof *topics);
+  topics->options = *options;
+  turn_init(&topics->turn, options->loop, ask_planned, topics);
+  return topics;
+}
+
+/* What was asked has been answered by the end of the control plane. */
+static void end_loading(struct topics *topics) {
+  turn_stop(&topics->turn);
+  struct loading *loading, *next;
+  HASH_ITER(hh, topics->loading, loading, next) {
+    HASH_DEL(topics->loading, loading);
+    answer_all(loading->waiting, CONTROL_UNAVAILABLE, NULL, "the node is stopping");
+    free_loading(loading);
+  }
+}
+
+void topics_free(struct topics *topics) {
+  if (topics == NULL) return;
+  end_loading(topics);
+  struct cached *cached, *next;
+  HASH_ITER(hh, topics->cached, cached, next) {
+    set_log(topics, cached, 0);
+    HASH_DEL(topics->cached, cached);
+    topic_release(cached->topic);
+    free(cached->name);
+    free(cached);
+  }
+  free(topics);
+}

@@ -1,0 +1,423 @@
+/* The benchmarks over the native protocol of Surgewave: what `--protocol srwv` runs, and that of
+ * key-value buckets. One thread, and one request in flight on each connection. Topics are made over
+ * the broker's own protocol, which is on the same port. */
+#include <errno.h>
+#include <inttypes.h>
+#include <netdb.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "base/arena.h"
+#include "base/clock.h"
+#include "base/memory.h"
+#include "bench/bench.h"
+#include "bench/filler.h"
+#include "protocol/srwv/wire/frame.h"
+#include "srwv_messages.h"
+
+#define PRODUCE 0x0100
+#define FETCH 0x0200
+#define SUBSCRIBE 0x0202
+#define STREAM_ACK 0x0206
+#define KV_CREATE_BUCKET 0x1300
+#define KV_GET 0x1303
+#define KV_PUT 0x1304
+
+#define KV_KEYS 1000 /* that are put and got, one after the other */
+
+/* What a record takes in an answer beside its payload: offset, time, three lengths. */
+#define RECORD_OVERHEAD 28
+
+struct peer {
+  int fd;
+  int32_t partition;
+  int64_t sent_at;
+  uint64_t offset, end; /* of a consumer */
+  struct buffer request, input;
+  uint32_t key; /* the next one */
+};
+
+struct answer {
+  uint16_t opcode, error;
+  struct slice payload;
+};
+
+/* ---- connections ----------------------------------------------------------------------------- */
+
+static int dial(const struct cli *cli, struct peer *peer) {
+  char host[300];
+  const char *colon = strrchr(cli->broker, ':');
+  int length = colon ? (int)(colon - cli->broker) : (int)strlen(cli->broker), yes = 1;
+  struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *found;
+  snprintf(host, sizeof host, "%.*s", length, cli->broker);
+  if (getaddrinfo(host, colon ? colon + 1 : "9000", &hints, &found)) {
+    return cli_complain("cannot find %s", cli->broker);
+  }
+  peer->fd = socket(found->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  int refused = connect(peer->fd, found->ai_addr, found->ai_addrlen);
+  freeaddrinfo(found);
+  if (refused) return cli_complain("cannot connect to %s: %s", cli->broker, strerror(errno));
+  setsockopt(peer->fd, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof yes);
+  return EXIT_DONE;
+}
+
+static int send_bytes(struct peer *peer, struct slice bytes) {
+  while (bytes.length > 0) {
+    ssize_t written = write(peer->fd, bytes.data, bytes.length);
+    if (written < 0 && errno != EINTR) return cli_complain("write: %s", strerror(errno));
+    if (written > 0) bytes = slice_of(bytes.data + written, bytes.length - (size_t)written);
+  }
+  peer->sent_at = clock_monotonic_us();
+  return EXIT_DONE;
+}
+
+/* Makes the peer's request: a header and the message. */
+static void make_request(struct peer *peer, uint16_t opcode, const struct message_layout *layout,
+                         const void *message) {
+  buffer_cut(&peer->request, 0);
+  buffer_append_u16(&peer->request, 0);
+  buffer_append_u32(&peer->request, 1);
+  buffer_append_u16(&peer->request, opcode);
+  buffer_append_u32(&peer->request, 0);
+  message_encode(layout, 0, message, &peer->request);
+  buffer_patch_u32(&peer->request, 8, (uint32_t)peer->request.length - SRWV_REQUEST_HEADER_SIZE);
+}
+
+/* Takes the next frame off the input, whose bytes stay there until take_done(). */
+static bool take_frame(const struct peer *peer, struct answer *answer) {
+  struct cursor cursor = cursor_over(buffer_slice(&peer->input));
+  (void)cursor_take(&cursor, 6);
+  answer->opcode = cursor_u16(&cursor);
+  answer->error = cursor_u16(&cursor);
+  answer->payload = cursor_bytes(&cursor);
+  return !cursor.failed;
+}
+
+static void take_done(struct peer *peer, const struct answer *answer) {
+  buffer_drop_front(&peer->input, SRWV_RESPONSE_HEADER_SIZE + answer->payload.length);
+}
+
+static int read_more(struct peer *peer) {
+  uint8_t *room = buffer_reserve(&peer->input, 256 << 10);
+  ssize_t count = read(peer->fd, room, 256 << 10);
+  if (count <= 0) return cli_complain("the broker has closed a connection");
+  peer->input.length += (size_t)count;
+  return EXIT_DONE;
+}
+
+/* Sends the peer's request and waits for its answer, which must be a success. */
+static int call(struct peer *peer) {
+  struct answer answer;
+  int status = send_bytes(peer, buffer_slice(&peer->request));
+  while (status == EXIT_DONE && !take_frame(peer, &answer)) status = read_more(peer);
+  if (status != EXIT_DONE) return status;
+  take_done(peer, &answer);
+  return answer.error ? cli_complain("the broker answers with error %u", answer.error) : EXIT_DONE;
+}
+
+static int greet(const struct cli *cli, struct peer *peer) {
+  int status = dial(cli, peer);
+  buffer_cut(&peer->request, 0);
+  buffer_append_text(&peer->request, "SRWV");
+  buffer_append_u8(&peer->request, SRWV_VERSION);
+  return status == EXIT_DONE ? call(peer) : status;
+}
+
+/* ---- requests -------------------------------------------------------------------------------- */
+
+static void make_produce(const struct bench *bench, struct peer *peer) {
+  const struct bench_options *options = &bench->options;
+  struct buffer records = {0};
+  uint8_t *payload = memory_allocate((size_t)options->size);
+  uint64_t state = 1;
+  for (int64_t i = 0; i < options->batch; i++) {
+    if (options->keyed) {
+      char key[32];
+      snprintf(key, sizeof key, "k%08" PRId64, i);
+      buffer_append_string(&records, slice_text(key));
+    } else {
+      buffer_append_u32(&records, UINT32_MAX);
+    }
+    filler_write(payload, (size_t)options->size, &state);
+    buffer_append_string(&records, slice_of(payload, (size_t)options->size));
+    buffer_append_u32(&records, 0); /* headers */
+  }
+  const struct srwv_produce_request request = {.topic = slice_text(options->topic),
+                                               .partition = peer->partition,
+                                               .record_count = (int32_t)options->batch,
+                                               .records = buffer_slice(&records)};
+  make_request(peer, PRODUCE, &srwv_produce_request_layout, &request);
+  buffer_release(&records);
+  free(payload);
+}
+
+static void make_fetch(const struct bench *bench, struct peer *peer) {
+  const struct bench_options *options = &bench->options;
+  const struct srwv_fetch_request request = {
+      .topic = slice_text(options->topic),
+      .partition = peer->partition,
+      .offset = (int64_t)peer->offset,
+      .max_bytes = (int32_t)(options->batch * (options->size + RECORD_OVERHEAD)),
+      .max_wait_ms = 1000};
+  make_request(peer, FETCH, &srwv_fetch_request_layout, &request);
+}
+
+static bool uses_bucket(const struct bench *bench) {
+  return strcmp(bench->kind, "put") == 0 || strcmp(bench->kind, "get") == 0;
+}
+
+static void make_kv_request(const struct bench *bench, struct peer *peer, bool is_put) {
+  static const char value[65536];
+  char key[16];
+  snprintf(key, sizeof key, "key-%u", peer->key);
+  peer->key = (peer->key + 1) % KV_KEYS;
+  if (is_put) {
+    const struct srwv_kv_put_request request = {
+        .bucket = slice_text(bench->options.topic),
+        .key = slice_text(key),
+        .value = slice_of(value, (size_t)bench->options.size)};
+    make_request(peer, KV_PUT, &srwv_kv_put_request_layout, &request);
+  } else {
+    const struct srwv_kv_get_request request = {.bucket = slice_text(bench->options.topic),
+                                                .key = slice_text(key)};
+    make_request(peer, KV_GET, &srwv_kv_get_request_layout, &request);
+  }
+}
+
+/* ---- answers --------------------------------------------------------------------------------- */
+
+/* Counts the records of a Fetch, and moves the peer behind them. */
+static int take_records(struct bench *bench, struct peer *peer, struct slice payload) {
+  struct cursor cursor = cursor_over(payload);
+  (void)cursor_u64(&cursor); /* the end */
+  for (uint32_t left = cursor_u32(&cursor); left > 0 && !cursor.failed; left--) {
+    uint64_t offset = cursor_u64(&cursor);
+    (void)cursor_u64(&cursor);
+    uint32_t key_length = cursor_u32(&cursor);
+    if (key_length != UINT32_MAX) (void)cursor_take(&cursor, key_length);
+    bench->bytes += cursor_bytes(&cursor).length;
+    if (cursor_u32(&cursor) != 0) return cli_complain("the topic has records with headers");
+    bench->gaps += offset - peer->offset;
+    peer->offset = offset + 1;
+    bench->records++;
+  }
+  return cursor.failed ? cli_complain("a malformed answer") : EXIT_DONE;
+}
+
+static int take_answer(struct bench *bench, struct peer *peer, const struct answer *answer) {
+  bench->finished_at = bench->last_answer_at = clock_monotonic_us();
+  if (answer->error) {
+    bench->errors++;
+    return EXIT_DONE;
+  }
+  bench->requests++;
+  histogram_add(&bench->latency, bench->finished_at - peer->sent_at);
+  if (answer->opcode == SRWV_OPCODE_FETCH_RESPONSE) {
+    return take_records(bench, peer, answer->payload);
+  }
+  bench->records += (uint64_t)bench->options.batch;
+  bench->bytes += (uint64_t)(bench->options.batch * bench->options.size);
+  return EXIT_DONE;
+}
+
+/* ---- publish and consume --------------------------------------------------------------------- */
+
+static bool is_over(const struct bench *bench) {
+  return cli_is_stopping() || (bench->stop_at && clock_monotonic_us() >= bench->stop_at) ||
+         (bench->options.records && bench->records >= (uint64_t)bench->options.records);
+}
+
+/* True while the peer has something to ask for. */
+static bool prepare_next(const struct bench *bench, struct peer *peer) {
+  if (is_over(bench)) return false;
+  if (strcmp(bench->kind, "publish") == 0) return true;
+  if (uses_bucket(bench)) {
+    make_kv_request(bench, peer, strcmp(bench->kind, "put") == 0);
+    return true;
+  }
+  if (peer->offset >= peer->end) return false;
+  make_fetch(bench, peer);
+  return true;
+}
+
+static int exchange(struct bench *bench, struct peer *peers, struct pollfd *sockets, size_t count) {
+  size_t busy = 0;
+  int status = EXIT_DONE;
+  for (size_t i = 0; i < count && status == EXIT_DONE; i++) {
+    sockets[i] = (struct pollfd){.fd = peers[i].fd, .events = POLLIN};
+    if (!prepare_next(bench, &peers[i])) continue;
+    status = send_bytes(&peers[i], buffer_slice(&peers[i].request));
+    busy++;
+  }
+  while (busy > 0 && status == EXIT_DONE) {
+    if (poll(sockets, (nfds_t)count, (int)bench->cli->timeout_ms) == 0) {
+      return cli_complain("no answer in time");
+    }
+    for (size_t i = 0; i < count && status == EXIT_DONE; i++) {
+      struct answer answer;
+      if (!sockets[i].revents) continue;
+      status = read_more(&peers[i]);
+      if (status != EXIT_DONE || !take_frame(&peers[i], &answer)) continue;
+      status = take_answer(bench, &peers[i], &answer);
+      take_done(&peers[i], &answer);
+      if (status != EXIT_DONE) continue;
+      if (prepare_next(bench, &peers[i])) {
+        status = send_bytes(&peers[i], buffer_slice(&peers[i].request));
+      } else {
+        busy--;
+      }
+    }
+  }
+  return status;
+}
+
+/* ---- latency: from sending a record to its push ---------------------------------------------- */
+
+static int subscribe(const struct bench *bench, struct peer *peer) {
+  struct srwv_subscribe_request_partitions from = {.partition = 0, .start_offset = -1};
+  struct srwv_subscribe_request request = {.subscription_id = slice_text("bench"),
+                                           .topic = slice_text(bench->options.topic)};
+  request.partitions.items = &from;
+  request.partitions.count = 1;
+  make_request(peer, SUBSCRIBE, &srwv_subscribe_request_layout, &request);
+  int status = call(peer);
+  if (status != EXIT_DONE) return status;
+  const struct srwv_stream_ack_request credit = {.subscription_id = slice_text("bench"),
+                                                 .credit_bytes = INT64_MAX / 2};
+  make_request(peer, STREAM_ACK, &srwv_stream_ack_request_layout, &credit);
+  return call(peer);
+}
+
+static int measure(struct bench *bench, struct peer *publisher, struct peer *reader) {
+  int64_t interval_us = 1000000 / bench->options.rate;
+  int status = subscribe(bench, reader);
+  publisher->partition = 0;
+  make_produce(bench, publisher);
+  usleep(100000); /* the first push is held back so long */
+  for (int64_t due = clock_monotonic_us(); !is_over(bench) && status == EXIT_DONE;
+       due += interval_us) {
+    struct answer push;
+    int64_t early_us = due - clock_monotonic_us();
+    if (early_us > 0) usleep((useconds_t)early_us);
+    int64_t sent_at = clock_monotonic_us();
+    status = send_bytes(publisher, buffer_slice(&publisher->request));
+    while (status == EXIT_DONE && !take_frame(reader, &push)) status = read_more(reader);
+    if (status != EXIT_DONE) break;
+    histogram_add(&bench->end_to_end, clock_monotonic_us() - sent_at);
+    take_done(reader, &push);
+    struct answer answer;
+    while (status == EXIT_DONE && !take_frame(publisher, &answer)) status = read_more(publisher);
+    if (status == EXIT_DONE) status = take_answer(bench, publisher, &answer);
+    take_done(publisher, &answer);
+  }
+  return status;
+}
+
+/* ---- the whole ------------------------------------------------------------------------------- */
+
+static int find_ends(struct bench *bench, struct peer *peers, size_t count) {
+  int status;
+  size_t partitions = 0;
+  struct cli_offsets *offsets =
+      cli_list_offsets(bench->cli, bench->options.topic, -1, 0, &partitions, &status);
+  for (size_t i = 0; offsets && i < count; i++) {
+    peers[i].offset = offsets[i % partitions].earliest;
+    peers[i].end = offsets[i % partitions].latest;
+  }
+  free(offsets);
+  return status;
+}
+
+/* A bucket in which every key has a value. It may be there already. */
+static int fill_bucket(const struct bench *bench, struct peer *peer) {
+  const struct srwv_kv_create_bucket_request request = {
+      .name = slice_text(bench->options.topic), .max_history = 1, .max_value_bytes = 1 << 20};
+  struct answer answer;
+  make_request(peer, KV_CREATE_BUCKET, &srwv_kv_create_bucket_request_layout, &request);
+  int status = send_bytes(peer, buffer_slice(&peer->request));
+  while (status == EXIT_DONE && !take_frame(peer, &answer)) status = read_more(peer);
+  if (status == EXIT_DONE) take_done(peer, &answer);
+  for (unsigned i = 0; i < KV_KEYS && status == EXIT_DONE; i++) {
+    make_kv_request(bench, peer, true);
+    status = call(peer);
+  }
+  return status;
+}
+
+bool bench_uses_srwv(const struct bench_options *options) {
+  return options->protocol && strcmp(options->protocol, "srwv") == 0;
+}
+
+int bench_srwv(struct cli *cli, const char *kind, const struct bench_options *options) {
+  struct bench bench = {.cli = cli, .options = *options, .kind = kind};
+  bool consumes = strcmp(kind, "consume") == 0, measures = strcmp(kind, "latency") == 0;
+  int status = uses_bucket(&bench) ? EXIT_DONE : bench_prepare_topic(&bench, !consumes);
+  if (status != EXIT_DONE) return status;
+  bench.options.acks = consumes ? NULL : "all";
+  if (bench.options.size == 0) bench.options.size = 100;
+  if (bench.options.connections == 0) bench.options.connections = bench.options.partitions;
+  if (measures) bench.options.connections = 2;
+  size_t count = (size_t)bench.options.connections;
+  struct peer *peers = memory_allocate_zeroed(count, sizeof *peers);
+  struct pollfd *sockets = memory_allocate_zeroed(count, sizeof *sockets);
+  for (size_t i = 0; i < count && status == EXIT_DONE; i++) {
+    status = greet(cli, &peers[i]);
+    peers[i].key = (uint32_t)(i * KV_KEYS / count);
+    if (uses_bucket(&bench)) continue;
+    peers[i].partition = (int32_t)((int64_t)i % bench.options.partitions);
+    if (!consumes) make_produce(&bench, &peers[i]);
+  }
+  if (status == EXIT_DONE && uses_bucket(&bench)) status = fill_bucket(&bench, &peers[0]);
+  if (status == EXIT_DONE && consumes) status = find_ends(&bench, peers, count);
+  bench.started_at = clock_monotonic_us();
+  if (options->seconds) bench.stop_at = bench.started_at + options->seconds * 1000000;
+  if (status == EXIT_DONE) {
+    status =
+        measures ? measure(&bench, &peers[0], &peers[1]) : exchange(&bench, peers, sockets, count);
+    status = bench_report(&bench, status);
+  }
+  for (size_t i = 0; i < count; i++) {
+    if (peers[i].fd > 0) close(peers[i].fd);
+    buffer_release(&peers[i].request);
+    buffer_release(&peers[i].input);
+  }
+  free(peers);
+  free(sockets);
+  return status;
+}
+
+int cmd_bench_kv(struct cli *cli, int argc, char **argv) {
+  struct bench_options values = {.topic = "bench", .connections = 16, .batch = 1, .size = 100};
+  const struct option_spec options[] = {
+      {0, "bucket", "BUCKET", OPTION_TEXT, &values.topic, 0, 0,
+       "Created when it does not exist. Default: bench."},
+      {'c', "connections", "N", OPTION_INTEGER, &values.connections, 1, 1000, "Default: 16."},
+      {0, "size", "BYTES", OPTION_INTEGER, &values.size, 1, 65536, "Of a value. Default: 100."},
+      {'s', "seconds", "N", OPTION_INTEGER, &values.seconds, 1, 86400, "Default: 5."},
+  };
+  struct option_usage usage = {
+      .command = "bench kv",
+      .synopsis = "put|get [options]",
+      .description =
+          "Puts or gets 1,000 keys of a key-value bucket in turn as fast as answers "
+          "come, one request in flight on each connection.",
+      .examples =
+          "  pgcursus bench kv put -c 16\n"
+          "  pgcursus bench kv get -c 16 -s 10 --json\n",
+      .options = options,
+      .option_count = sizeof options / sizeof *options,
+  };
+  int words, status;
+  if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;
+  const char *kind = argv[0];
+  if (strcmp(kind, "put") != 0 && strcmp(kind, "get") != 0) {
+    return cli_complain("bench kv: put or get, not %s", kind);
+  }
+  if (values.seconds == 0) values.seconds = 5;
+  return bench_srwv(cli, kind, &values);
+}

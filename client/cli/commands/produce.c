@@ -1,0 +1,424 @@
+/* `produce`: lines become records.
+ *
+ * Lines that have arrived travel together, a batch for each partition, and keep the order of the
+ * input in every partition. Owns the input and where a record goes; what becomes of it afterwards
+ * is the outbox's. */
+#include <errno.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+
+#include "base/clock.h"
+#include "base/memory.h"
+#include "cli.h"
+#include "lines.h"
+#include "send_buffer.h"
+
+#define BATCH_BYTES (4u * 1024u * 1024u)
+#define DEFAULT_BATCH 1000
+#define OWN_ID "pgcursus-cli"
+
+struct produce_options {
+  const char *topic;
+  int64_t partition; /* -1: by key, else in turn */
+  const char *key, *separator, *acks, *producer_id, *transactional_id;
+  int64_t batch, linger_ms, epoch;
+  bool idempotent;
+};
+
+/* The next parcel of a partition. */
+struct partition_state {
+  uint64_t next_sequence;
+  struct parcel open;
+};
+
+struct producer {
+  struct cli *cli;
+  struct produce_options options;
+  struct line_reader input;
+  struct outbox outbox;
+  struct partition_state *partitions; /* one, when it is given or the broker's choice */
+  int32_t partition_count;
+  int32_t turn;
+  bool is_placed; /* the partition is given or chosen here, so lines may travel together */
+  bool places_by_key, is_compacted;
+  char own_id[64];      /* of this run alone */
+  int64_t linger_until; /* when the open parcels leave; 0 = there are none */
+  int64_t started_at, progress_at;
+};
+
+/* ---- records --------------------------------------------------------------------------------- */
+
+/* Cuts a line at the separator; without one, or without a match, the whole line is the payload. */
+static void split_line(const struct produce_options *options, struct slice line, struct slice *key,
+                       struct slice *payload) {
+  *key = slice_text(options->key);
+  *payload = line;
+  if (!options->separator || line.length == 0) return;
+  size_t length = strlen(options->separator);
+  const uint8_t *cut = memmem(line.data, line.length, options->separator, length);
+  if (!cut) return;
+  *key = slice_of(line.data, (size_t)(cut - line.data));
+  *payload = slice_of(cut + length, line.length - key->length - length);
+}
+
+static struct partition_state *choose_partition(struct producer *producer, struct slice key) {
+  if (producer->partition_count == 1) return &producer->partitions[0];
+  int32_t index = producer->turn;
+  if (key.length > 0 && producer->places_by_key) {
+    index = pgcursus_partition_of_key((struct pgcursus_bytes){key.data, key.length},
+                                      producer->partition_count);
+  } else {
+    producer->turn = (producer->turn + 1) % producer->partition_count;
+  }
+  return &producer->partitions[index];
+}
+
+static void close_parcel(struct producer *producer, struct partition_state *state) {
+  bool is_chosen_here = producer->is_placed && producer->options.partition < 0;
+  state->open.partition = is_chosen_here ? (int32_t)(state - producer->partitions)
+                                         : (int32_t)producer->options.partition;
+  state->open.first_sequence = state->next_sequence;
+  state->next_sequence += state->open.count;
+  outbox_add(&producer->outbox, &state->open);
+}
+
+/* Takes the lines that are in memory, as far as the outbox has room. */
+static void take_lines(struct producer *producer) {
+  struct slice line, key, payload;
+  while (outbox_has_room(&producer->outbox) && lines_next(&producer->input, &line)) {
+    split_line(&producer->options, line, &key, &payload);
+    struct partition_state *state = choose_partition(producer, key);
+    parcel_add(&state->open, producer->input.line, key, payload);
+    if (!producer->is_placed || state->open.count == (size_t)producer->options.batch ||
+        state->open.bytes.length >= BATCH_BYTES) {
+      close_parcel(producer, state);
+    } else if (producer->linger_until == 0) {
+      producer->linger_until = clock_monotonic_us() + producer->options.linger_ms * 1000;
+    }
+  }
+}
+
+/* Sends the parcels that are not full. Those for which there is no room yet stay for the next
+ * round. */
+static void close_parcels(struct producer *producer) {
+  for (int32_t i = 0; i < producer->partition_count; i++) {
+    if (producer->partitions[i].open.count == 0) continue;
+    if (!outbox_has_room(&producer->outbox)) return;
+    close_parcel(producer, &producer->partitions[i]);
+  }
+  producer->linger_until = 0;
+}
+
+/* Parcels that are not full leave when nothing else is on its way: while it is, more lines come and
+ * join them. So a slow input is sent line by line and a fast one in large batches. */
+static bool waits_for_the_clock(const struct producer *producer) {
+  return producer->linger_until && producer->outbox.count == 0;
+}
+
+/* ---- the loop -------------------------------------------------------------------------------- */
+
+static void show_progress(struct producer *producer, int64_t now) {
+  if (now - producer->progress_at < 500000 || !cli_shows_progress(producer->cli)) return;
+  producer->progress_at = now;
+  double seconds = (double)(now - producer->started_at) / 1e6;
+  uint64_t count = producer->outbox.stored;
+  cli_show_progress("%" PRIu64 " records, %.0f/s", count, (double)count / seconds);
+}
+
+/* How long poll(2) may wait: until the linger, the next attempt or the next line of progress is
+ * due. */
+static int wait_limit(const struct producer *producer, int64_t now) {
+  int64_t until = now + 500000;
+  int64_t due = outbox_due(&producer->outbox);
+  if (due < until) until = due;
+  if (waits_for_the_clock(producer) && producer->linger_until < until) {
+    until = producer->linger_until;
+  }
+  return until <= now ? 0 : (int)((until - now) / 1000 + 1);
+}
+
+/* Waits for room, answers or input, and reads input. */
+static int wait_for_more(struct producer *producer, bool input_pending) {
+  int64_t now = clock_monotonic_us();
+  show_progress(producer, now);
+  struct line_reader *input = &producer->input;
+  struct pgcursus *client = producer->outbox.client;
+  bool has_room = outbox_has_room(&producer->outbox);
+  bool wants_input = has_room && !input->ended && !input_pending;
+  bool opens_file = wants_input && input->fd < 0;
+  struct pollfd entries[2] = {
+      {.fd = client ? pgcursus_fd(client) : -1,
+       .events = client ? pgcursus_poll_events(client) : 0},
+      {.fd = wants_input ? input->fd : -1, .events = POLLIN},
+  };
+  bool is_ready = opens_file || (input_pending && has_room);
+  if (poll(entries, 2, is_ready ? 0 : wait_limit(producer, now)) < 0 && errno != EINTR) {
+    return cli_complain("poll: %s", strerror(errno));
+  }
+  if (!wants_input || (!opens_file && entries[1].revents == 0)) return EXIT_DONE;
+  const char *problem = lines_fill(input);
+  return problem ? cli_complain("cannot read %s: %s", lines_name(input), problem) : EXIT_DONE;
+}
+
+static bool has_pending_input(const struct producer *producer) {
+  return producer->input.searched < producer->input.bytes.length;
+}
+
+static int run_producer(struct producer *producer) {
+  for (;;) {
+    if (cli_is_stopping() && !producer->input.ended) lines_stop(&producer->input);
+    take_lines(producer);
+    bool is_at_end = producer->input.ended && !has_pending_input(producer);
+    bool is_due = waits_for_the_clock(producer) && clock_monotonic_us() >= producer->linger_until;
+    if (is_due || is_at_end) close_parcels(producer);
+    int status = outbox_work(&producer->outbox);
+    if (status != EXIT_DONE) return status;
+    if (is_at_end && !producer->linger_until && producer->outbox.count == 0) return EXIT_DONE;
+    status = wait_for_more(producer, has_pending_input(producer));
+    if (status != EXIT_DONE) return status;
+  }
+}
+
+/* ---- set-up ---------------------------------------------------------------------------------- */
+
+static bool has_word(const struct pgcursus_reply *reply, const char *field, const char *word) {
+  struct pgcursus_bytes value = pgcursus_ok_field(reply->payload, field);
+  return value.length > 0 && memmem(value.data, value.length, word, strlen(word)) != NULL;
+}
+
+/* Learns the topic's partitions and policies. Who may write a topic and not read it is not told
+ * them: then the broker chooses a partition for each line, unless one is given. */
+static int look_up_topic(struct producer *producer) {
+  const struct produce_options *options = &producer->options;
+  const struct cli_field fields[] = {{"topic", options->topic}};
+  const struct pgcursus_error *error;
+  struct pgcursus_reply reply;
+  int status = cli_try(producer->cli, "METADATA", fields, 1, &reply, &error);
+  if (status != EXIT_DONE) return status;
+  if (error) {
+    bool can_do_without = producer->is_placed || !options->idempotent;
+    if (can_do_without && strcmp(error->class_name, "authorization") == 0) return EXIT_DONE;
+    return cli_report(producer->cli->client, PGCURSUS_REFUSED);
+  }
+  producer->places_by_key = has_word(&reply, "partitioner", "hash_key");
+  producer->is_compacted = has_word(&reply, "cleanup_policy", "compact");
+  if (producer->is_placed) return EXIT_DONE;
+  producer->partition_count = cli_read_partition_count(&reply);
+  producer->is_placed = producer->partition_count > 0;
+  return producer->is_placed ? EXIT_DONE : cli_complain("METADATA names no partition count");
+}
+
+/* Records are numbered under an id that nobody else has, unless the caller gives one: what came
+ * under that before is not known here, so only --idempotent says that the numbers begin at 1.
+ * Compaction keeps the last record of each producer, so in a compacted topic an id for each run
+ * would leave records behind that never go. */
+static int prepare_numbering(struct producer *producer) {
+  const struct produce_options *options = &producer->options;
+  struct outbox *outbox = &producer->outbox;
+  bool is_own = options->producer_id == NULL;
+  bool awaits_all = strcmp(options->acks, "all") == 0 || strcmp(options->acks, "-1") == 0;
+  outbox->is_numbered = producer->is_placed && awaits_all &&
+                        (options->idempotent || (is_own && !producer->is_compacted));
+  outbox->producer_id = is_own ? OWN_ID : options->producer_id;
+  if (!is_own || !producer->is_placed) return EXIT_DONE;
+  uint64_t random;
+  if (getrandom(&random, sizeof random, 0) != sizeof random) {
+    return cli_complain("no random numbers: %s", strerror(errno));
+  }
+  /* Many short runs without keys shall not all begin with the first partition. */
+  producer->turn = (int32_t)(random % (uint64_t)producer->partition_count);
+  if (!outbox->is_numbered) return EXIT_DONE;
+  snprintf(producer->own_id, sizeof producer->own_id, OWN_ID "-%016" PRIx64, random);
+  outbox->producer_id = producer->own_id;
+  return EXIT_DONE;
+}
+
+static int prepare(struct producer *producer) {
+  const struct produce_options *options = &producer->options;
+  int status = EXIT_DONE;
+  producer->partition_count = 1;
+  producer->is_placed = options->partition >= 0 && !options->transactional_id;
+  if (!options->transactional_id) status = look_up_topic(producer);
+  if (status == EXIT_DONE) status = prepare_numbering(producer);
+  if (status == EXIT_DONE) producer->outbox.client = cli_take_client(producer->cli, &status);
+  if (status != EXIT_DONE) return status;
+  producer->partitions =
+      memory_allocate_zeroed((size_t)producer->partition_count, sizeof *producer->partitions);
+  for (int32_t i = 0; i < producer->partition_count; i++) producer->partitions[i].next_sequence = 1;
+  return options->transactional_id
+             ? produce_txn_begin(&producer->outbox.txn, producer->outbox.client)
+             : EXIT_DONE;
+}
+
+static void release_producer(struct producer *producer) {
+  for (int32_t i = 0; producer->partitions && i < producer->partition_count; i++) {
+    parcel_release(&producer->partitions[i].open);
+  }
+  free(producer->partitions);
+  outbox_release(&producer->outbox);
+  lines_close(&producer->input);
+}
+
+/* The first line that is not known to be stored; 0 when there is none that was read. */
+static uint64_t first_line_left(const struct producer *producer) {
+  uint64_t first = outbox_first_line(&producer->outbox);
+  for (int32_t i = 0; producer->partitions && i < producer->partition_count; i++) {
+    const struct parcel *open = &producer->partitions[i].open;
+    if (open->count > 0 && (first == 0 || open->first_line < first)) first = open->first_line;
+  }
+  return first;
+}
+
+/* How far it came, so that the rest can be sent later. */
+static void report_stop(const struct producer *producer) {
+  const struct outbox *outbox = &producer->outbox;
+  if (outbox_is_silent(outbox)) {
+    (void)cli_complain("stopped: %" PRIu64 " records were sent, and how many are stored is unknown",
+                       outbox->stored);
+    return;
+  }
+  uint64_t first = first_line_left(producer);
+  uint64_t before = first > 0 ? first - 1 : producer->input.line;
+  uint64_t unanswered = outbox_unanswered(outbox);
+  char later[120] = "", unknown[120] = "";
+  if (outbox->stored > before) {
+    snprintf(later, sizeof later, ", and %" PRIu64 " later ones, in other partitions or batches",
+             outbox->stored - before);
+  }
+  if (unanswered > 0) {
+    snprintf(unknown, sizeof unknown, "; %" PRIu64 " were not answered and may be stored or not",
+             unanswered);
+  }
+  (void)cli_complain("stopped before line %" PRIu64 ": %" PRIu64 " lines before it are stored%s%s",
+                     before + 1, before, later, unknown);
+}
+
+/* All of the input or nothing: one refused record, or a stop half-way, aborts the whole. */
+static int end_transaction(struct producer *producer, int status) {
+  struct outbox *outbox = &producer->outbox;
+  bool commit = status == EXIT_DONE && !cli_is_stopping();
+  int reconnected = EXIT_DONE;
+  if (!outbox->client) outbox->client = cli_connect(producer->cli, &reconnected);
+  int ended = outbox->client ? produce_txn_end(&outbox->txn, outbox->client, commit) : reconnected;
+  if (commit && ended == EXIT_DONE) return EXIT_DONE;
+  (void)cli_complain("nothing is published: the transaction %s",
+                     commit ? "was not committed" : "is aborted");
+  if (status != EXIT_DONE) return status;
+  return ended == EXIT_DONE ? EXIT_REFUSED : ended;
+}
+
+static int produce(struct cli *cli, const struct produce_options *options, char **files,
+                   int count) {
+  int status;
+  struct producer producer = {.cli = cli,
+                              .options = *options,
+                              .outbox = {.cli = cli,
+                                         .topic = options->topic,
+                                         .acks = options->acks,
+                                         .epoch = options->epoch,
+                                         .txn = {.id = options->transactional_id}}};
+  status = cli_persist(cli);
+  if (status != EXIT_DONE) return status;
+  producer.started_at = producer.progress_at = clock_monotonic_us();
+  lines_open(&producer.input, files, count);
+  status = prepare(&producer);
+  if (status == EXIT_DONE) {
+    status = run_producer(&producer);
+    if (options->transactional_id) {
+      status = end_transaction(&producer, status);
+    } else if (status != EXIT_DONE) {
+      report_stop(&producer);
+    }
+  }
+  if (status == EXIT_DONE && cli_shows_progress(cli)) {
+    cli_clear_progress();
+    fprintf(stderr, "%" PRIu64 " records %s\n", producer.outbox.stored,
+            outbox_is_silent(&producer.outbox) ? "sent" : "published");
+  }
+  release_producer(&producer);
+  return status;
+}
+
+/* Combinations that make no sense, before anything is sent. */
+static int check_options(struct produce_options *options) {
+  if (options->key && options->separator)
+    return cli_complain("produce: -k and -K exclude each other");
+  if (options->separator && !*options->separator)
+    return cli_complain("produce: -K needs a separator");
+  if (options->separator && strcmp(options->separator, "\\t") == 0) options->separator = "\t";
+  if (!options->acks) options->acks = "all";
+  static const char *const acks[] = {"0", "1", "-1", "all"};
+  bool known = false;
+  for (size_t i = 0; i < 4; i++) known = known || strcmp(options->acks, acks[i]) == 0;
+  if (!known) return cli_complain("produce: --acks is 0, 1, -1 or all, not %s", options->acks);
+  if (options->idempotent && !options->producer_id) {
+    return cli_complain("produce: --idempotent needs a --producer-id");
+  }
+  if (options->transactional_id &&
+      (options->idempotent || options->batch > 0 || options->producer_id)) {
+    return cli_complain(
+        "produce: --transactional-id excludes --idempotent, --batch and --producer-id");
+  }
+  if (options->batch == 0) options->batch = DEFAULT_BATCH;
+  return EXIT_DONE;
+}
+
+int cmd_produce(struct cli *cli, int argc, char **argv) {
+  struct produce_options values = {.partition = -1};
+  const struct option_spec options[] = {
+      {'p', "partition", "N", OPTION_INTEGER, &values.partition, -1, INT32_MAX,
+       "Publish to partition N. Default: by the key, else in turn."},
+      {'k', "key", "KEY", OPTION_TEXT, &values.key, 0, 0, "The key of every record."},
+      {'K', "key-separator", "SEP", OPTION_TEXT, &values.separator, 0, 0,
+       "What precedes the first SEP of a line is its key (\\t is a tab). A line without SEP has no "
+       "key."},
+      {0, "acks", "A", OPTION_TEXT, &values.acks, 0, 0,
+       "0: do not wait and never hear of a failure; 1: stored; all (-1): on the synchronous "
+       "standbys too. Default: all."},
+      {0, "batch", "N", OPTION_INTEGER, &values.batch, 1, 100000,
+       "At most N lines of a partition travel as one batch, which is stored whole or not at all. "
+       "Default: 1000."},
+      {0, "linger-ms", "N", OPTION_INTEGER, &values.linger_ms, 0, 60000,
+       "How long a batch that is not full waits for more lines, at least; and until earlier ones "
+       "are "
+       "answered. Default: 0."},
+      {0, "producer-id", "ID", OPTION_TEXT, &values.producer_id, 0, 0,
+       "Stored with each record. Without --idempotent nothing is then sent a second time. Default: "
+       "pgcursus-cli- and a number that is this run's alone."},
+      {0, "idempotent", NULL, OPTION_FLAG, &values.idempotent, 0, 0,
+       "Number the records from 1 in each partition, so that repeating the same input with the "
+       "same producer "
+       "id stores nothing twice."},
+      {0, "epoch", "N", OPTION_INTEGER, &values.epoch, 0, 0,
+       "The producer's epoch; a higher one begins a new numbering and locks out the older. "
+       "Default: 0."},
+      {0, "transactional-id", "ID", OPTION_TEXT, &values.transactional_id, 0, 0,
+       "Publish the whole input in one transaction, of at most 10000 records: read_committed "
+       "consumers see all of it or nothing. One refused record aborts it."},
+  };
+  struct option_usage usage = {
+      .command = "produce",
+      .synopsis = "TOPIC [options] [FILE ...]",
+      .description =
+          "Publishes each line of standard input, or of the files, as a record. The order of the "
+          "input holds within a partition. Records are numbered, so what is not known to be stored "
+          "is sent again, also over a new connection, and stored once. (Not with other acks than "
+          "all, not in compacted topics, and without -p only for who may read the topic.) What "
+          "cannot be stored, or not within --retry-ms, ends the run: the first line that is "
+          "missing "
+          "is named, and the exit status is not 0.",
+      .examples =
+          "  echo hello | pgcursus produce orders\n"
+          "  pgcursus produce orders -K : --compression lz4 orders.txt\n",
+      .options = options,
+      .option_count = sizeof options / sizeof *options,
+  };
+  int words, status;
+  if (!cli_parse(cli, usage, argc, argv, 1, -1, &words, &status)) return status;
+  values.topic = argv[0];
+  status = check_options(&values);
+  return status == EXIT_DONE ? produce(cli, &values, argv + 1, words - 1) : status;
+}

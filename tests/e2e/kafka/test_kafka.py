@@ -1,0 +1,322 @@
+"""Conversations with Kafka's clients over two nodes, as tests/vectors/kafka.json has them: what one node has answered
+every other must know."""
+
+import json
+import pathlib
+import re
+import time
+import uuid
+import zlib
+
+import pytest
+
+import crs2client
+import kafka_wire
+from harness import SqlSession, free_port, sql, wait_until
+
+VECTORS = json.loads((pathlib.Path(__file__).resolve().parents[2] / "vectors/kafka.json").read_text())
+STAGE = 1
+SERVED = [s for s in VECTORS["scenarios"] if s["stage"] <= STAGE or s["name"].startswith(("transaction", "share"))]
+
+
+def fill(value, names):
+    """Puts saved values in: "$name", "$name+1", or in the middle of a text."""
+    if isinstance(value, dict):
+        return {key: fill(item, names) for key, item in value.items()}
+    if isinstance(value, list):
+        return [fill(item, names) for item in value]
+    if not isinstance(value, str) or "$" not in value:
+        return value
+    whole = re.fullmatch(r"\$(\w+)([+-]\d+)?", value)
+    if whole:
+        return names[whole[1]] + int(whole[2]) if whole[2] else names[whole[1]]
+    return re.sub(r"\$(\w+)", lambda found: str(names[found[1]]), value)
+
+
+def difference(want, got, where=""):
+    """Where an answer is not as expected; only fields that are named count."""
+    if want == "*":
+        return None
+    if isinstance(want, dict) and isinstance(got, dict):
+        return next((found for key, item in want.items() if (found := difference(item, got.get(key), f"{where}.{key}"))), None)
+    if isinstance(want, list) and isinstance(got, list) and len(want) == len(got):
+        return next((found for place, pair in enumerate(zip(want, got)) if (found := difference(*pair, f"{where}.{place}"))), None)
+    return None if want == got else f"{where}: {want!r} was expected, {got!r} came"
+
+
+class Conversation:
+    def __init__(self, nodes):
+        self.nodes, self.connections, self.parked = nodes, {}, {}
+        self.names = {"u": uuid.uuid4().hex[:8]}
+
+    def connection(self, number):
+        if number not in self.connections:
+            self.connections[number] = kafka_wire.Client(self.nodes[(number - 1) % len(self.nodes)].listen)
+        return self.connections[number]
+
+    def answer(self, step, connection):
+        try:
+            return connection.finish()
+        except (EOFError, ConnectionError):
+            self.connections.pop(step.get("connection", 1))
+            return "closed"
+
+    def run(self, step):
+        if "name" in step:
+            self.names[step["name"]] = fill(step["value"], self.names)
+        if "sleep" in step:
+            time.sleep(step["sleep"] / 1000)
+        if "api" in step:
+            connection = self.connection(step.get("connection", 1))
+            connection.begin(step["api"], step["version"], fill(step.get("send", {}), self.names))
+            if "park" in step:
+                self.parked[step["park"]] = connection
+                return
+            answer = self.answer(step, connection)
+        elif "collect" in step:
+            answer = self.answer(step, self.parked.pop(step["collect"]))
+        else:
+            return
+        problem = difference(fill(step.get("expect", {}), self.names), answer)
+        assert problem is None, f"{step}\n{problem}"
+        for name, path in step.get("save", {}).items():
+            found = answer
+            for part in path.split("."):
+                found = found[int(part) if isinstance(found, list) else part]
+            self.names[name] = found
+
+    def close(self):
+        for connection in self.connections.values():
+            connection.close()
+
+
+@pytest.mark.parametrize("scenario", SERVED, ids=lambda s: s["name"])
+def test_a_conversation_goes_as_with_kafka(broker, second_broker, scenario):
+    conversation = Conversation([broker, second_broker])
+    for step in scenario["steps"]:
+        if step.get("stage", 0) <= STAGE:
+            conversation.run(step)
+    conversation.close()
+
+
+def test_a_transactional_id_has_one_producer_in_all_protocols(broker, topic):
+    """Whoever begins a session locks out the one before, and aborts its transaction."""
+    kafka = kafka_wire.Client(broker.listen)
+    session = kafka.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=60000)
+
+    def produce():
+        batch = dict(records=[[None, "kafka"]], producer_id=session["producer_id"], producer_epoch=session["producer_epoch"],
+                     base_sequence=0, attributes=16)
+        answer = kafka.call("produce", 12, transactional_id=topic, acks=-1, timeout_ms=10000, topic_data=[
+            {"name": topic, "partition_data": [{"records": batch}]}])
+        return answer["responses"][0]["partition_responses"][0]["error_code"]
+
+    assert produce() == 0
+    with broker.client() as client:
+        own = client.call("INIT_PRODUCER_ID", transactional_id=topic).ok_fields
+        assert produce() == 47
+        client.call("BEGIN_TXN", **own)
+        client.call("TXN_PUBLISH", topic=topic, partition=0, seqNum=1, message="own", **own)
+        session.update(kafka.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=60000))
+        with pytest.raises(crs2client.BrokerError, match="producer_fenced"):
+            client.call("END_TXN", result="commit", **own)
+        assert produce() == 0
+        ended = kafka.call("end_txn", 5, transactional_id=topic, producer_id=session["producer_id"],
+                           producer_epoch=session["producer_epoch"], committed=True)
+        assert (ended["error_code"], ended["producer_epoch"]) == (0, session["producer_epoch"] + 1)
+        seen = client.call("CONSUME", topic=topic, partition=0, offset=0, member="m").batch.records
+        assert [(r.payload, r.transactional_id) for r in seen] == [(b"kafka", topic.encode())]
+    kafka.close()
+
+
+def test_transactions_of_version_2_go_on_when_the_epoch_is_exhausted(broker, topic):
+    client = kafka_wire.Client(broker.listen)
+    first = client.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=60000)["producer_id"]
+    sql(broker.dsn, f"UPDATE pgcursus.producers SET session_epoch = 32765 WHERE transactional_id = '{topic}'")
+
+    def produce(value, producer_id, producer_epoch):
+        batch = dict(records=[[None, value]], base_sequence=0, attributes=16, producer_id=producer_id, producer_epoch=producer_epoch)
+        answer = client.call("produce", 12, transactional_id=topic, acks=-1, timeout_ms=10000, topic_data=[
+            {"name": topic, "partition_data": [{"records": batch}]}])
+        return answer["responses"][0]["partition_responses"][0]["error_code"]
+
+    sessions = [(first, 32765)]
+    for commit in (True, False, True, False):
+        producer_id, epoch = sessions[-1]
+        assert produce(str(commit), producer_id, epoch) == 0
+        answer, retry = (client.call("end_txn", 5, transactional_id=topic, producer_id=producer_id, producer_epoch=epoch,
+                                     committed=commit) for _ in range(2))
+        assert answer["error_code"] == 0 and retry == answer
+        sessions.append((answer["producer_id"], answer["producer_epoch"]))
+    second = sessions[-1][0]
+    assert second != first and sessions[1:] == [(first, 32766), (second, 0), (second, 1), (second, 2)]
+    assert produce("zombie", first, 2) == 49  # INVALID_PRODUCER_ID_MAPPING
+    assert client.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=60000, producer_id=first,
+                       producer_epoch=2)["error_code"] == 90  # PRODUCER_FENCED
+    client.close()
+
+
+def test_an_open_transaction_is_found(broker, topic):
+    client = kafka_wire.Client(broker.listen)
+    session = client.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=70000)
+    numbers = {name: session[name] for name in ("producer_id", "producer_epoch")}
+    batch = dict(records=[[None, "a"], [None, "b"]], base_sequence=0, attributes=16, **numbers)
+    client.call("produce", 12, transactional_id=topic, acks=-1, timeout_ms=10000, topic_data=[
+        {"name": topic, "partition_data": [{"records": batch}]}])
+    listed = client.call("list_transactions", 2, state_filters=["Ongoing", "Odd"], duration_filter=0, transactional_id_pattern=topic)
+    assert listed["unknown_state_filters"] == ["Odd"]
+    assert listed["transaction_states"] == [
+        {"transactional_id": topic, "producer_id": numbers["producer_id"], "transaction_state": "Ongoing"}]
+    assert client.call("list_transactions", 2, transactional_id_pattern="(")["error_code"] == 128
+    known, unknown = client.call("describe_transactions", 0, transactional_ids=[topic, "nobody"])["transaction_states"]
+    assert unknown["error_code"] == 105
+    assert (known["transaction_state"], known["transaction_timeout_ms"]) == ("Ongoing", 70000)
+    assert known["topics"] == [{"topic": topic, "partitions": [0]}]
+    answer = client.call("describe_producers", 0, topics=[{"name": topic, "partition_indexes": [0, 99]}])
+    there, nowhere = answer["topics"][0]["partitions"]
+    assert nowhere["error_code"] == 3
+    producer = there["active_producers"][0]
+    assert {name: producer[name] for name in ("producer_id", "producer_epoch", "last_sequence", "current_txn_start_offset")} == dict(
+        numbers, last_sequence=1, current_txn_start_offset=0)
+    client.call("end_txn", 5, transactional_id=topic, committed=False, **numbers)
+    client.close()
+
+
+def test_a_node_that_has_just_started_does_not_send_clients_away(start_broker, database):
+    """They would forget all that they know, in the middle of a transaction."""
+    start_broker(database)
+    address = f"127.0.0.1:{free_port()}"
+
+    def connect():
+        try:
+            return kafka_wire.Client(address)
+        except ConnectionError:
+            return None
+
+    with SqlSession(database) as session:
+        session.run("BEGIN")
+        session.run("LOCK TABLE pgcursus.broker_numbers")
+        start_broker(database, wait=False, listen=address)
+        client = wait_until(connect, what="a connection")
+        answer = client.call("api_versions", 5, client_software_name="test", client_software_version="1", cluster_id="c", node_id=1)
+        assert answer["error_code"] == 0
+        session.run("ROLLBACK")
+    client.close()
+
+
+def gzip(data):
+    packer = zlib.compressobj(wbits=31)
+    return packer.compress(data) + packer.flush()
+
+
+def test_a_small_request_cannot_take_all_memory(broker, topic):
+    """Batches of some KiB that become 60 MiB, and others that would become more than is allowed."""
+    batches = [{"records": [], "record_count": 1, "last_offset_delta": 0, "attributes": 1, "body": gzip(bytes(size << 20))}
+               for size in (60, 70)]
+    client, before = kafka_wire.Client(broker.listen), broker.resident_bytes()
+    answer = client.call("produce", 9, acks=1, timeout_ms=60000, topic_data=[
+        {"name": topic, "partition_data": [{"index": 0, "records": batch} for batch in batches * 4]}])
+    errors = [row["error_code"] for row in answer["responses"][0]["partition_responses"]]
+    assert errors.count(87) <= 1 and set(errors) <= {10, 87}
+    client.close()
+    assert broker.resident_bytes() - before < 200 << 20
+
+
+def test_a_commit_does_not_wait_for_ever(start_broker, database):
+    """Somebody holds the group: the client is told to try again, in its time."""
+    client = kafka_wire.Client(start_broker(database, client_request_timeout_ms=500).listen)
+    client.call("metadata", 4, topics=[{"name": "t"}], allow_auto_topic_creation=True)
+    commit = dict(group_id="g", topics=[{"name": "t", "partitions": [{"partition_index": 0, "committed_offset": 0}]}])
+    with SqlSession(database) as session:
+        session.run("BEGIN")
+        session.run("SELECT FROM pgcursus.lock_group('g')")
+        answer = client.call("offset_commit", 2, **commit)
+        assert answer["topics"][0]["partitions"][0]["error_code"] == 15
+        session.run("ROLLBACK")
+    answer = client.call("offset_commit", 2, **commit)
+    assert answer["topics"][0]["partitions"][0]["error_code"] == 0
+    client.close()
+
+
+def test_a_group_that_nobody_uses_is_forgotten(start_broker, database):
+    """Every console consumer is a group of its own."""
+    broker = start_broker(database, offset_retention_ms=1, log_retention_check_interval_ms=100)
+    client = kafka_wire.Client(broker.listen)
+    joined = client.call("join_group", 3, group_id="g", session_timeout_ms=10000, rebalance_timeout_ms=10000,
+                         protocol_type="consumer", protocols=[{"name": "range", "metadata": ""}])
+    client.call("leave_group", 2, group_id="g", member_id=joined["member_id"])
+    client.close()
+    wait_until(lambda: sql(database, "SELECT count(*) FROM pgcursus.groups") == [["0"]], what="no group")
+
+
+def test_all_that_a_group_has_committed_names_its_topics_by_id(broker, topic):
+    # Clients that ask for everything know topics by their ids from version 10 on.
+    conversation = Conversation([broker])
+    partition = {"partition_index": 0, "committed_offset": 0}
+    for step in (
+        {"api": "metadata", "version": 12, "send": {"topics": [{"name": topic}]}, "save": {"id": "topics.0.topic_id"}},
+        {"api": "offset_commit", "version": 9, "send": {"group_id": topic, "generation_id_or_member_epoch": -1, "topics": [
+            {"name": topic, "partitions": [partition]}]}},
+        {"api": "offset_fetch", "version": 10, "send": {"groups": [{"group_id": topic, "topics": None}]},
+         "expect": {"groups": [{"topics": [{"topic_id": "$id", "partitions": [partition]}]}]}},
+    ):
+        conversation.run(step)
+    conversation.close()
+
+
+def test_groups_and_their_offsets_can_be_deleted(broker, second_broker, make_topic):
+    """While members are there only what they do not read goes."""
+    read, other = make_topic(), make_topic()
+    client, admin = kafka_wire.Client(broker.listen), kafka_wire.Client(second_broker.listen)
+    subscription = (b"\0\0\0\0\0\1" + len(read).to_bytes(2, "big") + read.encode() + b"\xff\xff\xff\xff").hex()
+
+    def delete(*topics):
+        answer = admin.call("offset_delete", 0, group_id=read, topics=[
+            {"name": topic, "partitions": [{"partition_index": 0}]} for topic in topics])
+        return answer["error_code"], [topic["partitions"][0]["error_code"] for topic in answer["topics"]]
+
+    assert delete(read) == (69, [])
+    joined = client.call("join_group", 3, group_id=read, session_timeout_ms=10000, rebalance_timeout_ms=10000,
+                         protocol_type="consumer", protocols=[{"name": "range", "metadata": subscription}])
+    client.call("sync_group", 3, group_id=read, generation_id=1, member_id=joined["member_id"],
+                assignments=[{"member_id": joined["member_id"], "assignment": ""}])
+    client.call("offset_commit", 7, group_id=read, generation_id_or_member_epoch=1, member_id=joined["member_id"], topics=[
+        {"name": topic, "partitions": [{"partition_index": 0, "committed_offset": 0}]} for topic in (read, other)])
+    assert delete(read, other, "no-such") == (0, [86, 0, 3])
+    assert admin.call("delete_groups", 2, groups_names=[read, "no-such"])["results"] == [
+        {"group_id": read, "error_code": 68}, {"group_id": "no-such", "error_code": 69}]
+    fetched = admin.call("offset_fetch", 8, groups=[{"group_id": read, "topics": None}])["groups"][0]["topics"]
+    assert [topic["name"] for topic in fetched] == [read]
+    client.call("leave_group", 3, group_id=read, members=[{"member_id": joined["member_id"]}])
+    assert delete(read) == (0, [0])
+    assert admin.call("delete_groups", 2, groups_names=[read])["results"][0]["error_code"] == 0
+    client.close()
+    admin.close()
+
+
+def test_configs_of_topics_about_times_and_keys_act(broker, second_broker, new_name):
+    client, name = kafka_wire.Client(broker.listen), new_name()
+    configs = [{"name": "message.timestamp.type", "value": "LogAppendTime"}, {"name": "delete.retention.ms", "value": "5"}]
+    client.call("create_topics", 7, timeout_ms=9000, topics=[
+        {"name": name, "num_partitions": 1, "replication_factor": 1, "configs": configs}])
+
+    def send(**batch):
+        answer = client.call("produce", 9, acks=1, timeout_ms=5000, topic_data=[
+            {"name": name, "partition_data": [{"records": {"records": [["k", "v"]], **batch}}]}])
+        return answer["responses"][0]["partition_responses"][0]
+
+    stamped = send(base_timestamp=1000)["log_append_time_ms"]
+    assert abs(stamped - time.time() * 1000) < 60_000
+    fetched = client.call("fetch", 11, min_bytes=1, max_wait_ms=5000, max_bytes=1 << 20, topics=[
+        {"topic": name, "partitions": [{"fetch_offset": 9, "partition_max_bytes": 1 << 20},
+                                       {"fetch_offset": 0, "partition_max_bytes": 1 << 20}]}])
+    partitions = fetched["responses"][0]["partitions"]
+    assert [p["partition_index"] for p in partitions] == [0], "a partition that is named twice is answered once"
+    assert partitions[0]["records"][0]["records"][0]["timestamp"] == stamped
+
+    client.call("incremental_alter_configs", 1, resources=[{"resource_type": 2, "resource_name": name, "configs": [
+        {"name": "message.timestamp.type", "config_operation": 1, "value": None},
+        {"name": "message.timestamp.after.max.ms", "value": "5000"}]}])
+    wait_until(lambda: send(base_timestamp=int(time.time() * 1000) + 60_000)["error_code"] == 32, what="the limit")
+    assert send()["error_code"] == 0
+    client.close()

@@ -1,0 +1,159 @@
+"""Topic configs as clients set them. tests/sql/retention has the details of retention and compaction."""
+
+import contextlib
+import gzip
+import pathlib
+import re
+import time
+
+import pytest
+
+import kafka_wire
+import srwv_wire
+from crs2client import Batch, Record
+from harness import SLOWNESS, sql, wait_until
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+LONG_MAX = str(2**63 - 1)
+INVALID_CONFIG, MESSAGE_TOO_LARGE, INVALID_TIMESTAMP, INVALID_RECORD, OFFSET_OUT_OF_RANGE = 40, 10, 32, 87, 1
+SET_ON_TOPIC = 1
+
+# Each topic config of Kafka 4.4, and three of Kafka 3, with a value that Kafka accepts and that is not the default.
+KAFKA_CONFIGS = dict(item.split("=") for item in """
+    cleanup.policy=compact compression.gzip.level=5 compression.lz4.level=5 compression.type=lz4 compression.zstd.level=-5
+    delete.retention.ms=0 errors.deadletterqueue.group.enable=true file.delete.delay.ms=1 flush.messages=1 flush.ms=0
+    follower.replication.throttled.replicas=* index.interval.bytes=1 leader.replication.throttled.replicas=0:1
+    local.retention.bytes=5 local.retention.ms=6 max.compaction.lag.ms=700 max.decompressed.message.bytes=800
+    max.message.bytes=900 message.timestamp.after.max.ms=10 message.timestamp.before.max.ms=11
+    message.timestamp.type=LogAppendTime min.cleanable.dirty.ratio=0.01 min.compaction.lag.ms=12 min.insync.replicas=2
+    preallocate=true remote.copy.lag.bytes=13 remote.copy.lag.ms=14 remote.log.copy.disable=true
+    remote.log.delete.on.disable=true remote.storage.enable=true retention.bytes=0 retention.ms=15 segment.bytes=1048576
+    segment.index.bytes=16 segment.jitter.ms=17 segment.ms=18 unclean.leader.election.enable=true
+    message.downconversion.enable=false message.format.version=2.8 message.timestamp.difference.max.ms=19""".split())
+
+
+class Kafka(kafka_wire.Client):
+    def create(self, topic, configs):
+        answer = self.call("create_topics", 7, timeout_ms=30000, topics=[
+            {"name": topic, "num_partitions": 1, "replication_factor": -1, "configs": self.listed(configs)}])["topics"][0]
+        return answer["error_code"], answer["error_message"]
+
+    def alter(self, topic, configs, api="incremental_alter_configs"):
+        """A value of None deletes the config."""
+        changes = [change if change["value"] else dict(change, config_operation=1) for change in self.listed(configs)]
+        answer = self.call(api, 1, resources=[{"resource_type": 2, "resource_name": topic, "configs": changes}])
+        return answer["responses"][0]["error_code"], answer["responses"][0]["error_message"]
+
+    def describe(self, topic, source=None):
+        answer = self.call("describe_configs", 4, resources=[{"resource_type": 2, "resource_name": topic}])["results"][0]
+        return {row["name"]: row["value"] for row in answer["configs"] if source in (None, row["config_source"])}
+
+    def produce(self, topic, *records, **batch):
+        return self.call("produce", 9, acks=1, timeout_ms=30000, topic_data=[{"name": topic, "partition_data": [
+            {"records": {"records": records, **batch}}]}])["responses"][0]["partition_responses"][0]["error_code"]
+
+    def fetch(self, topic):
+        answer = self.call("fetch", 11, max_bytes=1 << 20, topics=[
+            {"topic": topic, "partitions": [{"partition_max_bytes": 1 << 20}]}])["responses"][0]["partitions"][0]
+        return answer["error_code"] or [record for batch in answer["records"] or [] for record in batch["records"]]
+
+    @staticmethod
+    def listed(configs):
+        return [{"name": name, "value": value} for name, value in configs.items()]
+
+
+@pytest.fixture
+def kafka(broker):
+    with contextlib.closing(Kafka(broker.listen)) as client:
+        yield client
+
+
+def documented_classes():
+    rows = re.findall(r"^\| (`.*?`) \| (enforced|default only|no effect) \|", (ROOT / "docs/kafka.md").read_text(), re.M)
+    return {name: kind for names, kind in rows for name in re.findall("`(.*?)`", names)}
+
+
+def test_every_config_of_kafka_is_classified_and_documented():
+    macros = {"ENFORCED": "enforced", "DEFAULT_ONLY": "default only", "STORAGE_ONLY": "no effect"}
+    rows = re.findall(rf'({"|".join(macros)})\(\s*"([a-z.0-9]+)"', (ROOT / "broker/topic/topic_configs.c").read_text())
+    assert {name: macros[macro] for macro, name in rows} == documented_classes()
+    assert documented_classes().keys() == KAFKA_CONFIGS.keys()
+
+
+def test_a_config_is_rejected_or_reads_back(kafka, new_name):
+    topic = new_name()
+    accepted = {name: value for name, value in KAFKA_CONFIGS.items() if documented_classes()[name] != "default only"}
+    assert kafka.create(topic, accepted)[0] == 0
+    assert kafka.describe(topic, SET_ON_TOPIC) == accepted
+    assert kafka.describe(topic).keys() == KAFKA_CONFIGS.keys()
+    for name in KAFKA_CONFIGS.keys() - accepted.keys():
+        for code, message in (kafka.create(new_name(), {name: KAFKA_CONFIGS[name]}), kafka.alter(topic, {name: KAFKA_CONFIGS[name]})):
+            assert code == INVALID_CONFIG and f'"{KAFKA_CONFIGS[name]}" for topic config "{name}"' in message
+    assert kafka.alter(topic, dict.fromkeys(accepted))[0] == 0
+    assert kafka.describe(topic, SET_ON_TOPIC) == {}
+    assert kafka.alter(topic, accepted, "alter_configs")[0] == 0
+    assert kafka.describe(topic, SET_ON_TOPIC) == accepted
+    assert kafka.alter(topic, {"segment.ms": "5"}, "alter_configs")[0] == 0
+    assert kafka.describe(topic, SET_ON_TOPIC) == {"segment.ms": "5"}
+    assert kafka.create(new_name(), kafka.describe(topic))[0] == 0, "a replication tool may copy every config"
+
+
+@pytest.mark.parametrize("configs", [
+    {"cleanup.policy": "delete", "segment.bytes": "52428800", "retention.ms": "-1", "message.timestamp.type": "CreateTime"},
+    {"cleanup.policy": "compact,delete", "retention.ms": LONG_MAX, "min.compaction.lag.ms": "86460000"},
+    {"cleanup.policy": "compact, delete", "min.cleanable.dirty.ratio": ".001", "segment.ms": LONG_MAX, "compression.type": "lz4"},
+    {"cleanup.policy": "delete", "retention.ms": LONG_MAX, "retention.bytes": "-1"},
+], ids=["streams repartition", "streams changelog", "connect", "debezium history"])
+def test_the_configs_of_common_applications_are_accepted(kafka, new_name, configs):
+    assert kafka.create(new_name(), configs)[0] == 0
+
+
+def test_the_largest_retention_of_crs2_can_be_described(kafka, client, new_name):
+    topic = new_name()
+    client.call("CREATE", topic=topic, retention_hours=LONG_MAX)
+    assert int(kafka.describe(topic)["retention.ms"]) > 2**62
+
+
+def test_producers_are_held_to_the_limits_of_the_topic(kafka, new_name):
+    topic, closed, now = new_name(), new_name(), int(time.time() * 1000)
+    kafka.create(topic, {"message.timestamp.before.max.ms": "3600000", "max.decompressed.message.bytes": "100"})
+    assert kafka.produce(topic, ["k", "v"], base_timestamp=now - 7200000) == INVALID_TIMESTAMP
+    assert kafka.produce(topic, ["k", "v" * 200], base_timestamp=now - 60000) == 0
+    assert kafka.produce(topic, ["k", "v"], base_timestamp=-1) == 0
+    for size, code in ((200, INVALID_RECORD), (50, 0)):
+        body = gzip.compress(kafka_wire.encode_batch([["k", "v" * size]])[61:])
+        assert kafka.produce(topic, body=body, record_count=1, last_offset_delta=0, attributes=1) == code
+    kafka.create(closed, {"max.message.bytes": "0"})
+    assert kafka.produce(closed, ["k", "v"]) == MESSAGE_TOO_LARGE
+
+
+def test_log_append_time_applies_to_crs2(kafka, client, broker, second_broker, new_name):
+    topic = new_name()
+    kafka.create(topic, {"message.timestamp.type": "LogAppendTime"})
+    client.publish_batch(Batch(topic, records=[Record(b"v", timestamp=1000)]))
+    with contextlib.closing(Kafka(second_broker.listen)) as other:
+        for reader in (kafka, other):
+            wait_until(lambda: reader.fetch(topic), what="the record")
+            assert reader.fetch(topic)[0]["timestamp"] > 10**12
+
+
+def test_retention_and_compaction_follow_the_configs_on_every_broker(database, start_broker):
+    one, two = (start_broker(database, log_retention_check_interval_ms=50, log_compaction_check_interval_ms=50,
+                             log_segment_roll_ms=86400000) for _ in range(2))
+    with contextlib.closing(Kafka(one.listen)) as kafka, contextlib.closing(Kafka(two.listen)) as other, \
+            srwv_wire.Client(two.listen) as surgewave:
+        kafka.create("lagging", {"cleanup.policy": "compact", "segment.ms": "1", "min.compaction.lag.ms": "3600000"})
+        kafka.create("purged", {})
+        surgewave.call("create_topic", name="erased", partitions=1, configs=[
+            {"key": "cleanup.policy", "value": "compact"}, {"key": "max.compaction.lag.ms", "value": "1"}])
+        assert kafka.describe("purged")["segment.ms"] == "86400000"
+        for topic in ("lagging", "purged", "erased"):
+            assert kafka.produce(topic, ["k", "old"], ["k", "new"]) == 0
+        for reader in (kafka, other):  # both have it in their caches
+            wait_until(lambda: len(reader.fetch("purged")) == 2, what="the records")
+        surgewave.call("alter_config", topic="purged", configs=[{"key": "retention.ms", "value": "1"}])
+        for reader in (kafka, other):
+            wait_until(lambda: reader.fetch("purged") == OFFSET_OUT_OF_RANGE, 30 * SLOWNESS, what="retention")
+            wait_until(lambda: len(reader.fetch("erased")) == 1, 30 * SLOWNESS, what="compaction")
+        assert surgewave.call("trigger_log_compaction")["success"]
+        assert sql(database, "SELECT count(*) FROM pgcursus.records WHERE topic = 'lagging'") == [["2"]]

@@ -1,0 +1,97 @@
+/* Logins by SCRAM: the exchange of RFC 7677, and what is refused. */
+#include "auth/scram.h"
+#include "unit.h"
+
+#define CLIENT_NONCE "rOprNGfwEbeRWgbNEkqO"
+#define NONCE CLIENT_NONCE "%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0"
+#define SERVER_FIRST "r=" NONCE ",s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096"
+#define FINAL "c=biws,r=" NONCE ",p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="
+
+static const uint8_t salt[] = {0x5b, 0x6d, 0x99, 0x68, 0x9d, 0x12, 0x35, 0x8e,
+                               0xec, 0xa0, 0x4b, 0x14, 0x12, 0x36, 0xfa, 0x81};
+
+/* A login after its second message. */
+static struct scram challenged(const char *first) {
+  struct scram scram = {0};
+  struct buffer answer = {0};
+  assert_true(scram_begin(&scram, TOKEN_SHA256, slice_text(first)));
+  scram_challenge(&scram, slice_of(salt, sizeof salt), 4096,
+                  slice_text("%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0"), &answer);
+  assert_true(slice_equals_text(buffer_slice(&answer), SERVER_FIRST));
+  buffer_release(&answer);
+  return scram;
+}
+
+static void who_knows_the_token_is_let_in(void **state) {
+  (void)state;
+  uint8_t hash[TOKEN_HASH_SIZE];
+  struct buffer answer = {0};
+  struct scram scram = challenged("n,,n=user,r=" CLIENT_NONCE);
+  assert_true(slice_equals_text(buffer_slice(&scram.user), "user"));
+  assert_true(scram_take_proof(&scram, slice_text(FINAL)));
+  token_hash(slice_text("pencil"), slice_of(salt, sizeof salt), 4096, hash);
+  assert_true(scram_is_proved(&scram, hash));
+  scram_prove(&scram, hash, &answer);
+  assert_true(
+      slice_equals_text(buffer_slice(&answer), "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="));
+  token_hash(slice_text("Pencil"), slice_of(salt, sizeof salt), 4096, hash);
+  assert_false(scram_is_proved(&scram, hash));
+  buffer_release(&answer);
+  scram_release(&scram);
+}
+
+static void a_proof_belongs_to_its_login(void **state) {
+  (void)state;
+  static const char *const proofs[] = {
+      "",
+      "c=biws,r=" NONCE,
+      "c=eSws,r=" NONCE ",p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=",
+      "c=biws,r=" CLIENT_NONCE ",p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=",
+      "c=biws,r=" NONCE ",p=dHzbZapWIk4jUhN+Ute9",
+      "c=biws,r=" NONCE ",p=!!!!ZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=",
+      FINAL ",x=1",
+  };
+  for (size_t i = 0; i < sizeof proofs / sizeof *proofs; i++) {
+    struct scram scram = challenged("n,,n=user,r=" CLIENT_NONCE);
+    assert_false(scram_take_proof(&scram, slice_text(proofs[i])));
+    scram_release(&scram);
+  }
+}
+
+static void names_are_unescaped(void **state) {
+  (void)state;
+  struct scram scram = challenged("y,a=a=2Cb=3D,n=a=2Cb=3D,r=" CLIENT_NONCE ",x=1");
+  assert_true(slice_equals_text(buffer_slice(&scram.user), "a,b="));
+  scram_release(&scram);
+}
+
+static void what_makes_no_sense_is_refused(void **state) {
+  (void)state;
+  static const char *const firsts[] = {
+      "",
+      "n,,",
+      "n,,n=user",
+      "n,,r=x,n=user",
+      "n,,n=,r=x",
+      "n,,n=a=,r=x",
+      "n,,n=a=2c,r=x",
+      "p=tls-unique,,n=a,r=x",
+      "n,a=other,n=user,r=x",
+      "n,,m=x,n=user,r=x",
+  };
+  for (size_t i = 0; i < sizeof firsts / sizeof *firsts; i++) {
+    struct scram scram = {0};
+    assert_false(scram_begin(&scram, TOKEN_SHA256, slice_text(firsts[i])));
+    scram_release(&scram);
+  }
+}
+
+int main(void) {
+  const struct CMUnitTest tests[] = {
+      cmocka_unit_test(who_knows_the_token_is_let_in),
+      cmocka_unit_test(a_proof_belongs_to_its_login),
+      cmocka_unit_test(names_are_unescaped),
+      cmocka_unit_test(what_makes_no_sense_is_refused),
+  };
+  return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,180 @@
+/* What `produce` sends again after a refusal, in which order, and when it gives up. */
+#include "cli/explain.c"
+#include "cli/retry.c"
+#include "cli/send_buffer.c"
+
+#include "client_fixture.h"
+#include "protocol/crs2/wire/batch.h"
+#include "protocol/crs2/wire/error.h"
+#include "unit.h"
+
+/* ---- what the outbox needs of the command line ---- */
+
+static char complaint[1000];
+
+int cli_complain(const char *format, ...) {
+  va_list arguments;
+  va_start(arguments, format);
+  vsnprintf(complaint, sizeof complaint, format, arguments);
+  va_end(arguments);
+  return EXIT_UNUSABLE;
+}
+
+bool cli_is_stopping(void) {
+  return false;
+}
+
+struct pgcursus *cli_connect(struct cli *cli, int *status) {
+  snprintf(cli->connect_problem, CLI_PROBLEM, "nobody there");
+  *status = EXIT_UNUSABLE;
+  return NULL;
+}
+
+enum pgcursus_result produce_txn_send(struct produce_txn *txn, struct pgcursus *client,
+                                      const char *topic, int64_t partition,
+                                      struct pgcursus_bytes key, struct pgcursus_bytes payload) {
+  (void)txn, (void)client, (void)topic, (void)partition, (void)key, (void)payload;
+  return PGCURSUS_INVALID;
+}
+
+/* ---- */
+
+struct run {
+  struct client_fixture fixture;
+  struct cli cli;
+  struct outbox outbox;
+};
+
+static int begin(void **state) {
+  struct run *run = calloc(1, sizeof *run);
+  client_fixture_open(&run->fixture);
+  run->cli.timeout_ms = run->cli.retry_ms = 60000;
+  run->outbox = (struct outbox){.cli = &run->cli,
+                                .client = client_fixture_connect(&run->fixture, PGCURSUS_NONE),
+                                .topic = "t",
+                                .acks = "all",
+                                .producer_id = "p",
+                                .is_numbered = true};
+  *state = run;
+  return 0;
+}
+
+static int end(void **state) {
+  struct run *run = *state;
+  outbox_release(&run->outbox);
+  client_fixture_close(&run->fixture);
+  free(run);
+  return 0;
+}
+
+static void add(struct run *run, int32_t partition, uint64_t sequence, uint64_t line) {
+  struct parcel parcel = {.partition = partition, .first_sequence = sequence};
+  parcel_add(&parcel, line, slice_text(""), slice_text("x"));
+  outbox_add(&run->outbox, &parcel);
+  parcel_release(&parcel);
+}
+
+static void accept(struct run *run, uint64_t request) {
+  client_fixture_respond(&run->fixture, COMMAND_PUBLISH, request, "{\"last_offset\":0}");
+}
+
+static void refuse(struct run *run, uint64_t request, const char *code, bool retryable) {
+  const struct wire_error error = {
+      .code = slice_text(code), .error_class = ERROR_AVAILABILITY, .retryable = retryable};
+  struct buffer payload = {0};
+  assert_null(error_encode(&error, &payload));
+  client_fixture_answer(&run->fixture, COMPRESSION_NONE, FRAME_RESPONSE, COMMAND_PUBLISH,
+                        FRAME_ERROR, request, buffer_slice(&payload));
+  buffer_release(&payload);
+}
+
+/* The next batch that was sent is this one. */
+static void assert_sent(struct run *run, int32_t partition, uint64_t sequence) {
+  struct buffer storage = {0};
+  struct arena arena = {0};
+  struct slice payload;
+  struct batch batch;
+  client_fixture_take(&run->fixture, COMPRESSION_NONE, &storage, &payload);
+  assert_null(batch_decode(payload, &arena, &batch));
+  assert_true(batch.idempotent);
+  assert_int_equal(batch.partition, partition);
+  assert_int_equal(batch.records[0].sequence, sequence);
+  arena_release(&arena);
+  buffer_release(&storage);
+}
+
+static void send_three(struct run *run) {
+  add(run, 0, 1, 1);
+  add(run, 1, 1, 2);
+  add(run, 0, 2, 3);
+  assert_int_equal(outbox_work(&run->outbox), EXIT_DONE);
+  assert_sent(run, 0, 1);
+  assert_sent(run, 1, 1);
+  assert_sent(run, 0, 2);
+}
+
+static void what_is_not_stored_is_sent_again_in_its_order(void **state) {
+  struct run *run = *state;
+  send_three(run);
+  refuse(run, 1, "cluster_metadata_unavailable", true);
+  accept(run, 2);
+  assert_int_equal(outbox_work(&run->outbox), EXIT_DONE);
+  assert_int_equal(run->fixture.to_broker.length, 0); /* not while an answer is due */
+  refuse(run, 3, "broker_error", false);              /* the gap that the first one left */
+  assert_int_equal(outbox_work(&run->outbox), EXIT_DONE);
+  assert_false(outbox_has_room(&run->outbox));
+  run->outbox.retry_at = 1; /* the pause is over */
+  assert_int_equal(outbox_work(&run->outbox), EXIT_DONE);
+  assert_sent(run, 0, 1);
+  assert_sent(run, 0, 2);
+  assert_int_equal(run->fixture.to_broker.length, 0);
+  accept(run, 4);
+  accept(run, 5);
+  assert_int_equal(outbox_work(&run->outbox), EXIT_DONE);
+  assert_int_equal(run->outbox.stored, 3);
+  assert_int_equal(run->outbox.count, 0);
+  assert_true(outbox_has_room(&run->outbox));
+}
+
+static void what_will_not_pass_ends_the_run(void **state) {
+  struct run *run = *state;
+  send_three(run);
+  accept(run, 1);
+  accept(run, 2);
+  refuse(run, 3, "topic_not_found", false);
+  assert_int_equal(outbox_work(&run->outbox), EXIT_REFUSED);
+  assert_non_null(strstr(complaint, "line 3: topic not found"));
+  assert_int_equal(outbox_first_line(&run->outbox), 3);
+}
+
+static void without_numbers_nothing_is_sent_twice(void **state) {
+  struct run *run = *state;
+  run->outbox.is_numbered = false;
+  add(run, 0, 0, 1);
+  assert_int_equal(outbox_work(&run->outbox), EXIT_DONE);
+  refuse(run, 1, "cluster_metadata_unavailable", true);
+  assert_int_equal(outbox_work(&run->outbox), EXIT_REFUSED);
+}
+
+static void it_gives_up_when_nothing_gets_through_for_too_long(void **state) {
+  struct run *run = *state;
+  send_three(run);
+  run->fixture.closes = true;
+  assert_int_equal(outbox_work(&run->outbox), EXIT_DONE);
+  assert_non_null(strstr(complaint, "trying again"));
+  run->outbox.retry_at = run->outbox.retry.give_up_at = 1;
+  assert_int_equal(outbox_work(&run->outbox), EXIT_UNUSABLE);
+  assert_non_null(strstr(complaint, "line 1: nobody there"));
+}
+
+#define RUN_TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
+
+int main(void) {
+  const struct CMUnitTest tests[] = {
+      RUN_TEST(what_is_not_stored_is_sent_again_in_its_order),
+      RUN_TEST(what_will_not_pass_ends_the_run),
+      RUN_TEST(without_numbers_nothing_is_sent_twice),
+      RUN_TEST(it_gives_up_when_nothing_gets_through_for_too_long),
+  };
+  return cmocka_run_group_tests(tests, NULL, NULL);
+}

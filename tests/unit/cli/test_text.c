@@ -1,0 +1,136 @@
+/* What the command line says and understands: tables and their JSON, sentences for refusals, times.
+ */
+#include "cli/explain.c"
+#include "cli/retry.c"
+#include "cli/table.c"
+#include "cli/when.c"
+#include "unit.h"
+
+bool cli_has_colours(int fd) {
+  return fd < 0;
+}
+
+int cli_finish_output(void) {
+  return EXIT_DONE;
+}
+
+static void assert_text(struct buffer *out, const char *text) {
+  buffer_append_u8(out, '\0');
+  assert_string_equal((const char *)out->data, text);
+  buffer_release(out);
+}
+
+/* ---- tables ---------------------------------------------------------------------------------- */
+
+static const struct table_column columns[] = {{"TOPIC", TABLE_TEXT},
+                                              {"NEXT OFFSET", TABLE_NUMBER},
+                                              {"READY", TABLE_FLAG},
+                                              {"KEPT", TABLE_LIMIT},
+                                              {"ACL", TABLE_LIST}};
+
+static void fill_table(struct table *table) {
+  table_add(table, "caf\xc3\xa9");
+  table_add_number(table, 12);
+  table_add(table, "true");
+  table_add_number(table, 0);
+  table_add(table, "a,b");
+  table_add_answer(table, pgcursus_text("OK topic=t next_offset= ready=false kept=72"));
+}
+
+static void a_table_is_aligned_and_shows_what_is_missing(void **state) {
+  (void)state;
+  struct table table = TABLE(columns);
+  struct buffer out = {0};
+  fill_table(&table);
+  table_write(&table, false, &out);
+  assert_text(&out,
+              "TOPIC  NEXT OFFSET  READY     KEPT  ACL\n"
+              "caf\xc3\xa9            12  yes    default  a,b\n"
+              "t                -  no          72  -\n");
+  table_clear(&table);
+}
+
+static void its_json_has_the_columns_by_name_and_type(void **state) {
+  (void)state;
+  struct table table = TABLE(columns);
+  struct buffer out = {0};
+  fill_table(&table);
+  table_write_array(&table, &out);
+  assert_text(&out,
+              "[{\"topic\":\"caf\xc3\xa9\",\"next_offset\":12,\"ready\":true,\"kept\":0,\"acl\":["
+              "\"a\",\"b\"]},"
+              "{\"topic\":\"t\",\"next_offset\":null,\"ready\":false,\"kept\":72,\"acl\":[]}]");
+  table_clear(&table);
+}
+
+/* ---- sentences ------------------------------------------------------------------------------- */
+
+static void assert_explained(const char *code, struct pgcursus_field field, const char *sentence) {
+  const struct pgcursus_error error = {
+      .code = pgcursus_text(code), .field_count = 1, .fields = &field};
+  char *text = explain_refusal(&error);
+  assert_string_equal(text, sentence);
+  free(text);
+}
+
+#define FIELD(name, value)                    \
+  (struct pgcursus_field) {                   \
+    pgcursus_text(name), pgcursus_text(value) \
+  }
+
+static void refusals_are_sentences(void **state) {
+  (void)state;
+  assert_explained("topic_not_found", FIELD("topic", "t"), "there is no topic t");
+  assert_explained("topic_not_found", FIELD("other", "t"), "topic not found (other t)");
+  assert_explained("create_topic_failed", FIELD("reason", "why"), "why");
+  assert_explained("missing_topic", FIELD("command", "LIST"), "missing topic");
+  assert_explained("invalid_seq_num", FIELD("reason", "must be 1"), "seq num must be 1");
+}
+
+/* ---- times ----------------------------------------------------------------------------------- */
+
+static void assert_time(const char *text, int64_t seconds) {
+  int64_t time_ms = -1;
+  assert_true(when_parse(text, 1700000000000, &time_ms)); /* 2023-11-14 22:13:20 UTC */
+  assert_int_equal(time_ms, seconds * 1000);
+}
+
+static void times_are_understood_as_people_write_them(void **state) {
+  (void)state;
+  setenv("TZ", "UTC-2", 1); /* two hours east */
+  tzset();
+  assert_time("10m", 1700000000 - 600);
+  assert_time("2 hours ago", 1700000000 - 7200);
+  assert_time("2023-11-14 22:13:20Z", 1700000000);
+  assert_time("2023-11-14T23:13:20+01:00", 1700000000);
+  assert_time("2023-11-15 00:13:20", 1700000000);
+  assert_time("00:13", 1700000000 - 20); /* which is today there */
+  int64_t time_ms;
+  static const char *const wrong[] = {"", "soon", "10", "10 apples", "25:00", "2023-11-14x", "-1m"};
+  for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
+    assert_false(when_parse(wrong[i], 1700000000000, &time_ms));
+  }
+}
+
+static void attempts_become_rarer_and_end(void **state) {
+  (void)state;
+  struct retry retry = {0};
+  int64_t now = 1000000, last = 0, attempts = 0;
+  for (int64_t next; (next = retry_after(&retry, 10000, now)) != 0; now = next) {
+    assert_true(next > now && next - now <= 2000000);
+    last = next - now;
+    attempts++;
+  }
+  assert_true(last > 1000000 && attempts > 5 && attempts < 20);
+}
+
+int main(void) {
+  const struct CMUnitTest tests[] = {
+      cmocka_unit_test(a_table_is_aligned_and_shows_what_is_missing),
+      cmocka_unit_test(its_json_has_the_columns_by_name_and_type),
+      cmocka_unit_test(refusals_are_sentences),
+      cmocka_unit_test(times_are_understood_as_people_write_them),
+      cmocka_unit_test(attempts_become_rarer_and_end),
+  };
+  return cmocka_run_group_tests(tests, NULL, NULL);
+}

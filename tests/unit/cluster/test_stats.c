@@ -1,0 +1,158 @@
+/* The survey of the cluster: when PostgreSQL is asked, and what becomes of the answers. */
+#include "cluster/stats.h"
+
+#include "base/buffer.h"
+#include "base/clock.h"
+#include "db/control.h"
+#include "db_fixture.h"
+#include "unit.h"
+
+static struct control *control;
+static struct survey *survey;
+static int64_t appended;
+
+static int begin(void **state) {
+  (void)state;
+  db_fixture_begin();
+  control = control_open(
+      &(struct control_options){.database = &database, .connections = {[CONTROL_SNAPSHOT] = 1}});
+  db_fixture_connect();
+  survey = survey_open(control, 2);
+  return 0;
+}
+
+static int end(void **state) {
+  (void)state;
+  control_close(control);
+  survey_close(survey);
+  db_fixture_end();
+  return 0;
+}
+
+static void answer(PGresult *rows) {
+  turn();
+  assert_int_equal(session->in_flight, 1);
+  db_fixture_commit(session, &rows, 1);
+}
+
+static void add_group(PGresult *rows, int row, const char *group, int partition, int lag,
+                      double waits_seconds) {
+  uint64_t bits;
+  memcpy(&bits, &waits_seconds, sizeof bits);
+  db_fixture_set_bytes(rows, row, 0, slice_text(group));
+  db_fixture_set_bytes(rows, row, 1, slice_text("orders"));
+  db_fixture_set_int4(rows, row, 2, partition);
+  db_fixture_set_int8(rows, row, 3, lag);
+  db_fixture_set_int8(rows, row, 4, (int64_t)bits);
+  db_fixture_set_int8(rows, row, 5, 7);
+}
+
+static void answer_all(int lag) {
+  PGresult *groups = db_fixture_result(6), *topics = db_fixture_result(11);
+  add_group(groups, 0, "bills", 0, 1, 0.5);
+  add_group(groups, 1, "bills", 1, lag, 90);
+  add_group(groups, 2, "mails", 0, 0, 0);
+  static const char *const names[] = {"ideas", "orders", "trials"};
+  for (int i = 0; i < 3; i++) {
+    db_fixture_set_bytes(topics, i, 0, slice_text(names[i]));
+    db_fixture_set_int8(topics, i, 2, 500);
+    db_fixture_set_int8(topics, i, 3, i ? 64000 : 10);
+    db_fixture_set_int8(topics, i, 4, appended);
+  }
+  PGresult *server = db_fixture_result(5);
+  db_fixture_set_int4(server, 0, 0, 30);
+  db_fixture_set_int4(server, 0, 1, 97);
+  db_fixture_set_int8(server, 0, 2, 1 << 20);
+  answer(groups);
+  answer(topics);
+  answer(server);
+}
+
+static char *metrics(void) {
+  struct buffer out = {0};
+  survey_write_metrics(survey, &out);
+  buffer_append_u8(&out, '\0');
+  return (char *)out.data;
+}
+
+static void nothing_is_asked_unless_somebody_wants_to_know(void **state) {
+  (void)state;
+  turn();
+  assert_int_equal(session->batches, 0);
+  assert_null(survey_latest(survey, 0));
+  assert_null(survey_latest(survey, 0)); /* once */
+  answer_all(20);
+  assert_int_equal(session->batches, 3);
+  assert_non_null(survey_latest(survey, 60000000));
+  turn();
+  assert_int_equal(session->batches, 3);
+}
+
+static void lag_is_shown_by_partition_and_its_age_by_topic(void **state) {
+  (void)state;
+  char *text = metrics();
+  assert_string_equal(text, "");
+  free(text);
+  answer_all(20);
+  text = metrics();
+  assert_non_null(strstr(
+      text, "pgcursus_group_lag_records{group=\"bills\",topic=\"orders\",partition=\"1\"} 20\n"));
+  assert_non_null(strstr(text,
+                         "pgcursus_group_lag_seconds{group=\"bills\",topic=\"orders\"} 90\n"
+                         "pgcursus_group_lag_seconds{group=\"mails\",topic=\"orders\"} 0\n"));
+  assert_non_null(strstr(text, "pgcursus_topic_bytes{topic=\"orders\"} 64000\n"));
+  assert_null(strstr(text, "ideas")); /* the smallest of three */
+  assert_non_null(strstr(text, "pgcursus_survey_left_out 5\n"));
+  assert_non_null(strstr(text, "pgcursus_postgresql_connections 30\n"));
+  free(text);
+}
+
+static void a_failure_leaves_what_is_known_and_ends_the_survey(void **state) {
+  (void)state;
+  survey_latest(survey, 0);
+  answer_all(20);
+  const struct survey_results *known;
+  /* It rests after the first one. */
+  run_until(survey_latest(survey, 0) && (turn(), session->in_flight == 1));
+  db_fixture_refuse(session, 0, "57014", "canceling statement due to statement timeout", "");
+  known = survey_latest(survey, 60000000);
+  assert_int_equal(known->groups[1].lag, 20);
+  turn();
+  assert_int_equal(session->in_flight, 0);
+}
+
+static const struct survey_results *shown;
+
+static void show(struct survey_wait *wait, const struct survey_results *results) {
+  (void)wait;
+  shown = results;
+}
+
+static void who_has_changed_something_gets_a_survey_that_began_later(void **state) {
+  (void)state;
+  struct survey_wait wait = {.on_done = show};
+  appended = 100;
+  survey_latest(survey, 0);
+  turn();
+  survey_wait(survey, &wait, clock_monotonic_us());
+  answer_all(20);
+  assert_null(shown);
+  appended = 300;
+  answer_all(20);
+  assert_non_null(shown);
+  assert_true(shown->topics[1].records_per_second > 0);
+  shown = NULL;
+  survey_wait(survey, &wait, 0); /* what is there will do */
+  assert_non_null(shown);
+}
+
+int main(void) {
+#define CASE(name) cmocka_unit_test_setup_teardown(name, begin, end)
+  const struct CMUnitTest tests[] = {
+      CASE(nothing_is_asked_unless_somebody_wants_to_know),
+      CASE(lag_is_shown_by_partition_and_its_age_by_topic),
+      CASE(who_has_changed_something_gets_a_survey_that_began_later),
+      CASE(a_failure_leaves_what_is_known_and_ends_the_survey),
+  };
+  return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,172 @@
+/* Plays what surrounds the lanes, and keeps the publishes of a test. */
+#include "append_fixture.h"
+
+#include "base/clock.h"
+#include "log/notify.h"
+#include "log/watermarks.h"
+#include "topic/topics.h"
+#include "unit.h"
+
+struct tail_cache *cache;
+struct wake *wake;
+struct append *append;
+struct topics *topics;
+
+struct publish publishes[MOST];
+unsigned used, answers;
+struct db_connection *lane, *scout, *waiting, *queries;
+static struct control *control;
+
+/* The announcer's place is taken: nobody else is to be told here. */
+void announce_end(struct announce *announce, int64_t log_id, int32_t partition,
+                  int64_t end_offset) {
+  (void)announce;
+  wake_signal(wake, log_id, partition, end_offset);
+}
+
+void watermarks_advance(struct watermarks *watermarks, int64_t log_id, int32_t partition) {
+  (void)watermarks;
+  fail_msg("no test here has a standby, but log %lld partition %d waits for one", (long long)log_id,
+           partition);
+}
+
+int append_fixture_open(unsigned lanes, size_t max_bytes, unsigned max_items) {
+  db_fixture_begin();
+  cache = tail_cache_create(1 << 20);
+  wake = wake_create();
+  used = answers = 0;
+  memset(publishes, 0, sizeof publishes);
+  control = control_open(&(struct control_options){.database = &database, .connections = {1}});
+  topics = topics_create(&(struct topics_options){.loop = loop, .control = control});
+  append = append_open(&(struct append_options){.database = &database,
+                                                .cache = cache,
+                                                .topics = topics,
+                                                .lanes = lanes,
+                                                .waiting_sessions = 2,
+                                                .group_max_bytes = max_bytes,
+                                                .group_max_items = max_items,
+                                                .min_insync_replicas = 1,
+                                                .lock_timeout_ms = 1000});
+  queries = db_fixture[0];
+  lane = db_fixture[1];
+  scout = db_fixture[1 + 2 * lanes];
+  waiting = db_fixture[2 + 2 * lanes];
+  db_fixture_connect();
+  return 0;
+}
+
+int append_fixture_close(void **state) {
+  (void)state;
+  if (append) append_close(append);
+  append = NULL;
+  control_close(control);
+  topics_free(topics);
+  for (unsigned i = 0; i < used; i++) columns_free_list(publishes[i].item.rows);
+  tail_cache_free(cache);
+  wake_free(wake);
+  db_fixture_end();
+  return 0;
+}
+
+void note_answer(struct append_item *item, const struct append_result *result) {
+  struct publish *publish = (struct publish *)item;
+  publish->answers++;
+  publish->order = answers++;
+  publish->status = result->status;
+  publish->last_offset = result->last_offset;
+  publish->partition = result->partition;
+  publish->current = result->current;
+  publish->expected = result->expected;
+  snprintf(publish->reason, sizeof publish->reason, "%s", result->reason);
+}
+
+struct publish *prepare(int32_t partition, struct columns *rows) {
+  struct publish *publish = &publishes[used++];
+  publish->item = (struct append_item){.topic = slice_text("t"),
+                                       .log_id = 1,
+                                       .revision = 1,
+                                       .partition = partition,
+                                       .deadline_us = clock_monotonic_us() + 60000000,
+                                       .rows = rows,
+                                       .on_done = note_answer};
+  for (; rows; rows = rows->next) {
+    publish->item.row_count++;
+    publish->item.bytes += columns_memory(rows);
+  }
+  return publish;
+}
+
+struct publish *submit(struct publish *publish) {
+  append_submit(append, &publish->item);
+  return publish;
+}
+
+/* A plain publish of one record. */
+struct publish *plain(int32_t partition) {
+  return prepare(partition, row_of_size(1, 1));
+}
+
+/* One that carries sequences: it may be sent again. */
+struct publish *idempotent(int32_t partition) {
+  struct publish *publish = plain(partition);
+  publish->item.rows->idempotent = true;
+  publish->item.may_repeat = true;
+  return publish;
+}
+
+PGresult *answer(int status, int64_t base_offset, int count) {
+  PGresult *result = db_fixture_result(7);
+  db_fixture_set_int4(result, 0, 0, status);
+  db_fixture_set_int8(result, 0, 1, base_offset);
+  db_fixture_set_int8(result, 0, 2, base_offset + count - 1);
+  db_fixture_set_int4(result, 0, 3, status == 0 ? count : 0);
+  db_fixture_set_int8(result, 0, 4, 0);
+  db_fixture_set_int8(result, 0, 5, 33);
+  db_fixture_set_int8(result, 0, 6, status == 0 ? 0 : 44);
+  return result;
+}
+
+/* Commits the group in flight: row i begins at offset 100 i. */
+void commit(void) {
+  PGresult *results[MOST] = {NULL};
+  const struct sent *sent = &lane->sent[0];
+  unsigned count = sent->count, rows = 0;
+  for (unsigned i = 0; i < count; i++) {
+    if (sent->calls[i].statement != STATEMENT_APPEND) continue;
+    results[i] = answer(0, 100 * rows++, (int)db_fixture_number(sent, i, 3));
+  }
+  db_fixture_commit(lane, results, count);
+}
+
+/* The append calls of the group in flight. */
+unsigned rows_in_flight(void) {
+  unsigned rows = 0;
+  if (lane->in_flight == 0) return 0;
+  for (unsigned i = 0; i < lane->sent[0].count; i++) {
+    rows += lane->sent[0].calls[i].statement == STATEMENT_APPEND;
+  }
+  return rows;
+}
+
+void assert_told(const struct publish *publish, enum append_status status) {
+  assert_int_equal(publish->answers, 1);
+  assert_int_equal(publish->status, status);
+}
+
+struct publish *several_rows(int32_t partition) {
+  struct columns *rows = row_of_size(2, 1);
+  rows->next = row_of_size(1, 1);
+  return prepare(partition, rows);
+}
+
+void commit_with(const int *statuses) {
+  PGresult *results[MOST] = {NULL};
+  const struct sent *sent = &lane->sent[0];
+  unsigned count = sent->count, rows = 0;
+  for (unsigned i = 0; i < count; i++) {
+    unsigned statement = sent->calls[i].statement;
+    if (statement == STATEMENT_NOTE_STANDBYS || statement == STATEMENT_KEEP_PARTITION) continue;
+    results[i] = answer(statuses[rows++], 0, 1);
+  }
+  db_fixture_commit(lane, results, count);
+}
