@@ -37,10 +37,20 @@ class Shop:
         self.thread.start()
 
     def order(self):
-        return json.dumps({
-            "id": next(self.numbers), "customer": {"name": random.choice(["Ada", "Grace", "Linus", "Radia"]), "country": "NL"},
-            "items": [{"sku": f"S-{random.randrange(900)}", "quantity": random.randrange(1, 4), "price": random.randrange(900) / 10}],
-            "paid": random.random() < 0.8})
+        return json.dumps(
+            {
+                "id": next(self.numbers),
+                "customer": {"name": random.choice(["Ada", "Grace", "Linus", "Radia"]), "country": "NL"},
+                "items": [
+                    {
+                        "sku": f"S-{random.randrange(900)}",
+                        "quantity": random.randrange(1, 4),
+                        "price": random.randrange(900) / 10,
+                    }
+                ],
+                "paid": random.random() < 0.8,
+            }
+        )
 
     def trade(self):
         # Billing keeps up by the database's own function, so that no member has to be kept alive.
@@ -49,7 +59,11 @@ class Shop:
                 for _ in range(random.randrange(2, 9)):
                     partition, customer = random.randrange(4), f"customer-{random.randrange(400)}"
                     client.publish("orders", self.order(), partition, key=customer)
-                    client.publish("payments", json.dumps({"customer": customer, "amount": random.randrange(9000) / 100}), partition % 3)
+                    client.publish(
+                        "payments",
+                        json.dumps({"customer": customer, "amount": random.randrange(9000) / 100}),
+                        partition % 3,
+                    )
                 billing.run("SELECT count(*) FROM pgcursus.reset_offset('billing', 'orders', NULL, 'latest')")
 
     def close(self):
@@ -187,18 +201,33 @@ def test_every_page_fits_a_telephone_and_names_its_controls(browser, broker, sho
         browser.resize(width, 760, theme)
         for page in PAGES:
             browser.open(broker, page)
-            wait_until(lambda: browser.run("return document.querySelector('main h1') && !document.body.innerText.includes('Loading')"),
-                       what=f"page {page}")
-            assert browser.run("return document.documentElement.scrollWidth <= innerWidth"), f"{page} is wider than {width}"
-            assert browser.run("""
+            wait_until(
+                lambda: browser.run(
+                    "return document.querySelector('main h1') && !document.body.innerText.includes('Loading')"
+                ),
+                what=f"page {page}",
+            )
+            assert browser.run(
+                "return document.documentElement.scrollWidth <= innerWidth"
+            ), f"{page} is wider than {width}"
+            assert (
+                browser.run(
+                    """
                 return [...document.querySelectorAll('button, a, input, select')].filter((node) => node.checkVisibility()
-                  && !(node.getAttribute('aria-label') || node.textContent.trim() || node.labels?.length)).map((node) => node.outerHTML)""") == []
+                  && !(node.getAttribute('aria-label') || node.textContent.trim() || node.labels?.length)).map((node) => node.outerHTML)"""
+                )
+                == []
+            )
     assert browser.complaints() == []
 
 
 def test_pictures_for_the_documents(browser, broker, shop):
-    for name, page, shown in (("overview", "", "Who is behind"), ("topics", "topics", "payments"), ("records", "records?topic=orders", "customer-"),
-                              ("group", "groups/warehouse", "partition 0")):
+    for name, page, shown in (
+        ("overview", "", "Who is behind"),
+        ("topics", "topics", "payments"),
+        ("records", "records?topic=orders", "customer-"),
+        ("group", "groups/warehouse", "partition 0"),
+    ):
         browser.open(broker, page)
         browser.see(shown)
         if name == "records":

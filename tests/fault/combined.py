@@ -38,7 +38,12 @@ KINDS = [*FAULTS, "restore"]
 FAULTS_PER_ROUND = 4
 ROUNDS_KEPT = 3  # older records are deleted, which bounds the size of the database and of an audit
 # A run that lacks one of these has not tested the storage.
-REQUIRED_COVERAGE = ["slices rotated", "slices truncated", "audits with compacted records", "audits with expired records"]
+REQUIRED_COVERAGE = [
+    "slices rotated",
+    "slices truncated",
+    "audits with compacted records",
+    "audits with expired records",
+]
 
 
 class Violation(Exception):
@@ -63,12 +68,17 @@ def take_audit(cluster):
     """An AUDIT operation: the state of the database in one snapshot."""
     with cluster.connect() as session:
         session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
-        logs = {(topic, number): Log(start, end, {}, TOPICS[topic].retention, TOPICS[topic].is_compacted)
-                for topic, number, start, end in session.execute(workloads.BOUNDS) if topic in TOPICS}
+        logs = {
+            (topic, number): Log(start, end, {}, TOPICS[topic].retention, TOPICS[topic].is_compacted)
+            for topic, number, start, end in session.execute(workloads.BOUNDS)
+            if topic in TOPICS
+        }
         dead_letters = set()
         for topic, number, offset, payload in session.execute(
-                """SELECT topic, partition, "offset", payload FROM pgcursus.records
-                    WHERE NOT is_control AND coalesce(transaction_state, 'committed') = 'committed'""", binary=True):
+            """SELECT topic, partition, "offset", payload FROM pgcursus.records
+                    WHERE NOT is_control AND coalesce(transaction_state, 'committed') = 'committed'""",
+            binary=True,
+        ):
             if topic == f"{QUEUE}.dlq":
                 dead_letters.add(value_of(payload))
             elif offset in logs[topic, number].records:
@@ -97,8 +107,9 @@ class Round:
         self.producers = [workload for module in run.modules for workload in module.producers(self)]
         self.consumers = [workload for module in run.modules for workload in module.consumers(self)]
         self.groups = {consumer.group: consumer.topic for consumer in self.consumers if consumer.group}
-        self.threads = {workload: threading.Thread(target=workload.run, daemon=True)
-                        for workload in self.producers + self.consumers}
+        self.threads = {
+            workload: threading.Thread(target=workload.run, daemon=True) for workload in self.producers + self.consumers
+        }
 
     def play(self, faults):
         for thread in self.threads.values():
@@ -154,11 +165,24 @@ class Round:
             }.items():
                 if rows := session.execute(query).fetchall():
                     return f"{what} {rows}"
-            last = {p: session.execute('SELECT max("offset") FROM pgcursus.read(%s, %s::int, %s::bigint, 1000000)',
-                                       [*p, self.baseline.logs[p].end]).fetchone()[0] for p in partitions_of(INPUT, OUTPUT)}
-        reached = {(read.group, read.partition, offset) for read in self.history.of("READ", outcome=None) for offset, _ in read.seen}
-        return [f"{group} has not reached offset {last[p]} of {p}" for group, topic in self.groups.items()
-                for p in partitions_of(topic) if last[p] is not None and (group, p, last[p]) not in reached]
+            last = {
+                p: session.execute(
+                    'SELECT max("offset") FROM pgcursus.read(%s, %s::int, %s::bigint, 1000000)',
+                    [*p, self.baseline.logs[p].end],
+                ).fetchone()[0]
+                for p in partitions_of(INPUT, OUTPUT)
+            }
+        reached = {
+            (read.group, read.partition, offset)
+            for read in self.history.of("READ", outcome=None)
+            for offset, _ in read.seen
+        }
+        return [
+            f"{group} has not reached offset {last[p]} of {p}"
+            for group, topic in self.groups.items()
+            for p in partitions_of(topic)
+            if last[p] is not None and (group, p, last[p]) not in reached
+        ]
 
     def stop(self, some):
         for workload in some:
@@ -178,16 +202,24 @@ class Round:
 
     def unfinished(self):
         """The operations that the next round's history needs: requests that may still take effect, and the last epochs."""
-        unknown = [o for o in self.history.of("WRITE", "SET", "TRIM", outcome=None)
-                   if o.outcome is None and o not in self.run.carried]
+        unknown = [
+            o
+            for o in self.history.of("WRITE", "SET", "TRIM", outcome=None)
+            if o.outcome is None and o not in self.run.carried
+        ]
         return unknown + self.history.of("EPOCHS")[-1:]
 
     def save(self, path):
         with open(path, "w") as file:
             for operation in list(self.history.operations):
-                facts = {name: value if isinstance(value, (str, int, float)) else repr(value)
-                         for name, value in vars(operation).items() if value is not None}
-                ended = datetime.datetime.fromtimestamp(time.time() - time.monotonic() + operation.ended, datetime.timezone.utc)
+                facts = {
+                    name: value if isinstance(value, (str, int, float)) else repr(value)
+                    for name, value in vars(operation).items()
+                    if value is not None
+                }
+                ended = datetime.datetime.fromtimestamp(
+                    time.time() - time.monotonic() + operation.ended, datetime.timezone.utc
+                )
                 print(json.dumps({"time": ended.isoformat(), **facts}), file=file)  # to compare with the logs
 
 
@@ -223,7 +255,7 @@ class Run:
             # Every kind of fault once, in random order.
             deck = self.random.sample(self.options.faults, len(self.options.faults))
             for first in range(0, max(len(deck), 1), FAULTS_PER_ROUND):
-                self.play_round(deck[first:first + FAULTS_PER_ROUND])
+                self.play_round(deck[first : first + FAULTS_PER_ROUND])
             if self.is_complete():
                 break
         self.free_disk()
@@ -244,13 +276,21 @@ class Run:
                 configs = {"cleanup.policy": "compact" if topic.is_compacted else "delete"}
                 if topic.retention < math.inf:
                     configs["retention.ms"] = str(topic.retention * 1000)
-                fields = dict(name=name, partitions=topic.partitions, replication_factor=1,
-                              configs=[dict(key=key, value=value) for key, value in configs.items()])
+                fields = dict(
+                    name=name,
+                    partitions=topic.partitions,
+                    replication_factor=1,
+                    configs=[dict(key=key, value=value) for key, value in configs.items()],
+                )
                 exists = "SELECT 1 FROM pgcursus.topics WHERE topic = %s"
-                wait_for(f"topic {name} is created",
-                         lambda: not self.cluster.query(exists, [name]) and client.refusal("create_topic", **fields))
+                wait_for(
+                    f"topic {name} is created",
+                    lambda: not self.cluster.query(exists, [name]) and client.refusal("create_topic", **fields),
+                )
         self.cluster.query("SELECT pgcursus.create_bucket(%s)", [BUCKET])
-        self.cluster.query("SELECT pgcursus.kv_put(%s, key, 'initial') FROM unnest(%s::text[]) key", [BUCKET, list(KEYS)])
+        self.cluster.query(
+            "SELECT pgcursus.kv_put(%s, key, 'initial') FROM unnest(%s::text[]) key", [BUCKET, list(KEYS)]
+        )
 
     def play_round(self, kinds):
         """With "restore", the database is dumped before the round and restored after it, which undoes the whole round."""
@@ -273,7 +313,9 @@ class Run:
 
     def note_coverage(self, audit):
         logs, history = audit.logs.values(), self.round.history
-        self.coverage["audits with compacted records"] += any(log.is_compacted and len(log.records) < log.end for log in logs)
+        self.coverage["audits with compacted records"] += any(
+            log.is_compacted and len(log.records) < log.end for log in logs
+        )
         self.coverage["audits with expired records"] += any(log.retention < math.inf and log.start > 0 for log in logs)
         self.coverage["operations"] += len(history.operations)
         self.coverage["unknown outcomes"] += sum(operation.outcome is None for operation in history.operations)
@@ -285,11 +327,24 @@ class Run:
         """Once all records are deleted, only the newest slice may take space, and less than would rotate it."""
         with srwv_wire.Client(self.cluster.addresses[0]) as client:
             for topic, number in partitions_of(*(name for name in TOPICS if not TOPICS[name].is_compacted)):
-                wait_for("DeleteRecords succeeds", lambda: client.refusal(
-                    "delete_records", topic=topic, partition=number, before_offset=self.audits[-1].logs[topic, number].end))
+                wait_for(
+                    "DeleteRecords succeeds",
+                    lambda: client.refusal(
+                        "delete_records",
+                        topic=topic,
+                        partition=number,
+                        before_offset=self.audits[-1].logs[topic, number].end,
+                    ),
+                )
         sizes = """SELECT slice, state, pg_total_relation_size('pgcursus.record_batches_' || slice) FROM pgcursus.batch_slices"""
-        wait_for("disk space is freed", lambda: [row for row in self.cluster.query(sizes)
-                                                 if row[1] != "empty" and (row[1] != "newest" or row[2] > 2 * SLICE_BYTES)])
+        wait_for(
+            "disk space is freed",
+            lambda: [
+                row
+                for row in self.cluster.query(sizes)
+                if row[1] != "empty" and (row[1] != "newest" or row[2] > 2 * SLICE_BYTES)
+            ],
+        )
 
 
 def parse_options():
@@ -300,7 +355,9 @@ def parse_options():
         return chosen
 
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--seconds", type=float, default=0, help="minimum duration; every chosen fault happens at least once")
+    parser.add_argument(
+        "--seconds", type=float, default=0, help="minimum duration; every chosen fault happens at least once"
+    )
     parser.add_argument("--seed", type=int, default=int(time.time()), help="of the faults and the clients' choices")
     parser.add_argument("--brokers", type=int, default=2, choices=range(2, 6))
     parser.add_argument("--faults", type=kinds, default=KINDS, help=f"a subset of {','.join(KINDS)}")

@@ -22,11 +22,20 @@ REQUEST_TIMEOUT = 2  # seconds; short, so that brokers abandon waits for the sta
 
 # Tiny slices and quick housekeeping: a run covers what takes days with the default settings.
 SETTINGS = dict(
-    client_request_timeout_ms=REQUEST_TIMEOUT * 1000, auto_create_topics=False, append_lanes=2,
-    log_slice_bytes=SLICE_BYTES, log_segment_roll_ms=1000, log_min_cleanable_dirty_ratio=0.1,
-    removal_check_interval_ms=200, log_retention_check_interval_ms=500, log_compaction_check_interval_ms=1000,
-    transaction_check_interval_ms=1000, transaction_cleanup_interval_ms=2000, offset_trim_interval_ms=1000,
-    consumer_session_timeout_ms=6000, consumer_heartbeat_check_ms=500,
+    client_request_timeout_ms=REQUEST_TIMEOUT * 1000,
+    auto_create_topics=False,
+    append_lanes=2,
+    log_slice_bytes=SLICE_BYTES,
+    log_segment_roll_ms=1000,
+    log_min_cleanable_dirty_ratio=0.1,
+    removal_check_interval_ms=200,
+    log_retention_check_interval_ms=500,
+    log_compaction_check_interval_ms=1000,
+    transaction_check_interval_ms=1000,
+    transaction_cleanup_interval_ms=2000,
+    offset_trim_interval_ms=1000,
+    consumer_session_timeout_ms=6000,
+    consumer_heartbeat_check_ms=500,
 )
 
 
@@ -59,8 +68,12 @@ class Cluster:
         self.brokers_started += 1
         self.brokers[index] = harness.Broker(
             deployment.dsn_of_both(self.primary, self.standby, DATABASE),
-            self.folder / f"broker-{index}.{self.brokers_started}.log", listen=self.addresses[index],
-            advertise=self.proxies[index].address, node_id=f"broker-{index}", **SETTINGS)
+            self.folder / f"broker-{index}.{self.brokers_started}.log",
+            listen=self.addresses[index],
+            advertise=self.proxies[index].address,
+            node_id=f"broker-{index}",
+            **SETTINGS,
+        )
 
     def start_brokers(self):
         for index in range(len(self.brokers)):

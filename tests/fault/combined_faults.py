@@ -111,8 +111,10 @@ def probe(round, index, held):
 def disconnect(round, random):
     """Cuts client connections, loses responses, and terminates the brokers' sessions with PostgreSQL."""
     for _ in range(5):
-        round.cluster.query("SELECT pg_terminate_backend(pid) FROM (SELECT pid FROM pg_stat_activity"
-                            " WHERE application_name LIKE 'pgcursus%' ORDER BY random() LIMIT 4) victims")
+        round.cluster.query(
+            "SELECT pg_terminate_backend(pid) FROM (SELECT pid FROM pg_stat_activity"
+            " WHERE application_name LIKE 'pgcursus%' ORDER BY random() LIMIT 4) victims"
+        )
         disconnect_clients(round, random)
 
 
@@ -145,8 +147,10 @@ def standby_outage(round, random, seconds):
             cluster.disconnect_standby()
         time.sleep(seconds / 2)
         if random.random() < 0.5:
-            cluster.query("SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
-                          " AND application_name = 'checker'")
+            cluster.query(
+                "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
+                " AND application_name = 'checker'"
+            )
             for _ in range(3):
                 disconnect_clients(round, random)
         time.sleep(seconds / 2)

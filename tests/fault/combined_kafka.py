@@ -13,10 +13,23 @@ from combined_workloads import Unavailable, Workload, partitions_of, value_of
 
 LOGGER = logging.getLogger("kafka")
 # Quick reconnects and retries keep the recovery from a fault short.
-COMMON = {"socket.timeout.ms": 4000, "socket.connection.setup.timeout.ms": 3000, "reconnect.backoff.max.ms": 300,
-          "retry.backoff.max.ms": 300, "topic.metadata.refresh.interval.ms": 2000, "logger": LOGGER}
-CONSUMER = {"auto.offset.reset": "earliest", "enable.auto.commit": False, "isolation.level": "read_committed",
-            "session.timeout.ms": 6000, "heartbeat.interval.ms": 300, "fetch.wait.max.ms": 200, "fetch.error.backoff.ms": 200}
+COMMON = {
+    "socket.timeout.ms": 4000,
+    "socket.connection.setup.timeout.ms": 3000,
+    "reconnect.backoff.max.ms": 300,
+    "retry.backoff.max.ms": 300,
+    "topic.metadata.refresh.interval.ms": 2000,
+    "logger": LOGGER,
+}
+CONSUMER = {
+    "auto.offset.reset": "earliest",
+    "enable.auto.commit": False,
+    "isolation.level": "read_committed",
+    "session.timeout.ms": 6000,
+    "heartbeat.interval.ms": 300,
+    "fetch.wait.max.ms": 200,
+    "fetch.error.backoff.ms": 200,
+}
 HANG_SECONDS = TIMEOUT / 8  # see send_offsets()
 RETRY_SECONDS = 1  # librdkafka may have retried a commit that took longer
 
@@ -52,10 +65,16 @@ class KafkaProducer(Kafka):
 
     def step(self):
         for _ in range(self.random.randint(1, 4) if len(self.producer) < self.MAX_PENDING else 0):
-            write, payload = self.new_write(self.random.choice(partitions_of(INPUT)), self.random.randbytes(100), acks=self.acks)
+            write, payload = self.new_write(
+                self.random.choice(partitions_of(INPUT)), self.random.randbytes(100), acks=self.acks
+            )
             write.may_repeat = self.acks == "1"
-            self.producer.produce(INPUT, payload, partition=write.partition[1],
-                                  on_delivery=lambda error, message, write=write: self.delivered(write, error, message))
+            self.producer.produce(
+                INPUT,
+                payload,
+                partition=write.partition[1],
+                on_delivery=lambda error, message, write=write: self.delivered(write, error, message),
+            )
         self.producer.poll(0)
 
     def delivered(self, write, error, message):
@@ -98,7 +117,9 @@ class KafkaConsumer(Kafka):
         for message in self.batch:
             records[self.topic, message.partition()].append((message.offset(), message.value()))
         for partition, own in records.items():
-            read = self.begin("READ", group=self.group, partition=partition, start=self.positions.get(partition), began=began)
+            read = self.begin(
+                "READ", group=self.group, partition=partition, start=self.positions.get(partition), began=began
+            )
             self.record_read(read, own)
             self.positions[partition] = own[-1][0] + 1
         return self.batch
@@ -117,13 +138,19 @@ class KafkaConsumer(Kafka):
     def commit(self):
         commits = {partition: self.new_commit(partition, offset) for partition, offset in self.positions.items()}
         try:
-            accepted = {(row.topic, row.partition) for row in self.connection.commit(offsets=self.offsets(), asynchronous=False)
-                        if not row.error}
+            accepted = {
+                (row.topic, row.partition)
+                for row in self.connection.commit(offsets=self.offsets(), asynchronous=False)
+                if not row.error
+            }
         except kafka.KafkaException:
             accepted = set()
         for partition, commit in commits.items():
-            self.record(commit, "OK" if partition in accepted else None,
-                        may_repeat=time.monotonic() - commit.began > RETRY_SECONDS)
+            self.record(
+                commit,
+                "OK" if partition in accepted else None,
+                may_repeat=time.monotonic() - commit.began > RETRY_SECONDS,
+            )
 
 
 class KafkaFollower(KafkaConsumer):
@@ -155,7 +182,9 @@ class KafkaTransformer(KafkaConsumer):
 
     def connect(self):
         if not self.producer:
-            self.producer = kafka.Producer(self.configuration({"transactional.id": self.name, "transaction.timeout.ms": 30000}))
+            self.producer = kafka.Producer(
+                self.configuration({"transactional.id": self.name, "transaction.timeout.ms": 30000})
+            )
             try:
                 self.retry(self.producer.init_transactions)
             except kafka.KafkaException as error:
@@ -223,7 +252,9 @@ class KafkaTransformer(KafkaConsumer):
         try:
             error = errors.get(timeout=HANG_SECONDS)
         except queue.Empty:
-            error = kafka.KafkaException(kafka.KafkaError(kafka.KafkaError._TIMED_OUT, "send_offsets_to_transaction() hangs"))
+            error = kafka.KafkaException(
+                kafka.KafkaError(kafka.KafkaError._TIMED_OUT, "send_offsets_to_transaction() hangs")
+            )
         if error:
             raise error
 

@@ -128,8 +128,9 @@ def check_acknowledged_means_replicated(history):
         for attempts in changes.values():
             began = min(attempt.began for attempt in attempts)
             for attempt in attempts:
-                assert not (attempt.outcome == "OK" and outage.began < began and attempt.ended < outage.ended), (
-                    f"{attempt}\nwas acknowledged during {outage}")
+                assert not (
+                    attempt.outcome == "OK" and outage.began < began and attempt.ended < outage.ended
+                ), f"{attempt}\nwas acknowledged during {outage}"
 
 
 def check_delivered_means_replicated(history):
@@ -139,8 +140,9 @@ def check_delivered_means_replicated(history):
         for read in history.of("READ", outcome=None):
             if outage.began < read.ended < outage.ended:
                 for offset, value in read.seen:
-                    assert value not in writes or writes[value].began < outage.began, (
-                        f"{read.client} got offset {offset} of {writes[value]}\nduring {outage}")
+                    assert (
+                        value not in writes or writes[value].began < outage.began
+                    ), f"{read.client} got offset {offset} of {writes[value]}\nduring {outage}"
 
 
 def check_no_aborted_reads(history):
@@ -149,8 +151,9 @@ def check_no_aborted_reads(history):
     for read in history.of("READ", outcome=None):
         for _, value in read.seen:
             transaction = transactions.get(value)
-            assert not transaction or (transaction.outcome != "failed" and transaction.began < read.ended), (
-                f"{read.client} got {value} of {transaction}")
+            assert not transaction or (
+                transaction.outcome != "failed" and transaction.began < read.ended
+            ), f"{read.client} got {value} of {transaction}"
 
 
 def check_truncation_is_visible(history):
@@ -166,8 +169,9 @@ def check_truncation_is_visible(history):
                 # Records written after the cut belong to a later epoch.
                 for write in history.of("WRITE"):
                     if write.partition == partition and write.began > cut.ended and write.offset is not None:
-                        assert after.ends[partition] <= write.offset, (
-                            f"{change}, and the old one ends at {after.ends[partition]}, but after {cut} came {write}")
+                        assert (
+                            after.ends[partition] <= write.offset
+                        ), f"{change}, and the old one ends at {after.ends[partition]}, but after {cut} came {write}"
 
 
 def check_frozen_broker_blocks_nothing(history):
@@ -192,8 +196,9 @@ def check_registers(history):
         overwritten = Latest((o.ended, o.began) for o in sets[register] if o.outcome == "OK")
         for get in gets:
             latest = overwritten.before(get.began)
-            assert any(began < get.ended and (latest is None or ended >= latest) for began, ended in spans[get.value]), (
-                f"{get} is stale or was never written; the latest write was {[o for o in sets[register] if o.began == latest]}")
+            assert any(
+                began < get.ended and (latest is None or ended >= latest) for began, ended in spans[get.value]
+            ), f"{get} is stale or was never written; the latest write was {[o for o in sets[register] if o.began == latest]}"
 
 
 def check_nothing_is_lost(history):
@@ -203,7 +208,9 @@ def check_nothing_is_lost(history):
         log = logs[partition]
         found = log.records.get(offset)
         is_removed = offset < log.start or (log.is_compacted and found is None and offset < log.end)
-        assert found == value or is_removed, f"offset {offset} of {partition} has {found}, but had {value} in {operation}"
+        assert (
+            found == value or is_removed
+        ), f"offset {offset} of {partition} has {found}, but had {value} in {operation}"
     for partition, writes in by("partition", must_survive(history)).items():
         log, stored = logs[partition], offsets_by_value(logs[partition])
         if log.is_compacted:
@@ -229,7 +236,9 @@ def check_removal_is_justified(history):
         starts = Latest((o.ended, o.bounds[partition][0]) for o in history.of("BOUNDS"))
         for write in writes[partition]:
             start = starts.before(write.began + log.retention) or 0
-            assert write.offset >= start or write.offset < allowed, f"the log start offset was {start} too soon after {write}"
+            assert (
+                write.offset >= start or write.offset < allowed
+            ), f"the log start offset was {start} too soon after {write}"
 
 
 def check_no_duplicates(history):
@@ -262,7 +271,7 @@ def check_order(history):
         seen, stored = [offset for offset, _ in read.seen], offsets[read.partition]
         start = seen[0] if read.start is None else read.start
         assert seen == sorted(set(seen)) and seen[0] >= start, f"out of order: {read}"
-        skipped = set(stored[bisect.bisect_left(stored, start):bisect.bisect_left(stored, seen[-1])]) - set(seen)
+        skipped = set(stored[bisect.bisect_left(stored, start) : bisect.bisect_left(stored, seen[-1])]) - set(seen)
         assert not skipped, f"offset {min(skipped)} was skipped by {read}"
 
 
@@ -282,7 +291,9 @@ def check_every_group_gets_everything(history):
     consumed = {}
     for read in reads[EXACTLY_ONCE_GROUP]:
         for record in read.seen if read.outcome == "OK" else ():
-            assert consumed.setdefault(record, read) is read, f"{record} was consumed by {consumed[record]}\nand by {read}"
+            assert (
+                consumed.setdefault(record, read) is read
+            ), f"{record} was consumed by {consumed[record]}\nand by {read}"
 
 
 def check_transactions(history):
@@ -307,13 +318,31 @@ def check_queue(history):
     queue_rules.check_done_stays_done(history)
     queue_rules.check_the_late_are_told(history)
     dead_letters = audit(history).dead_letters
-    jobs = {(write.partition[1], write.offset) for write in must_survive(history)
-            if write.partition[0] == QUEUE and write.value not in dead_letters}
+    jobs = {
+        (write.partition[1], write.offset)
+        for write in must_survive(history)
+        if write.partition[0] == QUEUE and write.value not in dead_letters
+    }
     queue_rules.check_nothing_is_lost(history, jobs, given_up=0)
 
 
-ALWAYS = [check_no_unexpected_errors, check_end_offsets, check_offsets_are_stable, check_acknowledged_means_replicated,
-          check_delivered_means_replicated, check_no_aborted_reads, check_truncation_is_visible,
-          check_frozen_broker_blocks_nothing]
-AFTER_DRAIN = [check_registers, check_nothing_is_lost, check_removal_is_justified, check_no_duplicates, check_order,
-               check_every_group_gets_everything, check_transactions, check_queue]
+ALWAYS = [
+    check_no_unexpected_errors,
+    check_end_offsets,
+    check_offsets_are_stable,
+    check_acknowledged_means_replicated,
+    check_delivered_means_replicated,
+    check_no_aborted_reads,
+    check_truncation_is_visible,
+    check_frozen_broker_blocks_nothing,
+]
+AFTER_DRAIN = [
+    check_registers,
+    check_nothing_is_lost,
+    check_removal_is_justified,
+    check_no_duplicates,
+    check_order,
+    check_every_group_gets_everything,
+    check_transactions,
+    check_queue,
+]

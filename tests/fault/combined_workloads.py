@@ -133,8 +133,18 @@ class Workload:
         """A WRITE operation and its payload."""
         payload = self.new_label().encode() + b" " + body
         value = value_of(payload)
-        return self.begin("WRITE", partition=partition, serial=self.serial, value=value, record_key=key, acks=acks,
-                          change=value if acks == "all" else None), payload
+        return (
+            self.begin(
+                "WRITE",
+                partition=partition,
+                serial=self.serial,
+                value=value,
+                record_key=key,
+                acks=acks,
+                change=value if acks == "all" else None,
+            ),
+            payload,
+        )
 
     def new_commit(self, partition, offset):
         register = (self.group, *partition)
@@ -160,7 +170,9 @@ class Crs2(Workload):
 
     def send(self, write, payload):
         key = {"key": write.record_key} if write.record_key else {}
-        return self.connection.publish(write.partition[0], payload, write.partition[1], self.name, write.acks, **key)["last_offset"]
+        return self.connection.publish(write.partition[0], payload, write.partition[1], self.name, write.acks, **key)[
+            "last_offset"
+        ]
 
     def fetch(self, partition, offset):
         try:
@@ -182,8 +194,12 @@ class Srwv(Workload):
         return error.code in self.RETRIABLE if isinstance(error, srwv_wire.Refused) else super().is_expected(error)
 
     def send(self, write, payload):
-        return self.connection.call("produce", topic=write.partition[0], partition=write.partition[1],
-                                    records=[(write.record_key and write.record_key.encode(), payload)])["base_offset"]
+        return self.connection.call(
+            "produce",
+            topic=write.partition[0],
+            partition=write.partition[1],
+            records=[(write.record_key and write.record_key.encode(), payload)],
+        )["base_offset"]
 
     def fetch(self, partition, offset):
         response = self.connection.fetch(partition[0], offset, partition=partition[1], max_bytes=50000)
@@ -208,12 +224,18 @@ class Sql(Workload):
         return cursor.fetchall() if cursor.description else []
 
     def send(self, write, payload):
-        self.execute("SELECT pgcursus.publish(%s, key => NULL, payload => %s::bytea, partition => %s::int)",
-                     write.partition[0], payload, write.partition[1])
+        self.execute(
+            "SELECT pgcursus.publish(%s, key => NULL, payload => %s::bytea, partition => %s::int)",
+            write.partition[0],
+            payload,
+            write.partition[1],
+        )
 
     def fetch(self, partition, offset):
         try:
-            return self.execute('SELECT "offset", payload FROM pgcursus.read(%s, %s::int, %s::bigint, 20)', *partition, offset)
+            return self.execute(
+                'SELECT "offset", payload FROM pgcursus.read(%s, %s::int, %s::bigint, 20)', *partition, offset
+            )
         except psycopg.errors.InvalidParameterValue:  # beyond the end
             return []
 
@@ -258,12 +280,17 @@ class IdempotentCrs2Producer(Crs2, Producer):
 
     def send(self, write, payload):
         self.sequences[write.partition] += 1
-        fields = dict(isIdempotent=True, seqNum=self.sequences[write.partition], **({"key": write.record_key} if write.record_key else {}))
+        fields = dict(
+            isIdempotent=True,
+            seqNum=self.sequences[write.partition],
+            **({"key": write.record_key} if write.record_key else {}),
+        )
         while True:
             try:
                 self.connection = self.connection or self.connect()
-                return self.connection.publish(write.partition[0], payload, write.partition[1],
-                                               f"{self.name}.{self.round.number}", "all", **fields)["last_offset"]
+                return self.connection.publish(
+                    write.partition[0], payload, write.partition[1], f"{self.name}.{self.round.number}", "all", **fields
+                )["last_offset"]
             except Exception as error:
                 if not self.is_expected(error) or self.stopping.wait(0.1):
                     raise
@@ -301,7 +328,10 @@ class Trimmer(Srwv):
             self.trim(partition, offset)
             del self.backlog[partition]
         for topic, number in partitions_of("trimmed"):
-            self.trim((topic, number), self.connection.call("list_offsets", topic=topic, partition=number, timestamp=-1)["offset"])
+            self.trim(
+                (topic, number),
+                self.connection.call("list_offsets", topic=topic, partition=number, timestamp=-1)["offset"],
+            )
 
     def trim(self, partition, offset):
         def request():
@@ -343,8 +373,15 @@ class Crs2Consumer(Crs2, Consumer):
 
         def request():
             try:
-                self.connection.call("COMMIT_OFFSET", topic=self.topic, partition=partition[1], group=self.group,
-                                     offset=offset, member=self.member, generation=self.generation)
+                self.connection.call(
+                    "COMMIT_OFFSET",
+                    topic=self.topic,
+                    partition=partition[1],
+                    group=self.group,
+                    offset=offset,
+                    member=self.member,
+                    generation=self.generation,
+                )
             except crs2.BrokerError as error:
                 if error.code == "member_not_found":  # it sends no heartbeats
                     self.member = None
@@ -360,8 +397,15 @@ class Crs2Consumer(Crs2, Consumer):
 class SrwvConsumer(Srwv, Consumer):
     def commit(self, partition, offset):
         def request():
-            code = self.connection.call("commit_offset", group_id=self.group, member_id=None, generation_id=-1,
-                                        topic=self.topic, partition=partition[1], offset=offset)["error_code"]
+            code = self.connection.call(
+                "commit_offset",
+                group_id=self.group,
+                member_id=None,
+                generation_id=-1,
+                topic=self.topic,
+                partition=partition[1],
+                offset=offset,
+            )["error_code"]
             if code:
                 raise srwv_wire.Refused(code)
 
@@ -400,7 +444,9 @@ class SqlConsumer(Sql):
     def step(self):
         read = self.begin("READ")
         self.execute("BEGIN")
-        rows = self.execute('SELECT partition, "offset", payload FROM pgcursus.consume(%s, %s, 200)', self.group, self.topic)
+        rows = self.execute(
+            'SELECT partition, "offset", payload FROM pgcursus.consume(%s, %s, 200)', self.group, self.topic
+        )
         if not rows:
             return self.execute("COMMIT")
         read.partition, records = (self.topic, rows[0][0]), [row[1:] for row in rows]
@@ -419,8 +465,12 @@ class QueueWorker(Sql):
 
     def step(self):
         take = self.begin("TAKE")
-        rows = self.execute('SELECT partition, "offset", delivery, receipt FROM pgcursus.take(%s, %s, 20, %s::interval)',
-                            "queue-workers", QUEUE, f"{self.LEASE} s")
+        rows = self.execute(
+            'SELECT partition, "offset", delivery, receipt FROM pgcursus.take(%s, %s, 20, %s::interval)',
+            "queue-workers",
+            QUEUE,
+            f"{self.LEASE} s",
+        )
         if not rows:
             return
         jobs = {(partition, offset): delivery for partition, offset, delivery, _ in rows}
@@ -448,7 +498,9 @@ class KeyValueClient(Workload):
         key = self.random.choice(KEYS)
         if self.random.random() < 0.3:
             value = self.new_label()
-            self.perform(self.begin("SET", register=key, value=value, change=value), lambda: self.put(key, value.encode()))
+            self.perform(
+                self.begin("SET", register=key, value=value, change=value), lambda: self.put(key, value.encode())
+            )
         else:
             self.perform(self.begin("GET", register=key), lambda: dict(value=bytes(self.get(key)).decode()))
 
@@ -516,9 +568,18 @@ class KafkaObserver(Workload):
         self.disconnect()  # the next step may ask another broker
 
     def list_offsets(self, timestamp):
-        response = self.connection.call("list_offsets", 2, replica_id=-1, topics=[
-            {"name": name, "partitions": [{"partition_index": n, "timestamp": timestamp} for n in range(topic.partitions)]}
-            for name, topic in TOPICS.items()])
+        response = self.connection.call(
+            "list_offsets",
+            2,
+            replica_id=-1,
+            topics=[
+                {
+                    "name": name,
+                    "partitions": [{"partition_index": n, "timestamp": timestamp} for n in range(topic.partitions)],
+                }
+                for name, topic in TOPICS.items()
+            ],
+        )
         return self.by_partition(response, "name", "partition_index", "offset")
 
     def observe_epochs(self, previous):
@@ -529,12 +590,28 @@ class KafkaObserver(Workload):
                 self.connection = self.connect()
                 response = self.connection.call("metadata", 8, topics=[{"name": name} for name in TOPICS])
                 epochs = self.by_partition(response, "name", "partition_index", "leader_epoch")
-                response = self.connection.call("offset_for_leader_epoch", 3, replica_id=-1, topics=[
-                    {"topic": name, "partitions": [
-                        {"partition": n, "current_leader_epoch": -1, "leader_epoch": (previous or epochs)[name, n]}
-                        for n in range(topic.partitions)]}
-                    for name, topic in TOPICS.items()])
-                return self.record(operation, epochs=epochs, ends=self.by_partition(response, "topic", "partition", "end_offset"))
+                response = self.connection.call(
+                    "offset_for_leader_epoch",
+                    3,
+                    replica_id=-1,
+                    topics=[
+                        {
+                            "topic": name,
+                            "partitions": [
+                                {
+                                    "partition": n,
+                                    "current_leader_epoch": -1,
+                                    "leader_epoch": (previous or epochs)[name, n],
+                                }
+                                for n in range(topic.partitions)
+                            ],
+                        }
+                        for name, topic in TOPICS.items()
+                    ],
+                )
+                return self.record(
+                    operation, epochs=epochs, ends=self.by_partition(response, "topic", "partition", "end_offset")
+                )
             except (Unavailable, *LOST):
                 if time.monotonic() > deadline:
                     raise

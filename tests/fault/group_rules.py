@@ -15,7 +15,7 @@ def shares(members, partitions):
     members, given, place = sorted(members, key=lambda m: m.encode()), {}, 0
     for number, member in enumerate(members):
         count = len(partitions) // len(members) + (number < len(partitions) % len(members))
-        given[member] = partitions[place:place + count]
+        given[member] = partitions[place : place + count]
         place += count
     return given
 
@@ -25,6 +25,7 @@ def shares(members, partitions):
 
 def check_generations_never_fall(history):
     """G1."""
+
     def current(o):
         return o.current if o.outcome == "GEN_MISMATCH" else o.generation if o.outcome == "OK" else None
 
@@ -47,8 +48,9 @@ def check_assignments(history, expansions):
 
 
 def commits(history, outcome="OK"):
-    return [(o, partition, offset) for o in history.of(*COMMITS, outcome=outcome)
-            for partition, offset in o.offsets.items()]
+    return [
+        (o, partition, offset) for o in history.of(*COMMITS, outcome=outcome) for partition, offset in o.offsets.items()
+    ]
 
 
 def check_one_owner(history):
@@ -86,7 +88,9 @@ def check_steps(history, final):
         unknown = sum(o.outcome is None for o in joins + leaves)
         # Who came and was not seen to leave may have been removed by a sweep, of which each is one step at most.
         swept = sum(o.outcome in ("OK", None) for o in joins) - sum(o.outcome == "OK" for o in leaves)
-        assert done <= generation <= done + unknown + swept, f"{group}: {done} steps, {unknown} unknown, at {generation}"
+        assert (
+            done <= generation <= done + unknown + swept
+        ), f"{group}: {done} steps, {unknown} unknown, at {generation}"
 
 
 def check_the_lively_stay(history, timeout):
@@ -172,6 +176,9 @@ def check_regressions(history):
         if o.outcome in ("OK", None):
             tried[o.group, partition].append((o.began, offset))
     for o in history.of(*COMMITS, outcome="offset_regression"):
-        larger = any(began < o.ended and other > offset
-                     for partition, offset in o.offsets.items() for began, other in tried[o.group, partition])
+        larger = any(
+            began < o.ended and other > offset
+            for partition, offset in o.offsets.items()
+            for began, other in tried[o.group, partition]
+        )
         assert larger, f"nothing larger was ever committed: {o}"

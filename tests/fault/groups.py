@@ -17,8 +17,12 @@ from history import Operation
 from world import Client, harness
 
 TIMEOUT, SWEEP = 3.0, 0.5  # of a session, and between sweeps
-SETTINGS = dict(consumer_session_timeout_ms=int(TIMEOUT * 1000), consumer_heartbeat_check_ms=int(SWEEP * 1000),
-                client_request_timeout_ms=20000, offset_trim_interval_ms=300)
+SETTINGS = dict(
+    consumer_session_timeout_ms=int(TIMEOUT * 1000),
+    consumer_heartbeat_check_ms=int(SWEEP * 1000),
+    client_request_timeout_ms=20000,
+    offset_trim_interval_ms=300,
+)
 TOPICS = {"t": 5, "u": 3, "crowd": 8}
 SINGLE, SEVERAL, PAIR = "single", "several", "pair"
 CROWDS = ["same"] + [f"crowd{n}" for n in range(5)]
@@ -49,7 +53,9 @@ class Member(Client):
 
     def request(self, command, fields, facts=None, read=None, **more):
         named = {"topic": self.topic} if self.topic else {}
-        return self.ask(command, dict(named, group=self.group, **fields), dict(facts or {}, group=self.group), read, **more)
+        return self.ask(
+            command, dict(named, group=self.group, **fields), dict(facts or {}, group=self.group), read, **more
+        )
 
     def assigned(self, answer):
         return read_assignment(answer, self.topic)
@@ -91,7 +97,7 @@ class Member(Client):
         topic, facts = next(iter(offsets))[0], dict(self.own(), group=self.group, offsets=offsets)
         fields = dict(group=self.group, topic=topic, **self.own())
         if len(offsets) == 1:
-            (place, offset), = offsets.items()
+            ((place, offset),) = offsets.items()
             return self.ask("COMMIT_OFFSET", dict(fields, partition=place[1], offset=offset), facts)
         text = ",".join(f"P{number}:{offset}" for (_, number), offset in offsets.items())
         return self.ask("BATCH_COMMIT", dict(fields, offsets=text), facts)
@@ -170,8 +176,12 @@ class Worker(Member):
             found = answer.ok_fields
             return dict(offsets={place: int(found["offset"]) if found["found"] == "true" else None})
 
-        done = self.ask("FETCH_OFFSET", dict(group=self.group, topic=topic, partition=number, include_found="true"),
-                        dict(group=self.group), read)
+        done = self.ask(
+            "FETCH_OFFSET",
+            dict(group=self.group, topic=topic, partition=number, include_found="true"),
+            dict(group=self.group),
+            read,
+        )
         if done.outcome == "OK":
             self.next[place] = done.offsets[place] or 0
 
@@ -228,8 +238,9 @@ class Pair(Member):
         """Both offsets, as one SQL snapshot shows them."""
         while not self.world.stopping.is_set():
             look = Operation("PAIR", group=PAIR)
-            rows = harness.sql(self.world.dsn, "SELECT partition, committed FROM pgcursus.group_lag"
-                                               f" WHERE \"group\" = '{PAIR}'")
+            rows = harness.sql(
+                self.world.dsn, "SELECT partition, committed FROM pgcursus.group_lag" f" WHERE \"group\" = '{PAIR}'"
+            )
             if len(rows) == 2:
                 self.world.history.end(look, "OK", offsets=dict(rows))
             time.sleep(0.1)
@@ -246,8 +257,10 @@ def crowd(world):
     slowest = joins[-1] if joins else 0.0
     if joins:
         of = lambda share: joins[int(share * (len(joins) - 1))] * 1000
-        world.notes.append(f"{len(joins)} joins of {world.options.crowd} clients at once: p50 {of(0.5):.0f} ms,"
-                           f" p99 {of(0.99):.0f} ms, slowest {of(1):.0f} ms; {retries:.0f} retries inside")
+        world.notes.append(
+            f"{len(joins)} joins of {world.options.crowd} clients at once: p50 {of(0.5):.0f} ms,"
+            f" p99 {of(0.99):.0f} ms, slowest {of(1):.0f} ms; {retries:.0f} retries inside"
+        )
     return slowest
 
 
@@ -309,8 +322,18 @@ def check_joins(slowest):
 
 def check_volume(world):
     counts = collections.Counter((o.kind, o.outcome) for o in world.history.operations)
-    for kind in ("JOIN_GROUP", "RESUME", "SYNC_GROUP", "HEARTBEAT", "COMMIT_OFFSET", "BATCH_COMMIT", "FETCH_OFFSET",
-                 "GROUP_STATUS", "LEAVE_GROUP", "PAIR"):
+    for kind in (
+        "JOIN_GROUP",
+        "RESUME",
+        "SYNC_GROUP",
+        "HEARTBEAT",
+        "COMMIT_OFFSET",
+        "BATCH_COMMIT",
+        "FETCH_OFFSET",
+        "GROUP_STATUS",
+        "LEAVE_GROUP",
+        "PAIR",
+    ):
         assert counts[kind, "OK"] > 5, f"{kind}: {counts[kind, 'OK']}"
     assert sum(n for (_, outcome), n in counts.items() if outcome == "GEN_MISMATCH") > 0, "nobody was fenced"
     assert len(world.kills) == 3, world.kills

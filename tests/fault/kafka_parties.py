@@ -67,9 +67,21 @@ class KafkaClient(Client):
 
     def fetch(self, topic, partition, offset, isolation):
         """The partition's row."""
-        answer = self.connection.call("fetch", 11, replica_id=-1, max_wait_ms=0, min_bytes=0, max_bytes=1 << 20,
-                                      isolation_level=int(isolation == COMMITTED), topics=[{"topic": topic, "partitions": [
-                                          {"partition": partition, "fetch_offset": offset, "partition_max_bytes": 1 << 18}]}])
+        answer = self.connection.call(
+            "fetch",
+            11,
+            replica_id=-1,
+            max_wait_ms=0,
+            min_bytes=0,
+            max_bytes=1 << 20,
+            isolation_level=int(isolation == COMMITTED),
+            topics=[
+                {
+                    "topic": topic,
+                    "partitions": [{"partition": partition, "fetch_offset": offset, "partition_max_bytes": 1 << 18}],
+                }
+            ],
+        )
         row = answer["responses"][0]["partitions"][0]
         if row["error_code"]:
             raise Unknown(row["error_code"])
@@ -112,54 +124,105 @@ class KafkaWorker(KafkaClient):
         def read(answer):
             return answer["error_code"], dict(epoch=answer["producer_epoch"], answer=answer)
 
-        self.take(self.insist(lambda: [Operation("INIT_PRODUCER_ID", id=self.name)], "init_producer_id", 4, dict(
-            transactional_id=self.name, transaction_timeout_ms=int(self.timeout * 1000)), read)["answer"])
+        self.take(
+            self.insist(
+                lambda: [Operation("INIT_PRODUCER_ID", id=self.name)],
+                "init_producer_id",
+                4,
+                dict(transactional_id=self.name, transaction_timeout_ms=int(self.timeout * 1000)),
+                read,
+            )["answer"]
+        )
 
     def locate(self):
         """Where the inputs go on; nobody can commit behind the look any more."""
+
         def read(answer):
             group = answer["groups"][0]
             row = group["topics"][0]["partitions"][0]
             return group["error_code"] or row["error_code"], dict(offset=max(row["committed_offset"], 0))
 
         wanted = [{"group_id": GROUP, "topics": [{"name": INPUT, "partition_indexes": [self.partition]}]}]
-        self.position = self.insist(lambda: [Operation("FETCH_OFFSET", partition=self.place)], "offset_fetch", 8,
-                                    dict(groups=wanted, require_stable=True), read)["offset"]
+        self.position = self.insist(
+            lambda: [Operation("FETCH_OFFSET", partition=self.place)],
+            "offset_fetch",
+            8,
+            dict(groups=wanted, require_stable=True),
+            read,
+        )["offset"]
 
     # ---- a transaction
 
     def begin(self):
         """As older clients do it."""
+
         def read(answer):
             return answer["results_by_topic_v3_and_below"][0]["results_by_partition"][0]["partition_error_code"], {}
 
-        self.insist(lambda: [Operation("BEGIN_TXN", timeout=self.timeout, **self.facts())], "add_partitions_to_txn", 3, dict(
-            {f"v3_and_below_{name}": value for name, value in dict(self.session, transactional_id=self.name).items()},
-            v3_and_below_topics=[{"name": "out", "partitions": [0]}]), read)
+        self.insist(
+            lambda: [Operation("BEGIN_TXN", timeout=self.timeout, **self.facts())],
+            "add_partitions_to_txn",
+            3,
+            dict(
+                {
+                    f"v3_and_below_{name}": value
+                    for name, value in dict(self.session, transactional_id=self.name).items()
+                },
+                v3_and_below_topics=[{"name": "out", "partitions": [0]}],
+            ),
+            read,
+        )
 
     def publish(self, partition, inputs, is_older):
         def read(answer):
             return answer["responses"][0]["partition_responses"][0]["error_code"], {}
 
         bodies = [f"{value} {self.name} {self.epoch}" for value in inputs]
-        batch = dict(records=[[None, body] for body in bodies], attributes=16, base_sequence=self.sequences[partition],
-                     **self.session)
-        request = dict(transactional_id=self.name, acks=-1, timeout_ms=5000, topic_data=[
-            {"name": "out", "partition_data": [{"index": partition, "records": batch}]}])
-        self.insist(lambda: [Operation("TXN_PUBLISH", **self.facts(payload=body.encode(), partition=partition)) for body in bodies],
-                    "produce", 11 if is_older else 12, request, read)
+        batch = dict(
+            records=[[None, body] for body in bodies],
+            attributes=16,
+            base_sequence=self.sequences[partition],
+            **self.session,
+        )
+        request = dict(
+            transactional_id=self.name,
+            acks=-1,
+            timeout_ms=5000,
+            topic_data=[{"name": "out", "partition_data": [{"index": partition, "records": batch}]}],
+        )
+        self.insist(
+            lambda: [
+                Operation("TXN_PUBLISH", **self.facts(payload=body.encode(), partition=partition)) for body in bodies
+            ],
+            "produce",
+            11 if is_older else 12,
+            request,
+            read,
+        )
         self.sequences[partition] += len(bodies)
 
     def stage(self, offset, is_older):
         def read(answer):
             return answer["topics"][0]["partitions"][0]["error_code"], {}
 
-        self.insist(lambda: [Operation("SEND_OFFSETS_TO_TXN", **self.facts(offsets={self.place: offset}))], "txn_offset_commit",
-                    3 if is_older else 5, dict(self.session, transactional_id=self.name, group_id=GROUP, topics=[
-                        {"name": INPUT, "partitions": [{"partition_index": self.partition, "committed_offset": offset}]}]), read)
+        self.insist(
+            lambda: [Operation("SEND_OFFSETS_TO_TXN", **self.facts(offsets={self.place: offset}))],
+            "txn_offset_commit",
+            3 if is_older else 5,
+            dict(
+                self.session,
+                transactional_id=self.name,
+                group_id=GROUP,
+                topics=[
+                    {"name": INPUT, "partitions": [{"partition_index": self.partition, "committed_offset": offset}]}
+                ],
+            ),
+            read,
+        )
 
     def end(self, result, is_older):
         """Newer clients get the next session with the answer."""
+
         def read(answer):
             state = dict(state="committed" if result == "commit" else "aborted") if answer["error_code"] == 0 else {}
             return answer["error_code"], dict(state, answer=answer)
@@ -167,8 +230,13 @@ class KafkaWorker(KafkaClient):
         raised = Operation("INIT_PRODUCER_ID", id=self.name)
         answer = None
         try:
-            answer = self.insist(lambda: [Operation("END_TXN", **self.facts(result=result))], "end_txn", 4 if is_older else 5, dict(
-                self.session, transactional_id=self.name, committed=result == "commit"), read)["answer"]
+            answer = self.insist(
+                lambda: [Operation("END_TXN", **self.facts(result=result))],
+                "end_txn",
+                4 if is_older else 5,
+                dict(self.session, transactional_id=self.name, committed=result == "commit"),
+                read,
+            )["answer"]
         finally:
             if not is_older:
                 self.world.history.end(raised, "OK" if answer else None, epoch=answer and answer["producer_epoch"])
@@ -181,7 +249,7 @@ class KafkaWorker(KafkaClient):
         if not self.connect():
             return
         row = self.fetch(INPUT, self.partition, self.position, COMMITTED)
-        records = records_of(row, self.position, COMMITTED)[0][:self.random.randrange(1, 12)]
+        records = records_of(row, self.position, COMMITTED)[0][: self.random.randrange(1, 12)]
         if not records:
             time.sleep(0.02)
             return
@@ -192,13 +260,17 @@ class KafkaWorker(KafkaClient):
         if is_older:
             self.begin()
         for partition in range(self.outputs):
-            if part := inputs[partition::self.outputs]:
+            if part := inputs[partition :: self.outputs]:
                 self.publish(partition, part, is_older)
                 if not is_older and partition == 0:
                     self.world.history.end(begun, "OK")  # its first records have begun it
         if luck < 0.06:
-            self.usurper.ask("INIT_PRODUCER_ID", dict(transactional_id=self.name), dict(id=self.name),
-                             lambda answer: dict(epoch=int(answer.ok_fields["epoch"])))
+            self.usurper.ask(
+                "INIT_PRODUCER_ID",
+                dict(transactional_id=self.name),
+                dict(id=self.name),
+                lambda answer: dict(epoch=int(answer.ok_fields["epoch"])),
+            )
         after = records[-1]["offset"] + 1
         self.stage(after, is_older)
         if luck < 0.12:
@@ -262,7 +334,9 @@ class KafkaReader(KafkaClient):
         for operation, seen in self.found:
             entries = [log[operation.partition][record["offset"]] for record in seen]
             for entry, record in zip(entries, seen):
-                assert entry.marker or entry.payload == bytes.fromhex(record["value"]), f"{record} is {entry} in the log"
+                assert entry.marker or entry.payload == bytes.fromhex(
+                    record["value"]
+                ), f"{record} is {entry} in the log"
             ended = operation.ended
             self.world.history.end(operation, "OK", seen=entries)
             operation.ended = ended

@@ -25,7 +25,10 @@ def pairs_by_place(operations, value):
 
 def check_done_stays_done(history):
     """W2: what was acknowledged is not handed out any more."""
-    later = {place: Later(pairs) for place, pairs in pairs_by_place(history.of("TAKE"), lambda o, _: (o.began, o.ended)).items()}
+    later = {
+        place: Later(pairs)
+        for place, pairs in pairs_by_place(history.of("TAKE"), lambda o, _: (o.began, o.ended)).items()
+    }
     for ack in history.of("ACK"):
         for place in ack.jobs:
             assert place not in later or later[place].after(ack.ended) is None, f"{place} was handed out after {ack}"
@@ -33,8 +36,10 @@ def check_done_stays_done(history):
 
 def check_the_late_are_told(history):
     """W3: who acknowledges a record that another worker has had since is refused."""
-    latest = {place: Latest(pairs)
-              for place, pairs in pairs_by_place(history.of("TAKE"), lambda o, place: (o.ended, o.jobs[place])).items()}
+    latest = {
+        place: Latest(pairs)
+        for place, pairs in pairs_by_place(history.of("TAKE"), lambda o, place: (o.ended, o.jobs[place])).items()
+    }
     for ack in history.of("ACK"):
         for place, delivery in ack.jobs.items():
             assert latest[place].before(ack.began) <= delivery, f"{place} was somebody else's: {ack}"

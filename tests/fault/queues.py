@@ -20,7 +20,7 @@ from world import LOST, harness
 
 TOPIC, GROUP, PARTITIONS, BATCH = "jobs", "workers", 4, 100
 RETRYABLE = 1, 13, 21  # the broker cannot say now, or does not know
-GONE = 10, 15, 16      # the member, or its lease
+GONE = 10, 15, 16  # the member, or its lease
 
 # Time goes by for some of the leases, so that nobody has to wait for it.
 PASS = """UPDATE pgcursus.queue_deliveries SET leased_until = now() WHERE leased_until > now() AND random() < {share};
@@ -65,8 +65,16 @@ class Producer(Party):
         for number in range(count):
             due = begun + self.world.options.seconds * 0.9 * number / count
             time.sleep(max(0.0, due - time.monotonic()))
-            while self.attempt("PRODUCE", lambda: self.connection.call(
-                    "produce", topic=TOPIC, partition=number % PARTITIONS, records=[(None, b"x" * 100)] * BATCH) and None).outcome != "OK":
+            while (
+                self.attempt(
+                    "PRODUCE",
+                    lambda: self.connection.call(
+                        "produce", topic=TOPIC, partition=number % PARTITIONS, records=[(None, b"x" * 100)] * BATCH
+                    )
+                    and None,
+                ).outcome
+                != "OK"
+            ):
                 pass
         self.drop()
 
@@ -83,7 +91,9 @@ class Hand(Party):
     def take(self):
         def work():
             self.worker.connection = self.connection
-            return dict(jobs={(partition, offset): delivery for partition, offset, delivery, _ in self.worker.fetch(200)})
+            return dict(
+                jobs={(partition, offset): delivery for partition, offset, delivery, _ in self.worker.fetch(200)}
+            )
 
         return self.attempt("TAKE", work)
 
@@ -109,8 +119,15 @@ class Hand(Party):
     def oversleep(self, jobs):
         """Acknowledges what others have been given since, until that is refused. Chance alone does not bring it about in a short run."""
         while not was_anybody_late(self.world) and not self.world.stopping.wait(0.2):
-            self.settle({place: jobs[place] for take in self.world.history.of("TAKE")
-                         for place in take.jobs.keys() & jobs.keys() if take.jobs[place] > jobs[place]}, ACCEPT)
+            self.settle(
+                {
+                    place: jobs[place]
+                    for take in self.world.history.of("TAKE")
+                    for place in take.jobs.keys() & jobs.keys()
+                    if take.jobs[place] > jobs[place]
+                },
+                ACCEPT,
+            )
 
     def run(self):
         while not self.world.stopping.is_set():
@@ -161,13 +178,20 @@ def work(world):
     world.join(threads + aging)
     ends = harness.sql(world.dsn, f"SELECT partition, end_offset FROM pgcursus.partitions WHERE topic = '{TOPIC}'")
     places = {(int(partition), offset) for partition, end in ends for offset in range(int(end))}
-    given_up = int(harness.sql(world.dsn, f"SELECT (SELECT coalesce(sum(end_offset), 0) FROM pgcursus.partitions"
-                                          f" WHERE topic = '{TOPIC}.dlq') + (SELECT count(*) FROM pgcursus.staged_records)")[0][0])
+    given_up = int(
+        harness.sql(
+            world.dsn,
+            f"SELECT (SELECT coalesce(sum(end_offset), 0) FROM pgcursus.partitions"
+            f" WHERE topic = '{TOPIC}.dlq') + (SELECT count(*) FROM pgcursus.staged_records)",
+        )[0][0]
+    )
     log = world.history
     deliveries = sum(len(take.jobs) for take in log.of("TAKE"))
     done = sum(len(ack.jobs) for ack in log.of("ACK"))
-    world.notes.append(f"{len(places)} records, {done} acknowledged for sure, {given_up} dead letters, {deliveries} deliveries that"
-                       f" arrived, {sum(n > 1 for take in log.of('TAKE') for n in take.jobs.values())} of them not the first")
+    world.notes.append(
+        f"{len(places)} records, {done} acknowledged for sure, {given_up} dead letters, {deliveries} deliveries that"
+        f" arrived, {sum(n > 1 for take in log.of('TAKE') for n in take.jobs.values())} of them not the first"
+    )
     return [
         ("W1 a record is done once", lambda: rules.check_done_once(log)),
         ("W2 what is done stays done", lambda: rules.check_done_stays_done(log)),

@@ -16,11 +16,23 @@ def faultless_story():
     tell = story.tell
 
     def write(value, partition, offset, acks="all", client="producer", **facts):
-        tell("WRITE", value, client=client, serial=story.now, partition=partition, value=value, offset=offset, acks=acks,
-             change=value if acks == "all" else None, **{"record_key": None, **facts})
+        tell(
+            "WRITE",
+            value,
+            client=client,
+            serial=story.now,
+            partition=partition,
+            value=value,
+            offset=offset,
+            acks=acks,
+            change=value if acks == "all" else None,
+            **{"record_key": None, **facts},
+        )
 
     def bounds(name, source, end, brief=(0, 0)):
-        tell("BOUNDS", name, source=source, bounds={IN: (0, end), OUT: (0, 9), JOBS: (0, 9), STATE: (0, 9), BRIEF: brief})
+        tell(
+            "BOUNDS", name, source=source, bounds={IN: (0, end), OUT: (0, 9), JOBS: (0, 9), STATE: (0, 9), BRIEF: brief}
+        )
 
     def read(name, group, partition, start, seen):
         tell("READ", name, client="consumer", group=group, partition=partition, start=start, seen=seen)
@@ -74,13 +86,20 @@ def faultless_story():
     read("outputs", "auditors", OUT, 0, list(outputs.items()))
     tell("TRIM", "trim", partition=IN, offset=1)
     groups = {"readers": INPUT, EXACTLY_ONCE_GROUP: INPUT, "auditors": OUTPUT}
-    tell("AUDIT", "audit", dead_letters={"poison"}, groups=groups, drained=story.now, logs={
-        IN: Log(1, 6, {1: "old", 2: "a", 3: "published", 4: "b", 5: "c"}),
-        OUT: Log(0, 7, outputs),
-        JOBS: Log(0, 2, {0: "job", 1: "poison"}),
-        STATE: Log(0, 3, {1: "second of k", 2: "only of l"}, is_compacted=True),
-        BRIEF: Log(1, 1, {}, retention=10),
-    })
+    tell(
+        "AUDIT",
+        "audit",
+        dead_letters={"poison"},
+        groups=groups,
+        drained=story.now,
+        logs={
+            IN: Log(1, 6, {1: "old", 2: "a", 3: "published", 4: "b", 5: "c"}),
+            OUT: Log(0, 7, outputs),
+            JOBS: Log(0, 2, {0: "job", 1: "poison"}),
+            STATE: Log(0, 3, {1: "second of k", 2: "only of l"}, is_compacted=True),
+            BRIEF: Log(1, 1, {}, retention=10),
+        },
+    )
     return story
 
 
@@ -94,10 +113,12 @@ def observe(name, partition, start, end):
 
 def store(partition, records):
     """Changes the audited log; None removes a record."""
+
     def doctor(story):
         logs = story.named["audit"].logs
         merged = {**logs[partition].records, **records}
         logs[partition] = logs[partition]._replace(records={offset: value for offset, value in merged.items() if value})
+
     return doctor
 
 
@@ -116,7 +137,9 @@ DOCTORED = {
         "the view falls without a failover": observe("last", OUT, 0, 8),
         "the end is below the log start": observe("late", BRIEF, 2, 1),
         "the end is below an acknowledged record": observe("early", IN, 0, 2),
-        "the end is below that of the previous round": lambda story: story.named["baseline"].logs.update({OUT: Log(0, 10, {})}),
+        "the end is below that of the previous round": lambda story: story.named["baseline"].logs.update(
+            {OUT: Log(0, 10, {})}
+        ),
     },
     rules.check_offsets_are_stable: {
         "a delivered offset is reused": change("read during", seen=[(3, "published"), (4, "unreplicated")]),
@@ -151,7 +174,8 @@ DOCTORED = {
         "an acknowledged record": store(JOBS, {0: None}),
         "a record of the previous round": store(IN, {1: None}),
         "a record whose offset was not reported": both(
-            store(IN, {3: None}), *(change(name, seen=[(2, "a")]) for name in ("first read", "read during", "consume"))),
+            store(IN, {3: None}), *(change(name, seen=[(2, "a")]) for name in ("first read", "read during", "consume"))
+        ),
         "an acks=1 record without a failover": change("unreplicated", began=42, ended=43),
         "the latest record of a key": store(STATE, {2: None}),
         "the latest of two records of a key": store(STATE, {0: "first of k", 1: None}),
@@ -160,8 +184,11 @@ DOCTORED = {
         "DeleteRecords removes too much": change("trim", offset=0),
         "retention comes too soon": observe("early", BRIEF, 1, 1),
     },
-    rules.check_no_duplicates: {"a duplicate": store(IN, {6: "b"}), "an older one again": store(IN, {6: "old"}),
-                                "a record from nowhere": store(IN, {6: "ghost"})},
+    rules.check_no_duplicates: {
+        "a duplicate": store(IN, {6: "b"}),
+        "an older one again": store(IN, {6: "old"}),
+        "a record from nowhere": store(IN, {6: "ghost"}),
+    },
     rules.check_order: {
         "stored out of order": store(IN, {2: "b", 4: "a"}),
         "delivered out of order": change("second read", seen=[(5, "c"), (4, "b")]),
@@ -196,8 +223,14 @@ def test_a_faultless_history_is_accepted(check):
     check(faultless_story().history())
 
 
-@pytest.mark.parametrize("check, doctor", [pytest.param(check, doctor, id=f"{check.__name__}: {name}")
-                                           for check, doctors in DOCTORED.items() for name, doctor in doctors.items()])
+@pytest.mark.parametrize(
+    "check, doctor",
+    [
+        pytest.param(check, doctor, id=f"{check.__name__}: {name}")
+        for check, doctors in DOCTORED.items()
+        for name, doctor in doctors.items()
+    ],
+)
 def test_a_doctored_history_is_rejected(check, doctor):
     story = faultless_story()
     doctor(story)

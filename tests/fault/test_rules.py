@@ -93,7 +93,11 @@ GROUP_FORGERIES = [
     ("G2", "but the generation has", lambda s: s.change("sync a", assigned=EXPANSION)),
     ("G3", "two owners", lambda s: s.change("commit 7", generation=1)),
     ("G3", "fell from 2", lambda s: s.tell("COMMIT_OFFSET", group="g", member="a-1", generation=1, offsets={P2: 8})),
-    ("G4", "after it was gone", lambda s: s.tell("COMMIT_OFFSET", group="g", member="a-1", generation=4, offsets={P0: 9})),
+    (
+        "G4",
+        "after it was gone",
+        lambda s: s.tell("COMMIT_OFFSET", group="g", member="a-1", generation=4, offsets={P0: 9}),
+    ),
     ("G4", "after it was gone", lambda s: s.tell("HEARTBEAT", at=40, **HEARTBEAT_FROM_THE_DEAD)),
     ("G4", "after it was gone", lambda s: s.tell("SYNC_GROUP", at=15, group="g", member="b-2", generation=3)),
     ("G5", "5 steps", lambda s: [s.tell("JOIN_GROUP", group="g", member=m, generation=5, assigned=[]) for m in "cd"]),
@@ -139,8 +143,15 @@ class Scene(Story):
         self.log[partition].append(Entry(len(self.log[partition]), payload, id, epoch, number, marker))
 
     def see(self, kind, partition, isolation, start, offsets, name=None, **times):
-        self.tell(kind, name, partition=partition, isolation=isolation, start=start,
-                  seen=[self.log[partition][offset] for offset in offsets], **times)
+        self.tell(
+            kind,
+            name,
+            partition=partition,
+            isolation=isolation,
+            start=start,
+            seen=[self.log[partition][offset] for offset in offsets],
+            **times,
+        )
 
     def bounds(self, partition, name=None, **times):
         end = len(self.log[partition])
@@ -229,7 +240,7 @@ def insert(s, partition, offset, *entry):
     """Something more in the log, at a place of which nobody was shown anything."""
     entries = s.log[partition]
     entries.insert(offset, Entry(offset, *entry))
-    entries[offset + 1:] = [e._replace(offset=e.offset + 1) for e in entries[offset + 1:]]
+    entries[offset + 1 :] = [e._replace(offset=e.offset + 1) for e in entries[offset + 1 :]]
 
 
 def read(s, partition, isolation, start, offsets, **times):
@@ -271,11 +282,19 @@ FORGERIES = [
     ("T5", "both kinds", lambda s: replace(s, 1, 1, marker="abort")),
     ("T5", "its markers say", lambda s: s.rows.update({("w", 2): ("committed", 1, 1)})),
     ("T5", "without a reason", lambda s: s.change("stream all", began=8.0, ended=8.5)),
-    ("T5", "without a reason", lambda s: s.change("end 1", began=28.0, ended=29.0, result="commit")
-     or s.change("end 1 again", began=28.0, ended=29.0)),
+    (
+        "T5",
+        "without a reason",
+        lambda s: s.change("end 1", began=28.0, ended=29.0, result="commit")
+        or s.change("end 1 again", began=28.0, ended=29.0),
+    ),
     ("T6", "has 2 records", lambda s: insert(s, 1, 1, b"0-1 w 1 1", "w", 1, 2, "")),
-    ("T6", "stored in None", lambda s: s.change("publish 3", payload=b"something else")
-     or s.tell("TXN_PUBLISH", outcome=None, id="w", epoch=3, payload=b"1-1 w 3 1")),
+    (
+        "T6",
+        "stored in None",
+        lambda s: s.change("publish 3", payload=b"something else")
+        or s.tell("TXN_PUBLISH", outcome=None, id="w", epoch=3, payload=b"1-1 w 3 1"),
+    ),
     ("T6", "stored in", lambda s: s.change("publish 3", partition=1)),
     ("T6", "was refused", lambda s: s.change("publish 3", outcome="transaction_publish_failed")),
     ("T6", "stored sequences", lambda s: replace(s, 0, 5, number=2)),
@@ -293,9 +312,19 @@ FORGERIES = [
     ("T8", "is committed at the end", lambda s: s.change("status committed", state="aborted")),
     ("T8", "is aborted at the end", lambda s: s.change("end 2 otherwise", outcome="transaction_already_committed")),
     ("T8", "is aborted at the end", lambda s: s.change("end 2", **ended("committed", 1, 1))),
-    ("T8", "both outcomes", lambda s: [s.tell("END_TXN", id="v", epoch=1, result=result, state=state, text="")
-                                       for result, state in (("commit", "committed"), ("abort", "aborted"))]),
-    ("T8", "transactional_id=v", lambda s: s.change("end 3", text="OK transactional_id=v state=committed messages=1 offsets=1")),
+    (
+        "T8",
+        "both outcomes",
+        lambda s: [
+            s.tell("END_TXN", id="v", epoch=1, result=result, state=state, text="")
+            for result, state in (("commit", "committed"), ("abort", "aborted"))
+        ],
+    ),
+    (
+        "T8",
+        "transactional_id=v",
+        lambda s: s.change("end 3", text="OK transactional_id=v state=committed messages=1 offsets=1"),
+    ),
     ("T9", "more than once", lambda s: s.committed[0].append(s.committed[0][0])),
     ("T9", "missing", lambda s: s.inputs.add("1-2")),
     ("T9", "of no input", lambda s: s.inputs.remove("1-1")),
@@ -303,8 +332,18 @@ FORGERIES = [
     ("T9", "two owners", lambda s: s.change("stage 3", member="m-2", offsets={0: 2})),
     ("T9", "staged after generation 1", lambda s: s.change("stage 3", generation=0, offsets={0: 2})),
     ("T9", "staged after generation 2", lambda s: s.tell("HEARTBEAT", outcome="GEN_MISMATCH", current=2, at=0.5)),
-    ("T9", "committed after generation 2", lambda s: s.tell("JOIN_GROUP", member="m-2", generation=2, assigned=[],
-                                                            at=s.named["end 3"].began - 0.9, until=s.named["end 3"].began - 0.1)),
+    (
+        "T9",
+        "committed after generation 2",
+        lambda s: s.tell(
+            "JOIN_GROUP",
+            member="m-2",
+            generation=2,
+            assigned=[],
+            at=s.named["end 3"].began - 0.9,
+            until=s.named["end 3"].began - 0.1,
+        ),
+    ),
     ("T9", "at the end it is at 1", lambda s: s.offsets.update({0: 1})),
     ("T10", "after its deadline", lambda s: s.change("begin 2", timeout=0.6)),
     ("T10", "was committed", lambda s: s.change("begin 3", timeout=2.2)),
@@ -312,8 +351,11 @@ FORGERIES = [
     ("T10", "held back", lambda s: s.tell("STABLE", partition=0, stable=0, end=2, at=100)),
     ("T10", "partition 0 is held back at 5", lambda s: s.log[0].pop()),
     ("T10", "undecided", lambda s: s.rows.update({("x", 1): ("open", 0, 0)})),
-    ("T11", "is aborted", lambda s: s.tell("END_TXN", outcome="transaction_not_abortable", id="w", epoch=2,
-                                           state="prepare_commit")),
+    (
+        "T11",
+        "is aborted",
+        lambda s: s.tell("END_TXN", outcome="transaction_not_abortable", id="w", epoch=2, state="prepare_commit"),
+    ),
     ("T11", "is committed", lambda s: s.change("status committed", state="prepare_abort")),
 ]
 
@@ -362,15 +404,23 @@ def queue_story():
     return story
 
 
-QUEUE_RULES = {"W1": queues.check_done_once, "W2": queues.check_done_stays_done, "W3": queues.check_the_late_are_told,
-               "W4": lambda history: queues.check_nothing_is_lost(history, {A, B, C}, 0)}
+QUEUE_RULES = {
+    "W1": queues.check_done_once,
+    "W2": queues.check_done_stays_done,
+    "W3": queues.check_the_late_are_told,
+    "W4": lambda history: queues.check_nothing_is_lost(history, {A, B, C}, 0),
+}
 
 
-@pytest.mark.parametrize("rule, name, change", [
-    ("W1", "b", {"jobs": {A: 1}}),
-    ("W2", "second", {"jobs": {A: 2, B: 2}}),
-    ("W3", "late", {"outcome": "OK"}),
-    ("W4", "c", {"outcome": 16})])
+@pytest.mark.parametrize(
+    "rule, name, change",
+    [
+        ("W1", "b", {"jobs": {A: 1}}),
+        ("W2", "second", {"jobs": {A: 2, B: 2}}),
+        ("W3", "late", {"outcome": "OK"}),
+        ("W4", "c", {"outcome": 16}),
+    ],
+)
 def test_a_rule_of_queues_objects(rule, name, change):
     story = queue_story()
     for check in QUEUE_RULES.values():

@@ -135,10 +135,15 @@ logs = st.sampled_from(PARTITIONS)
 choices = st.integers(0, 63)
 trim_points = st.one_of(st.none(), choices)  # None: the end
 segment_sizes = st.sampled_from([30, 1, HUGE])
-batches = st.lists(st.tuples(st.sampled_from([b"a", None, b"b", b""]),  # key
-                             st.sampled_from([1, 1, 1, 20, 5000, None]),  # size of the payload; None: a tombstone
-                             st.one_of(st.none(), st.integers(1, 50))),  # timestamp
-                   min_size=1, max_size=3)
+batches = st.lists(
+    st.tuples(
+        st.sampled_from([b"a", None, b"b", b""]),  # key
+        st.sampled_from([1, 1, 1, 20, 5000, None]),  # size of the payload; None: a tombstone
+        st.one_of(st.none(), st.integers(1, 50)),
+    ),  # timestamp
+    min_size=1,
+    max_size=3,
+)
 
 
 class Storage(stateful.RuleBasedStateMachine):
@@ -160,18 +165,28 @@ class Storage(stateful.RuleBasedStateMachine):
                 return
         raise AssertionError(f"{call} does not come to an end")
 
-    @stateful.initialize(start=st.sampled_from([0, 65530]), deletes_rows=st.booleans(), slices=st.sampled_from([2, 0, 3]),
-                         batch=batches)
+    @stateful.initialize(
+        start=st.sampled_from([0, 65530]), deletes_rows=st.booleans(), slices=st.sampled_from([2, 0, 3]), batch=batches
+    )
     def create_topics(self, start, deletes_rows, slices, batch):
         """`start` is near a boundary of peak_timestamp. With `deletes_rows`, retention deletes rows until a slice is closed."""
         self.logs, self.sessions, self.transactions, self.serial, self.changed = {}, {}, {}, 0, []
         self.rows("TRUNCATE record_batches")
-        self.rows("UPDATE batch_slices SET opened_at = now() - %s * interval '2 days' WHERE state = 'newest'", int(deletes_rows))
+        self.rows(
+            "UPDATE batch_slices SET opened_at = now() - %s * interval '2 days' WHERE state = 'newest'",
+            int(deletes_rows),
+        )
         for topic, (policy, expires) in TOPICS.items():
             partitions = [p for t, p in PARTITIONS if t == topic]
-            log_id = self.row("SELECT log_id FROM pg_temp.create_topic(%s, %s, _cleanup_policy => %s, _retention_hours => %s,"
-                              " _retention_bytes => %s)", topic, len(partitions), policy,
-                              None if expires else 1000, None if expires else HUGE).log_id
+            log_id = self.row(
+                "SELECT log_id FROM pg_temp.create_topic(%s, %s, _cleanup_policy => %s, _retention_hours => %s,"
+                " _retention_bytes => %s)",
+                topic,
+                len(partitions),
+                policy,
+                None if expires else 1000,
+                None if expires else HUGE,
+            ).log_id
             self.logs.update({(topic, p): Log(topic, p, log_id, start) for p in partitions})
         self.rows("UPDATE topic_definitions SET delete_retention_ms = 0")
         self.rows("UPDATE partition_states SET (earliest_offset, end_offset) = (%s, %s)", start, start)
@@ -190,23 +205,40 @@ class Storage(stateful.RuleBasedStateMachine):
             self.serial += 1
             payloads.append(None if size is None else str(self.serial).encode().ljust(size, b"."))
         keys, timestamps = [key for key, _, _ in batch], [timestamp for _, _, timestamp in batch]
-        return dict(log_id=log.log_id, partition=log.partition, count=len(batch), payloads=payloads,
-                    keys=keys if set(keys) != {None} else None, timestamps=timestamps if any(timestamps) else None,
-                    producer=producer, epoch=epoch, first=first, whole=whole)
+        return dict(
+            log_id=log.log_id,
+            partition=log.partition,
+            count=len(batch),
+            payloads=payloads,
+            keys=keys if set(keys) != {None} else None,
+            timestamps=timestamps if any(timestamps) else None,
+            producer=producer,
+            epoch=epoch,
+            first=first,
+            whole=whole,
+        )
 
     def send(self, arguments):
         if "transactional_id" in arguments:
-            return self.row(f"SELECT * FROM append_in_transaction(%(transactional_id)s, true, {APPEND_ARGUMENTS})", **arguments)
+            return self.row(
+                f"SELECT * FROM append_in_transaction(%(transactional_id)s, true, {APPEND_ARGUMENTS})", **arguments
+            )
         return self.row(f"SELECT * FROM append({APPEND_ARGUMENTS})", **arguments)
 
     def store(self, log, arguments, transaction=None):
         result, count = self.send(arguments), arguments["count"]
         offsets = range(log.end, log.end + count)
         assert (result.status, result.base_offset, result.last_offset) == (APPENDED, offsets[0], offsets[-1])
-        for payload, key, timestamp in zip(arguments["payloads"], arguments["keys"] or [None] * count,
-                                           arguments["timestamps"] or [None] * count):
-            log.add(key=key, payload=payload, appended_at=result.appended_at, transaction=transaction,
-                    timestamp=EPOCH + timestamp * MILLISECOND if timestamp else result.appended_at)
+        for payload, key, timestamp in zip(
+            arguments["payloads"], arguments["keys"] or [None] * count, arguments["timestamps"] or [None] * count
+        ):
+            log.add(
+                key=key,
+                payload=payload,
+                appended_at=result.appended_at,
+                transaction=transaction,
+                timestamp=EPOCH + timestamp * MILLISECOND if timestamp else result.appended_at,
+            )
         if arguments["producer"]:
             producer = log.producers[arguments["producer"]]
             producer.next_sequence += count
@@ -225,8 +257,12 @@ class Storage(stateful.RuleBasedStateMachine):
             self.store(log, self.batch_arguments(log, batch))
         self.rotate()
 
-    @stateful.rule(name=logs, several=st.lists(batches, min_size=1, max_size=3), whole=st.booleans(),
-                   new_epoch=st.sampled_from([False, False, False, True]))
+    @stateful.rule(
+        name=logs,
+        several=st.lists(batches, min_size=1, max_size=3),
+        whole=st.booleans(),
+        new_epoch=st.sampled_from([False, False, False, True]),
+    )
     def append_idempotent(self, name, several, whole, new_epoch):
         """Kafka's producers send `whole` batches; those of CRS2 are deduplicated record by record."""
         log, producer_id = self.logs[name], "producer 1" if whole else "billing"
@@ -234,7 +270,9 @@ class Storage(stateful.RuleBasedStateMachine):
             log.producers[producer_id] = Producer(log.producers[producer_id].epoch + 1)
         producer = log.producers[producer_id]
         for batch in several:
-            self.store(log, self.batch_arguments(log, batch, producer_id, producer.epoch, producer.next_sequence, whole))
+            self.store(
+                log, self.batch_arguments(log, batch, producer_id, producer.epoch, producer.next_sequence, whole)
+            )
 
     @stateful.rule(name=logs, batch=batches, transactional_id=st.sampled_from(["x", "y"]))
     def append_transactional(self, name, batch, transactional_id):
@@ -254,7 +292,9 @@ class Storage(stateful.RuleBasedStateMachine):
             return
         transactional_id = sorted(self.transactions)[choice % len(self.transactions)]
         producer_id, epoch = self.sessions[transactional_id]
-        self.run_to_end("end_session_transaction(%s, %s, %s, %s, NULL, 200)", transactional_id, int(producer_id), epoch, commits)
+        self.run_to_end(
+            "end_session_transaction(%s, %s, %s, %s, NULL, 200)", transactional_id, int(producer_id), epoch, commits
+        )
         transaction = self.transactions.pop(transactional_id)
         transaction.state = "committed" if commits else "aborted"
         for log in transaction.logs:
@@ -268,8 +308,12 @@ class Storage(stateful.RuleBasedStateMachine):
         self.counts["rotations"] += self.row("SELECT open_slice(0, _force => true)").open_slice
         self.changed = list(self.logs.values())
 
-    @stateful.rule(deletions=st.lists(st.tuples(logs, trim_points), min_size=1, max_size=4), segment_bytes=segment_sizes,
-                   order=st.lists(choices, min_size=1, max_size=3), batch=batches)
+    @stateful.rule(
+        deletions=st.lists(st.tuples(logs, trim_points), min_size=1, max_size=4),
+        segment_bytes=segment_sizes,
+        order=st.lists(choices, min_size=1, max_size=3),
+        batch=batches,
+    )
     def turn_over(self, deletions, segment_bytes, order, batch):
         """A whole cycle of the storage, which needs too many single operations to occur often by chance."""
         self.append_everywhere_and_rotate(batch)
@@ -279,7 +323,12 @@ class Storage(stateful.RuleBasedStateMachine):
             self.recycle(choice, 8, True, segment_bytes)
             self.database_agrees_with_the_model()
 
-    @stateful.rule(choice=choices, steps=st.sampled_from([8, 1, 2, 8]), moves=st.sampled_from([True, True, False]), segment_bytes=segment_sizes)
+    @stateful.rule(
+        choice=choices,
+        steps=st.sampled_from([8, 1, 2, 8]),
+        moves=st.sampled_from([True, True, False]),
+        segment_bytes=segment_sizes,
+    )
     def recycle(self, choice, steps, moves, segment_bytes):
         """Steps of one slice. With `moves` its records move out even if they are many."""
         slices = self.rows("SELECT slice, state FROM batch_slices WHERE due_at < 'infinity' ORDER BY opened_at DESC")
@@ -288,24 +337,36 @@ class Storage(stateful.RuleBasedStateMachine):
         number, state = slices[choice % len(slices)]
         if moves and state == "closed":
             self.run_to_end("retain_logs(168, -1, %s, %s)", segment_bytes, HUGE)  # only measured rows are merged
-            self.rows("UPDATE batch_slices SET (state, needed_bytes, looked_bytes, log_id, partition) = ('leaving', 1, 0, 0, -1)"
-                      " WHERE slice = %s", number)
+            self.rows(
+                "UPDATE batch_slices SET (state, needed_bytes, looked_bytes, log_id, partition) = ('leaving', 1, 0, 0, -1)"
+                " WHERE slice = %s",
+                number,
+            )
         for _ in range(steps):
-            self.rows("UPDATE batch_slices SET due_at = CASE slice WHEN %s THEN '-infinity' ELSE now() + '1 day' END"
-                      " WHERE due_at < 'infinity'", number)
+            self.rows(
+                "UPDATE batch_slices SET due_at = CASE slice WHEN %s THEN '-infinity' ELSE now() + '1 day' END"
+                " WHERE due_at < 'infinity'",
+                number,
+            )
             self.rows("SELECT FROM recycle_slices(%s, %s, 168, -1, %s, %s)", HUGE, HUGE >> 10, segment_bytes, HUGE)
             if self.row("SELECT state FROM batch_slices WHERE slice = %s", number).state == "empty":
                 self.counts["truncations"] += 1
                 break
-        self.counts["merges"] += self.row("SELECT count(*) > 0 AS any FROM record_batches WHERE append_delays IS NOT NULL").any
+        self.counts["merges"] += self.row(
+            "SELECT count(*) > 0 AS any FROM record_batches WHERE append_delays IS NOT NULL"
+        ).any
         self.changed = list(self.logs.values())
 
     @stateful.rule(name=logs, choice=trim_points)
     def delete_records(self, name, choice):
         log = self.logs[name]
         offset = -1 if choice is None else log.earliest + choice % (log.end - log.earliest + 2)
-        result = self.row("SELECT * FROM trim_partitions(ARRAY[%s::bigint], ARRAY[%s::int], ARRAY[%s::bigint])",
-                          log.log_id, log.partition, offset)
+        result = self.row(
+            "SELECT * FROM trim_partitions(ARRAY[%s::bigint], ARRAY[%s::int], ARRAY[%s::bigint])",
+            log.log_id,
+            log.partition,
+            offset,
+        )
         assert result.is_beyond == (offset > log.end)
         if not result.is_beyond:
             log.trim(min(log.end if offset < 0 else offset, log.stable))
@@ -343,7 +404,9 @@ class Storage(stateful.RuleBasedStateMachine):
     def truncate_topic(self, topic):
         if any(log.topic == topic for transaction in self.transactions.values() for log in transaction.logs):
             return
-        log_id = self.row("SELECT t.log_id FROM topic_definition(%s) d, truncate_topic(d.topic, d.revision) t", topic).log_id
+        log_id = self.row(
+            "SELECT t.log_id FROM topic_definition(%s) d, truncate_topic(d.topic, d.revision) t", topic
+        ).log_id
         self.run_to_end("remove_old_logs()")
         self.logs.update({(t, p): Log(t, p, log_id) for t, p in PARTITIONS if t == topic})
         self.changed = list(self.logs.values())
@@ -363,13 +426,20 @@ class Storage(stateful.RuleBasedStateMachine):
         self.changed = []
 
     def read(self, log, offset, isolation):
-        return self.rows('SELECT "offset", key, payload, "timestamp", appended_at, transaction_state, is_control'
-                         " FROM read(%s, %s, %s, 100000, %s)", log.topic, log.partition, offset, isolation)
+        return self.rows(
+            'SELECT "offset", key, payload, "timestamp", appended_at, transaction_state, is_control'
+            " FROM read(%s, %s, %s, 100000, %s)",
+            log.topic,
+            log.partition,
+            offset,
+            isolation,
+        )
 
     def check_reads(self, log, chooser):
         found = self.read(log, 0, "read_uncommitted")
         assert [(r.offset, r.transaction_state, r.is_control) for r in found] == [
-            (r.offset, r.state, r.is_marker) for r in log.records], log
+            (r.offset, r.state, r.is_marker) for r in log.records
+        ], log
         for row, record in zip(found, log.records):
             if record.is_marker:
                 record.appended_at = record.appended_at or row.appended_at
@@ -378,22 +448,31 @@ class Storage(stateful.RuleBasedStateMachine):
                 assert row[1:5] == (record.key, record.payload, record.timestamp, record.appended_at), log
         start, stable = chooser.randint(log.earliest, log.end), log.stable
         assert [r.offset for r in self.read(log, start, "read_committed")] == [
-            r.offset for r in log.records if r.is_committed and start <= r.offset < stable], (log, start)
+            r.offset for r in log.records if r.is_committed and start <= r.offset < stable
+        ], (log, start)
 
     def check_fetches(self, log, chooser):
         """Fetches from some offset to the end, as a broker does."""
         start = position = chooser.randint(log.earliest, log.end)
         found, max_records = [], chooser.choice([5, 1000])
         while True:
-            rows = self.rows("SELECT earliest_offset, end_offset, stable_offset, base_offset, last_offset, offset_deltas, kind,"
-                             " payloads, transaction_state FROM fetch_batches(%s, %s, %s, %s, 100000)",
-                             log.log_id, log.partition, position, max_records)
+            rows = self.rows(
+                "SELECT earliest_offset, end_offset, stable_offset, base_offset, last_offset, offset_deltas, kind,"
+                " payloads, transaction_state FROM fetch_batches(%s, %s, %s, %s, 100000)",
+                log.log_id,
+                log.partition,
+                position,
+                max_records,
+            )
             assert rows[0][:3] == (log.earliest, log.end, log.stable), log
             if rows[0].base_offset is None:
                 break
-            found += [(offset, None if row.kind else payload, row.transaction_state)
-                      for row in rows for n, payload in enumerate(row.payloads)
-                      if (offset := row.base_offset + (row.offset_deltas[n] if row.offset_deltas else n)) >= position]
+            found += [
+                (offset, None if row.kind else payload, row.transaction_state)
+                for row in rows
+                for n, payload in enumerate(row.payloads)
+                if (offset := row.base_offset + (row.offset_deltas[n] if row.offset_deltas else n)) >= position
+            ]
             position = rows[-1].last_offset + 1
         assert found == [(r.offset, r.payload, r.state) for r in log.records if r.offset >= start], (log, start)
 
@@ -401,14 +480,24 @@ class Storage(stateful.RuleBasedStateMachine):
         data = [r for r in log.records if not r.is_marker]
         timestamp = chooser.choice([EPOCH + chooser.randint(0, 51) * MILLISECOND] + [r.timestamp for r in data[-3:]])
         appended_at = chooser.choice([EPOCH] + [r.appended_at for r in log.records])
-        found = self.row("SELECT offset_at_time(%(log)s, %(n)s, %(timestamp)s), offset_at(%(topic)s, %(n)s, %(appended_at)s),"
-                         " offset_of_latest_time(%(log)s, %(n)s)",
-                         log=log.log_id, n=log.partition, topic=log.topic, timestamp=timestamp, appended_at=appended_at)
-        assert found.offset_at_time == next((r.offset for r in data if r.timestamp >= timestamp), None), (log, timestamp)
+        found = self.row(
+            "SELECT offset_at_time(%(log)s, %(n)s, %(timestamp)s), offset_at(%(topic)s, %(n)s, %(appended_at)s),"
+            " offset_of_latest_time(%(log)s, %(n)s)",
+            log=log.log_id,
+            n=log.partition,
+            topic=log.topic,
+            timestamp=timestamp,
+            appended_at=appended_at,
+        )
+        assert found.offset_at_time == next((r.offset for r in data if r.timestamp >= timestamp), None), (
+            log,
+            timestamp,
+        )
         # The offset may be one that compaction has removed; reading from there gives the same records.
         assert log.earliest <= found.offset_at <= log.end, log
         assert [r for r in log.records if r.offset >= found.offset_at] == [
-            r for r in log.records if r.appended_at >= appended_at], (log, appended_at)
+            r for r in log.records if r.appended_at >= appended_at
+        ], (log, appended_at)
         latest = {r.offset: (r.timestamp - EPOCH) // MILLISECOND for r in data}
         assert latest.get(found.offset_of_latest_time) == max(latest.values(), default=None), log
 
@@ -447,7 +536,9 @@ def connection():
         os.chmod(directory, 0o755)
         cluster = Cluster(pathlib.Path(directory) / "postgres")
         try:
-            subprocess.run([harness.BUILD / "pgcursusd", "migrate", "--database", cluster.dsn], check=True, capture_output=True)
+            subprocess.run(
+                [harness.BUILD / "pgcursusd", "migrate", "--database", cluster.dsn], check=True, capture_output=True
+            )
             with psycopg.connect(cluster.dsn, row_factory=namedtuple_row) as opened:
                 opened.execute((harness.ROOT / "tests" / "sql" / "helpers.sql").read_text())
                 opened.commit()
@@ -463,15 +554,23 @@ class TimeIsUp(BaseException):
 def test_storage_behaves_like_an_in_memory_log(connection):
     Storage.connection = connection
     phases = [hypothesis.Phase.generate] + [hypothesis.Phase.shrink] * SHRINKS
-    settings = hypothesis.settings(max_examples=100, stateful_step_count=50, deadline=None, database=None, phases=phases,
-                                   suppress_health_check=list(hypothesis.HealthCheck), report_multiple_bugs=False)
+    settings = hypothesis.settings(
+        max_examples=100,
+        stateful_step_count=50,
+        deadline=None,
+        database=None,
+        phases=phases,
+        suppress_health_check=list(hypothesis.HealthCheck),
+        report_multiple_bugs=False,
+    )
     deadline = time.monotonic() + SECONDS
 
     def next_machine():
         # On a slow machine the test runs longer, until it has done some work and every kind of removal has happened.
         if time.monotonic() > deadline and not Storage.has_failed:
             if Storage.counts["operations"] >= 500 and all(
-                    Storage.counts[kind] for kind in ("truncations", "merges", "expired", "compacted")):
+                Storage.counts[kind] for kind in ("truncations", "merges", "expired", "compacted")
+            ):
                 raise TimeIsUp
             if time.monotonic() > deadline + 300:
                 pytest.exit(f"the operations had too little effect: {Storage.counts}", 1)

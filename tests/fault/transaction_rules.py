@@ -49,8 +49,10 @@ class Final:
         self.places = collections.defaultdict(set)  # transaction -> partitions
         for partition, key in self.data:
             self.places[key].add(partition)
-        self.visible = {partition: [e.offset for e in entries if not e.marker and self.is_visible(e)]
-                        for partition, entries in log.items()}
+        self.visible = {
+            partition: [e.offset for e in entries if not e.marker and self.is_visible(e)]
+            for partition, entries in log.items()
+        }
         self.stable = {partition: self.stable_offsets(entries) for partition, entries in log.items()}
 
     def is_visible(self, entry):
@@ -70,7 +72,7 @@ class Final:
 
     def visible_in(self, partition, start, end):
         offsets = self.visible[partition]
-        return offsets[bisect.bisect_left(offsets, start):bisect.bisect_left(offsets, end)]
+        return offsets[bisect.bisect_left(offsets, start) : bisect.bisect_left(offsets, end)]
 
 
 # ---- what was known when ------------------------------------------------------------------------------
@@ -107,8 +109,12 @@ def epoch_at(history):
 
 def staged(history, final):
     """[(operation, input partition, offset)] of what was accepted in committed transactions."""
-    return [(o, partition, offset) for o in history.of("SEND_OFFSETS_TO_TXN") if final.state.get(o.key) == "committed"
-            for partition, offset in o.offsets.items()]
+    return [
+        (o, partition, offset)
+        for o in history.of("SEND_OFFSETS_TO_TXN")
+        if final.state.get(o.key) == "committed"
+        for partition, offset in o.offsets.items()
+    ]
 
 
 @functools.cache
@@ -235,7 +241,9 @@ def check_order(history, final):
             continue
         log, end = final.log[o.partition], o.seen[-1].offset + 1
         assert all(e.offset < len(log) and log[e.offset] == e for e in o.seen), f"not what the log holds: {o}"
-        expected = final.visible_in(o.partition, o.start, end) if o.isolation == COMMITTED else list(range(o.start, end))
+        expected = (
+            final.visible_in(o.partition, o.start, end) if o.isolation == COMMITTED else list(range(o.start, end))
+        )
         assert [e.offset for e in o.seen] == expected, f"out of order, twice, or passed over: {o}"
     check_nothing_held_back(history, final, lengths(history, final, "answers"))
     for o in history.of("PUBLISH"):
@@ -294,7 +302,7 @@ def check_markers(history, final):
 
 
 def first_reasons(history):
-    """"commit" and "abort" -> transaction -> when somebody first tried to bring that about."""
+    """ "commit" and "abort" -> transaction -> when somebody first tried to bring that about."""
     found = {"commit": {}, "abort": {}}
 
     def reason(kind, key, moment):
@@ -358,7 +366,9 @@ def check_epochs(history, final):
             for o in operations:
                 length = limit[partition].after(o.ended)
                 older = bisect.bisect_left(ends, (o.epoch, 0)) - 1
-                assert length is None or older < 0 or ends[older][1] <= length, f"epoch {ends[older][0]} went on after {o}"
+                assert (
+                    length is None or older < 0 or ends[older][1] <= length
+                ), f"epoch {ends[older][0]} went on after {o}"
 
 
 def check_outcomes(history, final):
@@ -401,9 +411,14 @@ def check_exactly_once(history, final):
     assigned = {(o.member, o.generation): o.assigned for o in history.of("JOIN_GROUP", "SYNC_GROUP")}
     known, first_try = known_commits(history, final), first_reasons(history)["commit"]
     taken = staged(history, final)
-    group = Latest([(o.ended, o.current or o.generation) for o in history.operations if o.current or o.generation is not None
-                    and o.outcome == "OK"] + [(known[o.key], o.generation) for o, _, _ in taken
-                                                if o.key in known and o.member])
+    group = Latest(
+        [
+            (o.ended, o.current or o.generation)
+            for o in history.operations
+            if o.current or o.generation is not None and o.outcome == "OK"
+        ]
+        + [(known[o.key], o.generation) for o, _, _ in taken if o.key in known and o.member]
+    )
     owners = {}
     for o, partition, offset in taken:
         mine = assigned.get((o.member, o.generation))
@@ -414,7 +429,9 @@ def check_exactly_once(history, final):
         for done, moment in (("staged", o.began), ("committed", first_try[o.key])):
             before = group.before(moment)
             # Kafka's workers are no members: whoever has the transactional id owns the partition.
-            assert before is None or o.generation is None or o.generation >= before, f"{done} after generation {before} had begun: {o}"
+            assert (
+                before is None or o.generation is None or o.generation >= before
+            ), f"{done} after generation {before} had begun: {o}"
 
 
 def check_deadlines(history, final, slack):
@@ -428,7 +445,9 @@ def check_deadlines(history, final, slack):
         assert o.began <= begun[o.key][1], f"{o.began - begun[o.key][1]:.2f} s after its deadline: {o}"
     for key, state in final.state.items():
         if state == "committed" and key in begun:
-            assert ends[key] <= begun[key][1], f"{key} was committed {ends[key] - begun[key][1]:.2f} s after its deadline"
+            assert (
+                ends[key] <= begun[key][1]
+            ), f"{key} was committed {ends[key] - begun[key][1]:.2f} s after its deadline"
     for o in history.of("TXN_STATUS"):
         begin = begun.get((o.id, epoch(o)))
         assert o.state != "open" or begin is None or o.began <= begin[1], f"{o.began - begin[1]:.2f} s too old: {o}"

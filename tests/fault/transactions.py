@@ -24,8 +24,13 @@ INPUTS, OUTPUTS = 3, 2
 GROUP = "pipeline"
 TIMEOUT = 3.0  # of a transaction
 MOST_AHEAD = 200  # inputs of a partition that wait for the workers, who must come to the end of them when all is calm
-SETTINGS = dict(client_request_timeout_ms=5000, transaction_timeout_ms=int(TIMEOUT * 1000),
-                transaction_check_interval_ms=300, consumer_session_timeout_ms=3000, consumer_heartbeat_check_ms=500)
+SETTINGS = dict(
+    client_request_timeout_ms=5000,
+    transaction_timeout_ms=int(TIMEOUT * 1000),
+    transaction_check_interval_ms=300,
+    consumer_session_timeout_ms=3000,
+    consumer_heartbeat_check_ms=500,
+)
 
 
 class Pipeline:
@@ -40,8 +45,14 @@ class Pipeline:
 
     def entry(self, record):
         """One object for all who see the same."""
-        found = Entry(record.offset, record.payload, record.transactional_id.decode(), record.epoch, record.seq_num,
-                      record.transaction_marker.decode())
+        found = Entry(
+            record.offset,
+            record.payload,
+            record.transactional_id.decode(),
+            record.epoch,
+            record.seq_num,
+            record.transaction_marker.decode(),
+        )
         return self.entries.setdefault(found, found)
 
 
@@ -95,14 +106,25 @@ class Publisher(Party):
             number += 1
             for partition in range(self.partitions):
                 name = f"{self.topic}-{partition}-{number}"
-                fields = dict(topic=self.topic, partition=partition, producerId="publisher", seqNum=number, acks="all",
-                              isIdempotent="true", message=name)
+                fields = dict(
+                    topic=self.topic,
+                    partition=partition,
+                    producerId="publisher",
+                    seqNum=number,
+                    acks="all",
+                    isIdempotent="true",
+                    message=name,
+                )
                 if self.inputs:
                     self.insist("PUBLISH_INPUT", fields)
                     self.pipeline.sent.add(name)
                 else:
-                    self.insist("PUBLISH", fields, dict(partition=partition, payload=name.encode()),
-                                lambda answer: dict(offset=answer.json["last_offset"]))
+                    self.insist(
+                        "PUBLISH",
+                        fields,
+                        dict(partition=partition, payload=name.encode()),
+                        lambda answer: dict(offset=answer.json["last_offset"]),
+                    )
             time.sleep(self.pause)
         self.drop()
 
@@ -111,9 +133,18 @@ class Worker(Party):
     """A member that turns inputs into outputs in transactions; now and then it aborts, hesitates, ends twice, leaves the
     group, walks away, or is followed by a ghost that goes on with a session that is over."""
 
-    allowed = ("member_not_found", "GEN_MISMATCH", "NOT_OWNER", "offset_regression", "producer_fenced",
-               "producer_reinitialization_required", "transaction_publish_failed", "transaction_offsets_failed",
-               "transaction_aborted", "transaction_already_committed")
+    allowed = (
+        "member_not_found",
+        "GEN_MISMATCH",
+        "NOT_OWNER",
+        "offset_regression",
+        "producer_fenced",
+        "producer_reinitialization_required",
+        "transaction_publish_failed",
+        "transaction_offsets_failed",
+        "transaction_aborted",
+        "transaction_already_committed",
+    )
 
     def __init__(self, pipeline, name):
         super().__init__(pipeline, name)
@@ -148,22 +179,40 @@ class Worker(Party):
     def read(self, partition):
         if partition not in self.position:
             self.init()  # so that no ghost of ours commits behind the look
-            fetched = self.call("FETCH_OFFSET", dict(topic="in", partition=partition, group=GROUP),
-                                dict(partition=partition), lambda answer: dict(offset=int(answer.ok_fields["offset"])))
+            fetched = self.call(
+                "FETCH_OFFSET",
+                dict(topic="in", partition=partition, group=GROUP),
+                dict(partition=partition),
+                lambda answer: dict(offset=int(answer.ok_fields["offset"])),
+            )
             self.position[partition] = self.pipeline.reached[partition] = fetched.offset
-        fields = dict(topic="in", partition=partition, offset=self.position[partition], member=self.name,
-                      batch=self.random.randrange(1, 8))
+        fields = dict(
+            topic="in",
+            partition=partition,
+            offset=self.position[partition],
+            member=self.name,
+            batch=self.random.randrange(1, 8),
+        )
         return self.call("CONSUME_INPUT", fields, {}, lambda answer: dict(records=answer.batch.records)).records
 
     # A session and its transaction
 
     def step(self, command, facts=None, read=None, **fields):
-        return self.call(command, dict(fields, **self.session), dict(facts or {}, id=self.name, epoch=self.epoch), read,
-                         self.random.random() < self.lost_replies)
+        return self.call(
+            command,
+            dict(fields, **self.session),
+            dict(facts or {}, id=self.name, epoch=self.epoch),
+            read,
+            self.random.random() < self.lost_replies,
+        )
 
     def init(self):
-        done = self.insist("INIT_PRODUCER_ID", dict(transactional_id=self.name), dict(id=self.name),
-                           lambda answer: dict(epoch=int(answer.ok_fields["epoch"]), session=answer.ok_fields))
+        done = self.insist(
+            "INIT_PRODUCER_ID",
+            dict(transactional_id=self.name),
+            dict(id=self.name),
+            lambda answer: dict(epoch=int(answer.ok_fields["epoch"]), session=answer.ok_fields),
+        )
         self.session, self.epoch = done.session, done.epoch
 
     def publish(self, records):
@@ -181,9 +230,17 @@ class Worker(Party):
 
     def publish_ahead(self, requests):
         """All at once. Returns those of which nobody knows."""
-        done = self.ask_ahead("TXN_PUBLISH", [
-            (dict(fields, **self.session), dict(payload=fields["message"].encode(), id=self.name, epoch=self.epoch),
-             self.read_place) for fields in requests])
+        done = self.ask_ahead(
+            "TXN_PUBLISH",
+            [
+                (
+                    dict(fields, **self.session),
+                    dict(payload=fields["message"].encode(), id=self.name, epoch=self.epoch),
+                    self.read_place,
+                )
+                for fields in requests
+            ],
+        )
         for operation in done:
             if operation.outcome not in ("OK", None):
                 raise Refused(operation)
@@ -203,6 +260,7 @@ class Worker(Party):
 
     def end(self, result):
         """Until it is answered; then, now and then, once more, and the other way round."""
+
         def read(answer):
             return dict(state=answer.ok_fields["state"], text=answer.text)
 
@@ -235,8 +293,13 @@ class Worker(Party):
         if luck < 0.05:
             return self.walk_away("abort")  # a commit without the offsets would be wrong of the client
         after = records[-1].offset + 1
-        self.step("SEND_OFFSETS_TO_TXN", dict(self.facts_of_member(), offsets={partition: after}), None,
-                  offsets=f"P{partition}:{after}", **self.member)
+        self.step(
+            "SEND_OFFSETS_TO_TXN",
+            dict(self.facts_of_member(), offsets={partition: after}),
+            None,
+            offsets=f"P{partition}:{after}",
+            **self.member,
+        )
         if luck < 0.1:
             return self.walk_away("commit")
         if not is_calm and self.random.random() < 0.1:
@@ -291,8 +354,12 @@ class Ghost(Worker):
         except Refused:
             pass
         try:
-            self.step("END_TXN", dict(result=self.result),
-                      lambda answer: dict(state=answer.ok_fields["state"], text=answer.text), result=self.result)
+            self.step(
+                "END_TXN",
+                dict(result=self.result),
+                lambda answer: dict(state=answer.ok_fields["state"], text=answer.text),
+                result=self.result,
+            )
         except Refused:
             pass
         self.drop()
@@ -312,9 +379,12 @@ class Reader(Party):
         return self.call("LIST_OFFSETS", dict(topic="out", partition=partition), dict(partition=partition), read)
 
     def consume(self, partition, start, isolation, **more):
-        return self.call("CONSUME", dict(topic="out", partition=partition, offset=start, member="m", isolation=isolation,
-                                         **more), dict(partition=partition, start=start, isolation=isolation),
-                         lambda answer: dict(seen=[self.pipeline.entry(r) for r in answer.batch.records])).seen
+        return self.call(
+            "CONSUME",
+            dict(topic="out", partition=partition, offset=start, member="m", isolation=isolation, **more),
+            dict(partition=partition, start=start, isolation=isolation),
+            lambda answer: dict(seen=[self.pipeline.entry(r) for r in answer.batch.records]),
+        ).seen
 
     def all(self, partition, start, isolation, **more):
         found = []
@@ -325,6 +395,7 @@ class Reader(Party):
 
     def insist_on_all(self, isolation):
         """Partition -> everything."""
+
         def everything():
             try:
                 return {partition: self.all(partition, 0, isolation) for partition in range(OUTPUTS)}
@@ -364,8 +435,16 @@ class Streamer(Party):
             if not self.connect():
                 continue
             try:
-                self.connection.send("STREAM", dict(topic="out", partition=self.partition, group=self.name.replace(" ", "-"),
-                                                    offset=self.position, isolation=self.isolation))
+                self.connection.send(
+                    "STREAM",
+                    dict(
+                        topic="out",
+                        partition=self.partition,
+                        group=self.name.replace(" ", "-"),
+                        offset=self.position,
+                        isolation=self.isolation,
+                    ),
+                )
                 self.connection.sock.settimeout(0.5)
                 while self.follow():
                     pass
@@ -399,8 +478,10 @@ class Observer(Party):
 
     def look(self):
         operations = [Operation("STABLE", partition=n) for n in range(OUTPUTS)]
-        rows = harness.sql(self.world.dsn, "SELECT stable_offset, end_offset FROM pgcursus.partitions"
-                                           " WHERE topic = 'out' ORDER BY partition")
+        rows = harness.sql(
+            self.world.dsn,
+            "SELECT stable_offset, end_offset FROM pgcursus.partitions" " WHERE topic = 'out' ORDER BY partition",
+        )
         for operation, (stable, end) in zip(operations, rows):
             self.world.history.end(operation, "OK", stable=int(stable), end=int(end))
 
@@ -412,10 +493,18 @@ class Observer(Party):
                     looked_at = time.monotonic()
                     self.look()
                 partition, id = self.random.randrange(INPUTS), f"w{self.random.randrange(self.world.options.workers)}"
-                self.ask("FETCH_OFFSET", dict(topic="in", partition=partition, group=GROUP), dict(partition=partition),
-                         lambda answer: dict(offset=int(answer.ok_fields["offset"])))
-                self.ask("TXN_STATUS", dict(transactional_id=id), dict(id=id),
-                         lambda answer: dict(state=answer.ok_fields["state"]))
+                self.ask(
+                    "FETCH_OFFSET",
+                    dict(topic="in", partition=partition, group=GROUP),
+                    dict(partition=partition),
+                    lambda answer: dict(offset=int(answer.ok_fields["offset"])),
+                )
+                self.ask(
+                    "TXN_STATUS",
+                    dict(transactional_id=id),
+                    dict(id=id),
+                    lambda answer: dict(state=answer.ok_fields["state"]),
+                )
             except RuntimeError:  # psql: PostgreSQL may be away
                 pass
             time.sleep(0.02)
@@ -427,14 +516,20 @@ class Observer(Party):
 
 def committed_offsets(world):
     """Input partition -> (committed, lag)."""
-    rows = harness.sql(world.dsn, f"SELECT partition + CASE topic WHEN 'in' THEN 0 ELSE {INPUTS} END, coalesce(committed, 0), lag"
-                                  f" FROM pgcursus.group_lag WHERE \"group\" IN ('{GROUP}', '{kafka_parties.GROUP}')")
+    rows = harness.sql(
+        world.dsn,
+        f"SELECT partition + CASE topic WHEN 'in' THEN 0 ELSE {INPUTS} END, coalesce(committed, 0), lag"
+        f" FROM pgcursus.group_lag WHERE \"group\" IN ('{GROUP}', '{kafka_parties.GROUP}')",
+    )
     return {int(row[0]): (int(row[1]), int(row[2])) for row in rows}
 
 
 def transaction_rows(world):
-    rows = harness.sql(world.dsn, "SELECT transactional_id, producer_epoch, state, coalesce(messages, -1), offsets"
-                                  " FROM pgcursus.transactions WHERE begun_at IS NOT NULL")
+    rows = harness.sql(
+        world.dsn,
+        "SELECT transactional_id, producer_epoch, state, coalesce(messages, -1), offsets"
+        " FROM pgcursus.transactions WHERE begun_at IS NOT NULL",
+    )
     return {(row[0], int(row[1])): (row[2], int(row[3]), int(row[4])) for row in rows}
 
 
@@ -454,8 +549,11 @@ def work(world):
         client.call("CREATE", topic="out", partitions=OUTPUTS)
         client.call("CREATE", topic=kafka_parties.INPUT, partitions=world.options.kafka_workers)
     kafka_inputs = range(INPUTS, INPUTS + world.options.kafka_workers)
-    publishers = [Publisher(pipeline, "in", INPUTS, 0.02, range(INPUTS)), Publisher(pipeline, "out", OUTPUTS, 0.1),
-                  Publisher(pipeline, kafka_parties.INPUT, len(kafka_inputs), 0.02, kafka_inputs)]
+    publishers = [
+        Publisher(pipeline, "in", INPUTS, 0.02, range(INPUTS)),
+        Publisher(pipeline, "out", OUTPUTS, 0.1),
+        Publisher(pipeline, kafka_parties.INPUT, len(kafka_inputs), 0.02, kafka_inputs),
+    ]
     parties = [Worker(pipeline, f"w{n}") for n in range(world.options.workers)]
     parties += [kafka_parties.KafkaWorker(pipeline, n, INPUTS, OUTPUTS, TIMEOUT) for n in range(len(kafka_inputs))]
     kafka_reader = kafka_parties.KafkaReader(pipeline, OUTPUTS)
@@ -464,32 +562,40 @@ def work(world):
     streams = [Streamer(pipeline, n, isolation) for n in range(OUTPUTS) for isolation in (COMMITTED, UNCOMMITTED)]
     publishing, working = world.start([p.run for p in publishers]), world.start([p.run for p in parties])
     streaming = world.start([s.run for s in streams])
-    world.torment(lambda: committed(world) > 20 and len(world.kills) == 4,
-                  ["nodes", "sessions", "connections", "PostgreSQL"])
+    world.torment(
+        lambda: committed(world) > 20 and len(world.kills) == 4, ["nodes", "sessions", "connections", "PostgreSQL"]
+    )
     pipeline.calm.set()
     world.join(publishing)
     world.expect(lambda: is_caught_up(world), "the end of the input")
     # What nobody ends any more is aborted in time.
-    world.expect(lambda: all(state in ("committed", "aborted") for state, *_ in transaction_rows(world).values()),
-                 "the end of the last transaction (T10, T11)")
+    world.expect(
+        lambda: all(state in ("committed", "aborted") for state, *_ in transaction_rows(world).values()),
+        "the end of the last transaction (T10, T11)",
+    )
     pipeline.done.set()
     world.join(working)
     reader = Reader(pipeline, "final")
     log, visible = reader.insist_on_all(UNCOMMITTED), reader.insist_on_all(COMMITTED)
     reader.drop()
     ends = {UNCOMMITTED: log, COMMITTED: visible}
-    world.expect(lambda: all(s.position > ends[s.isolation][s.partition][-1].offset for s in streams),
-                 "the end of the streams")
+    world.expect(
+        lambda: all(s.position > ends[s.isolation][s.partition][-1].offset for s in streams), "the end of the streams"
+    )
     world.stopping.set()
     world.join(streaming)
     kafka_reader.resolve(log)
-    final = Final(log, visible, transaction_rows(world), {p: at for p, (at, _) in committed_offsets(world).items()},
-                  pipeline.sent)
+    final = Final(
+        log, visible, transaction_rows(world), {p: at for p, (at, _) in committed_offsets(world).items()}, pipeline.sent
+    )
     counts = collections.Counter(f"{o.kind} {o.isolation or ''}".strip() for o in world.history.of("CONSUME", "STREAM"))
-    world.notes.append(f"{len(pipeline.sent)} inputs, {sum(map(len, log.values()))} records in the output,"
-                       f" {committed(world)} commits answered, {committed(world, 'k')} of them over Kafka, {dict(counts)}")
+    world.notes.append(
+        f"{len(pipeline.sent)} inputs, {sum(map(len, log.values()))} records in the output,"
+        f" {committed(world)} commits answered, {committed(world, 'k')} of them over Kafka, {dict(counts)}"
+    )
     return rules(world.history, final, slack=2 * harness.SLOWNESS) + [
-        ("enough happened to mean something", lambda: check_volume(world))]
+        ("enough happened to mean something", lambda: check_volume(world))
+    ]
 
 
 def check_volume(world):

@@ -130,6 +130,7 @@ class World:
 
     def start(self, functions):
         """Runs each in a thread; what it raises is a fault."""
+
         def run(function):
             try:
                 function()
@@ -167,8 +168,11 @@ class World:
         self.start_node(place)
 
     def kill_sessions(self):
-        harness.sql(self.dsn, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name"
-                              " LIKE 'pgcursus%' AND datname = current_database() ORDER BY random() LIMIT 2")
+        harness.sql(
+            self.dsn,
+            "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name"
+            " LIKE 'pgcursus%' AND datname = current_database() ORDER BY random() LIMIT 2",
+        )
 
     def cut_connection(self):
         self.proxy.cut(self.choose)
@@ -193,8 +197,12 @@ class World:
             self.kills[fault] += 1
 
 
-FAULTS = {"nodes": World.kill_node, "sessions": World.kill_sessions, "connections": World.cut_connection,
-          "PostgreSQL": World.crash_postgres}
+FAULTS = {
+    "nodes": World.kill_node,
+    "sessions": World.kill_sessions,
+    "connections": World.cut_connection,
+    "PostgreSQL": World.crash_postgres,
+}
 
 
 class Client:
@@ -239,8 +247,10 @@ class Client:
             sent = iter([connection.send(command, fields) for fields, _, _ in requests])
         except LOST:
             self.drop()  # some may have arrived
-        return [self.conclude(operation, lambda: connection.answer(next(sent, None), command), read)
-                for operation, (_, _, read) in zip(operations, requests)]
+        return [
+            self.conclude(operation, lambda: connection.answer(next(sent, None), command), read)
+            for operation, (_, _, read) in zip(operations, requests)
+        ]
 
     def conclude(self, operation, answer, read):
         """Waits for the answer and writes the operation down."""
@@ -293,8 +303,12 @@ def run(description, settings, work, arguments, seconds=8):
         world = World(options, folder, settings)
         passed, failed = settle(work(world) + [("every answer is allowed", lambda: check_faults(world))])
         outcomes = collections.Counter(o.outcome or f"unknown ({o.trouble})" for o in world.history.operations)
-        print(f"seed {options.seed}: {len(world.history.operations)} operations {dict(outcomes.most_common())},"
-              f" killed {dict(world.kills)}", *world.notes, sep="\n")
+        print(
+            f"seed {options.seed}: {len(world.history.operations)} operations {dict(outcomes.most_common())},"
+            f" killed {dict(world.kills)}",
+            *world.notes,
+            sep="\n",
+        )
         print(f"{passed} passed, {failed} failed")
     finally:
         if world:

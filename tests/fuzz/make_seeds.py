@@ -15,7 +15,7 @@ import sys
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 COMPRESSIONS = {"none": 0, "gzip": 1, "snappy": 2, "lz4": 3}
 FIX_CHECKSUM = 8  # fuzz_frame.c: the target makes the checksum right
-ROUND_TRIP = 4    # fuzz_compress.c: the input is plain, not compressed
+ROUND_TRIP = 4  # fuzz_compress.c: the input is plain, not compressed
 
 
 def frame_seeds(vectors):
@@ -122,15 +122,10 @@ TARGETS = {
     "fuzz_error": error_seeds,
     "fuzz_negotiate": negotiate_seeds,
 }
-KAFKA_TARGETS = {
-    "fuzz_kafka_message": kafka_message_seeds,
-    "fuzz_kafka_batch": kafka_batch_seeds,
-}
+KAFKA_TARGETS = {"fuzz_kafka_message": kafka_message_seeds, "fuzz_kafka_batch": kafka_batch_seeds}
 
 
-SRWV_TARGETS = {
-    "fuzz_srwv": srwv_seeds,
-}
+SRWV_TARGETS = {"fuzz_srwv": srwv_seeds}
 SCHEMA_TARGETS = {
     "fuzz_schema_avro": lambda vectors: schema_seeds(vectors["avro"]),
     "fuzz_schema_json": lambda vectors: schema_seeds(vectors["json"]),
@@ -141,10 +136,17 @@ SCHEMA_TARGETS = {
 def main(arguments):
     if len(arguments) != 1:
         sys.exit(__doc__)
-    files = {"crs2-wire-v2.json": TARGETS, "kafka.json": KAFKA_TARGETS, "srwv.json": SRWV_TARGETS,
-             "schemas.json": SCHEMA_TARGETS}
-    every = [(*item, json.loads((ROOT / "tests/vectors" / name).read_text(encoding="utf-8")))
-             for name, targets in files.items() for item in targets.items()]
+    files = {
+        "crs2-wire-v2.json": TARGETS,
+        "kafka.json": KAFKA_TARGETS,
+        "srwv.json": SRWV_TARGETS,
+        "schemas.json": SCHEMA_TARGETS,
+    }
+    every = [
+        (*item, json.loads((ROOT / "tests/vectors" / name).read_text(encoding="utf-8")))
+        for name, targets in files.items()
+        for item in targets.items()
+    ]
     for target, seeds, vectors in every:
         directory = pathlib.Path(arguments[0]) / target
         directory.mkdir(parents=True, exist_ok=True)

@@ -55,7 +55,11 @@ class Session:
     def __init__(self, uri=None):
         self.process = subprocess.Popen(
             ["psql", "-X", "-q", "-A", "-t", "-v", "VERBOSITY=terse", uri or URI],
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+        )
         self.answers = []
         self.changed = threading.Condition()
         threading.Thread(target=self._read, daemon=True).start()
@@ -117,8 +121,13 @@ def pages(session, query):
 
 def psql(statements, uri=None):
     """Runs statements in a session of their own; the output."""
-    done = subprocess.run(["psql", "-X", "-q", "-A", "-t", "-v", "ON_ERROR_STOP=1", uri or URI], input=statements,
-                          capture_output=True, text=True, timeout=TIMEOUT)
+    done = subprocess.run(
+        ["psql", "-X", "-q", "-A", "-t", "-v", "ON_ERROR_STOP=1", uri or URI],
+        input=statements,
+        capture_output=True,
+        text=True,
+        timeout=TIMEOUT,
+    )
     if done.returncode:
         raise RuntimeError(done.stderr)
     return done.stdout.strip()
@@ -127,20 +136,38 @@ def psql(statements, uri=None):
 def create_topic(topic, fields=""):
     """The statement that creates or patches a topic; fields as `_partitions => 2`."""
     absent = dict.fromkeys(
-        ["_partitions", "_replication_factor", "_idempotent", "_event_sourcing", "_aggregate_replay",
-         "_min_in_sync_replicas", "_cleanup_policy", "_retention_hours", "_retention_bytes", "_partitioner",
-         "_auth_policy", "_read_acl", "_write_acl"], "NULL")
+        [
+            "_partitions",
+            "_replication_factor",
+            "_idempotent",
+            "_event_sourcing",
+            "_aggregate_replay",
+            "_min_in_sync_replicas",
+            "_cleanup_policy",
+            "_retention_hours",
+            "_retention_bytes",
+            "_partitioner",
+            "_auth_policy",
+            "_read_acl",
+            "_write_acl",
+        ],
+        "NULL",
+    )
     absent.update(part.strip().split(" => ", 1) for part in fields.split(";") if part.strip())
     given = ", ".join(f"{name} => {value}" for name, value in absent.items())
-    return (f"SELECT revision FROM pgcursus.create_topic(_topic => '{topic}', {given}, _default_replication_factor => 3,"
-            " _default_cleanup_policy => 'delete', _max_topics => 100, _max_partitions_per_topic => 100,"
-            " _max_partitions => 1000)")
+    return (
+        f"SELECT revision FROM pgcursus.create_topic(_topic => '{topic}', {given}, _default_replication_factor => 3,"
+        " _default_cleanup_policy => 'delete', _max_topics => 100, _max_partitions_per_topic => 100,"
+        " _max_partitions => 1000)"
+    )
 
 
 def append(topic, payload, log="NULL", producer="NULL", sequence="NULL"):
     """The statement that appends one record to partition 0; answers status|base_offset."""
     log_id = f"(SELECT log_id FROM pgcursus.topic_definition('{topic}'))" if log == "NULL" else log
     idempotent = "false" if producer == "NULL" else "true"
-    return (f"SELECT status, base_offset FROM pgcursus.append({log_id}, NULL, 0, 1, {len(payload)}, {idempotent}, false,"
-            f" 1, false, {producer}, 1, {sequence}, {sequence}, ARRAY['{payload}'::bytea], NULL, NULL, NULL, NULL, NULL,"
-            " NULL, NULL, NULL, NULL, NULL, NULL)")
+    return (
+        f"SELECT status, base_offset FROM pgcursus.append({log_id}, NULL, 0, 1, {len(payload)}, {idempotent}, false,"
+        f" 1, false, {producer}, 1, {sequence}, {sequence}, ARRAY['{payload}'::bytea], NULL, NULL, NULL, NULL, NULL,"
+        " NULL, NULL, NULL, NULL, NULL, NULL)"
+    )

@@ -10,10 +10,7 @@ def _openssl(*arguments, text=None):
         raise RuntimeError(f"openssl {arguments[0]}: {done.stderr}")
 
 
-KEYS = {
-    "ecdsa": ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"],
-    "rsa": ["-newkey", "rsa:2048"],
-}
+KEYS = {"ecdsa": ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"], "rsa": ["-newkey", "rsa:2048"]}
 
 
 class Authority:
@@ -24,8 +21,20 @@ class Authority:
         self.directory.mkdir(exist_ok=True)
         self.certificate, self.key = self.directory / f"{name}.pem", self.directory / f"{name}.key"
         self.name = name
-        _openssl("req", "-x509", *KEYS["ecdsa"], "-nodes", "-keyout", self.key, "-out", self.certificate, "-days", 60,
-                 "-subj", f"/CN={name}")
+        _openssl(
+            "req",
+            "-x509",
+            *KEYS["ecdsa"],
+            "-nodes",
+            "-keyout",
+            self.key,
+            "-out",
+            self.certificate,
+            "-days",
+            60,
+            "-subj",
+            f"/CN={name}",
+        )
 
     def issue(self, name, kind="ecdsa", days=60, alternative="DNS:localhost,IP:127.0.0.1", into=None):
         stem = self.directory / f"{self.name}-{into or name}"
@@ -33,6 +42,21 @@ class Authority:
         extensions = stem.with_suffix(".ext")
         extensions.write_text(f"subjectAltName={alternative}\n")
         _openssl("req", *KEYS[kind], "-nodes", "-keyout", key, "-out", request, "-subj", f"/CN={name}")
-        _openssl("x509", "-req", "-in", request, "-CA", self.certificate, "-CAkey", self.key, "-CAcreateserial",
-                 "-out", certificate, "-days", days, "-extfile", extensions)
+        _openssl(
+            "x509",
+            "-req",
+            "-in",
+            request,
+            "-CA",
+            self.certificate,
+            "-CAkey",
+            self.key,
+            "-CAcreateserial",
+            "-out",
+            certificate,
+            "-days",
+            days,
+            "-extfile",
+            extensions,
+        )
         return certificate, key

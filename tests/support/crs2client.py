@@ -14,9 +14,7 @@ from crs2compress import CodecError, compress, crc32c, decompress
 MAX_PAYLOAD = 64 << 20
 NEGOTIATION_REQUEST, NEGOTIATION_RESPONSE, REQUEST, RESPONSE, STREAM = 1, 2, 3, 4, 5
 NO_STATUS, OK, ERROR, STREAM_END = 0, 1, 2, 3
-CLASSES = (
-    "validation authorization routing availability conflict fencing not_found internal"
-).split()
+CLASSES = ("validation authorization routing availability conflict fencing not_found internal").split()
 
 _NAMES = (
     "AUTH CREATE ALTER_TOPIC_CONFIG DELETE TRUNCATE LIST LIST_CLUSTER CLUSTER_STATUS ELECT_LEADER PUBLISH CONSUME "
@@ -138,18 +136,21 @@ def encode_frame(kind, command, status, request_id, payload, compression=0, **wr
     """`wrong` replaces header fields: magic, version, flags, encoded_length, decoded_length, crc."""
     body = payload if kind <= NEGOTIATION_RESPONSE else compress(compression, payload)
     flags = 0 if kind <= NEGOTIATION_RESPONSE else 1 | compression << 1
-    return HEADER.pack(
-        wrong.get("magic", b"CRS2"),
-        wrong.get("version", 2),
-        kind,
-        wrong.get("flags", flags),
-        command,
-        status,
-        request_id,
-        wrong.get("encoded_length", len(body)),
-        wrong.get("decoded_length", len(payload)),
-        wrong.get("crc", crc32c(body)),
-    ) + body
+    return (
+        HEADER.pack(
+            wrong.get("magic", b"CRS2"),
+            wrong.get("version", 2),
+            kind,
+            wrong.get("flags", flags),
+            command,
+            status,
+            request_id,
+            wrong.get("encoded_length", len(body)),
+            wrong.get("decoded_length", len(payload)),
+            wrong.get("crc", crc32c(body)),
+        )
+        + body
+    )
 
 
 def check_header(header, compression):

@@ -28,8 +28,9 @@ class Process:
     def __init__(self, command, log_path, **more):
         self.log_path = pathlib.Path(log_path)
         with open(self.log_path, "wb") as log:
-            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                                            preexec_fn=harness._die_with_parent, **more)
+            self.process = subprocess.Popen(
+                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, preexec_fn=harness._die_with_parent, **more
+            )
 
     def log_text(self):
         return self.log_path.read_text(errors="replace")
@@ -148,8 +149,9 @@ class Standby(Cluster):
 
     def start(self):
         if self.dsn is None:
-            self.dsn = self._call("standby", self.directory, self.primary.directory, "--name", self.name,
-                                  *self.settings)
+            self.dsn = self._call(
+                "standby", self.directory, self.primary.directory, "--name", self.name, *self.settings
+            )
         else:
             super().start()
 
@@ -167,8 +169,11 @@ class Standby(Cluster):
             os.kill(receiver, signal.SIGCONT)
 
     def is_synchronous(self):
-        rows = sql(self.primary.dsn, "SELECT sync_state FROM pg_stat_replication WHERE state = 'streaming'"
-                                     f" AND application_name = '{self.name}'")
+        rows = sql(
+            self.primary.dsn,
+            "SELECT sync_state FROM pg_stat_replication WHERE state = 'streaming'"
+            f" AND application_name = '{self.name}'",
+        )
         return rows and rows[0][0] in ("sync", "quorum")
 
 
@@ -181,8 +186,9 @@ def make_synchronous(primary, standby):
 def dsn_of_both(first, second, database):
     """A connection string that names two servers, the way a deployment with fail-over has it."""
     ports = [port_of_dsn(cluster.dsn) for cluster in (first, second)]
-    return (f"postgresql://postgres@127.0.0.1:{ports[0]},127.0.0.1:{ports[1]}/{database}"
-            "?target_session_attrs=read-write")
+    return (
+        f"postgresql://postgres@127.0.0.1:{ports[0]},127.0.0.1:{ports[1]}/{database}" "?target_session_attrs=read-write"
+    )
 
 
 class Pair:
@@ -221,8 +227,10 @@ class Pair:
         self.standby.stop()
         sql(self.primary.dsn, "ALTER SYSTEM RESET synchronous_standby_names")
         sql(self.primary.dsn, "SELECT pg_reload_conf()")
-        wait_until(lambda: sql(self.primary.dsn, "SELECT current_setting('synchronous_standby_names') = ''") == [["t"]],
-                   what="a primary without a synchronous standby")
+        wait_until(
+            lambda: sql(self.primary.dsn, "SELECT current_setting('synchronous_standby_names') = ''") == [["t"]],
+            what="a primary without a synchronous standby",
+        )
 
     def promote_stopped_standby(self):
         """The primary dies, and all that it committed after the standby stopped is lost."""
@@ -285,9 +293,18 @@ class IdempotentProducer(threading.Thread):
         while not self.stopping.is_set() or sent > len(self.offsets):
             while not self.stopping.is_set() and sent - len(self.offsets) < self.WINDOW:
                 sent += 1
-                client.send("PUBLISH", dict(topic=self.topic, partition=self.partition, producerId=self.name_in_log,
-                                            acks="all", isIdempotent=True, seqNum=sent,
-                                            message=f"{self.name_in_log}-{sent}"))
+                client.send(
+                    "PUBLISH",
+                    dict(
+                        topic=self.topic,
+                        partition=self.partition,
+                        producerId=self.name_in_log,
+                        acks="all",
+                        isIdempotent=True,
+                        seqNum=sent,
+                        message=f"{self.name_in_log}-{sent}",
+                    ),
+                )
             answer = client.answer(command="PUBLISH").json
             self.offsets.append(answer["last_offset"])
             self.acknowledged_at.append(time.monotonic())

@@ -43,8 +43,12 @@ def make(target, **variables):
     """`make install` and the like, of what has been built."""
     options = [f"{name}={value}" for name, value in variables.items()]
     environment = {name: value for name, value in os.environ.items() if name != "MAKEFLAGS"}
-    subprocess.run(["make", "-s", "-C", ROOT, target, f"SANITIZE={int(SANITIZED)}", *options], env=environment, check=True,
-                   capture_output=True)
+    subprocess.run(
+        ["make", "-s", "-C", ROOT, target, f"SANITIZE={int(SANITIZED)}", *options],
+        env=environment,
+        check=True,
+        capture_output=True,
+    )
 
 
 def wait_until(condition, within=10.0 * SLOWNESS, every=0.02, what="condition"):
@@ -90,7 +94,10 @@ def sql(dsn, text):
     """Runs SQL and returns its rows as lists of strings (NULL is the empty string)."""
     done = subprocess.run(
         ["psql", "-XAtq", "-F", "\x1f", "-v", "ON_ERROR_STOP=1", "-d", dsn, "-f", "-"],
-        input=text, capture_output=True, text=True, timeout=30 * SLOWNESS,
+        input=text,
+        capture_output=True,
+        text=True,
+        timeout=30 * SLOWNESS,
     )
     if done.returncode:
         raise RuntimeError(done.stderr.strip())
@@ -102,8 +109,13 @@ class SqlSession:
 
     def __init__(self, dsn):
         self.process = subprocess.Popen(
-            ["psql", "-XAtq", "-d", dsn], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT, text=True, bufsize=1, preexec_fn=_die_with_parent,
+            ["psql", "-XAtq", "-d", dsn],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            bufsize=1,
+            preexec_fn=_die_with_parent,
             start_new_session=True,
         )
 
@@ -215,8 +227,13 @@ class Broker:
 
         with open(self.log_path, "wb") as log:
             self.process = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment,
-                preexec_fn=prepare, start_new_session=True,  # Ctrl-C is for us; we end the broker
+                command,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                env=environment,
+                preexec_fn=prepare,
+                start_new_session=True,  # Ctrl-C is for us; we end the broker
             )
         self.listen = self.http = None
         if wait:
@@ -339,8 +356,11 @@ def metric_of(broker, series):
 
 def wait_for_database(*brokers):
     """Until every session of the brokers with PostgreSQL is back; /ready stays 200 for a while without them."""
-    wait_until(lambda: all(metric_of(broker, "pgcursus_database_ready") == 1 for broker in brokers), 20 * SLOWNESS,
-               what="sessions with PostgreSQL")
+    wait_until(
+        lambda: all(metric_of(broker, "pgcursus_database_ready") == 1 for broker in brokers),
+        20 * SLOWNESS,
+        what="sessions with PostgreSQL",
+    )
 
 
 # ---- load -----------------------------------------------------------------------------------------

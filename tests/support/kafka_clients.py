@@ -17,8 +17,11 @@ def install():
     version = f"python{sys.version_info[0]}.{sys.version_info[1]}"
     folder = harness.BUILD / f"kafka-clients-{version}"
     # Files of tests run side by side, and several want it.
-    done = subprocess.run(["flock", f"{folder}.lock", harness.ROOT / "tools/python-environment", sys.executable, folder, REQUIREMENTS],
-                          capture_output=True, text=True)
+    done = subprocess.run(
+        ["flock", f"{folder}.lock", harness.ROOT / "tools/python-environment", sys.executable, folder, REQUIREMENTS],
+        capture_output=True,
+        text=True,
+    )
     if done.returncode == 3:
         pytest.skip("the Python package index is out of reach, and with it Kafka's clients")
     assert done.returncode == 0, done.stderr
@@ -39,12 +42,19 @@ class Librdkafka:
         from confluent_kafka import Producer
 
         failures = []
-        producer = Producer({"bootstrap.servers": address, "compression.type": codec,
-                             "enable.idempotence": codec == "none"})  # it takes half a second to begin
+        producer = Producer(
+            {"bootstrap.servers": address, "compression.type": codec, "enable.idempotence": codec == "none"}
+        )  # it takes half a second to begin
         for partition in partitions:
             for key, value, headers in records:
-                producer.produce(topic, value, key, partition, headers=headers,
-                                 on_delivery=lambda error, _: error and failures.append(error))
+                producer.produce(
+                    topic,
+                    value,
+                    key,
+                    partition,
+                    headers=headers,
+                    on_delivery=lambda error, _: error and failures.append(error),
+                )
         assert producer.flush(10 * harness.SLOWNESS) == 0
         assert not failures
 
@@ -52,8 +62,15 @@ class Librdkafka:
         def __init__(self, address, topic, group):
             from confluent_kafka import Consumer
 
-            self.consumer = Consumer({"bootstrap.servers": address, "group.id": group, "auto.offset.reset": "earliest",
-                                      "enable.auto.commit": False, "heartbeat.interval.ms": 200})
+            self.consumer = Consumer(
+                {
+                    "bootstrap.servers": address,
+                    "group.id": group,
+                    "auto.offset.reset": "earliest",
+                    "enable.auto.commit": False,
+                    "heartbeat.interval.ms": 200,
+                }
+            )
             self.consumer.subscribe([topic])
 
         def poll(self):
@@ -89,10 +106,14 @@ class Aiokafka:
         from aiokafka import AIOKafkaProducer
 
         async def write():
-            async with AIOKafkaProducer(bootstrap_servers=address, compression_type=None if codec == "none" else codec,
-                                        enable_idempotence=True) as producer:
-                sent = [await producer.send(topic, value, key, partition, headers=headers)
-                        for partition in partitions for key, value, headers in records]
+            async with AIOKafkaProducer(
+                bootstrap_servers=address, compression_type=None if codec == "none" else codec, enable_idempotence=True
+            ) as producer:
+                sent = [
+                    await producer.send(topic, value, key, partition, headers=headers)
+                    for partition in partitions
+                    for key, value, headers in records
+                ]
                 await asyncio.gather(*sent)
 
         cls.loop.run_until_complete(write())
@@ -102,8 +123,14 @@ class Aiokafka:
             from aiokafka import AIOKafkaConsumer
 
             async def begin():
-                self.consumer = AIOKafkaConsumer(topic, bootstrap_servers=address, group_id=group, auto_offset_reset="earliest",
-                                                 enable_auto_commit=False, heartbeat_interval_ms=200)
+                self.consumer = AIOKafkaConsumer(
+                    topic,
+                    bootstrap_servers=address,
+                    group_id=group,
+                    auto_offset_reset="earliest",
+                    enable_auto_commit=False,
+                    heartbeat_interval_ms=200,
+                )
                 await self.consumer.start()
 
             self.wait(begin())

@@ -12,7 +12,16 @@ import time
 from crs2compress import crc32c
 
 TABLE = pathlib.Path(__file__).resolve().parent.parent.parent / "broker/protocol/kafka/wire/messages.tsv"
-NUMBERS = {"bool": "b", "int8": "b", "int16": "h", "uint16": "H", "int32": "i", "uint32": "I", "int64": "q", "float64": "d"}
+NUMBERS = {
+    "bool": "b",
+    "int8": "b",
+    "int16": "h",
+    "uint16": "H",
+    "int32": "i",
+    "uint32": "I",
+    "int64": "q",
+    "float64": "d",
+}
 
 
 def versions(text):
@@ -55,7 +64,7 @@ def read_table():
             messages[kind, name] = (key, versions(served), 99 if flexible == "-" else int(flexible), levels[0])
         else:
             field = Field(*rest)
-            del levels[int(first):]
+            del levels[int(first) :]
             levels[-1].append(field)
             levels.append(field.members)
     return messages
@@ -133,7 +142,7 @@ class Reader:
     def take(self, count):
         assert 0 <= count <= len(self.data) - self.at, "cut short"
         self.at += count
-        return self.data[self.at - count:self.at]
+        return self.data[self.at - count : self.at]
 
     def number(self, kind):
         return struct.unpack(">" + kind, self.take(struct.calcsize(">" + kind)))[0]
@@ -212,10 +221,23 @@ def encode_batch(records, magic=2, crc=None, record_count=None, body=b"", **head
         body += varint(len(inner)) + inner
     now = int(time.time() * 1000)
     count = len(records) if record_count is None else record_count
-    summed = struct.pack(">hiqqqhii", header.get("attributes", 0), header.get("last_offset_delta", len(records) - 1),
-                         header.get("base_timestamp", now), header.get("max_timestamp", now), header.get("producer_id", -1),
-                         header.get("producer_epoch", -1), header.get("base_sequence", -1), count) + body
-    checked = struct.pack(">ibI", header.get("leader_epoch", -1), magic, crc32c(summed) if crc is None else crc) + summed
+    summed = (
+        struct.pack(
+            ">hiqqqhii",
+            header.get("attributes", 0),
+            header.get("last_offset_delta", len(records) - 1),
+            header.get("base_timestamp", now),
+            header.get("max_timestamp", now),
+            header.get("producer_id", -1),
+            header.get("producer_epoch", -1),
+            header.get("base_sequence", -1),
+            count,
+        )
+        + body
+    )
+    checked = (
+        struct.pack(">ibI", header.get("leader_epoch", -1), magic, crc32c(summed) if crc is None else crc) + summed
+    )
     return struct.pack(">qi", header.get("base_offset", 0), len(checked)) + checked
 
 
@@ -225,11 +247,19 @@ def decode_batches(data):
         base_offset, size = reader.number("q"), reader.number("i")
         inner = Reader(reader.take(size))
         leader_epoch, magic, crc = inner.number("i"), inner.number("b"), inner.number("I")
-        assert magic == 2 and crc == crc32c(inner.data[inner.at:])
-        names = ("attributes", "last_offset_delta", "base_timestamp", "max_timestamp", "producer_id", "producer_epoch",
-                 "base_sequence")
-        batch = dict(zip(names, (inner.number(kind) for kind in "hiqqqhi")), base_offset=base_offset,
-                     leader_epoch=leader_epoch)
+        assert magic == 2 and crc == crc32c(inner.data[inner.at :])
+        names = (
+            "attributes",
+            "last_offset_delta",
+            "base_timestamp",
+            "max_timestamp",
+            "producer_id",
+            "producer_epoch",
+            "base_sequence",
+        )
+        batch = dict(
+            zip(names, (inner.number(kind) for kind in "hiqqqhi")), base_offset=base_offset, leader_epoch=leader_epoch
+        )
         batch["records"] = [decode_record(inner, batch) for _ in range(inner.number("i"))]
         assert inner.at == len(inner.data), "bytes behind the last record"
         batches.append(batch)
@@ -244,8 +274,12 @@ def decode_record(reader, batch):
     end = reader.varint() + reader.at
     reader.take(1)
     timestamp = batch["base_timestamp"] + reader.varint()
-    record = dict(offset=batch["base_offset"] + reader.varint(), key=data(), value=data(),
-                  timestamp=batch["max_timestamp"] if batch["attributes"] & 8 else timestamp)
+    record = dict(
+        offset=batch["base_offset"] + reader.varint(),
+        key=data(),
+        value=data(),
+        timestamp=batch["max_timestamp"] if batch["attributes"] & 8 else timestamp,
+    )
     headers = [[bytes.fromhex(data()).decode(errors="surrogateescape"), data()] for _ in range(reader.varint())]
     assert reader.at == end
     return dict(record, headers=headers) if headers else record
@@ -268,7 +302,9 @@ class Client:
     def begin(self, api, version, fields):
         key, _, flexible, layout = MESSAGES["request", api]
         self.last += 1
-        header = struct.pack(">hhih4s", int(key), version, self.last, 4, b"test") + (b"\0" if version >= flexible else b"")
+        header = struct.pack(">hhih4s", int(key), version, self.last, 4, b"test") + (
+            b"\0" if version >= flexible else b""
+        )
         body = encode_fields(layout, version, version >= flexible, fields)
         self.socket.sendall(struct.pack(">i", len(header + body)) + header + body)
         self.waiting.append((self.last, api, version))

@@ -19,10 +19,20 @@ from harness import CLI, Broker, Cluster, dsn_with, sql, wait_until
 
 # Nothing runs out of time, however old the database: what housekeeping removes it removes for its size.
 FOR_EVER = 9_000_000_000_000
-LASTING = dict(transaction_timeout_ms=FOR_EVER, consumer_session_timeout_ms=FOR_EVER, producer_state_ttl_ms=FOR_EVER,
-               transactional_id_expiration_ms=FOR_EVER, node_expiration_ms=FOR_EVER, log_retention_hours=2_400_000)
-SETTINGS = LASTING | dict(log_segment_bytes=300, log_retention_check_interval_ms=50, log_compaction_check_interval_ms=50,
-                          transaction_cleanup_interval_ms=FOR_EVER)
+LASTING = dict(
+    transaction_timeout_ms=FOR_EVER,
+    consumer_session_timeout_ms=FOR_EVER,
+    producer_state_ttl_ms=FOR_EVER,
+    transactional_id_expiration_ms=FOR_EVER,
+    node_expiration_ms=FOR_EVER,
+    log_retention_hours=2_400_000,
+)
+SETTINGS = LASTING | dict(
+    log_segment_bytes=300,
+    log_retention_check_interval_ms=50,
+    log_compaction_check_interval_ms=50,
+    transaction_cleanup_interval_ms=FOR_EVER,
+)
 TOKEN = "of billing, for years"
 PAYLOAD = "x" * 100  # three make a segment
 
@@ -32,14 +42,18 @@ PAYLOAD = "x" * 100  # three make a segment
 
 def claim_of(dsn, group):
     """What the only member of a group has to say of itself."""
-    member, generation = sql(dsn, f"""SELECT DISTINCT l.member, g.generation FROM pgcursus.group_lag l
-                                        JOIN pgcursus.groups g USING ("group") WHERE "group" = '{group}'""")[0]
+    member, generation = sql(
+        dsn,
+        f"""SELECT DISTINCT l.member, g.generation FROM pgcursus.group_lag l
+                                        JOIN pgcursus.groups g USING ("group") WHERE "group" = '{group}'""",
+    )[0]
     return dict(group=group, member=member, generation=generation, topic="plain")
 
 
 def session_of(dsn, name):
-    producer, epoch = sql(dsn, "SELECT producer_id, producer_epoch FROM pgcursus.transactions"
-                               f" WHERE transactional_id = '{name}'")[0]
+    producer, epoch = sql(
+        dsn, "SELECT producer_id, producer_epoch FROM pgcursus.transactions" f" WHERE transactional_id = '{name}'"
+    )[0]
     return dict(transactional_id=name, producerId=producer, epoch=epoch)
 
 
@@ -61,8 +75,15 @@ def create_topics(client):
     client.call("CREATE", topic="latest", partitions=1, cleanup_policy="compact")
     client.call("CREATE", topic="events", partitions=1, event_sourcing=True)
     client.call("CREATE", topic="matches", partitions=1, event_sourcing=True, aggregate_replay=True, idempotent=True)
-    client.call("CREATE", topic="guarded", partitions=1, auth_policy="acl", read_acl="billing", write_acl="*",
-                min_in_sync_replicas=1)
+    client.call(
+        "CREATE",
+        topic="guarded",
+        partitions=1,
+        auth_policy="acl",
+        read_acl="billing",
+        write_acl="*",
+        min_in_sync_replicas=1,
+    )
     client.call("CREATE", topic="gone", partitions=1)
 
 
@@ -71,46 +92,97 @@ def populate(node):
     with node.client() as client:
         create_topics(client)
         for partition in range(2):
-            client.publish_batch(Batch("plain", partition, records=[
-                Record(b"all of it", key=b"k", timestamp=1700000000000, producer_id=b"p", seq_num=7, epoch=2, event_type=b"made",
-                       schema_version=3, aggregate_version=4, metadata=b"m"), Record(b"", key=b"k"), Record(b"\0\xff")]))
-        sql(node.dsn, """SELECT pgcursus.publish('plain', 'k', 'by SQL', 0, headers => '{"trace": "4f1"}',
-                                                 idempotency_key => 'once')""")
+            client.publish_batch(
+                Batch(
+                    "plain",
+                    partition,
+                    records=[
+                        Record(
+                            b"all of it",
+                            key=b"k",
+                            timestamp=1700000000000,
+                            producer_id=b"p",
+                            seq_num=7,
+                            epoch=2,
+                            event_type=b"made",
+                            schema_version=3,
+                            aggregate_version=4,
+                            metadata=b"m",
+                        ),
+                        Record(b"", key=b"k"),
+                        Record(b"\0\xff"),
+                    ],
+                )
+            )
+        sql(
+            node.dsn,
+            """SELECT pgcursus.publish('plain', 'k', 'by SQL', 0, headers => '{"trace": "4f1"}',
+                                                 idempotency_key => 'once')""",
+        )
         for number in range(1, 10):
             client.publish("numbered", PAYLOAD, acks="all", isIdempotent=True, seqNum=number)
             client.publish("latest", PAYLOAD, key=f"k{number % 2}")
         for version in range(1, 4):
             client.call("APPEND_STREAM", topic="events", key="order", version=version, message=f"v{version}")
-            client.call("APPEND_STREAM", topic="matches", key="match", version=version, message=f"v{version}",
-                        event_id=f"e{version}", producerId="p", seqNum=version)
+            client.call(
+                "APPEND_STREAM",
+                topic="matches",
+                key="match",
+                version=version,
+                message=f"v{version}",
+                event_id=f"e{version}",
+                producerId="p",
+                seqNum=version,
+            )
         client.call("SAVE_SNAPSHOT", topic="events", key="order", version=2, message="state")
-        sql(node.dsn, """
+        sql(
+            node.dsn,
+            """
             SELECT pgcursus.set_topic_configs('plain', '{}', '{"color": "red"}', 'delete', false, false),
                    pgcursus.add_acl_entries('{topic}', '{plain}', '{literal}', '{User:billing}', '{*}', '{read}', '{allow}'),
                    pgcursus.set_client_quota('billing', '', '{"producer_byte_rate": 1000000}'),
                    pgcursus.broker_number('broker:9000'),
                    pgcursus.register_schema('plain-key', 0, 'AVRO', '"int"', 'int', '{}', '{}', '{}'),
-                   pgcursus.register_schema('plain-value', 0, 'AVRO', '"key"', 'key', '{key}', '{plain-key}', '{1}')""")
-        sql(node.dsn, "SELECT pgcursus.create_bucket('settings'); SELECT pgcursus.kv_put('settings', 'colour', 'red');"
-                      " SELECT pgcursus.create_object_store('backups'); SELECT pgcursus.object_put('backups', 'notes', 'milk')")
+                   pgcursus.register_schema('plain-value', 0, 'AVRO', '"key"', 'key', '{key}', '{plain-key}', '{1}')""",
+        )
+        sql(
+            node.dsn,
+            "SELECT pgcursus.create_bucket('settings'); SELECT pgcursus.kv_put('settings', 'colour', 'red');"
+            " SELECT pgcursus.create_object_store('backups'); SELECT pgcursus.object_put('backups', 'notes', 'milk')",
+        )
         sql(node.dsn, "SELECT pgcursus.take('workers', 'numbered', 1, '1 h'), pgcursus.set_queue('workers', false)")
         client.call("JOIN_GROUP", topic="plain", group="readers", member="m")
         client.call("COMMIT_OFFSET", partition=0, offset=2, **claim_of(node.dsn, "readers"))
-        for name, topic, result in (("done", "plain", "commit"), ("undone", "plain", "abort"), ("removed", "numbered", "commit"),
-                                    ("open", "plain", None)):
+        for name, topic, result in (
+            ("done", "plain", "commit"),
+            ("undone", "plain", "abort"),
+            ("removed", "numbered", "commit"),
+            ("open", "plain", None),
+        ):
             run_transaction(node, client, name, topic, result)
-        sql(node.dsn, """SET search_path = pgcursus;
+        sql(
+            node.dsn,
+            """SET search_path = pgcursus;
                          SELECT store_beat(group_id, member_id) FROM group_members;
-                         SELECT raise_stable_floor(log_id, 0) FROM topic_definition('plain')""")
+                         SELECT raise_stable_floor(log_id, 0) FROM topic_definition('plain')""",
+        )
         with srwv_wire.Client(node.listen) as waiting:
             transaction = waiting.call("cross_topic_txn_begin", timeout_seconds=900)["transaction_id"]
             waiting.call("cross_topic_txn_add_write", transaction_id=transaction, topic="plain", value=b"waits")
             waiting.call("nack", topic="plain", partition=0, offset=0)
         for number in range(10, 16):  # with these the last of `removed` goes
             client.publish("numbered", PAYLOAD, acks="all", isIdempotent=True, seqNum=number)
-    subprocess.run([CLI, "user", "add", "billing", "--permissions", "*", "--token-file", "-", "--database", node.dsn],
-                   input=TOKEN, text=True, check=True, capture_output=True)
-    sql(node.dsn, "SELECT pgcursus.create_delegation_token('token-' || gen_random_uuid(), sha256('t'), 'billing', 'billing', '{}', 0)")
+    subprocess.run(
+        [CLI, "user", "add", "billing", "--permissions", "*", "--token-file", "-", "--database", node.dsn],
+        input=TOKEN,
+        text=True,
+        check=True,
+        capture_output=True,
+    )
+    sql(
+        node.dsn,
+        "SELECT pgcursus.create_delegation_token('token-' || gen_random_uuid(), sha256('t'), 'billing', 'billing', '{}', 0)",
+    )
     transient = {"removed_logs", "staged_records", "outbox_key_states"}
     after_replication_events = {"high_watermarks", "log_epoch_ends"}
     wait_until(lambda: empty_tables(node.dsn) <= transient | after_replication_events, what="rows in every table")
@@ -120,8 +192,14 @@ def populate(node):
 
 def empty_tables(dsn):
     # The rows of a table's slices are its own.
-    names = [row[0] for row in sql(dsn, "SELECT relname FROM pg_class WHERE relkind = 'r' AND relnamespace = 'pgcursus'::regnamespace"
-                                        " AND oid NOT IN (SELECT inhrelid FROM pg_inherits)")]
+    names = [
+        row[0]
+        for row in sql(
+            dsn,
+            "SELECT relname FROM pg_class WHERE relkind = 'r' AND relnamespace = 'pgcursus'::regnamespace"
+            " AND oid NOT IN (SELECT inhrelid FROM pg_inherits)",
+        )
+    ]
     rows = sql(dsn, "\n".join(f"SELECT '{name}', EXISTS (SELECT FROM pgcursus.{name});" for name in names))
     return {name for name, has_rows in rows if has_rows == "f"}
 
@@ -131,13 +209,18 @@ def empty_tables(dsn):
 
 def public_columns(dsn):
     """The views that users may read, each with its columns; without what changes by itself."""
-    return dict(sql(dsn, """
+    return dict(
+        sql(
+            dsn,
+            """
         SELECT c.relname, string_agg(format('%I', a.attname), ', ' ORDER BY a.attnum)
           FROM pg_class c
           JOIN pg_attribute a ON a.attrelid = c.oid
          WHERE c.relnamespace = 'pgcursus'::regnamespace AND c.relkind = 'v' AND a.attname <> 'age'
            AND c.relname NOT IN ('batch_slice_guard', 'newest_batches', 'nodes', 'partition_holders', 'record_rows', 'stream_event_rows')
-         GROUP BY c.relname"""))
+         GROUP BY c.relname""",
+        )
+    )
 
 
 def shown(dsn, columns):
@@ -149,20 +232,24 @@ def shown(dsn, columns):
 
 def node_functions(dsn):
     """What nodes call: names, types of the arguments, how many of these may be left out, types of the result's columns."""
-    return sql(dsn, """
+    return sql(
+        dsn,
+        """
         SELECT p.proname, array_to_string(p.proargtypes::regtype[], ','), p.pronargdefaults,
                coalesce((SELECT string_agg(format_type(a.type, NULL), ',' ORDER BY a.place)
                            FROM unnest(p.proallargtypes, p.proargmodes) WITH ORDINALITY AS a (type, mode, place)
                           WHERE a.mode IN ('o', 't', 'b')), format_type(p.prorettype, NULL))
           FROM pg_proc p
          WHERE p.pronamespace = 'pgcursus'::regnamespace AND has_function_privilege('pgcursus_broker', p.oid, 'EXECUTE')
-         ORDER BY 1, 2""")
+         ORDER BY 1, 2""",
+    )
 
 
 def serves(new, old):
     """Whether a function answers the calls that another one got: what it has more stands at the end."""
+
     def begins_with(these, those):
-        return these.split(",")[:len(those.split(","))] == those.split(",") or not those
+        return these.split(",")[: len(those.split(","))] == those.split(",") or not those
 
     name, arguments, defaults, result = new
     needed = len([a for a in arguments.split(",") if a]) - int(defaults)
@@ -185,6 +272,7 @@ def go_on(node):
     dsn = node.dsn
     claim = claim_of(dsn, "readers")
     with node.client() as client:
+
         def publish(number):
             return client.publish("numbered", PAYLOAD, acks="all", isIdempotent=True, seqNum=number)["last_offset"]
 
@@ -197,7 +285,7 @@ def go_on(node):
         session = session_of(dsn, "open")
         client.call("TXN_PUBLISH", topic="plain", partition=0, message="later", seqNum=2, **session)
         client.call("END_TXN", result="commit", **session)
-        assert [r.payload for r in client.consume_all("plain")[len(before):]] == [f"open {PAYLOAD}".encode(), b"later"]
+        assert [r.payload for r in client.consume_all("plain")[len(before) :]] == [f"open {PAYLOAD}".encode(), b"later"]
         assert client.call("FETCH_OFFSET", topic="plain", partition=1, group="readers").ok_fields["offset"] == "1"
 
         def staged():

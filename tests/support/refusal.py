@@ -43,9 +43,7 @@ CLASSES = {
         "topic_not_assigned_to_group offset_regression leader_election_rejected "
         "aggregate_identity_conflict snapshot_version_exceeds_stream version_conflict"
     ),
-    "fencing": (
-        "stale_producer_epoch producer_fenced GEN_MISMATCH NOT_OWNER member_not_found group_epoch_mismatch"
-    ),
+    "fencing": ("stale_producer_epoch producer_fenced GEN_MISMATCH NOT_OWNER member_not_found group_epoch_mismatch"),
     "not_found": (
         "topic_not_found partition_not_found transaction_not_found group_not_found aggregate_proof_not_found "
         "aggregate_range_not_found"

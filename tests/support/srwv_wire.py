@@ -14,11 +14,23 @@ import time
 TABLE = pathlib.Path(__file__).resolve().parent.parent.parent / "broker/protocol/srwv/wire/messages.tsv"
 NUMBERS = {"bool": "b", "int8": "b", "int16": "h", "uint16": "H", "int32": "i", "int64": "q"}
 STREAMING, LAST, QUIET = 2, 16, 8
-ANSWERS = {"ping": "pong", "produce": "produce_ack", "produce_batch": "produce_batch_ack", "fetch": "fetch_response",
-           "set_long_quota_config": "set_quota_config", "describe_client_quota": "describe_client_quotas",
-           "delete_acls": "describe_acls", "expire_delegation_token": "renew_delegation_token", "kv_get": "kv_entry", "kv_put": "kv_entry", "kv_delete": "kv_entry",
-           "obj_put_object": "obj_info", "obj_get_object_info": "obj_info",
-           "share_group_join": "share_group_heartbeat", "alter_share_group_offsets": "describe_share_group_offsets"}
+ANSWERS = {
+    "ping": "pong",
+    "produce": "produce_ack",
+    "produce_batch": "produce_batch_ack",
+    "fetch": "fetch_response",
+    "set_long_quota_config": "set_quota_config",
+    "describe_client_quota": "describe_client_quotas",
+    "delete_acls": "describe_acls",
+    "expire_delegation_token": "renew_delegation_token",
+    "kv_get": "kv_entry",
+    "kv_put": "kv_entry",
+    "kv_delete": "kv_entry",
+    "obj_put_object": "obj_info",
+    "obj_get_object_info": "obj_info",
+    "share_group_join": "share_group_heartbeat",
+    "alter_share_group_offsets": "describe_share_group_offsets",
+}
 
 Field = collections.namedtuple("Field", "name optional marked count kind default members")
 
@@ -36,9 +48,18 @@ def read_table():
         else:
             count, _, kind = rest[1].lstrip("?").rpartition("]")
             members = []
-            del levels[int(first):]
-            levels[-1].append(Field(rest[0].rstrip("?"), rest[0].endswith("?"), rest[1].startswith("?"), count and count + "]", kind,
-                                    int(rest[2]) if len(rest) > 2 else 0, members))
+            del levels[int(first) :]
+            levels[-1].append(
+                Field(
+                    rest[0].rstrip("?"),
+                    rest[0].endswith("?"),
+                    rest[1].startswith("?"),
+                    count and count + "]",
+                    kind,
+                    int(rest[2]) if len(rest) > 2 else 0,
+                    members,
+                )
+            )
             levels.append(members)
     return messages
 
@@ -81,7 +102,9 @@ def encode(fields, values):
         if field.optional and field.name not in values:
             break
         empty = [] if field.count else field.default if field.kind in NUMBERS else "" if "string" in field.kind else b""
-        value = values.get(field.name, {} if field.kind == "struct" and not field.count else None if field.marked else empty)
+        value = values.get(
+            field.name, {} if field.kind == "struct" and not field.count else None if field.marked else empty
+        )
         if field.marked:
             out += b"\0" if value is None else b"\1"
             if value is None:
@@ -101,7 +124,7 @@ class Reader:
     def take(self, count):
         assert 0 <= count <= len(self.data) - self.at, "cut short"
         self.at += count
-        return self.data[self.at - count:self.at]
+        return self.data[self.at - count : self.at]
 
     def number(self, kind):
         return struct.unpack(">" + kind, self.take(struct.calcsize(kind)))[0]
@@ -153,8 +176,9 @@ def encode_records(records):
 def decode_record(reader, has_headers=True):
     record = dict(offset=reader.number("q"), timestamp=reader.number("q"), key=reader.sized(), value=reader.sized())
     if has_headers:
-        record["headers"] = [(reader.sized().decode(errors="surrogateescape"), reader.sized())
-                             for _ in range(reader.number("i"))]
+        record["headers"] = [
+            (reader.sized().decode(errors="surrogateescape"), reader.sized()) for _ in range(reader.number("i"))
+        ]
     return record
 
 

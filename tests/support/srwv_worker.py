@@ -18,14 +18,32 @@ class Worker:
 
     def parts(self, settled=()):
         """The partitions for a request, with what became of (partition, first, last, types) of them."""
-        return [{"topic_id": self.assigned["topic_id"], "partitions": [
-            {"partition": p, "acknowledgements": [{"first_offset": first, "last_offset": last, "types": bytes(types)}
-                                                  for partition, first, last, types in settled if partition == p]}
-            for p in self.assigned["partitions"]]}]
+        return [
+            {
+                "topic_id": self.assigned["topic_id"],
+                "partitions": [
+                    {
+                        "partition": p,
+                        "acknowledgements": [
+                            {"first_offset": first, "last_offset": last, "types": bytes(types)}
+                            for partition, first, last, types in settled
+                            if partition == p
+                        ],
+                    }
+                    for p in self.assigned["partitions"]
+                ],
+            }
+        ]
 
     def begin(self, wait_ms=0, settled=(), max_bytes=1 << 20):
-        return self.connection.begin("share_fetch", group_id=self.group, member_id=self.id, max_wait_ms=wait_ms,
-                                     max_bytes=max_bytes, topics=self.parts(settled))
+        return self.connection.begin(
+            "share_fetch",
+            group_id=self.group,
+            member_id=self.id,
+            max_wait_ms=wait_ms,
+            max_bytes=max_bytes,
+            topics=self.parts(settled),
+        )
 
     def finish(self, number):
         [topic] = self.connection.finish(number)["topics"]
@@ -34,7 +52,10 @@ class Worker:
         for part in topic["partitions"]:
             reader = Reader(part["records"] or b"")
             for lot in part["acquired"]:
-                while reader.at < len(reader.data) and struct.unpack_from(">q", reader.data, reader.at)[0] <= lot["last_offset"]:
+                while (
+                    reader.at < len(reader.data)
+                    and struct.unpack_from(">q", reader.data, reader.at)[0] <= lot["last_offset"]
+                ):
                     record = decode_record(reader)
                     assert record["offset"] >= lot["first_offset"]
                     jobs.append((part["partition"], record["offset"], lot["delivery_count"], record["value"]))
@@ -46,5 +67,7 @@ class Worker:
 
     def settle(self, *settled):
         """The error of each partition."""
-        answer = self.connection.call("share_acknowledge", group_id=self.group, member_id=self.id, topics=self.parts(settled))
+        answer = self.connection.call(
+            "share_acknowledge", group_id=self.group, member_id=self.id, topics=self.parts(settled)
+        )
         return [part["error_code"] for part in answer["topics"][0]["partitions"]]

@@ -15,8 +15,12 @@ from refusal import same
 def cli(broker):
     def run(*arguments, data=b"", address=None):
         done = subprocess.run(
-            [CLI, "-b", address or broker.listen, *map(str, arguments)], input=data, capture_output=True, timeout=180,
-            env={k: v for k, v in os.environ.items() if not k.startswith("PGCURSUS_")})
+            [CLI, "-b", address or broker.listen, *map(str, arguments)],
+            input=data,
+            capture_output=True,
+            timeout=180,
+            env={k: v for k, v in os.environ.items() if not k.startswith("PGCURSUS_")},
+        )
         errors = done.stderr.decode(errors="replace")
         assert not SANITIZER_REPORT.search(errors), errors[:4000]
         return done.returncode, done.stdout, errors
@@ -27,8 +31,18 @@ def cli(broker):
 LINES = b"first\nsecond line = 2\n\xff\xfe bytes\tand tabs\nmessage=x acks=0\n" + b"x" * 100_000 + b"\n"
 
 
-@pytest.mark.parametrize("options", [[], ["--batch", 2], ["--acks", "all", "--batch", 100], ["--compression", "lz4"],
-                                     ["--compression", "gzip", "--batch", 3], ["--compression", "snappy"]], ids=str)
+@pytest.mark.parametrize(
+    "options",
+    [
+        [],
+        ["--batch", 2],
+        ["--acks", "all", "--batch", 100],
+        ["--compression", "lz4"],
+        ["--compression", "gzip", "--batch", 3],
+        ["--compression", "snappy"],
+    ],
+    ids=str,
+)
 def test_what_is_produced_is_consumed(cli, topic, options):
     assert cli("produce", topic, *options, data=LINES)[:2] == (0, b"")
     status, out, _ = cli("consume", topic, "-p", 0, "-e")
@@ -48,7 +62,10 @@ def test_consuming_starts_and_stops_where_it_was_told(cli, topic):
     assert cli("consume", topic, "-p", 0, "-o", 2, "-n", 3)[1] == b"2\n3\n4\n"
     assert cli("consume", topic, "-p", 0, "-o", -2, "-e")[1] == b"8\n9\n"
     assert cli("consume", topic, "-p", 0, "-o", "latest", "-e")[1] == b""
-    assert [len(cli("consume", topic, "-o", time, "-e")[1].split()) for time in ("@10m", "@2100-03-01 14:00")] == [10, 0]
+    assert [len(cli("consume", topic, "-o", time, "-e")[1].split()) for time in ("@10m", "@2100-03-01 14:00")] == [
+        10,
+        0,
+    ]
 
 
 def test_json_output_is_one_object_a_record(cli, topic):
@@ -73,7 +90,9 @@ def test_topics_are_created_described_and_listed(cli, new_name):
     assert json.loads(cli("topic", "describe", name, "--json")[1])["definition"]["partitions"] == 2
     assert name.encode() in cli("topic", "list")[1].splitlines()
     rows = [json.loads(line) for line in cli("topic", "list", "--long", "--json")[1].splitlines()]
-    assert [(row["partitions"], row["records"], row["retention_hours"]) for row in rows if row["topic"] == name] == [(2, 0, 5)]
+    assert [(row["partitions"], row["records"], row["retention_hours"]) for row in rows if row["topic"] == name] == [
+        (2, 0, 5)
+    ]
 
 
 def test_raw_prints_the_readable_answer(cli, topic):
@@ -97,8 +116,12 @@ def test_a_refusal_is_exit_status_1_with_the_error_on_stderr(cli, new_name):
 
 def test_a_slip_is_answered_with_what_was_meant(cli, topic):
     assert f"there is no topic {topic[:-3]}. Did you mean {topic}?" in cli("consume", topic[:-3], "-e")[2]
-    for words, meant in ((["tpic"], "topic"), (["publish"], "produce"), (["consume", topic, "--form", "x"], "--format"),
-                         (["raw", "PUBLSH"], "PUBLISH")):
+    for words, meant in (
+        (["tpic"], "topic"),
+        (["publish"], "produce"),
+        (["consume", topic, "--form", "x"], "--format"),
+        (["raw", "PUBLSH"], "PUBLISH"),
+    ):
         status, out, errors = cli(*words)
         assert (status, out) == (2, b"") and f"id you mean {meant}?" in errors
     status, out, errors = cli("raw", "LIST_OFFSETS", f"topic={topic}", "partiton=0")
@@ -113,8 +136,18 @@ def test_who_is_on_the_port_is_told_apart(cli, broker, topic, tmp_path):
     assert "Name the brokers' database: --database DSN" in cli("user", "list")[2]
 
 
-@pytest.mark.parametrize("words", [["no-such-command"], ["produce"], ["consume", "t", "--no-such-option"],
-                                   ["consume", "t", "-p", "x"], ["topic"], ["raw", "NO_SUCH_COMMAND"]], ids=str)
+@pytest.mark.parametrize(
+    "words",
+    [
+        ["no-such-command"],
+        ["produce"],
+        ["consume", "t", "--no-such-option"],
+        ["consume", "t", "-p", "x"],
+        ["topic"],
+        ["raw", "NO_SUCH_COMMAND"],
+    ],
+    ids=str,
+)
 def test_wrong_usage_is_exit_status_2(cli, words):
     status, out, errors = cli(*words)
     assert (status, out) == (2, b"") and errors
@@ -131,7 +164,9 @@ def test_the_client_waits_longer_than_the_broker(cli):
 def read_one_line(broker, *arguments):
     """Runs the client for somebody who reads a line and goes."""
     environment = {k: v for k, v in os.environ.items() if not k.startswith("PGCURSUS_")}
-    process = subprocess.Popen([CLI, "-b", broker.listen, *arguments], stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=environment)
+    process = subprocess.Popen(
+        [CLI, "-b", broker.listen, *arguments], stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=environment
+    )
     line = process.stdout.readline()
     process.stdout.close()
     errors = process.stderr.read().decode()

@@ -12,8 +12,9 @@ ENVIRONMENT = {k: v for k, v in os.environ.items() if not k.startswith("PGCURSUS
 
 
 def run(broker, *arguments, data=b""):
-    done = subprocess.run([CLI, "-b", broker.listen, *map(str, arguments)], input=data, capture_output=True, timeout=180,
-                          env=ENVIRONMENT)
+    done = subprocess.run(
+        [CLI, "-b", broker.listen, *map(str, arguments)], input=data, capture_output=True, timeout=180, env=ENVIRONMENT
+    )
     return done.returncode, done.stdout.decode(), done.stderr.decode(errors="replace")
 
 
@@ -23,8 +24,12 @@ class Member:
     def __init__(self, broker, folder, group, topic, *options):
         self.path, self.errors_path = folder / f"out-{id(self)}", folder / f"errors-{id(self)}"
         with open(self.path, "wb") as out, open(self.errors_path, "wb") as errors:
-            self.process = subprocess.Popen([CLI, "-b", broker.listen, "consume", topic, "-g", group,
-                                             *map(str, options)], stdout=out, stderr=errors, env=ENVIRONMENT)
+            self.process = subprocess.Popen(
+                [CLI, "-b", broker.listen, "consume", topic, "-g", group, *map(str, options)],
+                stdout=out,
+                stderr=errors,
+                env=ENVIRONMENT,
+            )
 
     def lines(self):
         return self.path.read_text().splitlines()
@@ -95,7 +100,8 @@ def test_members_share_follow_each_other_and_leave(broker, client, make_topic, m
         client.publish(topic, b"b%d" % number, number % 4)
     wait_until(lambda: len(first.lines()) + len(second.lines()) >= 16, within=15 * SLOWNESS, what="all records")
     assert sorted(first.lines() + second.lines()) == sorted(
-        [f"a{n}" for n in range(8)] + [f"b{n}" for n in range(8)]), "each once"
+        [f"a{n}" for n in range(8)] + [f"b{n}" for n in range(8)]
+    ), "each once"
     assert len(second.lines()) == 4
     assert second.stop()[0] == 0
     wait_until(lambda: len(members_of(client, group)) == 1, within=10 * SLOWNESS, what="the departure")
@@ -122,8 +128,12 @@ def test_tables_of_groups_and_offsets(broker, client, make_topic, new_name):
     status, out, _ = run(broker, "group", "offsets", group)
     rows = [line.split() for line in out.splitlines()]
     assert status == 0
-    assert rows == [["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER"], [a, "0", "2", "5", "3", joined["member"]],
-                    [a, "1", "-", "0", "0", joined["member"]], [b, "0", "-", "0", "0", joined["member"]]]
+    assert rows == [
+        ["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER"],
+        [a, "0", "2", "5", "3", joined["member"]],
+        [a, "1", "-", "0", "0", joined["member"]],
+        [b, "0", "-", "0", "0", joined["member"]],
+    ]
     assert len(run(broker, "group", "offsets", group, b)[1].splitlines()) == 2
     status, out, _ = run(broker, "group", "describe", group)
     assert status == 0 and f"{a}:0,{a}:1,{b}:0" in out and joined["member"] in out and "Stable" in out

@@ -18,8 +18,9 @@ class Running:
     def __init__(self, folder, address, *arguments, **more):
         self.out, self.errors = folder / f"out-{id(self)}", folder / f"errors-{id(self)}"
         with open(self.out, "wb") as out, open(self.errors, "wb") as errors:
-            self.process = subprocess.Popen([CLI, "-b", address, *map(str, arguments)], stdout=out, stderr=errors,
-                                            env=ENVIRONMENT, **more)
+            self.process = subprocess.Popen(
+                [CLI, "-b", address, *map(str, arguments)], stdout=out, stderr=errors, env=ENVIRONMENT, **more
+            )
 
     def numbers(self):
         return [int(line) for line in self.out.read_text().splitlines()]
@@ -54,7 +55,9 @@ def test_a_rolling_restart_is_not_noticed(nodes, haproxy, start):  # noqa: F811
     address = haproxy.address
     producer = start(address, "produce", "t", stdin=subprocess.PIPE)
     consumers = [start(address, "consume", "t", *options) for options in ([], ["--stream"], ["-g", "g"])]
-    publishing = start(address, "bench", "publish", "-t", "bench", "-c", 4, "-s", 300, "--batch", 10, "--verify", "-i", "-j")
+    publishing = start(
+        address, "bench", "publish", "-t", "bench", "-c", 4, "-s", 300, "--batch", 10, "--verify", "-i", "-j"
+    )
     latency = start(address, "bench", "latency", "-t", "latency", "-c", 4, "-r", 50, "-s", 300, "--stream", "-j")
     fed = 0
 
@@ -81,7 +84,9 @@ def test_a_rolling_restart_is_not_noticed(nodes, haproxy, start):  # noqa: F811
         assert each.end()[0] == 0, each.errors.read_text()
         reports.append(json.loads(each.out.read_text()))
     assert [report["errors"] for report in reports] == [0, 0] and reports[0]["repeated"] > 0
-    checked = subprocess.run([CLI, "-b", address, "bench", "consume", "-t", "bench", "--verify", "-j"], capture_output=True)
+    checked = subprocess.run(
+        [CLI, "-b", address, "bench", "consume", "-t", "bench", "--verify", "-j"], capture_output=True
+    )
     report = json.loads(checked.stdout)
     assert (checked.returncode, report["wrong"], report["offset_gaps"]) == (0, 0, 0), checked.stderr
     assert report["records"] >= reports[0]["records"]

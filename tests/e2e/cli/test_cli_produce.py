@@ -15,8 +15,11 @@ class Producer:
         self.errors_path = folder / "errors"
         with open(self.errors_path, "wb") as errors:
             self.process = subprocess.Popen(
-                [CLI, "-b", broker.listen, "produce", topic, *map(str, options)], stdin=subprocess.PIPE, stderr=errors,
-                env={k: v for k, v in os.environ.items() if not k.startswith("PGCURSUS_")})
+                [CLI, "-b", broker.listen, "produce", topic, *map(str, options)],
+                stdin=subprocess.PIPE,
+                stderr=errors,
+                env={k: v for k, v in os.environ.items() if not k.startswith("PGCURSUS_")},
+            )
 
     def errors(self):
         return self.errors_path.read_text()
@@ -50,7 +53,9 @@ def producer(tmp_path):
 
 
 def stored(dsn, topic):
-    rows = sql(dsn, f"SELECT convert_from(payload, 'UTF8') FROM pgcursus.records WHERE topic = '{topic}' ORDER BY \"offset\"")
+    rows = sql(
+        dsn, f"SELECT convert_from(payload, 'UTF8') FROM pgcursus.records WHERE topic = '{topic}' ORDER BY \"offset\""
+    )
     return [int(row[0]) for row in rows]
 
 

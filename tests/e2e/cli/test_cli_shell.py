@@ -25,11 +25,19 @@ def shell(broker, tmp_path):
 def test_a_context_names_a_broker_with_its_login(shell, broker, second_broker, tmp_path):
     (tmp_path / "token").write_text("secret\n")
     assert shell("context", "add", "here", "-b", broker.listen)[0] == 0
-    assert shell("context", "add", "there", "-b", second_broker.listen, "--user", "ann", "--token-file", f"{tmp_path}/token")[0] == 0
+    assert (
+        shell(
+            "context", "add", "there", "-b", second_broker.listen, "--user", "ann", "--token-file", f"{tmp_path}/token"
+        )[0]
+        == 0
+    )
     file = tmp_path / ".config/pgcursus/contexts.json"
     assert file.stat().st_mode & 0o777 == 0o600 and "secret" not in file.read_text()
     rows = [json.loads(line) for line in shell("context", "list", "--json")[1].splitlines()]
-    assert [(row["context"], row["in_use"], row["user"]) for row in rows] == [("here", True, ""), ("there", False, "ann")]
+    assert [(row["context"], row["in_use"], row["user"]) for row in rows] == [
+        ("here", True, ""),
+        ("there", False, "ann"),
+    ]
 
     def address(*options, **environment):
         return json.loads(shell(*options, "ping", "--json", **environment)[1])["broker"]
@@ -60,8 +68,12 @@ def test_words_are_completed(shell, broker, topic, client, new_name):
     assert complete("group", "offsets", group, topic[:-1]) == [topic]
     assert complete("-b", broker.listen, "topic", "describe", topic[:-1]) == [topic]
     script = 'PATH={}:$PATH; source <(pgcursus completion bash); COMP_LINE="pgcursus -b {} consume {}"; COMP_POINT=${{#COMP_LINE}}; '
-    done = subprocess.run(["bash", "-c", script.format(CLI.parent, broker.listen, topic[:-1]) + '_pgcursus; echo "${COMPREPLY[@]}"'],
-                          capture_output=True, text=True, env=shell.environment)
+    done = subprocess.run(
+        ["bash", "-c", script.format(CLI.parent, broker.listen, topic[:-1]) + '_pgcursus; echo "${COMPREPLY[@]}"'],
+        capture_output=True,
+        text=True,
+        env=shell.environment,
+    )
     assert done.stdout == topic + "\n", done.stderr
 
 

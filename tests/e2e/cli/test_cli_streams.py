@@ -14,7 +14,9 @@ def streams(make_topic):
 
 def test_events_are_appended_and_read(cli, streams):  # noqa: F811
     assert cli("stream", "append", streams, "order-123", "one", "--version", 1, "--event-type", "T")[:2] == (
-        0, b"VERSION  OFFSET  PARTITION\n      1       0          2\n")
+        0,
+        b"VERSION  OFFSET  PARTITION\n      1       0          2\n",
+    )
     assert cli("stream", "append", streams, "order-123", "two")[0] == 0
     status, out, _ = cli("stream", "append", streams, "order-123", "--json", data=b"three")
     assert (status, json.loads(out)) == (0, {"version": 3, "offset": 2, "partition": 2})
@@ -36,7 +38,9 @@ def test_snapshots_are_saved_and_shown(cli, streams):  # noqa: F811
     assert cli("stream", "snapshot", streams, "order-123")[:2] == (0, b"null\n")
     assert cli("stream", "snapshot", streams, "order-123", "state", "--version", 1)[0] == 0
     assert json.loads(cli("stream", "snapshot", streams, "order-123", "--json")[1]) == {
-        "version": 1, "payload": "state"}
+        "version": 1,
+        "payload": "state",
+    }
     assert cli("stream", "snapshot", streams, "order-123", "state", "--version", 2)[0] == 1
     assert cli("stream", "snapshot", streams, "order-123", "state")[0] == 2
     lines = cli("stream", "read", streams, "order-123", "--json")[1].splitlines()
@@ -46,8 +50,12 @@ def test_snapshots_are_saved_and_shown(cli, streams):  # noqa: F811
 def test_streams_are_proved(cli, make_topic):  # noqa: F811
     topic = make_topic(4, event_sourcing="true", aggregate_replay="true", idempotent="true")
     for n in (1, 2):
-        assert cli("stream", "append", topic, "match-42", "x", "--event-id", f"e{n}", "--producer-id", "p",
-                   "--sequence", n)[0] == 0
+        assert (
+            cli(
+                "stream", "append", topic, "match-42", "x", "--event-id", f"e{n}", "--producer-id", "p", "--sequence", n
+            )[0]
+            == 0
+        )
     status, out, _ = cli("stream", "prove", topic, "match-42", "--json")
     assert (status, json.loads(out)["status"]) == (0, "complete")
     status, out, errors = cli("stream", "prove", topic, "match-42", "--expected-last-sequence", 3)

@@ -24,7 +24,9 @@ def committed(client, topic, group):
 
 def worker(broker, jobs, *options, **more):
     topic, group = jobs
-    return subprocess.Popen([CLI, "-b", broker.listen, "consume", topic, "-g", group, *options], env=ENVIRONMENT, **more)
+    return subprocess.Popen(
+        [CLI, "-b", broker.listen, "consume", topic, "-g", group, *options], env=ENVIRONMENT, **more
+    )
 
 
 def test_what_nobody_has_read_from_the_pipe_is_not_committed(broker, client, jobs):
@@ -68,15 +70,27 @@ def test_a_command_commits_what_it_has_done_and_stops_where_it_fails(broker, cli
 def test_a_record_whose_command_cannot_begin_is_not_committed(broker, client, jobs):
     problems = ""
     for files in range(4, 9):  # with some limit there is a connection, and no file for the record
-        process = worker(broker, jobs, "--retry-ms", "100", "--attempts", "1", "--exec", "exit 1", stderr=subprocess.PIPE,
-                         preexec_fn=lambda files=files: resource.setrlimit(resource.RLIMIT_NOFILE, (files, files)))
+        process = worker(
+            broker,
+            jobs,
+            "--retry-ms",
+            "100",
+            "--attempts",
+            "1",
+            "--exec",
+            "exit 1",
+            stderr=subprocess.PIPE,
+            preexec_fn=lambda files=files: resource.setrlimit(resource.RLIMIT_NOFILE, (files, files)),
+        )
         problems += process.communicate(timeout=120)[1].decode()
         assert committed(client, *jobs) == 0
     assert "no memory for a record" in problems
 
 
 def test_a_command_that_runs_is_finished_before_its_worker_ends(broker, client, jobs, tmp_path):
-    process = worker(broker, jobs, "--exec", f"touch {tmp_path}/begun; until test -e {tmp_path}/go; do sleep 0.01; done")
+    process = worker(
+        broker, jobs, "--exec", f"touch {tmp_path}/begun; until test -e {tmp_path}/go; do sleep 0.01; done"
+    )
     wait_until((tmp_path / "begun").exists, what="the command")
     process.send_signal(signal.SIGTERM)
     assert committed(client, *jobs) == 0

@@ -12,7 +12,9 @@ def files(directory):
 def test_the_library_shows_only_names_of_its_own_and_never_ends_a_program(tmp_path):
     make("install", DESTDIR=tmp_path)
     for option, library in ("-g", "libpgcursus.a"), ("-D", "libpgcursus.so"):
-        listing = subprocess.run(["nm", option, tmp_path / "usr/local/lib" / library], capture_output=True, text=True, check=True)
+        listing = subprocess.run(
+            ["nm", option, tmp_path / "usr/local/lib" / library], capture_output=True, text=True, check=True
+        )
         symbols = [line.split()[-2:] for line in listing.stdout.splitlines() if len(line.split()) > 1]
         shown = {name for kind, name in symbols if kind not in "Uw"}
         assert "pgcursus_connect" in shown
@@ -22,6 +24,8 @@ def test_the_library_shows_only_names_of_its_own_and_never_ends_a_program(tmp_pa
 
 def test_what_is_installed_can_be_removed(tmp_path):
     make("install", DESTDIR=tmp_path)
-    assert {"usr/local/bin/pgcursusd", "usr/local/include/pgcursus.h", "usr/local/share/man/man1/pgcursus.1"} <= files(tmp_path)
+    assert {"usr/local/bin/pgcursusd", "usr/local/include/pgcursus.h", "usr/local/share/man/man1/pgcursus.1"} <= files(
+        tmp_path
+    )
     make("uninstall", DESTDIR=tmp_path)
     assert files(tmp_path) == set()

@@ -22,7 +22,8 @@ def run_load(nodes, topic, partitions, acks, records):
     stop, seen, threads = threading.Event(), [[] for _ in range(partitions)], []
     for partition in range(partitions):
         thread = threading.Thread(
-            target=follow, args=(nodes[partition % len(nodes)], topic, partition, stop, seen[partition]))
+            target=follow, args=(nodes[partition % len(nodes)], topic, partition, stop, seen[partition])
+        )
         thread.start()
         threads.append(thread)
     with Load(nodes, topic, partitions, threads=16, acks=acks) as load:
@@ -66,7 +67,9 @@ def test_batches_in_flight_on_a_killed_node_are_sent_again_to_another_and_stored
     sent, client = [], first.client()
     client.call("CREATE", topic="t", partitions=1)
     for number in range(20):
-        records = [Record(b"%d" % n, producer_id=b"p", seq_num=n, epoch=1) for n in range(5 * number + 1, 5 * number + 6)]
+        records = [
+            Record(b"%d" % n, producer_id=b"p", seq_num=n, epoch=1) for n in range(5 * number + 1, 5 * number + 6)
+        ]
         sent.append(Batch("t", records=records, acks="all", idempotent=True))
         client.send_payload("PUBLISH", encode_batch(sent[-1]))
     assert [client.recv().json["last_offset"] for _ in range(2)] == [4, 9]

@@ -84,19 +84,37 @@ def test_the_principal_is_trimmed_and_the_token_is_not(stranger):
     refused(stranger, "AUTH", {"principal": "Bob", "token": "spaced"}, "authentication_failed", mechanism="PLAIN")
 
 
-@pytest.mark.parametrize("fields", [{}, {"principal": "alice"}, {"token": "secret"}, {"principal": "  ", "token": "x"},
-                                    {"principal": "alice", "token": ""}], ids=str)
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {},
+        {"principal": "alice"},
+        {"token": "secret"},
+        {"principal": "  ", "token": "x"},
+        {"principal": "alice", "token": ""},
+    ],
+    ids=str,
+)
 def test_a_missing_part_is_invalid(stranger, fields):
     refused(stranger, "AUTH", fields, "invalid_auth", command="AUTH")
 
 
-@pytest.mark.parametrize("fields", [
-    {"principal": "alice", "token": "nope"}, {"principal": "alice", "token": "secret "},
-    {"principal": "alice", "token": "Secret"}, {"principal": "ALICE", "token": "secret"},
-    {"principal": "nobody", "token": "secret"}, {"principal": "bob", "token": " spaced "},
-    {"principal": "alice", "token": "secret\0"}, {"principal": "alice\0", "token": "secret"},
-    {"principal": "alice", "token": "x" * 100_000}, {"principal": "x" * 100_000, "token": "secret"}],
-    ids=lambda f: repr(f)[:60])
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"principal": "alice", "token": "nope"},
+        {"principal": "alice", "token": "secret "},
+        {"principal": "alice", "token": "Secret"},
+        {"principal": "ALICE", "token": "secret"},
+        {"principal": "nobody", "token": "secret"},
+        {"principal": "bob", "token": " spaced "},
+        {"principal": "alice", "token": "secret\0"},
+        {"principal": "alice\0", "token": "secret"},
+        {"principal": "alice", "token": "x" * 100_000},
+        {"principal": "x" * 100_000, "token": "secret"},
+    ],
+    ids=lambda f: repr(f)[:60],
+)
 def test_anything_else_fails(stranger, fields):
     refused(stranger, "AUTH", fields, "authentication_failed", mechanism="PLAIN")
     assert stranger.is_open()
@@ -129,8 +147,9 @@ def test_a_request_may_bring_its_login(stranger):
     assert stranger.call("LIST").text.startswith("OK count="), "as by AUTH, for the requests that follow"
 
 
-@pytest.mark.parametrize("fields", [{"principal": "alice"}, {"auth_token": "secret"},
-                                    {"principal": "alice", "auth_token": ""}], ids=str)
+@pytest.mark.parametrize(
+    "fields", [{"principal": "alice"}, {"auth_token": "secret"}, {"principal": "alice", "auth_token": ""}], ids=str
+)
 @pytest.mark.parametrize("command", ["LIST", "CREATE", "PUBLISH"])
 def test_half_a_login_is_invalid(stranger, command, fields):
     refused(stranger, command, fields, "invalid_auth", reason="principal_and_auth_token_required")
@@ -138,8 +157,9 @@ def test_half_a_login_is_invalid(stranger, command, fields):
 
 def test_a_wrong_inline_login_fails_before_everything_else(stranger):
     for command in ("CREATE", "PUBLISH", "CONSUME"):
-        refused(stranger, command, {"principal": "alice", "auth_token": "nope"}, "authentication_failed",
-                mechanism="PLAIN")
+        refused(
+            stranger, command, {"principal": "alice", "auth_token": "nope"}, "authentication_failed", mechanism="PLAIN"
+        )
     login(stranger, "alice", "secret")
     refused(stranger, "LIST", {"principal": "alice", "auth_token": "nope"}, "authentication_failed", mechanism="PLAIN")
     assert stranger.call("LIST").text.startswith("OK count="), "the identity of before stays"
@@ -202,8 +222,13 @@ def manage():
 
     def run(dsn, *arguments, data=b"", **environment):
         kept = {k: v for k, v in os.environ.items() if not k.startswith("PGCURSUS_")}
-        done = subprocess.run([CLI, "user", *map(str, arguments)], input=data, capture_output=True, timeout=180,
-                              env=kept | {"PGCURSUS_DATABASE": dsn} | environment)
+        done = subprocess.run(
+            [CLI, "user", *map(str, arguments)],
+            input=data,
+            capture_output=True,
+            timeout=180,
+            env=kept | {"PGCURSUS_DATABASE": dsn} | environment,
+        )
         errors = done.stderr.decode(errors="replace")
         assert not SANITIZER_REPORT.search(errors), errors[:4000]
         return done.returncode, done.stdout.decode(), errors
@@ -278,13 +303,21 @@ def test_tokens_come_from_files_and_standard_input(empty_sasl, database, manage,
     assert not may_log_in(node, "made", "mine")
 
 
-@pytest.mark.parametrize("arguments, reason", [
-    (["two words", "--permissions", "*"], "one word"), (["a,b", "--permissions", "*"], "one word"),
-    (["*", "--permissions", "*"], "one word"), (["x" * 250, "--permissions", "*"], "one word"),
-    (["dave", "--permissions", "read"], "permissions are"), (["dave", "--permissions", ""], "permissions are"),
-    (["dave", "--permissions", "," * 5000], "permissions are"), (["dave", "--permissions", 'a"},{"b'], "permissions are"),
-    (["dave", "--permissions", "*", "--keep-token"], "no user dave"),
-], ids=lambda a: " ".join(a)[:40] if isinstance(a, list) else None)
+@pytest.mark.parametrize(
+    "arguments, reason",
+    [
+        (["two words", "--permissions", "*"], "one word"),
+        (["a,b", "--permissions", "*"], "one word"),
+        (["*", "--permissions", "*"], "one word"),
+        (["x" * 250, "--permissions", "*"], "one word"),
+        (["dave", "--permissions", "read"], "permissions are"),
+        (["dave", "--permissions", ""], "permissions are"),
+        (["dave", "--permissions", "," * 5000], "permissions are"),
+        (["dave", "--permissions", 'a"},{"b'], "permissions are"),
+        (["dave", "--permissions", "*", "--keep-token"], "no user dave"),
+    ],
+    ids=lambda a: " ".join(a)[:40] if isinstance(a, list) else None,
+)
 def test_users_that_make_no_sense_are_refused(shared, broker, manage, arguments, reason):
     status, out, errors = manage(shared.dsn, "add", *arguments)
     assert status == 1 and out == "" and reason in errors
@@ -329,8 +362,11 @@ def test_users_of_the_file_are_read_again_at_sighup(start_broker, database, tmp_
 
 def test_the_table_is_read_when_its_announcement_was_missed(start_broker, database, manage):
     broker = start_broker(database, enable_sasl=True)
-    sql(database, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE query LIKE 'LISTEN%'"
-                  " AND application_name LIKE 'pgcursus %' AND datname = current_database()")
+    sql(
+        database,
+        "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE query LIKE 'LISTEN%'"
+        " AND application_name LIKE 'pgcursus %' AND datname = current_database()",
+    )
     assert manage(database, "add", "late", "--permissions", "*", "--token-file", "-", data=b"late\n")[0] == 0
     wait_until(lambda: may_log_in(broker, "late", "late"))
 
@@ -349,8 +385,12 @@ def test_tokens_are_nowhere_to_be_read(start_broker, database, users_file, manag
     log = broker.log_text()
     assert secret not in log and "root-token" not in log
     assert secret not in str(sql(database, "SELECT * FROM pgcursus.users"))
-    shown = subprocess.run([BROKER, "check-config", "--enable-sasl", "--sasl-users", users_file], capture_output=True,
-                           text=True, timeout=180)
+    shown = subprocess.run(
+        [BROKER, "check-config", "--enable-sasl", "--sasl-users", users_file],
+        capture_output=True,
+        text=True,
+        timeout=180,
+    )
     assert shown.returncode == 0 and "alice" in shown.stdout and "root-token" not in shown.stdout
 
 
@@ -393,10 +433,14 @@ def test_logins_that_fail_do_not_hold_up_the_others(start_broker, database, user
 
 
 def test_users_that_cannot_be_stop_the_start(start_broker, database, tmp_path):
-    for users, reason in (([{"principal": " ", "token": "t", "permissions": ["*"]}], "blank principal"),
-                          ([USERS[0] | {"permissions": []}], "no permissions"), ([USERS[0], USERS[0]], "twice")):
-        broker = start_broker(database, wait=False, enable_sasl=True,
-                              sasl_users=write_users(tmp_path / "users.yaml", users))
+    for users, reason in (
+        ([{"principal": " ", "token": "t", "permissions": ["*"]}], "blank principal"),
+        ([USERS[0] | {"permissions": []}], "no permissions"),
+        ([USERS[0], USERS[0]], "twice"),
+    ):
+        broker = start_broker(
+            database, wait=False, enable_sasl=True, sasl_users=write_users(tmp_path / "users.yaml", users)
+        )
         assert broker.process.wait(120) != 0 and reason in broker.log_text()
         assert "root-token" not in broker.log_text()
         broker.process.returncode = 0  # as it should be

@@ -53,25 +53,35 @@ def test_only_what_is_committed_is_shown(client, filled, new_name):
 
 
 def test_what_retention_has_removed_is_passed_over(client, filled, shared):
-    sql(shared.dsn, f"""UPDATE pgcursus.partition_states SET earliest_offset = 7
-                         WHERE log_id = (SELECT log_id FROM pgcursus.topic_definitions WHERE name = '{filled}')""")
+    sql(
+        shared.dsn,
+        f"""UPDATE pgcursus.partition_states SET earliest_offset = 7
+                         WHERE log_id = (SELECT log_id FROM pgcursus.topic_definitions WHERE name = '{filled}')""",
+    )
     assert browse(client, filled) == ([7, 8, 9], page(10, False, earliest=7))
 
 
-@pytest.mark.parametrize("changes, code, want", [
-    ({"topic": ""}, "missing_topic", {"command": "BROWSE_MESSAGES"}),
-    ({"partition": ""}, "missing_partition", {"command": "BROWSE_MESSAGES"}),
-    ({"partition": "x"}, "invalid_partition", {"command": "BROWSE_MESSAGES"}),
-    ({"from_offset": "-1"}, "invalid_offset", {"command": "BROWSE_MESSAGES"}),
-    ({"to_offset": "x"}, "invalid_offset", {"command": "BROWSE_MESSAGES"}),
-    ({"max_records": "0"}, "invalid_max_records", {"maximum": "1000"}),
-    ({"max_records": "1001"}, "invalid_max_records", {"maximum": "1000"}),
-    ({"max_bytes": "4194305"}, "invalid_max_bytes", {"maximum": "4194304"}),
-    ({"topic": "nope"}, "topic_not_found", {"topic": "nope"}),
-    ({"partition": "1"}, "partition_not_found", {"partition": "1"}),
-    ({"from_offset": str((1 << 64) - 1)}, "OFFSET_OUT_OF_RANGE",
-     {"requested": str((1 << 64) - 1), "earliest": "0", "latest": "0"}),
-], ids=str)
+@pytest.mark.parametrize(
+    "changes, code, want",
+    [
+        ({"topic": ""}, "missing_topic", {"command": "BROWSE_MESSAGES"}),
+        ({"partition": ""}, "missing_partition", {"command": "BROWSE_MESSAGES"}),
+        ({"partition": "x"}, "invalid_partition", {"command": "BROWSE_MESSAGES"}),
+        ({"from_offset": "-1"}, "invalid_offset", {"command": "BROWSE_MESSAGES"}),
+        ({"to_offset": "x"}, "invalid_offset", {"command": "BROWSE_MESSAGES"}),
+        ({"max_records": "0"}, "invalid_max_records", {"maximum": "1000"}),
+        ({"max_records": "1001"}, "invalid_max_records", {"maximum": "1000"}),
+        ({"max_bytes": "4194305"}, "invalid_max_bytes", {"maximum": "4194304"}),
+        ({"topic": "nope"}, "topic_not_found", {"topic": "nope"}),
+        ({"partition": "1"}, "partition_not_found", {"partition": "1"}),
+        (
+            {"from_offset": str((1 << 64) - 1)},
+            "OFFSET_OUT_OF_RANGE",
+            {"requested": str((1 << 64) - 1), "earliest": "0", "latest": "0"},
+        ),
+    ],
+    ids=str,
+)
 def test_browse_refuses(client, topic, changes, code, want):
     refused(client, "BROWSE_MESSAGES", {"topic": topic, "partition": "0"} | changes, code, **want)
 
@@ -79,5 +89,11 @@ def test_browse_refuses(client, topic, changes, code, want):
 def test_the_topic_s_policy_holds(client, new_name):
     topic = new_name()
     client.call("CREATE", topic=topic, partitions=1, auth_policy="deny_read")
-    refused(client, "BROWSE_MESSAGES", {"topic": topic, "partition": "0"}, "NOT_AUTHORIZED_FOR_TOPIC", operation="read",
-            topic=topic)
+    refused(
+        client,
+        "BROWSE_MESSAGES",
+        {"topic": topic, "partition": "0"},
+        "NOT_AUTHORIZED_FOR_TOPIC",
+        operation="read",
+        topic=topic,
+    )

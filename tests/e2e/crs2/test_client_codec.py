@@ -101,7 +101,10 @@ def test_batches_are_decoded_and_canonical_ones_encoded_again(case):
     want = case["batch"]
     batch = crs2.decode_batch(raw(case))
     assert (batch.topic, batch.partition, batch.acks, batch.idempotent) == (
-        want["topic"], want["partition"], want["acks"], want["idempotent"],
+        want["topic"],
+        want["partition"],
+        want["acks"],
+        want["idempotent"],
     )
     assert (batch.batch_start, batch.batch_end) == (want["batch_start"], want["batch_end"])
     assert batch.records == [record_of(entry) for entry in want["records"]]

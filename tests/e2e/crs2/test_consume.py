@@ -39,14 +39,19 @@ def test_consume_refuses(client, topic, case):
 
 def test_consume_checks_in_the_order_of_the_specification(client, make_topic):
     topic = make_topic(auth_policy="deny_read")
-    refused_in_order(client, "CONSUME", reading.ALL_WRONG | {"wait_ms": "x"}, [
-        ("invalid_consume_syntax", {"member": "a b"}),
-        ("invalid_member", {"member": "m"}),
-        *reading.STEPS_TO_BATCH,
-        ("invalid_wait_ms", {"wait_ms": "99999"}),
-        ("fetch_wait_too_large", {"wait_ms": "0"}),
-        *reading.steps_from_topic(topic),
-    ])
+    refused_in_order(
+        client,
+        "CONSUME",
+        reading.ALL_WRONG | {"wait_ms": "x"},
+        [
+            ("invalid_consume_syntax", {"member": "a b"}),
+            ("invalid_member", {"member": "m"}),
+            *reading.STEPS_TO_BATCH,
+            ("invalid_wait_ms", {"wait_ms": "99999"}),
+            ("fetch_wait_too_large", {"wait_ms": "0"}),
+            *reading.steps_from_topic(topic),
+        ],
+    )
 
 
 def test_consume_where_reading_is_denied(client, make_topic):
@@ -57,9 +62,20 @@ def test_consume_where_reading_is_denied(client, make_topic):
 
 @pytest.mark.parametrize(
     "changes",
-    [{"group": ""}, {"group": "-"}, {"group": "unknown"}, {"isolation": "READ_UNCOMMITTED"}, {"batch": "8192"},
-     {"isolation": "Read_Committed"}, {"generation": "-7"}, {"wait_ms": "0"}, {"autoOffsetReset": "latest"},
-     {"autoOffsetReset": "nonsense"}, {"partition": "+0"}, {"offset": "00"}],
+    [
+        {"group": ""},
+        {"group": "-"},
+        {"group": "unknown"},
+        {"isolation": "READ_UNCOMMITTED"},
+        {"batch": "8192"},
+        {"isolation": "Read_Committed"},
+        {"generation": "-7"},
+        {"wait_ms": "0"},
+        {"autoOffsetReset": "latest"},
+        {"autoOffsetReset": "nonsense"},
+        {"partition": "+0"},
+        {"offset": "00"},
+    ],
     ids=str,
 )
 def test_consume_accepts(client, topic, changes):
@@ -72,8 +88,9 @@ def test_consume_accepts(client, topic, changes):
 
 
 def test_the_answer_is_a_batch_with_acks_1(client, topic):
-    client.publish_batch(Batch(topic, records=[Record(b"a", producer_id=b"p", seq_num=3),
-                                               Record(b"b", producer_id=b"p", seq_num=9)]))
+    client.publish_batch(
+        Batch(topic, records=[Record(b"a", producer_id=b"p", seq_num=3), Record(b"b", producer_id=b"p", seq_num=9)])
+    )
     batch = client.consume(topic)
     assert (batch.topic, batch.partition, batch.acks, batch.idempotent) == (topic, 0, "1", False)
     assert (batch.batch_start, batch.batch_end) == (3, 9)
@@ -86,7 +103,8 @@ def test_an_offset_inside_a_stored_batch_returns_the_rest(client, topic):
     client.publish_batch(Batch(topic, records=[Record(b"2"), Record(b"3")]))
     for offset in range(5):
         assert [(r.offset, r.payload) for r in client.consume(topic, offset=offset).records] == [
-            (n, b"%d" % n) for n in range(offset, 4)]
+            (n, b"%d" % n) for n in range(offset, 4)
+        ]
 
 
 @pytest.mark.parametrize("isolation", ["read_committed", "read_uncommitted"])
@@ -99,8 +117,15 @@ def test_the_end_of_the_partition(client, topic, isolation):
 @pytest.mark.parametrize("offset", [2, 99, (1 << 63) - 1, 1 << 63, (1 << 64) - 1])
 def test_an_offset_beyond_the_end_is_out_of_range(client, topic, isolation, offset):
     client.publish(topic, "x")
-    refused(client, "CONSUME", request_of(topic, {"offset": offset, "isolation": isolation, "wait_ms": 20000}),
-            "OFFSET_OUT_OF_RANGE", requested=str(offset), earliest="0", latest="1")
+    refused(
+        client,
+        "CONSUME",
+        request_of(topic, {"offset": offset, "isolation": isolation, "wait_ms": 20000}),
+        "OFFSET_OUT_OF_RANGE",
+        requested=str(offset),
+        earliest="0",
+        latest="1",
+    )
 
 
 def test_the_record_limit_cuts_anywhere(client, topic):
@@ -167,8 +192,9 @@ def test_a_wait_for_what_does_not_exist_is_refused_at_once(client, new_name, top
     start = time.monotonic()
     name = new_name()
     refused(client, "CONSUME", request_of(name, {"wait_ms": 20000}), "topic_not_found", topic=name)
-    refused(client, "CONSUME", request_of(topic, {"wait_ms": 20000, "partition": 3}), "partition_not_found",
-            partition="3")
+    refused(
+        client, "CONSUME", request_of(topic, {"wait_ms": 20000, "partition": 3}), "partition_not_found", partition="3"
+    )
     assert time.monotonic() - start < 15
 
 
@@ -296,8 +322,9 @@ def test_one_failing_topic_fails_the_pattern(client, new_name):
     client.call("CREATE", topic=stem + "-b", partitions=1)
     refused(client, "CONSUME", request_of(stem + "-*", {"partition": 1}), "partition_not_found", partition="1")
     client.call("CREATE", topic=stem + "-c", partitions=2, auth_policy="deny_read")
-    refused(client, "CONSUME", request_of(stem + "-*", {}), "NOT_AUTHORIZED_FOR_TOPIC", operation="read",
-            topic=stem + "-*")  # not the name, which LIST hides
+    refused(
+        client, "CONSUME", request_of(stem + "-*", {}), "NOT_AUTHORIZED_FOR_TOPIC", operation="read", topic=stem + "-*"
+    )  # not the name, which LIST hides
 
 
 def test_a_pattern_wait_is_woken_by_any_of_its_topics(broker, client, new_name):
@@ -333,19 +360,37 @@ def test_a_new_topic_is_known_on_every_node_at_once(client, second_client, new_n
 def test_a_policy_change_is_obeyed_on_every_node_at_once(client, second_client, topic):
     second_client.publish(topic, "x")
     client.call("CREATE", topic=topic, auth_policy="deny_write")
-    refused(second_client, "PUBLISH", dict(topic=topic, partition=0, producerId="p", message="y"),
-            "NOT_AUTHORIZED_FOR_TOPIC", operation="write", topic=topic)
+    refused(
+        second_client,
+        "PUBLISH",
+        dict(topic=topic, partition=0, producerId="p", message="y"),
+        "NOT_AUTHORIZED_FOR_TOPIC",
+        operation="write",
+        topic=topic,
+    )
     client.call("CREATE", topic=topic, auth_policy="open", min_in_sync_replicas=3)
-    refused(second_client, "PUBLISH", dict(topic=topic, partition=0, producerId="p", message="y", acks="all"),
-            "insufficient_in_sync_replicas", current="1", required="3")
+    refused(
+        second_client,
+        "PUBLISH",
+        dict(topic=topic, partition=0, producerId="p", message="y", acks="all"),
+        "insufficient_in_sync_replicas",
+        current="1",
+        required="3",
+    )
 
 
 def test_a_refusal_is_never_made_from_what_a_node_remembers(client, second_client, topic):
     """Once a change that allows something is acknowledged, no node may go on refusing."""
     for _ in range(10):
         client.call("CREATE", topic=topic, auth_policy="deny_write")
-        refused(second_client, "PUBLISH", dict(topic=topic, partition=0, producerId="p", message="y"),
-                "NOT_AUTHORIZED_FOR_TOPIC", operation="write", topic=topic)
+        refused(
+            second_client,
+            "PUBLISH",
+            dict(topic=topic, partition=0, producerId="p", message="y"),
+            "NOT_AUTHORIZED_FOR_TOPIC",
+            operation="write",
+            topic=topic,
+        )
         client.call("CREATE", topic=topic, auth_policy="open")
         second_client.publish(topic, "x")
         client.call("CREATE", topic=topic, auth_policy="deny_read")

@@ -20,7 +20,10 @@ def join(client, group, member="m", **fields):
     text = answer.text
     fields = answer.ok_fields
     assigned = fields.get("assignments", fields.get("topic_assignments"))
-    assert list(fields) in (["generation", "member", "assignments"], ["generation", "member", "topic_assignments"]), text
+    assert list(fields) in (
+        ["generation", "member", "assignments"],
+        ["generation", "member", "topic_assignments"],
+    ), text
     assert re.fullmatch(re.escape(member) + r"-\d{4}", fields["member"])
     return fields["member"], int(fields["generation"]), assigned
 
@@ -48,16 +51,22 @@ REGISTER_REFUSALS = {
     "nothing": ({}, "missing_topic", REGISTER),
     "group_only": ({"group": "g"}, "missing_topic", REGISTER),
     "two_selectors": ({"topic": "a", "pattern": "b"}, "invalid_subscription", {**REGISTER, "reason": ONE}),
-    "three_selectors": ({"topic": "a", "topics": "a", "pattern": "b"}, "invalid_subscription",
-                        {**REGISTER, "reason": ONE}),
+    "three_selectors": (
+        {"topic": "a", "topics": "a", "pattern": "b"},
+        "invalid_subscription",
+        {**REGISTER, "reason": ONE},
+    ),
     "no_group": ({"topic": "nope"}, "missing_group", REGISTER),
     "group_with_blank": ({"group": "a b", "topic": "nope"}, "invalid_group", REGISTER),
     "group_too_long": ({"group": "g" * 250, "topic": "nope"}, "invalid_group", REGISTER),
     "pattern_too_long": ({"group": "g", "pattern": "*" * 257}, "invalid_subscription", {"reason": Text("256")}),
     "pattern_matches_nothing": ({"group": "g", "pattern": "no-such-?*"}, "invalid_subscription", {"reason": Text()}),
     "pattern_without_wildcard": ({"group": "g", "pattern": "nope"}, "invalid_subscription", {"reason": Text()}),
-    "pattern_names_internal": ({"group": "g", "pattern": "__consumer_offset?"}, "invalid_subscription",
-                               {"reason": Text()}),
+    "pattern_names_internal": (
+        {"group": "g", "pattern": "__consumer_offset?"},
+        "invalid_subscription",
+        {"reason": Text()},
+    ),
     "topic_unknown": ({"group": "g", "topic": "nope"}, "topic_not_found", {"topic": "nope"}),
     "topics_one_unknown": ({"group": "g", "topics": "{t},nope"}, "topic_not_found", {"topic": "nope"}),
     "topics_empty_element": ({"group": "g", "topics": "{t},"}, "topic_not_found", {"topic": ""}),
@@ -76,9 +85,11 @@ def test_register_answers_what_was_sent_and_is_idempotent(client, make_topic, gr
     first, second = make_topic(), make_topic()
     for _ in range(2):
         assert client.call("REGISTER_GROUP", group=group, topics=f"{second},{first}").text == (
-            f"OK group={group} topics={second},{first} pattern= registered=true")
+            f"OK group={group} topics={second},{first} pattern= registered=true"
+        )
     assert client.call("REGISTER_GROUP", group=group + "1", topic=first).text == (
-        f"OK group={group}1 topic={first} registered=true")
+        f"OK group={group}1 topic={first} registered=true"
+    )
     pattern = first[:-1] + "?"
     found = client.call("REGISTER_GROUP", group=group + "2", pattern=pattern).ok_fields
     assert found["pattern"] == pattern and first in found["topics"].split(",")
@@ -98,25 +109,41 @@ def member_refusals(command):
         "no_member": ({**base, "member": ""}, "missing_member", c),
         "group_with_blank": ({**base, "group": "a b"}, "invalid_group", c),
         "member_with_blank": ({**base, "member": "a b"}, "invalid_member", c),
-        "other_topic": ({**base, "topic": "nope"}, "topic_not_assigned_to_group", {"expected": "{t}", "actual": "nope"}),
+        "other_topic": (
+            {**base, "topic": "nope"},
+            "topic_not_assigned_to_group",
+            {"expected": "{t}", "actual": "nope"},
+        ),
         "no_topic": ({**base, "topic": ""}, "missing_topic", c),
         "generation_word": ({**base, "generation": "x"}, "invalid_generation", c),
         "generation_negative": ({**base, "generation": "-1"}, "invalid_generation", c),
         "group_unknown": ({**base, "group": "nope"}, "group_not_found", {"group": "nope"}),
         "group_unknown_no_topic": ({**base, "group": "nope", "topic": ""}, "missing_topic", c),
         "member_unknown": ({**base, "member": "nope"}, "member_not_found", {"member": "nope", "group": "{g}"}),
-        "generation_old": ({**base, "generation": "0"}, "GEN_MISMATCH",
-                           {"current": "1", "requested": "0", "group": "{g}", "member": "{m}"}),
-        "generation_ahead": ({**base, "generation": "7"}, "GEN_MISMATCH",
-                             {"current": "1", "requested": "7", "group": "{g}", "member": "{m}"}),
+        "generation_old": (
+            {**base, "generation": "0"},
+            "GEN_MISMATCH",
+            {"current": "1", "requested": "0", "group": "{g}", "member": "{m}"},
+        ),
+        "generation_ahead": (
+            {**base, "generation": "7"},
+            "GEN_MISMATCH",
+            {"current": "1", "requested": "7", "group": "{g}", "member": "{m}"},
+        ),
     }
     if command == "SYNC_GROUP":
         rows["generation_missing"] = ({**base, "generation": ""}, "missing_generation", c)
-        rows["topic_before_generation"] = ({**base, "topic": "nope", "generation": ""}, "topic_not_assigned_to_group",
-                                           {"expected": "{t}", "actual": "nope"})
+        rows["topic_before_generation"] = (
+            {**base, "topic": "nope", "generation": ""},
+            "topic_not_assigned_to_group",
+            {"expected": "{t}", "actual": "nope"},
+        )
     if command in ("JOIN_GROUP", "SYNC_GROUP", "HEARTBEAT"):
-        rows["topic_before_bad_generation"] = ({**base, "topic": "nope", "generation": "x"},
-                                               "topic_not_assigned_to_group", {"expected": "{t}", "actual": "nope"})
+        rows["topic_before_bad_generation"] = (
+            {**base, "topic": "nope", "generation": "x"},
+            "topic_not_assigned_to_group",
+            {"expected": "{t}", "actual": "nope"},
+        )
     if command == "LEAVE_GROUP":
         rows["bad_generation_before_topic"] = ({**base, "topic": "nope", "generation": "x"}, "invalid_generation", c)
     if command in ("LEAVE_GROUP", "HEARTBEAT"):
@@ -134,20 +161,34 @@ def stable(request, shared):
     """A group with one member, which these tests only ask wrong things of."""
     with shared.node("first").client() as client:
         client.call("CREATE", topic="stable-topic", partitions=2)
-        return {"g": "stable-group", "t": "stable-topic", "m": join(client, "stable-group", "m", topic="stable-topic")[0]}
+        return {
+            "g": "stable-group",
+            "t": "stable-topic",
+            "m": join(client, "stable-group", "m", topic="stable-topic")[0],
+        }
 
 
 @pytest.mark.parametrize("case", MEMBER_REFUSALS, ids="-".join)
 def test_member_commands_refuse(client, stable, case):
     fields, code, want = MEMBER_REFUSALS[case]
-    refused(client, case[0], {k: v.format(**stable) for k, v in fields.items()}, code,
-            **{k: v.format(**stable) for k, v in want.items()})
+    refused(
+        client,
+        case[0],
+        {k: v.format(**stable) for k, v in fields.items()},
+        code,
+        **{k: v.format(**stable) for k, v in want.items()},
+    )
 
 
 def test_join_refuses_what_it_would_have_to_register(client, group):
     refused(client, "JOIN_GROUP", {"group": group, "member": "m", "topic": "nope"}, "topic_not_found", topic="nope")
-    refused(client, "JOIN_GROUP", {"group": group, "member": "m" * 245, "topic": "nope"}, "invalid_member",
-            command="JOIN_GROUP")
+    refused(
+        client,
+        "JOIN_GROUP",
+        {"group": group, "member": "m" * 245, "topic": "nope"},
+        "invalid_member",
+        command="JOIN_GROUP",
+    )
     assert group not in client.call("LIST_GROUPS").text
 
 
@@ -165,11 +206,19 @@ def test_members_share_the_partitions_and_learn_it_by_synchronizing(client, seco
         refused(client, command, {**fields, "generation": 1}, "GEN_MISMATCH", **want)
     assert client.call("SYNC_GROUP", **fields, generation=2).text == "OK assignments=[0,1]"
     assert client.call("JOIN_GROUP", **fields, generation=2).text == (
-        f"OK generation=2 member={first} assignments=[0,1] resumed=true")
+        f"OK generation=2 member={first} assignments=[0,1] resumed=true"
+    )
     assert second_client.call("LEAVE_GROUP", group=group, topic=wide, member=second).text == (
-        f"OK group={group} member={second} left=true")
-    refused(client, "LEAVE_GROUP", dict(group=group, topic=wide, member=second), "member_not_found", member=second,
-            group=group)
+        f"OK group={group} member={second} left=true"
+    )
+    refused(
+        client,
+        "LEAVE_GROUP",
+        dict(group=group, topic=wide, member=second),
+        "member_not_found",
+        member=second,
+        group=group,
+    )
     assert client.call("SYNC_GROUP", **fields, generation=3).text == "OK assignments=[0,1,2,3]"
 
 
@@ -183,14 +232,22 @@ def test_subscriptions_share_out_all_their_topics(client, make_topic, group):
     client.call("REGISTER_GROUP", group=group, topics=f"{b},{a}")
     members = [join(client, group, name)[0] for name in ("m1", "m2", "m3")]
     texts = [client.call("SYNC_GROUP", group=group, member=m, generation=3).text for m in members]
-    assert texts == [f"OK topic_assignments={a}:P0,{a}:P1", f"OK topic_assignments={a}:P2,{b}:P0",
-                     f"OK topic_assignments={b}:P1"]
+    assert texts == [
+        f"OK topic_assignments={a}:P0,{a}:P1",
+        f"OK topic_assignments={a}:P2,{b}:P0",
+        f"OK topic_assignments={b}:P1",
+    ]
     assert client.call("SYNC_GROUP", group=group, member=members[1], generation=3, topic=b).text == "OK assignments=[0]"
     assert join(client, group, "m9", topic=a)[2] == "[]"
     join(client, group, "m9")
     assert join(client, group, "m99")[2] == ""
-    refused(client, "JOIN_GROUP", {"group": group, "member": "x", "topic": "nope"}, "topic_not_assigned_to_group",
-            actual="nope")
+    refused(
+        client,
+        "JOIN_GROUP",
+        {"group": group, "member": "x", "topic": "nope"},
+        "topic_not_assigned_to_group",
+        actual="nope",
+    )
     client.call("HEARTBEAT", group=group, member=members[0])
     client.call("LEAVE_GROUP", group=group, member=members[0])
 
@@ -200,8 +257,17 @@ def test_status_shows_members_and_assignments(client, make_topic, new_name):
     member = join(client, single, "c", topic=a)[0]
     status = client.call("GROUP_STATUS", group=single)
     found = status.json
-    assert list(found) == ["status", "group_name", "topic_name", "state", "generation", "member_count",
-                           "partition_count", "members", "last_rebalance"]
+    assert list(found) == [
+        "status",
+        "group_name",
+        "topic_name",
+        "state",
+        "generation",
+        "member_count",
+        "partition_count",
+        "members",
+        "last_rebalance",
+    ]
     assert re.fullmatch(TIME, found["last_rebalance"])
     assert re.fullmatch(TIME, found["members"][0].pop("last_heartbeat"))
     assert found["members"] == [{"member_id": member, "assignments": [0, 1]}]
@@ -216,7 +282,8 @@ def test_status_shows_members_and_assignments(client, make_topic, new_name):
     found = client.call("GROUP_STATUS", group=many).json["members"][0]
     assert found["assignments"] == []
     assert found["topic_assignments"] == sorted(
-        [{"topic": t, "partition": p} for t, p in ((a, 0), (a, 1), (b, 0))], key=lambda x: (x["topic"], x["partition"]))
+        [{"topic": t, "partition": p} for t, p in ((a, 0), (a, 1), (b, 0))], key=lambda x: (x["topic"], x["partition"])
+    )
     pattern = a[:-1] + "*"
     client.call("REGISTER_GROUP", group=many + "p", pattern=pattern)
     found = client.call("GROUP_STATUS", group=many + "p").json
@@ -243,11 +310,13 @@ def test_new_partitions_are_given_to_the_members(client, second_client, make_top
     topic = make_topic(partitions=1)
     member = join(client, group, "m", topic=topic)[0]
     assert second_client.call("HEARTBEAT", group=group, member=member, topic=topic, generation=1).text == (
-        f"OK member={member} generation=1")
+        f"OK member={member} generation=1"
+    )
     client.call("CREATE", topic=topic, partitions=3)
     fields = dict(group=group, member=member, topic=topic)
-    wait_until(lambda: _code(second_client, "HEARTBEAT", **fields, generation=1) == "GEN_MISMATCH",
-               what="news of the growth")
+    wait_until(
+        lambda: _code(second_client, "HEARTBEAT", **fields, generation=1) == "GEN_MISMATCH", what="news of the growth"
+    )
     assert second_client.call("SYNC_GROUP", **fields, generation=2).text == "OK assignments=[0,1,2]"
     assert client.call("REGISTER_GROUP", group=group, topic=topic).ok_fields["registered"] == "true"
 
@@ -270,14 +339,21 @@ def test_heartbeats_tell_the_generation_and_notice_a_change_on_another_node(clie
         assert client.call("HEARTBEAT", **fields, generation=1).text == f"OK member={first} generation=1"
     assert client.call("HEARTBEAT", **fields).text == f"OK member={first} generation=1"
     join(second_client, group, "b", topic=wide)
-    wait_until(lambda: _code(client, "HEARTBEAT", **fields, generation=1) == "GEN_MISMATCH", within=2 * SLOWNESS,
-               what="news of the new generation")
+    wait_until(
+        lambda: _code(client, "HEARTBEAT", **fields, generation=1) == "GEN_MISMATCH",
+        within=2 * SLOWNESS,
+        what="news of the new generation",
+    )
     assert client.call("HEARTBEAT", **fields).text == f"OK member={first} generation=2"
-    refused(client, "HEARTBEAT", {**fields, "topic": "nope"}, "topic_not_assigned_to_group", expected=wide,
-            actual="nope")
+    refused(
+        client, "HEARTBEAT", {**fields, "topic": "nope"}, "topic_not_assigned_to_group", expected=wide, actual="nope"
+    )
     second_client.call("LEAVE_GROUP", **fields)
-    wait_until(lambda: _code(client, "HEARTBEAT", **fields) == "member_not_found", within=2 * SLOWNESS,
-               what="news of the departure")
+    wait_until(
+        lambda: _code(client, "HEARTBEAT", **fields) == "member_not_found",
+        within=2 * SLOWNESS,
+        what="news of the departure",
+    )
 
 
 def test_heartbeats_of_one_node_are_written_together(start_broker, database):
@@ -291,8 +367,12 @@ def test_heartbeats_of_one_node_are_written_together(start_broker, database):
         sql(database, "UPDATE pgcursus.member_beats SET beat_at = '2020-01-01'")
         for member in members:
             client.call("HEARTBEAT", group="g", member=member, topic="t", generation=20)
-        wait_until(lambda: sql(database, "SELECT count(*) FROM pgcursus.member_beats WHERE beat_at > '2021-01-01'") == [["20"]],
-                   within=5 * SLOWNESS, what="renewal of every member")
+        wait_until(
+            lambda: sql(database, "SELECT count(*) FROM pgcursus.member_beats WHERE beat_at > '2021-01-01'")
+            == [["20"]],
+            within=5 * SLOWNESS,
+            what="renewal of every member",
+        )
         metrics = _metrics(broker)
         assert metrics["pgcursus_heartbeats_from_memory_total"] >= 40
 
@@ -311,8 +391,11 @@ def test_silent_members_expire_together_and_beating_ones_stay(start_broker, data
         for name in ("b", "c"):
             join(client, "g", name, topic="t")
         # Both have been silent for equally long.
-        sql(database, f"UPDATE pgcursus.group_members SET last_heartbeat = clock_timestamp() - interval '4 s'"
-                      f" WHERE member_id <> '{lively}'")
+        sql(
+            database,
+            f"UPDATE pgcursus.group_members SET last_heartbeat = clock_timestamp() - interval '4 s'"
+            f" WHERE member_id <> '{lively}'",
+        )
         generations = set()
 
         def only_one_left():
@@ -375,12 +458,15 @@ def test_groups_of_the_configuration_are_registered_before_clients_are_served(st
         client.call("CREATE", topic="a", partitions=4)
         client.call("CREATE", topic="b", partitions=2)
         client.call("REGISTER_GROUP", group="other", topic="b")
-    settings = _configured(tmp_path, """
+    settings = _configured(
+        tmp_path,
+        """
         - {name: one, topics: [a]}
         - {name: two, consumer_count: 3, topics: [a], topic_partitions: {a: 4, b: 2}}
         - {name: wrong, topic_partitions: {a: 5}}
         - {name: other, topics: [a]}
-        """)
+        """,
+    )
     for _ in range(2):  # the second finds what the first registered
         node = start_broker(database, **settings)
         with node.client() as client:
@@ -400,5 +486,6 @@ def test_a_group_of_the_configuration_waits_for_its_topics(start_broker, databas
             assert client.call("LIST_GROUPS").text == "OK count=0 groups="
         with start_broker(database).client() as other:
             other.call("CREATE", topic="b", partitions=1)
-        wait_until(lambda: client.call("LIST_GROUPS").text == "OK count=1 groups=g", within=10 * SLOWNESS,
-                   what="registration")
+        wait_until(
+            lambda: client.call("LIST_GROUPS").text == "OK count=1 groups=g", within=10 * SLOWNESS, what="registration"
+        )

@@ -32,8 +32,9 @@ class Consumer:
         return self.client.call("BATCH_COMMIT", **self.fields(offsets=offsets, **changes)).text
 
     def consume(self, partition=0, offset=0, client=None, **more):
-        answer = (client or self.client).consume(self.topic, partition, offset, member=self.member, group=self.group,
-                                                 generation=self.generation, **more)
+        answer = (client or self.client).consume(
+            self.topic, partition, offset, member=self.member, group=self.group, generation=self.generation, **more
+        )
         return [record.offset for record in answer.records]
 
 
@@ -96,12 +97,21 @@ REFUSALS = {
         "generation_negative": ({"generation": "-1"}, "invalid_generation", COMMIT),
         "group_unknown": ({"group": "nope", "topic": "nope"}, "group_not_found", {"group": "nope"}),
         "other_incarnation": ({"registration_epoch": "2"}, "group_epoch_mismatch", {"group": "{group}"}),
-        "member_unknown": ({"member": "nope", "generation": "9"}, "member_not_found",
-                           {"member": "nope", "group": "{group}"}),
-        "generation_old": ({"generation": "0", "partition": "9"}, "GEN_MISMATCH",
-                           {"current": "1", "requested": "0", "group": "{group}", "member": "{member}"}),
-        "partition_beyond": ({"partition": "9"}, "NOT_OWNER",
-                             {"partition": "9", "group": "{group}", "member": "{member}", "generation": "1"}),
+        "member_unknown": (
+            {"member": "nope", "generation": "9"},
+            "member_not_found",
+            {"member": "nope", "group": "{group}"},
+        ),
+        "generation_old": (
+            {"generation": "0", "partition": "9"},
+            "GEN_MISMATCH",
+            {"current": "1", "requested": "0", "group": "{group}", "member": "{member}"},
+        ),
+        "partition_beyond": (
+            {"partition": "9"},
+            "NOT_OWNER",
+            {"partition": "9", "group": "{group}", "member": "{member}", "generation": "1"},
+        ),
     },
     "BATCH_COMMIT": {
         "no_topic": ({"topic": None, "group": None}, "missing_topic", BATCH),
@@ -122,8 +132,11 @@ REFUSALS = {
         "offsets_too_many": ({"offsets": ",".join(f"P{n}:1" for n in range(1025))}, *ENTRY),
         "bad_offsets_before_member": ({"offsets": "x", "member": "nope"}, *ENTRY),
         "group_unknown": ({"group": "nope"}, "group_not_found", {"group": "nope"}),
-        "not_the_owner": ({"offsets": "P0:1,P7:1,P9:1"}, "NOT_OWNER",
-                          {"partition": "7", "group": "{group}", "member": "{member}", "generation": "1"}),
+        "not_the_owner": (
+            {"offsets": "P0:1,P7:1,P9:1"},
+            "NOT_OWNER",
+            {"partition": "7", "group": "{group}", "member": "{member}", "generation": "1"},
+        ),
         "internal": ({"reservation_action": "x", "topic": None}, "internal_command_unauthorized", BATCH),
     },
 }
@@ -159,23 +172,30 @@ def test_offsets_only_rise(reader, second_client):
     assert client.call("FETCH_OFFSET", **fetch, include_found="TRUE").text == "OK offset=0 found=false"
     assert reader.commit(0, 0) == "OK"
     assert client.call("FETCH_OFFSET", **fetch, include_found="true", include_epoch="true").text == (
-        "OK offset=0 found=true registration_epoch=1")
+        "OK offset=0 found=true registration_epoch=1"
+    )
     assert client.call("FETCH_OFFSET", **fetch, include_epoch="true").text == "OK offset=0"
     assert reader.commit(0, 5, registration_epoch=1) == "OK"
     assert committed(second_client, reader.group, reader.topic) == 5
     assert reader.commit(0, 5) == "OK"
     with pytest.raises(crs2.BrokerError) as caught:
         reader.commit(0, 4)
-    check(caught.value, "offset_regression",
-          reason=Text(f"group={reader.group} topic={reader.topic} partition=0 current=5 got=4"))
+    check(
+        caught.value,
+        "offset_regression",
+        reason=Text(f"group={reader.group} topic={reader.topic} partition=0 current=5 got=4"),
+    )
     assert client.call("FETCH_OFFSET", **{**fetch, "partition": "4294967296"}).text == "OK offset=0"
 
 
 def test_nothing_beyond_the_end_is_committed(reader):
     # Else the records up to there would be passed over when they come.
     assert reader.commit(0, 200) == "OK"
-    for call in (lambda: reader.commit(1, 201), lambda: reader.commit(1, 201, validate_only="true"),
-                 lambda: reader.batch("P0:200,P1:201")):
+    for call in (
+        lambda: reader.commit(1, 201),
+        lambda: reader.commit(1, 201, validate_only="true"),
+        lambda: reader.batch("P0:200,P1:201"),
+    ):
         with pytest.raises(crs2.BrokerError) as caught:
             call()
         check(caught.value, "OFFSET_OUT_OF_RANGE", partition="1", requested="201", earliest="0", latest="200")
@@ -249,8 +269,15 @@ def test_members_of_subscriptions_commit_their_part(client, make_topic, group):
     fields = dict(group=group, member=joined["member"], generation=1)
     assert client.call("COMMIT_OFFSET", topic=b, partition=0, offset=3, **fields).text == "OK"
     assert client.call("BATCH_COMMIT", topic=a, offsets="P0:1,P1:2", **fields).text == "OK batched=2"
-    refused(client, "COMMIT_OFFSET", dict(topic=b, partition=1, offset=3, **fields), "NOT_OWNER", partition="1",
-            topic=b, **{k: str(v) for k, v in fields.items()})
+    refused(
+        client,
+        "COMMIT_OFFSET",
+        dict(topic=b, partition=1, offset=3, **fields),
+        "NOT_OWNER",
+        partition="1",
+        topic=b,
+        **{k: str(v) for k, v in fields.items()},
+    )
     assert committed(client, group, b) == 3
 
 
@@ -265,8 +292,9 @@ def test_a_group_registered_again_has_no_offsets(client, make_topic, group):
     client.call("CREATE", topic=topic, partitions=1)
     again = Consumer(client, group, topic)
     assert committed(client, group, topic) is None
-    answer = client.call("FETCH_OFFSET", topic=topic, partition=0, group=group, include_found="true",
-                         include_epoch="true")
+    answer = client.call(
+        "FETCH_OFFSET", topic=topic, partition=0, group=group, include_found="true", include_epoch="true"
+    )
     assert answer.ok_fields["registration_epoch"] == "3"
     with pytest.raises(crs2.BrokerError) as caught:
         again.commit(0, 1, registration_epoch=1)
@@ -276,8 +304,10 @@ def test_a_group_registered_again_has_no_offsets(client, make_topic, group):
 def test_commits_go_on_beside_a_transaction_that_commits_for_the_same_group(reader, broker):
     with sql_session(broker.dsn) as session:
         session.run("BEGIN")
-        session.run(f"SELECT pgcursus.commit_offset('{reader.group}', '{reader.topic}', 1, 4,"
-                    f" '{reader.member}', {reader.generation})")
+        session.run(
+            f"SELECT pgcursus.commit_offset('{reader.group}', '{reader.topic}', 1, 4,"
+            f" '{reader.member}', {reader.generation})"
+        )
         assert reader.commit(0, 1) == "OK"
         assert committed(reader.client, reader.group, reader.topic, 1) is None
         session.run("COMMIT")
@@ -286,6 +316,7 @@ def test_commits_go_on_beside_a_transaction_that_commits_for_the_same_group(read
 
 def sql_session(dsn):
     from harness import SqlSession
+
     return SqlSession(dsn)
 
 
@@ -298,8 +329,11 @@ def test_superseded_offsets_are_removed(start_broker, database):
             fill(client, "t", 40, partition)
         for offset in range(1, 40):
             own.batch(f"P0:{offset},P1:{offset}")
-        wait_until(lambda: sql(database, "SELECT count(*) FROM pgcursus.offset_commits") == [["2"]],
-                   within=15 * SLOWNESS, what="removal of superseded offsets")
+        wait_until(
+            lambda: sql(database, "SELECT count(*) FROM pgcursus.offset_commits") == [["2"]],
+            within=15 * SLOWNESS,
+            what="removal of superseded offsets",
+        )
         assert committed(client, "g", "t", 1) == 39
 
 
@@ -358,8 +392,15 @@ def test_the_default_group_has_offsets_too(client, make_topic, shared):
     sql(shared.dsn, "SELECT pgcursus.register_group('default-group', 'pattern', '*')")
     try:
         joined = client.call("JOIN_GROUP", group="default-group", member="m").ok_fields
-        client.call("COMMIT_OFFSET", topic=topic, partition=0, offset=2, group="default-group",
-                    member=joined["member"], generation=joined["generation"])
+        client.call(
+            "COMMIT_OFFSET",
+            topic=topic,
+            partition=0,
+            offset=2,
+            group="default-group",
+            member=joined["member"],
+            generation=joined["generation"],
+        )
         client.call("LEAVE_GROUP", group="default-group", member=joined["member"])
         for group in (None, "", "-", "default-group"):
             more = {} if group is None else {"group": group}
@@ -378,8 +419,9 @@ def test_every_topic_of_a_pattern_has_its_own_offset(client, new_name):
     client.call("REGISTER_GROUP", group=stem, topics=",".join(names))
     joined = client.call("JOIN_GROUP", group=stem, member="m").ok_fields
     for name, offset in ((names[0], 3), (names[1], 1)):
-        client.call("COMMIT_OFFSET", topic=name, partition=0, offset=offset, group=stem, member=joined["member"],
-                    generation=1)
+        client.call(
+            "COMMIT_OFFSET", topic=name, partition=0, offset=offset, group=stem, member=joined["member"], generation=1
+        )
 
     def poll(**more):
         answer = client.consume(f"{stem}.*", 0, 2, member=joined["member"], group=stem, generation=1, **more)
@@ -394,15 +436,23 @@ def test_an_offset_that_was_removed_is_out_of_range(consumer, broker):
     # CASES 13.
     fill(consumer.client, consumer.topic, 6)
     consumer.commit(0, 2)
-    sql(broker.dsn, "UPDATE pgcursus.partition_states SET earliest_offset = 4 WHERE partition = 0 AND log_id ="
-                    f" (SELECT log_id FROM pgcursus.topic_definitions WHERE name = '{consumer.topic}')")
-    sql(broker.dsn, "DELETE FROM pgcursus.record_batches WHERE last_offset < 4 AND partition = 0 AND log_id ="
-                    f" (SELECT log_id FROM pgcursus.topic_definitions WHERE name = '{consumer.topic}')")
+    sql(
+        broker.dsn,
+        "UPDATE pgcursus.partition_states SET earliest_offset = 4 WHERE partition = 0 AND log_id ="
+        f" (SELECT log_id FROM pgcursus.topic_definitions WHERE name = '{consumer.topic}')",
+    )
+    sql(
+        broker.dsn,
+        "DELETE FROM pgcursus.record_batches WHERE last_offset < 4 AND partition = 0 AND log_id ="
+        f" (SELECT log_id FROM pgcursus.topic_definitions WHERE name = '{consumer.topic}')",
+    )
     with pytest.raises(crs2.BrokerError) as caught:
         consumer.consume(offset=5)
     check(caught.value, "OFFSET_OUT_OF_RANGE", requested="2", earliest="4", latest="6")
-    lag = sql(broker.dsn, f"SELECT committed, lag FROM pgcursus.group_lag WHERE \"group\" = '{consumer.group}'"
-                          " AND partition = 0")
+    lag = sql(
+        broker.dsn,
+        f"SELECT committed, lag FROM pgcursus.group_lag WHERE \"group\" = '{consumer.group}'" " AND partition = 0",
+    )
     assert lag == [["2", "2"]]
 
 
@@ -429,18 +479,25 @@ def test_what_is_not_known_is_never_shown_as_0(make_cluster, start_broker):
         client.call("HEARTBEAT", group="g", member=own.member, topic="t", generation=1)
         cluster.crash()
         for command, fields in (
-                ("FETCH_OFFSET", dict(topic="t", partition=0, group="g")),
-                ("COMMIT_OFFSET", own.fields(partition=0, offset=8)),
-                ("HEARTBEAT", own.fields()),
-                ("CONSUME", dict(topic="t", partition=0, offset=0, member="m", group="g")),
-                ("JOIN_GROUP", dict(topic="t", group="g", member="x"))):
+            ("FETCH_OFFSET", dict(topic="t", partition=0, group="g")),
+            ("COMMIT_OFFSET", own.fields(partition=0, offset=8)),
+            ("HEARTBEAT", own.fields()),
+            ("CONSUME", dict(topic="t", partition=0, offset=0, member="m", group="g")),
+            ("JOIN_GROUP", dict(topic="t", group="g", member="x")),
+        ):
             with pytest.raises(crs2.BrokerError) as caught:
                 client.call(command, **fields)
             assert caught.value.retryable, (command, caught.value)
         cluster.start()
-        wait_until(lambda: _when_back(lambda: committed(client, "g", "t")) in (7, 8), within=30 * SLOWNESS, what="the offset after the restart")
-        members = wait_until(lambda: _when_back(lambda: client.call("GROUP_STATUS", group="g").json["members"]),
-                             what="the group after the restart")
+        wait_until(
+            lambda: _when_back(lambda: committed(client, "g", "t")) in (7, 8),
+            within=30 * SLOWNESS,
+            what="the offset after the restart",
+        )
+        members = wait_until(
+            lambda: _when_back(lambda: client.call("GROUP_STATUS", group="g").json["members"]),
+            what="the group after the restart",
+        )
         assert len(members) == 1, "an outage expires nobody"
     cluster.stop()
 

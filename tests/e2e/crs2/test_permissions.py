@@ -12,33 +12,68 @@ ADMIN, READ, WRITE, GROUP, TRANSACTION = "admin", "topic.read", "topic.write", "
 
 # What each command needs, in the order in which it is looked for. A command that is not here fails the test below.
 MATRIX = {
-    "AUTH": [], "HELP": [], "EXIT": [],
-    **dict.fromkeys(["CREATE", "ALTER_TOPIC_CONFIG", "DELETE", "TRUNCATE", "LIST_CLUSTER", "CLUSTER_STATUS",
-                     "ELECT_LEADER"], [ADMIN]),
+    "AUTH": [],
+    "HELP": [],
+    "EXIT": [],
+    **dict.fromkeys(
+        ["CREATE", "ALTER_TOPIC_CONFIG", "DELETE", "TRUNCATE", "LIST_CLUSTER", "CLUSTER_STATUS", "ELECT_LEADER"],
+        [ADMIN],
+    ),
     **dict.fromkeys(["LIST", "DESCRIBE", "METADATA", "LIST_OFFSETS"], [READ]),
     "PUBLISH": [WRITE],
     **dict.fromkeys(["CONSUME", "STREAM"], [READ, GROUP]),
-    **dict.fromkeys(["REGISTER_GROUP", "JOIN_GROUP", "SYNC_GROUP", "LEAVE_GROUP", "HEARTBEAT", "COMMIT_OFFSET",
-                     "BATCH_COMMIT", "FETCH_OFFSET", "GROUP_STATUS", "LIST_GROUPS", "FIND_COORDINATOR"], [GROUP]),
+    **dict.fromkeys(
+        [
+            "REGISTER_GROUP",
+            "JOIN_GROUP",
+            "SYNC_GROUP",
+            "LEAVE_GROUP",
+            "HEARTBEAT",
+            "COMMIT_OFFSET",
+            "BATCH_COMMIT",
+            "FETCH_OFFSET",
+            "GROUP_STATUS",
+            "LIST_GROUPS",
+            "FIND_COORDINATOR",
+        ],
+        [GROUP],
+    ),
     **dict.fromkeys(["INIT_PRODUCER_ID", "BEGIN_TXN", "END_TXN", "TXN_STATUS"], [TRANSACTION]),
     **dict.fromkeys(["TXN_PUBLISH", "TXN_APPEND_STREAM"], [TRANSACTION, WRITE]),
     "SEND_OFFSETS_TO_TXN": [TRANSACTION, GROUP],
     **dict.fromkeys(["APPEND_STREAM", "SAVE_SNAPSHOT"], [WRITE]),
-    **dict.fromkeys(["READ_STREAM", "STREAM_VERSION", "READ_SNAPSHOT", "AGGREGATE_REPLAY_PROOF",
-                     "AGGREGATE_EVENT_RANGE_READ", "BROWSE_MESSAGES", "READ_STREAM_HISTORY"], [READ]),
+    **dict.fromkeys(
+        [
+            "READ_STREAM",
+            "STREAM_VERSION",
+            "READ_SNAPSHOT",
+            "AGGREGATE_REPLAY_PROOF",
+            "AGGREGATE_EVENT_RANGE_READ",
+            "BROWSE_MESSAGES",
+            "READ_STREAM_HISTORY",
+        ],
+        [READ],
+    ),
 }
 SINGLE = {"administrator": [ADMIN], "reader": [READ], "writer": [WRITE], "member": [GROUP], "agent": [TRANSACTION]}
-PAIRS = {"reading-member": [READ, GROUP], "writing-agent": [TRANSACTION, WRITE], "staging-agent": [TRANSACTION, GROUP],
-         "publisher": [READ, WRITE]}
+PAIRS = {
+    "reading-member": [READ, GROUP],
+    "writing-agent": [TRANSACTION, WRITE],
+    "staging-agent": [TRANSACTION, GROUP],
+    "publisher": [READ, WRITE],
+}
 USERS = SINGLE | PAIRS | {"root": ["*"], "Shouting": ["TOPIC.READ", "Group"]}
 
 
 @pytest.fixture(scope="module")
 def users_file(scratch):
     path = scratch / "users.yaml"
-    path.write_text("".join(
-        f"- principal: {name}\n  token: token-of-{name}\n  permissions: {list(map(str, permissions))!r}\n"
-        for name, permissions in USERS.items()))
+    path.write_text(
+        "".join(
+            f"- principal: {name}\n  token: token-of-{name}\n  permissions: {list(map(str, permissions))!r}\n"
+            for name, permissions in USERS.items()
+        )
+    )
     return path
 
 
@@ -49,7 +84,9 @@ def guarded(cluster, scratch, users_file):
 
     fleet = conftest.Fleet(scratch)
     # Some clients are refused again and again before they log in.
-    broker = fleet.start(cluster.create_database(), enable_sasl=True, sasl_users=users_file, handshake_timeout_ms=600000)
+    broker = fleet.start(
+        cluster.create_database(), enable_sasl=True, sasl_users=users_file, handshake_timeout_ms=600000
+    )
     yield broker
     fleet.stop()
 
@@ -118,13 +155,29 @@ def test_the_matrix(as_user, user):
 
 
 def test_a_coordinator_is_found_by_permission_of_what_it_coordinates(as_user):
-    for field, needed in {"group": GROUP, "transactional_id": TRANSACTION, "txn": TRANSACTION,
-                          "transaction": TRANSACTION}.items():
+    for field, needed in {
+        "group": GROUP,
+        "transactional_id": TRANSACTION,
+        "txn": TRANSACTION,
+        "transaction": TRANSACTION,
+    }.items():
         other = "agent" if needed == GROUP else "member"
-        refused(as_user(other), "FIND_COORDINATOR", {field: "x"}, "NOT_AUTHORIZED_FOR_OPERATION",
-                command="FIND_COORDINATOR", permission=needed)
-    refused(as_user("agent"), "FIND_COORDINATOR", {"group": "g", "transactional_id": "x"},
-            "NOT_AUTHORIZED_FOR_OPERATION", command="FIND_COORDINATOR", permission=GROUP)
+        refused(
+            as_user(other),
+            "FIND_COORDINATOR",
+            {field: "x"},
+            "NOT_AUTHORIZED_FOR_OPERATION",
+            command="FIND_COORDINATOR",
+            permission=needed,
+        )
+    refused(
+        as_user("agent"),
+        "FIND_COORDINATOR",
+        {"group": "g", "transactional_id": "x"},
+        "NOT_AUTHORIZED_FOR_OPERATION",
+        command="FIND_COORDINATOR",
+        permission=GROUP,
+    )
 
 
 # ---- AUTH and inline authentication ---------------------------------------------------------------
@@ -132,15 +185,28 @@ def test_a_coordinator_is_found_by_permission_of_what_it_coordinates(as_user):
 
 def test_auth(as_user):
     client = as_user()
-    for fields in ({}, {"principal": "reader"}, {"token": "x"}, {"principal": "", "token": "x"},
-                   {"principal": "  ", "token": "x"}, {"principal": "reader", "token": ""}):
+    for fields in (
+        {},
+        {"principal": "reader"},
+        {"token": "x"},
+        {"principal": "", "token": "x"},
+        {"principal": "  ", "token": "x"},
+        {"principal": "reader", "token": ""},
+    ):
         refused(client, "AUTH", fields, "invalid_auth", command="AUTH")
-    for principal, token in [("reader", "nope"), ("Reader", "token-of-reader"), ("nobody", "token-of-reader"),
-                             ("reader", "token-of-reader "), ("reader", "token-of-reade"), ("reader", "\0")]:
+    for principal, token in [
+        ("reader", "nope"),
+        ("Reader", "token-of-reader"),
+        ("nobody", "token-of-reader"),
+        ("reader", "token-of-reader "),
+        ("reader", "token-of-reade"),
+        ("reader", "\0"),
+    ]:
         refused(client, "AUTH", {"principal": principal, "token": token}, "authentication_failed", mechanism="PLAIN")
         refused(client, "LIST", {}, "authentication_required", command="LIST")
     assert client.call("AUTH", principal=" reader ", token="token-of-reader").text == (
-        "OK principal=reader authenticated=true")
+        "OK principal=reader authenticated=true"
+    )
     assert client.call("LIST").text.startswith("OK count=")
     refused(client, "AUTH", {"principal": "reader", "token": "nope"}, "authentication_failed", mechanism="PLAIN")
     assert client.call("LIST").text.startswith("OK count="), "a failed attempt changes nothing"
@@ -154,13 +220,20 @@ def test_inline_authentication(as_user):
     refused(client, "LIST", {"principal": "reader"}, "invalid_auth", **only_one)
     refused(client, "METADATA", {"topic": "t", "auth_token": "x"}, "invalid_auth", **only_one)
     for command in PROTECTED:
-        refused(client, command, {"principal": "reader", "auth_token": "nope"}, "authentication_failed",
-                mechanism="PLAIN")
+        refused(
+            client, command, {"principal": "reader", "auth_token": "nope"}, "authentication_failed", mechanism="PLAIN"
+        )
     refused(client, "LIST", {}, "authentication_required", command="LIST")
     assert client.call("LIST", principal="reader", auth_token="token-of-reader").text.startswith("OK count=")
     assert client.call("LIST").text.startswith("OK count="), "the connection is authenticated from then on"
-    refused(client, "CREATE", {"principal": "writer", "auth_token": "token-of-writer", "topic": "t"},
-            "NOT_AUTHORIZED_FOR_OPERATION", command="CREATE", permission=ADMIN)
+    refused(
+        client,
+        "CREATE",
+        {"principal": "writer", "auth_token": "token-of-writer", "topic": "t"},
+        "NOT_AUTHORIZED_FOR_OPERATION",
+        command="CREATE",
+        permission=ADMIN,
+    )
     refused(client, "LIST", {}, "NOT_AUTHORIZED_FOR_OPERATION", command="LIST", permission=READ)
     # It is looked at on protected commands only.
     assert client.call("EXIT", principal="reader").text == "OK"
@@ -239,9 +312,17 @@ def test_policies_with_authentication(as_user, new_name, user):
     topics = make_topics(admin, new_name())
     client = as_user(user)
     listed = client.call("LIST").ok_fields["topics"].split(",")
-    by_read_permission = ["METADATA", "DESCRIBE", "READ_STREAM", "STREAM_VERSION", "READ_SNAPSHOT",
-                          "AGGREGATE_REPLAY_PROOF", "AGGREGATE_EVENT_RANGE_READ", "READ_STREAM_HISTORY",
-                          "LIST_OFFSETS"]
+    by_read_permission = [
+        "METADATA",
+        "DESCRIBE",
+        "READ_STREAM",
+        "STREAM_VERSION",
+        "READ_SNAPSHOT",
+        "AGGREGATE_REPLAY_PROOF",
+        "AGGREGATE_EVENT_RANGE_READ",
+        "READ_STREAM_HISTORY",
+        "LIST_OFFSETS",
+    ]
     for policy, topic in topics.items():
         readers, writers = POLICIES[policy]
         assert (topic in listed) == (user in readers)
@@ -271,8 +352,15 @@ def test_administration_is_not_subject_to_policies(as_user, new_name):
 
 def test_acl_entries_are_compared_exactly(as_user, new_name):
     admin, reader = as_user("administrator"), as_user("reader")
-    for acl, allowed in {"reader": True, " x , reader ": True, "Reader": False, "reader2,read": False, "*": True,
-                         "": False, "**": False}.items():
+    for acl, allowed in {
+        "reader": True,
+        " x , reader ": True,
+        "Reader": False,
+        "reader2,read": False,
+        "*": True,
+        "": False,
+        "**": False,
+    }.items():
         topic = new_name()
         admin.call("CREATE", topic=topic, partitions=1, auth_policy="acl", read_acl=acl)
         expect(reader, "METADATA", dict(topic=topic), allowed, "read")
@@ -282,8 +370,9 @@ def test_a_changed_policy_counts_at_once(as_user, new_name):
     admin, publisher = as_user("administrator"), as_user("publisher")
     topic = new_name()
     admin.call("CREATE", topic=topic, partitions=1)
-    for policy, code in itertools.islice(itertools.cycle([("deny_write", "NOT_AUTHORIZED_FOR_TOPIC"), ("open", None)]),
-                                         6):
+    for policy, code in itertools.islice(
+        itertools.cycle([("deny_write", "NOT_AUTHORIZED_FOR_TOPIC"), ("open", None)]), 6
+    ):
         admin.call("CREATE", topic=topic, auth_policy=policy)
         error = refusal_of(publisher, "PUBLISH", dict(topic=topic, producerId="p", message="x"))
         assert (error and error.code) == code
@@ -316,15 +405,23 @@ def test_checks_come_in_the_order_of_the_specification(as_user, new_name):
     refused(client, "PUBLISH", bad, "invalid_auth", reason="principal_and_auth_token_required")
     refused(client, "PUBLISH", bad | {"auth_token": "x"}, "authentication_failed", mechanism="PLAIN")
     refused(client, "PUBLISH", {"topic": topic}, "authentication_required", command="PUBLISH")
-    refused(client, "PUBLISH", bad | {"auth_token": "token-of-reader"}, "NOT_AUTHORIZED_FOR_OPERATION",
-            command="PUBLISH", permission=WRITE)
+    refused(
+        client,
+        "PUBLISH",
+        bad | {"auth_token": "token-of-reader"},
+        "NOT_AUTHORIZED_FOR_OPERATION",
+        command="PUBLISH",
+        permission=WRITE,
+    )
     writer = as_user("writer")
-    refused(writer, "PUBLISH", {"topic": topic, "acks": "7"}, "NOT_AUTHORIZED_FOR_TOPIC", operation="write",
-            topic=topic)
+    refused(
+        writer, "PUBLISH", {"topic": topic, "acks": "7"}, "NOT_AUTHORIZED_FOR_TOPIC", operation="write", topic=topic
+    )
     error = refusal_of(writer, "PUBLISH", {"topic": new_name(), "acks": "7"})
     assert error.class_name == "validation", "a topic that does not exist has no policy; syntax comes next"
-    refused(as_user("reader"), "DELETE", {"topic": ""}, "NOT_AUTHORIZED_FOR_OPERATION", command="DELETE",
-            permission=ADMIN)
+    refused(
+        as_user("reader"), "DELETE", {"topic": ""}, "NOT_AUTHORIZED_FOR_OPERATION", command="DELETE", permission=ADMIN
+    )
 
 
 def test_a_batch_is_decoded_before_anything_is_asked(as_user):

@@ -28,7 +28,10 @@ REFUSALS = {
     "producer_with_delete": ({"producerId": "a\x7f"}, "invalid_producer_id", P),
     "producer_too_long": ({"producerId": "x" * 250}, "invalid_producer_id", P),
     "internal_topic": (
-        {"topic": "__consumer_offsets"}, "internal_topic_write_forbidden", {"topic": "__consumer_offsets"}),
+        {"topic": "__consumer_offsets"},
+        "internal_topic_write_forbidden",
+        {"topic": "__consumer_offsets"},
+    ),
     "is_idempotent_yes": ({"isIdempotent": "yes"}, "invalid_is_idempotent", {"value": "yes"}),
     "is_idempotent_empty": ({"isIdempotent": ""}, "invalid_is_idempotent", {"value": ""}),
     "acks_2": ({"acks": "2"}, "invalid_acks", {"value": "2"}),
@@ -47,8 +50,7 @@ REFUSALS = {
     "partition_word": ({"partition": "x"}, "invalid_partition", {"reason": Text()}),
     "partition_decimal": ({"partition": "0.5"}, "invalid_partition", {"reason": Text()}),
     "partition_too_large_to_parse": ({"partition": 1 << 64}, "invalid_partition", {"reason": Text()}),
-    "internal_txn_publish": (
-        {"internal_txn_publish": "true"}, "internal_txn_publish_forbidden", P),
+    "internal_txn_publish": ({"internal_txn_publish": "true"}, "internal_txn_publish_forbidden", P),
     "idempotent_with_acks_1": ({"isIdempotent": "true"}, "invalid_acks", IDEMPOTENT_ACKS),
     "partition_at_the_count": ({"partition": "1"}, "partition_not_found", {"partition": "1"}),
     "partition_33_bits": ({"partition": 1 << 32}, "partition_not_found", {"partition": str(1 << 32)}),
@@ -79,7 +81,8 @@ SILENT = [case for case in REFUSALS if "acks" not in REFUSALS[case][0] and case 
 @pytest.mark.parametrize("case", SILENT + ["idempotent_with_acks_0", "unknown_topic"])
 def test_publish_with_acks_0_refuses_silently(client, topic, case, new_name):
     changes = {"idempotent_with_acks_0": {"isIdempotent": "true"}, "unknown_topic": {"topic": new_name()}}.get(
-        case) or REFUSALS[case][0]
+        case
+    ) or REFUSALS[case][0]
     client.send("PUBLISH", request_of(topic, changes | {"acks": "0"}))
     help_id = client.send("HELP")
     assert client.recv().request_id == help_id, "the next answer belongs to the next request"
@@ -89,8 +92,17 @@ def test_publish_with_acks_0_refuses_silently(client, topic, case, new_name):
 def test_publish_checks_in_the_order_of_the_specification(client, make_topic):
     replay = make_topic(event_sourcing=True, idempotent=True, aggregate_replay=True)
     topic = make_topic(auth_policy="deny_write", min_in_sync_replicas=2)
-    fields = dict(isIdempotent="x", acks="x", seqNum="x", epoch="x", aggregate_version="x", schema_version="x",
-                  partition="x", internal_txn_publish="true", transactional_id="t")
+    fields = dict(
+        isIdempotent="x",
+        acks="x",
+        seqNum="x",
+        epoch="x",
+        aggregate_version="x",
+        schema_version="x",
+        partition="x",
+        internal_txn_publish="true",
+        transactional_id="t",
+    )
     steps = [
         ("missing_topic", {"topic": "__consumer_offsets"}),
         ("missing_message", {"message": "m"}),
@@ -130,8 +142,9 @@ def test_odd_topic_names_are_just_unknown(client, name):
 
 def test_publish_to_an_aggregate_replay_topic(client, make_topic):
     topic = make_topic(event_sourcing=True, idempotent=True, aggregate_replay=True)
-    refused(client, "PUBLISH", request_of(topic, {"acks": "all"}), "aggregate_publish_requires_append_stream",
-            topic=topic)
+    refused(
+        client, "PUBLISH", request_of(topic, {"acks": "all"}), "aggregate_publish_requires_append_stream", topic=topic
+    )
 
 
 @pytest.mark.parametrize("policy", ["deny_write", "acl"])
@@ -143,8 +156,9 @@ def test_publish_where_writing_is_denied(client, make_topic, policy):
 @pytest.mark.parametrize("acks", ["all", "-1"])
 def test_too_few_replicas_refuse_acks_all_only(client, make_topic, acks):
     topic = make_topic(min_in_sync_replicas=2)
-    refused(client, "PUBLISH", request_of(topic, {"acks": acks}), "insufficient_in_sync_replicas", current="1",
-            required="2")
+    refused(
+        client, "PUBLISH", request_of(topic, {"acks": acks}), "insufficient_in_sync_replicas", current="1", required="2"
+    )
     assert client.publish(topic, "x", acks="1")["last_offset"] == 0, "acks=1 ignores the minimum"
 
 
@@ -158,7 +172,8 @@ def test_the_acknowledgement_is_compact_json_in_order(start_broker, database):
         frame = client.call("PUBLISH", topic="t", producerId="p1", message="hi", seqNum=4, epoch=-3)
         assert frame.text == (
             '{"status":"OK","last_offset":0,"producer_id":"p1","producer_epoch":-3,"seq_start":4,"seq_end":4,'
-            f'"leader":"{broker.listen}"}}')
+            f'"leader":"{broker.listen}"}}'
+        )
 
 
 def test_large_sequence_numbers_and_epochs_come_back_exactly(client, topic):
@@ -236,8 +251,14 @@ def test_message_is_not_trimmed_and_swallows_nothing(client, topic):
 
 
 def test_event_columns_come_back(client, topic):
-    client.publish(topic, "x", event_type="Updated ü", metadata='{"a": "b c"}', schema_version=(1 << 32) - 1,
-                   aggregate_version=(1 << 63) - 1)
+    client.publish(
+        topic,
+        "x",
+        event_type="Updated ü",
+        metadata='{"a": "b c"}',
+        schema_version=(1 << 32) - 1,
+        aggregate_version=(1 << 63) - 1,
+    )
     record = client.consume(topic).records[0]
     assert record.event_type == "Updated ü".encode()
     assert record.metadata == b'{"a": "b c"}'
@@ -303,7 +324,10 @@ def test_keys_choose_the_partition_by_fnv_1a(client, make_topic, key, count, col
 
 def test_keys_go_where_clients_of_other_protocols_send_them(client, make_topic, broker):
     topic = make_topic(partitions=12)
-    sql(broker.dsn, f"UPDATE pgcursus.topic_definitions SET partitioner = 'murmur2', revision = 2 WHERE name = '{topic}'")
+    sql(
+        broker.dsn,
+        f"UPDATE pgcursus.topic_definitions SET partitioner = 'murmur2', revision = 2 WHERE name = '{topic}'",
+    )
     for key in ("a", "ab", "abc", "key-1"):
         client.publish(topic, "x", partition=None, key=key)
     assert ends(client, topic) == [1, 0, 1, 1, 1] + [0] * 7
@@ -367,8 +391,7 @@ def test_idempotent_decision(client, topic, case):
     request = request_of(topic, dict(acks="all", isIdempotent="true", seqNum=seq, epoch=epoch))
     before = len(client.consume(topic).records)
     if outcome == "stale":
-        refused(client, "PUBLISH", request, "stale_producer_epoch", producer="p", current=str(state[0]),
-                got=str(epoch))
+        refused(client, "PUBLISH", request, "stale_producer_epoch", producer="p", current=str(state[0]), got=str(epoch))
     elif isinstance(outcome, str):
         refused(client, "PUBLISH", request, "broker_error", reason=Text(outcome))
     else:
@@ -384,8 +407,13 @@ def test_idempotent_decision(client, topic, case):
 
 def test_a_gap_names_what_was_expected(client, topic):
     idempotent(client, topic, 1)
-    refused(client, "PUBLISH", request_of(topic, dict(acks="all", isIdempotent="true", seqNum=3)), "broker_error",
-            reason=Text(GAP, "expected 2", "got 3"))
+    refused(
+        client,
+        "PUBLISH",
+        request_of(topic, dict(acks="all", isIdempotent="true", seqNum=3)),
+        "broker_error",
+        reason=Text(GAP, "expected 2", "got 3"),
+    )
 
 
 def test_a_duplicate_is_known_by_its_number_not_its_bytes(client, second_client, topic):

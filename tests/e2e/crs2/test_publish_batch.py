@@ -55,8 +55,9 @@ def test_broken_batches_are_answered_even_if_they_meant_acks_0(client, topic):
 
 
 def test_a_batch_for_the_internal_topic(client):
-    batch_refused(client, batch_of("__consumer_offsets", b"x"), "internal_topic_write_forbidden",
-                  topic="__consumer_offsets")
+    batch_refused(
+        client, batch_of("__consumer_offsets", b"x"), "internal_topic_write_forbidden", topic="__consumer_offsets"
+    )
 
 
 def test_a_batch_for_an_unknown_topic(client, new_name):
@@ -75,8 +76,9 @@ def test_odd_topic_names_are_just_unknown(client, name):
 
 def test_a_batch_where_writing_is_denied(client, make_topic):
     topic = make_topic(auth_policy="deny_write")
-    batch_refused(client, batch_of(topic, b"x", partition=9), "NOT_AUTHORIZED_FOR_TOPIC", operation="write",
-                  topic=topic)
+    batch_refused(
+        client, batch_of(topic, b"x", partition=9), "NOT_AUTHORIZED_FOR_TOPIC", operation="write", topic=topic
+    )
 
 
 def test_a_batch_for_an_aggregate_replay_topic(client, make_topic):
@@ -110,10 +112,14 @@ def test_a_batch_with_too_few_replicas(client, make_topic):
 
 @pytest.mark.parametrize(
     "batch",
-    [lambda t: Batch(t, acks="0"), lambda t: batch_of("no-such-topic", b"x", acks="0"),
-     lambda t: batch_of(t, b"x", acks="none", partition=7), lambda t: batch_of(t, b"x", acks="0", idempotent=True),
-     lambda t: Batch(t, records=[Record(b"x", transactional_id=b"t")], acks="none"),
-     lambda t: batch_of("__consumer_offsets", b"x", acks="0")],
+    [
+        lambda t: Batch(t, acks="0"),
+        lambda t: batch_of("no-such-topic", b"x", acks="0"),
+        lambda t: batch_of(t, b"x", acks="none", partition=7),
+        lambda t: batch_of(t, b"x", acks="0", idempotent=True),
+        lambda t: Batch(t, records=[Record(b"x", transactional_id=b"t")], acks="none"),
+        lambda t: batch_of("__consumer_offsets", b"x", acks="0"),
+    ],
     ids=["empty", "unknown_topic", "unknown_partition", "idempotent", "transactional", "internal_topic"],
 )
 def test_refusals_with_acks_0_are_silent(client, topic, batch):
@@ -143,7 +149,8 @@ def test_the_acknowledgement_names_first_and_last(client, topic):
     request_id = client.send_payload("PUBLISH", crs2.encode_batch(Batch(topic, records=records)))
     text = client.answer(request_id).text
     assert text.startswith(
-        '{"status":"OK","last_offset":1,"producer_id":"q","producer_epoch":2,"seq_start":7,"seq_end":3,"leader":"')
+        '{"status":"OK","last_offset":1,"producer_id":"q","producer_epoch":2,"seq_start":7,"seq_end":3,"leader":"'
+    )
 
 
 def test_records_of_many_producers_are_kept_apart(client, topic):
@@ -151,7 +158,8 @@ def test_records_of_many_producers_are_kept_apart(client, topic):
     client.publish_batch(Batch(topic, records=records + [Record(b"nobody")]))
     got = client.consume(topic).records
     assert [(r.producer_id, r.seq_num, r.epoch) for r in got] == [
-        (r.producer_id, r.seq_num, r.epoch) for r in records] + [(b"", 0, 0)]
+        (r.producer_id, r.seq_num, r.epoch) for r in records
+    ] + [(b"", 0, 0)]
 
 
 # ---- what a record keeps --------------------------------------------------------------------------
@@ -160,8 +168,16 @@ def test_records_of_many_producers_are_kept_apart(client, topic):
 @pytest.mark.parametrize("compression", [0, 1, 2, 3])
 def test_every_column_of_a_record_comes_back(broker, topic, compression):
     full = Record(
-        EVERY_BYTE, timestamp=1_700_000_000_123, producer_id=b"p", seq_num=5, epoch=-1, key=EVERY_BYTE,
-        event_type="Ünder".encode(), schema_version=3, aggregate_version=1 << 40, metadata=b"{}",
+        EVERY_BYTE,
+        timestamp=1_700_000_000_123,
+        producer_id=b"p",
+        seq_num=5,
+        epoch=-1,
+        key=EVERY_BYTE,
+        event_type="Ünder".encode(),
+        schema_version=3,
+        aggregate_version=1 << 40,
+        metadata=b"{}",
     )
     empty, negative = Record(b""), Record(b"t", timestamp=-62_135_596_800_000)
     with broker.client([compression]) as client:
@@ -169,8 +185,17 @@ def test_every_column_of_a_record_comes_back(broker, topic, compression):
         got = client.consume(topic).records
     assert [r.offset for r in got] == [0, 1, 2]
     for sent, back in zip([full, empty, negative], got):
-        for name in ("payload", "producer_id", "seq_num", "epoch", "key", "event_type", "schema_version",
-                     "aggregate_version", "metadata"):
+        for name in (
+            "payload",
+            "producer_id",
+            "seq_num",
+            "epoch",
+            "key",
+            "event_type",
+            "schema_version",
+            "aggregate_version",
+            "metadata",
+        ):
             assert getattr(back, name) == getattr(sent, name), name
     assert (got[0].timestamp, got[2].timestamp) == (full.timestamp, negative.timestamp)
 
@@ -186,7 +211,10 @@ def test_event_id_and_digest_are_kept_in_a_record_of_version_3(client, second_cl
     for node in (client, second_client):  # the other one has it from the database
         got = node.consume(topic).records
         assert [(r.version, r.event_id, r.payload_digest) for r in got] == [
-            (3, b"id-1", b"00ff"), (2, b"", b""), (3, b"id-3", b"")]
+            (3, b"id-1", b"00ff"),
+            (2, b"", b""),
+            (3, b"id-3", b""),
+        ]
 
 
 def test_offsets_and_bounds_sent_by_the_client_are_ignored(client, topic):
@@ -255,8 +283,12 @@ def test_duplicates_in_front_are_skipped_and_the_rest_is_appended(client, topic)
     answer = client.publish_batch(numbered(topic, 4, 5))
     assert (answer["last_offset"], answer["seq_start"], answer["seq_end"]) == (14, 4, 5)
     assert payloads(client, topic)[10:] == [b"s1", b"s2", b"s3", b"s4", b"s5"]
-    batch_refused(client, numbered(topic, 6, 8), "broker_error",
-                  reason=Text("idempotency gap", "producer p", "expected 7", "got 8"))
+    batch_refused(
+        client,
+        numbered(topic, 6, 8),
+        "broker_error",
+        reason=Text("idempotency gap", "producer p", "expected 7", "got 8"),
+    )
     assert len(payloads(client, topic)) == 15
     answer = client.publish_batch(numbered(topic, 6, 6, 7))
     assert (answer["last_offset"], answer["seq_start"], answer["seq_end"]) == (16, 6, 7)
@@ -303,16 +335,23 @@ def test_a_producer_id_that_is_deduplicated_has_a_greatest_length(client, topic)
     assert client.publish_batch(numbered(topic, 1, 2, producer=longest))["last_offset"] == 1
     assert client.publish_batch(numbered(topic, 1, 2, producer=longest))["last_offset"] == 1
     for producer in (longer, huge):
-        batch_refused(client, numbered(topic, 1, producer=producer), "batch_decode_failed",
-                      reason=Text("producer id", "longer than 1024 bytes"))
+        batch_refused(
+            client,
+            numbered(topic, 1, producer=producer),
+            "batch_decode_failed",
+            reason=Text("producer id", "longer than 1024 bytes"),
+        )
     plain = Batch(topic, records=[Record(b"plain", producer_id=huge, seq_num=1)])
     assert client.publish_batch(plain)["last_offset"] == 2
     assert payloads(client, topic) == [b"s1", b"s2", b"plain"]
 
 
 def test_records_without_producer_or_number_are_never_duplicates(client, topic):
-    records = [Record(b"n"), Record(b"z", producer_id=b"p", seq_num=0, epoch=1),
-               Record(b"one", producer_id=b"p", seq_num=1, epoch=1)]
+    records = [
+        Record(b"n"),
+        Record(b"z", producer_id=b"p", seq_num=0, epoch=1),
+        Record(b"one", producer_id=b"p", seq_num=1, epoch=1),
+    ]
     for _ in range(2):
         client.publish_batch(Batch(topic, records=records, acks="all", idempotent=True))
     assert payloads(client, topic) == [b"n", b"z", b"one", b"n", b"z"]
@@ -346,7 +385,8 @@ def test_a_large_idempotent_batch_is_split_and_repeated_without_a_trace(client, 
 def test_a_large_idempotent_batch_with_a_gap_leaves_nothing(client, topic):
     big = [Record(b"x" * 1000, producer_id=b"p", seq_num=n, epoch=1) for n in range(1, 2001)]
     big.append(Record(b"gap", producer_id=b"p", seq_num=5000, epoch=1))
-    batch_refused(client, Batch(topic, records=big, acks="all", idempotent=True), "broker_error",
-                  reason=Text("idempotency gap"))
+    batch_refused(
+        client, Batch(topic, records=big, acks="all", idempotent=True), "broker_error", reason=Text("idempotency gap")
+    )
     assert payloads(client, topic) == []
     assert client.publish_batch(numbered(topic, 1))["last_offset"] == 0

@@ -35,12 +35,17 @@ def test_stream_refuses(client, topic, case):
 
 def test_stream_checks_in_the_order_of_the_specification(client, make_topic):
     topic = make_topic(auth_policy="deny_read")
-    refused_in_order(client, "STREAM", reading.ALL_WRONG, [
-        ("invalid_stream_syntax", {"group": "a b"}),
-        ("invalid_group", {"group": "g"}),
-        *reading.STEPS_TO_BATCH,
-        *reading.steps_from_topic(topic),
-    ])
+    refused_in_order(
+        client,
+        "STREAM",
+        reading.ALL_WRONG,
+        [
+            ("invalid_stream_syntax", {"group": "a b"}),
+            ("invalid_group", {"group": "g"}),
+            *reading.STEPS_TO_BATCH,
+            *reading.steps_from_topic(topic),
+        ],
+    )
 
 
 # ---- an open stream -------------------------------------------------------------------------------
@@ -128,8 +133,9 @@ def test_frames_are_compressed_as_negotiated(broker, client, topic, compression)
 
 
 def test_the_batch_of_a_data_frame(broker, client, topic):
-    client.publish_batch(Batch(topic, records=[Record(b"a", producer_id=b"p", seq_num=3),
-                                               Record(b"b", producer_id=b"p", seq_num=9)]))
+    client.publish_batch(
+        Batch(topic, records=[Record(b"a", producer_id=b"p", seq_num=3), Record(b"b", producer_id=b"p", seq_num=9)])
+    )
     with Stream(broker, topic) as stream:
         batch = stream.frame().batch
     assert (batch.topic, batch.partition, batch.acks, batch.idempotent) == (topic, 0, "1", False)
@@ -163,8 +169,13 @@ def test_without_an_offset_auto_offset_reset_decides(broker, client, topic):
 def test_an_offset_beyond_the_end_is_out_of_range(broker, client, topic):
     client.publish(topic, "x")
     with Stream(broker, topic, offset=2) as stream:
-        assert stream.end() == {"reason": "offset_out_of_range", "offset": "2", "requested": "2", "earliest": "0",
-                                "latest": "1"}
+        assert stream.end() == {
+            "reason": "offset_out_of_range",
+            "offset": "2",
+            "requested": "2",
+            "earliest": "0",
+            "latest": "1",
+        }
 
 
 def test_a_large_backlog_arrives_whole_and_in_order(broker, client, topic):
@@ -231,18 +242,29 @@ def test_a_log_that_is_gone_closes_the_stream_as_removed(broker, client, topic, 
     with Stream(broker, topic) as stream:
         client.publish(topic, "a")
         assert stream.payloads(1) == [b"a"]
-        sql(shared.dsn, f"UPDATE pgcursus.topic_definitions SET log_id = nextval('pgcursus.log_ids') WHERE name = '{topic}'")
+        sql(
+            shared.dsn,
+            f"UPDATE pgcursus.topic_definitions SET log_id = nextval('pgcursus.log_ids') WHERE name = '{topic}'",
+        )
         assert stream.end() == {"reason": "removed", "offset": "1"}
 
 
 def test_an_offset_below_the_earliest_closes_the_stream(broker, client, topic, shared):
     for n in range(3):
         client.publish(topic, f"{n}")
-    sql(shared.dsn, f"""UPDATE pgcursus.partition_states SET earliest_offset = 2
-                         WHERE log_id = (SELECT log_id FROM pgcursus.topic_definitions WHERE name = '{topic}')""")
+    sql(
+        shared.dsn,
+        f"""UPDATE pgcursus.partition_states SET earliest_offset = 2
+                         WHERE log_id = (SELECT log_id FROM pgcursus.topic_definitions WHERE name = '{topic}')""",
+    )
     with Stream(broker, topic, offset=1) as stream:
-        assert stream.end() == {"reason": "offset_out_of_range", "offset": "1", "requested": "1",
-                                "earliest": "2", "latest": "3"}
+        assert stream.end() == {
+            "reason": "offset_out_of_range",
+            "offset": "1",
+            "requested": "1",
+            "earliest": "2",
+            "latest": "3",
+        }
 
 
 def test_a_reader_that_takes_nothing_times_out(start_broker, database, new_name):
@@ -291,7 +313,9 @@ def test_nothing_from_an_open_transaction_on_is_pushed(broker, second_client, to
     """The rows are marked by hand, and published through the other node, so that this one has none of them cached."""
     for name in "atc":
         second_client.publish(topic, name)
-    sql(shared.dsn, f"""
+    sql(
+        shared.dsn,
+        f"""
         INSERT INTO pgcursus.transaction_states (transactional_id, producer_id, producer_epoch, state, deadline)
         VALUES ('{topic}', 'p', 1, 'open', 'infinity');
         INSERT INTO pgcursus.transaction_partitions (transaction_id, log_id, partition, first_offset)
@@ -300,18 +324,23 @@ def test_nothing_from_an_open_transaction_on_is_pushed(broker, second_client, to
         UPDATE pgcursus.record_batches b SET transaction_id = x.transaction_id
           FROM pgcursus.transaction_partitions x WHERE (b.log_id, b.base_offset) = (x.log_id, 1)
            AND x.transaction_id = (SELECT transaction_id FROM pgcursus.transaction_states
-                                    WHERE transactional_id = '{topic}')""")
-    with Stream(broker, topic, group="c") as committed, \
-            Stream(broker, topic, group="u", isolation="read_uncommitted") as uncommitted:
+                                    WHERE transactional_id = '{topic}')""",
+    )
+    with Stream(broker, topic, group="c") as committed, Stream(
+        broker, topic, group="u", isolation="read_uncommitted"
+    ) as uncommitted:
         assert uncommitted.payloads(3) == [b"a", b"t", b"c"]
         assert committed.payloads(1) == [b"a"]
         second_client.publish(topic, "d")
         assert uncommitted.payloads(1) == [b"d"]
         assert committed.is_quiet(0.7)
-        sql(shared.dsn, f"""
+        sql(
+            shared.dsn,
+            f"""
             UPDATE pgcursus.transaction_partitions SET resolved = true WHERE transaction_id =
               (SELECT transaction_id FROM pgcursus.transaction_states WHERE transactional_id = '{topic}');
-            UPDATE pgcursus.transaction_states SET state = 'committed' WHERE transactional_id = '{topic}'""")
+            UPDATE pgcursus.transaction_states SET state = 'committed' WHERE transactional_id = '{topic}'""",
+        )
         second_client.publish(topic, "e")
         assert committed.payloads(4) == [b"t", b"c", b"d", b"e"]
 
@@ -339,6 +368,7 @@ def test_a_hundred_streams_cost_one_fetch_a_batch_at_most(start_broker, database
 
 def test_idle_readers_cost_next_to_nothing(broker, client, make_topic):
     topics = [make_topic() for _ in range(10)]
+
     def statements(seconds):
         before = broker.metric("pgcursus_database_statements_total")
         time.sleep(seconds)

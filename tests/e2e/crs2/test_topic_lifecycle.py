@@ -22,42 +22,66 @@ REFUSALS = {
         "topic_bad": ({"topic": "a/b"}, "invalid_topic_name", {"topic": "a/b", "reason": Text()}),
         "topic_long": ({"topic": LONG}, "invalid_topic_name", {"topic": LONG, "reason": Text()}),
         "value_missing": ({}, "missing_min_in_sync_replicas", {"command": "ALTER_TOPIC_CONFIG"}),
-        "value_empty": ({"min_in_sync_replicas": ""}, "missing_min_in_sync_replicas",
-                        {"command": "ALTER_TOPIC_CONFIG"}),
-        "value_blank": ({"min_in_sync_replicas": " "}, "missing_min_in_sync_replicas",
-                        {"command": "ALTER_TOPIC_CONFIG"}),
+        "value_empty": (
+            {"min_in_sync_replicas": ""},
+            "missing_min_in_sync_replicas",
+            {"command": "ALTER_TOPIC_CONFIG"},
+        ),
+        "value_blank": (
+            {"min_in_sync_replicas": " "},
+            "missing_min_in_sync_replicas",
+            {"command": "ALTER_TOPIC_CONFIG"},
+        ),
         "value_zero": ({"min_in_sync_replicas": "0"}, "invalid_min_in_sync_replicas", {"value": "0"}),
         "value_negative": ({"min_in_sync_replicas": "-1"}, "invalid_min_in_sync_replicas", {"value": "-1"}),
         "value_word": ({"min_in_sync_replicas": "two"}, "invalid_min_in_sync_replicas", {"value": "two"}),
-        "value_of_65_bits": ({"min_in_sync_replicas": 1 << 64}, "invalid_min_in_sync_replicas",
-                             {"value": str(1 << 64)}),
+        "value_of_65_bits": (
+            {"min_in_sync_replicas": 1 << 64},
+            "invalid_min_in_sync_replicas",
+            {"value": str(1 << 64)},
+        ),
         "topic_unknown": ({"topic": "no-such", "min_in_sync_replicas": "1"}, "topic_not_found", {"topic": "no-such"}),
         "topic_internal": ({"topic": INTERNAL, "min_in_sync_replicas": "1"}, "topic_not_found", {"topic": INTERNAL}),
-        "value_above_the_factor": ({"min_in_sync_replicas": "4"}, "invalid_min_in_sync_replicas",
-                                   {"value": "4", "replication_factor": "3"}),
-        "value_of_41_bits": ({"min_in_sync_replicas": 1 << 40}, "invalid_min_in_sync_replicas",
-                             {"value": str(1 << 40), "replication_factor": "3"}),
+        "value_above_the_factor": (
+            {"min_in_sync_replicas": "4"},
+            "invalid_min_in_sync_replicas",
+            {"value": "4", "replication_factor": "3"},
+        ),
+        "value_of_41_bits": (
+            {"min_in_sync_replicas": 1 << 40},
+            "invalid_min_in_sync_replicas",
+            {"value": str(1 << 40), "replication_factor": "3"},
+        ),
     },
     "DELETE": {
         "topic_missing": ({"topic": None}, "missing_topic", {"expected": Text("DELETE")}),
         "topic_empty": ({"topic": ""}, "missing_topic", {"expected": Text("DELETE")}),
         "topic_bad": ({"topic": "../x"}, "invalid_topic_name", {"topic": "../x", "reason": Text()}),
         "topic_internal": ({"topic": INTERNAL}, "internal_topic_delete_forbidden", {"topic": INTERNAL}),
-        "topic_internal_if_exists": ({"topic": INTERNAL, "if_exists": "true"}, "internal_topic_delete_forbidden",
-                                     {"topic": INTERNAL}),
+        "topic_internal_if_exists": (
+            {"topic": INTERNAL, "if_exists": "true"},
+            "internal_topic_delete_forbidden",
+            {"topic": INTERNAL},
+        ),
         "if_exists_word": ({"if_exists": "maybe"}, "invalid_if_exists", {"value": "maybe"}),
         "if_exists_empty": ({"if_exists": ""}, "invalid_if_exists", {"value": ""}),
         "if_exists_number": ({"if_exists": "1"}, "invalid_if_exists", {"value": "1"}),
         "topic_unknown": ({"topic": "no-such"}, "topic_not_found", {"topic": "no-such"}),
-        "topic_unknown_and_must_exist": ({"topic": "no-such", "if_exists": "False"}, "topic_not_found",
-                                         {"topic": "no-such"}),
+        "topic_unknown_and_must_exist": (
+            {"topic": "no-such", "if_exists": "False"},
+            "topic_not_found",
+            {"topic": "no-such"},
+        ),
     },
     "TRUNCATE": {
         "topic_missing": ({"topic": None}, "missing_topic", {"expected": Text("TRUNCATE")}),
         "topic_empty": ({"topic": ""}, "missing_topic", {"expected": Text("TRUNCATE")}),
         "topic_bad": ({"topic": "a b"}, "invalid_topic_name", {"topic": "a b", "reason": Text()}),
-        "topic_internal": ({"topic": INTERNAL, "expected_revision": "1"}, "internal_topic_truncate_forbidden",
-                           {"topic": INTERNAL}),
+        "topic_internal": (
+            {"topic": INTERNAL, "expected_revision": "1"},
+            "internal_topic_truncate_forbidden",
+            {"topic": INTERNAL},
+        ),
         "revision_missing": ({}, "missing_expected_revision", {"command": "TRUNCATE"}),
         "revision_empty": ({"expected_revision": ""}, "missing_expected_revision", {"command": "TRUNCATE"}),
         "revision_zero": ({"expected_revision": "0"}, "invalid_expected_revision", {"value": "0"}),
@@ -66,10 +90,16 @@ REFUSALS = {
         "revision_word": ({"expected_revision": "x"}, "invalid_expected_revision", {"value": "x"}),
         "revision_of_65_bits": ({"expected_revision": 1 << 64}, "invalid_expected_revision", {"value": str(1 << 64)}),
         "topic_unknown": ({"topic": "no-such", "expected_revision": "1"}, "topic_not_found", {"topic": "no-such"}),
-        "another_revision": ({"expected_revision": "2"}, "topic_revision_conflict",
-                             {"expected": "2", "reason": Text("1", "2")}),
-        "revision_of_64_bits": ({"expected_revision": (1 << 64) - 1}, "topic_revision_conflict",
-                                {"expected": str((1 << 64) - 1), "reason": Text("1")}),
+        "another_revision": (
+            {"expected_revision": "2"},
+            "topic_revision_conflict",
+            {"expected": "2", "reason": Text("1", "2")},
+        ),
+        "revision_of_64_bits": (
+            {"expected_revision": (1 << 64) - 1},
+            "topic_revision_conflict",
+            {"expected": str((1 << 64) - 1), "reason": Text("1")},
+        ),
     },
 }
 CASES = [(command, case) for command, cases in REFUSALS.items() for case in cases]
@@ -91,13 +121,18 @@ def test_checks_come_in_the_order_of_the_specification(client, topic):
     for command in ("ALTER_TOPIC_CONFIG", "DELETE", "TRUNCATE"):
         refused(client, command, bad, "invalid_topic_name", topic="a/b", reason=Text())
     for command in ("DELETE", "TRUNCATE"):
-        refused(client, command, bad | {"topic": INTERNAL}, f"internal_topic_{command.lower()}_forbidden",
-                topic=INTERNAL)
-    refused(client, "ALTER_TOPIC_CONFIG", {"topic": "no-such", "min_in_sync_replicas": "x"},
-            "invalid_min_in_sync_replicas", value="x")
+        refused(
+            client, command, bad | {"topic": INTERNAL}, f"internal_topic_{command.lower()}_forbidden", topic=INTERNAL
+        )
+    refused(
+        client,
+        "ALTER_TOPIC_CONFIG",
+        {"topic": "no-such", "min_in_sync_replicas": "x"},
+        "invalid_min_in_sync_replicas",
+        value="x",
+    )
     refused(client, "DELETE", {"topic": "no-such", "if_exists": "x"}, "invalid_if_exists", value="x")
-    refused(client, "TRUNCATE", {"topic": "no-such", "expected_revision": "x"}, "invalid_expected_revision",
-            value="x")
+    refused(client, "TRUNCATE", {"topic": "no-such", "expected_revision": "x"}, "invalid_expected_revision", value="x")
 
 
 # ---- what they do ---------------------------------------------------------------------------------
@@ -113,10 +148,15 @@ def test_alter_changes_the_minimum_and_the_revision_only_when_it_changes(client,
         return client.call("ALTER_TOPIC_CONFIG", topic=topic, min_in_sync_replicas=value, partitions="9").text
 
     for value, shown, effective, expected_revision in [
-            ("2", "2", 2, 2), ("+2", "2", 2, 2), ("DEFAULT", "default", 1, 3), ("default", "default", 1, 3),
-            ("3", "3", 3, 4)]:
+        ("2", "2", 2, 2),
+        ("+2", "2", 2, 2),
+        ("DEFAULT", "default", 1, 3),
+        ("default", "default", 1, 3),
+        ("3", "3", 3, 4),
+    ]:
         assert alter(value) == (
-            f"OK topic={topic} min_in_sync_replicas={shown} effective_min_in_sync_replicas={effective}")
+            f"OK topic={topic} min_in_sync_replicas={shown} effective_min_in_sync_replicas={effective}"
+        )
         assert revision(client, topic) == (expected_revision, 1)
     assert client.call("METADATA", topic=topic).ok_fields["partitions"] == "1", "nothing else can be altered"
 
@@ -150,16 +190,25 @@ def test_truncate_empties_and_keeps_the_definition(client, second_client, make_t
             second_client.publish(name, "old", partition, acks="all", seqNum=sequence, epoch=3)
     before = client.call("METADATA", topic=name).ok_fields
     assert client.call("TRUNCATE", topic=name, expected_revision=1).text == (
-        f"OK topic={name} truncated=true revision=2 lifecycle_epoch=2 leo=0 hwm=0")
+        f"OK topic={name} truncated=true revision=2 lifecycle_epoch=2 leo=0 hwm=0"
+    )
     after = client.call("METADATA", topic=name).ok_fields
     assert second_client.call("METADATA", topic=name).ok_fields["lifecycle_epoch"] == "2"
     assert after == before | {"revision": "2", "lifecycle_epoch": "2", "epochs": "1,1"}
     for node in (client, second_client):
         assert node.call("LIST_OFFSETS", topic=name).ok_fields["offsets"] == (
-            "P0:earliest=0:latest=0:leo=0:hwm=0,P1:earliest=0:latest=0:leo=0:hwm=0")
+            "P0:earliest=0:latest=0:leo=0:hwm=0,P1:earliest=0:latest=0:leo=0:hwm=0"
+        )
         assert node.consume(name).records == []
-    refused(second_client, "TRUNCATE", {"topic": name, "expected_revision": 1}, "topic_revision_conflict",
-            topic=name, expected="1", reason=Text("1", "2"))
+    refused(
+        second_client,
+        "TRUNCATE",
+        {"topic": name, "expected_revision": 1},
+        "topic_revision_conflict",
+        topic=name,
+        expected="1",
+        reason=Text("1", "2"),
+    )
     assert second_client.publish(name, "new", acks="all", seqNum=1, epoch=1)["last_offset"] == 0
     assert [r.payload for r in client.consume(name).records] == [b"new"]
     client.call("CREATE", topic=name, retention_hours=1)
@@ -178,8 +227,14 @@ def test_active_members_block_and_inactive_groups_go_along(client, second_client
     client.publish(name, "x")
     second_client.call("COMMIT_OFFSET", partition=0, offset=1, **member)
     for command, code in (("DELETE", "topic_delete_blocked"), ("TRUNCATE", "topic_truncate_blocked")):
-        refused(client, command, {"topic": name, "expected_revision": 9, "if_exists": True}, code, topic=name,
-                reason=Text(group))
+        refused(
+            client,
+            command,
+            {"topic": name, "expected_revision": 9, "if_exists": True},
+            code,
+            topic=name,
+            reason=Text(group),
+        )
     assert client.call("DELETE", topic=other).ok_fields["deleted"] == "true", "another topic is not blocked"
     second_client.call("LEAVE_GROUP", **member)
     assert client.call("TRUNCATE", topic=name, expected_revision=1).ok_fields["revision"] == "2"
@@ -198,8 +253,14 @@ def test_an_open_transaction_blocks(client, second_client, topic):
     client.call("BEGIN_TXN", **who)
     client.call("TXN_PUBLISH", topic=topic, partition=0, seqNum=1, message="x", **who)
     refused(second_client, "DELETE", {"topic": topic}, "topic_delete_blocked", topic=topic, reason=Text("tx-of-"))
-    refused(second_client, "TRUNCATE", {"topic": topic, "expected_revision": 9}, "topic_truncate_blocked", topic=topic,
-            reason=Text("tx-of-"))
+    refused(
+        second_client,
+        "TRUNCATE",
+        {"topic": topic, "expected_revision": 9},
+        "topic_truncate_blocked",
+        topic=topic,
+        reason=Text("tx-of-"),
+    )
     client.call("END_TXN", result="commit", **who)
     assert [r.payload for r in second_client.consume(topic).records] == [b"x"]
     assert client.call("TRUNCATE", topic=topic, expected_revision=1).ok_fields["revision"] == "2"
@@ -214,22 +275,34 @@ def test_what_postgresql_refuses_is_named_and_changes_nothing(start_broker, data
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
         client.publish("t", "x")
-        sql(database, """
+        sql(
+            database,
+            """
             CREATE FUNCTION public.fail() RETURNS trigger LANGUAGE plpgsql AS
               $$BEGIN RAISE EXCEPTION 'the disk is made of cheese'; END$$;
             CREATE TRIGGER fail BEFORE INSERT OR UPDATE OR DELETE ON pgcursus.topic_definitions
-              FOR EACH ROW EXECUTE FUNCTION public.fail()""")
+              FOR EACH ROW EXECUTE FUNCTION public.fail()""",
+        )
         why = Text("made of cheese")
         refused(client, "CREATE", {"topic": "new"}, "create_topic_failed", topic="new", reason=why)
         refused(client, "CREATE", {"topic": "t", "retention_hours": 1}, "create_topic_failed", topic="t", reason=why)
-        refused(client, "ALTER_TOPIC_CONFIG", {"topic": "t", "min_in_sync_replicas": 2}, "alter_topic_config_failed",
-                reason=why)
+        refused(
+            client,
+            "ALTER_TOPIC_CONFIG",
+            {"topic": "t", "min_in_sync_replicas": 2},
+            "alter_topic_config_failed",
+            reason=why,
+        )
         refused(client, "DELETE", {"topic": "t"}, "delete_topic_failed", topic="t", reason=why)
-        refused(client, "TRUNCATE", {"topic": "t", "expected_revision": 1}, "truncate_topic_failed", topic="t",
-                reason=why)
-        sql(database, """
+        refused(
+            client, "TRUNCATE", {"topic": "t", "expected_revision": 1}, "truncate_topic_failed", topic="t", reason=why
+        )
+        sql(
+            database,
+            """
             CREATE OR REPLACE FUNCTION public.fail() RETURNS trigger LANGUAGE plpgsql AS
-              $$BEGIN RAISE EXCEPTION 'no space left on device' USING ERRCODE = 'disk_full'; END$$""")
+              $$BEGIN RAISE EXCEPTION 'no space left on device' USING ERRCODE = 'disk_full'; END$$""",
+        )
         refused(client, "DELETE", {"topic": "t"}, "delete_topic_failed", topic="t", reason=Text("no space left"))
         sql(database, "DROP TRIGGER fail ON pgcursus.topic_definitions")
         assert revision(client, "t") == (1, 1) and len(client.consume("t").records) == 1
@@ -243,8 +316,10 @@ def test_long_polls_of_a_deleted_topic_end_at_once(broker, second_broker, client
     client.publish(topic, "x")
     with broker.client() as here, second_broker.client() as there:
         here.consume(topic), there.consume(topic)  # both nodes know the topic
-        waiting = [(node, node.send("CONSUME", dict(topic=topic, partition=0, offset=1, member="m", wait_ms=20000)))
-                   for node in (here, there)]
+        waiting = [
+            (node, node.send("CONSUME", dict(topic=topic, partition=0, offset=1, member="m", wait_ms=20000)))
+            for node in (here, there)
+        ]
         time.sleep(0.2)
         client.call("DELETE", topic=topic)
         for node, request in waiting:
@@ -265,7 +340,9 @@ def test_long_polls_of_a_truncated_topic_learn_that_their_offset_is_gone(broker,
             with pytest.raises(BrokerError) as caught:
                 node.answer(request)
             assert (caught.value.code, caught.value.fields) == (
-                "OFFSET_OUT_OF_RANGE", {"requested": "1", "earliest": "0", "latest": "0"})
+                "OFFSET_OUT_OF_RANGE",
+                {"requested": "1", "earliest": "0", "latest": "0"},
+            )
 
 
 def test_deletion_waits_for_a_publishing_transaction_and_then_takes_it_along(broker, client, make_topic):
@@ -328,8 +405,9 @@ def eight_clients(broker, second_broker):
 def test_of_simultaneous_truncations_one_happens(eight_clients, make_topic):
     name = make_topic(partitions=2)
     for round_number in (1, 2, 3):
-        answers = in_parallel([lambda c=c: c.call("TRUNCATE", topic=name, expected_revision=round_number)
-                               for c in eight_clients])
+        answers = in_parallel(
+            [lambda c=c: c.call("TRUNCATE", topic=name, expected_revision=round_number) for c in eight_clients]
+        )
         codes = sorted(a.code for a in answers if isinstance(a, BrokerError))
         assert codes == ["topic_revision_conflict"] * 7
         assert revision(eight_clients[0], name) == (round_number + 1, round_number + 1)
@@ -337,8 +415,9 @@ def test_of_simultaneous_truncations_one_happens(eight_clients, make_topic):
 
 def test_of_simultaneous_deletions_one_happens(eight_clients, make_topic):
     name = make_topic(partitions=2)
-    answers = in_parallel([lambda c=c, n=n: c.call("DELETE", topic=name, if_exists=n % 2 == 0)
-                           for n, c in enumerate(eight_clients)])
+    answers = in_parallel(
+        [lambda c=c, n=n: c.call("DELETE", topic=name, if_exists=n % 2 == 0) for n, c in enumerate(eight_clients)]
+    )
     texts = [a.text for a in answers if not isinstance(a, BrokerError)]
     assert texts.count(f"OK topic={name} deleted=true") == 1
     assert {a.code for a in answers if isinstance(a, BrokerError)} <= {"topic_not_found"}
@@ -347,14 +426,20 @@ def test_of_simultaneous_deletions_one_happens(eight_clients, make_topic):
 
 def test_patches_and_alterations_of_different_fields_all_survive(eight_clients, make_topic):
     name = make_topic(partitions=1)
-    requests = [("CREATE", {"retention_hours": 5}), ("ALTER_TOPIC_CONFIG", {"min_in_sync_replicas": 2}),
-                ("CREATE", {"write_acl": "w"}), ("CREATE", {"partitions": 3}), ("CREATE", {"retention_bytes": 7})]
-    answers = in_parallel([lambda c=c, r=r: c.call(r[0], topic=name, **r[1])
-                           for c, r in zip(eight_clients, requests)])
+    requests = [
+        ("CREATE", {"retention_hours": 5}),
+        ("ALTER_TOPIC_CONFIG", {"min_in_sync_replicas": 2}),
+        ("CREATE", {"write_acl": "w"}),
+        ("CREATE", {"partitions": 3}),
+        ("CREATE", {"retention_bytes": 7}),
+    ]
+    answers = in_parallel([lambda c=c, r=r: c.call(r[0], topic=name, **r[1]) for c, r in zip(eight_clients, requests)])
     assert not [a for a in answers if isinstance(a, BrokerError)]
     fields = eight_clients[7].call("CREATE", topic=name).ok_fields
-    assert [fields[n] for n in ("retention_hours", "min_in_sync_replicas", "write_acl", "partitions",
-                                "retention_bytes", "revision")] == ["5", "2", "w", "3", "7", "6"]
+    assert [
+        fields[n]
+        for n in ("retention_hours", "min_in_sync_replicas", "write_acl", "partitions", "retention_bytes", "revision")
+    ] == ["5", "2", "w", "3", "7", "6"]
 
 
 class Publisher(threading.Thread):
@@ -406,8 +491,10 @@ def test_no_record_outlives_its_log_and_none_acknowledged_later_is_lost(broker, 
                 node.call("DELETE", topic=name)
                 other.call("CREATE", topic=name, partitions=1)
             switch_ended, switches = time.monotonic(), switches + 1
-        wait_until(lambda: sum(begin > switch_ended for p in publishers for begin, _, _ in list(p.acked.values())) > 10,
-                   what="publishes after the last switch")
+        wait_until(
+            lambda: sum(begin > switch_ended for p in publishers for begin, _, _ in list(p.acked.values())) > 10,
+            what="publishes after the last switch",
+        )
         stopping.set()
         for publisher in publishers:
             publisher.join(120)
@@ -422,6 +509,14 @@ def test_no_record_outlives_its_log_and_none_acknowledged_later_is_lost(broker, 
     later = {record: answer[2] for record, answer in acked.items() if answer[0] > switch_ended}
     assert {record: found.get(record) for record in later} == later
 
-    wait_until(lambda: sql(broker.dsn, f"""
-        SELECT count(*) FROM pgcursus.removed_logs""") == [["0"]], 20 * SLOWNESS, every=0.2,
-        what="removal of the old logs")
+    wait_until(
+        lambda: sql(
+            broker.dsn,
+            f"""
+        SELECT count(*) FROM pgcursus.removed_logs""",
+        )
+        == [["0"]],
+        20 * SLOWNESS,
+        every=0.2,
+        what="removal of the old logs",
+    )

@@ -23,9 +23,22 @@ HELP_NEWER = HELP.replace("TXN_PUBLISH,", "TXN_PUBLISH,TXN_APPEND_STREAM,") + ",
 def line(topic, **changes):
     """The success line of CREATE: every field, in order, defaults unless changed."""
     fields = dict(
-        topic=topic, partitions=4, cleanup_policy="delete", partitioner="hash_key", auth_policy="open", read_acl="",
-        write_acl="", retention_hours=0, retention_bytes=0, revision=1, replication_factor=3, idempotent="false",
-        event_sourcing="false", lifecycle_epoch=1, min_in_sync_replicas="default", effective_min_in_sync_replicas=1,
+        topic=topic,
+        partitions=4,
+        cleanup_policy="delete",
+        partitioner="hash_key",
+        auth_policy="open",
+        read_acl="",
+        write_acl="",
+        retention_hours=0,
+        retention_bytes=0,
+        revision=1,
+        replication_factor=3,
+        idempotent="false",
+        event_sourcing="false",
+        lifecycle_epoch=1,
+        min_in_sync_replicas="default",
+        effective_min_in_sync_replicas=1,
     )
     assert changes.keys() <= fields.keys() | {"aggregate_replay"}
     return "OK " + " ".join(f"{k}={v}" for k, v in (fields | changes).items())
@@ -54,60 +67,132 @@ REFUSALS = {
     "aggregate_replay_yes": (None, {"aggregate_replay": "yes"}, "invalid_aggregate_replay", {"value": "yes"}),
     "min_isr_zero": (None, {"min_in_sync_replicas": 0}, "invalid_min_in_sync_replicas", {"value": "0"}),
     "min_isr_default": (
-        None, {"min_in_sync_replicas": "default"}, "invalid_min_in_sync_replicas", {"value": "default"}),
+        None,
+        {"min_in_sync_replicas": "default"},
+        "invalid_min_in_sync_replicas",
+        {"value": "default"},
+    ),
     "min_isr_empty": (None, {"min_in_sync_replicas": ""}, "invalid_min_in_sync_replicas", {"value": ""}),
     "cleanup_policy_unknown": (
-        None, {"cleanup_policy": "shred"}, "invalid_topic_policy", {"field": "cleanup_policy", "reason": Text()}),
+        None,
+        {"cleanup_policy": "shred"},
+        "invalid_topic_policy",
+        {"field": "cleanup_policy", "reason": Text()},
+    ),
     "cleanup_policy_empty": (
-        None, {"cleanup_policy": ""}, "invalid_topic_policy", {"field": "cleanup_policy", "reason": Text()}),
+        None,
+        {"cleanup_policy": ""},
+        "invalid_topic_policy",
+        {"field": "cleanup_policy", "reason": Text()},
+    ),
     "retention_hours_word": (None, {"retention_hours": "soon"}, "invalid_retention_hours", {"value": "soon"}),
     "retention_hours_empty": (None, {"retention_hours": ""}, "invalid_retention_hours", {"value": ""}),
     "retention_bytes_word": (None, {"retention_bytes": "1k"}, "invalid_retention_bytes", {"value": "1k"}),
     "partitioner_unknown": (
-        None, {"partitioner": "random"}, "invalid_topic_policy", {"field": "partitioner", "reason": Text()}),
+        None,
+        {"partitioner": "random"},
+        "invalid_topic_policy",
+        {"field": "partitioner", "reason": Text()},
+    ),
     "partitioner_empty": (
-        None, {"partitioner": ""}, "invalid_topic_policy", {"field": "partitioner", "reason": Text()}),
+        None,
+        {"partitioner": ""},
+        "invalid_topic_policy",
+        {"field": "partitioner", "reason": Text()},
+    ),
     "auth_policy_unknown": (
-        None, {"auth_policy": "closed"}, "invalid_topic_policy", {"field": "auth_policy", "reason": Text()}),
+        None,
+        {"auth_policy": "closed"},
+        "invalid_topic_policy",
+        {"field": "auth_policy", "reason": Text()},
+    ),
     "auth_policy_empty": (
-        None, {"auth_policy": ""}, "invalid_topic_policy", {"field": "auth_policy", "reason": Text()}),
+        None,
+        {"auth_policy": ""},
+        "invalid_topic_policy",
+        {"field": "auth_policy", "reason": Text()},
+    ),
     "min_isr_above_given_factor": (
-        None, {"replication_factor": 1, "min_in_sync_replicas": 2},
-        "invalid_min_in_sync_replicas", {"value": "2", "replication_factor": "1"}),
+        None,
+        {"replication_factor": 1, "min_in_sync_replicas": 2},
+        "invalid_min_in_sync_replicas",
+        {"value": "2", "replication_factor": "1"},
+    ),
     "min_isr_above_default_factor": (
-        None, {"min_in_sync_replicas": 4}, "invalid_min_in_sync_replicas", {"value": "4", "replication_factor": "3"}),
+        None,
+        {"min_in_sync_replicas": 4},
+        "invalid_min_in_sync_replicas",
+        {"value": "4", "replication_factor": "3"},
+    ),
     "min_isr_of_41_bits": (
-        None, {"min_in_sync_replicas": 1 << 40},
-        "invalid_min_in_sync_replicas", {"value": str(1 << 40), "replication_factor": "3"}),
+        None,
+        {"min_in_sync_replicas": 1 << 40},
+        "invalid_min_in_sync_replicas",
+        {"value": str(1 << 40), "replication_factor": "3"},
+    ),
     "min_isr_above_existing_factor": (
-        {"replication_factor": 2}, {"min_in_sync_replicas": 3},
-        "invalid_min_in_sync_replicas", {"value": "3", "replication_factor": "2"}),
+        {"replication_factor": 2},
+        {"min_in_sync_replicas": 3},
+        "invalid_min_in_sync_replicas",
+        {"value": "3", "replication_factor": "2"},
+    ),
     "partitions_fewer": ({"partitions": 2}, {"partitions": 1}, "create_topic_failed", {"reason": Text()}),
     "replication_factor_changed": (
-        {}, {"replication_factor": 2}, "create_topic_failed", {"reason": Text("replication_factor")}),
+        {},
+        {"replication_factor": 2},
+        "create_topic_failed",
+        {"reason": Text("replication_factor")},
+    ),
     "idempotent_changed": ({}, {"idempotent": True}, "create_topic_failed", {"reason": Text("idempotent")}),
     "event_sourcing_changed": (
-        {"event_sourcing": True}, {"event_sourcing": False}, "create_topic_failed",
-        {"reason": Text("event_sourcing")}),
+        {"event_sourcing": True},
+        {"event_sourcing": False},
+        "create_topic_failed",
+        {"reason": Text("event_sourcing")},
+    ),
     "aggregate_replay_changed": (
-        {"event_sourcing": True, "idempotent": True}, {"aggregate_replay": True}, "create_topic_failed",
-        {"reason": Text("aggregate_replay")}),
+        {"event_sourcing": True, "idempotent": True},
+        {"aggregate_replay": True},
+        "create_topic_failed",
+        {"reason": Text("aggregate_replay")},
+    ),
     "aggregate_replay_partitions": (
-        {"event_sourcing": True, "idempotent": True, "aggregate_replay": True, "partitions": 2}, {"partitions": 3},
-        "create_topic_failed", {"reason": Text()}),
+        {"event_sourcing": True, "idempotent": True, "aggregate_replay": True, "partitions": 2},
+        {"partitions": 3},
+        "create_topic_failed",
+        {"reason": Text()},
+    ),
     "retention_hours_negative": (
-        None, {"retention_hours": -1}, "invalid_topic_policy", {"reason": Text("retention_hours")}),
+        None,
+        {"retention_hours": -1},
+        "invalid_topic_policy",
+        {"reason": Text("retention_hours")},
+    ),
     "retention_bytes_negative": (
-        None, {"retention_bytes": -1}, "invalid_topic_policy", {"reason": Text("retention_bytes")}),
+        None,
+        {"retention_bytes": -1},
+        "invalid_topic_policy",
+        {"reason": Text("retention_bytes")},
+    ),
     "compaction_of_event_sourced": (
-        None, {"event_sourcing": True, "cleanup_policy": "compact"}, "invalid_topic_policy",
-        {"field": "cleanup_policy", "reason": Text()}),
+        None,
+        {"event_sourcing": True, "cleanup_policy": "compact"},
+        "invalid_topic_policy",
+        {"field": "cleanup_policy", "reason": Text()},
+    ),
     "compaction_of_existing_event_sourced": (
-        {"event_sourcing": True}, {"cleanup_policy": "delete,compact"}, "invalid_topic_policy",
-        {"field": "cleanup_policy", "reason": Text()}),
+        {"event_sourcing": True},
+        {"cleanup_policy": "delete,compact"},
+        "invalid_topic_policy",
+        {"field": "cleanup_policy", "reason": Text()},
+    ),
     "aggregate_replay_alone": (None, {"aggregate_replay": True}, "create_topic_failed", {"reason": Text()}),
     "aggregate_replay_without_idempotent": (
-        None, {"aggregate_replay": True, "event_sourcing": True}, "create_topic_failed", {"reason": Text()}),
+        None,
+        {"aggregate_replay": True, "event_sourcing": True},
+        "create_topic_failed",
+        {"reason": Text()},
+    ),
     "partitions_above_capacity": (None, {"partitions": 1025}, "create_topic_failed", {"reason": Text()}),
     "partitions_above_32_bits": (None, {"partitions": (1 << 32) + 1}, "create_topic_failed", {"reason": Text()}),
 }
@@ -137,8 +222,30 @@ def test_create_without_a_name_is_refused(client, name):
 
 @pytest.mark.parametrize(
     "name",
-    ["../x", ".", "..", "a b", "a/b", "x" * 250, "tab\tx", "nul\0x", "über", b"\xff\xfe", "a'b", 'a"b',
-     "'; DROP SCHEMA pgcursus CASCADE; --", "a\nb", "a,b", "a:b", "$1", "%s%n", "*", "a?", " a", "a "],
+    [
+        "../x",
+        ".",
+        "..",
+        "a b",
+        "a/b",
+        "x" * 250,
+        "tab\tx",
+        "nul\0x",
+        "über",
+        b"\xff\xfe",
+        "a'b",
+        'a"b',
+        "'; DROP SCHEMA pgcursus CASCADE; --",
+        "a\nb",
+        "a,b",
+        "a:b",
+        "$1",
+        "%s%n",
+        "*",
+        "a?",
+        " a",
+        "a ",
+    ],
 )
 def test_create_refuses_names_outside_the_alphabet(client, name):
     shown = name.decode(errors="surrogateescape") if isinstance(name, bytes) else name
@@ -158,14 +265,31 @@ def test_create_accepts_a_name_of_249_bytes(client, new_name):
 
 def test_create_checks_in_the_order_of_the_specification(client):
     wrong = {
-        "topic": "../x", "partitions": "x", "replication_factor": "x", "idempotent": "x", "event_sourcing": "x",
-        "aggregate_replay": "x", "min_in_sync_replicas": "x", "cleanup_policy": "x", "retention_hours": "x",
-        "retention_bytes": "x", "partitioner": "x", "auth_policy": "x",
+        "topic": "../x",
+        "partitions": "x",
+        "replication_factor": "x",
+        "idempotent": "x",
+        "event_sourcing": "x",
+        "aggregate_replay": "x",
+        "min_in_sync_replicas": "x",
+        "cleanup_policy": "x",
+        "retention_hours": "x",
+        "retention_bytes": "x",
+        "partitioner": "x",
+        "auth_policy": "x",
     }
     right = {
-        "topic": "order-of-checks", "partitions": 1, "replication_factor": 1, "idempotent": "false",
-        "event_sourcing": "true", "aggregate_replay": "false", "min_in_sync_replicas": 2,
-        "cleanup_policy": "compact", "retention_hours": -1, "retention_bytes": 0, "partitioner": "hash_key",
+        "topic": "order-of-checks",
+        "partitions": 1,
+        "replication_factor": 1,
+        "idempotent": "false",
+        "event_sourcing": "true",
+        "aggregate_replay": "false",
+        "min_in_sync_replicas": 2,
+        "cleanup_policy": "compact",
+        "retention_hours": -1,
+        "retention_bytes": 0,
+        "partitioner": "hash_key",
         "auth_policy": "open",
     }
     codes = []
@@ -176,9 +300,17 @@ def test_create_checks_in_the_order_of_the_specification(client):
         codes.append(caught.value.code)
         fields[name] = right[name]
     assert codes == [
-        "invalid_topic_name", "invalid_partitions", "invalid_replication_factor", "invalid_idempotent",
-        "invalid_event_sourcing", "invalid_aggregate_replay", "invalid_min_in_sync_replicas",
-        "invalid_topic_policy", "invalid_retention_hours", "invalid_retention_bytes", "invalid_topic_policy",
+        "invalid_topic_name",
+        "invalid_partitions",
+        "invalid_replication_factor",
+        "invalid_idempotent",
+        "invalid_event_sourcing",
+        "invalid_aggregate_replay",
+        "invalid_min_in_sync_replicas",
+        "invalid_topic_policy",
+        "invalid_retention_hours",
+        "invalid_retention_bytes",
+        "invalid_topic_policy",
         "invalid_topic_policy",
     ]
     refused(client, "CREATE", fields, "invalid_min_in_sync_replicas", value="2", replication_factor="1")
@@ -211,14 +343,33 @@ def test_create_prints_every_field_in_order(client, new_name):
 def test_create_takes_every_field(client, new_name):
     name = new_name()
     given = dict(
-        partitions="+3", replication_factor=5, idempotent="TRUE", event_sourcing=" False ", min_in_sync_replicas=2,
-        cleanup_policy=" Compact , DELETE,delete", retention_hours=24, retention_bytes=1 << 40,
-        partitioner="round_robin", auth_policy="acl", read_acl="a, b,,a", write_acl="*",
+        partitions="+3",
+        replication_factor=5,
+        idempotent="TRUE",
+        event_sourcing=" False ",
+        min_in_sync_replicas=2,
+        cleanup_policy=" Compact , DELETE,delete",
+        retention_hours=24,
+        retention_bytes=1 << 40,
+        partitioner="round_robin",
+        auth_policy="acl",
+        read_acl="a, b,,a",
+        write_acl="*",
     )
     want = line(
-        name, partitions=3, replication_factor=5, idempotent="true", min_in_sync_replicas=2,
-        effective_min_in_sync_replicas=2, cleanup_policy="delete,compact", retention_hours=24,
-        retention_bytes=1 << 40, partitioner="round_robin", auth_policy="acl", read_acl="a,b,a", write_acl="*",
+        name,
+        partitions=3,
+        replication_factor=5,
+        idempotent="true",
+        min_in_sync_replicas=2,
+        effective_min_in_sync_replicas=2,
+        cleanup_policy="delete,compact",
+        retention_hours=24,
+        retention_bytes=1 << 40,
+        partitioner="round_robin",
+        auth_policy="acl",
+        read_acl="a,b,a",
+        write_acl="*",
     )
     assert client.call("CREATE", topic=name, **given).text == want
     assert client.call("CREATE", topic=name, **given).text == want, "restating the definition changes nothing"
@@ -256,16 +407,26 @@ def test_patches_raise_the_revision_once_per_effective_change(client, new_name):
     assert create(retention_hours=24) == line(name, partitions=2, retention_hours=24, revision=2)
     now = dict(partitions=2, retention_hours=24)
     assert create(read_acl="a, b,,", auth_policy="acl") == line(
-        name, **now, auth_policy="acl", read_acl="a,b", revision=3)
+        name, **now, auth_policy="acl", read_acl="a,b", revision=3
+    )
     assert create(read_acl="") == line(name, **now, auth_policy="acl", revision=4)
     assert create(read_acl="", write_acl="") == line(name, **now, auth_policy="acl", revision=4)
     assert create(retention_hours=24, partitions=2, replication_factor=3, idempotent=False) == line(
-        name, **now, auth_policy="acl", revision=4)
+        name, **now, auth_policy="acl", revision=4
+    )
     assert create(retention_bytes=7, auth_policy="open", partitioner="round_robin", cleanup_policy="compact") == line(
-        name, **now, retention_bytes=7, partitioner="round_robin", cleanup_policy="compact", revision=5)
+        name, **now, retention_bytes=7, partitioner="round_robin", cleanup_policy="compact", revision=5
+    )
     assert create(min_in_sync_replicas=2) == line(
-        name, **now, retention_bytes=7, partitioner="round_robin", cleanup_policy="compact",
-        min_in_sync_replicas=2, effective_min_in_sync_replicas=2, revision=6)
+        name,
+        **now,
+        retention_bytes=7,
+        partitioner="round_robin",
+        cleanup_policy="compact",
+        min_in_sync_replicas=2,
+        effective_min_in_sync_replicas=2,
+        revision=6,
+    )
 
 
 def test_growing_adds_empty_partitions_and_keeps_the_records(client, new_name):
@@ -274,7 +435,8 @@ def test_growing_adds_empty_partitions_and_keeps_the_records(client, new_name):
     client.publish(name, "kept")
     assert client.call("CREATE", topic=name, partitions=3).ok_fields["revision"] == "2"
     assert client.call("LIST_OFFSETS", topic=name).ok_fields["offsets"] == (
-        "P0:earliest=0:latest=1:leo=1:hwm=1,P1:earliest=0:latest=0:leo=0:hwm=0,P2:earliest=0:latest=0:leo=0:hwm=0")
+        "P0:earliest=0:latest=1:leo=1:hwm=1,P1:earliest=0:latest=0:leo=0:hwm=0,P2:earliest=0:latest=0:leo=0:hwm=0"
+    )
     assert client.publish(name, "new", partition=2)["last_offset"] == 0
 
 
@@ -305,8 +467,14 @@ def test_simultaneous_patches_of_different_fields_all_survive(broker, second_bro
         thread.join(120)
     with broker.client() as client:
         assert client.call("CREATE", topic=name).text == line(
-            name, partitions=1, retention_hours=5, retention_bytes=6, read_acl="r", partitioner="round_robin",
-            revision=5)
+            name,
+            partitions=1,
+            retention_hours=5,
+            retention_bytes=6,
+            read_acl="r",
+            partitioner="round_robin",
+            revision=5,
+        )
 
 
 def test_simultaneous_creators_make_one_topic(broker, second_broker, new_name):
@@ -339,8 +507,15 @@ def test_the_internal_topic_is_reserved(client):
 def test_list_is_sorted_by_bytes_and_hides_what_may_not_be_read(start_broker, database):
     with start_broker(database).client() as client:
         assert client.call("LIST").text == "OK count=0 topics="
-        for name, policy in {"b": "open", "a.1": "open", "B": "open", "a-1": "deny_write", "_": "deny_read",
-                             "acl": "acl", "a": "open"}.items():
+        for name, policy in {
+            "b": "open",
+            "a.1": "open",
+            "B": "open",
+            "a-1": "deny_write",
+            "_": "deny_read",
+            "acl": "acl",
+            "a": "open",
+        }.items():
             client.call("CREATE", topic=name, partitions=1, auth_policy=policy, read_acl="alice")
         assert client.call("LIST").text == "OK count=5 topics=B,a,a-1,a.1,b"
 
@@ -355,18 +530,33 @@ def test_help_lists_the_commands_in_the_fixed_order(client):
 
 def test_describe_has_the_keys_in_order(client, make_topic):
     name = make_topic(
-        partitions=2, retention_hours=1, retention_bytes=2, read_acl="a,b", write_acl="c", min_in_sync_replicas=1)
+        partitions=2, retention_hours=1, retention_bytes=2, read_acl="a,b", write_acl="c", min_in_sync_replicas=1
+    )
     client.publish(name, "x", partition=1)
     answer = client.call("DESCRIBE", topic=name).json
     assert list(answer) == ["status", "topic", "definition", "partitions"]
     assert (answer["status"], answer["topic"]) == ("OK", name)
     definition = answer["definition"]
     assert list(definition) == [
-        "name", "revision", "partitions", "replication_factor", "idempotent", "event_sourcing", "policy"]
+        "name",
+        "revision",
+        "partitions",
+        "replication_factor",
+        "idempotent",
+        "event_sourcing",
+        "policy",
+    ]
     assert [definition[k] for k in list(definition)[:-1]] == [name, 1, 2, 3, False, False]
     assert list(definition["policy"].items()) == [
-        ("retention_hours", 1), ("retention_bytes", 2), ("cleanup_policy", "delete"), ("partitioner", "hash_key"),
-        ("auth_policy", "open"), ("read_acl", ["a", "b"]), ("write_acl", ["c"]), ("min_in_sync_replicas", 1)]
+        ("retention_hours", 1),
+        ("retention_bytes", 2),
+        ("cleanup_policy", "delete"),
+        ("partitioner", "hash_key"),
+        ("auth_policy", "open"),
+        ("read_acl", ["a", "b"]),
+        ("write_acl", ["c"]),
+        ("min_in_sync_replicas", 1),
+    ]
     for number, partition in enumerate(answer["partitions"]):
         assert list(partition) == ["id", "leader", "replicas", "isr", "leo", "hwm"]
         assert (partition["id"], partition["leo"], partition["hwm"]) == (number, number, number)
@@ -386,7 +576,8 @@ def test_metadata_has_the_fields_in_order(start_broker, database):
         assert client.call("METADATA", topic="orders").text == (
             f"OK topic=orders partitions=2 leaders={broker.listen},{broker.listen} epochs=0,0 revision=1 "
             "replication_factor=3 idempotent=false event_sourcing=false cleanup_policy=delete partitioner=hash_key "
-            "auth_policy=open read_acl=a write_acl= retention_hours=9 retention_bytes=0 lifecycle_epoch=1")
+            "auth_policy=open read_acl=a write_acl= retention_hours=9 retention_bytes=0 lifecycle_epoch=1"
+        )
 
 
 def test_metadata_names_the_advertised_address(start_broker, database):
@@ -411,24 +602,39 @@ def test_list_offsets_prints_each_partition(client, make_topic):
 
 @pytest.mark.parametrize("partition", ["x", "1.0", " 0", "0x0", 1 << 64])
 def test_list_offsets_refuses_malformed_partitions(client, topic, partition):
-    refused(client, "LIST_OFFSETS", {"topic": topic, "partition": partition}, "invalid_partition",
-            command="LIST_OFFSETS")
+    refused(
+        client, "LIST_OFFSETS", {"topic": topic, "partition": partition}, "invalid_partition", command="LIST_OFFSETS"
+    )
 
 
 @pytest.mark.parametrize("partition", [-1, 1, 7, 1 << 32, (1 << 63) - 1])
 def test_list_offsets_refuses_partitions_that_are_not_there(client, topic, partition):
-    refused(client, "LIST_OFFSETS", {"topic": topic, "partition": partition}, "partition_not_found",
-            partition=str(partition))
+    refused(
+        client,
+        "LIST_OFFSETS",
+        {"topic": topic, "partition": partition},
+        "partition_not_found",
+        partition=str(partition),
+    )
 
 
 def test_list_offsets_refuses_unreadable_topics(client, make_topic):
     name = make_topic(auth_policy="deny_read")
-    refused(client, "LIST_OFFSETS", {"topic": name, "partition": "x"}, "NOT_AUTHORIZED_FOR_TOPIC", operation="read",
-            topic=name)
+    refused(
+        client,
+        "LIST_OFFSETS",
+        {"topic": name, "partition": "x"},
+        "NOT_AUTHORIZED_FOR_TOPIC",
+        operation="read",
+        topic=name,
+    )
 
 
-MISSING = {"DESCRIBE": {"expected": Text()}, "METADATA": {"command": "METADATA"},
-           "LIST_OFFSETS": {"command": "LIST_OFFSETS"}}
+MISSING = {
+    "DESCRIBE": {"expected": Text()},
+    "METADATA": {"command": "METADATA"},
+    "LIST_OFFSETS": {"command": "LIST_OFFSETS"},
+}
 
 
 @pytest.mark.parametrize("command", MISSING)

@@ -36,8 +36,7 @@ class Txn:
 
     def begin(self):
         text = self.client.call("BEGIN_TXN", **self.session).text
-        assert text == (f"OK transactional_id={self.name} state=open producerId={self.producer} "
-                        f"epoch={self.epoch}")
+        assert text == (f"OK transactional_id={self.name} state=open producerId={self.producer} " f"epoch={self.epoch}")
         return self
 
     def publish(self, topic, message, number=None, **more):
@@ -89,6 +88,7 @@ def test_a_reader_that_waits_behind_an_aborted_transaction_reads_it_once(start_b
 
 # ---- check tables ----
 
+
 def C(command):
     return {"command": command}
 
@@ -109,16 +109,28 @@ PUBLISH_REFUSALS = SESSION_REFUSALS | {
     "number_0": ({"seqNum": "0"}, "invalid_seq_num", {"command": "TXN_PUBLISH", "reason": Text()}),
     "number_too_large": ({"seqNum": str(1 << 63)}, "invalid_seq_num", {"command": "TXN_PUBLISH", "reason": Text()}),
     "topic_unknown": ({"topic": "no-such-topic"}, "topic_not_found", {"topic": "no-such-topic"}),
-    "topic_internal": ({"topic": "__consumer_offsets"}, "internal_topic_write_forbidden",
-                       {"topic": "__consumer_offsets"}),
+    "topic_internal": (
+        {"topic": "__consumer_offsets"},
+        "internal_topic_write_forbidden",
+        {"topic": "__consumer_offsets"},
+    ),
     "partition_at_the_count": ({"partition": "1"}, "partition_not_found", {"partition": "1"}),
     "id_unknown": ({"transactional_id": "never"}, "transaction_not_found", {"reason": Text("never")}),
-    "producer_other": ({"producerId": "txn-0"}, "producer_fenced",
-                       {"transactional_id": Text(), "current_epoch": "0", "requested_epoch": "0"}),
-    "epoch_higher": ({"epoch": "1"}, "producer_fenced",
-                     {"transactional_id": Text(), "current_epoch": "0", "requested_epoch": "1"}),
-    "epoch_negative": ({"epoch": "-1"}, "producer_fenced",
-                       {"transactional_id": Text(), "current_epoch": "0", "requested_epoch": "-1"}),
+    "producer_other": (
+        {"producerId": "txn-0"},
+        "producer_fenced",
+        {"transactional_id": Text(), "current_epoch": "0", "requested_epoch": "0"},
+    ),
+    "epoch_higher": (
+        {"epoch": "1"},
+        "producer_fenced",
+        {"transactional_id": Text(), "current_epoch": "0", "requested_epoch": "1"},
+    ),
+    "epoch_negative": (
+        {"epoch": "-1"},
+        "producer_fenced",
+        {"transactional_id": Text(), "current_epoch": "0", "requested_epoch": "-1"},
+    ),
     "not_begun": ({}, "transaction_publish_failed", {"reason": Text("is aborted")}),
 }
 
@@ -171,22 +183,29 @@ def test_begin_and_end_check_their_session(client, txn, command, case):
 
 def test_begin_refusals(client, txn):
     fenced = dict(transactional_id=txn.name, current_epoch="1")
-    refused(client, "BEGIN_TXN", txn.session | {"transactional_id": "never"}, "transaction_begin_failed",
-            reason=Text("never"))
+    refused(
+        client,
+        "BEGIN_TXN",
+        txn.session | {"transactional_id": "never"},
+        "transaction_begin_failed",
+        reason=Text("never"),
+    )
     txn.init()
     refused(client, "BEGIN_TXN", txn.session | {"epoch": "0"}, "producer_fenced", requested_epoch="0", **fenced)
     refused(client, "BEGIN_TXN", txn.session | {"producerId": "p"}, "producer_fenced", requested_epoch="1", **fenced)
     refused(client, "BEGIN_TXN", txn.session | {"epoch": "2"}, "transaction_begin_failed", reason=Text("2"))
     txn.begin()
-    refused(client, "BEGIN_TXN", txn.session, "producer_reinitialization_required", transactional_id=txn.name,
-            epoch="1")
+    refused(
+        client, "BEGIN_TXN", txn.session, "producer_reinitialization_required", transactional_id=txn.name, epoch="1"
+    )
 
 
 @pytest.mark.parametrize("result", [None, "", "x", "committed"])
 def test_end_refuses_other_results(client, txn, result):
     txn.begin()
-    refused(client, "END_TXN", changed(txn.session, {"result": result}), "invalid_transaction_result",
-            value=result or "")
+    refused(
+        client, "END_TXN", changed(txn.session, {"result": result}), "invalid_transaction_result", value=result or ""
+    )
     assert txn.status()[0] == "open"
 
 
@@ -194,18 +213,25 @@ def test_end_refuses_other_results(client, txn, result):
 def test_end_takes_its_result_by_every_name_in_any_case(client, txn, name):
     txn.begin()
     assert client.call("END_TXN", **txn.session, **{name: "Commit"}).text == (
-        f"OK transactional_id={txn.name} state=committed messages=0 offsets=0")
+        f"OK transactional_id={txn.name} state=committed messages=0 offsets=0"
+    )
 
 
 def test_status_and_init_refusals(client):
     refused(client, "TXN_STATUS", {}, "missing_transactional_id", command="TXN_STATUS")
     refused(client, "TXN_STATUS", {"transactional_id": "never"}, "transaction_not_found", reason=Text("never"))
     refused(client, "INIT_PRODUCER_ID", {}, "missing_transactional_id", command="INIT_PRODUCER_ID")
-    refused(client, "INIT_PRODUCER_ID", {"transactional_id": "a\x7f"}, "invalid_transactional_id",
-            command="INIT_PRODUCER_ID")
+    refused(
+        client,
+        "INIT_PRODUCER_ID",
+        {"transactional_id": "a\x7f"},
+        "invalid_transactional_id",
+        command="INIT_PRODUCER_ID",
+    )
 
 
 # ---- states ----
+
 
 def test_the_worked_run(client, topic, new_name):
     """From INIT_PRODUCER_ID to END_TXN, without a group."""
@@ -218,14 +244,23 @@ def test_the_worked_run(client, topic, new_name):
     assert txn.end() == ("committed", 1, 0)
     assert committed(client, topic) == [(0, b"a"), (1, b"b")]
     assert txn.end() == ("committed", 1, 0)
-    refused(client, "END_TXN", txn.session | {"result": "abort"}, "transaction_already_committed",
-            transactional_id=txn.name)
-    refused(client, "BEGIN_TXN", txn.session, "producer_reinitialization_required", transactional_id=txn.name,
-            epoch="0")
+    refused(
+        client, "END_TXN", txn.session | {"result": "abort"}, "transaction_already_committed", transactional_id=txn.name
+    )
+    refused(
+        client, "BEGIN_TXN", txn.session, "producer_reinitialization_required", transactional_id=txn.name, epoch="0"
+    )
     old = txn.session
     assert txn.init().epoch == 1
-    refused(client, "TXN_PUBLISH", old | dict(topic=topic, message="x", seqNum="2"), "producer_fenced",
-            transactional_id=txn.name, current_epoch="1", requested_epoch="0")
+    refused(
+        client,
+        "TXN_PUBLISH",
+        old | dict(topic=topic, message="x", seqNum="2"),
+        "producer_fenced",
+        transactional_id=txn.name,
+        current_epoch="1",
+        requested_epoch="0",
+    )
 
 
 def test_ends_by_state(client, topic, txn):
@@ -240,8 +275,13 @@ def test_ends_by_state(client, topic, txn):
     assert txn.end("abort") == ("aborted", 1, 0)
     assert txn.end("abort") == ("aborted", 1, 0)
     refused(client, "END_TXN", txn.session | {"result": "commit"}, aborted[0], **aborted[1])
-    refused(client, "TXN_PUBLISH", txn.session | dict(topic=topic, message="x", seqNum="2"),
-            "transaction_publish_failed", reason=f"transaction {txn.name} is aborted")
+    refused(
+        client,
+        "TXN_PUBLISH",
+        txn.session | dict(topic=topic, message="x", seqNum="2"),
+        "transaction_publish_failed",
+        reason=f"transaction {txn.name} is aborted",
+    )
     assert txn.status() == ("aborted", 1, 1, 0)
 
 
@@ -256,8 +296,13 @@ def test_requests_sent_again_append_once_wherever_they_are_sent(client, second_c
     again.__dict__ = txn.__dict__ | {"client": second_client}
     assert [again.publish(topic, f"m{n}", number=n) for n in range(1, 9)] == places
     assert again.publish(topic, "other", number=1, partition="2") == 2, "another requested partition"
-    refused(second_client, "TXN_PUBLISH", txn.session | dict(topic=topic, message="other", seqNum="1"),
-            "transaction_publish_failed", reason=Text("conflicts with existing client sequence"))
+    refused(
+        second_client,
+        "TXN_PUBLISH",
+        txn.session | dict(topic=topic, message="other", seqNum="1"),
+        "transaction_publish_failed",
+        reason=Text("conflicts with existing client sequence"),
+    )
     assert again.end() == ("committed", 10, 0)
     assert sum(len(committed(client, topic, p)) for p in range(4)) == 10
 
@@ -283,7 +328,11 @@ def test_stored_records_and_markers_are_exact(client, make_topic, txn):
     first, second, marker = everything(client, topic, 0)
     for record, payload, number in ((first, b"a", 1), (second, b"b", 2)):
         assert (record.payload, record.producer_id, record.epoch, record.seq_num) == (
-            payload, txn.producer.encode(), 258, number)
+            payload,
+            txn.producer.encode(),
+            258,
+            number,
+        )
         assert (record.transactional_id, record.transaction_state) == (txn.name.encode(), b"open")
         assert record.control_batch_key is None
     assert first.key == b"k"
@@ -305,6 +354,7 @@ def test_stored_records_and_markers_are_exact(client, make_topic, txn):
 
 
 # ---- what readers see ----
+
 
 @pytest.mark.parametrize("result, seen", [("commit", 8), ("abort", 3)])
 def test_uncommitted_records_hold_what_follows(client, second_client, topic, txn, result, seen):
@@ -389,6 +439,7 @@ def test_an_open_transaction_holds_its_partitions_only(client, make_topic, txn):
 
 # ---- fences and deadlines ----
 
+
 def test_a_new_session_ends_and_fences_the_old_one(client, second_client, topic, txn):
     """CASES.md 10: a delayed END of the old session does not touch the new one."""
     txn.begin()
@@ -441,10 +492,16 @@ def test_deadlines_are_kept_by_touch_and_by_housekeeping(database, start_broker)
         touched.publish("t", "x")
         left.publish("t", "y")
         time.sleep(4.1)
-        refused(client, "TXN_PUBLISH", touched.session | dict(topic="t", message="z", seqNum="2"),
-                "transaction_publish_failed", reason="transaction touched is aborted")
-        refused(client, "END_TXN", touched.session | {"result": "commit"}, "transaction_aborted",
-                transactional_id="touched")
+        refused(
+            client,
+            "TXN_PUBLISH",
+            touched.session | dict(topic="t", message="z", seqNum="2"),
+            "transaction_publish_failed",
+            reason="transaction touched is aborted",
+        )
+        refused(
+            client, "END_TXN", touched.session | {"result": "commit"}, "transaction_aborted", transactional_id="touched"
+        )
         assert touched.end("abort") == ("aborted", 1, 0)
         client.publish("t", "after")
         harness.wait_until(lambda: committed(client, "t"), 10 * harness.SLOWNESS, what="the sweep")
@@ -473,13 +530,22 @@ def test_unfinished_transactions_are_listed(client, topic, txn):
     txn.publish(topic, "x")
     row = next(r for r in client.call("TXN_STATUS", list="true").json if r["transactional_id"] == txn.name)
     assert row.pop("age_ms") >= 0
-    assert row == dict(transactional_id=txn.name, producer_id=txn.producer, epoch=0, state="open", messages=1, offsets=0,
-                       holds_back=1, touched=[f"{topic}/0"])
+    assert row == dict(
+        transactional_id=txn.name,
+        producer_id=txn.producer,
+        epoch=0,
+        state="open",
+        messages=1,
+        offsets=0,
+        holds_back=1,
+        touched=[f"{topic}/0"],
+    )
     txn.end("abort")
     assert txn.name not in [r["transactional_id"] for r in client.call("TXN_STATUS", list="true").json]
 
 
 # ---- offsets ----
+
 
 class Member:
     """The only member of a group on a topic."""
@@ -501,8 +567,11 @@ class Member:
         self.client.call("COMMIT_OFFSET", partition=str(partition), offset=str(offset), **self.claim)
 
     def committed(self, client=None, partition=0):
-        answer = (client or self.client).call("FETCH_OFFSET", topic=self.topic, partition=str(partition),
-                                              group=self.group).ok_fields
+        answer = (
+            (client or self.client)
+            .call("FETCH_OFFSET", topic=self.topic, partition=str(partition), group=self.group)
+            .ok_fields
+        )
         return int(answer["offset"])
 
 
@@ -530,8 +599,16 @@ def test_staged_offsets_are_the_group_s_when_the_transaction_commits(client, sec
 
 def test_nothing_beyond_the_end_is_staged(client, member, txn):
     txn.begin()
-    refused(client, "SEND_OFFSETS_TO_TXN", txn.session | member.claim | {"offsets": "P0:20,P1:21"}, "OFFSET_OUT_OF_RANGE",
-            partition="1", requested="21", earliest="0", latest="20")
+    refused(
+        client,
+        "SEND_OFFSETS_TO_TXN",
+        txn.session | member.claim | {"offsets": "P0:20,P1:21"},
+        "OFFSET_OUT_OF_RANGE",
+        partition="1",
+        requested="21",
+        earliest="0",
+        latest="20",
+    )
 
 
 def test_staged_offsets_are_dropped_with_an_abort(member, txn):
@@ -547,8 +624,14 @@ def test_an_ordinary_commit_meanwhile_is_not_undone(client, member, txn):
     txn.begin()
     member.stage(txn, "P0:10")
     member.commit(12)
-    refused(client, "END_TXN", txn.session | {"result": "commit"}, "transaction_commit_failed", state="open",
-            reason=Text("offset_regression", "12", "10"))
+    refused(
+        client,
+        "END_TXN",
+        txn.session | {"result": "commit"},
+        "transaction_commit_failed",
+        state="open",
+        reason=Text("offset_regression", "12", "10"),
+    )
     assert txn.status()[0] == "open"
     assert member.committed() == 12
     txn.end("abort")
@@ -561,8 +644,14 @@ def test_a_rebalance_between_staging_and_commit_refuses_the_commit(client, membe
     txn.publish(topic, "out")
     member.stage(txn, "P0:5")
     client.call("JOIN_GROUP", topic=member.topic, group=member.group, member="other")
-    refused(client, "END_TXN", txn.session | {"result": "commit"}, "transaction_commit_failed", state="open",
-            reason=Text("GEN_MISMATCH"))
+    refused(
+        client,
+        "END_TXN",
+        txn.session | {"result": "commit"},
+        "transaction_commit_failed",
+        state="open",
+        reason=Text("GEN_MISMATCH"),
+    )
     assert txn.end("abort") == ("aborted", 1, 1)
     assert member.committed() == 0
     assert committed(client, topic) == []
@@ -579,8 +668,11 @@ OFFSET_REFUSALS = SESSION_REFUSALS | {
     "offsets_malformed": ({"offsets": "0:1"}, "invalid_txn_offsets", {"reason": Text()}),
     "offsets_repeated": ({"offsets": "P0:1,P0:2"}, "invalid_txn_offsets", {"reason": Text()}),
     "id_unknown": ({"transactional_id": "never"}, "transaction_not_found", {"reason": Text("never")}),
-    "epoch_other": ({"epoch": "1"}, "producer_fenced",
-                    {"transactional_id": Text(), "current_epoch": "0", "requested_epoch": "1"}),
+    "epoch_other": (
+        {"epoch": "1"},
+        "producer_fenced",
+        {"transactional_id": Text(), "current_epoch": "0", "requested_epoch": "1"},
+    ),
     "not_begun": ({}, "transaction_offsets_failed", {"reason": Text("is aborted")}),
 }
 
@@ -596,30 +688,65 @@ def test_send_offsets_checks_owner_scope_and_order(client, make_topic, member, t
     txn.begin()
     request = txn.session | member.claim | {"offsets": "P0:4,P1:4"}
     other = make_topic()
-    refused(client, "SEND_OFFSETS_TO_TXN", request | {"topic": other, "offsets": "x"}, "topic_not_assigned_to_group",
-            expected=member.topic, actual=other)
+    refused(
+        client,
+        "SEND_OFFSETS_TO_TXN",
+        request | {"topic": other, "offsets": "x"},
+        "topic_not_assigned_to_group",
+        expected=member.topic,
+        actual=other,
+    )
     refused(client, "SEND_OFFSETS_TO_TXN", request | {"group": "no-such"}, "group_not_found", group="no-such")
-    refused(client, "SEND_OFFSETS_TO_TXN", request | {"member": "no"}, "member_not_found", member="no",
-            group=member.group)
-    refused(client, "SEND_OFFSETS_TO_TXN", request | {"generation": "9"}, "GEN_MISMATCH", current=member.generation,
-            requested="9", group=member.group, member=member.member)
-    refused(client, "SEND_OFFSETS_TO_TXN", request | {"offsets": "P0:4,P9:1"}, "NOT_OWNER", partition="9",
-            member=member.member, group=member.group, generation=member.generation)
+    refused(
+        client, "SEND_OFFSETS_TO_TXN", request | {"member": "no"}, "member_not_found", member="no", group=member.group
+    )
+    refused(
+        client,
+        "SEND_OFFSETS_TO_TXN",
+        request | {"generation": "9"},
+        "GEN_MISMATCH",
+        current=member.generation,
+        requested="9",
+        group=member.group,
+        member=member.member,
+    )
+    refused(
+        client,
+        "SEND_OFFSETS_TO_TXN",
+        request | {"offsets": "P0:4,P9:1"},
+        "NOT_OWNER",
+        partition="9",
+        member=member.member,
+        group=member.group,
+        generation=member.generation,
+    )
     member.commit(3, partition=1)
-    refused(client, "SEND_OFFSETS_TO_TXN", request | {"offsets": "P0:4,P1:2"}, "offset_regression",
-            reason=Text("current=3", "got=2"))
+    refused(
+        client,
+        "SEND_OFFSETS_TO_TXN",
+        request | {"offsets": "P0:4,P1:2"},
+        "offset_regression",
+        reason=Text("current=3", "got=2"),
+    )
     assert txn.status()[3] == 0, "a refused call stages nothing"
     member.stage(txn, "P0:4,P1:4")
-    refused(client, "SEND_OFFSETS_TO_TXN", request | {"offsets": "P0:5,P1:3"}, "transaction_offsets_failed",
-            reason=Text("fall from 4 to 3"))
+    refused(
+        client,
+        "SEND_OFFSETS_TO_TXN",
+        request | {"offsets": "P0:5,P1:3"},
+        "transaction_offsets_failed",
+        reason=Text("fall from 4 to 3"),
+    )
     second = Member(client, new_name(), member.topic)
-    refused(client, "SEND_OFFSETS_TO_TXN", request | second.claim, "transaction_offsets_failed",
-            reason=Text(member.group))
+    refused(
+        client, "SEND_OFFSETS_TO_TXN", request | second.claim, "transaction_offsets_failed", reason=Text(member.group)
+    )
     assert txn.end() == ("committed", 0, 2)
     assert (member.committed(), member.committed(partition=1)) == (4, 4)
 
 
 # ---- events ----
+
 
 @pytest.fixture
 def events(make_topic):
@@ -627,7 +754,9 @@ def events(make_topic):
 
 
 def append_event(client, txn, topic, key, version, number, **more):
-    fields = txn.session | dict(topic=topic, key=key, expected_version=str(version), seqNum=str(number), message="e") | more
+    fields = (
+        txn.session | dict(topic=topic, key=key, expected_version=str(version), seqNum=str(number), message="e") | more
+    )
     return client.call("TXN_APPEND_STREAM", **{k: v for k, v in fields.items() if v is not None})
 
 
@@ -639,18 +768,33 @@ def test_an_event_in_a_transaction_counts_with_the_commit(client, second_client,
     before = version_of(client, events, "k")
     txn.begin()
     answer = append_event(client, txn, events, "k", 1, 1, event_type="made", metadata="m").ok_fields
-    assert answer == dict(transactional_id=txn.name, appended="true", topic=events, partition=answer["partition"],
-                          version="1", state="open")
+    assert answer == dict(
+        transactional_id=txn.name,
+        appended="true",
+        topic=events,
+        partition=answer["partition"],
+        version="1",
+        state="open",
+    )
     assert append_event(second_client, txn, events, "k", 1, 1, event_type="made", metadata="m").ok_fields == answer
-    refused(second_client, "APPEND_STREAM", dict(topic=events, key="k", version="1", message="x", producerId="p"),
-            "stream_version_reserved", topic=events, key="k", transactional_id=txn.name)
+    refused(
+        second_client,
+        "APPEND_STREAM",
+        dict(topic=events, key="k", version="1", message="x", producerId="p"),
+        "stream_version_reserved",
+        topic=events,
+        key="k",
+        transactional_id=txn.name,
+    )
     assert version_of(client, events, "k") == before
     assert txn.end() == ("committed", 1, 0)
     assert version_of(second_client, events, "k") != before
     client.call("APPEND_STREAM", topic=events, key="k", version="2", message="x", producerId="p")
     records = client.consume(events, int(answer["partition"])).records
     assert [(r.aggregate_version, r.event_type, r.metadata, r.schema_version) for r in records] == [
-        (1, b"made", b"m", 1), (2, b"", b"", 1)]
+        (1, b"made", b"m", 1),
+        (2, b"", b"", 1),
+    ]
 
 
 def test_an_aborted_event_leaves_its_version_free(client, events, txn):
@@ -692,16 +836,40 @@ def test_txn_append_stream_refuses_by_topic_and_stream(client, make_topic, topic
     replay = make_topic(event_sourcing=True, idempotent=True, aggregate_replay=True)
     denied = make_topic(event_sourcing=True, auth_policy="deny_write")
     refused(client, "TXN_APPEND_STREAM", request | {"topic": topic}, "event_sourcing_not_enabled", topic=topic)
-    refused(client, "TXN_APPEND_STREAM", request | {"topic": replay}, "aggregate_publish_requires_append_stream",
-            topic=replay)
-    refused(client, "TXN_APPEND_STREAM", request | {"topic": denied}, "NOT_AUTHORIZED_FOR_TOPIC", operation="write",
-            topic=denied)
-    refused(client, "TXN_APPEND_STREAM", request | {"expected_version": "2"}, "stream_version_conflict", expected="2",
-            current="0")
+    refused(
+        client,
+        "TXN_APPEND_STREAM",
+        request | {"topic": replay},
+        "aggregate_publish_requires_append_stream",
+        topic=replay,
+    )
+    refused(
+        client,
+        "TXN_APPEND_STREAM",
+        request | {"topic": denied},
+        "NOT_AUTHORIZED_FOR_TOPIC",
+        operation="write",
+        topic=denied,
+    )
+    refused(
+        client,
+        "TXN_APPEND_STREAM",
+        request | {"expected_version": "2"},
+        "stream_version_conflict",
+        expected="2",
+        current="0",
+    )
     append_event(client, txn, events, "k", 1, 1)
-    refused(client, "TXN_APPEND_STREAM", request | {"message": "other"}, "transaction_stream_failed",
-            reason=Text("conflicts with existing client sequence"))
-    refused(client, "TXN_APPEND_STREAM", request | {"seqNum": "2"}, "transaction_stream_failed", reason=Text("reserved"))
+    refused(
+        client,
+        "TXN_APPEND_STREAM",
+        request | {"message": "other"},
+        "transaction_stream_failed",
+        reason=Text("conflicts with existing client sequence"),
+    )
+    refused(
+        client, "TXN_APPEND_STREAM", request | {"seqNum": "2"}, "transaction_stream_failed", reason=Text("reserved")
+    )
     txn.end("abort")
 
 
@@ -798,7 +966,7 @@ def test_small_pieces_of_records_sent_ahead_are_put_together(client, topic, txn)
     txn.begin()
     frames = b"".join(request(TXN_PUBLISH, n, record(txn, topic, n)) for n in range(1, 11))
     for start in range(0, len(frames), 50):
-        client.send_raw(frames[start:start + 50])
+        client.send_raw(frames[start : start + 50])
         time.sleep(0.002)
     assert [client.recv().request_id for _ in range(10)] == list(range(1, 11))
     assert txn.end() == ("committed", 10, 0)
@@ -807,11 +975,17 @@ def test_small_pieces_of_records_sent_ahead_are_put_together(client, topic, txn)
 def test_a_full_disk_is_worth_another_try(start_broker, database):
     with start_broker(database).client() as client:
         txn = Txn(client, "x")
-        harness.sql(database, """
+        harness.sql(
+            database,
+            """
             CREATE FUNCTION pgcursus.full_disk() RETURNS trigger LANGUAGE plpgsql AS
-              $$BEGIN RAISE EXCEPTION 'no space left on device' USING ERRCODE = 'disk_full'; END$$""")
-        harness.sql(database, "CREATE TRIGGER full_disk BEFORE INSERT ON pgcursus.transaction_states"
-                              " EXECUTE FUNCTION pgcursus.full_disk()")
+              $$BEGIN RAISE EXCEPTION 'no space left on device' USING ERRCODE = 'disk_full'; END$$""",
+        )
+        harness.sql(
+            database,
+            "CREATE TRIGGER full_disk BEFORE INSERT ON pgcursus.transaction_states"
+            " EXECUTE FUNCTION pgcursus.full_disk()",
+        )
         refused(client, "BEGIN_TXN", txn.session, "transaction_sync_failed", reason="no space left on device")
 
 
@@ -819,8 +993,7 @@ def test_a_commit_whose_answer_is_lost_is_never_called_refused(start_broker, dat
     port = int(re.search(r":(\d+)/", database).group(1))
     with Proxy(lambda: socket.create_connection(("127.0.0.1", port))) as proxy:
         broker = start_broker(
-            harness.dsn_with(database, host="127.0.0.1", port=proxy.port),
-            client_request_timeout_ms=3000 * harness.COST,
+            harness.dsn_with(database, host="127.0.0.1", port=proxy.port), client_request_timeout_ms=3000 * harness.COST
         )
         with broker.client() as client:
             client.call("CREATE", topic="t", partitions=1)

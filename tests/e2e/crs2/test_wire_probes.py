@@ -9,7 +9,9 @@ import pytest
 
 import crs2client as crs2
 
-PROBES = json.loads((pathlib.Path(__file__).resolve().parents[2] / "vectors" / "crs2-wire-v2.json").read_text())["probes"]
+PROBES = json.loads((pathlib.Path(__file__).resolve().parents[2] / "vectors" / "crs2-wire-v2.json").read_text())[
+    "probes"
+]
 
 
 # Who speaks another protocol reads in that protocol why the connection closes.

@@ -10,8 +10,12 @@ import pytest
 
 from harness import SqlSession, metric_of, sql, wait_until
 
-USERS = json.dumps([{"principal": "boss", "token": "secret", "permissions": ["*"]},
-                    {"principal": "reader", "token": "other", "permissions": ["topic.read"]}])
+USERS = json.dumps(
+    [
+        {"principal": "boss", "token": "secret", "permissions": ["*"]},
+        {"principal": "reader", "token": "other", "permissions": ["topic.read"]},
+    ]
+)
 
 
 class Api:
@@ -76,8 +80,9 @@ def test_users_have_the_rights_that_they_have_everywhere(start_broker, database)
     assert api.get("/topics")["total"] == 2
     other = start_broker(database, enable_sasl=True, sasl_users=USERS, console_url="https://console.example.com")
     assert Api(other, **api.headers).get("/topics")["total"] == 2, "every broker takes the cookie"
-    proxied = Api(broker, Host="10.0.0.7:9080").ask("POST", "/api/v1/session", {"principal": "boss", "token": "secret"},
-                                                    X_Forwarded_Host="console.example.com")
+    proxied = Api(broker, Host="10.0.0.7:9080").ask(
+        "POST", "/api/v1/session", {"principal": "boss", "token": "secret"}, X_Forwarded_Host="console.example.com"
+    )
     assert "; Secure" in proxied[2]["Set-Cookie"]
     forged = api.headers["Cookie"][:-1] + ("0" if api.headers["Cookie"][-1] != "0" else "1")
     assert api.ask("GET", "/api/v1/topics", Cookie=forged)[0] == 401
@@ -95,8 +100,11 @@ def test_console_registry_and_names_in_metrics_can_be_switched_off(start_broker,
     broker = start_broker(database, enable_console=False, enable_schema_registry=False, metrics_max_series=0)
     for path in "/console/topics", "/api/v1/topics", "/subjects":
         assert (api.ask("GET", path)[0], Api(broker).ask("GET", path)[0]) == (200, 404)
-    sql(database, "SELECT pgcursus.create_topic('hush'); SELECT pgcursus.publish_now('hush', 'k', 'v');"
-                  "SELECT pgcursus.commit_offset('hush', 'hush', 0, 0)")
+    sql(
+        database,
+        "SELECT pgcursus.create_topic('hush'); SELECT pgcursus.publish_now('hush', 'k', 'v');"
+        "SELECT pgcursus.commit_offset('hush', 'hush', 0, 0)",
+    )
     broker.stop()
     broker = start_broker(database, metrics_max_series=0)  # its first survey sees the topic
     wait_until(lambda: metric_of(broker, "pgcursus_survey_left_out"), what="a survey")
@@ -112,7 +120,9 @@ def test_another_token_ends_what_was_logged_in_with_the_old_one(start_broker, da
 
     set_token("old")
     wait_until(lambda: api.post("/session", {"principal": "ann", "token": "old"})[0] == 200, what="ann")
-    api.headers["Cookie"] = api.ask("POST", "/api/v1/session", {"principal": "ann", "token": "old"})[2]["Set-Cookie"].partition(";")[0]
+    api.headers["Cookie"] = api.ask("POST", "/api/v1/session", {"principal": "ann", "token": "old"})[2][
+        "Set-Cookie"
+    ].partition(";")[0]
     assert api.ask("GET", "/api/v1/topics")[0] == 200
     set_token("new")
     wait_until(lambda: api.ask("GET", "/api/v1/topics")[0] == 401, what="the end of the login")
@@ -122,8 +132,10 @@ def test_pages_of_records_follow_one_another_through_all_partitions(api, make_to
     topic = make_topic(3)
     sent = []
     for n in range(23):
-        status, answer = api.post(f"/topics/{topic}/records", {
-            "payload": json.dumps({"n": n}), "key": "odd" if n % 2 else "even", "partition": n * n % 3})
+        status, answer = api.post(
+            f"/topics/{topic}/records",
+            {"payload": json.dumps({"n": n}), "key": "odd" if n % 2 else "even", "partition": n * n % 3},
+        )
         assert status == 200, answer
         sent.append(n)
     path = f"/topics/{topic}/records"
@@ -151,7 +163,9 @@ def test_pages_of_records_follow_one_another_through_all_partitions(api, make_to
     assert api.post(path, {"payload": "cut\0off"})[0] == api.post(path, {"headers": ["none"]})[0] == 400
     api.post(path, {"payload": "x" * 40000})
     assert [len(api.get(path, limit=most, characters=1 << 24)["records"][0]["payload"]) for most in (1, 500)] == [
-        40000, (1 << 24) // 500], "an answer has a limit, whatever is asked for"
+        40000,
+        (1 << 24) // 500,
+    ], "an answer has a limit, whatever is asked for"
 
 
 def test_a_group_is_moved_as_the_preview_said(api, client, make_topic, new_name):
@@ -168,7 +182,9 @@ def test_a_group_is_moved_as_the_preview_said(api, client, make_topic, new_name)
     assert api.get(path)["parts"][0]["lag"] == 0
     status, answer = api.post(path + "/offsets", back | {"target": "77"})
     assert status == 400 and "77" in answer["message"]
-    wait_until(lambda: [row for row in api.get(path + "/history")["partitions"] if row["partition"] == 0], what="history")
+    wait_until(
+        lambda: [row for row in api.get(path + "/history")["partitions"] if row["partition"] == 0], what="history"
+    )
     assert group in [row["group"] for row in api.get("/groups", search=group[:-1])["groups"]]
     assert api.ask("DELETE", "/api/v1" + path)[0] == 204
     assert api.ask("GET", "/api/v1" + path)[0] == 404

@@ -62,7 +62,8 @@ def test_unknown_paths_are_not_found(ask):
 
 SAMPLE = re.compile(
     r'^[a-zA-Z_:][a-zA-Z0-9_:]*(\{[a-zA-Z_][a-zA-Z0-9_]*="(\\.|[^"\\])*"(,[a-zA-Z_][a-zA-Z0-9_]*="(\\.|[^"\\])*")*\})?'
-    r" (-?[0-9.]+([eE][-+]?[0-9]+)?|[-+]?Inf|NaN)$")
+    r" (-?[0-9.]+([eE][-+]?[0-9]+)?|[-+]?Inf|NaN)$"
+)
 
 
 def test_metrics_are_in_the_format_of_prometheus(ask, client, topic):
@@ -80,8 +81,10 @@ def test_metrics_are_in_the_format_of_prometheus(ask, client, topic):
 
 def test_what_a_rule_refused_is_not_counted_as_a_fault(broker, client, make_topic):
     topic = make_topic(2)
+
     def count(command):
         return metric_of(broker, f'pgcursus_requests_total{{command="{command}",outcome="refused"}}') or 0
+
     created, published = count("CREATE"), count("PUBLISH")
     with pytest.raises(BrokerError, match="create_topic_failed"):
         client.call("CREATE", topic=topic, partitions=1)
@@ -92,8 +95,11 @@ def test_what_a_rule_refused_is_not_counted_as_a_fault(broker, client, make_topi
 
 def test_published_records_are_counted(ask, client, topic):
     def total():
-        return sum(float(line.split()[-1]) for line in ask("/metrics")[1].decode().splitlines()
-                   if line.startswith("pgcursus_records_appended_total"))
+        return sum(
+            float(line.split()[-1])
+            for line in ask("/metrics")[1].decode().splitlines()
+            if line.startswith("pgcursus_records_appended_total")
+        )
 
     before = total()
     for _ in range(10):
@@ -109,7 +115,9 @@ def test_what_groups_have_not_read_and_what_topics_hold(ask, start_broker, datab
             client.publish(topic, "0123456789")
         client.call("REGISTER_GROUP", group="bills", topic=topic)
     sql(database, f"SELECT pgcursus.commit_offset('bills', '{topic}', 0, 2)")
-    wait_until(lambda: metric_of(broker, f'pgcursus_group_lag_records{{group="bills",topic="{topic}",partition="0"}}') == 3)
+    wait_until(
+        lambda: metric_of(broker, f'pgcursus_group_lag_records{{group="bills",topic="{topic}",partition="0"}}') == 3
+    )
     assert metric_of(broker, f'pgcursus_topic_bytes{{topic="{topic}"}}') == 50
     assert metric_of(broker, "process_resident_memory_bytes") > 5e6
 
@@ -118,7 +126,9 @@ def test_what_groups_have_not_read_and_what_topics_hold(ask, start_broker, datab
     wanted = set()
     for path in ("grafana/pgcursus.json", "prometheus/alerts.yaml"):
         wanted |= set(re.findall(r"\b(?:pgcursus|process)_\w+", (ROOT / "deploy" / path).read_text()))
-    shown = {re.sub(r"_(bucket|sum|count)$", "", name) for name in wanted} - {"pgcursus_tls_certificate_expiry_timestamp_seconds"}
+    shown = {re.sub(r"_(bucket|sum|count)$", "", name) for name in wanted} - {
+        "pgcursus_tls_certificate_expiry_timestamp_seconds"
+    }
     assert {name for name in shown if f"# TYPE {name} " not in page} == set()
 
 

@@ -13,15 +13,23 @@ import pytest
 from harness import sql, wait_until
 from srwv_wire import Client, Refused
 
-USERS = json.dumps([{"principal": "boss", "token": "b", "permissions": ["*"]},
-                    {"principal": "writer", "token": "w", "permissions": ["topic.write"]},
-                    {"principal": "reader", "token": "r", "permissions": ["topic.read"]}])
+USERS = json.dumps(
+    [
+        {"principal": "boss", "token": "b", "permissions": ["*"]},
+        {"principal": "writer", "token": "w", "permissions": ["topic.write"]},
+        {"principal": "reader", "token": "r", "permissions": ["topic.read"]},
+    ]
+)
 
 
 def record(**fields):
     """A schema of Avro; a field is its type, or its type and what it is where writers did not have it."""
-    columns = [{"name": name, "type": given[0], "default": given[1]} if isinstance(given, tuple) else {"name": name, "type": given}
-               for name, given in fields.items()]
+    columns = [
+        {"name": name, "type": given[0], "default": given[1]}
+        if isinstance(given, tuple)
+        else {"name": name, "type": given}
+        for name, given in fields.items()
+    ]
     return json.dumps({"type": "record", "name": "R", "fields": columns})
 
 
@@ -80,16 +88,24 @@ def test_every_protocol_sees_the_same_schemas(broker, registry, surgewave, new_n
     status, first = registry.register(subject, record(a="int"))
     assert (status, first["version"]) == (200, 1)
     # However it is written.
-    again = surgewave.call("register_schema", subject=subject, schema_type="AVRO", schema=json.dumps(json.loads(record(a="int")), indent=2))
+    again = surgewave.call(
+        "register_schema", subject=subject, schema_type="AVRO", schema=json.dumps(json.loads(record(a="int")), indent=2)
+    )
     assert again == {"schema_id": first["id"], "version": 1}
     assert surgewave.call("get_schema_by_id", schema_id=first["id"])["schema"] == record(a="int")
     second = surgewave.call("register_schema", subject=subject, schema_type=None, schema=record(a="int", b=("int", 0)))
     assert registry.get(f"/subjects/{subject}/versions/latest") == {
-        "subject": subject, "version": 2, "id": second["schema_id"], "guid": guid(record(a="int", b=("int", 0))),
-        "schema": record(a="int", b=("int", 0))}
+        "subject": subject,
+        "version": 2,
+        "id": second["schema_id"],
+        "guid": guid(record(a="int", b=("int", 0))),
+        "schema": record(a="int", b=("int", 0)),
+    }
     with pytest.raises(Refused, match="73"):
         surgewave.call("register_schema", subject=subject, schema_type="avro", schema=record(a="string"))
-    assert sql(broker.dsn, f"SELECT version, is_latest FROM pgcursus.schemas WHERE subject = '{subject}' ORDER BY 1") == [["1", "f"], ["2", "t"]]
+    assert sql(
+        broker.dsn, f"SELECT version, is_latest FROM pgcursus.schemas WHERE subject = '{subject}' ORDER BY 1"
+    ) == [["1", "f"], ["2", "t"]]
 
 
 def test_surgewaves_requests_do_all_that_http_does(registry, surgewave, new_name):
@@ -100,7 +116,10 @@ def test_surgewaves_requests_do_all_that_http_does(registry, surgewave, new_name
             surgewave.call(name, **fields)
 
     surgewave.call("set_compatibility_config", subject=subject, compatibility="ForwardTransitive")
-    assert surgewave.call("get_compatibility_config", subject=subject) == {"compatibility": "FORWARDTRANSITIVE", "is_global": False}
+    assert surgewave.call("get_compatibility_config", subject=subject) == {
+        "compatibility": "FORWARDTRANSITIVE",
+        "is_global": False,
+    }
     assert registry.get(f"/config/{subject}") == {"compatibilityLevel": "FORWARD_TRANSITIVE"}
     refused(50, "set_compatibility_config", subject=subject, compatibility="SOME")
     surgewave.call("register_schema", subject=subject, schema=record(a="int"))
@@ -125,20 +144,31 @@ def test_a_subject_says_what_its_next_schema_must_get_along_with(registry, new_n
 
     def fits(compatibility, *texts):
         subject = new_name()
-        assert registry.ask("PUT", f"/config/{subject}", {"compatibility": compatibility}) == (200, {"compatibility": compatibility})
+        assert registry.ask("PUT", f"/config/{subject}", {"compatibility": compatibility}) == (
+            200,
+            {"compatibility": compatibility},
+        )
         return [registry.register(subject, text)[0] for text in texts][-1] == 200
 
     assert [fits(mode, old, more) for mode in ("NONE", "BACKWARD", "FORWARD", "FULL")] == [True, False, True, False]
     assert [fits(mode, more, old) for mode in ("NONE", "BACKWARD", "FORWARD", "FULL")] == [True, True, False, False]
     # The last step is fine with the version before it, and not with the first.
-    assert [fits(mode, old, record(a="int", b=("int", 0)), less) for mode in ("BACKWARD", "BACKWARD_TRANSITIVE")] == [True, False]
-    assert [fits(mode, less, record(a="int", b=("int", 0)), old) for mode in ("FORWARD", "FORWARD_TRANSITIVE")] == [True, False]
+    assert [fits(mode, old, record(a="int", b=("int", 0)), less) for mode in ("BACKWARD", "BACKWARD_TRANSITIVE")] == [
+        True,
+        False,
+    ]
+    assert [fits(mode, less, record(a="int", b=("int", 0)), old) for mode in ("FORWARD", "FORWARD_TRANSITIVE")] == [
+        True,
+        False,
+    ]
 
 
 def test_schemas_refer_to_others(registry, new_name):
     part, whole = new_name(), new_name()
     registry.register(part, record(a="int"))
-    text = '{"type": "record", "name": "Pair", "fields": [{"name": "left", "type": "R"}, {"name": "right", "type": "R"}]}'
+    text = (
+        '{"type": "record", "name": "Pair", "fields": [{"name": "left", "type": "R"}, {"name": "right", "type": "R"}]}'
+    )
     assert registry.register(whole, text)[1]["error_code"] == 42201
     references = [{"name": "R", "subject": part, "version": 1}]
     status, registered = registry.register(whole, text, references=references)
@@ -173,7 +203,9 @@ def test_schemas_are_listed_with_their_subjects(registry, new_name):
     def listed(query=""):
         return [(s["subject"][-1], s["version"]) for s in registry.get(f"/schemas?subjectPrefix={prefix}{query}")]
 
-    assert registry.get(f"/schemas?subjectPrefix={prefix}&limit=1") == [registry.get(f"/subjects/{prefix}-a/versions/1")]
+    assert registry.get(f"/schemas?subjectPrefix={prefix}&limit=1") == [
+        registry.get(f"/subjects/{prefix}-a/versions/1")
+    ]
     assert listed() == [("a", 1), ("a", 2)]
     assert listed("&latestOnly=true&deleted=true") == [("a", 2), ("b", 1)]
     assert listed("&deleted=true&offset=1&limit=5") == [("a", 2), ("b", 1)]
@@ -231,12 +263,16 @@ def test_why_a_schema_does_not_fit_is_told_to_who_asks(registry, new_name):
     assert registry.ask("POST", question, {"schema": record(a="string")}) == (200, {"is_compatible": False})
     messages = registry.ask("POST", f"{question}/1?verbose=True", {"schema": record(a="string")})[1]["messages"]
     assert subject in messages[0] and "R.a" in messages[1]
-    assert registry.ask("POST", f"{question}?verbose=true", {"schema": record(a="long")}) == (200, {"is_compatible": True, "messages": []})
+    assert registry.ask("POST", f"{question}?verbose=true", {"schema": record(a="long")}) == (
+        200,
+        {"is_compatible": True, "messages": []},
+    )
 
 
 def test_nodes_that_register_at_once_break_no_rule(broker, second_broker, new_name):
     nodes = [Registry(broker), Registry(second_broker)] * 4
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
+
         def register(subject, texts):
             return list(pool.map(lambda node, text: node.register(subject, text)[1], nodes, texts))
 
@@ -252,11 +288,16 @@ def test_large_schemas_hold_up_no_records(registry, surgewave, broker, new_name)
     subject, large = new_name(), bytes(2 << 20)
     parts = [{"type": "object", "properties": {f"p{number}": {"maxLength": 1}}} for number in range(3000)]
     assert registry.register(subject, json.dumps({"anyOf": parts}), schemaType="JSON")[0] == 200
-    question = {"schema": json.dumps({"anyOf": [{"title": "other"} | part for part in reversed(parts)]}), "schemaType": "JSON"}
+    question = {
+        "schema": json.dumps({"anyOf": [{"title": "other"} | part for part in reversed(parts)]}),
+        "schemaType": "JSON",
+    }
     surgewave.call("kv_create_bucket", name=subject, max_history=1, max_value_bytes=len(large))
     surgewave.call("kv_put", bucket=subject, key="k", value=large)
     with concurrent.futures.ThreadPoolExecutor() as pool, Client(broker.listen) as client:
-        answers = [pool.submit(registry.ask, "POST", f"/compatibility/subjects/{subject}/versions", question) for _ in range(4)]
+        answers = [
+            pool.submit(registry.ask, "POST", f"/compatibility/subjects/{subject}/versions", question) for _ in range(4)
+        ]
         time.sleep(0.3)
         assert client.call("kv_get", bucket=subject, key="k")["value"] == large
         assert not any(answer.done() for answer in answers)
@@ -273,8 +314,11 @@ def test_subjects_are_for_who_may(start_broker, database):
     assert writer.ask("PUT", "/config", {"compatibility": "NONE"})[0] == 403
     assert boss.ask("PUT", "/config", {"compatibility": "NONE"})[0] == 200
     # An entry about the subject closes it to all whom none lets in.
-    sql(broker.dsn, """SELECT pgcursus.add_acl_entries('{topic}', '{_schema_orders}', '{prefixed}', '{User:writer}', '{*}',
-                                                      '{write}', '{allow}')""")
+    sql(
+        broker.dsn,
+        """SELECT pgcursus.add_acl_entries('{topic}', '{_schema_orders}', '{prefixed}', '{User:writer}', '{*}',
+                                                      '{write}', '{allow}')""",
+    )
     wait_until(lambda: reader.get("/subjects") == [], what="the entry")
     assert reader.ask("GET", f"/schemas/ids/{registered['id']}")[0] == 403
     assert writer.register("orders-value", record(a="string"))[0] == 200

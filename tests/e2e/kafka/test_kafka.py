@@ -38,9 +38,14 @@ def difference(want, got, where=""):
     if want == "*":
         return None
     if isinstance(want, dict) and isinstance(got, dict):
-        return next((found for key, item in want.items() if (found := difference(item, got.get(key), f"{where}.{key}"))), None)
+        return next(
+            (found for key, item in want.items() if (found := difference(item, got.get(key), f"{where}.{key}"))), None
+        )
     if isinstance(want, list) and isinstance(got, list) and len(want) == len(got):
-        return next((found for place, pair in enumerate(zip(want, got)) if (found := difference(*pair, f"{where}.{place}"))), None)
+        return next(
+            (found for place, pair in enumerate(zip(want, got)) if (found := difference(*pair, f"{where}.{place}"))),
+            None,
+        )
     return None if want == got else f"{where}: {want!r} was expected, {got!r} came"
 
 
@@ -105,10 +110,21 @@ def test_a_transactional_id_has_one_producer_in_all_protocols(broker, topic):
     session = kafka.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=60000)
 
     def produce():
-        batch = dict(records=[[None, "kafka"]], producer_id=session["producer_id"], producer_epoch=session["producer_epoch"],
-                     base_sequence=0, attributes=16)
-        answer = kafka.call("produce", 12, transactional_id=topic, acks=-1, timeout_ms=10000, topic_data=[
-            {"name": topic, "partition_data": [{"records": batch}]}])
+        batch = dict(
+            records=[[None, "kafka"]],
+            producer_id=session["producer_id"],
+            producer_epoch=session["producer_epoch"],
+            base_sequence=0,
+            attributes=16,
+        )
+        answer = kafka.call(
+            "produce",
+            12,
+            transactional_id=topic,
+            acks=-1,
+            timeout_ms=10000,
+            topic_data=[{"name": topic, "partition_data": [{"records": batch}]}],
+        )
         return answer["responses"][0]["partition_responses"][0]["error_code"]
 
     assert produce() == 0
@@ -121,8 +137,14 @@ def test_a_transactional_id_has_one_producer_in_all_protocols(broker, topic):
         with pytest.raises(crs2client.BrokerError, match="producer_fenced"):
             client.call("END_TXN", result="commit", **own)
         assert produce() == 0
-        ended = kafka.call("end_txn", 5, transactional_id=topic, producer_id=session["producer_id"],
-                           producer_epoch=session["producer_epoch"], committed=True)
+        ended = kafka.call(
+            "end_txn",
+            5,
+            transactional_id=topic,
+            producer_id=session["producer_id"],
+            producer_epoch=session["producer_epoch"],
+            committed=True,
+        )
         assert (ended["error_code"], ended["producer_epoch"]) == (0, session["producer_epoch"] + 1)
         seen = client.call("CONSUME", topic=topic, partition=0, offset=0, member="m").batch.records
         assert [(r.payload, r.transactional_id) for r in seen] == [(b"kafka", topic.encode())]
@@ -135,24 +157,49 @@ def test_transactions_of_version_2_go_on_when_the_epoch_is_exhausted(broker, top
     sql(broker.dsn, f"UPDATE pgcursus.producers SET session_epoch = 32765 WHERE transactional_id = '{topic}'")
 
     def produce(value, producer_id, producer_epoch):
-        batch = dict(records=[[None, value]], base_sequence=0, attributes=16, producer_id=producer_id, producer_epoch=producer_epoch)
-        answer = client.call("produce", 12, transactional_id=topic, acks=-1, timeout_ms=10000, topic_data=[
-            {"name": topic, "partition_data": [{"records": batch}]}])
+        batch = dict(
+            records=[[None, value]],
+            base_sequence=0,
+            attributes=16,
+            producer_id=producer_id,
+            producer_epoch=producer_epoch,
+        )
+        answer = client.call(
+            "produce",
+            12,
+            transactional_id=topic,
+            acks=-1,
+            timeout_ms=10000,
+            topic_data=[{"name": topic, "partition_data": [{"records": batch}]}],
+        )
         return answer["responses"][0]["partition_responses"][0]["error_code"]
 
     sessions = [(first, 32765)]
     for commit in (True, False, True, False):
         producer_id, epoch = sessions[-1]
         assert produce(str(commit), producer_id, epoch) == 0
-        answer, retry = (client.call("end_txn", 5, transactional_id=topic, producer_id=producer_id, producer_epoch=epoch,
-                                     committed=commit) for _ in range(2))
+        answer, retry = (
+            client.call(
+                "end_txn", 5, transactional_id=topic, producer_id=producer_id, producer_epoch=epoch, committed=commit
+            )
+            for _ in range(2)
+        )
         assert answer["error_code"] == 0 and retry == answer
         sessions.append((answer["producer_id"], answer["producer_epoch"]))
     second = sessions[-1][0]
     assert second != first and sessions[1:] == [(first, 32766), (second, 0), (second, 1), (second, 2)]
     assert produce("zombie", first, 2) == 49  # INVALID_PRODUCER_ID_MAPPING
-    assert client.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=60000, producer_id=first,
-                       producer_epoch=2)["error_code"] == 90  # PRODUCER_FENCED
+    assert (
+        client.call(
+            "init_producer_id",
+            4,
+            transactional_id=topic,
+            transaction_timeout_ms=60000,
+            producer_id=first,
+            producer_epoch=2,
+        )["error_code"]
+        == 90
+    )  # PRODUCER_FENCED
     client.close()
 
 
@@ -161,12 +208,21 @@ def test_an_open_transaction_is_found(broker, topic):
     session = client.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=70000)
     numbers = {name: session[name] for name in ("producer_id", "producer_epoch")}
     batch = dict(records=[[None, "a"], [None, "b"]], base_sequence=0, attributes=16, **numbers)
-    client.call("produce", 12, transactional_id=topic, acks=-1, timeout_ms=10000, topic_data=[
-        {"name": topic, "partition_data": [{"records": batch}]}])
-    listed = client.call("list_transactions", 2, state_filters=["Ongoing", "Odd"], duration_filter=0, transactional_id_pattern=topic)
+    client.call(
+        "produce",
+        12,
+        transactional_id=topic,
+        acks=-1,
+        timeout_ms=10000,
+        topic_data=[{"name": topic, "partition_data": [{"records": batch}]}],
+    )
+    listed = client.call(
+        "list_transactions", 2, state_filters=["Ongoing", "Odd"], duration_filter=0, transactional_id_pattern=topic
+    )
     assert listed["unknown_state_filters"] == ["Odd"]
     assert listed["transaction_states"] == [
-        {"transactional_id": topic, "producer_id": numbers["producer_id"], "transaction_state": "Ongoing"}]
+        {"transactional_id": topic, "producer_id": numbers["producer_id"], "transaction_state": "Ongoing"}
+    ]
     assert client.call("list_transactions", 2, transactional_id_pattern="(")["error_code"] == 128
     known, unknown = client.call("describe_transactions", 0, transactional_ids=[topic, "nobody"])["transaction_states"]
     assert unknown["error_code"] == 105
@@ -176,8 +232,9 @@ def test_an_open_transaction_is_found(broker, topic):
     there, nowhere = answer["topics"][0]["partitions"]
     assert nowhere["error_code"] == 3
     producer = there["active_producers"][0]
-    assert {name: producer[name] for name in ("producer_id", "producer_epoch", "last_sequence", "current_txn_start_offset")} == dict(
-        numbers, last_sequence=1, current_txn_start_offset=0)
+    assert {
+        name: producer[name] for name in ("producer_id", "producer_epoch", "last_sequence", "current_txn_start_offset")
+    } == dict(numbers, last_sequence=1, current_txn_start_offset=0)
     client.call("end_txn", 5, transactional_id=topic, committed=False, **numbers)
     client.close()
 
@@ -198,7 +255,9 @@ def test_a_node_that_has_just_started_does_not_send_clients_away(start_broker, d
         session.run("LOCK TABLE pgcursus.broker_numbers")
         start_broker(database, wait=False, listen=address)
         client = wait_until(connect, what="a connection")
-        answer = client.call("api_versions", 5, client_software_name="test", client_software_version="1", cluster_id="c", node_id=1)
+        answer = client.call(
+            "api_versions", 5, client_software_name="test", client_software_version="1", cluster_id="c", node_id=1
+        )
         assert answer["error_code"] == 0
         session.run("ROLLBACK")
     client.close()
@@ -211,11 +270,18 @@ def gzip(data):
 
 def test_a_small_request_cannot_take_all_memory(broker, topic):
     """Batches of some KiB that become 60 MiB, and others that would become more than is allowed."""
-    batches = [{"records": [], "record_count": 1, "last_offset_delta": 0, "attributes": 1, "body": gzip(bytes(size << 20))}
-               for size in (60, 70)]
+    batches = [
+        {"records": [], "record_count": 1, "last_offset_delta": 0, "attributes": 1, "body": gzip(bytes(size << 20))}
+        for size in (60, 70)
+    ]
     client, before = kafka_wire.Client(broker.listen), broker.resident_bytes()
-    answer = client.call("produce", 9, acks=1, timeout_ms=60000, topic_data=[
-        {"name": topic, "partition_data": [{"index": 0, "records": batch} for batch in batches * 4]}])
+    answer = client.call(
+        "produce",
+        9,
+        acks=1,
+        timeout_ms=60000,
+        topic_data=[{"name": topic, "partition_data": [{"index": 0, "records": batch} for batch in batches * 4]}],
+    )
     errors = [row["error_code"] for row in answer["responses"][0]["partition_responses"]]
     assert errors.count(87) <= 1 and set(errors) <= {10, 87}
     client.close()
@@ -242,8 +308,15 @@ def test_a_group_that_nobody_uses_is_forgotten(start_broker, database):
     """Every console consumer is a group of its own."""
     broker = start_broker(database, offset_retention_ms=1, log_retention_check_interval_ms=100)
     client = kafka_wire.Client(broker.listen)
-    joined = client.call("join_group", 3, group_id="g", session_timeout_ms=10000, rebalance_timeout_ms=10000,
-                         protocol_type="consumer", protocols=[{"name": "range", "metadata": ""}])
+    joined = client.call(
+        "join_group",
+        3,
+        group_id="g",
+        session_timeout_ms=10000,
+        rebalance_timeout_ms=10000,
+        protocol_type="consumer",
+        protocols=[{"name": "range", "metadata": ""}],
+    )
     client.call("leave_group", 2, group_id="g", member_id=joined["member_id"])
     client.close()
     wait_until(lambda: sql(database, "SELECT count(*) FROM pgcursus.groups") == [["0"]], what="no group")
@@ -255,10 +328,21 @@ def test_all_that_a_group_has_committed_names_its_topics_by_id(broker, topic):
     partition = {"partition_index": 0, "committed_offset": 0}
     for step in (
         {"api": "metadata", "version": 12, "send": {"topics": [{"name": topic}]}, "save": {"id": "topics.0.topic_id"}},
-        {"api": "offset_commit", "version": 9, "send": {"group_id": topic, "generation_id_or_member_epoch": -1, "topics": [
-            {"name": topic, "partitions": [partition]}]}},
-        {"api": "offset_fetch", "version": 10, "send": {"groups": [{"group_id": topic, "topics": None}]},
-         "expect": {"groups": [{"topics": [{"topic_id": "$id", "partitions": [partition]}]}]}},
+        {
+            "api": "offset_commit",
+            "version": 9,
+            "send": {
+                "group_id": topic,
+                "generation_id_or_member_epoch": -1,
+                "topics": [{"name": topic, "partitions": [partition]}],
+            },
+        },
+        {
+            "api": "offset_fetch",
+            "version": 10,
+            "send": {"groups": [{"group_id": topic, "topics": None}]},
+            "expect": {"groups": [{"topics": [{"topic_id": "$id", "partitions": [partition]}]}]},
+        },
     ):
         conversation.run(step)
     conversation.close()
@@ -271,20 +355,47 @@ def test_groups_and_their_offsets_can_be_deleted(broker, second_broker, make_top
     subscription = (b"\0\0\0\0\0\1" + len(read).to_bytes(2, "big") + read.encode() + b"\xff\xff\xff\xff").hex()
 
     def delete(*topics):
-        answer = admin.call("offset_delete", 0, group_id=read, topics=[
-            {"name": topic, "partitions": [{"partition_index": 0}]} for topic in topics])
+        answer = admin.call(
+            "offset_delete",
+            0,
+            group_id=read,
+            topics=[{"name": topic, "partitions": [{"partition_index": 0}]} for topic in topics],
+        )
         return answer["error_code"], [topic["partitions"][0]["error_code"] for topic in answer["topics"]]
 
     assert delete(read) == (69, [])
-    joined = client.call("join_group", 3, group_id=read, session_timeout_ms=10000, rebalance_timeout_ms=10000,
-                         protocol_type="consumer", protocols=[{"name": "range", "metadata": subscription}])
-    client.call("sync_group", 3, group_id=read, generation_id=1, member_id=joined["member_id"],
-                assignments=[{"member_id": joined["member_id"], "assignment": ""}])
-    client.call("offset_commit", 7, group_id=read, generation_id_or_member_epoch=1, member_id=joined["member_id"], topics=[
-        {"name": topic, "partitions": [{"partition_index": 0, "committed_offset": 0}]} for topic in (read, other)])
+    joined = client.call(
+        "join_group",
+        3,
+        group_id=read,
+        session_timeout_ms=10000,
+        rebalance_timeout_ms=10000,
+        protocol_type="consumer",
+        protocols=[{"name": "range", "metadata": subscription}],
+    )
+    client.call(
+        "sync_group",
+        3,
+        group_id=read,
+        generation_id=1,
+        member_id=joined["member_id"],
+        assignments=[{"member_id": joined["member_id"], "assignment": ""}],
+    )
+    client.call(
+        "offset_commit",
+        7,
+        group_id=read,
+        generation_id_or_member_epoch=1,
+        member_id=joined["member_id"],
+        topics=[
+            {"name": topic, "partitions": [{"partition_index": 0, "committed_offset": 0}]} for topic in (read, other)
+        ],
+    )
     assert delete(read, other, "no-such") == (0, [86, 0, 3])
     assert admin.call("delete_groups", 2, groups_names=[read, "no-such"])["results"] == [
-        {"group_id": read, "error_code": 68}, {"group_id": "no-such", "error_code": 69}]
+        {"group_id": read, "error_code": 68},
+        {"group_id": "no-such", "error_code": 69},
+    ]
     fetched = admin.call("offset_fetch", 8, groups=[{"group_id": read, "topics": None}])["groups"][0]["topics"]
     assert [topic["name"] for topic in fetched] == [read]
     client.call("leave_group", 3, group_id=read, members=[{"member_id": joined["member_id"]}])
@@ -296,27 +407,63 @@ def test_groups_and_their_offsets_can_be_deleted(broker, second_broker, make_top
 
 def test_configs_of_topics_about_times_and_keys_act(broker, second_broker, new_name):
     client, name = kafka_wire.Client(broker.listen), new_name()
-    configs = [{"name": "message.timestamp.type", "value": "LogAppendTime"}, {"name": "delete.retention.ms", "value": "5"}]
-    client.call("create_topics", 7, timeout_ms=9000, topics=[
-        {"name": name, "num_partitions": 1, "replication_factor": 1, "configs": configs}])
+    configs = [
+        {"name": "message.timestamp.type", "value": "LogAppendTime"},
+        {"name": "delete.retention.ms", "value": "5"},
+    ]
+    client.call(
+        "create_topics",
+        7,
+        timeout_ms=9000,
+        topics=[{"name": name, "num_partitions": 1, "replication_factor": 1, "configs": configs}],
+    )
 
     def send(**batch):
-        answer = client.call("produce", 9, acks=1, timeout_ms=5000, topic_data=[
-            {"name": name, "partition_data": [{"records": {"records": [["k", "v"]], **batch}}]}])
+        answer = client.call(
+            "produce",
+            9,
+            acks=1,
+            timeout_ms=5000,
+            topic_data=[{"name": name, "partition_data": [{"records": {"records": [["k", "v"]], **batch}}]}],
+        )
         return answer["responses"][0]["partition_responses"][0]
 
     stamped = send(base_timestamp=1000)["log_append_time_ms"]
     assert abs(stamped - time.time() * 1000) < 60_000
-    fetched = client.call("fetch", 11, min_bytes=1, max_wait_ms=5000, max_bytes=1 << 20, topics=[
-        {"topic": name, "partitions": [{"fetch_offset": 9, "partition_max_bytes": 1 << 20},
-                                       {"fetch_offset": 0, "partition_max_bytes": 1 << 20}]}])
+    fetched = client.call(
+        "fetch",
+        11,
+        min_bytes=1,
+        max_wait_ms=5000,
+        max_bytes=1 << 20,
+        topics=[
+            {
+                "topic": name,
+                "partitions": [
+                    {"fetch_offset": 9, "partition_max_bytes": 1 << 20},
+                    {"fetch_offset": 0, "partition_max_bytes": 1 << 20},
+                ],
+            }
+        ],
+    )
     partitions = fetched["responses"][0]["partitions"]
     assert [p["partition_index"] for p in partitions] == [0], "a partition that is named twice is answered once"
     assert partitions[0]["records"][0]["records"][0]["timestamp"] == stamped
 
-    client.call("incremental_alter_configs", 1, resources=[{"resource_type": 2, "resource_name": name, "configs": [
-        {"name": "message.timestamp.type", "config_operation": 1, "value": None},
-        {"name": "message.timestamp.after.max.ms", "value": "5000"}]}])
+    client.call(
+        "incremental_alter_configs",
+        1,
+        resources=[
+            {
+                "resource_type": 2,
+                "resource_name": name,
+                "configs": [
+                    {"name": "message.timestamp.type", "config_operation": 1, "value": None},
+                    {"name": "message.timestamp.after.max.ms", "value": "5000"},
+                ],
+            }
+        ],
+    )
     wait_until(lambda: send(base_timestamp=int(time.time() * 1000) + 60_000)["error_code"] == 32, what="the limit")
     assert send()["error_code"] == 0
     client.close()

@@ -12,8 +12,9 @@ from harness import CLI, SLOWNESS, sql, wait_until
 
 
 def run(*command, data=""):
-    done = subprocess.run([str(word) for word in command], input=data, capture_output=True, text=True,
-                          timeout=30 * SLOWNESS)
+    done = subprocess.run(
+        [str(word) for word in command], input=data, capture_output=True, text=True, timeout=30 * SLOWNESS
+    )
     assert done.returncode == 0, done.stderr
     return done.stdout
 
@@ -49,20 +50,34 @@ def read(members, count):
 
 def test_what_kcat_writes_others_read_and_the_other_way_round(broker, second_broker, topic):
     kcat(broker, "-P", "-t", topic, "-p0", "-K:", "-z", "zstd", "-H", "trace=4f1", data="ann:apples\nbob:plums\n")
-    assert run(CLI, "-b", second_broker.listen, "consume", topic, "-e", "-q", "-f", r"%k %s\n") == "ann apples\nbob plums\n"
-    assert sql(broker.dsn, f"""SELECT convert_from(key, 'UTF8'), convert_from(payload, 'UTF8'), headers
-                                 FROM pgcursus.read('{topic}', 0, 0)""") == [
-        ["ann", "apples", '{"trace": "4f1"}'], ["bob", "plums", '{"trace": "4f1"}']]
+    assert (
+        run(CLI, "-b", second_broker.listen, "consume", topic, "-e", "-q", "-f", r"%k %s\n")
+        == "ann apples\nbob plums\n"
+    )
+    assert (
+        sql(
+            broker.dsn,
+            f"""SELECT convert_from(key, 'UTF8'), convert_from(payload, 'UTF8'), headers
+                                 FROM pgcursus.read('{topic}', 0, 0)""",
+        )
+        == [["ann", "apples", '{"trace": "4f1"}'], ["bob", "plums", '{"trace": "4f1"}']]
+    )
 
     run(CLI, "-b", second_broker.listen, "produce", topic, "-K:", "-q", data="eve:pears\n")
     sql(broker.dsn, f"""SELECT pgcursus.publish('{topic}', 'joe', 'figs', headers => '{{"trace": "7a2"}}')""")
-    wait_until(lambda: kcat(broker, "-C", "-t", topic, "-e", "-q", "-o2", "-f", "%k %s %h\n")
-               == "eve pears \njoe figs trace=7a2\n")
+    wait_until(
+        lambda: kcat(broker, "-C", "-t", topic, "-e", "-q", "-o2", "-f", "%k %s %h\n")
+        == "eve pears \njoe figs trace=7a2\n"
+    )
 
 
 def test_records_come_back_as_they_were(library, broker, second_broker, topic):
-    records = [(b"key", b"value", [("trace", b"4f1"), ("trace", b""), ("none", None)]), (None, b"", []), (b"gone", None, []),
-               (b"", b"x" * 100_000, [])]
+    records = [
+        (b"key", b"value", [("trace", b"4f1"), ("trace", b""), ("none", None)]),
+        (None, b"", []),
+        (b"gone", None, []),
+        (b"", b"x" * 100_000, []),
+    ]
     for codec in library.codecs:
         library.write(broker.listen, topic, records, codec)
     member = library.Member(second_broker.listen, topic, topic)
@@ -141,8 +156,14 @@ def test_a_transactional_producer_goes_on_when_its_epoch_is_exhausted(libraries,
     from confluent_kafka import KafkaException, Producer
 
     def start():
-        producer = Producer({"bootstrap.servers": broker.listen, "transactional.id": topic, "message.max.bytes": 4 << 20,
-                             "logger": logging.getLogger()})
+        producer = Producer(
+            {
+                "bootstrap.servers": broker.listen,
+                "transactional.id": topic,
+                "message.max.bytes": 4 << 20,
+                "logger": logging.getLogger(),
+            }
+        )
         producer.init_transactions(10 * SLOWNESS)
         return producer
 
@@ -167,7 +188,9 @@ def test_a_transactional_producer_goes_on_when_its_epoch_is_exhausted(libraries,
     wait_until(lambda: producer.poll(0) >= 0 and "requires epoch bump" in caplog.text, what="an abortable error")
     producer.abort_transaction(10 * SLOWNESS)
     write(producer, b"after")
-    assert sql(broker.dsn, f"SELECT epoch FROM pgcursus.describe_sessions(ARRAY['{topic}'])") == [["0"]], "as the zombie's"
+    assert sql(broker.dsn, f"SELECT epoch FROM pgcursus.describe_sessions(ARRAY['{topic}'])") == [
+        ["0"]
+    ], "as the zombie's"
     with pytest.raises(KafkaException):
         zombie.commit_transaction(10 * SLOWNESS)
     producer.commit_transaction(10 * SLOWNESS)
@@ -196,7 +219,9 @@ def protobuf(registry):
     pool = descriptor_pool.DescriptorPool()
     currency = descriptor_pb2.FileDescriptorProto(name="shop/currency.proto", package="shop", syntax="proto3")
     currency.message_type.add(name="Currency").field.add(name="code", number=1, type=9, label=1)
-    price = descriptor_pb2.FileDescriptorProto(name="price.proto", package="shop", syntax="proto3", dependency=[currency.name])
+    price = descriptor_pb2.FileDescriptorProto(
+        name="price.proto", package="shop", syntax="proto3", dependency=[currency.name]
+    )
     fields = price.message_type.add(name="Price").field
     fields.add(name="units", number=1, type=3, label=1)
     fields.add(name="currency", number=2, type=11, type_name=".shop.Currency", label=1)
@@ -204,7 +229,11 @@ def protobuf(registry):
     pool.Add(price)
     Price = message_factory.GetMessageClass(pool.FindMessageTypeByName("shop.Price"))
     conf = {"use.deprecated.format": False}
-    return ProtobufSerializer(Price, registry, conf), ProtobufDeserializer(Price, conf, registry), Price(units=7, currency={"code": "EUR"})
+    return (
+        ProtobufSerializer(Price, registry, conf),
+        ProtobufDeserializer(Price, conf, registry),
+        Price(units=7, currency={"code": "EUR"}),
+    )
 
 
 @pytest.mark.parametrize("language", [avro, json_schema, protobuf])

@@ -17,9 +17,11 @@ from certificates import Authority
 from crs2client import BrokerError
 from harness import sql, wait_until
 
-USERS = [{"principal": "root", "token": "root-token", "permissions": ["*"]},
-         {"principal": "ann", "token": "secret", "permissions": ["topic.read", "group"]},
-         {"principal": "eve", "token": "curious", "permissions": ["topic.read", "group", "transaction"]}]
+USERS = [
+    {"principal": "root", "token": "root-token", "permissions": ["*"]},
+    {"principal": "ann", "token": "secret", "permissions": ["topic.read", "group"]},
+    {"principal": "eve", "token": "curious", "permissions": ["topic.read", "group", "transaction"]},
+]
 
 
 @pytest.fixture(scope="module")
@@ -35,8 +37,10 @@ def shared_logins(cluster, scratch, tmp_path_factory, authority):
     users.write_text(json.dumps(USERS))
     certificate, key = authority.issue("localhost")
     fleet, dsn = conftest.Fleet(scratch), cluster.create_database()
-    yield [fleet.start(dsn, enable_sasl=True, sasl_users=users),
-           fleet.start(dsn, use_tls=True, tls_cert_path=certificate, tls_key_path=key, tls_ca_path=authority.certificate)]
+    yield [
+        fleet.start(dsn, enable_sasl=True, sasl_users=users),
+        fleet.start(dsn, use_tls=True, tls_cert_path=certificate, tls_key_path=key, tls_ca_path=authority.certificate),
+    ]
     fleet.stop()
 
 
@@ -51,7 +55,9 @@ def prove(client, mechanism, user, token):
     """SCRAM, by the client's side of RFC 5802. The last answer, or None where the login is refused."""
     kind = mechanism.removeprefix("SCRAM-").replace("-", "").lower()
     first = f"n={user},r=nonce"
-    challenge = bytes.fromhex(client.call("sasl_authenticate", 2, auth_bytes=f"n,,{first}".encode().hex())["auth_bytes"]).decode()
+    challenge = bytes.fromhex(
+        client.call("sasl_authenticate", 2, auth_bytes=f"n,,{first}".encode().hex())["auth_bytes"]
+    ).decode()
     nonce, salt, iterations = (part[2:] for part in challenge.split(","))
     salted = hashlib.pbkdf2_hmac(kind, token.encode(), base64.b64decode(salt), int(iterations))
     key = hmac.digest(salted, b"Client Key", kind)
@@ -95,13 +101,18 @@ def test_surgewave_clients_and_kafkas_share_their_quotas(nodes, new_name):
         client.call("set_quota_config", **rates, enabled=-1)
         assert client.call("get_quota_config") == {"error_code": 0, **rates, "enabled": True}
         assert kafka.call("describe_client_quotas", 1, components=everybody)["entries"][0]["values"] == [
-            {"key": "producer_byte_rate", "value": 200000.0}]
-        kafka.call("alter_client_quotas", 1, entries=[{"entity": app, "ops": [{"key": "consumer_byte_rate", "value": 5000.0}]}])
+            {"key": "producer_byte_rate", "value": 200000.0}
+        ]
+        kafka.call(
+            "alter_client_quotas", 1, entries=[{"entity": app, "ops": [{"key": "consumer_byte_rate", "value": 5000.0}]}]
+        )
         writer.begin("produce", topic=topic, records=[(None, bytes(1000000))])
 
         def listed():
-            return {row["client_id"]: (row["produce_rate"], row["fetch_rate"], row["is_throttled"])
-                    for row in client.call("list_client_quotas")["clients"]}
+            return {
+                row["client_id"]: (row["produce_rate"], row["fetch_rate"], row["is_throttled"])
+                for row in client.call("list_client_quotas")["clients"]
+            }
 
         limits = {"*": (200000, -1, False), "/app": (200000, 5000, False)}
         wait_until(lambda: listed() == {**limits, "root": (200000, -1, True)}, what="a writer who waits")
@@ -116,7 +127,9 @@ def test_surgewave_clients_and_kafkas_share_their_quotas(nodes, new_name):
         assert client.refusal("set_quota_config", **{**rates, "request_rate_limit": 7}, enabled=1) == 50
         client.call("set_long_quota_config", enabled=True, producer_bytes_per_second=-1, consumer_bytes_per_second=-1)
         assert client.call("get_quota_config") == {"error_code": 0, **rates, "produce_rate_limit": -1, "enabled": True}
-    kafka.call("alter_client_quotas", 1, entries=[{"entity": app, "ops": [{"key": "consumer_byte_rate", "remove": True}]}])
+    kafka.call(
+        "alter_client_quotas", 1, entries=[{"entity": app, "ops": [{"key": "consumer_byte_rate", "remove": True}]}]
+    )
     kafka.close()
 
 
@@ -126,27 +139,44 @@ def test_a_delegation_token_acts_for_its_owner(nodes, new_name):
     with nodes[0].client() as root:
         root.call("AUTH", principal="root", token="root-token")
         root.call("CREATE", topic=topic, partitions=1, auth_policy="acl", read_acl="ann", write_acl="root")
-    with srwv_wire.Client(nodes[0].listen) as ann, srwv_wire.Client(nodes[0].listen) as other, nodes[0].client() as crs2:
+    with srwv_wire.Client(nodes[0].listen) as ann, srwv_wire.Client(nodes[0].listen) as other, nodes[
+        0
+    ].client() as crs2:
         ann.call("authenticate", principal="ann", token="secret")
-        made = ann.call("create_delegation_token", owner_type=None, owner_name=None, renewers=[{"type": "User", "name": "eve"}])
+        made = ann.call(
+            "create_delegation_token", owner_type=None, owner_name=None, renewers=[{"type": "User", "name": "eve"}]
+        )
         assert (made["owner_name"], made["max_ms"] - made["issue_ms"]) == ("ann", 7 * 86400000)
         assert ann.refusal("create_delegation_token", owner_type="Group", owner_name="ann") == 2
-        assert ann.refusal("create_delegation_token", owner_name="ann", renewers=[{"type": "User", "name": "eve"}] * 11) == 2
+        assert (
+            ann.refusal("create_delegation_token", owner_name="ann", renewers=[{"type": "User", "name": "eve"}] * 11)
+            == 2
+        )
         login = {"principal": made["token_id"], "token": made["hmac"].hex()}
         assert other.refusal("authenticate", **{**login, "token": made["hmac"].hex().upper()}) == 6
         other.call("authenticate", **login)
-        assert (other.refusal("fetch", topic=topic, max_wait_ms=0), other.refusal("produce", topic=topic, records=[(None, b"x")])) == (0, 7)
-        assert other.refusal("create_delegation_token", owner_type=None, owner_name=None) == 7, "nobody goes on for ever"
+        assert (
+            other.refusal("fetch", topic=topic, max_wait_ms=0),
+            other.refusal("produce", topic=topic, records=[(None, b"x")]),
+        ) == (0, 7)
+        assert (
+            other.refusal("create_delegation_token", owner_type=None, owner_name=None) == 7
+        ), "nobody goes on for ever"
         assert other.refusal("describe_delegation_tokens") == 7
         crs2.call("AUTH", **login)
         assert topic in crs2.call("LIST").text
         log_in(nodes[0], "SCRAM-SHA-512", *login.values()).close()
 
-        assert [row["token_id"] for row in ann.call("describe_delegation_tokens", owners=[{"type": "User", "name": "ann"}])["tokens"]] == [
-            made["token_id"]]
+        assert [
+            row["token_id"]
+            for row in ann.call("describe_delegation_tokens", owners=[{"type": "User", "name": "ann"}])["tokens"]
+        ] == [made["token_id"]]
         with srwv_wire.Client(nodes[0].listen) as eve:
             eve.call("authenticate", principal="eve", token="curious")
-            assert eve.call("renew_delegation_token", hmac=made["hmac"], period_ms=7200000)["expiry_ms"] < made["expiry_ms"]
+            assert (
+                eve.call("renew_delegation_token", hmac=made["hmac"], period_ms=7200000)["expiry_ms"]
+                < made["expiry_ms"]
+            )
             eve.call("expire_delegation_token", hmac=made["hmac"], period_ms=-1)
             assert eve.refusal("renew_delegation_token", hmac=made["hmac"]) == 2
         assert other.refusal("fetch", topic=topic, max_wait_ms=0) == 6
@@ -169,7 +199,9 @@ def test_before_the_login_nothing_else_is_served(nodes):
     client = kafka_wire.Client(nodes[0].listen)
     assert client.call("api_versions", 3, client_software_name="t", client_software_version="1")["error_code"] == 0
     assert client.call("sasl_handshake", 1, mechanism="GSSAPI") == {
-        "error_code": 33, "mechanisms": ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"]}
+        "error_code": 33,
+        "mechanisms": ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"],
+    }
     with pytest.raises((EOFError, ConnectionError)):
         client.call("metadata", 12, topics=[])
     client.close()
@@ -192,17 +224,34 @@ def test_without_logins_there_is_nothing_to_log_in_to(broker):
 
 def test_credentials_of_users_are_seen_and_set(nodes):
     admin = log_in(nodes[0], "PLAIN", "root", "root-token")
-    sql(nodes[0].dsn, "SELECT pgcursus.set_user('bob', '{topic.read}', repeat('s', 16)::bytea, 1000, repeat('h', 32)::bytea)")
+    sql(
+        nodes[0].dsn,
+        "SELECT pgcursus.set_user('bob', '{topic.read}', repeat('s', 16)::bytea, 1000, repeat('h', 32)::bytea)",
+    )
     salted = hashlib.pbkdf2_hmac("sha512", b"new", b"0123456789abcdef", 4096).hex()
 
     def change(name, iterations=4096):
-        answer = admin.call("alter_user_scram_credentials", 0, upsertions=[
-            {"name": name, "mechanism": 2, "iterations": iterations, "salt": b"0123456789abcdef".hex(), "salted_password": salted}])
+        answer = admin.call(
+            "alter_user_scram_credentials",
+            0,
+            upsertions=[
+                {
+                    "name": name,
+                    "mechanism": 2,
+                    "iterations": iterations,
+                    "salt": b"0123456789abcdef".hex(),
+                    "salted_password": salted,
+                }
+            ],
+        )
         return answer["results"][0]["error_code"]
 
     assert [change("nobody"), change("bob", 4095), change("bob")] == [91, 93, 0]
     results = admin.call("describe_user_scram_credentials", 0, users=[{"name": "bob"}, {"name": "nobody"}])["results"]
-    assert results[0]["credential_infos"] == [{"mechanism": 1, "iterations": 1000}, {"mechanism": 2, "iterations": 4096}]
+    assert results[0]["credential_infos"] == [
+        {"mechanism": 1, "iterations": 1000},
+        {"mechanism": 2, "iterations": 4096},
+    ]
     assert results[1]["error_code"] == 91
     admin.close()
 
@@ -215,7 +264,10 @@ def test_credentials_of_users_are_seen_and_set(nodes):
 
 def test_a_certificate_is_a_login_too(nodes, authority):
     """On a node that learns from the database that clients must log in."""
-    sql(nodes[0].dsn, "SELECT pgcursus.set_user('carol', '{admin}', repeat('s', 16)::bytea, 1000, repeat('h', 32)::bytea)")
+    sql(
+        nodes[0].dsn,
+        "SELECT pgcursus.set_user('carol', '{admin}', repeat('s', 16)::bytea, 1000, repeat('h', 32)::bytea)",
+    )
 
     def error_of(name):
         context = ssl.create_default_context(cafile=authority.certificate)
@@ -223,8 +275,12 @@ def test_a_certificate_is_a_login_too(nodes, authority):
         client = kafka_wire.Client(nodes[1].listen)
         client.socket = context.wrap_socket(client.socket, server_hostname="localhost")
         try:
-            return client.call("create_topics", 5, topics=[{"name": name, "num_partitions": 1, "replication_factor": 1}],
-                               timeout_ms=9000)["topics"][0]["error_code"]
+            return client.call(
+                "create_topics",
+                5,
+                topics=[{"name": name, "num_partitions": 1, "replication_factor": 1}],
+                timeout_ms=9000,
+            )["topics"][0]["error_code"]
         except (EOFError, ConnectionError):
             return "closed"
         finally:
@@ -235,7 +291,9 @@ def test_a_certificate_is_a_login_too(nodes, authority):
 
 
 def make_topic(admin, name):
-    made = admin.call("create_topics", 7, topics=[{"name": name, "num_partitions": 1, "replication_factor": 1}], timeout_ms=9000)
+    made = admin.call(
+        "create_topics", 7, topics=[{"name": name, "num_partitions": 1, "replication_factor": 1}], timeout_ms=9000
+    )
     assert made["topics"][0]["error_code"] == 0
     return name
 
@@ -248,30 +306,58 @@ def test_entries_decide_who_may_read_over_every_protocol(nodes, new_name):
         with nodes[0].client() as client:
             client.call("AUTH", principal="ann", token="secret")
             listed = topic in client.call("LIST").text
-        offsets = ann.call("list_offsets", 9, replica_id=-1, topics=[{"name": topic, "partitions": [{"timestamp": -1}]}])
+        offsets = ann.call(
+            "list_offsets", 9, replica_id=-1, topics=[{"name": topic, "partitions": [{"timestamp": -1}]}]
+        )
         assert (offsets["topics"][0]["partitions"][0]["error_code"] == 29) != listed
         return listed
 
     entry = {"resource_type": 2, "resource_name": topic, "resource_pattern_type": 3, "host": "*", "operation": 3}
     assert sees()
-    assert admin.call("create_acls", 3, creations=[
-        {**entry, "principal": "User:bob", "permission_type": 3}, {**entry, "principal": "bob", "permission_type": 3},
-        {**entry, "principal": "User:bob", "permission_type": 1}])["results"] == [
-        {"error_code": 0, "error_message": None}, {"error_code": 42, "error_message": "a principal begins with User:"},
-        {"error_code": 42, "error_message": "an entry is about one thing: no part may be any"}]
+    assert admin.call(
+        "create_acls",
+        3,
+        creations=[
+            {**entry, "principal": "User:bob", "permission_type": 3},
+            {**entry, "principal": "bob", "permission_type": 3},
+            {**entry, "principal": "User:bob", "permission_type": 1},
+        ],
+    )["results"] == [
+        {"error_code": 0, "error_message": None},
+        {"error_code": 42, "error_message": "a principal begins with User:"},
+        {"error_code": 42, "error_message": "an entry is about one thing: no part may be any"},
+    ]
     assert not sees(), "one entry closes the topic to all others"
-    admin.call("create_acls", 3, creations=[{**entry, "resource_name": topic[:5], "resource_pattern_type": 4, "operation": 2,
-                                             "principal": "User:*", "permission_type": 3}])
+    admin.call(
+        "create_acls",
+        3,
+        creations=[
+            {
+                **entry,
+                "resource_name": topic[:5],
+                "resource_pattern_type": 4,
+                "operation": 2,
+                "principal": "User:*",
+                "permission_type": 3,
+            }
+        ],
+    )
     assert sees()
     admin.call("create_acls", 3, creations=[{**entry, "principal": "User:ann", "permission_type": 2}])
     assert not sees(), "what is denied stays so"
     whoever = {"principal_filter": None, "host_filter": None, "operation": 1, "permission_type": 1}
-    found = admin.call("describe_acls", 3, resource_type_filter=2, resource_name_filter=topic, pattern_type_filter=2,
-                       **whoever)["resources"]
+    found = admin.call(
+        "describe_acls", 3, resource_type_filter=2, resource_name_filter=topic, pattern_type_filter=2, **whoever
+    )["resources"]
     assert [(r["resource_name"], [a["principal"] for a in r["acls"]]) for r in found] == [
-        (topic[:5], ["User:*"]), (topic, ["User:ann", "User:bob"])]
-    gone = admin.call("delete_acls", 3, filters=[{"resource_type_filter": 1, "resource_name_filter": topic,
-                                                  "pattern_type_filter": 2, **whoever}])
+        (topic[:5], ["User:*"]),
+        (topic, ["User:ann", "User:bob"]),
+    ]
+    gone = admin.call(
+        "delete_acls",
+        3,
+        filters=[{"resource_type_filter": 1, "resource_name_filter": topic, "pattern_type_filter": 2, **whoever}],
+    )
     assert len(gone["filter_results"][0]["matching_acls"]) == 3
     assert sees()
     assert ann.call("describe_acls", 3, resource_type_filter=1, pattern_type_filter=1, **whoever)["error_code"] == 31
@@ -282,11 +368,26 @@ def test_entries_decide_who_may_read_over_every_protocol(nodes, new_name):
 def test_an_acl_that_would_break_an_outbox_is_refused(nodes, new_name):
     admin = log_in(nodes[0], "PLAIN", "root", "root-token")
     topic = make_topic(admin, new_name())
-    sql(nodes[0].dsn, f"""CREATE ROLE invoicing IN ROLE pgcursus_writer; CREATE TABLE invoices (id int);
-                          ALTER TABLE invoices OWNER TO invoicing; SELECT pgcursus.outbox('invoices', '{topic}')""")
-    [result] = admin.call("create_acls", 3, creations=[{
-        "resource_type": 2, "resource_name": topic, "resource_pattern_type": 3, "host": "*", "operation": 3,
-        "principal": "User:bob", "permission_type": 3}])["results"]
+    sql(
+        nodes[0].dsn,
+        f"""CREATE ROLE invoicing IN ROLE pgcursus_writer; CREATE TABLE invoices (id int);
+                          ALTER TABLE invoices OWNER TO invoicing; SELECT pgcursus.outbox('invoices', '{topic}')""",
+    )
+    [result] = admin.call(
+        "create_acls",
+        3,
+        creations=[
+            {
+                "resource_type": 2,
+                "resource_name": topic,
+                "resource_pattern_type": 3,
+                "host": "*",
+                "operation": 3,
+                "principal": "User:bob",
+                "permission_type": 3,
+            }
+        ],
+    )["results"]
     sql(nodes[0].dsn, "DROP TABLE invoices; DROP ROLE invoicing")
     assert result["error_code"] == 44 and "public.invoices" in result["error_message"]  # POLICY_VIOLATION
     admin.close()
@@ -297,12 +398,27 @@ def test_who_waits_for_work_gets_none_that_is_denied_meanwhile(nodes, new_name):
     topic = make_topic(admin, new_name())
     member = {"group_id": new_name(), "member_id": "m"}
     joined = eve.call("share_group_heartbeat", 1, **member, member_epoch=0, subscribed_topic_names=[topic])
-    places = [{"topic_id": joined["assignment"]["topic_partitions"][0]["topic_id"], "partitions": [{"partition_index": 0}]}]
+    places = [
+        {"topic_id": joined["assignment"]["topic_partitions"][0]["topic_id"], "partitions": [{"partition_index": 0}]}
+    ]
     eve.call("share_fetch", 2, **member, share_session_epoch=0, max_wait_ms=0, max_records=9, topics=places)
     eve.begin("share_fetch", 2, dict(**member, share_session_epoch=1, max_wait_ms=20000, max_records=9))
     time.sleep(0.2)  # it waits by now
-    admin.call("create_acls", 3, creations=[{"resource_type": 2, "resource_name": topic, "resource_pattern_type": 3, "host": "*",
-                                             "operation": 2, "principal": "User:eve", "permission_type": 2}])
+    admin.call(
+        "create_acls",
+        3,
+        creations=[
+            {
+                "resource_type": 2,
+                "resource_name": topic,
+                "resource_pattern_type": 3,
+                "host": "*",
+                "operation": 2,
+                "principal": "User:eve",
+                "permission_type": 2,
+            }
+        ],
+    )
     with nodes[0].client() as root:
         root.call("AUTH", principal="root", token="root-token")
         root.publish(topic, "secret")
@@ -316,32 +432,66 @@ def test_who_waits_for_work_gets_none_that_is_denied_meanwhile(nodes, new_name):
 
 def test_surgewave_clients_and_kafkas_share_their_entries(nodes, new_name):
     kafka, topic = log_in(nodes[0], "PLAIN", "root", "root-token"), new_name()
-    entry = {"resource_type": 1, "resource_name": topic, "pattern_type": 2, "principal": "User:ann", "host": None,
-             "operation": 2, "permission": 2}
-    kafkas = {"resource_type": 2, "resource_name": topic, "resource_pattern_type": 3, "principal": "User:bob", "host": "::1",
-              "operation": 4, "permission_type": 2}
+    entry = {
+        "resource_type": 1,
+        "resource_name": topic,
+        "pattern_type": 2,
+        "principal": "User:ann",
+        "host": None,
+        "operation": 2,
+        "permission": 2,
+    }
+    kafkas = {
+        "resource_type": 2,
+        "resource_name": topic,
+        "resource_pattern_type": 3,
+        "principal": "User:bob",
+        "host": "::1",
+        "operation": 4,
+        "permission_type": 2,
+    }
     whoever = {"principal": None, "host": None}
     with srwv_wire.Client(nodes[0].listen) as client:
         client.call("authenticate", principal="root", token="root-token")
-        assert client.call("create_acls", entries=[entry, {**entry, "permission": 0}, {**entry, "operation": 12}])["results"] == [
-            {"error_code": 0, "message": None}] + 2 * [{"error_code": 2, "message": "an entry is about one thing: no part may be any"}]
+        assert client.call("create_acls", entries=[entry, {**entry, "permission": 0}, {**entry, "operation": 12}])[
+            "results"
+        ] == [{"error_code": 0, "message": None}] + 2 * [
+            {"error_code": 2, "message": "an entry is about one thing: no part may be any"}
+        ]
         kafka.call("create_acls", 3, creations=[kafkas])
-        shown = [{**entry, "pattern_type": 1, "principal": "User:bob", "host": "::1", "operation": 3, "permission": 1}, {**entry, "host": "*"}]
+        shown = [
+            {**entry, "pattern_type": 1, "principal": "User:bob", "host": "::1", "operation": 3, "permission": 1},
+            {**entry, "host": "*"},
+        ]
         assert client.call("describe_acls", resource_name=topic.upper(), **whoever)["acls"] == shown
         assert client.refusal("describe_acls", permission=3) == 41
         assert client.call("delete_acls", resource_name=topic, operation=2, **whoever)["acls"] == shown[1:]
-    left = kafka.call("describe_acls", 3, resource_type_filter=1, resource_name_filter=topic, pattern_type_filter=1,
-                      principal_filter=None, host_filter=None, operation=1, permission_type=1)["resources"]
+    left = kafka.call(
+        "describe_acls",
+        3,
+        resource_type_filter=1,
+        resource_name_filter=topic,
+        pattern_type_filter=1,
+        principal_filter=None,
+        host_filter=None,
+        operation=1,
+        permission_type=1,
+    )["resources"]
     assert [(r["pattern_type"], r["acls"]) for r in left] == [
-        (3, [{name: kafkas[name] for name in ("principal", "host", "operation", "permission_type")}])]
+        (3, [{name: kafkas[name] for name in ("principal", "host", "operation", "permission_type")}])
+    ]
     kafka.close()
 
 
 def test_entries_about_groups_and_transactional_ids_hold_for_crs2(nodes, new_name):
     admin, name = log_in(nodes[0], "PLAIN", "root", "root-token"), new_name()
     make_topic(admin, name)
-    wanted = {"REGISTER_GROUP": {"topic": name, "group": name}, "LIST_GROUPS": {},
-              "FETCH_OFFSET": {"topic": name, "group": name, "partition": 0}, "INIT_PRODUCER_ID": {"txn": name}}
+    wanted = {
+        "REGISTER_GROUP": {"topic": name, "group": name},
+        "LIST_GROUPS": {},
+        "FETCH_OFFSET": {"topic": name, "group": name, "partition": 0},
+        "INIT_PRODUCER_ID": {"txn": name},
+    }
 
     def answers(client):
         for command, fields in wanted.items():
@@ -354,9 +504,15 @@ def test_entries_about_groups_and_transactional_ids_hold_for_crs2(nodes, new_nam
         client.call("AUTH", principal="eve", token="curious")
         assert list(answers(client)) == [True] * 4
         entry = {"resource_name": name, "resource_pattern_type": 3, "host": "*", "operation": 2, "permission_type": 3}
-        admin.call("create_acls", 3, creations=[{**entry, "resource_type": kind, "principal": "User:ann"} for kind in (3, 5)])
-        assert list(answers(client)) == ["NOT_AUTHORIZED_FOR_TOPIC", False, "NOT_AUTHORIZED_FOR_TOPIC",
-                                         "NOT_AUTHORIZED_FOR_OPERATION"]
+        admin.call(
+            "create_acls", 3, creations=[{**entry, "resource_type": kind, "principal": "User:ann"} for kind in (3, 5)]
+        )
+        assert list(answers(client)) == [
+            "NOT_AUTHORIZED_FOR_TOPIC",
+            False,
+            "NOT_AUTHORIZED_FOR_TOPIC",
+            "NOT_AUTHORIZED_FOR_OPERATION",
+        ]
     admin.close()
 
 
@@ -369,16 +525,33 @@ def test_who_may_not_read_a_groups_topics_cannot_remove_it(nodes, new_name):
         eve = log_in(nodes[0], "PLAIN", "eve", "curious")
         assert eve.call("delete_groups", 2, groups_names=[group["group_id"]])["results"][0]["error_code"] == 30
         admin = log_in(nodes[0], "PLAIN", "root", "root-token")
-        partition = {"partition_index": 0, "committed_offset": 0, "committed_leader_epoch": -1, "committed_metadata": ""}
-        admin.call("offset_commit", 7, **group, generation_id_or_member_epoch=-1, member_id="", group_instance_id=None,
-                   topics=[{"name": name, "partitions": [partition]}])
-        seen = [len(client.call("offset_fetch", 7, **group, topics=None, require_stable=False)["topics"]) for client in (admin, eve)]
+        partition = {
+            "partition_index": 0,
+            "committed_offset": 0,
+            "committed_leader_epoch": -1,
+            "committed_metadata": "",
+        }
+        admin.call(
+            "offset_commit",
+            7,
+            **group,
+            generation_id_or_member_epoch=-1,
+            member_id="",
+            group_instance_id=None,
+            topics=[{"name": name, "partitions": [partition]}],
+        )
+        seen = [
+            len(client.call("offset_fetch", 7, **group, topics=None, require_stable=False)["topics"])
+            for client in (admin, eve)
+        ]
         assert seen == [1, 0], "nor does it hear of them"
         admin.close()
         eve.close()
         with srwv_wire.Client(nodes[0].listen) as client:
             client.call("authenticate", principal="eve", token="curious")
-            assert [client.refusal(request, **group) for request in ("describe_group", "get_group_lag", "delete_group")] == [19] * 3
+            assert [
+                client.refusal(request, **group) for request in ("describe_group", "get_group_lag", "delete_group")
+            ] == [19] * 3
             client.call("authenticate", principal="root", token="root-token")
             assert client.refusal("delete_group", **group) == 0
 
@@ -391,14 +564,24 @@ def test_nobody_joins_a_share_group_for_what_it_may_not_read(nodes, new_name):
         root.call("CREATE", topic=secret, partitions=1, auth_policy="acl", read_acl="root", write_acl="root")
     eve = log_in(nodes[0], "PLAIN", "eve", "curious")
     assert eve.call("share_group_heartbeat", 1, **group, subscribed_topic_names=[secret])["error_code"] == 29
-    assert eve.call("share_group_describe", 1, group_ids=[group["group_id"]])["groups"][0]["error_code"] == 69, "there is none"
+    assert (
+        eve.call("share_group_describe", 1, group_ids=[group["group_id"]])["groups"][0]["error_code"] == 69
+    ), "there is none"
     assert eve.call("share_group_heartbeat", 1, **group, subscribed_topic_names=[])["error_code"] == 0
-    moved = eve.call("alter_share_group_offsets", 0, group_id=group["group_id"], topics=[
-        {"topic_name": secret, "partitions": [{"partition_index": 0}]}])
+    moved = eve.call(
+        "alter_share_group_offsets",
+        0,
+        group_id=group["group_id"],
+        topics=[{"topic_name": secret, "partitions": [{"partition_index": 0}]}],
+    )
     assert moved["error_code"] == 68
     assert eve.call("share_group_heartbeat", 1, **group, member_epoch=-1)["error_code"] == 0
-    moved = eve.call("alter_share_group_offsets", 0, group_id=group["group_id"], topics=[
-        {"topic_name": secret, "partitions": [{"partition_index": 0}]}])
+    moved = eve.call(
+        "alter_share_group_offsets",
+        0,
+        group_id=group["group_id"],
+        topics=[{"topic_name": secret, "partitions": [{"partition_index": 0}]}],
+    )
     assert moved["responses"][0]["partitions"][0]["error_code"] == 29
     eve.close()
 
@@ -408,14 +591,25 @@ def test_whoever_sends_more_than_the_quota_waits(nodes, new_name):
     topic = make_topic(admin, new_name())
     entity = [{"entity_type": "client-id", "entity_name": "test"}]
     alter = {"entity": entity, "ops": [{"key": "producer_byte_rate", "value": 100000.0}]}
-    assert admin.call("alter_client_quotas", 1, entries=[alter, {**alter, "ops": [{"key": "x", "value": 1.0}]}])[
-        "entries"][1]["error_code"] == 42
-    found = admin.call("describe_client_quotas", 1, components=[{"entity_type": "client-id", "match_type": 0, "match": "test"}])
+    assert (
+        admin.call("alter_client_quotas", 1, entries=[alter, {**alter, "ops": [{"key": "x", "value": 1.0}]}])[
+            "entries"
+        ][1]["error_code"]
+        == 42
+    )
+    found = admin.call(
+        "describe_client_quotas", 1, components=[{"entity_type": "client-id", "match_type": 0, "match": "test"}]
+    )
     assert found["entries"] == [{"entity": entity, "values": [{"key": "producer_byte_rate", "value": 100000.0}]}]
 
     def send(size):
-        answer = admin.call("produce", 9, acks=1, timeout_ms=9000, topic_data=[
-            {"name": topic, "partition_data": [{"records": {"records": [["k", "v" * size]]}}]}])
+        answer = admin.call(
+            "produce",
+            9,
+            acks=1,
+            timeout_ms=9000,
+            topic_data=[{"name": topic, "partition_data": [{"records": {"records": [["k", "v" * size]]}}]}],
+        )
         return answer["throttle_time_ms"]
 
     wait_until(lambda: send(50_000) > 0, what="the quota")
@@ -425,16 +619,34 @@ def test_whoever_sends_more_than_the_quota_waits(nodes, new_name):
     assert throttle >= 900
     admin.call("metadata", 12, topics=[])
     assert time.monotonic() - start >= throttle / 1000 - 0.01
-    admin.call("alter_client_quotas", 1, entries=[{"entity": entity, "ops": [{"key": "producer_byte_rate", "remove": True}]}])
+    admin.call(
+        "alter_client_quotas", 1, entries=[{"entity": entity, "ops": [{"key": "producer_byte_rate", "remove": True}]}]
+    )
     admin.close()
 
 
 @pytest.mark.parametrize("mechanism", ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"])
 def test_librdkafka_logs_in(nodes, mechanism):
-    settings = {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": mechanism, "sasl.username": "root",
-                "sasl.password": "root-token"}
-    done = subprocess.run(["kcat", "-b", nodes[0].listen, "-L", "-J", "-m", "30",
-                           *(word for name, value in settings.items() for word in ("-X", f"{name}={value}"))],
-                          capture_output=True, text=True, timeout=120)
+    settings = {
+        "security.protocol": "SASL_PLAINTEXT",
+        "sasl.mechanism": mechanism,
+        "sasl.username": "root",
+        "sasl.password": "root-token",
+    }
+    done = subprocess.run(
+        [
+            "kcat",
+            "-b",
+            nodes[0].listen,
+            "-L",
+            "-J",
+            "-m",
+            "30",
+            *(word for name, value in settings.items() for word in ("-X", f"{name}={value}")),
+        ],
+        capture_output=True,
+        text=True,
+        timeout=120,
+    )
     assert done.returncode == 0, done.stderr
     assert len(json.loads(done.stdout)["brokers"]) == 2

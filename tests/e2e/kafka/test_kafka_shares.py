@@ -19,13 +19,22 @@ class Member:
 
     def __init__(self, node, group, topic):
         self.connection, self.group, self.topic = kafka_wire.Client(node.listen), group, topic
-        self.id, self.member_epoch, self.session_epoch = base64.urlsafe_b64encode(uuid.uuid4().bytes)[:22].decode(), 0, 0
+        self.id, self.member_epoch, self.session_epoch = (
+            base64.urlsafe_b64encode(uuid.uuid4().bytes)[:22].decode(),
+            0,
+            0,
+        )
 
     def beat(self, leaves=False):
         joins = self.member_epoch == 0
-        answer = self.connection.call("share_group_heartbeat", 1, group_id=self.group, member_id=self.id,
-                                      member_epoch=-1 if leaves else self.member_epoch,
-                                      subscribed_topic_names=[self.topic] if joins else None)
+        answer = self.connection.call(
+            "share_group_heartbeat",
+            1,
+            group_id=self.group,
+            member_id=self.id,
+            member_epoch=-1 if leaves else self.member_epoch,
+            subscribed_topic_names=[self.topic] if joins else None,
+        )
         assert (answer["error_code"], answer["assignment"] is None) == (0, leaves)
         self.member_epoch = answer["member_epoch"]
         if not leaves:
@@ -34,18 +43,39 @@ class Member:
 
     def topics(self, settled=()):
         """With what became of (partition, first, last, types)."""
-        return [{"topic_id": self.assigned["topic_id"], "partitions": [
-            {"partition_index": p, "acknowledgement_batches": [
-                {"first_offset": first, "last_offset": last, "acknowledge_types": types}
-                for partition, first, last, types in settled if partition == p]}
-            for p in self.assigned["partitions"]]}]
+        return [
+            {
+                "topic_id": self.assigned["topic_id"],
+                "partitions": [
+                    {
+                        "partition_index": p,
+                        "acknowledgement_batches": [
+                            {"first_offset": first, "last_offset": last, "acknowledge_types": types}
+                            for partition, first, last, types in settled
+                            if partition == p
+                        ],
+                    }
+                    for p in self.assigned["partitions"]
+                ],
+            }
+        ]
 
     def begin(self, wait_ms=0, settled=(), most=100, **fields):
         """Names the partitions only when the session begins, or when there is something to say of them."""
         topics = self.topics(settled) if settled or self.session_epoch == 0 else []
-        self.connection.begin("share_fetch", 2, dict(
-            group_id=self.group, member_id=self.id, share_session_epoch=self.session_epoch, max_wait_ms=wait_ms, max_records=most,
-            topics=topics, **fields))
+        self.connection.begin(
+            "share_fetch",
+            2,
+            dict(
+                group_id=self.group,
+                member_id=self.id,
+                share_session_epoch=self.session_epoch,
+                max_wait_ms=wait_ms,
+                max_records=most,
+                topics=topics,
+                **fields,
+            ),
+        )
         self.session_epoch += 1
 
     def finish(self):
@@ -56,12 +86,17 @@ class Member:
         assert all(part["error_code"] == 0 for part in parts)
         jobs = []
         for part in parts:
-            counts = {offset: lot["delivery_count"] for lot in part["acquired_records"]
-                      for offset in range(lot["first_offset"], lot["last_offset"] + 1)}
+            counts = {
+                offset: lot["delivery_count"]
+                for lot in part["acquired_records"]
+                for offset in range(lot["first_offset"], lot["last_offset"] + 1)
+            }
             records = {r["offset"]: r["value"] for batch in part["records"] or [] for r in batch["records"]}
             assert list(records) == list(counts), "what was acquired, in order, and nothing else"
-            jobs += [(part["partition_index"], offset, counts[offset], bytes.fromhex(value).decode())
-                     for offset, value in records.items()]
+            jobs += [
+                (part["partition_index"], offset, counts[offset], bytes.fromhex(value).decode())
+                for offset, value in records.items()
+            ]
         return jobs
 
     def fetch(self, *args, **fields):
@@ -70,8 +105,15 @@ class Member:
 
     def settle(self, *settled, ends=False, **fields):
         """The errors of the partitions that are named."""
-        answer = self.connection.call("share_acknowledge", 2, group_id=self.group, member_id=self.id, topics=self.topics(settled),
-                                      share_session_epoch=-1 if ends else self.session_epoch, **fields)
+        answer = self.connection.call(
+            "share_acknowledge",
+            2,
+            group_id=self.group,
+            member_id=self.id,
+            topics=self.topics(settled),
+            share_session_epoch=-1 if ends else self.session_epoch,
+            **fields,
+        )
         self.session_epoch = 0 if ends else self.session_epoch + 1
         assert answer["error_code"] == 0
         return [part["error_code"] for topic in answer["responses"] for part in topic["partitions"]]
@@ -93,14 +135,35 @@ def group(admin, new_name):
 
 
 def set_start(admin, group, value):
-    answer = admin.call("incremental_alter_configs", 1, resources=[
-        {"resource_type": GROUP, "resource_name": group, "configs": [{"name": "share.auto.offset.reset", "value": value}]}])
+    answer = admin.call(
+        "incremental_alter_configs",
+        1,
+        resources=[
+            {
+                "resource_type": GROUP,
+                "resource_name": group,
+                "configs": [{"name": "share.auto.offset.reset", "value": value}],
+            }
+        ],
+    )
     return answer["responses"][0]["error_code"]
 
 
 def produce(admin, topic, *values, partition=0, **batch):
-    answer = admin.call("produce", 9, acks=-1, timeout_ms=10000, topic_data=[{"name": topic, "partition_data": [
-        {"index": partition, "records": dict({"records": [[None, value] for value in values]}, **batch)}]}])
+    answer = admin.call(
+        "produce",
+        9,
+        acks=-1,
+        timeout_ms=10000,
+        topic_data=[
+            {
+                "name": topic,
+                "partition_data": [
+                    {"index": partition, "records": dict({"records": [[None, value] for value in values]}, **batch)}
+                ],
+            }
+        ],
+    )
     assert answer["responses"][0]["partition_responses"][0]["error_code"] == 0
 
 
@@ -129,11 +192,29 @@ def test_only_what_counts_is_handed_out(admin, broker, topic, group):
     for value, is_committed in (("undone", False), ("done", True)):
         session = admin.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=60000)
         session = {name: session[name] for name in ("producer_id", "producer_epoch")}
-        admin.call("add_partitions_to_txn", 3, v3_and_below_transactional_id=topic, v3_and_below_producer_id=session["producer_id"],
-                   v3_and_below_producer_epoch=session["producer_epoch"],
-                   v3_and_below_topics=[{"name": topic, "partitions": [0]}])
-        answer = admin.call("produce", 9, transactional_id=topic, acks=-1, timeout_ms=10000, topic_data=[
-            {"name": topic, "partition_data": [{"records": dict(records=[[None, value]], base_sequence=0, attributes=16, **session)}]}])
+        admin.call(
+            "add_partitions_to_txn",
+            3,
+            v3_and_below_transactional_id=topic,
+            v3_and_below_producer_id=session["producer_id"],
+            v3_and_below_producer_epoch=session["producer_epoch"],
+            v3_and_below_topics=[{"name": topic, "partitions": [0]}],
+        )
+        answer = admin.call(
+            "produce",
+            9,
+            transactional_id=topic,
+            acks=-1,
+            timeout_ms=10000,
+            topic_data=[
+                {
+                    "name": topic,
+                    "partition_data": [
+                        {"records": dict(records=[[None, value]], base_sequence=0, attributes=16, **session)}
+                    ],
+                }
+            ],
+        )
         assert answer["responses"][0]["partition_responses"][0]["error_code"] == 0
         assert admin.call("end_txn", 3, transactional_id=topic, committed=is_committed, **session)["error_code"] == 0
     assert Member(broker, group, topic).beat().fetch() == [(0, 0, 1, "packed"), (0, 3, 1, "done")]
@@ -163,8 +244,15 @@ def test_a_share_group_is_seen_and_moved(admin, second_broker, topic, group):
         return [(part["start_offset"], part["lag"]) for found in found["topics"] for part in found["partitions"]]
 
     def move(*offsets):
-        answer = admin.call("alter_share_group_offsets", 0, group_id=group, topics=[
-            {"topic_name": name, "partitions": [{"partition_index": 0, "start_offset": offset}]} for name, offset in offsets])
+        answer = admin.call(
+            "alter_share_group_offsets",
+            0,
+            group_id=group,
+            topics=[
+                {"topic_name": name, "partitions": [{"partition_index": 0, "start_offset": offset}]}
+                for name, offset in offsets
+            ],
+        )
         return answer["error_code"], [found["partitions"][0]["error_code"] for found in answer["responses"]]
 
     assert stands() == [(0, 2)]
@@ -189,7 +277,9 @@ def test_a_group_begins_where_it_is_told(admin, broker, topic, new_name):
     produce(admin, topic, "old")
 
     def described():
-        [found] = admin.call("describe_configs", 4, resources=[{"resource_type": GROUP, "resource_name": group}])["results"]
+        [found] = admin.call("describe_configs", 4, resources=[{"resource_type": GROUP, "resource_name": group}])[
+            "results"
+        ]
         return [(config["name"], config["value"], config["config_source"]) for config in found["configs"]]
 
     assert described() == [("share.auto.offset.reset", "latest", 5)]

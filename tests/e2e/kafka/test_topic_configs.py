@@ -19,7 +19,9 @@ INVALID_CONFIG, MESSAGE_TOO_LARGE, INVALID_TIMESTAMP, INVALID_RECORD, OFFSET_OUT
 SET_ON_TOPIC = 1
 
 # Each topic config of Kafka 4.4, and three of Kafka 3, with a value that Kafka accepts and that is not the default.
-KAFKA_CONFIGS = dict(item.split("=") for item in """
+KAFKA_CONFIGS = dict(
+    item.split("=")
+    for item in """
     cleanup.policy=compact compression.gzip.level=5 compression.lz4.level=5 compression.type=lz4 compression.zstd.level=-5
     delete.retention.ms=0 errors.deadletterqueue.group.enable=true file.delete.delay.ms=1 flush.messages=1 flush.ms=0
     follower.replication.throttled.replicas=* index.interval.bytes=1 leader.replication.throttled.replicas=0:1
@@ -29,13 +31,18 @@ KAFKA_CONFIGS = dict(item.split("=") for item in """
     preallocate=true remote.copy.lag.bytes=13 remote.copy.lag.ms=14 remote.log.copy.disable=true
     remote.log.delete.on.disable=true remote.storage.enable=true retention.bytes=0 retention.ms=15 segment.bytes=1048576
     segment.index.bytes=16 segment.jitter.ms=17 segment.ms=18 unclean.leader.election.enable=true
-    message.downconversion.enable=false message.format.version=2.8 message.timestamp.difference.max.ms=19""".split())
+    message.downconversion.enable=false message.format.version=2.8 message.timestamp.difference.max.ms=19""".split()
+)
 
 
 class Kafka(kafka_wire.Client):
     def create(self, topic, configs):
-        answer = self.call("create_topics", 7, timeout_ms=30000, topics=[
-            {"name": topic, "num_partitions": 1, "replication_factor": -1, "configs": self.listed(configs)}])["topics"][0]
+        answer = self.call(
+            "create_topics",
+            7,
+            timeout_ms=30000,
+            topics=[{"name": topic, "num_partitions": 1, "replication_factor": -1, "configs": self.listed(configs)}],
+        )["topics"][0]
         return answer["error_code"], answer["error_message"]
 
     def alter(self, topic, configs, api="incremental_alter_configs"):
@@ -45,16 +52,24 @@ class Kafka(kafka_wire.Client):
         return answer["responses"][0]["error_code"], answer["responses"][0]["error_message"]
 
     def describe(self, topic, source=None):
-        answer = self.call("describe_configs", 4, resources=[{"resource_type": 2, "resource_name": topic}])["results"][0]
+        answer = self.call("describe_configs", 4, resources=[{"resource_type": 2, "resource_name": topic}])["results"][
+            0
+        ]
         return {row["name"]: row["value"] for row in answer["configs"] if source in (None, row["config_source"])}
 
     def produce(self, topic, *records, **batch):
-        return self.call("produce", 9, acks=1, timeout_ms=30000, topic_data=[{"name": topic, "partition_data": [
-            {"records": {"records": records, **batch}}]}])["responses"][0]["partition_responses"][0]["error_code"]
+        return self.call(
+            "produce",
+            9,
+            acks=1,
+            timeout_ms=30000,
+            topic_data=[{"name": topic, "partition_data": [{"records": {"records": records, **batch}}]}],
+        )["responses"][0]["partition_responses"][0]["error_code"]
 
     def fetch(self, topic):
-        answer = self.call("fetch", 11, max_bytes=1 << 20, topics=[
-            {"topic": topic, "partitions": [{"partition_max_bytes": 1 << 20}]}])["responses"][0]["partitions"][0]
+        answer = self.call(
+            "fetch", 11, max_bytes=1 << 20, topics=[{"topic": topic, "partitions": [{"partition_max_bytes": 1 << 20}]}]
+        )["responses"][0]["partitions"][0]
         return answer["error_code"] or [record for batch in answer["records"] or [] for record in batch["records"]]
 
     @staticmethod
@@ -69,7 +84,9 @@ def kafka(broker):
 
 
 def documented_classes():
-    rows = re.findall(r"^\| (`.*?`) \| (enforced|default only|no effect) \|", (ROOT / "docs/kafka.md").read_text(), re.M)
+    rows = re.findall(
+        r"^\| (`.*?`) \| (enforced|default only|no effect) \|", (ROOT / "docs/kafka.md").read_text(), re.M
+    )
     return {name: kind for names, kind in rows for name in re.findall("`(.*?)`", names)}
 
 
@@ -87,7 +104,10 @@ def test_a_config_is_rejected_or_reads_back(kafka, new_name):
     assert kafka.describe(topic, SET_ON_TOPIC) == accepted
     assert kafka.describe(topic).keys() == KAFKA_CONFIGS.keys()
     for name in KAFKA_CONFIGS.keys() - accepted.keys():
-        for code, message in (kafka.create(new_name(), {name: KAFKA_CONFIGS[name]}), kafka.alter(topic, {name: KAFKA_CONFIGS[name]})):
+        for code, message in (
+            kafka.create(new_name(), {name: KAFKA_CONFIGS[name]}),
+            kafka.alter(topic, {name: KAFKA_CONFIGS[name]}),
+        ):
             assert code == INVALID_CONFIG and f'"{KAFKA_CONFIGS[name]}" for topic config "{name}"' in message
     assert kafka.alter(topic, dict.fromkeys(accepted))[0] == 0
     assert kafka.describe(topic, SET_ON_TOPIC) == {}
@@ -98,12 +118,26 @@ def test_a_config_is_rejected_or_reads_back(kafka, new_name):
     assert kafka.create(new_name(), kafka.describe(topic))[0] == 0, "a replication tool may copy every config"
 
 
-@pytest.mark.parametrize("configs", [
-    {"cleanup.policy": "delete", "segment.bytes": "52428800", "retention.ms": "-1", "message.timestamp.type": "CreateTime"},
-    {"cleanup.policy": "compact,delete", "retention.ms": LONG_MAX, "min.compaction.lag.ms": "86460000"},
-    {"cleanup.policy": "compact, delete", "min.cleanable.dirty.ratio": ".001", "segment.ms": LONG_MAX, "compression.type": "lz4"},
-    {"cleanup.policy": "delete", "retention.ms": LONG_MAX, "retention.bytes": "-1"},
-], ids=["streams repartition", "streams changelog", "connect", "debezium history"])
+@pytest.mark.parametrize(
+    "configs",
+    [
+        {
+            "cleanup.policy": "delete",
+            "segment.bytes": "52428800",
+            "retention.ms": "-1",
+            "message.timestamp.type": "CreateTime",
+        },
+        {"cleanup.policy": "compact,delete", "retention.ms": LONG_MAX, "min.compaction.lag.ms": "86460000"},
+        {
+            "cleanup.policy": "compact, delete",
+            "min.cleanable.dirty.ratio": ".001",
+            "segment.ms": LONG_MAX,
+            "compression.type": "lz4",
+        },
+        {"cleanup.policy": "delete", "retention.ms": LONG_MAX, "retention.bytes": "-1"},
+    ],
+    ids=["streams repartition", "streams changelog", "connect", "debezium history"],
+)
 def test_the_configs_of_common_applications_are_accepted(kafka, new_name, configs):
     assert kafka.create(new_name(), configs)[0] == 0
 
@@ -138,14 +172,26 @@ def test_log_append_time_applies_to_crs2(kafka, client, broker, second_broker, n
 
 
 def test_retention_and_compaction_follow_the_configs_on_every_broker(database, start_broker):
-    one, two = (start_broker(database, log_retention_check_interval_ms=50, log_compaction_check_interval_ms=50,
-                             log_segment_roll_ms=86400000) for _ in range(2))
-    with contextlib.closing(Kafka(one.listen)) as kafka, contextlib.closing(Kafka(two.listen)) as other, \
-            srwv_wire.Client(two.listen) as surgewave:
+    one, two = (
+        start_broker(
+            database,
+            log_retention_check_interval_ms=50,
+            log_compaction_check_interval_ms=50,
+            log_segment_roll_ms=86400000,
+        )
+        for _ in range(2)
+    )
+    with contextlib.closing(Kafka(one.listen)) as kafka, contextlib.closing(
+        Kafka(two.listen)
+    ) as other, srwv_wire.Client(two.listen) as surgewave:
         kafka.create("lagging", {"cleanup.policy": "compact", "segment.ms": "1", "min.compaction.lag.ms": "3600000"})
         kafka.create("purged", {})
-        surgewave.call("create_topic", name="erased", partitions=1, configs=[
-            {"key": "cleanup.policy", "value": "compact"}, {"key": "max.compaction.lag.ms", "value": "1"}])
+        surgewave.call(
+            "create_topic",
+            name="erased",
+            partitions=1,
+            configs=[{"key": "cleanup.policy", "value": "compact"}, {"key": "max.compaction.lag.ms", "value": "1"}],
+        )
         assert kafka.describe("purged")["segment.ms"] == "86400000"
         for topic in ("lagging", "purged", "erased"):
             assert kafka.produce(topic, ["k", "old"], ["k", "new"]) == 0

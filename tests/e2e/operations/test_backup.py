@@ -37,15 +37,19 @@ def test_backups_under_load_are_restored_to_a_new_cluster_where_all_go_on(start_
     archive, data, dump = scratch / "archive", scratch / "new" / "data", scratch / "dump"
     archive.mkdir()
     archive.chmod(0o777)
-    old = start_cluster("old", archive_mode="on", archive_command=f"cp %p {archive}/part && mv {archive}/part {archive}/%f")
+    old = start_cluster(
+        "old", archive_mode="on", archive_command=f"cp %p {archive}/part && mv {archive}/part {archive}/%f"
+    )
     database = old.create_database()
     node = start_broker(database, **populated.SETTINGS)  # either may keep house
     with node.client() as client:
         client.call("CREATE", topic="t", partitions=2)
     with Load([node], "t", 2, pause=0.005) as load:
         data.parent.mkdir()
-        copying = subprocess.Popen(["pg_basebackup", "-D", data, "-X", "none", "--no-manifest", "-c", "fast", "-d", old.dsn],
-                                   stderr=subprocess.DEVNULL)
+        copying = subprocess.Popen(
+            ["pg_basebackup", "-D", data, "-X", "none", "--no-manifest", "-c", "fast", "-d", old.dsn],
+            stderr=subprocess.DEVNULL,
+        )
         populated.populate(start_broker(database, **populated.SETTINGS))
         run("pg_dump", "-Fd", "-j", 2, "-Z", 1, "-f", dump, database)
         assert copying.wait(60 * SLOWNESS) == 0
@@ -76,5 +80,8 @@ def test_backups_under_load_are_restored_to_a_new_cluster_where_all_go_on(start_
             there = client.consume_all("t", partition)
             assert [record.offset for record in there] == list(range(len(there)))
             assert {(r.payload, r.offset) for r in there} >= {
-                (name, offset) for name, (place, offset) in load.acked.items() if place == partition and offset < len(there)}
+                (name, offset)
+                for name, (place, offset) in load.acked.items()
+                if place == partition and offset < len(there)
+            }
     populated.go_on(node)

@@ -77,19 +77,48 @@ def test_three_nodes_one_killed_one_stopped(trio, new_name):
     assert [list(item) for item in brokers_of(b)] == [["id", "addr", "client_addr", "status", "last_seen"]] * 3
     seen = status(b)
     assert list(seen) == [
-        "raft_leader", "raft_state", "raft_applied_index", "raft_commit_index", "raft_last_log_index",
-        "raft_last_snapshot_index", "raft_last_snapshot_term", "broker_count", "active_brokers", "inactive_brokers",
-        "partition_count", "leaderless_partitions", "under_replicated_partitions", "brokers", "partitions"]
+        "raft_leader",
+        "raft_state",
+        "raft_applied_index",
+        "raft_commit_index",
+        "raft_last_log_index",
+        "raft_last_snapshot_index",
+        "raft_last_snapshot_term",
+        "broker_count",
+        "active_brokers",
+        "inactive_brokers",
+        "partition_count",
+        "leaderless_partitions",
+        "under_replicated_partitions",
+        "brokers",
+        "partitions",
+    ]
     assert (seen["broker_count"], seen["active_brokers"], seen["partition_count"]) == (3, 3, 48)
-    assert seen["brokers"][0] == {"id": "a", "status": "active", "addr": trio.address("a"),
-                                  "client_addr": trio.address("a")}
+    assert seen["brokers"][0] == {
+        "id": "a",
+        "status": "active",
+        "addr": trio.address("a"),
+        "client_addr": trio.address("a"),
+    }
     assert [p["key"] for p in seen["partitions"]] == sorted(f"{topic}-{n}" for n in range(48))
     first = seen["partitions"][0]
-    assert list(first) == ["key", "topic", "partition", "leader", "leader_epoch", "replicas", "isr", "committed_hwm",
-                           "leader_available", "under_replicated"]
+    assert list(first) == [
+        "key",
+        "topic",
+        "partition",
+        "leader",
+        "leader_epoch",
+        "replicas",
+        "isr",
+        "committed_hwm",
+        "leader_available",
+        "under_replicated",
+    ]
     assert trio.address(first["leader"]) == before[first["partition"]]
-    keepers = wait_until(lambda: [n for n, c in trio.clients.items() if status(c)["raft_state"] == "Leader"],
-                         what="a node that keeps house")
+    keepers = wait_until(
+        lambda: [n for n, c in trio.clients.items() if status(c)["raft_state"] == "Leader"],
+        what="a node that keeps house",
+    )
     assert status(a)["raft_leader"] == trio.address(keepers[0])
 
     # The public view.
@@ -128,8 +157,11 @@ ELECTION_REFUSALS = {
     "topic_unknown": ({"topic": "no-such"}, "partition_not_found", {"topic": "no-such", "partition": "0"}),
     "partition_unknown": ({"partition": "9"}, "partition_not_found", {"partition": "9"}),
     "partition_33_bits": ({"partition": str(1 << 32)}, "partition_not_found", {"partition": str(1 << 32)}),
-    "broker_unknown": ({"broker": "nobody"}, "leader_election_rejected",
-                       {"partition": "0", "broker": "nobody", "reason": Text()}),
+    "broker_unknown": (
+        {"broker": "nobody"},
+        "leader_election_rejected",
+        {"partition": "0", "broker": "nobody", "reason": Text()},
+    ),
 }
 
 
@@ -158,8 +190,13 @@ def test_elect_leader_moves_a_partition_and_counts_epochs(broker, client, second
     other = next(i for i in ids if i != here)
     answer = client.call("ELECT_LEADER", topic=topic, partition=0, broker=other)
     assert list(answer.ok_fields.items()) == [
-        ("topic", topic), ("partition", "0"), ("previous_leader", here), ("leader", other), ("leader_epoch", "1"),
-        ("changed", "true")]
+        ("topic", topic),
+        ("partition", "0"),
+        ("previous_leader", here),
+        ("leader", other),
+        ("leader_epoch", "1"),
+        ("changed", "true"),
+    ]
     for asked in (client, second_client):
         assert leaders(asked, topic)[0] == address[other]
         assert metadata(asked, topic)["epochs"] == "1,0"
@@ -268,7 +305,6 @@ def test_a_newer_stream_on_another_node_takes_over(broker, second_broker, client
             assert newer.payloads(1) == [b"b"]
 
 
-
 LISTENER = """SELECT a.pid FROM pg_stat_activity a WHERE a.datname = current_database()
                AND a.application_name = 'pgcursus {node}'
                AND a.query LIKE '%pg_notification_queue_usage%'"""
@@ -290,8 +326,9 @@ def test_a_listener_that_is_terminated_is_replaced_and_delivery_goes_on(start_br
             client.publish(topic, "b")
             assert stream.payloads(1) == [b"b"]
             assert time.monotonic() - sent < 1 * SLOWNESS
-            wait_until(lambda: [row for row in sql(database, ours) if row not in old], 5 * SLOWNESS,
-                       what="another listener")
+            wait_until(
+                lambda: [row for row in sql(database, ours) if row not in old], 5 * SLOWNESS, what="another listener"
+            )
 
 
 def test_while_the_listener_is_silent_delivery_goes_on(start_broker, database, new_name):
@@ -304,7 +341,7 @@ def test_while_the_listener_is_silent_delivery_goes_on(start_broker, database, n
             client.publish(topic, "a")
             assert stream.payloads(1) == [b"a"]
             ours = LISTENER.format(node="reader")
-            (pid,), = wait_until(lambda: sql(database, ours), what="the listener")
+            ((pid,),) = wait_until(lambda: sql(database, ours), what="the listener")
             os.kill(int(pid), signal.SIGSTOP)
             try:
                 for n in range(5):
@@ -312,7 +349,8 @@ def test_while_the_listener_is_silent_delivery_goes_on(start_broker, database, n
                     client.publish(topic, f"{n}")
                     assert stream.payloads(1) == [b"%d" % n]
                     assert time.monotonic() - sent < 1 * SLOWNESS
-                wait_until(lambda: [row for row in sql(database, ours) if row != [pid]], 10 * SLOWNESS,
-                           what="another listener")
+                wait_until(
+                    lambda: [row for row in sql(database, ours) if row != [pid]], 10 * SLOWNESS, what="another listener"
+                )
             finally:
                 os.kill(int(pid), signal.SIGCONT)

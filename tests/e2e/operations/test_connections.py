@@ -61,8 +61,14 @@ def test_pipelined_requests_are_answered_in_order(client, make_topic):
 
 @pytest.mark.parametrize(
     "second",
-    [("CONSUME", lambda t: dict(topic=t, partition=0, offset=0, member="m", batch=1)), ("HELP", lambda t: {}),
-     ("DESCRIBE", lambda t: {"topic": t}), ("LIST_OFFSETS", lambda t: {"topic": t})], ids=lambda pair: pair[0])
+    [
+        ("CONSUME", lambda t: dict(topic=t, partition=0, offset=0, member="m", batch=1)),
+        ("HELP", lambda t: {}),
+        ("DESCRIBE", lambda t: {"topic": t}),
+        ("LIST_OFFSETS", lambda t: {"topic": t}),
+    ],
+    ids=lambda pair: pair[0],
+)
 def test_pipelined_requests_start_at_once_when_their_turn_comes(client, topic, second):
     """Nothing sleeps between the end of one request and the start of the next that has arrived already."""
     command, fields = second
@@ -105,7 +111,8 @@ def test_the_request_behind_exit_is_not_executed(broker, client, topic):
     with broker.client() as leaving:
         leaving.send_raw(
             crs2.encode_frame(3, 47, 0, 1, crs2.encode_request())
-            + crs2.encode_frame(3, 10, 0, 2, crs2.encode_request(fields_of(topic))))
+            + crs2.encode_frame(3, 10, 0, 2, crs2.encode_request(fields_of(topic)))
+        )
         assert leaving.recv().text == "OK"
         assert leaving.is_closed()
     assert client.consume(topic, wait_ms=200).records == []
@@ -228,8 +235,9 @@ def test_a_full_broker_turns_clients_away_at_once(start_broker, database):
 def test_silent_connections_shut_nobody_out(start_broker, database, scratch):
     users = pathlib.Path(scratch) / "one-user.yaml"
     users.write_text("- {principal: ann, token: secret, permissions: ['*']}\n")
-    broker = start_broker(database, max_client_connections=20, handshake_timeout_ms=TIMEOUT * 1000, enable_sasl=True,
-                          sasl_users=users)
+    broker = start_broker(
+        database, max_client_connections=20, handshake_timeout_ms=TIMEOUT * 1000, enable_sasl=True, sasl_users=users
+    )
     with broker.client() as client:
         client.call("AUTH", principal="ann", token="secret")
         silent = [broker.client() for _ in range(60)]
@@ -509,8 +517,10 @@ def test_sigterm_answers_what_is_in_flight_and_ends_with_0(start_broker, databas
     with SqlSession(database) as session:
         session.run("SELECT " + lock_of(database, "t", 0))
         request_id = client.send("PUBLISH", fields_of("t"))
-        wait_until(lambda: sql(database, "SELECT 1 FROM pg_locks WHERE locktype = 'advisory' AND NOT granted"),
-                   what="an append that waits")
+        wait_until(
+            lambda: sql(database, "SELECT 1 FROM pg_locks WHERE locktype = 'advisory' AND NOT granted"),
+            what="an append that waits",
+        )
         broker.process.send_signal(signal.SIGTERM)
         wait_until(lambda: refuses(broker), what="an end of accepting")
         session.run("SELECT pg_advisory_unlock_all()")

@@ -8,12 +8,27 @@ import pytest
 from harness import BROKER, CLI, dsn_with, sql, wait_until
 
 UNUSUAL = {
-    "synchronous_commit": "off", "DateStyle": "SQL, DMY", "TimeZone": "Asia/Shanghai", "IntervalStyle": "sql_standard",
-    "bytea_output": "escape", "extra_float_digits": "-10", "standard_conforming_strings": "off", "array_nulls": "off",
-    "transform_null_equals": "on", "quote_all_identifiers": "on", "exit_on_error": "on", "client_encoding": "LATIN1",
-    "search_path": "nowhere", "idle_session_timeout": "1h", "idle_in_transaction_session_timeout": "1h",
-    "lock_timeout": "1h", "default_transaction_isolation": "serializable", "default_transaction_deferrable": "on",
-    "session_replication_role": "replica", "plpgsql.extra_errors": "all", "client_min_messages": "error",
+    "synchronous_commit": "off",
+    "DateStyle": "SQL, DMY",
+    "TimeZone": "Asia/Shanghai",
+    "IntervalStyle": "sql_standard",
+    "bytea_output": "escape",
+    "extra_float_digits": "-10",
+    "standard_conforming_strings": "off",
+    "array_nulls": "off",
+    "transform_null_equals": "on",
+    "quote_all_identifiers": "on",
+    "exit_on_error": "on",
+    "client_encoding": "LATIN1",
+    "search_path": "nowhere",
+    "idle_session_timeout": "1h",
+    "idle_in_transaction_session_timeout": "1h",
+    "lock_timeout": "1h",
+    "default_transaction_isolation": "serializable",
+    "default_transaction_deferrable": "on",
+    "session_replication_role": "replica",
+    "plpgsql.extra_errors": "all",
+    "client_min_messages": "error",
     "track_activities": "off",
 }
 
@@ -30,14 +45,17 @@ def migrate(dsn):
 def settings_at_writes(database, names):
     """Installs triggers that record the settings of the sessions that create a topic, append or add a user."""
     values = ", ".join(f"'{name}', current_setting('{name}')" for name in names)
-    sql(database, f"""
+    sql(
+        database,
+        f"""
         CREATE TABLE public.seen (settings json);
         GRANT INSERT ON public.seen TO PUBLIC;
         CREATE FUNCTION public.see() RETURNS trigger LANGUAGE plpgsql AS
           $$ BEGIN INSERT INTO public.seen VALUES (json_build_object({values})); RETURN NULL; END $$;
         CREATE TRIGGER see AFTER INSERT ON pgcursus.topic_definitions FOR EACH ROW EXECUTE FUNCTION public.see();
         CREATE TRIGGER see AFTER INSERT ON pgcursus.record_batches_1 FOR EACH ROW EXECUTE FUNCTION public.see();
-        CREATE TRIGGER see AFTER INSERT ON pgcursus.users FOR EACH ROW EXECUTE FUNCTION public.see()""")
+        CREATE TRIGGER see AFTER INSERT ON pgcursus.users FOR EACH ROW EXECUTE FUNCTION public.see()""",
+    )
     return lambda: [json.loads(row[0]) for row in sql(database, "SELECT settings FROM public.seen")]
 
 
@@ -45,17 +63,25 @@ def settings_at_writes(database, names):
 def test_sessions_do_not_inherit_the_defaults_of_the_database(database, start_broker, default, used):
     set_defaults(database, UNUSUAL | {"synchronous_commit": default})
     assert migrate(database).returncode == 0
-    expected = {"synchronous_commit": used, "DateStyle": "ISO, MDY", "TimeZone": "UTC", "idle_session_timeout": "0",
-                "client_encoding": "UTF8", "client_min_messages": "warning", "tcp_user_timeout": "8000",
-                "tcp_keepalives_idle": "4"}
+    expected = {
+        "synchronous_commit": used,
+        "DateStyle": "ISO, MDY",
+        "TimeZone": "UTC",
+        "idle_session_timeout": "0",
+        "client_encoding": "UTF8",
+        "client_min_messages": "warning",
+        "tcp_user_timeout": "8000",
+        "tcp_keepalives_idle": "4",
+    }
     seen = settings_at_writes(database, expected)
     broker = start_broker(database, no_migrate=True)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
         client.publish("t", "5 €", acks="all")
         assert [record.payload.decode() for record in client.consume("t").records] == ["5 €"]
-    subprocess.run([CLI, "--database", database, "user", "add", "ann", "--permissions", "admin"], check=True,
-                   capture_output=True)
+    subprocess.run(
+        [CLI, "--database", database, "user", "add", "ann", "--permissions", "admin"], check=True, capture_output=True
+    )
     assert seen() == [expected] * 3
 
 
@@ -85,8 +111,9 @@ def test_a_database_must_be_able_to_store_any_text(cluster, encoding, works):
     assert works or "encoding LATIN1" in done.stderr
 
 
-@pytest.mark.parametrize("setting, value", [("session_replication_role", "replica"),
-                                            ("default_transaction_read_only", "on")])
+@pytest.mark.parametrize(
+    "setting, value", [("session_replication_role", "replica"), ("default_transaction_read_only", "on")]
+)
 def test_a_default_that_cannot_be_overridden_is_refused_by_name(database, setting, value):
     role = f"under_{setting}"
     sql(database, f"CREATE ROLE {role} LOGIN; ALTER ROLE {role} SET {setting} = {value}")
@@ -97,8 +124,10 @@ def test_a_default_that_cannot_be_overridden_is_refused_by_name(database, settin
 def test_a_server_that_is_not_crash_safe_is_reported(make_cluster):
     cluster = make_cluster()
     for value in ("off", "on"):
-        sql(cluster.dsn, f"ALTER SYSTEM SET fsync = {value}; ALTER SYSTEM SET full_page_writes = {value};"
-                         "SELECT pg_reload_conf()")
+        sql(
+            cluster.dsn,
+            f"ALTER SYSTEM SET fsync = {value}; ALTER SYSTEM SET full_page_writes = {value};" "SELECT pg_reload_conf()",
+        )
         wait_until(lambda: sql(cluster.dsn, "SHOW fsync") == [[value]], what="the reload")
         log = migrate(cluster.dsn).stderr
         assert ("fsync is off" in log) == ("full_page_writes is off" in log) == (value == "off")

@@ -117,8 +117,10 @@ def test_a_large_publish_to_a_frozen_primary_is_not_waited_for(pair, start_broke
 def test_a_node_does_not_go_back_to_a_primary_that_was_left(pair, start_broker):
     broker = start_broker(pair.create_database(), ready_grace_ms=0)
     # Commits that wait for the standby, which follows no more, do not notice that nobody waits for them.
-    own_sessions = ("SELECT 1 FROM pg_stat_activity WHERE application_name LIKE 'pgcursus%'"
-                    " AND wait_event IS DISTINCT FROM 'SyncRep'")
+    own_sessions = (
+        "SELECT 1 FROM pg_stat_activity WHERE application_name LIKE 'pgcursus%'"
+        " AND wait_event IS DISTINCT FROM 'SyncRep'"
+    )
 
     def reason():
         connection = http.client.HTTPConnection(broker.http, timeout=5 * SLOWNESS)
@@ -182,7 +184,9 @@ def test_without_its_standby_replicated_publishes_wait_and_everything_else_goes_
         assert other.consume("t", 0).records == [], "what waits for the standby cannot be read yet"
         assert status_of(broker, "/ready") == 200
         with srwv_wire.Client(broker.listen) as srwv:
-            assert srwv.refusal("produce", topic="two", records=[(None, b"y")]) != 0, "SRWV has no acks, and produces as acks=all"
+            assert (
+                srwv.refusal("produce", topic="two", records=[(None, b"y")]) != 0
+            ), "SRWV has no acks, and produces as acks=all"
         replicated.standby.start()
         for producer in waiting:
             assert producer.answer(command="PUBLISH").json["last_offset"] == 0
@@ -221,8 +225,10 @@ def test_a_duplicate_is_acknowledged_only_when_the_standby_has_the_original(repl
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
         with replicated.standby.stopped_receiver():
-            request = client.send("PUBLISH", dict(topic="t", partition=0, message="x", producerId="p", acks="all",
-                                                  isIdempotent=True, seqNum=1))
+            request = client.send(
+                "PUBLISH",
+                dict(topic="t", partition=0, message="x", producerId="p", acks="all", isIdempotent=True, seqNum=1),
+            )
             # Committed on the primary only: its wait for the standby is cut short, as an administrator may do. The node
             # sends it again and finds it there.
             cancel = f"SELECT pg_cancel_backend(pid) {waiting}"
@@ -329,17 +335,25 @@ def test_a_growing_notification_queue_shows_and_stops_nobody(make_cluster, start
         stalled.run("LISTEN elsewhere; BEGIN; SELECT 1")
         fill = "SELECT count(pg_notify('elsewhere', n || repeat('x', 7900))) FROM generate_series(1, 1000) n"
         sql(dsn, fill)
-        wait_until(lambda: metric_of(nodes[0], "pgcursus_notification_queue_usage") > 0.0003, 10 * SLOWNESS,
-                   what="a queue in use")
+        wait_until(
+            lambda: metric_of(nodes[0], "pgcursus_notification_queue_usage") > 0.0003,
+            10 * SLOWNESS,
+            what="a queue in use",
+        )
         for number in range(20):
             assert client.publish("t", "x")["last_offset"] == number
         assert len(other.consume("t", wait_ms=1000).records) == 20
-        transactions = ("SELECT FROM pg_stat_activity WHERE application_name LIKE 'pgcursus%'"
-                        " AND state LIKE 'idle in transaction%'")
+        transactions = (
+            "SELECT FROM pg_stat_activity WHERE application_name LIKE 'pgcursus%'"
+            " AND state LIKE 'idle in transaction%'"
+        )
         wait_until(lambda: not sql(dsn, transactions), what="no session of a broker in a transaction")
         stalled.run("COMMIT")
-        wait_until(lambda: metric_of(nodes[0], "pgcursus_notification_queue_usage") < 0.0003, 10 * SLOWNESS,
-                   what="an empty queue")
+        wait_until(
+            lambda: metric_of(nodes[0], "pgcursus_notification_queue_usage") < 0.0003,
+            10 * SLOWNESS,
+            what="an empty queue",
+        )
 
 
 # ---- what watches it ------------------------------------------------------------------------------

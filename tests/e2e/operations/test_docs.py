@@ -34,27 +34,38 @@ class Checkout:
         installed = directory / "installed"
         make("install", PREFIX=installed)
         environment = os.environ | {
-            "PATH": os.pathsep.join([os.path.dirname(sys.executable), os.environ["PATH"]]),  # the Python that has the packages
+            "PATH": os.pathsep.join(
+                [os.path.dirname(sys.executable), os.environ["PATH"]]
+            ),  # the Python that has the packages
             "PYTHONPATH": kafka_clients.install(),
             "PKG_CONFIG_PATH": str(installed / "lib/pkgconfig"),
             "LD_LIBRARY_PATH": str(installed / "lib"),
             "PGCURSUS_BROKER": broker.listen,
             "PSQLRC": "/dev/null",
         }
-        self.shell = subprocess.Popen(["bash"], cwd=directory, env=environment, text=True,
-                                      stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.shell = subprocess.Popen(
+            ["bash"], cwd=directory, env=environment, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE
+        )
         if SANITIZED:
             self.enter("sh", 'cc() { command cc -fsanitize=address,undefined "$@"; }\n')
 
     def enter(self, language, code):
         """What is printed. Before that, what was published has got into the log, and transactions of killed programs end."""
-        wait_until(lambda: sql(self.dsn, """SELECT FROM pgcursus.staged_records
+        wait_until(
+            lambda: sql(
+                self.dsn,
+                """SELECT FROM pgcursus.staged_records
                                              UNION ALL
                                             SELECT FROM pg_stat_activity
-                                             WHERE datname = current_database() AND state LIKE 'idle in transaction%'""") == [],
-                   what="the end of what was begun")
+                                             WHERE datname = current_database() AND state LIKE 'idle in transaction%'""",
+            )
+            == [],
+            what="the end of what was begun",
+        )
         code = code.replace("127.0.0.1:9080", self.broker.http)
-        code = code.replace("127.0.0.1:9000", self.broker.listen).replace('"9000"', f'"{self.broker.listen.split(":")[1]}"')
+        code = code.replace("127.0.0.1:9000", self.broker.listen).replace(
+            '"9000"', f'"{self.broker.listen.split(":")[1]}"'
+        )
         self.shell.stdin.write(self.entered[language].format(code) + "\necho =done=\n")
         self.shell.stdin.flush()
         return "".join(iter(self.shell.stdout.readline, "=done=\n"))
@@ -72,11 +83,17 @@ def checkout(cluster, scratch):
 
 def cells(text):
     """Lines without the width of a table's columns, and without psql's count of its rows."""
-    return [[cell.strip() for cell in line.split("|")] for line in text.splitlines()
-            if set(line) - set("-+ ") and not re.fullmatch(r"\(\d+ rows?\)", line)]
+    return [
+        [cell.strip() for cell in line.split("|")]
+        for line in text.splitlines()
+        if set(line) - set("-+ ") and not re.fullmatch(r"\(\d+ rows?\)", line)
+    ]
 
 
-@pytest.mark.parametrize("page", ["tutorial.md", "clients.md", "command-line.md", "schemas.md", "key-value.md", "queues.md", "transactions.md"])
+@pytest.mark.parametrize(
+    "page",
+    ["tutorial.md", "clients.md", "command-line.md", "schemas.md", "key-value.md", "queues.md", "transactions.md"],
+)
 def test_what_a_page_has_pasted_prints_what_it_shows(checkout, page):
     box = re.compile(r"^```(\w+)\n(.*?)^```(?:\n```text\n(.*?)^```)?", re.MULTILINE | re.DOTALL)
     for language, code, shown in box.findall((DOCS / page).read_text()):
@@ -126,13 +143,22 @@ def test_the_import_script_copies_a_registry_and_may_be_repeated(start_broker, c
 def test_the_statements_of_the_security_guide_leave_a_working_broker(start_broker, database):
     start_broker(database).stop()
     page = (DOCS / "security.md").read_text()
-    sql(database, re.search(r"(?s)DO \$\$.*?END \$\$;", page)[0] + re.search("`(UPDATE pgcursus.cluster_settings .*?)`", page)[1])
+    sql(
+        database,
+        re.search(r"(?s)DO \$\$.*?END \$\$;", page)[0] + re.search("`(UPDATE pgcursus.cluster_settings .*?)`", page)[1],
+    )
     sql(database, "CREATE ROLE security_admin;" + "".join(re.findall("GRANT .* TO security_admin;", page)))
     with pytest.raises(RuntimeError, match="permission denied"):
         sql(database, "SET ROLE security_admin; SELECT pg_advisory_lock(1)")
-    assert sql(database, """SET ROLE security_admin;
+    assert (
+        sql(
+            database,
+            """SET ROLE security_admin;
                             SELECT FROM pgcursus.set_user('ann', '{group}', repeat('s', 16)::bytea, 4096, sha256(''), true) \\g /dev/null
-                            SELECT count(*) FROM pgcursus.list_users()""") == [["1"]]
+                            SELECT count(*) FROM pgcursus.list_users()""",
+        )
+        == [["1"]]
+    )
     with start_broker(database).client() as client:
         client.call("CREATE", topic="t", partitions=1)
         assert client.publish("t", "x")["last_offset"] == 0
@@ -159,8 +185,13 @@ def test_the_statements_of_a_page_answer_what_it_shows(checkout, page):
     text = re.sub(r"(?ms)^```.*?^```", "", (DOCS / page).read_text())
     for command in re.findall("`(pgcursus topic create .*?)`", text):
         checkout.enter("sh", f"build/{command}\n")
-    psql = subprocess.Popen(["psql", "-X", "-q", "-v", "VERBOSITY=terse", "-d", checkout.dsn],
-                            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    psql = subprocess.Popen(
+        ["psql", "-X", "-q", "-v", "VERBOSITY=terse", "-d", checkout.dsn],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+    )
 
     def answer(statement):
         psql.stdin.write(f"{statement}\n\\echo =done=\n")
@@ -172,7 +203,9 @@ def test_the_statements_of_a_page_answer_what_it_shows(checkout, page):
     for statement, shown in statements(text):
         got = answer(statement)
         assert "ERROR" not in got, (statement, got)
-        if shown and cells(got) != cells(shown) and re.search(r"pgcursus\.(read|take|queues)", statement):  # records are on their way, and leases end
+        if (
+            shown and cells(got) != cells(shown) and re.search(r"pgcursus\.(read|take|queues)", statement)
+        ):  # records are on their way, and leases end
             wait_until(lambda: cells(answer(statement)) == cells(shown), what=statement)
         elif shown:
             assert cells(got) == cells(shown), statement
@@ -236,7 +269,9 @@ def test_commands_answer_as_the_reference_shows(client, new_name):
     plain, events, replayed, group, producer = (new_name() for _ in range(5))
     check("CREATE", topic=plain, partitions=2)
     client.call("CREATE", topic=events, partitions=1, event_sourcing="true")
-    client.call("CREATE", topic=replayed, partitions=1, event_sourcing="true", idempotent="true", aggregate_replay="true")
+    client.call(
+        "CREATE", topic=replayed, partitions=1, event_sourcing="true", idempotent="true", aggregate_replay="true"
+    )
     check("ALTER_TOPIC_CONFIG", topic=plain, min_in_sync_replicas=1)
     for command in "LIST", "LIST_CLUSTER", "CLUSTER_STATUS", "HELP":
         check(command)
@@ -244,7 +279,12 @@ def test_commands_answer_as_the_reference_shows(client, new_name):
         check(command, topic=plain)
     check("PUBLISH", topic=plain, partition=0, producerId="p", message="x")
     check("BROWSE_MESSAGES", topic=plain, partition=0)
-    check("ELECT_LEADER", topic=plain, partition=0, broker=client.call("FIND_COORDINATOR", group=group).ok_fields["coordinator_id"])
+    check(
+        "ELECT_LEADER",
+        topic=plain,
+        partition=0,
+        broker=client.call("FIND_COORDINATOR", group=group).ok_fields["coordinator_id"],
+    )
 
     check("REGISTER_GROUP", group=group, topic=plain)
     joined = check("JOIN_GROUP", group=group, member="m", topic=plain)
@@ -272,7 +312,9 @@ def test_commands_answer_as_the_reference_shows(client, new_name):
     check("SAVE_SNAPSHOT", topic=events, key="k", version=2, message="x")
     for command in "READ_SNAPSHOT", "STREAM_VERSION", "READ_STREAM_HISTORY":
         check(command, topic=events, key="k")
-    client.call("APPEND_STREAM", topic=replayed, key="k", version=1, event_id="e", producerId="p", seqNum=1, message="x")
+    client.call(
+        "APPEND_STREAM", topic=replayed, key="k", version=1, event_id="e", producerId="p", seqNum=1, message="x"
+    )
     check("AGGREGATE_REPLAY_PROOF", topic=replayed, match_id="k")
     check("AGGREGATE_EVENT_RANGE_READ", topic=replayed, match_id="k", from_sequence=1, to_sequence=1)
 

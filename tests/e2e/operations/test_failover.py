@@ -26,14 +26,39 @@ class Partition:
         self.client.call("api_versions", 0)  # the broker closes a connection that sends nothing
 
     def produce(self, *values, acks=-1, key=None):
-        answer = self.client.call("produce", 9, acks=acks, timeout_ms=10000, topic_data=[{"name": self.topic, "partition_data": [
-            {"index": 0, "records": {"records": [[key, value] for value in values]}}]}])
+        answer = self.client.call(
+            "produce",
+            9,
+            acks=acks,
+            timeout_ms=10000,
+            topic_data=[
+                {
+                    "name": self.topic,
+                    "partition_data": [{"index": 0, "records": {"records": [[key, value] for value in values]}}],
+                }
+            ],
+        )
         assert answer["responses"][0]["partition_responses"][0]["error_code"] == 0
 
     def begin_fetch(self, offset=0, wait_ms=0, isolation_level=0, **epochs):
-        self.client.begin("fetch", 12, dict(
-            replica_id=-1, max_wait_ms=wait_ms, min_bytes=1, max_bytes=1 << 20, isolation_level=isolation_level, session_epoch=-1,
-            topics=[{"topic": self.topic, "partitions": [dict(partition=0, fetch_offset=offset, partition_max_bytes=1 << 20, **epochs)]}]))
+        self.client.begin(
+            "fetch",
+            12,
+            dict(
+                replica_id=-1,
+                max_wait_ms=wait_ms,
+                min_bytes=1,
+                max_bytes=1 << 20,
+                isolation_level=isolation_level,
+                session_epoch=-1,
+                topics=[
+                    {
+                        "topic": self.topic,
+                        "partitions": [dict(partition=0, fetch_offset=offset, partition_max_bytes=1 << 20, **epochs)],
+                    }
+                ],
+            ),
+        )
 
     def finish_fetch(self):
         return self.client.finish()["responses"][0]["partitions"][0]
@@ -44,7 +69,9 @@ class Partition:
 
     def list_offset(self, timestamp=-1, epoch=-1):
         rows = [{"partition_index": 0, "timestamp": timestamp, "current_leader_epoch": epoch}]
-        return self.client.call("list_offsets", 7, replica_id=-1, topics=[{"name": self.topic, "partitions": rows}])["topics"][0]["partitions"][0]
+        return self.client.call("list_offsets", 7, replica_id=-1, topics=[{"name": self.topic, "partitions": rows}])[
+            "topics"
+        ][0]["partitions"][0]
 
     def epoch(self, all_topics=False):
         topics = self.client.call("metadata", 9, topics=None if all_topics else [{"name": self.topic}])["topics"]
@@ -52,7 +79,9 @@ class Partition:
 
     def end_of_epoch(self, epoch, current=-1):
         rows = [{"partition": 0, "leader_epoch": epoch, "current_leader_epoch": current}]
-        row = self.client.call("offset_for_leader_epoch", 4, replica_id=-1, topics=[{"topic": self.topic, "partitions": rows}])["topics"][0]["partitions"][0]
+        row = self.client.call(
+            "offset_for_leader_epoch", 4, replica_id=-1, topics=[{"topic": self.topic, "partitions": rows}]
+        )["topics"][0]["partitions"][0]
         return row["error_code"] or (row["leader_epoch"], row["end_offset"])
 
 
@@ -68,7 +97,10 @@ def create(broker, topic="t"):
 
 
 def read(dsn, isolation="read_committed"):
-    return [row[0] for row in sql(dsn, f"SELECT pgcursus.text_of(payload) FROM pgcursus.read('t', 0, isolation => '{isolation}')")]
+    return [
+        row[0]
+        for row in sql(dsn, f"SELECT pgcursus.text_of(payload) FROM pgcursus.read('t', 0, isolation => '{isolation}')")
+    ]
 
 
 # ---- the high watermark ---------------------------------------------------------------------------
@@ -120,7 +152,9 @@ def test_a_broker_advances_the_high_watermark_of_its_own_appends(replicated, sta
 
 
 def test_the_high_watermark_does_not_fall_in_a_failover(pair, start_broker):
-    sql(pair.primary.dsn, "ALTER SYSTEM SET wal_writer_delay = '10s'; SELECT pg_reload_conf()")  # asynchronous commits stay behind
+    sql(
+        pair.primary.dsn, "ALTER SYSTEM SET wal_writer_delay = '10s'; SELECT pg_reload_conf()"
+    )  # asynchronous commits stay behind
     sql(pair.standby.dsn, "ALTER SYSTEM SET synchronous_standby_names = 'next'; SELECT pg_reload_conf()")
     broker = start_broker(pair.create_database())
     partition = create(broker)
@@ -155,13 +189,19 @@ def test_a_commit_whose_wait_for_the_standby_was_cancelled_stays_hidden(replicat
         with replicated.standby.stopped_receiver():
             other.send("PUBLISH", dict(topic="plain", partition=0, message="x", producerId="p", acks="all"))
             client.send("END_TXN", dict(transaction.session, result="commit"))
-            wait_until(lambda: sql(dsn, "SELECT end_offset FROM pgcursus.partitions ORDER BY topic") == [["1"], ["2"]],
-                       30 * SLOWNESS, what="two commits that only the primary has")
+            wait_until(
+                lambda: sql(dsn, "SELECT end_offset FROM pgcursus.partitions ORDER BY topic") == [["1"], ["2"]],
+                30 * SLOWNESS,
+                what="two commits that only the primary has",
+            )
             assert values(Partition(broker, "plain").fetch()) == []
             assert values(partition.fetch()) == ["paid"], "read_uncommitted, which also fills the tail cache"
             assert values(partition.fetch(isolation_level=1)) == read(dsn) == []
-    wait_until(lambda: read(dsn) == ["paid"] and values(Partition(broker, "plain").fetch()) == ["x"], 30 * SLOWNESS,
-               what="the records, once the standby has them")
+    wait_until(
+        lambda: read(dsn) == ["paid"] and values(Partition(broker, "plain").fetch()) == ["x"],
+        30 * SLOWNESS,
+        what="the records, once the standby has them",
+    )
 
 
 def test_a_frozen_broker_whose_commit_waits_for_the_standby_releases_its_partition(replicated, start_broker):
@@ -170,11 +210,22 @@ def test_a_frozen_broker_whose_commit_waits_for_the_standby_releases_its_partiti
     partition = create(other)
     with lost.client() as client, replicated.standby.stopped_receiver():
         client.send("PUBLISH", dict(topic="t", partition=0, message="waited", producerId="p", acks="all"))
-        wait_until(lambda: sql(dsn, "SELECT 1 FROM pgcursus.partition_holders JOIN pg_stat_activity USING (pid)"
-                                    " WHERE wait_event = 'SyncRep'"), what="a commit that waits")
+        wait_until(
+            lambda: sql(
+                dsn,
+                "SELECT 1 FROM pgcursus.partition_holders JOIN pg_stat_activity USING (pid)"
+                " WHERE wait_event = 'SyncRep'",
+            ),
+            what="a commit that waits",
+        )
         deployment.freeze(lost)
         try:
-            wait_until(lambda: not sql(dsn, "SELECT 1 FROM pgcursus.partition_holders"), 20 * SLOWNESS, every=0.2, what="the release")
+            wait_until(
+                lambda: not sql(dsn, "SELECT 1 FROM pgcursus.partition_holders"),
+                20 * SLOWNESS,
+                every=0.2,
+                what="the release",
+            )
         finally:
             lost.kill()
         partition.produce("acks=1", acks=1)
@@ -182,21 +233,38 @@ def test_a_frozen_broker_whose_commit_waits_for_the_standby_releases_its_partiti
     wait_until(lambda: read(dsn) == ["waited", "acks=1"], 30 * SLOWNESS, what="the records, once the standby has them")
 
 
-@pytest.mark.parametrize("config", [("cleanup.policy", "compact"), ("retention.bytes", "1")], ids=["compaction", "retention"])
+@pytest.mark.parametrize(
+    "config", [("cleanup.policy", "compact"), ("retention.bytes", "1")], ids=["compaction", "retention"]
+)
 def test_cleanup_stops_at_the_high_watermark(replicated, start_broker, config):
     dsn = replicated.create_database()
     partition = Partition(start_broker(dsn, log_retention_check_interval_ms=50, log_compaction_check_interval_ms=50))
     configs = [config, ("segment.ms", "1"), ("min.cleanable.dirty.ratio", "0")]
-    partition.client.call("create_topics", 5, topics=[{"name": "t", "num_partitions": 1, "replication_factor": 1,
-                                                       "configs": [{"name": name, "value": value} for name, value in configs]}])
+    partition.client.call(
+        "create_topics",
+        5,
+        topics=[
+            {
+                "name": "t",
+                "num_partitions": 1,
+                "replication_factor": 1,
+                "configs": [{"name": name, "value": value} for name, value in configs],
+            }
+        ],
+    )
     partition.produce("safe", key="k")
     with replicated.standby.stopped_receiver():
         for end in range(2, 8):
             partition.produce("unreplicated", key="k", acks=1)
-            wait_until(lambda: sql(dsn, "SELECT measured_offset FROM pgcursus.log_upkeep") == [[str(end)]], what="a cleanup pass")
+            wait_until(
+                lambda: sql(dsn, "SELECT measured_offset FROM pgcursus.log_upkeep") == [[str(end)]],
+                what="a cleanup pass",
+            )
         assert partition.list_offset()["offset"] == 1
         assert config[1] != "compact" or read(dsn) == ["safe"], "a record that may be lost replaces none"
-    wait_until(lambda: partition.list_offset()["offset"] == 7 and len(read(dsn)) <= 2, 30 * SLOWNESS, what="the cleanup")
+    wait_until(
+        lambda: partition.list_offset()["offset"] == 7 and len(read(dsn)) <= 2, 30 * SLOWNESS, what="the cleanup"
+    )
 
 
 def test_idle_housekeeping_does_not_wait_for_a_missing_standby(replicated, start_broker):
@@ -216,9 +284,14 @@ def test_a_broker_starts_after_a_crash_while_a_notifying_commit_waits_for_the_st
     pair.standby.stop()
     pair.primary.crash()
     pair.primary.start()
-    with subprocess.Popen(["psql", "-X", dsn, "-c", "CREATE TABLE orders (); NOTIFY application"], stdout=subprocess.DEVNULL) as application:
+    with subprocess.Popen(
+        ["psql", "-X", dsn, "-c", "CREATE TABLE orders (); NOTIFY application"], stdout=subprocess.DEVNULL
+    ) as application:
         try:
-            wait_until(lambda: sql(dsn, "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'"), what="a commit that waits")
+            wait_until(
+                lambda: sql(dsn, "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'"),
+                what="a commit that waits",
+            )
             broker = start_broker(dsn)
             wait_until(lambda: sql(dsn, "SELECT 1 FROM pgcursus.nodes WHERE alive"), what="the registration")
         finally:
@@ -233,10 +306,14 @@ def test_an_aggregate_proof_stops_at_the_high_watermark(replicated, start_broker
     with start_broker(dsn).client() as client:
         client.call("CREATE", topic="e", partitions=1, event_sourcing=True, aggregate_replay=True, idempotent=True)
         replicated.standby.stop()
-        sql(dsn, "SET synchronous_commit = local; SELECT pgcursus.append_stream('e', key => 'k', expected_version => 1,"
-                 " event_type => 'x', payload => 'v'::text, event_id => 'e', producer_id => 'p', sequence => 1, producer_epoch => 0)")
-    assert sql(dsn, "SELECT proof_hwm, status FROM pgcursus.topic_definitions, pgcursus.aggregate_proof(log_id, 0, 'k', NULL)") == [
-        ["0", "not_found"]]
+        sql(
+            dsn,
+            "SET synchronous_commit = local; SELECT pgcursus.append_stream('e', key => 'k', expected_version => 1,"
+            " event_type => 'x', payload => 'v'::text, event_id => 'e', producer_id => 'p', sequence => 1, producer_epoch => 0)",
+        )
+    assert sql(
+        dsn, "SELECT proof_hwm, status FROM pgcursus.topic_definitions, pgcursus.aggregate_proof(log_id, 0, 'k', NULL)"
+    ) == [["0", "not_found"]]
 
 
 # ---- leader epochs --------------------------------------------------------------------------------
@@ -283,13 +360,21 @@ def test_consumers_of_lost_records_learn_where_the_log_diverges(pair, start_brok
         assert native.call("describe_topic", topic="t")["partitions"][0]["leader_epoch"] == epoch
     assert sql(dsn, "SELECT leader_epoch FROM pgcursus.partitions") == [[str(epoch)]]
 
-    assert [partition.end_of_epoch(e) for e in (-1, 0, epoch - 1, epoch, epoch + 1)] == [(-1, -1), (0, 1), (0, 1), (epoch, 4), (-1, -1)]
+    assert [partition.end_of_epoch(e) for e in (-1, 0, epoch - 1, epoch, epoch + 1)] == [
+        (-1, -1),
+        (0, 1),
+        (0, 1),
+        (epoch, 4),
+        (-1, -1),
+    ]
     for requested, error in ((0, FENCED_LEADER_EPOCH), (epoch + 1, UNKNOWN_LEADER_EPOCH)):
         assert partition.fetch(current_leader_epoch=requested)["error_code"] == error
         assert partition.list_offset(epoch=requested)["error_code"] == error
         assert partition.end_of_epoch(0, current=requested) == error
     partition.produce("cached")
-    assert [batch["leader_epoch"] for batch in partition.fetch(current_leader_epoch=epoch)["records"]] == [0] + [epoch] * 4
+    assert [batch["leader_epoch"] for batch in partition.fetch(current_leader_epoch=epoch)["records"]] == [0] + [
+        epoch
+    ] * 4
     assert [partition.list_offset(timestamp)["leader_epoch"] for timestamp in (-2, -1)] == [0, epoch]
     assert partition.fetch(3, last_fetched_epoch=0)["diverging_epoch"] == {"epoch": 0, "end_offset": 1}
     assert values(partition.fetch(1, last_fetched_epoch=0)) == ["new-1", "new-2", "new-3", "cached"]
@@ -310,7 +395,11 @@ def test_a_crs2_connection_does_not_continue_at_a_position_that_was_lost(pair, s
         Partition(broker).produce("c", "d", "e")
         with pytest.raises(BrokerError) as caught:
             consumer.consume()
-        assert (caught.value.code, caught.value.fields["requested"], caught.value.fields["latest"]) == ("OFFSET_OUT_OF_RANGE", "4", "2")
+        assert (caught.value.code, caught.value.fields["requested"], caught.value.fields["latest"]) == (
+            "OFFSET_OUT_OF_RANGE",
+            "4",
+            "2",
+        )
         assert [consumer.consume(), consumer.consume()] == [[2, 3, 4], []]
 
 
@@ -321,8 +410,17 @@ def test_a_consumer_of_a_truncated_topic_learns_that_its_epoch_ended_at_offset_0
     broker = start_broker(database)
     partition = create(broker)
     partition.produce("old-1", "old-2")
-    consumer, consumed = KafkaConsumer({"bootstrap.servers": broker.listen, "group.id": "g", "enable.auto.commit": False,
-                                        "auto.offset.reset": "earliest"}), []
+    consumer, consumed = (
+        KafkaConsumer(
+            {
+                "bootstrap.servers": broker.listen,
+                "group.id": "g",
+                "enable.auto.commit": False,
+                "auto.offset.reset": "earliest",
+            }
+        ),
+        [],
+    )
 
     def has_consumed(value):
         consumed.extend(message.value().decode() for message in consumer.consume(100, 0.1) if not message.error())
@@ -331,8 +429,11 @@ def test_a_consumer_of_a_truncated_topic_learns_that_its_epoch_ended_at_offset_0
     consumer.assign([TopicPartition("t", 0, 0)])
     wait_until(lambda: has_consumed("old-2"), 30 * SLOWNESS, what="the old records")
     deployment.freeze(broker)
-    sql(database, "SELECT pgcursus.truncate_topic('t', 1);"
-                  "SELECT pgcursus.publish_now('t', key => 'k', payload => 'new-' || n) FROM generate_series(1, 3) n")
+    sql(
+        database,
+        "SELECT pgcursus.truncate_topic('t', 1);"
+        "SELECT pgcursus.publish_now('t', key => 'k', payload => 'new-' || n) FROM generate_series(1, 3) n",
+    )
     deployment.thaw(broker)
     wait_until(lambda: has_consumed("new-3"), 30 * SLOWNESS, what="the new records")
     consumer.close()
@@ -382,11 +483,15 @@ def test_a_restored_dump_has_a_later_epoch_than_its_origin_ever_had(cluster, dat
     partition.produce("lost")
     lost_epoch = partition.epoch()
     assert [batch["leader_epoch"] for batch in partition.fetch()["records"]] == [0, lost_epoch]
-    wait_until(lambda: sql(database, "SELECT clock_timestamp() - max(began_at) > '1 s' FROM pgcursus.log_epochs") == [["t"]],
-               what="the next second, which is the unit of epochs")
+    wait_until(
+        lambda: sql(database, "SELECT clock_timestamp() - max(began_at) > '1 s' FROM pgcursus.log_epochs") == [["t"]],
+        what="the next second, which is the unit of epochs",
+    )
 
     restored = cluster.create_database()
-    subprocess.run(["psql", "-qX", "-v", "ON_ERROR_STOP=1", "-o", "/dev/null", "-f", tmp_path / "dump", restored], check=True)
+    subprocess.run(
+        ["psql", "-qX", "-v", "ON_ERROR_STOP=1", "-o", "/dev/null", "-f", tmp_path / "dump", restored], check=True
+    )
     partition = Partition(start_broker(restored))
     partition.produce("new", "new")
     assert partition.epoch() > lost_epoch > 0
@@ -402,8 +507,13 @@ def test_a_sequence_gap_after_a_retriable_failure_is_retriable(broker, make_topi
 
     def produce(client, name, sequence):
         records = {"records": [[None, "v"]], "producer_id": 7, "producer_epoch": 0, "base_sequence": sequence}
-        answer = client.call("produce", 9, acks=-1, timeout_ms=10000,
-                             topic_data=[{"name": name, "partition_data": [{"index": 0, "records": records}]}])
+        answer = client.call(
+            "produce",
+            9,
+            acks=-1,
+            timeout_ms=10000,
+            topic_data=[{"name": name, "partition_data": [{"index": 0, "records": records}]}],
+        )
         return answer["responses"][0]["partition_responses"][0]["error_code"]
 
     client = kafka_wire.Client(broker.listen)

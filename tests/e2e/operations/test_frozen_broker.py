@@ -17,7 +17,9 @@ def migrate(dsn):
 
 
 def count(dsn, condition):
-    return int(sql(dsn, f"SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND {condition}")[0][0])
+    return int(
+        sql(dsn, f"SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND {condition}")[0][0]
+    )
 
 
 @pytest.mark.parametrize("same_role", [True, False])
@@ -28,8 +30,13 @@ def test_a_broker_frozen_in_the_middle_of_a_transaction_loses_all_its_locks(data
     sql(database, f"CREATE ROLE {role} LOGIN IN ROLE pgcursus_broker")
     if not same_role:
         sql(database, "CREATE ROLE reaper LOGIN IN ROLE pgcursus_broker, pg_read_all_stats, pg_signal_backend")
-    frozen = start_broker(dsn_with(database, user=role), node_id="a", append_lock_timeout_ms=600000,
-                          client_request_timeout_ms=600000, tail_cache_bytes=0)
+    frozen = start_broker(
+        dsn_with(database, user=role),
+        node_id="a",
+        append_lock_timeout_ms=600000,
+        client_request_timeout_ms=600000,
+        tail_cache_bytes=0,
+    )
     wait_until(lambda: frozen.metric("pgcursus_housekeeping_active") == 1, what="the housekeeping lock")
     with frozen.client(timeout=60 * SLOWNESS) as producer, frozen.client() as consumer:
         producer.call("CREATE", topic="t", partitions=2)
@@ -40,13 +47,20 @@ def test_a_broker_frozen_in_the_middle_of_a_transaction_loses_all_its_locks(data
             batch = crs2.Batch("t", 0, records=[crs2.Record(b"y" * (1 << 20))] * 24)
             producer.send_payload("PUBLISH", crs2.encode_batch(batch))
             consumer.send("CONSUME", dict(topic="t", partition=1, offset=0, member="m"))
-            wait_until(lambda: count(database, "wait_event_type = 'Lock' AND query ~ 'pgcursus.(append|fetch_batches)[(]'") == 2,
-                       what="a blocked append and fetch")
+            wait_until(
+                lambda: count(database, "wait_event_type = 'Lock' AND query ~ 'pgcursus.(append|fetch_batches)[(]'")
+                == 2,
+                what="a blocked append and fetch",
+            )
             freeze(frozen)
         try:
-            wait_until(lambda: count(database, "state = 'active' AND wait_event IN ('ClientRead', 'ClientWrite')") == 2,
-                       what="backends that wait for the broker")
-            pids = sql(database, f"SELECT string_agg(pid::text, ',') FROM pg_stat_activity WHERE usename = '{role}'")[0][0]
+            wait_until(
+                lambda: count(database, "state = 'active' AND wait_event IN ('ClientRead', 'ClientWrite')") == 2,
+                what="backends that wait for the broker",
+            )
+            pids = sql(database, f"SELECT string_agg(pid::text, ',') FROM pg_stat_activity WHERE usename = '{role}'")[
+                0
+            ][0]
             successor = start_broker(dsn_with(database, user=other_role), node_id="a")
             wait_until(lambda: not sql(database, f"SELECT 1 FROM pg_locks WHERE pid IN ({pids})"), what="the release")
             with successor.client() as client:
@@ -81,7 +95,9 @@ def test_brokers_do_not_terminate_each_other_after_postgresql_was_paused(make_cl
     cluster = make_cluster()
     dsn = cluster.create_database()
     brokers = [start_broker(dsn) for _ in range(2)]
-    checks = "SELECT max(query_start) FROM pg_stat_activity WHERE query ~ 'registered_nodes' AND pid <> pg_backend_pid()"
+    checks = (
+        "SELECT max(query_start) FROM pg_stat_activity WHERE query ~ 'registered_nodes' AND pid <> pg_backend_pid()"
+    )
     cluster.freeze()
     try:
         time.sleep(11)  # longer than a broker may be silent

@@ -10,8 +10,9 @@ from harness import BROKER, SANITIZER_REPORT, SLOWNESS, SqlSession, sql, wait_un
 
 
 def run(*arguments, **environment):
-    done = subprocess.run([BROKER, *arguments], capture_output=True, text=True, timeout=180,
-                          env=os.environ | environment)
+    done = subprocess.run(
+        [BROKER, *arguments], capture_output=True, text=True, timeout=180, env=os.environ | environment
+    )
     assert not SANITIZER_REPORT.search(done.stderr), done.stderr[:4000]
     return done
 
@@ -83,8 +84,11 @@ def test_no_migrate_serves_a_database_that_was_prepared_by_the_printed_script(st
 def test_payloads_stay_out_of_postgresql_s_log(start_broker, cluster, database):
     assert run("migrate", "--database", database).returncode == 0
     name = sql(database, "SELECT current_database()")[0][0]
-    sql(database, f"CREATE ROLE ordinary LOGIN IN ROLE pgcursus_broker;"
-                  f"ALTER DATABASE {name} SET log_min_duration_statement = 0")
+    sql(
+        database,
+        f"CREATE ROLE ordinary LOGIN IN ROLE pgcursus_broker;"
+        f"ALTER DATABASE {name} SET log_min_duration_statement = 0",
+    )
     with start_broker(database.replace("postgres@", "ordinary@"), no_migrate=True).client() as client:
         client.call("CREATE", topic="t", partitions=1)
         client.publish("t", "a secret")
@@ -106,8 +110,15 @@ def test_a_named_but_missing_file_stops_the_start():
 def test_check_config_says_where_each_value_came_from(scratch):
     file = scratch / "broker.yaml"
     file.write_text("max_topics: 7\nmax_partitions: 8\nmin_insync_replicas: 2\n")
-    done = run("check-config", "--config", str(file), "--min-insync-replicas", "4",
-               PGCURSUS_MAX_PARTITIONS="9", PGCURSUS_MIN_INSYNC_REPLICAS="3")
+    done = run(
+        "check-config",
+        "--config",
+        str(file),
+        "--min-insync-replicas",
+        "4",
+        PGCURSUS_MAX_PARTITIONS="9",
+        PGCURSUS_MIN_INSYNC_REPLICAS="3",
+    )
     assert done.returncode == 0
     rows = {}
     for line in done.stdout.splitlines():
@@ -136,7 +147,9 @@ def test_an_address_in_use_stops_the_start_with_a_reason(broker, database):
     assert done.returncode not in (0, -6, -11) and address in done.stderr
 
 
-@pytest.mark.parametrize("dsn", ["host=127.0.0.1,127.0.0.1 port=1 connect_timeout=1", "not a dsn", "host=/no/such/directory"])
+@pytest.mark.parametrize(
+    "dsn", ["host=127.0.0.1,127.0.0.1 port=1 connect_timeout=1", "not a dsn", "host=/no/such/directory"]
+)
 def test_migrate_without_a_database_says_why(dsn):
     done = run("migrate", "--database", dsn)
     assert done.returncode not in (0, -6, -11) and done.stderr.strip()

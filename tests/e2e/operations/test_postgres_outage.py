@@ -48,7 +48,10 @@ def test_a_stopped_database_comes_back_without_a_restart(start_broker, own_clust
         refused_before = len(load.refusals)
         wait_until(lambda: len(load.refusals) > refused_before + 5, what="refusals")
         for command, fields in {
-            "CREATE": {"topic": "u"}, "LIST": {}, "DESCRIBE": {"topic": "t"}, "LIST_OFFSETS": {"topic": "t"},
+            "CREATE": {"topic": "u"},
+            "LIST": {},
+            "DESCRIBE": {"topic": "t"},
+            "LIST_OFFSETS": {"topic": "t"},
             "CONSUME": dict(topic="t", partition=0, offset=10**6, member="m", isolation="read_uncommitted"),
         }.items():
             with pytest.raises(BrokerError) as caught:
@@ -74,7 +77,9 @@ def test_the_command_line_outlasts_a_crash(start_broker, own_cluster, own_databa
         client.call("CREATE", topic="t", partitions=2)
     producer = start(broker.listen, "produce", "t", stdin=subprocess.PIPE)
     consumers = [start(broker.listen, "consume", "t", *options) for options in ([], ["-g", "g"])]
-    bench = start(broker.listen, "bench", "publish", "-t", "bench", "-c", 2, "-s", 300, "--batch", 10, "--verify", "-i", "-j")
+    bench = start(
+        broker.listen, "bench", "publish", "-t", "bench", "-c", 2, "-s", 300, "--batch", 10, "--verify", "-i", "-j"
+    )
     for count in range(100, 500, 100):
         if count == 300:
             own_cluster.crash()
@@ -89,7 +94,9 @@ def test_the_command_line_outlasts_a_crash(start_broker, own_cluster, own_databa
         assert each.end()[0] == 0, each.errors.read_text()
         assert sorted(each.numbers()) == list(range(400))
     assert bench.end()[0] == 0, bench.errors.read_text()
-    checked = subprocess.run([CLI, "-b", broker.listen, "bench", "consume", "-t", "bench", "--verify", "-j"], capture_output=True)
+    checked = subprocess.run(
+        [CLI, "-b", broker.listen, "bench", "consume", "-t", "bench", "--verify", "-j"], capture_output=True
+    )
     assert checked.returncode == 0 and json.loads(checked.stdout)["wrong"] == 0, checked.stderr
 
 
@@ -233,8 +240,10 @@ def test_partitions_that_an_application_has_locked_hold_up_no_others(start_broke
     clients[0].call("CREATE", topic="t", partitions=8)
     with SqlSession(own_database) as session:
         session.run("BEGIN; SELECT pgcursus.publish_now('t', NULL, 'held', number) FROM generate_series(0, 5) number")
-        blocked = [client.send("PUBLISH", dict(topic="t", partition=partition, producerId="p", message="blocked"))
-                   for partition, client in enumerate(clients[:6])]
+        blocked = [
+            client.send("PUBLISH", dict(topic="t", partition=partition, producerId="p", message="blocked"))
+            for partition, client in enumerate(clients[:6])
+        ]
         for number in range(20):
             assert clients[6].publish("t", "free", 6 + number % 2)["last_offset"] == number // 2
         assert clients[6].consume("t", 6, batch=1).records[0].payload == b"free", "reading goes on"
@@ -304,24 +313,46 @@ def test_kafka_s_clients_are_told_to_try_again(start_broker, own_cluster, own_da
 
     def errors():
         def fetch(version):
-            answer = client.call("fetch", version, max_wait_ms=0, max_bytes=1000, topics=[
-                {"topic": "t", "partitions": [{"partition": 0, "fetch_offset": 0, "partition_max_bytes": 1000}]}])
+            answer = client.call(
+                "fetch",
+                version,
+                max_wait_ms=0,
+                max_bytes=1000,
+                topics=[
+                    {"topic": "t", "partitions": [{"partition": 0, "fetch_offset": 0, "partition_max_bytes": 1000}]}
+                ],
+            )
             return answer["responses"][0]["partitions"][0]["error_code"]
 
         def produce(version):
-            answer = client.call("produce", version, acks=-1, timeout_ms=1000, topic_data=[
-                {"name": "t", "partition_data": [{"index": 0, "records": {"records": [["k", "v"]]}}]}])
+            answer = client.call(
+                "produce",
+                version,
+                acks=-1,
+                timeout_ms=1000,
+                topic_data=[{"name": "t", "partition_data": [{"index": 0, "records": {"records": [["k", "v"]]}}]}],
+            )
             return answer["responses"][0]["partition_responses"][0]["error_code"]
 
         def committed(version):
             answer = client.call("offset_fetch", version, group_id="g", topics=[{"name": "t", **partition}])
-            return answer.get("error_code"), answer["topics"][0]["partitions"][0]["error_code"] if answer["topics"] else None
+            return (
+                answer.get("error_code"),
+                answer["topics"][0]["partitions"][0]["error_code"] if answer["topics"] else None,
+            )
 
-        commit = client.call("offset_commit", 2, group_id="g", topics=[
-            {"name": "t", "partitions": [{"partition_index": 0, "committed_offset": 0}]}])
+        commit = client.call(
+            "offset_commit",
+            2,
+            group_id="g",
+            topics=[{"name": "t", "partitions": [{"partition_index": 0, "committed_offset": 0}]}],
+        )
         return dict(
-            fetch=[fetch(5), fetch(12)], produce=[produce(3), produce(9)], committed=[committed(1)[1], committed(7)[0]],
-            commit=commit["topics"][0]["partitions"][0]["error_code"])
+            fetch=[fetch(5), fetch(12)],
+            produce=[produce(3), produce(9)],
+            committed=[committed(1)[1], committed(7)[0]],
+            commit=commit["topics"][0]["partitions"][0]["error_code"],
+        )
 
     assert errors() == dict(fetch=[0, 0], produce=[0, 0], committed=[0, 0], commit=0)
     own_cluster.stop()

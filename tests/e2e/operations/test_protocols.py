@@ -9,17 +9,22 @@ import pytest
 
 import harness
 
-USERS = [{"principal": "root", "token": "r", "permissions": ["*"]},
-         {"principal": "reader", "token": "s", "permissions": ["topic.read"]},
-         {"principal": "writer", "token": "t", "permissions": ["topic.write"]}]
+USERS = [
+    {"principal": "root", "token": "r", "permissions": ["*"]},
+    {"principal": "reader", "token": "s", "permissions": ["topic.read"]},
+    {"principal": "writer", "token": "t", "permissions": ["topic.write"]},
+]
 LOGIN_REFUSED, NOBODY, UNKNOWN_USER, NOT_PERMITTED = (f"ERROR {number}" for number in (1, 3, 4, 5))
 
 
 @pytest.fixture(autouse=True)
 def toy_daemon(monkeypatch):
     daemon = harness.BUILD / "pgcursusd-toy"
-    subprocess.run(["make", "-s", "-C", harness.ROOT, f"SANITIZE={int(harness.SANITIZED)}",
-                    daemon.relative_to(harness.ROOT)], check=True, timeout=600)
+    subprocess.run(
+        ["make", "-s", "-C", harness.ROOT, f"SANITIZE={int(harness.SANITIZED)}", daemon.relative_to(harness.ROOT)],
+        check=True,
+        timeout=600,
+    )
     monkeypatch.setattr(harness, "BROKER", daemon)
 
 

@@ -25,10 +25,9 @@ ADDED = {
     "migrations/9000_nothing.sql": "-- Only a later number.\n",
     "migrations/9001_column.sql": "ALTER TABLE pgcursus.record_batches ADD COLUMN later int;\n",
     "functions/zz_last.sql": "DO $$ BEGIN ASSERT to_regclass('public.obstacle') IS NULL; END $$;\n",
-    "functions/consume/partition_ends_later.sql":
-        "CREATE OR REPLACE FUNCTION pgcursus.partition_ends(_log_ids bigint[], _partitions int[], _later int)"
-        " RETURNS int LANGUAGE sql SECURITY DEFINER SET search_path = pgcursus, pg_catalog, pg_temp"
-        " AS 'SELECT _later';\n",
+    "functions/consume/partition_ends_later.sql": "CREATE OR REPLACE FUNCTION pgcursus.partition_ends(_log_ids bigint[], _partitions int[], _later int)"
+    " RETURNS int LANGUAGE sql SECURITY DEFINER SET search_path = pgcursus, pg_catalog, pg_temp"
+    " AS 'SELECT _later';\n",
 }
 
 
@@ -41,8 +40,20 @@ def later_release(scratch):
     body = folder / "functions" / "topic" / "list_topics.sql"
     body.write_text(body.read_text().replace("AS $$", "AS $$ -- later"))
     daemon = scratch / "pgcursusd-later"
-    subprocess.run(["make", "-s", "-C", ROOT, f"SANITIZE={int(SANITIZED)}", "next-release", f"FOLDER={folder}",
-                    f"OUTPUT={daemon}"], check=True, timeout=600)
+    subprocess.run(
+        [
+            "make",
+            "-s",
+            "-C",
+            ROOT,
+            f"SANITIZE={int(SANITIZED)}",
+            "next-release",
+            f"FOLDER={folder}",
+            f"OUTPUT={daemon}",
+        ],
+        check=True,
+        timeout=600,
+    )
     return daemon
 
 
@@ -76,8 +87,11 @@ def test_an_upgrade_is_all_or_nothing_and_old_nodes_go_on(start_broker, database
         load.wait_for_acks(20)
     assert not load.refusals
     load.verify(nodes[1])
-    assert sql(database, "SELECT count(*), bool_and(has_function_privilege('pgcursus_broker', oid, 'EXECUTE'))"
-                         " FROM pg_proc WHERE proname = 'partition_ends'") == [["2", "t"]]
+    assert sql(
+        database,
+        "SELECT count(*), bool_and(has_function_privilege('pgcursus_broker', oid, 'EXECUTE'))"
+        " FROM pg_proc WHERE proname = 'partition_ends'",
+    ) == [["2", "t"]]
     assert sql(database, "SELECT prosrc LIKE '%-- later%' FROM pg_proc WHERE proname = 'list_topics'") == [["t"]]
     status, output = migrate(BROKER, database)
     assert status != 0 and "newer than this pgcursusd" in output
@@ -146,6 +160,8 @@ def test_an_upgrade_from_the_previous_release_keeps_everything(start_broker, clu
     after = populated.shown(database, columns)
     for view, rows in before.items():
         assert after[view] == rows, f"{view} shows something else"
-    lost = [old for old in functions if not any(populated.serves(new, old) for new in populated.node_functions(database))]
+    lost = [
+        old for old in functions if not any(populated.serves(new, old) for new in populated.node_functions(database))
+    ]
     assert not lost, "nodes of the previous release call these"
     populated.go_on(start_broker(database, **populated.LASTING))

@@ -12,16 +12,23 @@ from harness import metric_of, sql, wait_until
 from refusal import check, refused
 from test_stream import Stream
 
-USERS = {"boss": ["*"], "ledger": ["topic.read", "topic.write", "group"],
-         "spy": ["topic.read", "topic.write", "group", "transaction"]}
+USERS = {
+    "boss": ["*"],
+    "ledger": ["topic.read", "topic.write", "group"],
+    "spy": ["topic.read", "topic.write", "group", "transaction"],
+}
 POLICY = dict(auth_policy="acl", read_acl="ledger", write_acl="ledger")
 
 
 @pytest.fixture(scope="module")
 def users_file(scratch):
     path = scratch / "access-users.yaml"
-    path.write_text("".join(f"- principal: {name}\n  token: token-of-{name}\n  permissions: {permissions!r}\n"
-                            for name, permissions in USERS.items()))
+    path.write_text(
+        "".join(
+            f"- principal: {name}\n  token: token-of-{name}\n  permissions: {permissions!r}\n"
+            for name, permissions in USERS.items()
+        )
+    )
     return path
 
 
@@ -65,8 +72,11 @@ def test_who_may_not_read_a_topic_cannot_move_its_consumers(as_user, new_name):
     denied = dict(operation="read", topic=topic)
     for command, fields in {
         "JOIN_GROUP": dict(topic=topic, group=group, member="spy"),
-        "SYNC_GROUP": claim, "HEARTBEAT": claim, "LEAVE_GROUP": claim,
-        "COMMIT_OFFSET": claim | dict(partition=0, offset=0), "BATCH_COMMIT": claim | dict(offsets="P0:0"),
+        "SYNC_GROUP": claim,
+        "HEARTBEAT": claim,
+        "LEAVE_GROUP": claim,
+        "COMMIT_OFFSET": claim | dict(partition=0, offset=0),
+        "BATCH_COMMIT": claim | dict(offsets="P0:0"),
         "FETCH_OFFSET": dict(topic=topic, group=group, partition=0),
         "REGISTER_GROUP": dict(topic=topic, group=new_name()),
         "SEND_OFFSETS_TO_TXN": claim | dict(transactional_id="t", producerId="p", offsets="P0:0"),
@@ -85,10 +95,16 @@ def test_a_group_is_closed_to_whoever_may_not_read_one_of_its_topics(as_user, ne
     ledger.call("REGISTER_GROUP", group=group, pattern=f"{stem}.*")
     member = ledger.call("JOIN_GROUP", group=group, member="m").ok_fields
     claim = dict(group=group, member=member["member"], generation=member["generation"])
-    for topic, (command, fields) in itertools.product(("", f"{stem}.open"), {
-        "JOIN_GROUP": dict(group=group, member="spy"), "SYNC_GROUP": claim, "HEARTBEAT": claim,
-        "LEAVE_GROUP": claim, "GROUP_STATUS": dict(group=group),
-    }.items()):
+    for topic, (command, fields) in itertools.product(
+        ("", f"{stem}.open"),
+        {
+            "JOIN_GROUP": dict(group=group, member="spy"),
+            "SYNC_GROUP": claim,
+            "HEARTBEAT": claim,
+            "LEAVE_GROUP": claim,
+            "GROUP_STATUS": dict(group=group),
+        }.items(),
+    ):
         with pytest.raises(BrokerError) as caught:
             spy.call(command, topic=topic, **fields)
         check(caught.value, "NOT_AUTHORIZED_FOR_TOPIC", operation="read", topic=topic, group=group)
@@ -134,11 +150,24 @@ def test_staged_offsets_need_the_right_to_read_until_they_are_committed(as_user,
     producer = spy.call("INIT_PRODUCER_ID", transactional_id=name).ok_fields
     session = dict(transactional_id=name, producerId=producer["producerId"], epoch=producer["epoch"])
     spy.call("BEGIN_TXN", **session)
-    spy.call("SEND_OFFSETS_TO_TXN", topic=topic, group=group, member=member["member"], offsets="P0:1",
-             generation=member["generation"], **session)
+    spy.call(
+        "SEND_OFFSETS_TO_TXN",
+        topic=topic,
+        group=group,
+        member=member["member"],
+        offsets="P0:1",
+        generation=member["generation"],
+        **session,
+    )
     boss.call("CREATE", topic=topic, **POLICY)
-    refused(spy, "END_TXN", session | dict(result="commit"), "transaction_commit_failed", state="open",
-            reason=f"NOT_AUTHORIZED_FOR_TOPIC operation=read topic={topic}")
+    refused(
+        spy,
+        "END_TXN",
+        session | dict(result="commit"),
+        "transaction_commit_failed",
+        state="open",
+        reason=f"NOT_AUTHORIZED_FOR_TOPIC operation=read topic={topic}",
+    )
     assert spy.call("END_TXN", result="abort", **session).ok_fields["state"] == "aborted"
 
 
@@ -150,19 +179,47 @@ def test_a_pattern_neither_lists_nor_joins_what_may_not_be_read(as_user, new_nam
     boss.call("CREATE", topic=f"{stem}.secret", partitions=1, **POLICY)
     every = dict(operation="read", topic=f"{stem}.*")
     refused(spy, "REGISTER_GROUP", dict(group=new_name(), pattern=f"{stem}.*"), "NOT_AUTHORIZED_FOR_TOPIC", **every)
-    refused(spy, "CONSUME", dict(topic=f"{stem}.*", partition=0, offset=0, member="m"), "NOT_AUTHORIZED_FOR_TOPIC",
-            **every)
-    refused(spy, "REGISTER_GROUP", dict(group=new_name(), topics=f"{stem}.a,{stem}.secret"),
-            "NOT_AUTHORIZED_FOR_TOPIC", operation="read", topic=f"{stem}.secret")
-    refused(spy, "REGISTER_GROUP", dict(group=new_name(), topics="," * 100_000), "invalid_subscription",
-            reason="more topics are named than there can be")
+    refused(
+        spy, "CONSUME", dict(topic=f"{stem}.*", partition=0, offset=0, member="m"), "NOT_AUTHORIZED_FOR_TOPIC", **every
+    )
+    refused(
+        spy,
+        "REGISTER_GROUP",
+        dict(group=new_name(), topics=f"{stem}.a,{stem}.secret"),
+        "NOT_AUTHORIZED_FOR_TOPIC",
+        operation="read",
+        topic=f"{stem}.secret",
+    )
+    refused(
+        spy,
+        "REGISTER_GROUP",
+        dict(group=new_name(), topics="," * 100_000),
+        "invalid_subscription",
+        reason="more topics are named than there can be",
+    )
     assert spy.call("REGISTER_GROUP", group=new_name(), pattern=f"{stem}.?").ok_fields["topics"] == f"{stem}.a,{stem}.b"
 
 
 # What these name is no topic's: an address, a transaction, or the topic that is administered.
-FREE = ["AUTH", "HELP", "EXIT", "LIST", "LIST_GROUPS", "FIND_COORDINATOR", "INIT_PRODUCER_ID", "BEGIN_TXN", "END_TXN",
-        "TXN_STATUS", "CREATE", "DELETE", "TRUNCATE", "ALTER_TOPIC_CONFIG", "LIST_CLUSTER", "CLUSTER_STATUS",
-        "ELECT_LEADER"]
+FREE = [
+    "AUTH",
+    "HELP",
+    "EXIT",
+    "LIST",
+    "LIST_GROUPS",
+    "FIND_COORDINATOR",
+    "INIT_PRODUCER_ID",
+    "BEGIN_TXN",
+    "END_TXN",
+    "TXN_STATUS",
+    "CREATE",
+    "DELETE",
+    "TRUNCATE",
+    "ALTER_TOPIC_CONFIG",
+    "LIST_CLUSTER",
+    "CLUSTER_STATUS",
+    "ELECT_LEADER",
+]
 
 
 def test_every_command_that_names_a_topic_keeps_to_its_policy(as_user, new_name):
@@ -185,8 +242,14 @@ def test_an_administrator_without_the_right_to_read_learns_the_definition_by_cre
 
 
 def test_the_list_of_transactions_is_for_administrators(as_user):
-    refused(as_user("spy"), "TXN_STATUS", dict(list="true"), "NOT_AUTHORIZED_FOR_OPERATION", command="TXN_STATUS",
-            permission="admin")
+    refused(
+        as_user("spy"),
+        "TXN_STATUS",
+        dict(list="true"),
+        "NOT_AUTHORIZED_FOR_OPERATION",
+        command="TXN_STATUS",
+        permission="admin",
+    )
     assert as_user("boss").call("TXN_STATUS", list="true").json == []
 
 
@@ -253,9 +316,15 @@ def test_an_address_is_known_in_every_spelling(start_broker, database, users_fil
         [stream] = streams([broker], "t", "spy")
         assert stream.payloads(1) == [b"a"]
         for host, sees in (("*", True), ("0:0::1", False)):
-            sql(database, f"SELECT pgcursus.add_acl_entries('{{topic}}', '{{t}}', '{{literal}}', '{{User:spy}}', '{{{host}}}', '{{all}}',"
-                          f" '{{{'allow' if sees else 'deny'}}}')")
-            wait_until(lambda sees=sees: ("t" in client.call("LIST").text.split("topics=")[-1]) == sees, what=f"the entry for {host}")
+            sql(
+                database,
+                f"SELECT pgcursus.add_acl_entries('{{topic}}', '{{t}}', '{{literal}}', '{{User:spy}}', '{{{host}}}', '{{all}}',"
+                f" '{{{'allow' if sees else 'deny'}}}')",
+            )
+            wait_until(
+                lambda sees=sees: ("t" in client.call("LIST").text.split("topics=")[-1]) == sees,
+                what=f"the entry for {host}",
+            )
         boss.publish("t", "secret")
         with stream:
             assert stream.end() == {"reason": "removed", "offset": "1"}
@@ -264,8 +333,11 @@ def test_an_address_is_known_in_every_spelling(start_broker, database, users_fil
 def add_user(dsn, name, permissions="topic.read,group"):
     salt, iterations = b"0123456789abcdef", 20000
     made = hashlib.pbkdf2_hmac("sha256", f"token-of-{name}".encode(), salt, iterations)
-    sql(dsn, f"SELECT pgcursus.set_user('{name}', '{{{permissions}}}', '\\x{salt.hex()}', {iterations},"
-             f" '\\x{made.hex()}')")
+    sql(
+        dsn,
+        f"SELECT pgcursus.set_user('{name}', '{{{permissions}}}', '\\x{salt.hex()}', {iterations},"
+        f" '\\x{made.hex()}')",
+    )
 
 
 def may_log_in(broker, name):

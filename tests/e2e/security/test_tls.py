@@ -72,8 +72,14 @@ def shared_tls(cluster, scratch, authority, server_files):
     import conftest
 
     fleet = conftest.Fleet(scratch)
-    broker = fleet.start(cluster.create_database(), handshake_timeout_ms=2000, log_level="debug", use_tls=True,
-                         tls_cert_path=server_files[0], tls_key_path=server_files[1])
+    broker = fleet.start(
+        cluster.create_database(),
+        handshake_timeout_ms=2000,
+        log_level="debug",
+        use_tls=True,
+        tls_cert_path=server_files[0],
+        tls_key_path=server_files[1],
+    )
     yield broker
     fleet.stop()
 
@@ -225,7 +231,8 @@ def test_a_handshake_that_stalls_is_cut_off(bystander, tls_broker, authority):
         assert ends(sock)
         assert time.monotonic() - start > 1.9
     assert [e["reason"] for e in failures_of(tls_broker, peer, "closing a connection")] == [
-        "the handshake took too long"]
+        "the handshake took too long"
+    ]
 
 
 def test_what_is_no_tls_is_logged_with_its_peer(bystander, tls_broker):
@@ -317,8 +324,12 @@ def test_a_renegotiation_ends_its_connection(bystander, tls_broker):
         # A client may be gone before the broker has read its wish; then another one asks.
         done = subprocess.run(command, input=b"R\n", capture_output=True, timeout=180)
         assert b"no renegotiation" in done.stderr
-        return any(e.get("message") == "TLS connection broken" and "renegotiation" in e["reason"]
-                   and e["peer"].startswith("127.0.0.1:") for e in tls_broker.events())
+        return any(
+            e.get("message") == "TLS connection broken"
+            and "renegotiation" in e["reason"]
+            and e["peer"].startswith("127.0.0.1:")
+            for e in tls_broker.events()
+        )
 
     wait_until(is_reported)
 
@@ -331,8 +342,14 @@ def strict_broker(cluster, scratch, authority, server_files):
     import conftest
 
     fleet = conftest.Fleet(scratch)
-    broker = fleet.start(cluster.create_database(), use_tls=True, tls_cert_path=server_files[0],
-                         tls_key_path=server_files[1], tls_ca_path=authority.certificate, require_client_cert=True)
+    broker = fleet.start(
+        cluster.create_database(),
+        use_tls=True,
+        tls_cert_path=server_files[0],
+        tls_key_path=server_files[1],
+        tls_ca_path=authority.certificate,
+        require_client_cert=True,
+    )
     yield broker
     fleet.stop()
 
@@ -342,9 +359,14 @@ def test_a_client_with_a_certificate_gets_in(strict_broker, authority, client_fi
         assert client.is_open()
 
 
-@pytest.mark.parametrize("case, reason", [
-    ("none", "peer did not return a certificate"), ("expired", "client certificate of bob: certificate has expired"),
-    ("stranger's", "client certificate of bob: unable to get local issuer certificate")])
+@pytest.mark.parametrize(
+    "case, reason",
+    [
+        ("none", "peer did not return a certificate"),
+        ("expired", "client certificate of bob: certificate has expired"),
+        ("stranger's", "client certificate of bob: unable to get local issuer certificate"),
+    ],
+)
 def test_other_clients_stay_outside(strict_broker, authority, stranger, case, reason):
     files = None
     if case == "expired":
@@ -361,10 +383,16 @@ def test_other_clients_stay_outside(strict_broker, authority, stranger, case, re
     assert metric(strict_broker, 'pgcursus_tls_handshakes_total{outcome="failed"}') > 0
 
 
-def test_client_certificates_may_be_left_to_the_client(start_broker, database, authority, server_files, client_files,
-                                                       stranger):
-    broker = start_broker(database, use_tls=True, tls_cert_path=server_files[0], tls_key_path=server_files[1],
-                          tls_ca_path=authority.certificate)
+def test_client_certificates_may_be_left_to_the_client(
+    start_broker, database, authority, server_files, client_files, stranger
+):
+    broker = start_broker(
+        database,
+        use_tls=True,
+        tls_cert_path=server_files[0],
+        tls_key_path=server_files[1],
+        tls_ca_path=authority.certificate,
+    )
     for files in (None, client_files):
         with broker.client(tls=context_for(authority, files)) as client:
             assert client.is_open()
@@ -388,8 +416,9 @@ def install(files, place):
         beside.rename(target)
 
 
-def test_a_certificate_is_replaced_under_load_without_losing_a_connection(start_broker, database, authority, tmp_path,
-                                                                           new_name):
+def test_a_certificate_is_replaced_under_load_without_losing_a_connection(
+    start_broker, database, authority, tmp_path, new_name
+):
     first, second = authority.issue("localhost", into="first"), authority.issue("localhost", into="second")
     place = (tmp_path / "server.pem", tmp_path / "server.key")
     install(first, place)
@@ -439,7 +468,9 @@ def test_a_bad_new_certificate_leaves_the_old_one_in_force(start_broker, databas
 
 def test_a_certificate_that_expires_within_30_days_is_warned_of(start_broker, database, authority):
     certificate, key = authority.issue("localhost", days=29, into="expiring")
-    assert "expires soon" in start_broker(database, use_tls=True, tls_cert_path=certificate, tls_key_path=key).log_text()
+    assert (
+        "expires soon" in start_broker(database, use_tls=True, tls_cert_path=certificate, tls_key_path=key).log_text()
+    )
 
 
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3], ids=lambda version: version.name)
@@ -447,7 +478,9 @@ def test_sessions_are_not_resumed(shared_tls, authority, version):
     context, session = context_for(authority, maximum_version=version), None
     host, _, port = shared_tls.listen.rpartition(":")
     for _ in range(2):
-        with context.wrap_socket(socket.create_connection((host, int(port))), server_hostname=host, session=session) as connection:
+        with context.wrap_socket(
+            socket.create_connection((host, int(port))), server_hostname=host, session=session
+        ) as connection:
             connection.sendall(b"SRWV\x01")
             assert connection.recv(1) and not connection.session_reused  # a ticket would have come before the answer
             session = connection.session
@@ -458,8 +491,9 @@ def test_files_that_cannot_be_used_stop_the_start(start_broker, database, author
     rubbish = tmp_path / "rubbish.pem"
     rubbish.write_text("no PEM at all\n")
     locked = tmp_path / "locked.key"
-    subprocess.run(["openssl", "pkey", "-in", server_files[1], "-aes128", "-passout", "pass:secret", "-out", locked],
-                   check=True)
+    subprocess.run(
+        ["openssl", "pkey", "-in", server_files[1], "-aes128", "-passout", "pass:secret", "-out", locked], check=True
+    )
     good = dict(use_tls=True, tls_cert_path=server_files[0], tls_key_path=server_files[1])
     for changes, reason in (
         ({"tls_key_path": wrong[1]}, "does not belong to the certificate"),
@@ -493,8 +527,9 @@ def test_tokens_in_clear_beyond_this_machine_are_warned_of(start_broker, databas
 
 
 def test_no_slot_is_lost_to_clients_that_die_in_a_handshake(start_broker, database, authority, server_files):
-    broker = start_broker(database, max_client_connections=40, use_tls=True, tls_cert_path=server_files[0],
-                          tls_key_path=server_files[1])
+    broker = start_broker(
+        database, max_client_connections=40, use_tls=True, tls_cert_path=server_files[0], tls_key_path=server_files[1]
+    )
     context = context_for(authority)
     hello = hello_of(context)
     negotiation = crs2.encode_frame(1, 46, 0, 0, crs2.negotiation_payload())
@@ -528,8 +563,13 @@ def test_no_slot_is_lost_to_clients_that_die_in_a_handshake(start_broker, databa
 def cli():
     def run(*arguments, data=b"", **environment):
         kept = {k: v for k, v in os.environ.items() if not k.startswith("PGCURSUS_")}
-        done = subprocess.run([CLI, *map(str, arguments)], input=data, capture_output=True, timeout=180,
-                              env=kept | {k: str(v) for k, v in environment.items()})
+        done = subprocess.run(
+            [CLI, *map(str, arguments)],
+            input=data,
+            capture_output=True,
+            timeout=180,
+            env=kept | {k: str(v) for k, v in environment.items()},
+        )
         errors = done.stderr.decode(errors="replace")
         assert not SANITIZER_REPORT.search(errors), errors[:4000]
         return done.returncode, done.stdout, errors
@@ -551,9 +591,11 @@ def test_the_command_line_speaks_tls(cli, tls_broker, authority, new_name):
 def test_the_command_line_verifies_whom_it_speaks_to(cli, tls_broker, authority, stranger):
     broker = ["-b", tls_broker.listen]
     for options, reason in (
-        (["--tls"], "unable to get local issuer"), (["--tls-ca", stranger.certificate], "certificate is not accepted"),
+        (["--tls"], "unable to get local issuer"),
+        (["--tls-ca", stranger.certificate], "certificate is not accepted"),
         (["--tls-ca", authority.certificate, "--tls-server-name", "elsewhere"], "hostname mismatch"),
-        (["--tls-ca", "/nowhere.pem"], "CA file /nowhere.pem"), ([], "closed the connection"),
+        (["--tls-ca", "/nowhere.pem"], "CA file /nowhere.pem"),
+        ([], "closed the connection"),
     ):
         status, _, errors = cli(*broker, *options, "ping")
         assert status == 2 and reason in errors, (options, errors)
@@ -573,8 +615,10 @@ def test_the_command_line_shows_its_certificate(cli, strict_broker, authority, c
 
 def test_a_token_on_the_command_line_is_not_left_there(tls_broker):
     with socket.create_server(("127.0.0.1", 0)) as silent:
-        process = subprocess.Popen([CLI, "-b", "127.0.0.1:%d" % silent.getsockname()[1], "--user", "a", "--token",
-                                    "very-secret", "ping"], stderr=subprocess.DEVNULL)
+        process = subprocess.Popen(
+            [CLI, "-b", "127.0.0.1:%d" % silent.getsockname()[1], "--user", "a", "--token", "very-secret", "ping"],
+            stderr=subprocess.DEVNULL,
+        )
         silent.accept()[0].close()
         try:
             words = pathlib.Path(f"/proc/{process.pid}/cmdline").read_bytes()
@@ -604,8 +648,11 @@ def test_the_database_is_reached_over_verified_tls(make_cluster, start_broker, a
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
         assert client.publish("t", "x")["last_offset"] == 0
-    assert sql(plain, "SELECT bool_and(s.ssl) FROM pg_stat_ssl s JOIN pg_stat_activity a USING (pid)"
-                      " WHERE a.application_name LIKE 'pgcursus %'") == [["t"]]
+    assert sql(
+        plain,
+        "SELECT bool_and(s.ssl) FROM pg_stat_ssl s JOIN pg_stat_activity a USING (pid)"
+        " WHERE a.application_name LIKE 'pgcursus %'",
+    ) == [["t"]]
     refused = start_broker(dsn_with(plain, sslmode="verify-full", sslrootcert=stranger.certificate), wait=False)
     assert refused.process.wait(120) != 0
     assert "certificate verify failed" in refused.log_text()

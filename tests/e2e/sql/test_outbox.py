@@ -31,18 +31,24 @@ def test_a_published_record_wakes_consumers_of_every_node(database, start_broker
     drainer_of(brokers)
     with brokers[0].client() as one, brokers[1].client() as two:
         one.call("CREATE", topic="t", partitions=1)
-        wait_until(lambda: all(c.call("LIST_CLUSTER").text.count('"active"') == 2 for c in (one, two)),
-                   what="nodes that know each other")
+        wait_until(
+            lambda: all(c.call("LIST_CLUSTER").text.count('"active"') == 2 for c in (one, two)),
+            what="nodes that know each other",
+        )
         for number in range(3):  # while the drainer looks by itself, and when it has to be told
-            asked = [(c, c.send("CONSUME", dict(topic="t", partition=0, offset=number, member="m", wait_ms=25_000)))
-                     for c in (one, two)]
+            asked = [
+                (c, c.send("CONSUME", dict(topic="t", partition=0, offset=number, member="m", wait_ms=25_000)))
+                for c in (one, two)
+            ]
             time.sleep(0.1)
             sql(database, f"SELECT pgcursus.publish('t', 'k', 'record {number}')")
             for client, request in asked:
                 assert [r.payload for r in client.answer(request).batch.records] == [b"record %d" % number]
             if number == 1:
-                wait_until(lambda: sql(database, "SELECT last_value FROM pgcursus.drainer_rests") == [["1"]],
-                           what="a drainer that rests")
+                wait_until(
+                    lambda: sql(database, "SELECT last_value FROM pgcursus.drainer_rests") == [["1"]],
+                    what="a drainer that rests",
+                )
 
 
 def test_a_partition_that_somebody_keeps_delays_its_own_records_only(database, start_broker):
@@ -51,11 +57,18 @@ def test_a_partition_that_somebody_keeps_delays_its_own_records_only(database, s
         client.call("CREATE", topic="t", partitions=2)
         with SqlSession(database) as holder:
             holder.run("BEGIN; SELECT pgcursus.publish_now('t', 'k', 'kept', 0)")
-            sql(database, "SELECT pgcursus.publish('t', 'k', 'behind it', 0), pgcursus.publish('t', 'k', 'beside it', 1)")
-            wait_until(lambda: [r.payload for r in client.consume_all("t", 1)] == [b"beside it"], what="the other partition")
+            sql(
+                database,
+                "SELECT pgcursus.publish('t', 'k', 'behind it', 0), pgcursus.publish('t', 'k', 'beside it', 1)",
+            )
+            wait_until(
+                lambda: [r.payload for r in client.consume_all("t", 1)] == [b"beside it"], what="the other partition"
+            )
             wait_until(lambda: broker.metric("pgcursus_outbox_delay_seconds") > 0.1, what="a delay that is told")
             holder.run("COMMIT")
-        wait_until(lambda: [r.payload for r in client.consume_all("t", 0)] == [b"kept", b"behind it"], what="its records")
+        wait_until(
+            lambda: [r.payload for r in client.consume_all("t", 0)] == [b"kept", b"behind it"], what="its records"
+        )
         wait_until(lambda: broker.metric("pgcursus_outbox_delay_seconds") == 0, what="no delay")
 
 
@@ -63,15 +76,20 @@ def test_dropped_records_are_counted_and_logged(database, start_broker):
     broker = start_broker(database)
     sql(database, "SELECT pgcursus.create_topic('gone'), pgcursus.create_topic('t')")
     with SqlSession(database) as application, broker.client() as client:
-        application.run("BEGIN; SELECT pgcursus.publish('gone', 'k', n) FROM generate_series(1, 3) n;"
-                        "SELECT pgcursus.publish('t', 'k', n, idempotency_key => 'same') FROM generate_series(1, 3) n")
+        application.run(
+            "BEGIN; SELECT pgcursus.publish('gone', 'k', n) FROM generate_series(1, 3) n;"
+            "SELECT pgcursus.publish('t', 'k', n, idempotency_key => 'same') FROM generate_series(1, 3) n"
+        )
         client.call("DELETE", topic="gone")
         application.run("COMMIT")
     series = 'pgcursus_outbox_dropped_records_total{reason="%s"}'
-    wait_until(lambda: [harness.metric_of(broker, series % reason) for reason in ("topic_removed", "duplicate")] == [3, 2],
-               what="counted drops")
+    wait_until(
+        lambda: [harness.metric_of(broker, series % reason) for reason in ("topic_removed", "duplicate")] == [3, 2],
+        what="counted drops",
+    )
     assert [(e["message"], e["records"]) for e in broker.events() if "partition" in e and e.get("topic") == "gone"] == [
-        ("dropped published records", "3")]
+        ("dropped published records", "3")
+    ]
 
 
 def test_the_delay_is_the_age_of_the_oldest_staged_record(database, start_broker):
@@ -79,20 +97,32 @@ def test_the_delay_is_the_age_of_the_oldest_staged_record(database, start_broker
     sql(database, "SELECT pgcursus.create_topic('t', partitions => 1)")
     with SqlSession(database) as holder:
         holder.run("BEGIN; SELECT pgcursus.publish_now('t', 'k', 'first')")
-        sql(database, "SELECT pgcursus.publish('t', 'k', 'old'); UPDATE pgcursus.staged_records SET staged_at = now() - '1 hour'::interval")
+        sql(
+            database,
+            "SELECT pgcursus.publish('t', 'k', 'old'); UPDATE pgcursus.staged_records SET staged_at = now() - '1 hour'::interval",
+        )
         broker = start_broker(database)
         wait_until(lambda: broker.metric("pgcursus_outbox_delay_seconds") >= 3600, what="a delay older than the broker")
         holder.run("COMMIT")
     wait_until(lambda: broker.metric("pgcursus_outbox_delay_seconds") == 0, what="no delay")
     # As if it were loaded from a dump while the broker runs.
-    sql(database, "BEGIN; SELECT pgcursus.publish('t', 'k', 'foreign'); UPDATE pgcursus.staged_records SET xid = '9000000000'; COMMIT")
+    sql(
+        database,
+        "BEGIN; SELECT pgcursus.publish('t', 'k', 'foreign'); UPDATE pgcursus.staged_records SET xid = '9000000000'; COMMIT",
+    )
     with broker.client() as client:
-        wait_until(lambda: [r.payload for r in client.consume_all("t", 0)] == [b"first", b"old", b"foreign"], what="all records")
+        wait_until(
+            lambda: [r.payload for r in client.consume_all("t", 0)] == [b"first", b"old", b"foreign"],
+            what="all records",
+        )
 
 
 def test_no_interface_deletes_the_topic_of_an_outbox(database, start_broker):
     broker = start_broker(database)
-    sql(database, "CREATE TABLE customers (id int PRIMARY KEY); SELECT pgcursus.create_topic('t'); SELECT pgcursus.outbox('customers', 't')")
+    sql(
+        database,
+        "CREATE TABLE customers (id int PRIMARY KEY); SELECT pgcursus.create_topic('t'); SELECT pgcursus.outbox('customers', 't')",
+    )
     with broker.client() as client:
         with pytest.raises(BrokerError, match="topic_delete_blocked.*public.customers"):
             client.call("DELETE", topic="t")
@@ -119,8 +149,10 @@ def publish_until(stop, dsn, name, committed):
         while not stop.is_set():
             number += 1
             end = "ROLLBACK" if number % 10 == 0 else "COMMIT"
-            calls = "; ".join(f"SELECT pgcursus.publish('t', 'key-{(number + part) % 7}', '{name} {number} {part}')"
-                              for part in range(3))
+            calls = "; ".join(
+                f"SELECT pgcursus.publish('t', 'key-{(number + part) % 7}', '{name} {number} {part}')"
+                for part in range(3)
+            )
             session.run(f"BEGIN; {calls}; {end}")
             if end == "COMMIT":
                 committed += [f"{name} {number} {part}" for part in range(3)]
@@ -131,7 +163,9 @@ def test_records_are_moved_once_and_in_order_while_nodes_die(database, start_bro
     with brokers[0].client() as client:
         client.call("CREATE", topic="t", partitions=4)
     stop, committed = threading.Event(), [[] for _ in range(3)]
-    publishers = [threading.Thread(target=publish_until, args=(stop, database, f"p{n}", committed[n])) for n in range(3)]
+    publishers = [
+        threading.Thread(target=publish_until, args=(stop, database, f"p{n}", committed[n])) for n in range(3)
+    ]
     for publisher in publishers:
         publisher.start()
     try:

@@ -31,7 +31,12 @@ def test_each_record_goes_to_one_member_on_whichever_node(first, second, make_to
     produce(first, topic, b"a", b"b", b"c")
     produce(second, topic, b"d", partition=1)
     got = ann.fetch(max_bytes=1), bob.fetch(), ann.fetch()
-    assert sorted(job for jobs in got for job in jobs) == [(0, 0, 1, b"a"), (0, 1, 1, b"b"), (0, 2, 1, b"c"), (1, 0, 1, b"d")]
+    assert sorted(job for jobs in got for job in jobs) == [
+        (0, 0, 1, b"a"),
+        (0, 1, 1, b"b"),
+        (0, 2, 1, b"c"),
+        (1, 0, 1, b"d"),
+    ]
     assert len(got[0]) == 1 and got[2] == [], "max_bytes limits, and the others went to the other"
     partition, offset, *_ = got[0][0]
     assert ann.settle((partition, offset, offset, [ACCEPT])) == [0, 0]
@@ -88,7 +93,9 @@ def test_all_who_wait_get_something_when_there_is_enough(first, second, topic, n
     waiting = [(worker, worker.begin(wait_ms=60000)) for worker in workers]
     time.sleep(0.1)
     produce(first, topic, *[b"x"] * 2000)
-    assert sorted(offset for worker, number in waiting for _, offset, _, _ in worker.finish(number)) == list(range(2000))
+    assert sorted(offset for worker, number in waiting for _, offset, _, _ in worker.finish(number)) == list(
+        range(2000)
+    )
 
 
 def test_each_record_of_a_stretch_has_a_fate_of_its_own(first, second, topic, new_name):
@@ -100,8 +107,11 @@ def test_each_record_of_a_stretch_has_a_fate_of_its_own(first, second, topic, ne
     assert [job[:3] for job in ann.fetch()] == [(0, 1, 2), (0, 2, 2)]
     assert ann.settle((0, 1, 2, [9])) == [2]
     assert ann.settle((0, 1, 2, [ACCEPT]), (0, 3, 4, [SKIP, ACCEPT])) == [0]
-    wait_until(lambda: second.refusal("fetch", topic=f"{topic}.dlq") == 0
-               and [r["value"] for r in second.fetch(f"{topic}.dlq")["records"]] == [b"3"], what="the dead letter")
+    wait_until(
+        lambda: second.refusal("fetch", topic=f"{topic}.dlq") == 0
+        and [r["value"] for r in second.fetch(f"{topic}.dlq")["records"]] == [b"3"],
+        what="the dead letter",
+    )
     assert second.fetch(f"{topic}.dlq")["records"][0]["headers"] == [("delivery-count", b"1")]
 
 
@@ -123,8 +133,12 @@ def test_a_queue_is_seen_and_moved(broker, first, second, topic, new_name):
         return found["topic"], found["partitions"][0]["start_offset"]
 
     assert start() == (topic, 1)
-    move = {"group_id": group, "topics": [{"topic": topic, "partitions": [{"partition": 0, "start_offset": 2},
-                                                                          {"partition": 9, "start_offset": 0}]}]}
+    move = {
+        "group_id": group,
+        "topics": [
+            {"topic": topic, "partitions": [{"partition": 0, "start_offset": 2}, {"partition": 9, "start_offset": 0}]}
+        ],
+    }
     assert second.refusal("alter_share_group_offsets", **move) == 18, "while it has members"
     assert first.call("share_group_leave", group_id=group, member_id=ann.id)["error_code"] == 0
     secret = new_name()
@@ -147,8 +161,16 @@ def test_kinds_of_groups_do_not_mix(first, client, topic, new_name):
     client.call("REGISTER_GROUP", group=classic, topic=topic)
     assert first.refusal("share_group_join", group_id=classic, topics=[topic]) == 17
     Worker(first, queue, topic)
-    assert first.refusal("join_group", group_id=queue, member_id="", protocol_type="consumer",
-                         protocols=[{"name": "range", "metadata": b""}]) == 17
+    assert (
+        first.refusal(
+            "join_group",
+            group_id=queue,
+            member_id="",
+            protocol_type="consumer",
+            protocols=[{"name": "range", "metadata": b""}],
+        )
+        == 17
+    )
     assert first.refusal("commit_offset", group_id=queue, topic=topic, offset=1) == 10
 
 

@@ -17,11 +17,26 @@ COLUMNS = (
 
 @pytest.fixture
 def filled(client, topic):
-    client.publish_batch(Batch(topic, records=[
-        Record(EVERY_BYTE, key=EVERY_BYTE, timestamp=1_700_000_000_123, producer_id=b"p", seq_num=4, epoch=2,
-               event_type=b"E", schema_version=3, aggregate_version=9, metadata=b"m"),
-        Record(b""),
-    ]))
+    client.publish_batch(
+        Batch(
+            topic,
+            records=[
+                Record(
+                    EVERY_BYTE,
+                    key=EVERY_BYTE,
+                    timestamp=1_700_000_000_123,
+                    producer_id=b"p",
+                    seq_num=4,
+                    epoch=2,
+                    event_type=b"E",
+                    schema_version=3,
+                    aggregate_version=9,
+                    metadata=b"m",
+                ),
+                Record(b""),
+            ],
+        )
+    )
     client.publish(topic, "third", key="k")
     return topic
 
@@ -32,23 +47,44 @@ def test_records_published_over_the_wire_are_seen_in_sql(shared, filled, source)
         "view": f"pgcursus.records WHERE topic = '{filled}' AND partition = 0 ORDER BY \"offset\"",
         "function": f"pgcursus.read('{filled}', 0, 0, 100)",
     }[source]
-    rows = sql(shared.dsn, (
-        "SELECT \"offset\", encode(key, 'hex'), encode(payload, 'hex'), extract(epoch from timestamp), producer_id, "
-        f"producer_epoch, sequence, event_type, schema_version, aggregate_version, metadata, is_control FROM {where}"))
-    assert rows[0] == ["0", EVERY_BYTE.hex(), EVERY_BYTE.hex(), "1700000000.123000", "p", "2", "4", "E", "3", "9",
-                       "m", "f"]
+    rows = sql(
+        shared.dsn,
+        (
+            "SELECT \"offset\", encode(key, 'hex'), encode(payload, 'hex'), extract(epoch from timestamp), producer_id, "
+            f"producer_epoch, sequence, event_type, schema_version, aggregate_version, metadata, is_control FROM {where}"
+        ),
+    )
+    assert rows[0] == [
+        "0",
+        EVERY_BYTE.hex(),
+        EVERY_BYTE.hex(),
+        "1700000000.123000",
+        "p",
+        "2",
+        "4",
+        "E",
+        "3",
+        "9",
+        "m",
+        "f",
+    ]
     assert rows[1][:3] == ["1", "", ""]
     assert rows[2][:3] == ["2", b"k".hex(), b"third".hex()]
     assert len(rows) == 3
 
 
-@pytest.mark.parametrize("source, more", [("pgcursus.records", ",payload_text,payload_json,batch_offset"),
-                                          ("pgcursus.read('{}', 0, 0, 10)", "")])
+@pytest.mark.parametrize(
+    "source, more",
+    [("pgcursus.records", ",payload_text,payload_json,batch_offset"), ("pgcursus.read('{}', 0, 0, 10)", "")],
+)
 def test_view_and_function_have_the_documented_columns(shared, filled, source, more):
-    rows = sql(shared.dsn, f"SELECT * FROM {source.format(filled)} LIMIT 0;"
-                           f"CREATE TEMP TABLE t AS SELECT * FROM {source.format(filled)} LIMIT 0;"
-                           "SELECT string_agg(column_name, ',' ORDER BY ordinal_position) "
-                           "FROM information_schema.columns WHERE table_name = 't' AND table_schema LIKE 'pg_temp%'")
+    rows = sql(
+        shared.dsn,
+        f"SELECT * FROM {source.format(filled)} LIMIT 0;"
+        f"CREATE TEMP TABLE t AS SELECT * FROM {source.format(filled)} LIMIT 0;"
+        "SELECT string_agg(column_name, ',' ORDER BY ordinal_position) "
+        "FROM information_schema.columns WHERE table_name = 't' AND table_schema LIKE 'pg_temp%'",
+    )
     assert rows == [[COLUMNS + more]]
 
 
@@ -62,17 +98,22 @@ def test_topics_and_partitions_are_views(shared, client, make_topic):
     topic = make_topic(partitions=2, retention_hours=7)
     client.publish(topic, "x", partition=1)
     assert sql(shared.dsn, f"SELECT partitions, retention_hours FROM pgcursus.topics WHERE topic = '{topic}'") == [
-        ["2", "7"]]
-    assert sql(shared.dsn, "SELECT partition, earliest_offset, end_offset FROM pgcursus.partitions "
-                           f"WHERE topic = '{topic}' ORDER BY 1") == [["0", "0", "0"], ["1", "0", "1"]]
-
+        ["2", "7"]
+    ]
+    assert sql(
+        shared.dsn,
+        "SELECT partition, earliest_offset, end_offset FROM pgcursus.partitions " f"WHERE topic = '{topic}' ORDER BY 1",
+    ) == [["0", "0", "0"], ["1", "0", "1"]]
 
 
 def test_headers_and_absent_payloads_of_sql_reach_clients(shared, client, topic):
     headers = {"trace": "4f1", "raw": {"base64": "AP8="}, "none": None}
     literal = json.dumps(headers)
-    sql(shared.dsn, f"SELECT pgcursus.publish_now('{topic}', 'k', NULL, 0, headers => '{literal}');"
-                    f"SELECT pgcursus.publish_now('{topic}', '', 'x', 0, metadata => 'own', headers => '{literal}')")
+    sql(
+        shared.dsn,
+        f"SELECT pgcursus.publish_now('{topic}', 'k', NULL, 0, headers => '{literal}');"
+        f"SELECT pgcursus.publish_now('{topic}', '', 'x', 0, metadata => 'own', headers => '{literal}')",
+    )
     first, second = client.consume_all(topic, 0)
     assert (first.payload, first.key, json.loads(first.metadata)) == (b"", b"k", headers)
     assert (second.payload, second.key, second.metadata) == (b"x", b"", b"own")
@@ -82,8 +123,9 @@ def test_a_sql_publish_is_consumed_after_commit_and_not_before(shared, client, t
     with SqlSession(shared.dsn) as session:
         session.run("BEGIN")
         payload = "'\\x00ff27'::bytea"
-        assert session.run(
-            f"SELECT pgcursus.publish_now('{topic}', '\\x6b00'::bytea, {payload}, partition => 0)") == ["0"]
+        assert session.run(f"SELECT pgcursus.publish_now('{topic}', '\\x6b00'::bytea, {payload}, partition => 0)") == [
+            "0"
+        ]
         assert client.consume(topic, wait_ms=300).records == []
         assert client.call("LIST_OFFSETS", topic=topic).ok_fields["offsets"].endswith("leo=0:hwm=0")
         request_id = client.send("CONSUME", dict(topic=topic, partition=0, offset=0, member="m", wait_ms=25000))
@@ -95,6 +137,7 @@ def test_a_sql_publish_is_consumed_after_commit_and_not_before(shared, client, t
 
 def test_a_session_that_listens_is_told_of_new_records(shared, client, topic):
     with SqlSession(shared.dsn) as session:
+
         def is_told():
             return any(f'with payload "{topic}"' in line for line in session.run("SELECT 1"))
 
@@ -138,8 +181,10 @@ def test_the_writer_role_may_publish_and_the_reader_may_read_and_no_more(shared,
     sql(shared.dsn, f"SET ROLE pgcursus_writer; SELECT pgcursus.publish_now('{topic}', NULL, 'x'::bytea)")
     assert len(sql(shared.dsn, f"SET ROLE pgcursus_reader; SELECT * FROM pgcursus.read('{topic}', 0, 0)")) == 1
     assert sql(shared.dsn, "SET ROLE pgcursus_reader; SELECT count(*) >= 1 FROM pgcursus.records") == [["t"]]
-    for role, text in (("reader", f"SELECT pgcursus.publish_now('{topic}', NULL, 'x'::bytea)"),
-                       ("reader", "DELETE FROM pgcursus.record_batches"),
-                       ("writer", "INSERT INTO pgcursus.schema_files VALUES ('x', 'y')")):
+    for role, text in (
+        ("reader", f"SELECT pgcursus.publish_now('{topic}', NULL, 'x'::bytea)"),
+        ("reader", "DELETE FROM pgcursus.record_batches"),
+        ("writer", "INSERT INTO pgcursus.schema_files VALUES ('x', 'y')"),
+    ):
         with pytest.raises(RuntimeError, match="permission denied"):
             sql(shared.dsn, f"SET ROLE pgcursus_{role}; {text}")

@@ -44,7 +44,9 @@ def test_a_watch_gets_every_change_once_and_in_order(broker, second_broker, firs
             for number in range(each):
                 connection.call("kv_put", bucket=bucket, key=f"{name}{number % 5}", value=b"%d" % number)
 
-    threads = [threading.Thread(target=put, args=(node.listen, name)) for node, name in ((broker, "a"), (second_broker, "b"))]
+    threads = [
+        threading.Thread(target=put, args=(node.listen, name)) for node, name in ((broker, "a"), (second_broker, "b"))
+    ]
     for thread in threads:
         thread.start()
     sql(broker.dsn, f"SELECT pgcursus.kv_put('{bucket}', 'c', '7');\n" * each)
@@ -56,7 +58,9 @@ def test_a_watch_gets_every_change_once_and_in_order(broker, second_broker, firs
     for connection in first, second:
         changes = [connection.push() for _ in range(3 * each + (3 if connection is first else 2))]
         for change in changes:
-            seen.setdefault(change["watch_id"], []).append((change["revision"], change["operation"], change["key"], change["value"]))
+            seen.setdefault(change["watch_id"], []).append(
+                (change["revision"], change["operation"], change["key"], change["value"])
+            )
     short, *whole = sorted(seen.values(), key=len)
     assert short == [(301, 1, "last", b"")]
     assert whole[0] == whole[1] and [change[0] for change in whole[0]] == list(range(1, 303))
@@ -92,7 +96,9 @@ def test_long_values_for_a_bucket_that_is_held_hold_up_nobody_else(broker, first
         first.call("kv_create_bucket", name=new_name())
         assert time.monotonic() - begun < 2
         application.run("COMMIT")
-    assert sorted(client.finish(request)["revision"] for client, request in zip(clients, requests)) == list(range(2, 12))
+    assert sorted(client.finish(request)["revision"] for client, request in zip(clients, requests)) == list(
+        range(2, 12)
+    )
     for client in clients:
         client.close()
 
@@ -105,7 +111,11 @@ def test_a_watch_ends_with_its_bucket_or_when_it_is_told(first, second, make_buc
     other = bytes.fromhex(first.call("kv_watch", bucket=bucket)["watch_id"])
     dotnet = (other[3::-1] + other[5:3:-1] + other[7:5:-1] + other[8:]).hex()
     second.call("kv_delete_bucket", name=bucket)
-    wait_until(lambda: not first.call("unsubscribe", subscription_id=dotnet)["removed"], every=0.2, what="the end without a word")
+    wait_until(
+        lambda: not first.call("unsubscribe", subscription_id=dotnet)["removed"],
+        every=0.2,
+        what="the end without a word",
+    )
     assert first.refusal("kv_get", bucket=bucket, key="k") == 120
 
 
@@ -125,14 +135,18 @@ def test_a_key_is_any_text_and_a_value_as_long_as_its_bucket_allows(broker, firs
     assert first.call("kv_put", bucket=bucket, key="large", value=large)["revision"] == 2
     assert second.call("kv_get", bucket=bucket, key="large")["value"] == large
     assert second.call("kv_list_keys", bucket=bucket)["keys"] == ["large", long]
-    assert sql(broker.dsn, f"SELECT length(key), length(value) FROM pgcursus.kv WHERE bucket = '{bucket}' ORDER BY 1") == [
-        ["5", "3000000"], ["16000", "1"]]
+    assert sql(
+        broker.dsn, f"SELECT length(key), length(value) FROM pgcursus.kv WHERE bucket = '{bucket}' ORDER BY 1"
+    ) == [["5", "3000000"], ["16000", "1"]]
     for value in large + b"x", bytes(4_000_000):
         assert first.refusal("kv_put", bucket=bucket, key="k", value=value) == 123
     for key in "", "a\0b":
         assert first.refusal("kv_put", bucket=bucket, key=key, value=b"") == 2
     assert first.refusal("kv_create_bucket", name=bucket) == 121
-    assert [first.refusal("kv_create_bucket", name=name, max_history=most) for name, most in (("", 1), ("b", 0))] == [2, 2]
+    assert [first.refusal("kv_create_bucket", name=name, max_history=most) for name, most in (("", 1), ("b", 0))] == [
+        2,
+        2,
+    ]
     assert bucket in first.call("kv_list_buckets")["buckets"]
 
 
@@ -145,10 +159,15 @@ def test_no_answer_is_larger_than_a_frame(broker, first, make_bucket):
 
 def test_who_lists_a_large_bucket_leaves_a_session_for_others(broker, first, make_bucket):
     bucket = make_bucket()
-    sql(broker.dsn, "INSERT INTO pgcursus.kv_entries (bucket_id, revision, created_at, operation, key, value)"
-                    " SELECT b.bucket_id, n, now(), 0, convert_to(n::text, 'UTF8'), ''"
-                    f" FROM pgcursus.kv_buckets b, generate_series(1, 100000) n WHERE b.name = '{bucket}'")
+    sql(
+        broker.dsn,
+        "INSERT INTO pgcursus.kv_entries (bucket_id, revision, created_at, operation, key, value)"
+        " SELECT b.bucket_id, n, now(), 0, convert_to(n::text, 'UTF8'), ''"
+        f" FROM pgcursus.kv_buckets b, generate_series(1, 100000) n WHERE b.name = '{bucket}'",
+    )
     for _ in range(6):
         first.begin("kv_list_keys", bucket=bucket)
-    busy = "SELECT count(*) FROM pg_stat_activity WHERE state = 'active' AND query LIKE '/* broker %pgcursus.list_keys%'"
+    busy = (
+        "SELECT count(*) FROM pg_stat_activity WHERE state = 'active' AND query LIKE '/* broker %pgcursus.list_keys%'"
+    )
     assert max(sql(broker.dsn, (busy + ";\n") * 50)) == ["1"]

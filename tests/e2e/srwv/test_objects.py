@@ -36,16 +36,28 @@ def test_an_object_is_the_same_on_every_node_and_in_sql(broker, first, second, s
     assert (info["size"], info["chunks"], info["content_type"]) == (len(data), 16, "x/y")
     assert second.call("obj_get_object", store=store, name="é/1") == dict(info, data=data)
     assert second.call("obj_get_object_info", store=store, name="é/1") == info
-    assert sql(broker.dsn, f"SELECT md5(pgcursus.object_get('{store}', 'é/1')) = md5(string_agg(data, '' ORDER BY position))"
-                           f"  FROM pgcursus.object_parts('{store}', 'é/1')") == [["t"]]
+    assert sql(
+        broker.dsn,
+        f"SELECT md5(pgcursus.object_get('{store}', 'é/1')) = md5(string_agg(data, '' ORDER BY position))"
+        f"  FROM pgcursus.object_parts('{store}', 'é/1')",
+    ) == [["t"]]
     sql(broker.dsn, f"SELECT pgcursus.object_put('{store}', 'a', '')")
     listed = first.call("obj_list_objects", store=store)["objects"]
     assert [(each["name"], each["size"], each["chunks"], each["content_type"]) for each in listed] == [
-        ("a", 0, 1, None), ("é/1", len(data), 16, "x/y")]
+        ("a", 0, 1, None),
+        ("é/1", len(data), 16, "x/y"),
+    ]
     second.call("obj_delete_object", store=store, name="a")
-    assert [first.refusal(name, store=place, name=what) for name, place, what in (
-        ("obj_get_object", store, "a"), ("obj_delete_object", store, "a"), ("obj_get_object_info", "none", "a"),
-        ("obj_put_object", "none", "a"), ("obj_put_object", store, ""))] == [131, 131, 130, 130, 2]
+    assert [
+        first.refusal(name, store=place, name=what)
+        for name, place, what in (
+            ("obj_get_object", store, "a"),
+            ("obj_delete_object", store, "a"),
+            ("obj_get_object_info", "none", "a"),
+            ("obj_put_object", "none", "a"),
+            ("obj_put_object", store, ""),
+        )
+    ] == [131, 131, 130, 130, 2]
     assert first.refusal("obj_create_store", store="") == 2
 
 
@@ -59,7 +71,10 @@ def test_a_reader_gets_the_old_object_or_the_new_one(broker, second_broker, firs
                 connection.call("obj_put_object", store=store, name="o", data=bytes([number]) * (400_000 * number))
 
     first.call("obj_put_object", store=store, name="o", data=b"")
-    threads = [threading.Thread(target=replace, args=(node.listen, number)) for number, node in ((1, broker), (3, second_broker))]
+    threads = [
+        threading.Thread(target=replace, args=(node.listen, number))
+        for number, node in ((1, broker), (3, second_broker))
+    ]
     for thread in threads:
         thread.start()
     seen = collections.Counter()
@@ -84,8 +99,10 @@ def test_who_waits_for_an_object_holds_up_nobody_else(broker, first, store, new_
     with SqlSession(broker.dsn) as application:
         application.run("BEGIN")
         application.run(f"SELECT pgcursus.object_put('{store}', 'a', 'x')")
-        requests = [client.begin("obj_put_object", store=store, name="a", content_type=None, data=bytes(size))
-                    for client, size in zip(clients, [1, 300_000] * 6)]
+        requests = [
+            client.begin("obj_put_object", store=store, name="a", content_type=None, data=bytes(size))
+            for client, size in zip(clients, [1, 300_000] * 6)
+        ]
         time.sleep(0.3)
         begun = time.monotonic()
         first.call("obj_create_store", store=new_name())

@@ -11,8 +11,10 @@ from certificates import Authority
 from harness import sql, wait_until
 from srwv_wire import QUIET, Client, Refused
 
-USERS = [{"principal": "root", "token": "r", "permissions": ["*"]},
-         {"principal": "reader", "token": "s", "permissions": ["topic.read"]}]
+USERS = [
+    {"principal": "root", "token": "r", "permissions": ["*"]},
+    {"principal": "reader", "token": "s", "permissions": ["topic.read"]},
+]
 
 
 def values(answer):
@@ -26,21 +28,39 @@ def test_a_record_is_the_same_in_every_protocol(broker, second, client, topic):
     headers = [("trace", b"7"), ("none", None), ("cursus-event-type", b"Paid")]
     second.call("produce", topic=topic, records=[(b"k", b"v", headers), (None, None), (b"", b"")])
     client.publish(topic, b"own", 0, "p", "1")
-    shown = sql(broker.dsn, f"""SELECT convert_from(key, 'UTF8'), convert_from(payload, 'UTF8'), headers, event_type
-                                  FROM pgcursus.records WHERE topic = '{topic}' ORDER BY "offset" """)
+    shown = sql(
+        broker.dsn,
+        f"""SELECT convert_from(key, 'UTF8'), convert_from(payload, 'UTF8'), headers, event_type
+                                  FROM pgcursus.records WHERE topic = '{topic}' ORDER BY "offset" """,
+    )
     assert [json.loads(shown[0][2])] == [{"trace": "7", "none": None}]
     assert shown[0][:2] + shown[0][3:] == ["k", "v", "Paid"]
 
     kafka = kafka_wire.Client(broker.listen)
-    answer = kafka.call("fetch", 4, replica_id=-1, max_wait_ms=0, max_bytes=1 << 20, topics=[
-        {"topic": topic, "partitions": [{"partition": 0, "fetch_offset": 0, "partition_max_bytes": 1 << 20}]}])
+    answer = kafka.call(
+        "fetch",
+        4,
+        replica_id=-1,
+        max_wait_ms=0,
+        max_bytes=1 << 20,
+        topics=[{"topic": topic, "partitions": [{"partition": 0, "fetch_offset": 0, "partition_max_bytes": 1 << 20}]}],
+    )
     kafka.close()
     batches = answer["responses"][0]["partitions"][0]["records"]
     assert [r["value"] for batch in batches for r in batch["records"]] == [b"v".hex(), None, "", b"own".hex()]
-    assert batches[0]["records"][0]["headers"] == [["trace", b"7".hex()], ["none", None], ["cursus-event-type", b"Paid".hex()]]
+    assert batches[0]["records"][0]["headers"] == [
+        ["trace", b"7".hex()],
+        ["none", None],
+        ["cursus-event-type", b"Paid".hex()],
+    ]
 
     found = second.fetch(topic)["records"]
-    assert [(r["offset"], r["key"], r["value"]) for r in found] == [(0, b"k", b"v"), (1, None, None), (2, b"", b""), (3, None, b"own")]
+    assert [(r["offset"], r["key"], r["value"]) for r in found] == [
+        (0, b"k", b"v"),
+        (1, None, None),
+        (2, b"", b""),
+        (3, None, b"own"),
+    ]
     assert found[0]["headers"] == headers
 
 
@@ -78,7 +98,9 @@ def test_what_was_removed_is_passed_over(first, topic):
     first.call("produce", topic=topic, records=[(None, b"%d" % number) for number in range(5)])
     assert first.call("delete_records", topic=topic, partition=0, before_offset=3)["low_watermark"] == 3
     assert [record["offset"] for record in first.fetch(topic, 0)["records"]] == [3, 4]
-    assert first.call("delete_records", topic=topic, partition=0, before_offset=99)["low_watermark"] == 5, "all that there is"
+    assert (
+        first.call("delete_records", topic=topic, partition=0, before_offset=99)["low_watermark"] == 5
+    ), "all that there is"
 
 
 # ---- subscriptions ----------------------------------------------------------------------------------------
@@ -86,8 +108,13 @@ def test_what_was_removed_is_passed_over(first, topic):
 
 def test_a_subscription_gets_as_much_as_it_gives_credit_for(first, second, make_topic):
     topic = make_topic(2)
-    first.call("subscribe", subscription_id="s", topic=topic, partitions=[{"partition": p, "start_offset": -2} for p in (0, 1)],
-               max_bytes_per_push=100)
+    first.call(
+        "subscribe",
+        subscription_id="s",
+        topic=topic,
+        partitions=[{"partition": p, "start_offset": -2} for p in (0, 1)],
+        max_bytes_per_push=100,
+    )
     seen = []
     for number in range(4):  # each takes more than the credit that is left
         second.call("produce", topic=topic, partition=number % 2, records=[(None, b"%d" % number * 200)])
@@ -97,11 +124,17 @@ def test_a_subscription_gets_as_much_as_it_gives_credit_for(first, second, make_
     assert seen == [(0, [b"0" * 200], True)]
     first.call("stream_ack", subscription_id="s", credit_bytes=10000)
     rest = [first.push() for _ in range(3)]
-    assert sorted((push["partition"], *values(push)) for push in rest) == [(0, b"2" * 200), (1, b"1" * 200), (1, b"3" * 200)]
+    assert sorted((push["partition"], *values(push)) for push in rest) == [
+        (0, b"2" * 200),
+        (1, b"1" * 200),
+        (1, b"3" * 200),
+    ]
     thrice = [{"partition": 0, "start_offset": -2}] * 3
     assert first.refusal("subscribe", subscription_id="t", topic=topic, partitions=thrice) == 4, "each costs memory"
     second.call("delete_topic", name=topic)
-    wait_until(lambda: first.refusal("stream_ack", subscription_id="s", credit_bytes=1) == 111, what="the end without a word")
+    wait_until(
+        lambda: first.refusal("stream_ack", subscription_id="s", credit_bytes=1) == 111, what="the end without a word"
+    )
     assert first.call("unsubscribe", subscription_id="s")["removed"] is False
 
 
@@ -115,8 +148,15 @@ class Member:
         self.client, self.group, self.id, self.generation = client, group, member_id, 0
 
     def begin(self):
-        self.request = self.client.begin("join_group", group_id=self.group, member_id=self.id, client_id="c", session_timeout_ms=30000,
-                                         rebalance_timeout_ms=30000, protocols=[{"name": "range", "metadata": bytes(8)}])
+        self.request = self.client.begin(
+            "join_group",
+            group_id=self.group,
+            member_id=self.id,
+            client_id="c",
+            session_timeout_ms=30000,
+            rebalance_timeout_ms=30000,
+            protocols=[{"name": "range", "metadata": bytes(8)}],
+        )
 
     def finish(self):
         answer = self.client.finish(self.request)
@@ -128,8 +168,13 @@ class Member:
         return self.finish()
 
     def sync(self, members=()):
-        return self.client.begin("sync_group", group_id=self.group, member_id=self.id, generation_id=self.generation,
-                                 assignments=[{"member_id": name, "assignment": b"%d" % place} for place, name in enumerate(members)])
+        return self.client.begin(
+            "sync_group",
+            group_id=self.group,
+            member_id=self.id,
+            generation_id=self.generation,
+            assignments=[{"member_id": name, "assignment": b"%d" % place} for place, name in enumerate(members)],
+        )
 
     def beat(self):
         return self.client.refusal("heartbeat", group_id=self.group, member_id=self.id, generation_id=self.generation)
@@ -167,13 +212,20 @@ def test_who_goes_away_while_joining_leaves_no_ghost(first, second_broker, new_n
 
 def test_a_group_changes_its_protocol_and_keeps_its_offsets(broker, first, topic):
     kafka, group = kafka_wire.Client(broker.listen), topic
-    join = dict(group_id=group, session_timeout_ms=10000, rebalance_timeout_ms=10000, protocol_type="consumer",
-                protocols=[{"name": "range", "metadata": ""}])
+    join = dict(
+        group_id=group,
+        session_timeout_ms=10000,
+        rebalance_timeout_ms=10000,
+        protocol_type="consumer",
+        protocols=[{"name": "range", "metadata": ""}],
+    )
     member = Member(first, group)
     member.join()
     first.finish(member.sync([member.id]))
     first.call("produce", topic=topic, records=[(None, b"x")] * 9)
-    first.call("commit_offset", group_id=group, member_id=member.id, generation_id=member.generation, topic=topic, offset=7)
+    first.call(
+        "commit_offset", group_id=group, member_id=member.id, generation_id=member.generation, topic=topic, offset=7
+    )
     assert kafka.call("join_group", 3, **join)["error_code"] == 23, "its members agree on other bytes"
     first.call("leave_group", group_id=group, member_id=member.id)
     assert kafka.call("join_group", 3, **join)["generation_id"] > member.generation
@@ -192,10 +244,14 @@ def test_settings_are_shown_and_only_shown(first, topic):
     keys = ["num.partitions", "sasl_users", "missing"]
     shown = {"is_read_only": True, "is_default": True, "is_sensitive": False}
     assert first.call("describe_broker_config", broker_id=-1, keys=keys)["configs"] == [
-        {**shown, "name": "sasl_users", "value": "********", "is_sensitive": True}, {**shown, "name": "num.partitions", "value": "1"}]
+        {**shown, "name": "sasl_users", "value": "********", "is_sensitive": True},
+        {**shown, "name": "num.partitions", "value": "1"},
+    ]
     assert first.refusal("describe_broker_config", broker_id=12345) == 2
     assert first.refusal("alter_broker_config", updates=[{"key": "num.partitions", "value": "7"}]) == 50
-    elected = first.call("elect_leader", partitions=[{"topic": topic}, {"topic": topic, "partition": 9}, {"topic": "missing"}])
+    elected = first.call(
+        "elect_leader", partitions=[{"topic": topic}, {"topic": topic, "partition": 9}, {"topic": "missing"}]
+    )
     assert [row["error_code"] for row in elected["results"]] == [0, 4, 3]
     assert first.refusal("plugins") == 90
 
@@ -209,7 +265,9 @@ def test_the_settings_for_surgewave_clients_take_effect(start_broker, database):
     with Client(start_broker(database, default_partitions=2).listen) as client:
         assert client.refusal("produce", topic="t", partition=1, records=[(None, b"x")]) == 0
         assert not is_compressed(client, "t")
-    broker = start_broker(database, auto_create_topics=False, srwv_compression="always", srwv_max_subscriptions=1, nack_max_retries=1)
+    broker = start_broker(
+        database, auto_create_topics=False, srwv_compression="always", srwv_max_subscriptions=1, nack_max_retries=1
+    )
     with Client(broker.listen) as client:
         assert client.refusal("produce", topic="u", records=[(None, b"x")]) == 3
         assert is_compressed(client, "t")
@@ -232,12 +290,21 @@ def test_topics_are_compacted_and_checked_when_somebody_asks(first, second, new_
     assert done["success"] and done["records_removed"] >= 3 and done["bytes_removed"] >= 6
     assert values(first.fetch(topic)) == [b"3"]
     shown = [row for row in first.call("get_compaction_status")["topics"] if row["topic"] == topic]
-    assert shown == [{"topic": topic, "partition_count": 2, "cleanup_policy": "compact", "segment_count": 3, "total_bytes": 2}]
+    assert shown == [
+        {"topic": topic, "partition_count": 2, "cleanup_policy": "compact", "segment_count": 3, "total_bytes": 2}
+    ]
 
     checked = first.call("verify_log_integrity", topic=topic, partition=-1, include_details=True)
     assert checked.pop("duration_ms") < 30000
-    assert checked == {"batches_checked": 1, "corrupted_batches": 0, "bytes_checked": 2, "corrupted_bytes": 0, "partitions_checked": 2,
-                       "topics_verified": [topic], "details": []}
+    assert checked == {
+        "batches_checked": 1,
+        "corrupted_batches": 0,
+        "bytes_checked": 2,
+        "corrupted_bytes": 0,
+        "partitions_checked": 2,
+        "topics_verified": [topic],
+        "details": [],
+    }
     assert topic in first.call("verify_log_integrity", partition=-1)["topics_verified"]
     assert [first.refusal("verify_log_integrity", topic=name, partition=2) for name in (topic, "missing")] == [4, 3]
 
@@ -255,8 +322,11 @@ def test_measurements_of_clients_are_records(first, second):
     second.call("push_telemetry", client_instance_id=own, subscription_id=asked["subscription_id"], **push)
     assert second.refusal("push_telemetry", client_instance_id=own, **{**push, "metrics": bytes(1 << 20) + b"x"}) == 9
     [record] = first.fetch(name)["records"]
-    assert (record["key"].hex(), record["value"], record["headers"]) == (own, b"otlp", [
-        ("subscription", b"%d" % asked["subscription_id"]), ("compression", b"4"), ("terminating", b"1")])
+    assert (record["key"].hex(), record["value"], record["headers"]) == (
+        own,
+        b"otlp",
+        [("subscription", b"%d" % asked["subscription_id"]), ("compression", b"4"), ("terminating", b"1")],
+    )
     first.call("delete_topic", name=name)
 
 
@@ -269,14 +339,27 @@ def test_a_connection_logs_in_and_keeps_to_its_rights(start_broker, database, tm
     users.write_text(json.dumps(USERS))
     authority = Authority(tmp_path / "certificates")
     certificate, key = authority.issue("localhost")
-    broker = start_broker(database, enable_sasl=True, sasl_users=users, use_tls=True, tls_cert_path=certificate, tls_key_path=key)
+    broker = start_broker(
+        database, enable_sasl=True, sasl_users=users, use_tls=True, tls_cert_path=certificate, tls_key_path=key
+    )
     with Client(broker.listen, authority=authority.certificate) as client:
+
         def refusals():
-            return [client.refusal(name, **fields) for name, fields in (
-                ("ping", {}), ("fetch", {"topic": "t", "max_wait_ms": 0}), ("produce", {"topic": "t", "records": [(None, b"x")]}),
-                ("create_topic", {"name": "u", "partitions": 1}), ("list_groups", {}),
-                ("cross_topic_txn_begin", {}), ("list_transactions", {}), ("get_quota_config", {}), ("describe_acls", {}),
-                ("describe_broker_config", {"broker_id": -1}))]
+            return [
+                client.refusal(name, **fields)
+                for name, fields in (
+                    ("ping", {}),
+                    ("fetch", {"topic": "t", "max_wait_ms": 0}),
+                    ("produce", {"topic": "t", "records": [(None, b"x")]}),
+                    ("create_topic", {"name": "u", "partitions": 1}),
+                    ("list_groups", {}),
+                    ("cross_topic_txn_begin", {}),
+                    ("list_transactions", {}),
+                    ("get_quota_config", {}),
+                    ("describe_acls", {}),
+                    ("describe_broker_config", {"broker_id": -1}),
+                )
+            ]
 
         assert refusals() == [0] + 9 * [6]
         assert client.refusal("authenticate", principal="root", token="wrong") == 6
@@ -288,9 +371,15 @@ def test_a_connection_logs_in_and_keeps_to_its_rights(start_broker, database, tm
 
         # To ACLs a bucket is the topic _kv_NAME, also while somebody watches it.
         sql(database, "SELECT pgcursus.create_bucket('b')")
-        assert [client.refusal("kv_get", bucket="b", key="k"), client.refusal("kv_put", bucket="b", key="k")] == [122, 7]
+        assert [client.refusal("kv_get", bucket="b", key="k"), client.refusal("kv_put", bucket="b", key="k")] == [
+            122,
+            7,
+        ]
         client.call("kv_watch", bucket="b")
-        sql(database, "SELECT pgcursus.add_acl_entries('{topic}', '{_kv_b}', '{literal}', '{User:boss}', '{*}', '{all}', '{allow}')")
+        sql(
+            database,
+            "SELECT pgcursus.add_acl_entries('{topic}', '{_kv_b}', '{literal}', '{User:boss}', '{*}', '{all}', '{allow}')",
+        )
         wait_until(lambda: client.refusal("kv_get", bucket="b", key="k") == 7, what="the news of the ACL")
         sql(database, "SELECT pgcursus.kv_put('b', 'k', 'secret')")
         assert client.push(0.7) is None and client.call("kv_list_buckets")["buckets"] == []
@@ -300,8 +389,9 @@ def test_a_topic_that_is_named_several_times_is_described_once(broker, first, to
     """In every protocol: else a small request would be answered with gigabytes."""
     kafka = kafka_wire.Client(broker.listen)
     other = new_name()
-    assert [t["name"] for t in kafka.call("metadata", 9, topics=[{"name": n} for n in (topic, other, topic)])["topics"]] == [
-        topic, other]
+    assert [
+        t["name"] for t in kafka.call("metadata", 9, topics=[{"name": n} for n in (topic, other, topic)])["topics"]
+    ] == [topic, other]
     kafka.close()
     assert [t["name"] for t in first.call("get_metadata", topics=[topic, topic])["topics"]] == [topic]
 

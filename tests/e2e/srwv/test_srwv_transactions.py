@@ -27,7 +27,9 @@ def seen(client, topic, partition=0):
 
 
 def stage(offset, topic, group):
-    return dict(group_id=group, topics=[{"topic": topic, "partitions": [{"partition": 0, "offset": offset, "metadata": "m"}]}])
+    return dict(
+        group_id=group, topics=[{"topic": topic, "partitions": [{"partition": 0, "offset": offset, "metadata": "m"}]}]
+    )
 
 
 def errors(answer):
@@ -45,16 +47,22 @@ def test_a_connection_carries_one_transaction_after_another(first, second, make_
             first.begin("add_partitions_to_txn", **session, topics=[{"topic": topic, "partitions": [0]}])
         elif number == 2:
             first.begin("add_offsets_to_txn", **session, group_id=group)
-        sent = [first.begin("produce", topic=topic, partition=p, records=[(None, b"%d%d" % (number, p))]) for p in (0, 1, 0)]
+        sent = [
+            first.begin("produce", topic=topic, partition=p, records=[(None, b"%d%d" % (number, p))]) for p in (0, 1, 0)
+        ]
         sent += [first.begin("txn_offset_commit", **session, **stage(number + 1, topic, group))]
-        assert [first.finish(request) for request in sent][3]["topics"][0]["partitions"] == [{"partition": 0, "error_code": 0}]
+        assert [first.finish(request) for request in sent][3]["topics"][0]["partitions"] == [
+            {"partition": 0, "error_code": 0}
+        ]
         assert b"%d0" % number not in seen(second, topic), "before its end"
         last = first.begin("produce_batch", topic=topic, partition=1, records=[(None, b"%d" % number)])
         end = first.begin("end_txn", commit=commit, **session)
         after = first.begin("ping")
         assert errors(first.finish(last)) == [[0]]
         assert first.finish(end) == {"error_code": 0} and first.finish(after)
-        assert second.call("fetch_offset", group_id=group, topic=topic, partition=0)["offset"] == (3 if number == 2 else 1)
+        assert second.call("fetch_offset", group_id=group, topic=topic, partition=0)["offset"] == (
+            3 if number == 2 else 1
+        )
     assert [seen(second, topic, p) for p in (0, 1)] == [[b"00", b"00", b"20", b"20"], [b"01", b"0", b"21", b"2"]]
     begin(first, new_name())
     first.call("init_producer_id", producer_id=-1, producer_epoch=-1)
@@ -71,7 +79,9 @@ def test_records_sent_after_end_txn_are_plain(first, second, topic, new_name, co
     assert [first.finish(end) for end in ends] == [{"error_code": 0}] * 2, "the second is a repetition"
     first.finish(plain)
     assert seen(second, topic) == [b"in"] * commit + [b"plain"]
-    assert [first.refusal("end_txn", commit=again, **session) for again in (True, False)] == [NOT_OPEN] * 2, "it is in no transaction"
+    assert [first.refusal("end_txn", commit=again, **session) for again in (True, False)] == [
+        NOT_OPEN
+    ] * 2, "it is in no transaction"
     session = begin(first, session["transactional_id"])
     put(first, topic, b"next")
     first.call("end_txn", commit=True, **session)
@@ -92,7 +102,9 @@ def test_a_connection_has_one_open_transaction(broker, first, second, topic, new
     put(first, topic, b"three")
     assert first.refusal("end_txn", commit=True, **replaced) == NOT_OPEN, "the record belongs to the latest id"
     second.call("end_txn", commit=False, **latest)
-    assert first.refusal("produce", topic=topic, records=[(None, b"rest")]) == NOT_OPEN, "it was aborted from another connection"
+    assert (
+        first.refusal("produce", topic=topic, records=[(None, b"rest")]) == NOT_OPEN
+    ), "it was aborted from another connection"
     assert errors(first.call("txn_offset_commit", **latest, **stage(1, topic, "g"))) == [[NOT_OPEN]]
     begin(first, new_name())
 
@@ -101,8 +113,10 @@ def test_aborts_that_discard_records_are_logged_and_counted(database, start_brok
     broker = start_broker(database, transaction_check_interval_ms=50)
 
     def counts():
-        return [metric_of(broker, f'pgcursus_transactions_force_aborted_total{{reason="{reason}"}}')
-                for reason in ("init_producer_id", "timeout")]
+        return [
+            metric_of(broker, f'pgcursus_transactions_force_aborted_total{{reason="{reason}"}}')
+            for reason in ("init_producer_id", "timeout")
+        ]
 
     assert counts() == [0, 0]
     with Client(broker.listen) as client:
@@ -118,8 +132,9 @@ def test_aborts_that_discard_records_are_logged_and_counted(database, start_brok
     sql(database, "UPDATE pgcursus.transaction_states SET deadline = now() WHERE state = 'open'")
     wait_until(lambda: counts()[1], what="the timeout")
     assert counts() == [1, 1]
-    assert [(event["transactional_id"], event["reason"]) for event in broker.events() if "transactional_id" in event] == [
-        ("replaced", "init_producer_id"), ("late", "timeout")]
+    assert [
+        (event["transactional_id"], event["reason"]) for event in broker.events() if "transactional_id" in event
+    ] == [("replaced", "init_producer_id"), ("late", "timeout")]
 
 
 def test_who_begins_a_session_locks_out_the_one_before(broker, first, second, topic, new_name):
@@ -144,12 +159,18 @@ def test_what_is_wrong_with_a_transaction_is_told(broker, first, topic, new_name
     session = begin(first, name)
     rows = [{"topic": topic, "partitions": [0, 7]}, {"topic": "im/possible", "partitions": [0]}]
     assert errors(first.call("add_partitions_to_txn", **session, topics=rows)) == [[0, 4], [2]]
-    for change, code in (({"transactional_id": ""}, NOT_OPEN), ({"transactional_id": new_name()}, UNKNOWN),
-                         ({"producer_id": 1}, UNKNOWN), ({"producer_epoch": 9}, FENCED)):
+    for change, code in (
+        ({"transactional_id": ""}, NOT_OPEN),
+        ({"transactional_id": new_name()}, UNKNOWN),
+        ({"producer_id": 1}, UNKNOWN),
+        ({"producer_epoch": 9}, FENCED),
+    ):
         asked = session | change
         assert first.refusal("end_txn", commit=True, **asked) == code
         assert first.refusal("add_offsets_to_txn", group_id=group, **asked) == code
-        assert errors(first.call("add_partitions_to_txn", **asked, topics=rows[:1])) == [[code, code if code == NOT_OPEN else 4]]
+        assert errors(first.call("add_partitions_to_txn", **asked, topics=rows[:1])) == [
+            [code, code if code == NOT_OPEN else 4]
+        ]
         assert errors(first.call("txn_offset_commit", **asked, **stage(1, topic, group))) == [[code]]
     assert first.refusal("init_producer_id", **session | {"producer_epoch": 9}) == FENCED
     assert errors(first.call("txn_offset_commit", **session, **stage(-1, topic, group))) == [[8]]
@@ -177,10 +198,18 @@ def test_transactions_are_listed_and_described(first, second, make_topic, new_na
     assert listed() == [session | {"state": "Empty"}]
     put(first, topic, b"x", partition=1)
     assert listed() == [session | {"state": "Ongoing"}]
-    known, unknown, again = second.call("describe_transactions", transactional_ids=[name, "nobody", name])["transactions"]
+    known, unknown, again = second.call("describe_transactions", transactional_ids=[name, "nobody", name])[
+        "transactions"
+    ]
     assert known == session | {"error_code": 0, "state": "Ongoing", "partitions": [{"topic": topic, "partition": 1}]}
-    assert unknown == {"transactional_id": "nobody", "error_code": UNKNOWN, "state": "Unknown", "producer_id": -1,
-                       "producer_epoch": -1, "partitions": []}
+    assert unknown == {
+        "transactional_id": "nobody",
+        "error_code": UNKNOWN,
+        "state": "Unknown",
+        "producer_id": -1,
+        "producer_epoch": -1,
+        "partitions": [],
+    }
     assert again == known | {"partitions": []}, "they are told once"
     first.call("end_txn", commit=False, **session)
     assert listed() == [session | {"state": "CompleteAbort"}]
@@ -190,16 +219,26 @@ def test_transactions_are_listed_and_described(first, second, make_topic, new_na
 
 
 def write(client, transaction, topic, value, partition=0, key=None):
-    return client.call("cross_topic_txn_add_write", transaction_id=transaction, topic=topic, partition=partition, key=key,
-                       value=value)["pending_writes"]
+    return client.call(
+        "cross_topic_txn_add_write", transaction_id=transaction, topic=topic, partition=partition, key=key, value=value
+    )["pending_writes"]
 
 
 def test_writes_to_several_topics_appear_together(first, second, make_topic, new_name):
     """Begun on one node, committed on another; a topic that is missing is made, as by Produce."""
     topics = make_topic(2), new_name()
     transaction = first.call("cross_topic_txn_begin", producer_id="me")["transaction_id"]
-    sent = [first.begin("cross_topic_txn_add_write", transaction_id=transaction, topic=topics[n % 2], partition=0, key=b"k",
-                        value=b"%d" % n) for n in range(60)]
+    sent = [
+        first.begin(
+            "cross_topic_txn_add_write",
+            transaction_id=transaction,
+            topic=topics[n % 2],
+            partition=0,
+            key=b"k",
+            value=b"%d" % n,
+        )
+        for n in range(60)
+    ]
     assert [first.finish(request)["pending_writes"] for request in sent] == list(range(1, 61)), "in their order"
     waiting = [first.begin("fetch", topic=topic, max_wait_ms=30000) for topic in topics]
     assert write(second, transaction, topics[0], b"last", partition=1) == 61
@@ -215,8 +254,12 @@ def test_writes_to_several_topics_appear_together(first, second, make_topic, new
 def test_what_is_wrong_with_a_cross_topic_transaction_is_told(broker, first, make_topic):
     topic, gone = make_topic(), make_topic()
     transaction = first.call("cross_topic_txn_begin")["transaction_id"]
-    for change, code in (({"transaction_id": "0" * 32}, 100), ({"transaction_id": "?"}, 100), ({"partition": 1}, 4),
-                         ({"topic": "im/possible"}, 2)):
+    for change, code in (
+        ({"transaction_id": "0" * 32}, 100),
+        ({"transaction_id": "?"}, 100),
+        ({"partition": 1}, 4),
+        ({"topic": "im/possible"}, 2),
+    ):
         asked = {"transaction_id": transaction, "topic": topic, "partition": 0, "value": b"x"} | change
         assert first.refusal("cross_topic_txn_add_write", **asked) == code
     assert first.refusal("cross_topic_txn_commit", transaction_id="0" * 32) == 100
@@ -255,12 +298,17 @@ def test_who_has_not_heard_the_answer_hears_it_from_another_node(database, start
         application.run("BEGIN; SELECT pgcursus.publish_now('t', NULL::text, 'never', 0)")
         own.begin("end_txn", commit=True, **session)
         cross.begin("cross_topic_txn_commit", transaction_id=transaction)
-        wait_until(lambda: sql(database, "SELECT count(*) FROM pg_locks WHERE NOT granted") == [["2"]],
-                   what="both commits at the partition")
+        wait_until(
+            lambda: sql(database, "SELECT count(*) FROM pg_locks WHERE NOT granted") == [["2"]],
+            what="both commits at the partition",
+        )
         os.kill(first.pid, signal.SIGSTOP)
         application.run("ROLLBACK")
-        wait_until(lambda: sql(database, "SELECT 1 FROM pgcursus.records WHERE topic = 'u'")
-                   and sql(database, "SELECT 1 FROM pgcursus.transactions WHERE state = 'committed'"), what="both commits")
+        wait_until(
+            lambda: sql(database, "SELECT 1 FROM pgcursus.records WHERE topic = 'u'")
+            and sql(database, "SELECT 1 FROM pgcursus.transactions WHERE state = 'committed'"),
+            what="both commits",
+        )
         first.kill()
     with Client(second.listen) as client:
         for _ in range(2):

@@ -71,6 +71,7 @@ def crs2(command, **fields):
         with broker.client() as client, contextlib.suppress(BrokerError):
             return bool(client.call(command, **fields))
         return False
+
     return attempt
 
 
@@ -78,6 +79,7 @@ def srwv(request, success, **fields):
     def attempt(broker):
         with srwv_wire.Client(broker.listen) as client:
             return client.refusal(request, **fields) in (0, success)
+
     return attempt
 
 
@@ -96,24 +98,46 @@ def prepare_changes(broker):
     return {
         "end of a transaction": crs2("END_TXN", result="commit", **ending.session),
         "record in a transaction": crs2("TXN_PUBLISH", topic="open", message="x", seqNum=1, **running.session),
-        "idempotent record": crs2("PUBLISH", topic="idempotent", partition=0, message="x", producerId="p", acks="all",
-                                  isIdempotent=True, seqNum=1),
-        "event": crs2("APPEND_STREAM", topic="events", key="k", version=1, event_id="e", producerId="p", seqNum=1,
-                      message="x"),
+        "idempotent record": crs2(
+            "PUBLISH",
+            topic="idempotent",
+            partition=0,
+            message="x",
+            producerId="p",
+            acks="all",
+            isIdempotent=True,
+            seqNum=1,
+        ),
+        "event": crs2(
+            "APPEND_STREAM", topic="events", key="k", version=1, event_id="e", producerId="p", seqNum=1, message="x"
+        ),
         "CRS2 offset": crs2("COMMIT_OFFSET", **consumer.fields(partition=0, offset=1)),
         "CRS2 deletion": crs2("DELETE", topic="gone-crs2", if_exists=True),
         "SRWV deletion": srwv("delete_topic", unknown_topic, name="gone-srwv"),
         "schema": lambda b: Registry(b).register("s", '"int"')[0] == 200,
-        "Kafka offset": lambda b: kafka(b, "offset_commit", 7, group_id="k", generation_id_or_member_epoch=-1,
-                                        topics=offsets)["topics"][0]["partitions"][0]["error_code"] == 0,
-        "Kafka creation": lambda b: kafka(b, "create_topics", 5, topics=[
-            {"name": "new", "num_partitions": 1, "replication_factor": 1}])["topics"][0]["error_code"] in (
-            0, TOPIC_ALREADY_EXISTS),
-        "Kafka deletion": lambda b: kafka(b, "delete_topics", 4, topic_names=["gone"])["responses"][0]["error_code"] in (
-            0, UNKNOWN_TOPIC_OR_PARTITION),
-        "topic config": lambda b: kafka(b, "incremental_alter_configs", 1, resources=[
-            {"resource_type": 2, "resource_name": "consumed", "configs": [
-                {"name": "retention.ms", "config_operation": 0, "value": "3600000"}]}])["responses"][0]["error_code"] == 0,
+        "Kafka offset": lambda b: kafka(
+            b, "offset_commit", 7, group_id="k", generation_id_or_member_epoch=-1, topics=offsets
+        )["topics"][0]["partitions"][0]["error_code"]
+        == 0,
+        "Kafka creation": lambda b: kafka(
+            b, "create_topics", 5, topics=[{"name": "new", "num_partitions": 1, "replication_factor": 1}]
+        )["topics"][0]["error_code"]
+        in (0, TOPIC_ALREADY_EXISTS),
+        "Kafka deletion": lambda b: kafka(b, "delete_topics", 4, topic_names=["gone"])["responses"][0]["error_code"]
+        in (0, UNKNOWN_TOPIC_OR_PARTITION),
+        "topic config": lambda b: kafka(
+            b,
+            "incremental_alter_configs",
+            1,
+            resources=[
+                {
+                    "resource_type": 2,
+                    "resource_name": "consumed",
+                    "configs": [{"name": "retention.ms", "config_operation": 0, "value": "3600000"}],
+                }
+            ],
+        )["responses"][0]["error_code"]
+        == 0,
     }
 
 
@@ -135,8 +159,10 @@ def test_a_retry_on_another_broker_is_acknowledged_only_when_the_standby_has_the
         finally:
             make_synchronous(standby.primary, standby)
         with cancelled_waits(standby.primary):
-            wait_until(lambda: "canceling wait" in psql(dsn, "SELECT pg_logical_emit_message(true, 'test', '')"),
-                       what="synchronous commits")
+            wait_until(
+                lambda: "canceling wait" in psql(dsn, "SELECT pg_logical_emit_message(true, 'test', '')"),
+                what="synchronous commits",
+            )
             assert acknowledged(changes, second) == set()
     with stopped(standby):
         assert acknowledged(changes, second) == set()
@@ -158,15 +184,27 @@ def test_reads_heartbeats_and_acks_1_continue_while_changes_wait_for_the_standby
         client.call("CREATE", topic="u", partitions=1)
         transaction = Txn(client, "tx").begin()
         transaction.publish("u", "x")
-    joined = kafka(broker, "join_group", 3, group_id="g", session_timeout_ms=300000, rebalance_timeout_ms=1000,
-                   protocol_type="consumer", protocols=[{"name": "range", "metadata": ""}])
+    joined = kafka(
+        broker,
+        "join_group",
+        3,
+        group_id="g",
+        session_timeout_ms=300000,
+        rebalance_timeout_ms=1000,
+        protocol_type="consumer",
+        protocols=[{"name": "range", "metadata": ""}],
+    )
     member = {"group_id": "g", "generation_id": joined["generation_id"], "member_id": joined["member_id"]}
     kafka(broker, "sync_group", 3, assignments=[{"member_id": joined["member_id"], "assignment": ""}], **member)
-    changes = [crs2("END_TXN", result="commit", **transaction.session)] * 5 + [crs2("CREATE", topic="v", partitions=1)] * 3
+    changes = [crs2("END_TXN", result="commit", **transaction.session)] * 5 + [
+        crs2("CREATE", topic="v", partitions=1)
+    ] * 3
     with concurrent.futures.ThreadPoolExecutor(len(changes)) as pool:
         with stopped(standby):
             results = [pool.submit(change, broker) for change in changes]
-            wait_until(lambda: broker.metric("pgcursus_control_retries_total") > 3 * len(changes), what="waiting changes")
+            wait_until(
+                lambda: broker.metric("pgcursus_control_retries_total") > 3 * len(changes), what="waiting changes"
+            )
             for reader in (broker, start_broker(dsn)):
                 assert kafka(reader, "heartbeat", 3, **member)["error_code"] == 0
                 assert {topic["name"] for topic in kafka(reader, "metadata", 8, topics=None)["topics"]} == {"t", "u"}

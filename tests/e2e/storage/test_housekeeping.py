@@ -40,18 +40,26 @@ def leave_a_removed_log(broker, records=50):
         client.call("CREATE", topic="gone", partitions=2)
         for number in range(records):
             client.publish("gone", b"x" * 1000, number % 2)
-    return sql(broker.dsn, """
+    return sql(
+        broker.dsn,
+        """
         BEGIN;
         INSERT INTO pgcursus.removed_logs (log_id, partition_count)
           SELECT log_id, partition_count FROM pgcursus.topic_definitions WHERE name = 'gone' RETURNING log_id;
         DELETE FROM pgcursus.topic_definitions WHERE name = 'gone';
-        COMMIT;""")[0][0]
+        COMMIT;""",
+    )[0][0]
 
 
 def rows_of_log(dsn, log):
-    return int(sql(dsn, f"""SELECT (SELECT count(*) FROM pgcursus.record_batches WHERE log_id = {log})
+    return int(
+        sql(
+            dsn,
+            f"""SELECT (SELECT count(*) FROM pgcursus.record_batches WHERE log_id = {log})
                                  + (SELECT count(*) FROM pgcursus.partition_states WHERE log_id = {log})
-                                 + (SELECT count(*) FROM pgcursus.removed_logs)""")[0][0])
+                                 + (SELECT count(*) FROM pgcursus.removed_logs)""",
+        )[0][0]
+    )
 
 
 def wait_until_removed(dsn, log):
@@ -85,8 +93,11 @@ def test_a_stopped_node_hands_over(nodes):
 
 def test_a_lost_session_is_replaced_and_nobody_notices(nodes):
     keeper, _ = keeper_of(nodes)
-    sql(keeper.dsn, "SELECT pg_terminate_backend(pid) FROM pg_locks"
-                    " WHERE locktype = 'advisory' AND (classid, objid, objsubid) = (1885823843, 2, 2)")
+    sql(
+        keeper.dsn,
+        "SELECT pg_terminate_backend(pid) FROM pg_locks"
+        " WHERE locktype = 'advisory' AND (classid, objid, objsubid) = (1885823843, 2, 2)",
+    )
     wait_until(lambda: any("housekeeping session is lost" in e["message"] for e in keeper.events()), what="the loss")
     keeper, (other,) = keeper_of(nodes)
     wait_until_removed(keeper.dsn, leave_a_removed_log(other))
@@ -98,13 +109,20 @@ def test_a_step_that_fails_is_counted_named_and_tried_again(nodes):
     keeper, (other,) = keeper_of(nodes)
     with other.client() as client:
         client.call("CREATE", topic="alive", partitions=1)
-    sql(keeper.dsn, "INSERT INTO pgcursus.removed_logs (log_id, partition_count)"
-                    " SELECT log_id, 1 FROM pgcursus.topic_definitions WHERE name = 'alive'")
-    wait_until(lambda: (metric(keeper, "pgcursus_housekeeping_errors_total", "removed_logs") or 0) >= 2,
-               10 * harness.SLOWNESS)
+    sql(
+        keeper.dsn,
+        "INSERT INTO pgcursus.removed_logs (log_id, partition_count)"
+        " SELECT log_id, 1 FROM pgcursus.topic_definitions WHERE name = 'alive'",
+    )
+    wait_until(
+        lambda: (metric(keeper, "pgcursus_housekeeping_errors_total", "removed_logs") or 0) >= 2, 10 * harness.SLOWNESS
+    )
     assert any(e["message"] == "a housekeeping step failed" and e["task"] == "removed_logs" for e in keeper.events())
     with other.client() as client:
         client.publish("alive", b"still here")
     sql(keeper.dsn, "DELETE FROM pgcursus.topic_definitions WHERE name = 'alive'")
-    wait_until(lambda: sql(keeper.dsn, "SELECT count(*) FROM pgcursus.record_batches") == [["0"]],
-               10 * harness.SLOWNESS, what="the step that succeeds at last")
+    wait_until(
+        lambda: sql(keeper.dsn, "SELECT count(*) FROM pgcursus.record_batches") == [["0"]],
+        10 * harness.SLOWNESS,
+        what="the step that succeeds at last",
+    )

@@ -14,8 +14,12 @@ from refusal import check
 from test_stream import Stream
 from test_transactions import Txn
 
-SETTINGS = dict(log_segment_bytes=300, log_retention_check_interval_ms=50, log_compaction_check_interval_ms=50,
-                log_min_cleanable_dirty_ratio=0.01)
+SETTINGS = dict(
+    log_segment_bytes=300,
+    log_retention_check_interval_ms=50,
+    log_compaction_check_interval_ms=50,
+    log_min_cleanable_dirty_ratio=0.01,
+)
 SIZE = 100  # of a record, so that three make a segment
 
 
@@ -80,8 +84,13 @@ def test_every_node_refuses_what_retention_has_removed(nodes, new_name):
             assert numbers(client.consume(topic, 0, 6).records) == [6, 7, 8, 9]
         for node in nodes:
             with Stream(node, topic, offset=5) as stream:
-                assert stream.end() == {"reason": "offset_out_of_range", "offset": "5", "requested": "5",
-                                        "earliest": "6", "latest": "10"}
+                assert stream.end() == {
+                    "reason": "offset_out_of_range",
+                    "offset": "5",
+                    "requested": "5",
+                    "earliest": "6",
+                    "latest": "10",
+                }
         with Stream(nodes[0], topic, group="a", offset=6) as near, Stream(nodes[1], topic, group="b", offset=6) as far:
             assert numbers(near.records(4)) == numbers(far.records(4)) == [6, 7, 8, 9]
             one.call("CREATE", topic=topic, retention_bytes=SIZE)
@@ -89,17 +98,23 @@ def test_every_node_refuses_what_retention_has_removed(nodes, new_name):
             fill(one, topic, 10, 11)
             assert numbers(near.records(1)) == numbers(far.records(1)) == [10], "who has read it all goes on"
         assert not [e for node in nodes for e in node.events() if e["message"] == "a housekeeping step failed"]
-        assert sum(harness.metric_of(node, 'pgcursus_housekeeping_records_total{task="retention"}')
-                   for node in nodes) >= 6
-        assert sum(harness.metric_of(node, 'pgcursus_housekeeping_bytes_total{task="retention"}')
-                   for node in nodes) >= 6 * SIZE
+        assert (
+            sum(harness.metric_of(node, 'pgcursus_housekeeping_records_total{task="retention"}') for node in nodes) >= 6
+        )
+        assert (
+            sum(harness.metric_of(node, 'pgcursus_housekeeping_bytes_total{task="retention"}') for node in nodes)
+            >= 6 * SIZE
+        )
 
 
-def test_a_partition_that_lost_everything_knows_its_end_its_producers_and_its_consumers(start_broker, database, new_name):
+def test_a_partition_that_lost_everything_knows_its_end_its_producers_and_its_consumers(
+    start_broker, database, new_name
+):
     # CASES 7 and 13.
     node = start_broker(database, log_segment_roll_ms=1, log_retention_bytes=1, producer_state_ttl_ms=1, **SETTINGS)
     topic = new_name()
     with node.client() as client:
+
         def publish(number, **more):
             return client.publish(topic, "x" * SIZE, acks="all", isIdempotent=True, seqNum=number, **more)
 
@@ -107,8 +122,15 @@ def test_a_partition_that_lost_everything_knows_its_end_its_producers_and_its_co
         for number in range(1, 6):
             assert publish(number)["last_offset"] == number - 1
         joined = client.call("JOIN_GROUP", topic=topic, group="g", member="m").ok_fields
-        client.call("COMMIT_OFFSET", topic=topic, partition=0, offset=2, group="g", member=joined["member"],
-                    generation=joined["generation"])
+        client.call(
+            "COMMIT_OFFSET",
+            topic=topic,
+            partition=0,
+            offset=2,
+            group="g",
+            member=joined["member"],
+            generation=joined["generation"],
+        )
         client.call("CREATE", topic=topic, cleanup_policy="delete")
         wait_for_earliest(client, topic, 5)
         assert offsets(client, topic) == {"earliest": 5, "latest": 5, "leo": 5, "hwm": 5}
@@ -116,8 +138,11 @@ def test_a_partition_that_lost_everything_knows_its_end_its_producers_and_its_co
         out_of_range(client, topic, 2, 5, 5, group="g")
         assert client.consume(topic, 0, 5).records == []
         assert sql(database, "SELECT committed, lag FROM pgcursus.group_lag WHERE \"group\" = 'g'") == [["2", "0"]]
-        wait_until(lambda: sql(database, "SELECT sum(record_count) FROM pgcursus.record_batches") == [["0"]],
-                   30 * harness.SLOWNESS, what="removal of the rows")
+        wait_until(
+            lambda: sql(database, "SELECT sum(record_count) FROM pgcursus.record_batches") == [["0"]],
+            30 * harness.SLOWNESS,
+            what="removal of the rows",
+        )
         assert publish(5)["last_offset"] == 4
         publish(1)
         assert offsets(client, topic)["leo"] == 5
@@ -184,37 +209,62 @@ def test_every_node_shows_what_compaction_has_left(nodes, new_name):
         with Stream(nodes[1], topic) as stream:
             assert [r.offset for r in stream.records(6)] == [3, 4, 6, 7, 11, 12]
         assert [row[0] for row in sql(nodes[0].dsn, f"SELECT \"offset\" FROM pgcursus.read('{topic}', 0)")] == [
-            "3", "4", "6", "7", "11", "12"]
+            "3",
+            "4",
+            "6",
+            "7",
+            "11",
+            "12",
+        ]
         assert offsets(one, topic) == {"earliest": 0, "latest": 13, "leo": 13, "hwm": 13}
         # Nothing of the producer was forgotten.
         assert two.publish_batch(keyed(topic, (b"a", b"1", 1)))["last_offset"] == 0
         assert two.publish_batch(keyed(topic, (b"k", b"0" * 290, 10)))["last_offset"] == 11
         assert two.publish_batch(keyed(topic, (b"n", b"n", 11)))["last_offset"] == 13
-        assert sum(harness.metric_of(node, 'pgcursus_housekeeping_records_total{task="compaction"}')
-                   for node in nodes) == 7
+        assert (
+            sum(harness.metric_of(node, 'pgcursus_housekeeping_records_total{task="compaction"}') for node in nodes)
+            == 7
+        )
 
 
 def test_nothing_that_is_retained_is_lost_while_the_keeper_dies(nodes, new_name):
     topic = new_name()
     with nodes[0].client() as client:
         client.call("CREATE", topic=topic, partitions=2, retention_bytes=2000)
-    keeper = next(iter(wait_until(
-        lambda: [n for n in nodes if harness.metric_of(n, "pgcursus_housekeeping_active") == 1],
-        20 * harness.SLOWNESS, what="a node that keeps house")))
+    keeper = next(
+        iter(
+            wait_until(
+                lambda: [n for n in nodes if harness.metric_of(n, "pgcursus_housekeeping_active") == 1],
+                20 * harness.SLOWNESS,
+                what="a node that keeps house",
+            )
+        )
+    )
     other = next(node for node in nodes if node is not keeper)
     with Load([other], topic, 2) as load, other.client() as client:
         wait_until(lambda: offsets(client, topic)["earliest"] > 100, 60 * harness.SLOWNESS, what="retention")
         keeper.kill()
         seen = offsets(client, topic)["earliest"]
-        wait_until(lambda: offsets(client, topic)["earliest"] > seen + 100, 60 * harness.SLOWNESS,
-                   what="retention by the other node")
+        wait_until(
+            lambda: offsets(client, topic)["earliest"] > seen + 100,
+            60 * harness.SLOWNESS,
+            what="retention by the other node",
+        )
         load.stop()
         assert not load.wrong, load.wrong[:3]
         for partition in range(2):
             # It may go on while we read.
-            wait_until(lambda: sql(other.dsn, "SELECT count(*) FROM pgcursus.log_upkeep u JOIN pgcursus.partition_states p"
-                                   " USING (log_id, partition) WHERE u.closed_bytes + u.active_bytes > 2000"
-                                   " AND u.closed_bytes > 0") == [["0"]], 60 * harness.SLOWNESS, what="the end of it")
+            wait_until(
+                lambda: sql(
+                    other.dsn,
+                    "SELECT count(*) FROM pgcursus.log_upkeep u JOIN pgcursus.partition_states p"
+                    " USING (log_id, partition) WHERE u.closed_bytes + u.active_bytes > 2000"
+                    " AND u.closed_bytes > 0",
+                )
+                == [["0"]],
+                60 * harness.SLOWNESS,
+                what="the end of it",
+            )
             bounds = offsets(client, topic, partition)
             records = client.consume_all(topic, partition, bounds["earliest"])
             assert [r.offset for r in records] == list(range(bounds["earliest"], bounds["latest"]))
@@ -227,11 +277,18 @@ def test_nothing_that_is_retained_is_lost_while_the_keeper_dies(nodes, new_name)
 def test_small_rows_that_outlive_their_slice_are_merged_and_no_client_can_tell(database, start_broker):
     def answers(node):
         wanted = [dict(topic="kept", partitions=[dict(partition=0, fetch_offset=7, partition_max_bytes=1 << 20)])]
-        with node.client() as own, srwv_wire.Client(node.listen) as srwv, contextlib.closing(kafka_wire.Client(node.listen)) as kafka:
-            return (own.consume("kept", 0, 7).records, srwv.fetch("kept", 7),
-                    kafka.call("fetch", 11, topics=wanted)["responses"][0]["partitions"][0]["records"])
+        with node.client() as own, srwv_wire.Client(node.listen) as srwv, contextlib.closing(
+            kafka_wire.Client(node.listen)
+        ) as kafka:
+            return (
+                own.consume("kept", 0, 7).records,
+                srwv.fetch("kept", 7),
+                kafka.call("fetch", 11, topics=wanted)["responses"][0]["partitions"][0]["records"],
+            )
 
-    node = start_broker(database, log_slice_bytes=1 << 20, removal_check_interval_ms=50, log_retention_check_interval_ms=50)
+    node = start_broker(
+        database, log_slice_bytes=1 << 20, removal_check_interval_ms=50, log_retention_check_interval_ms=50
+    )
     with node.client() as client:
         for topic in "kept", "passing":
             client.call("CREATE", topic=topic, partitions=1)

@@ -15,19 +15,21 @@ from harness import SqlSession, dsn_with, sql, wait_until
 OLD_SNAPSHOT = "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT pg_export_snapshot()"
 LOG = "(SELECT log_id FROM pgcursus.topic_definition('kept'))"
 # Each finds 3 in a snapshot from before the records have moved.
-READERS = ["SELECT count(*) FROM pgcursus.read('kept', 0)",
-           "SELECT count(*) FROM pgcursus.read_text('kept', 0)",
-           "SELECT count(*) FROM pgcursus.read_json('kept', 0)",
-           "SELECT count(*) FROM pgcursus.records('kept')",
-           "SELECT count(*) FROM pgcursus.read_stream('kept', 'k')",
-           "SELECT pgcursus.offset_at('kept', 0, 'infinity')",
-           f"SELECT count(base_offset) FROM pgcursus.fetch_batches({LOG}, 0, 0, 9, 999)",
-           "SELECT count(*) FROM pgcursus.records",
-           "SELECT max(version) FROM pgcursus.streams WHERE last_event_at IS NOT NULL",
-           "SELECT end_offset FROM pgcursus.partitions",
-           "SELECT records_bound FROM pgcursus.topics",
-           "SELECT lag FROM pgcursus.group_lag WHERE \"group\" = 'consumers'",
-           "SELECT waiting FROM pgcursus.queues"]
+READERS = [
+    "SELECT count(*) FROM pgcursus.read('kept', 0)",
+    "SELECT count(*) FROM pgcursus.read_text('kept', 0)",
+    "SELECT count(*) FROM pgcursus.read_json('kept', 0)",
+    "SELECT count(*) FROM pgcursus.records('kept')",
+    "SELECT count(*) FROM pgcursus.read_stream('kept', 'k')",
+    "SELECT pgcursus.offset_at('kept', 0, 'infinity')",
+    f"SELECT count(base_offset) FROM pgcursus.fetch_batches({LOG}, 0, 0, 9, 999)",
+    "SELECT count(*) FROM pgcursus.records",
+    "SELECT max(version) FROM pgcursus.streams WHERE last_event_at IS NOT NULL",
+    "SELECT end_offset FROM pgcursus.partitions",
+    "SELECT records_bound FROM pgcursus.topics",
+    "SELECT lag FROM pgcursus.group_lag WHERE \"group\" = 'consumers'",
+    "SELECT waiting FROM pgcursus.queues",
+]
 
 
 # ---- snapshots ------------------------------------------------------------------------------------
@@ -44,8 +46,9 @@ def primary(make_cluster):
 def standby(primary, scratch):
     directory = scratch / "slices-standby"
     try:
-        yield primary._call("standby", directory, primary.directory, *primary.settings,
-                            "--conf", "wal_receiver_status_interval=1")
+        yield primary._call(
+            "standby", directory, primary.directory, *primary.settings, "--conf", "wal_receiver_status_interval=1"
+        )
     finally:
         primary._call("stop", directory, "--mode", "immediate")
 
@@ -55,13 +58,17 @@ def source(primary):
     """A database with three records in the closed slice 1, and no broker."""
     dsn = primary.create_database()
     subprocess.run([harness.BUILD / "pgcursusd", "migrate", "--database", dsn], check=True, capture_output=True)
-    sql(dsn, (harness.ROOT / "tests" / "sql" / "helpers.sql").read_text() + """
+    sql(
+        dsn,
+        (harness.ROOT / "tests" / "sql" / "helpers.sql").read_text()
+        + """
         SELECT pg_temp.create_topic('kept', 1, _event_sourcing => true);
         SELECT FROM consume('consumers', 'kept', 0);
         SELECT FROM take('takers', 'kept', 1);
         SELECT append_stream('kept', 'k', n, 'e', 'x') FROM generate_series(1, 3) n;
         SELECT open_slice(0);
-        UPDATE batch_slices SET (state, needed_bytes) = ('leaving', 1) WHERE slice = 1""")
+        UPDATE batch_slices SET (state, needed_bytes) = ('leaving', 1) WHERE slice = 1""",
+    )
     return dsn
 
 
@@ -80,7 +87,11 @@ def replica_of(dsn, standby):
 
 
 def configure(dsn, **settings):
-    sql(dsn, "".join(f"ALTER SYSTEM SET {name} = '{value}';" for name, value in settings.items()) + "SELECT pg_reload_conf()")
+    sql(
+        dsn,
+        "".join(f"ALTER SYSTEM SET {name} = '{value}';" for name, value in settings.items())
+        + "SELECT pg_reload_conf()",
+    )
 
 
 def answers(session):
@@ -109,7 +120,11 @@ def test_a_standby_with_feedback_keeps_its_records(primary, standby, source, slo
     if slot:
         sql(primary.dsn, f"SELECT pg_create_physical_replication_slot('{slot}', true)")
     configure(standby, hot_standby_feedback="on", primary_slot_name=slot)
-    feedback = "SELECT count(xmin) FROM pg_replication_slots" if slot else "SELECT count(backend_xmin) FROM pg_stat_replication"
+    feedback = (
+        "SELECT count(xmin) FROM pg_replication_slots"
+        if slot
+        else "SELECT count(backend_xmin) FROM pg_stat_replication"
+    )
     wait_until(lambda: sql(primary.dsn, feedback) == [["1"]], what="feedback")
     replica = replica_of(source, standby)
     with SqlSession(replica) as reader:
@@ -117,12 +132,18 @@ def test_a_standby_with_feedback_keeps_its_records(primary, standby, source, slo
         assert recycle(source) == "released"
         replica_of(source, standby)
         assert answers(reader) == ["3"] * len(READERS)
-        dump = subprocess.run(["pg_dump", "--snapshot", snapshot, "--inserts", "-a", "-t", "pgcursus.record_batches*", replica],
-                              check=True, capture_output=True, text=True).stdout
+        dump = subprocess.run(
+            ["pg_dump", "--snapshot", snapshot, "--inserts", "-a", "-t", "pgcursus.record_batches*", replica],
+            check=True,
+            capture_output=True,
+            text=True,
+        ).stdout
         assert dump.count("INSERT INTO") == 3
     wait_until(lambda: recycle(source) == "empty", what="the truncation")
     configure(standby, hot_standby_feedback="off", primary_slot_name="")
-    wait_until(lambda: sql(primary.dsn, "SELECT count(*) FROM pg_replication_slots WHERE active") == [["0"]], what="no slot")
+    wait_until(
+        lambda: sql(primary.dsn, "SELECT count(*) FROM pg_replication_slots WHERE active") == [["0"]], what="no slot"
+    )
     sql(primary.dsn, "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots")
 
 
@@ -145,13 +166,17 @@ def small_database(primary, scratch):
     """A database on a file system of 32 MB."""
     directory = scratch / "small-disk"
     directory.mkdir(exist_ok=True)
-    mounted = subprocess.run(["mount", "-t", "tmpfs", "-o", "size=32m,mode=0700", "tmpfs", directory], capture_output=True, text=True)
+    mounted = subprocess.run(
+        ["mount", "-t", "tmpfs", "-o", "size=32m,mode=0700", "tmpfs", directory], capture_output=True, text=True
+    )
     if mounted.returncode:
         pytest.skip(f"mounting a tmpfs is not permitted here: {mounted.stderr.strip()}")
     try:
         shutil.chown(directory, (primary.directory / "data").owner())
         sql(primary.dsn, f"CREATE TABLESPACE small LOCATION '{directory}'; CREATE DATABASE small TABLESPACE small")
-        sql(primary.dsn, "CHECKPOINT")  # until then the copied catalogs are sparse files, which could not be written on a full disk
+        sql(
+            primary.dsn, "CHECKPOINT"
+        )  # until then the copied catalogs are sparse files, which could not be written on a full disk
         yield dsn_with(primary.dsn, dbname="small")
     finally:
         try:
@@ -190,19 +215,33 @@ def retrying_producer(node):
         thread.join()
 
 
-TRIM = "SELECT pgcursus.trim_partitions(ARRAY[log_id], '{{0}}', ARRAY[{}]) FROM pgcursus.partitions WHERE topic = 'large'"
-REMOVALS = {"delete": "SELECT pgcursus.delete_topic('large', false)",
-            "truncate": "SELECT pgcursus.truncate_topic('large', 1)",
-            "delete_records": TRIM.format("end_offset"),
-            "delete_records_within_a_batch": TRIM.format("end_offset - 1")}
+TRIM = (
+    "SELECT pgcursus.trim_partitions(ARRAY[log_id], '{{0}}', ARRAY[{}]) FROM pgcursus.partitions WHERE topic = 'large'"
+)
+REMOVALS = {
+    "delete": "SELECT pgcursus.delete_topic('large', false)",
+    "truncate": "SELECT pgcursus.truncate_topic('large', 1)",
+    "delete_records": TRIM.format("end_offset"),
+    "delete_records_within_a_batch": TRIM.format("end_offset - 1"),
+}
 
 
-@pytest.mark.parametrize("removal, slice_bytes", [("delete", 2 << 20), ("truncate", 256 << 20), ("delete_records", 2 << 20),
-                                                  ("delete_records_within_a_batch", 256 << 20)])
+@pytest.mark.parametrize(
+    "removal, slice_bytes",
+    [
+        ("delete", 2 << 20),
+        ("truncate", 256 << 20),
+        ("delete_records", 2 << 20),
+        ("delete_records_within_a_batch", 256 << 20),
+    ],
+)
 def test_removing_a_topic_s_records_frees_a_full_disk(small_database, start_broker, scratch, removal, slice_bytes):
     node = start_broker(small_database, log_slice_bytes=slice_bytes, removal_check_interval_ms=100)
     # VACUUM would give the deleted rows' space to the retrying producer, and leave too many records to move.
-    sql(small_database, "ALTER TABLE pgcursus.record_batches_1 SET (autovacuum_enabled = off, toast.autovacuum_enabled = off)")
+    sql(
+        small_database,
+        "ALTER TABLE pgcursus.record_batches_1 SET (autovacuum_enabled = off, toast.autovacuum_enabled = off)",
+    )
     # PostgreSQL may refuse a new session on a full disk.
     with node.client() as client, SqlSession(small_database) as administrator:
         for topic in "large", "tiny", "eager":
@@ -217,6 +256,9 @@ def test_removing_a_topic_s_records_frees_a_full_disk(small_database, start_brok
             wait_until(lambda: shutil.disk_usage(scratch / "small-disk").free > 6 << 20, what="free space")
         wait_until(lambda: publish(client, "tiny", 100000), what="an append")
         assert [r.offset for r in client.consume_all("tiny", 0, 0)] == list(range(acknowledged + 2))
-    wait_until(lambda: sql(small_database, "SELECT pg_relation_size(to_regclass('pgcursus.disk_reserve'))") == [[str(2 << 20)]],
-               what="a new reserve")
+    wait_until(
+        lambda: sql(small_database, "SELECT pg_relation_size(to_regclass('pgcursus.disk_reserve'))")
+        == [[str(2 << 20)]],
+        what="a new reserve",
+    )
     node.kill()

@@ -24,11 +24,41 @@ from test_kafka_shares import REJECT, Member, set_start
 SEED = int(os.environ.get("ROUND_TRIP_SEED", 1))
 INT64_MIN, INT64_MAX = -1 << 63, (1 << 63) - 1
 YEAR_1, YEAR_10000 = -62135596800000, 253402300800000
-TIMESTAMPS = [-1, -1, 0, 1, -86400000, 1000, 1700000000123, YEAR_1 - 1, YEAR_1, YEAR_10000 - 1, YEAR_10000 - 999, YEAR_10000,
-              1700000000000000001, INT64_MIN, INT64_MAX - 1, INT64_MAX]
+TIMESTAMPS = [
+    -1,
+    -1,
+    0,
+    1,
+    -86400000,
+    1000,
+    1700000000123,
+    YEAR_1 - 1,
+    YEAR_1,
+    YEAR_10000 - 1,
+    YEAR_10000 - 999,
+    YEAR_10000,
+    1700000000000000001,
+    INT64_MIN,
+    INT64_MAX - 1,
+    INT64_MAX,
+]
 BYTES = [None, b"", b"a", b"b", b"\0", b"\xff\xfe", "größe".encode()]
-HEADER_NAMES = ["", "a", "a", "größe", "\0", "\udcff", "cursus-", "cursus-event-type", "cursus-event-type", "cursus-metadata",
-                "cursus-schema-version", "cursus-schema-version", "cursus-aggregate-version", "cursus-event-id"]
+HEADER_NAMES = [
+    "",
+    "a",
+    "a",
+    "größe",
+    "\0",
+    "\udcff",
+    "cursus-",
+    "cursus-event-type",
+    "cursus-event-type",
+    "cursus-metadata",
+    "cursus-schema-version",
+    "cursus-schema-version",
+    "cursus-aggregate-version",
+    "cursus-event-id",
+]
 HEADER_VALUES = BYTES + [b"0", b"7", b"007", b"-7", b"4294967295", b"4294967296", b"9223372036854775808"]
 FIELDS = ("event_type", "schema_version", "aggregate_version", "metadata", "event_id", "payload_digest")
 
@@ -38,8 +68,14 @@ def zstd_encode(data):
     return struct.pack("<IBI", 0xFD2FB528, 0xA0, len(data)) + (len(data) << 3 | 1).to_bytes(3, "little") + data
 
 
-CODECS = [(0, bytes), (1, crs2compress.gzip_encode), (2, crs2compress.snappy_encode), (2, crs2compress.xerial_encode),
-          (3, crs2compress.lz4_encode), (4, zstd_encode)]
+CODECS = [
+    (0, bytes),
+    (1, crs2compress.gzip_encode),
+    (2, crs2compress.snappy_encode),
+    (2, crs2compress.xerial_encode),
+    (3, crs2compress.lz4_encode),
+    (4, zstd_encode),
+]
 
 
 # ---- the model --------------------------------------------------------------------------------------------
@@ -62,12 +98,16 @@ class Sent:
     def all_headers(self):
         """For Kafka and SRWV: the record's own, then the fields that these do not contain."""
         own = fields_of(self.headers)
-        return self.headers + [("cursus-" + name.replace("_", "-"), str(self.fields[name]).encode())
-                               for name in FIELDS if self.fields.get(name) != own.get(name) and name in self.fields]
+        return self.headers + [
+            ("cursus-" + name.replace("_", "-"), str(self.fields[name]).encode())
+            for name in FIELDS
+            if self.fields.get(name) != own.get(name) and name in self.fields
+        ]
 
     @property
     def header_object(self):
         """For SQL and CRS2: the last of each name, without those that repeat a field."""
+
         def encoded(data):
             return base64.b64encode(data).decode()
 
@@ -77,7 +117,8 @@ class Sent:
                 continue
             raw = name.encode(errors="surrogateescape")
             shown[encoded(raw) if text_of(raw) is None else name] = (
-                None if value is None else {"base64": encoded(value)} if text_of(value) is None else text_of(value))
+                None if value is None else {"base64": encoded(value)} if text_of(value) is None else text_of(value)
+            )
         return shown or None
 
 
@@ -109,24 +150,48 @@ class Log:
         self.broker, self.topic, self.random, self.records = broker, topic, random.Random(SEED), {}
         self.needs_keys = cleanup_policy == "compact"
         self.kafka = kafka_wire.Client(broker.listen)
-        configs = {"cleanup.policy": cleanup_policy, "retention.ms": "-1", "message.timestamp.after.max.ms": str(INT64_MAX)}
-        answer = self.kafka.call("create_topics", 5, timeout_ms=60000, topics=[dict(
-            name=topic, num_partitions=1, replication_factor=1, configs=[dict(name=k, value=v) for k, v in configs.items()])])
+        configs = {
+            "cleanup.policy": cleanup_policy,
+            "retention.ms": "-1",
+            "message.timestamp.after.max.ms": str(INT64_MAX),
+        }
+        answer = self.kafka.call(
+            "create_topics",
+            5,
+            timeout_ms=60000,
+            topics=[
+                dict(
+                    name=topic,
+                    num_partitions=1,
+                    replication_factor=1,
+                    configs=[dict(name=k, value=v) for k, v in configs.items()],
+                )
+            ],
+        )
         assert answer["topics"][0]["error_code"] == 0
         self.producer, self.sequence, self.batches = self.new_producer(None), 0, 0
 
     def new_producer(self, transactional_id):
-        answer = self.kafka.call("init_producer_id", 4, transactional_id=transactional_id, transaction_timeout_ms=600000)
+        answer = self.kafka.call(
+            "init_producer_id", 4, transactional_id=transactional_id, transaction_timeout_ms=600000
+        )
         return {name: answer[name] for name in ("producer_id", "producer_epoch")}
 
     def fill(self, rounds=2):
         """Each round uses every Kafka codec, and every writer."""
-        writers = [self.kafka_plain] * 3 + [self.kafka_idempotent] * 2 + [self.kafka_transactional, self.srwv, self.crs2, self.publish]
+        writers = (
+            [self.kafka_plain] * 3
+            + [self.kafka_idempotent] * 2
+            + [self.kafka_transactional, self.srwv, self.crs2, self.publish]
+        )
         for writer in self.random.sample(writers * rounds, len(writers) * rounds):
             records = [self.random_record() for _ in range(self.random.randint(1, 8))]
             self.records.update(enumerate(records, writer(records)))
-        for offset, appended_ms in sql(self.broker.dsn, f"""SELECT "offset", floor(extract(epoch FROM appended_at) * 1000)
-                                                              FROM pgcursus.records WHERE topic = '{self.topic}' AND NOT is_control"""):
+        for offset, appended_ms in sql(
+            self.broker.dsn,
+            f"""SELECT "offset", floor(extract(epoch FROM appended_at) * 1000)
+                                                              FROM pgcursus.records WHERE topic = '{self.topic}' AND NOT is_control""",
+        ):
             self.records[int(offset)].appended_ms = int(appended_ms)
         self.kafka.close()
         return self
@@ -134,7 +199,7 @@ class Log:
     def random_record(self):
         choice = self.random.choice
         headers = [(choice(HEADER_NAMES), choice(HEADER_VALUES)) for _ in range(choice([0, 1, 3, 8]))]
-        return Sent(choice(BYTES[self.needs_keys:]), choice(BYTES), choice(TIMESTAMPS), headers, fields_of(headers))
+        return Sent(choice(BYTES[self.needs_keys :]), choice(BYTES), choice(TIMESTAMPS), headers, fields_of(headers))
 
     # A writer first reduces the records to what it can express. It returns the first offset.
 
@@ -142,15 +207,38 @@ class Log:
         base, body = records[0].timestamp, b""
         for place, record in enumerate(records):
             delta = (record.timestamp - base - INT64_MIN) % (1 << 64) + INT64_MIN  # wraps around, as in Java
-            inner = b"\0" + varint(delta) + varint(place) + sized(record.key) + sized(record.value) + varint(len(record.headers))
-            inner += b"".join(sized(name.encode(errors="surrogateescape")) + sized(value) for name, value in record.headers)
+            inner = (
+                b"\0"
+                + varint(delta)
+                + varint(place)
+                + sized(record.key)
+                + sized(record.value)
+                + varint(len(record.headers))
+            )
+            inner += b"".join(
+                sized(name.encode(errors="surrogateescape")) + sized(value) for name, value in record.headers
+            )
             body += varint(len(inner)) + inner
         codec, compress = CODECS[self.batches % len(CODECS)]
         self.batches += 1
-        batch = dict(records=[], body=compress(body), record_count=len(records), last_offset_delta=len(records) - 1,
-                     attributes=attributes | codec, base_timestamp=base, max_timestamp=max(r.timestamp for r in records), **header)
-        answer = self.kafka.call("produce", 12, transactional_id=transactional_id, acks=-1, timeout_ms=60000, topic_data=[
-            {"name": self.topic, "partition_data": [{"records": batch}]}])["responses"][0]["partition_responses"][0]
+        batch = dict(
+            records=[],
+            body=compress(body),
+            record_count=len(records),
+            last_offset_delta=len(records) - 1,
+            attributes=attributes | codec,
+            base_timestamp=base,
+            max_timestamp=max(r.timestamp for r in records),
+            **header,
+        )
+        answer = self.kafka.call(
+            "produce",
+            12,
+            transactional_id=transactional_id,
+            acks=-1,
+            timeout_ms=60000,
+            topic_data=[{"name": self.topic, "partition_data": [{"records": batch}]}],
+        )["responses"][0]["partition_responses"][0]
         assert answer["error_code"] == 0, answer
         return answer["base_offset"]
 
@@ -168,7 +256,9 @@ class Log:
         for record in records:
             record.timestamp = None
         with srwv_wire.Client(self.broker.listen) as client:
-            return client.call("produce", topic=self.topic, records=[(r.key, r.value, r.headers) for r in records])["base_offset"]
+            return client.call("produce", topic=self.topic, records=[(r.key, r.value, r.headers) for r in records])[
+                "base_offset"
+            ]
 
     def crs2(self, records):
         samples = dict(zip(FIELDS, ("Paid", (1 << 32) - 1, INT64_MAX, '{"m": 1}', "id-1", "digest")))
@@ -176,35 +266,63 @@ class Log:
             record.key, record.value = record.key or (b"a" if self.needs_keys else None), record.value or b""
             record.timestamp, record.headers = record.timestamp or None, []
             record.fields = {name: value for name, value in samples.items() if self.random.random() < 0.6}
-        batch = crs2client.Batch(self.topic, records=[
-            crs2client.Record(r.value, key=r.key or b"", timestamp=r.timestamp or 0,
-                              **{k: v.encode() if isinstance(v, str) else v for k, v in r.fields.items()}) for r in records])
+        batch = crs2client.Batch(
+            self.topic,
+            records=[
+                crs2client.Record(
+                    r.value,
+                    key=r.key or b"",
+                    timestamp=r.timestamp or 0,
+                    **{k: v.encode() if isinstance(v, str) else v for k, v in r.fields.items()},
+                )
+                for r in records
+            ],
+        )
         with self.broker.client((self.random.randrange(4),)) as client:
             return client.publish_batch(batch)["last_offset"] - len(records) + 1
 
     def publish(self, records):
         def literal(value, kind):
-            return f"NULL::{kind}" if value is None else f"'\\x{value.hex()}'::bytea" if kind == "bytea" else f"'{value}'::{kind}"
+            return (
+                f"NULL::{kind}"
+                if value is None
+                else f"'\\x{value.hex()}'::bytea"
+                if kind == "bytea"
+                else f"'{value}'::{kind}"
+            )
 
         calls = []
         for record in records:
             # jsonb has one value for a name, and orders names by length. Headers do not set fields here.
-            named = {name: value for name, value in record.headers if text_of(name.encode(errors="surrogateescape")) is not None}
+            named = {
+                name: value
+                for name, value in record.headers
+                if text_of(name.encode(errors="surrogateescape")) is not None
+            }
             record.headers = sorted(named.items(), key=lambda header: (len(header[0].encode()), header[0].encode()))
-            headers = {name: value if value is None else {"base64": base64.b64encode(value).decode()} for name, value in named.items()}
+            headers = {
+                name: value if value is None else {"base64": base64.b64encode(value).decode()}
+                for name, value in named.items()
+            }
             record.fields = {name: "a" for name in ("event_type", "metadata") if self.random.random() < 0.5}
             time = None
             if YEAR_1 <= record.timestamp < YEAR_10000:
-                time = (datetime.datetime(1970, 1, 1) + datetime.timedelta(milliseconds=record.timestamp)).isoformat() + "Z"
+                time = (
+                    datetime.datetime(1970, 1, 1) + datetime.timedelta(milliseconds=record.timestamp)
+                ).isoformat() + "Z"
             else:
                 record.timestamp = None
-            calls.append(f"""SELECT pgcursus.publish('{self.topic}', {literal(record.key, 'bytea')}, {literal(record.value, 'bytea')},
+            calls.append(
+                f"""SELECT pgcursus.publish('{self.topic}', {literal(record.key, 'bytea')}, {literal(record.value, 'bytea')},
                                event_type => {literal(record.fields.get('event_type'), 'text')},
                                metadata => {literal(record.fields.get('metadata'), 'text')},
-                               created_at => {literal(time, 'timestamptz')}, headers => {literal(json.dumps(headers), 'jsonb')});""")
+                               created_at => {literal(time, 'timestamptz')}, headers => {literal(json.dumps(headers), 'jsonb')});"""
+            )
         first = list_offset(self.kafka, self.topic, -1)[0]
         sql(self.broker.dsn, "BEGIN;" + "".join(calls) + "COMMIT;")
-        wait_until(lambda: list_offset(self.kafka, self.topic, -1)[0] == first + len(records), what="the published records")
+        wait_until(
+            lambda: list_offset(self.kafka, self.topic, -1)[0] == first + len(records), what="the published records"
+        )
         return first
 
 
@@ -221,8 +339,11 @@ def from_kafka(batches):
 
     batches = [batch for batch in batches if not batch["attributes"] & 32 and batch["records"]]
     assert all(batch["max_timestamp"] == max(r["timestamp"] for r in batch["records"]) for batch in batches)
-    return {r["offset"]: (data(r["key"]), data(r["value"]), r["timestamp"], [(k, data(v)) for k, v in r.get("headers", [])])
-            for batch in batches for r in batch["records"]}
+    return {
+        r["offset"]: (data(r["key"]), data(r["value"]), r["timestamp"], [(k, data(v)) for k, v in r.get("headers", [])])
+        for batch in batches
+        for r in batch["records"]
+    }
 
 
 def for_kafka(records):
@@ -231,11 +352,18 @@ def for_kafka(records):
 
 def check_kafka_and_srwv(broker, topic, records):
     with contextlib.closing(kafka_wire.Client(broker.listen)) as kafka, srwv_wire.Client(broker.listen) as srwv:
-        answer = kafka.call("fetch", 11, max_wait_ms=30000, min_bytes=1, topics=[dict(topic=topic, partitions=[
-            dict(fetch_offset=min(records), partition_max_bytes=1 << 20)])])
+        answer = kafka.call(
+            "fetch",
+            11,
+            max_wait_ms=30000,
+            min_bytes=1,
+            topics=[dict(topic=topic, partitions=[dict(fetch_offset=min(records), partition_max_bytes=1 << 20)])],
+        )
         assert from_kafka(answer["responses"][0]["partitions"][0]["records"]) == for_kafka(records)
-        assert {r["offset"]: (r["key"], r["value"], r["timestamp"], r["headers"])
-                for r in srwv.fetch(topic, min(records))["records"]} == for_kafka(records)
+        assert {
+            r["offset"]: (r["key"], r["value"], r["timestamp"], r["headers"])
+            for r in srwv.fetch(topic, min(records))["records"]
+        } == for_kafka(records)
 
         times = [(offset, records[offset].time) for offset in sorted(records)]
         assert list_offset(kafka, topic, -3) == max(times, key=lambda pair: pair[1]), "MAX_TIMESTAMP"
@@ -253,24 +381,40 @@ def check_crs2(broker, topic, records):
     for got in found:
         want = records[got.offset]
         assert (got.key, got.payload, got.timestamp) == (want.key or b"", want.value or b"", want.timestamp or 0)
-        fields = {name: value.decode() if isinstance(value, bytes) else value for name in FIELDS if (value := getattr(got, name))}
+        fields = {
+            name: value.decode() if isinstance(value, bytes) else value
+            for name in FIELDS
+            if (value := getattr(got, name))
+        }
         if "metadata" not in want.fields:
             assert json.loads(fields.pop("metadata", "null")) == want.header_object
         assert fields == want.fields
 
 
 def check_sql_and_console(broker, topic, records):
-    rows = sql(broker.dsn, f"""
+    rows = sql(
+        broker.dsn,
+        f"""
         SELECT json_build_array("offset", encode(key, 'hex'), encode(payload, 'hex'), extract(epoch FROM "timestamp") * 1000,
                                 headers, event_type, schema_version, aggregate_version, metadata)
-          FROM pgcursus.records WHERE topic = '{topic}' AND NOT is_control ORDER BY "offset" """)
+          FROM pgcursus.records WHERE topic = '{topic}' AND NOT is_control ORDER BY "offset" """,
+    )
     want = []
     for offset, r in sorted(records.items()):
         is_shown = YEAR_1 <= r.time < YEAR_10000 and r.time != -1
         version = r.fields.get("schema_version", 0)
-        want.append([offset, *(None if data is None else data.hex() for data in (r.key, r.value)), r.time if is_shown else r.appended_ms,
-                     r.header_object, r.fields.get("event_type"), version if 0 < version < 1 << 31 else None,
-                     r.fields.get("aggregate_version"), r.fields.get("metadata")])
+        want.append(
+            [
+                offset,
+                *(None if data is None else data.hex() for data in (r.key, r.value)),
+                r.time if is_shown else r.appended_ms,
+                r.header_object,
+                r.fields.get("event_type"),
+                version if 0 < version < 1 << 31 else None,
+                r.fields.get("aggregate_version"),
+                r.fields.get("metadata"),
+            ]
+        )
     # The time of appending has microseconds.
     assert [[*row[:3], int(row[3] // 1), *row[4:]] for row in (json.loads(text) for [text] in rows)] == want
     shown = Api(broker).get(f"/topics/{topic}/records", limit=500)["records"]
@@ -284,16 +428,26 @@ def check(broker, topic, records):
 
 
 def offsets_in(broker, topic):
-    return [int(offset) for [offset] in sql(
-        broker.dsn, f"""SELECT "offset" FROM pgcursus.records WHERE topic = '{topic}' AND NOT is_control ORDER BY 1""")]
+    return [
+        int(offset)
+        for [offset] in sql(
+            broker.dsn,
+            f"""SELECT "offset" FROM pgcursus.records WHERE topic = '{topic}' AND NOT is_control ORDER BY 1""",
+        )
+    ]
 
 
 def delete_records(broker, log):
     """Cuts the log in the middle of a stored row, and returns the records that remain."""
-    [[offset]] = sql(broker.dsn, f"""SELECT min(b.base_offset) + 1 FROM pgcursus.record_batches b
-                                       JOIN pgcursus.topic_definition('{log.topic}') USING (log_id) WHERE b.record_count > 2""")
+    [[offset]] = sql(
+        broker.dsn,
+        f"""SELECT min(b.base_offset) + 1 FROM pgcursus.record_batches b
+                                       JOIN pgcursus.topic_definition('{log.topic}') USING (log_id) WHERE b.record_count > 2""",
+    )
     with contextlib.closing(kafka_wire.Client(broker.listen)) as kafka:
-        answer = kafka.call("delete_records", 2, timeout_ms=60000, topics=[dict(name=log.topic, partitions=[dict(offset=int(offset))])])
+        answer = kafka.call(
+            "delete_records", 2, timeout_ms=60000, topics=[dict(name=log.topic, partitions=[dict(offset=int(offset))])]
+        )
     assert answer["topics"][0]["partitions"][0]["error_code"] == 0
     return {at: record for at, record in log.records.items() if at >= int(offset)}
 
@@ -310,25 +464,43 @@ def test_records_come_back_from_the_tail_cache_and_from_the_database(broker, sec
 
 def test_records_come_back_after_their_rows_were_moved_merged_and_cut(database, start_broker):
     sql(database, "SELECT format('ALTER DATABASE %I SET TimeZone = ''Europe/Berlin''', current_database()) \\gexec")
-    broker = start_broker(database, log_slice_bytes=1 << 20, removal_check_interval_ms=50, log_retention_check_interval_ms=50,
-                          tail_cache_bytes=0)
+    broker = start_broker(
+        database,
+        log_slice_bytes=1 << 20,
+        removal_check_interval_ms=50,
+        log_retention_check_interval_ms=50,
+        tail_cache_bytes=0,
+    )
     log = Log(broker, "kept").fill()
-    wait_until(lambda: sql(database, "SELECT max(measured_offset) > %d FROM pgcursus.log_upkeep" % max(log.records)) == [["t"]],
-               what="the segment, within which rows are merged")
+    wait_until(
+        lambda: sql(database, "SELECT max(measured_offset) > %d FROM pgcursus.log_upkeep" % max(log.records))
+        == [["t"]],
+        what="the segment, within which rows are merged",
+    )
     with broker.client() as client:
         client.call("CREATE", topic="passing", partitions=1)
-        client.publish_batch(crs2client.Batch("passing", records=[crs2client.Record(os.urandom(1 << 18)) for _ in range(5)]))
+        client.publish_batch(
+            crs2client.Batch("passing", records=[crs2client.Record(os.urandom(1 << 18)) for _ in range(5)])
+        )
         wait_until(lambda: sql(database, "SELECT pgcursus.shown_slice()") == [["2"]], what="the next slice")
         client.call("DELETE", topic="passing")
-    wait_until(lambda: sql(database, "SELECT 1 FROM pgcursus.record_batches WHERE append_delays IS NOT NULL"), 30 * SLOWNESS,
-               what="merged rows")
+    wait_until(
+        lambda: sql(database, "SELECT 1 FROM pgcursus.record_batches WHERE append_delays IS NOT NULL"),
+        30 * SLOWNESS,
+        what="merged rows",
+    )
     check(broker, log.topic, log.records)
     check(broker, log.topic, delete_records(broker, log))
 
 
 def test_records_come_back_after_compaction(database, start_broker):
-    broker = start_broker(database, log_segment_bytes=1, log_compaction_check_interval_ms=3600000,
-                          log_retention_check_interval_ms=3600000, tail_cache_bytes=0)
+    broker = start_broker(
+        database,
+        log_segment_bytes=1,
+        log_compaction_check_interval_ms=3600000,
+        log_retention_check_interval_ms=3600000,
+        tail_cache_bytes=0,
+    )
     log = Log(broker, "latest", "compact").fill(rounds=3)
     sql(database, "SELECT pgcursus.compact_logs(0.001, 1, 604800000);" * 200)
     left = offsets_in(broker, log.topic)
@@ -342,7 +514,10 @@ def test_records_come_back_from_share_fetches_and_as_dead_letters(broker, second
     """A broker appends dead letters itself; those of SQL workers are staged first."""
     log, group = Log(broker, new_name()).fill(), new_name()
     if rejecter == "sql":
-        sql(broker.dsn, f"SELECT pgcursus.reject(VARIADIC array_agg(receipt)) FROM pgcursus.take('{group}', '{log.topic}', 1000)")
+        sql(
+            broker.dsn,
+            f"SELECT pgcursus.reject(VARIADIC array_agg(receipt)) FROM pgcursus.take('{group}', '{log.topic}', 1000)",
+        )
     else:
         member, found = Member(second_broker, group, log.topic), {}
         assert set_start(member.connection, group, "earliest") == 0
@@ -357,8 +532,15 @@ def test_records_come_back_from_share_fetches_and_as_dead_letters(broker, second
         assert found == for_kafka(log.records)
     topic = log.topic + ".dlq"
     wait_until(lambda: len(offsets_in(broker, topic)) == len(log.records), what="the dead letters")
-    appended = sql(broker.dsn, f"""SELECT floor(extract(epoch FROM appended_at) * 1000) FROM pgcursus.records
-                                    WHERE topic = '{topic}' ORDER BY "offset" """)
-    letters = [dataclasses.replace(r, timestamp=r.time, headers=r.headers + [("delivery-count", b"1")], appended_ms=int(appended_ms))
-               for (_, r), [appended_ms] in zip(sorted(log.records.items()), appended)]
+    appended = sql(
+        broker.dsn,
+        f"""SELECT floor(extract(epoch FROM appended_at) * 1000) FROM pgcursus.records
+                                    WHERE topic = '{topic}' ORDER BY "offset" """,
+    )
+    letters = [
+        dataclasses.replace(
+            r, timestamp=r.time, headers=r.headers + [("delivery-count", b"1")], appended_ms=int(appended_ms)
+        )
+        for (_, r), [appended_ms] in zip(sorted(log.records.items()), appended)
+    ]
     check(broker, topic, dict(enumerate(letters)))

@@ -26,8 +26,11 @@ with Session() as first, Session() as second, Session() as observer:
     wait_until_blocked(observer, second)
     first.run("ROLLBACK")
     equal(second.answer(), "0|2", "the_offset_of_a_rolled_back_append_goes_to_the_next")
-    equal(observer.run("SELECT string_agg(convert_from(payload, 'UTF8'), '' ORDER BY \"offset\") FROM records"), "abc",
-          "there_is_no_hole")
+    equal(
+        observer.run("SELECT string_agg(convert_from(payload, 'UTF8'), '' ORDER BY \"offset\") FROM records"),
+        "abc",
+        "there_is_no_hole",
+    )
 
     first.run("BEGIN")
     equal(first.run(append("t", "p1", producer="'p'", sequence=1)), "0|3", "a_producer_s_record_is_appended")

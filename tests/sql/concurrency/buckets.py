@@ -20,7 +20,10 @@ with Session() as one, Session() as two, Session() as node:
     equal(shown, "1", "nobody_sees_what_is_not_committed")
     one.run("COMMIT")
     equal(two.answer(), "2", "who_waited_gets_the_next_revision")
-    ok("at the same time" in node.run("SELECT pgcursus.kv_put('a', 'k', 'old')"), "an_old_snapshot_gives_out_no_revision")
+    ok(
+        "at the same time" in node.run("SELECT pgcursus.kv_put('a', 'k', 'old')"),
+        "an_old_snapshot_gives_out_no_revision",
+    )
     node.run("ROLLBACK")
 
     one.run("BEGIN; SELECT pgcursus.kv_put('b', 'lock', 'one', expected_revision => 0)")
@@ -32,8 +35,19 @@ with Session() as one, Session() as two, Session() as node:
     # What housekeeping has removed since is no room for an old snapshot.
     node.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM pgcursus.kv")
     one.run("SELECT pgcursus.kv_put('a', 'l', ''), pgcursus.kv_purge('a', 'l'), pgcursus.kv_put('a', 'k', 'three')")
-    one.run("UPDATE pgcursus.kv_entries SET created_at = created_at - interval '2 minutes'; SELECT pgcursus.trim_buckets()")
-    equal(one.run("SELECT string_agg(revision::text, ' ' ORDER BY revision) FROM pgcursus.kv_entries"
-                  " WHERE bucket_id = (SELECT bucket_id FROM pgcursus.kv_buckets WHERE name = 'a')"), "1 2 5", "a_purge_has_gone")
-    ok("concurrent update" in node.run("SELECT pgcursus.kv_put('a', 'k', 'old')"), "its_revision_is_not_given_out_again")
+    one.run(
+        "UPDATE pgcursus.kv_entries SET created_at = created_at - interval '2 minutes'; SELECT pgcursus.trim_buckets()"
+    )
+    equal(
+        one.run(
+            "SELECT string_agg(revision::text, ' ' ORDER BY revision) FROM pgcursus.kv_entries"
+            " WHERE bucket_id = (SELECT bucket_id FROM pgcursus.kv_buckets WHERE name = 'a')"
+        ),
+        "1 2 5",
+        "a_purge_has_gone",
+    )
+    ok(
+        "concurrent update" in node.run("SELECT pgcursus.kv_put('a', 'k', 'old')"),
+        "its_revision_is_not_given_out_again",
+    )
 finish()

@@ -16,13 +16,17 @@ def add(partition, payload="x"):
 
 
 def add_event():
-    return (f"SELECT status FROM append_events({log_id}, NULL, 0, 2, false, 1, '{{k}}', '{{1}}', '{{x}}',"
-            " NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL)")
+    return (
+        f"SELECT status FROM append_events({log_id}, NULL, 0, 2, false, 1, '{{k}}', '{{1}}', '{{x}}',"
+        " NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL)"
+    )
 
 
 def add_transactional(epoch, sequence, partition):
-    return (f"SELECT status FROM append_transactional({log_id}, NULL, {partition}, 1, 'tx', '{producer}', {epoch},"
-            f" {partition}, {sequence}, '{{x}}', NULL, NULL, NULL, NULL, NULL)")
+    return (
+        f"SELECT status FROM append_transactional({log_id}, NULL, {partition}, 1, 'tx', '{producer}', {epoch},"
+        f" {partition}, {sequence}, '{{x}}', NULL, NULL, NULL, NULL, NULL)"
+    )
 
 
 with Session() as holder, Session() as node, Session() as waiter, Session() as observer:
@@ -56,7 +60,9 @@ with Session() as holder, Session() as node, Session() as waiter, Session() as o
 
     # Waiting elsewhere.
     holder.run("BEGIN; SELECT publish_now('t', NULL, 'held', 2)")
-    equal(node.run(f"SELECT * FROM free_partitions('{{{log_id},{log_id}}}', '{{2,3}}')"), "2", "a_look_finds_what_is_free")
+    equal(
+        node.run(f"SELECT * FROM free_partitions('{{{log_id},{log_id}}}', '{{2,3}}')"), "2", "a_look_finds_what_is_free"
+    )
     waiter.send(f"SELECT await_partition({log_id}, 2)")
     ok(wait_until_blocked(observer, waiter), "a_session_waits_for_one_partition")
     holder.run("COMMIT")

@@ -16,8 +16,11 @@ with Session() as first, Session() as second, Session() as observer:
     ok(wait_until_blocked(observer, second), "the_second_patch_waits")
     first.run("COMMIT")
     equal(second.answer(), "3", "the_second_patch_makes_revision_3")
-    equal(observer.run("SELECT retention_hours, auth_policy, revision FROM topic_definition('t')"), "7|deny_write|3",
-          "patches_of_disjoint_fields_both_survive")
+    equal(
+        observer.run("SELECT retention_hours, auth_policy, revision FROM topic_definition('t')"),
+        "7|deny_write|3",
+        "patches_of_disjoint_fields_both_survive",
+    )
 
     first.run("BEGIN")
     first.run(create_topic("new", "_partitions => 3"))
@@ -25,8 +28,11 @@ with Session() as first, Session() as second, Session() as observer:
     wait_until_blocked(observer, second)
     first.run("COMMIT")
     equal(second.answer(), "1", "a_concurrent_creator_finds_the_topic")
-    equal(observer.run("SELECT partition_count, revision FROM topic_definition('new')"), "3|1",
-          "concurrent_creators_agree")
+    equal(
+        observer.run("SELECT partition_count, revision FROM topic_definition('new')"),
+        "3|1",
+        "concurrent_creators_agree",
+    )
 
     # As the nodes call it: the loser's snapshot is older than its wait.
     for statement, what in (("_partitions => 3", "a_creator"), ("_retention_hours => 9", "a_patch")):
@@ -39,8 +45,11 @@ with Session() as first, Session() as second, Session() as observer:
         answer = second.answer()
         ok("40001" in answer, f"{what}_with_an_old_snapshot_gets_a_serialization_failure", answer)
         second.run("ROLLBACK")
-    equal(observer.run("SELECT partition_count, retention_hours, revision FROM topic_definition('serial')"), "3|9|2",
-          "and_the_winner_s_topic_stands")
+    equal(
+        observer.run("SELECT partition_count, retention_hours, revision FROM topic_definition('serial')"),
+        "3|9|2",
+        "and_the_winner_s_topic_stands",
+    )
 
     second.run("SELECT listen_to_news()")
     second.run("\\set VERBOSITY terse")

@@ -11,8 +11,10 @@ psql(create_topic("t", "_partitions => 2"))
 
 
 def write(session, name, partition):
-    return session.run(f"""SELECT w.state, w.writes FROM topic_definition('t') d,
-                           add_cross_write('{name}', d.log_id, {partition}, NULL, 'x', 100, 100) w""")
+    return session.run(
+        f"""SELECT w.state, w.writes FROM topic_definition('t') d,
+                           add_cross_write('{name}', d.log_id, {partition}, NULL, 'x', 100, 100) w"""
+    )
 
 
 def commit_of(name):

@@ -16,13 +16,17 @@ def join(name, group="g"):
 
 
 def member(name, group="g"):
-    return psql("SELECT member_id FROM pgcursus.group_members m JOIN pgcursus.group_definitions g USING (group_id)"
-                f" WHERE g.name = '{group}' AND member_id LIKE '{name}-%'")
+    return psql(
+        "SELECT member_id FROM pgcursus.group_members m JOIN pgcursus.group_definitions g USING (group_id)"
+        f" WHERE g.name = '{group}' AND member_id LIKE '{name}-%'"
+    )
 
 
 def commit(who, generation, partition, offset, group="g"):
-    return (f"SELECT status, code FROM pgcursus.commit_offsets('{group}', 't', '{who}', {generation}, NULL,"
-            f" ARRAY[{partition}], ARRAY[{offset}::bigint])")
+    return (
+        f"SELECT status, code FROM pgcursus.commit_offsets('{group}', 't', '{who}', {generation}, NULL,"
+        f" ARRAY[{partition}], ARRAY[{offset}::bigint])"
+    )
 
 
 def committed(partition, group="g"):
@@ -68,24 +72,36 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     second.run("BEGIN")
     second.run(join("0"))
     group_id = psql("SELECT group_id FROM pgcursus.group_definitions WHERE name = 'g'")
-    equal(first.run(f"SELECT current_generation, is_written FROM pgcursus.beat_members(ARRAY[{group_id}], ARRAY['{a}'])"),
-          "4|f", "a_heartbeat_does_not_wait_for_a_rebalance")
+    equal(
+        first.run(f"SELECT current_generation, is_written FROM pgcursus.beat_members(ARRAY[{group_id}], ARRAY['{a}'])"),
+        "4|f",
+        "a_heartbeat_does_not_wait_for_a_rebalance",
+    )
     second.run("ROLLBACK")
-    equal(first.run(f"SELECT current_generation, is_written FROM pgcursus.beat_members(ARRAY[{group_id}], ARRAY['{a}'])"),
-          "4|t", "and_is_written_when_it_comes_again")
+    equal(
+        first.run(f"SELECT current_generation, is_written FROM pgcursus.beat_members(ARRAY[{group_id}], ARRAY['{a}'])"),
+        "4|t",
+        "and_is_written_when_it_comes_again",
+    )
 
     # One that comes at the last moment counts.
     psql(join("z", "late"))
     psql("UPDATE pgcursus.group_members SET last_heartbeat = '2020-01-01' WHERE member_id LIKE 'z-%'")
-    first.run("BEGIN; SELECT beat_members(ARRAY[group_id], ARRAY[member_id]) FROM group_members WHERE member_id LIKE 'z-%'")
+    first.run(
+        "BEGIN; SELECT beat_members(ARRAY[group_id], ARRAY[member_id]) FROM group_members WHERE member_id LIKE 'z-%'"
+    )
     second.send("BEGIN ISOLATION LEVEL READ COMMITTED; SELECT done FROM pgcursus.expire_group_members(600000); COMMIT")
     ok(wait_until_blocked(observer, second), "a_sweep_waits_for_a_heartbeat_that_is_being_written")
     first.run("COMMIT")
     equal(second.answer(), "0", "and_its_member_stays")
-    psql("DELETE FROM pgcursus.group_members WHERE member_id LIKE 'z-%'; DELETE FROM pgcursus.group_definitions WHERE name = 'late'")
+    psql(
+        "DELETE FROM pgcursus.group_members WHERE member_id LIKE 'z-%'; DELETE FROM pgcursus.group_definitions WHERE name = 'late'"
+    )
 
     # A sweep leaves a group alone that a transaction holds.
-    psql("UPDATE pgcursus.group_members SET last_heartbeat = '2020-01-01'; UPDATE pgcursus.member_beats SET beat_at = '2020-01-01'")
+    psql(
+        "UPDATE pgcursus.group_members SET last_heartbeat = '2020-01-01'; UPDATE pgcursus.member_beats SET beat_at = '2020-01-01'"
+    )
     first.run("BEGIN")
     first.run(commit(a, 4, 0, 12))
     equal(second.run("SELECT done FROM pgcursus.expire_group_members(1000)"), "0", "a_sweep_does_not_wait_for_commits")
@@ -102,8 +118,11 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     if "could not serialize" in answer:
         answer = third.run(create_topic("t", "_partitions => 6"))
     equal(answer, "2", "the_topic_grows")
-    equal(psql("SELECT string_agg(partition_counts::text, ' ' ORDER BY name) FROM pgcursus.group_definitions"), "{6} {6}",
-          "every_group_has_the_new_partitions")
+    equal(
+        psql("SELECT string_agg(partition_counts::text, ' ' ORDER BY name) FROM pgcursus.group_definitions"),
+        "{6} {6}",
+        "every_group_has_the_new_partitions",
+    )
 
     # A snapshot that is older than a rebalance cannot commit past it.
     psql(join("x", "snap"))
@@ -111,8 +130,10 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     second.run("BEGIN ISOLATION LEVEL REPEATABLE READ")
     second.run("SELECT count(*) FROM pgcursus.group_definitions")
     psql(join("y", "snap"))
-    ok("could not serialize" in second.run(f"SELECT pgcursus.commit_offset('snap', 't', 0, 5, '{x}', 1)"),
-       "an_old_snapshot_does_not_pass_the_fence")
+    ok(
+        "could not serialize" in second.run(f"SELECT pgcursus.commit_offset('snap', 't', 0, 5, '{x}', 1)"),
+        "an_old_snapshot_does_not_pass_the_fence",
+    )
     second.run("ROLLBACK")
     equal(committed(0, "snap"), "", "nothing_was_stored")
 
@@ -144,9 +165,11 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     first.run("COMMIT")
 
     # A member of a group that is being registered again waits at the row as well, and not with the lock in hand.
-    psql(create_topic("w") + ";" + join("m", "again").replace("'t'", "'w'") + ";"
-         "DELETE FROM pgcursus.group_members m USING pgcursus.group_definitions g"
-         " WHERE m.group_id = g.group_id AND g.name = 'again'; SELECT pgcursus.delete_topic('w', false)")
+    psql(
+        create_topic("w") + ";" + join("m", "again").replace("'t'", "'w'") + ";"
+        "DELETE FROM pgcursus.group_members m USING pgcursus.group_definitions g"
+        " WHERE m.group_id = g.group_id AND g.name = 'again'; SELECT pgcursus.delete_topic('w', false)"
+    )
     second.run("BEGIN")
     second.run("SELECT FROM pgcursus.group_definitions WHERE name = 'again' FOR UPDATE")
     first.run("BEGIN ISOLATION LEVEL REPEATABLE READ")

@@ -10,9 +10,11 @@ from sessions import Session, append, create_topic, equal, finish, ok, psql, wai
 psql(create_topic("t", "_partitions => 1"))
 log = int(psql("SELECT log_id FROM pgcursus.topic_definition('t')"))
 new_log = log + 1000
-switch = (f"SELECT pg_advisory_xact_lock(partition_lock_key({log}, 0));"
-          f"INSERT INTO partition_states (log_id, partition) VALUES ({new_log}, 0);"
-          f"UPDATE topic_definitions SET log_id = {new_log}, revision = revision + 1 WHERE log_id = {log}")
+switch = (
+    f"SELECT pg_advisory_xact_lock(partition_lock_key({log}, 0));"
+    f"INSERT INTO partition_states (log_id, partition) VALUES ({new_log}, 0);"
+    f"UPDATE topic_definitions SET log_id = {new_log}, revision = revision + 1 WHERE log_id = {log}"
+)
 
 with Session() as appender, Session() as switcher, Session() as observer:
     switcher.run("BEGIN")
@@ -27,8 +29,11 @@ with Session() as appender, Session() as switcher, Session() as observer:
     switcher.run("BEGIN")
     appender.run("BEGIN")
     equal(appender.run(append("t", "c", log=new_log)), "0|1", "an_append_that_was_first_succeeds")
-    switcher.send(switch.replace(str(new_log), "9999").replace(f"key({log},", f"key({new_log},")
-                  .replace(f"log_id = {log}", f"log_id = {new_log}"))
+    switcher.send(
+        switch.replace(str(new_log), "9999")
+        .replace(f"key({log},", f"key({new_log},")
+        .replace(f"log_id = {log}", f"log_id = {new_log}")
+    )
     ok(wait_until_blocked(observer, switcher), "the_switch_waits_for_it")
     appender.run("COMMIT")
     switcher.answer()

@@ -15,8 +15,11 @@ with Session() as sender, Session() as node, Session() as old_node, Session() as
     node.run("SELECT listen_to_news()")
 
     def heard(session):
-        return [line.split('payload "')[1].split('"')[0] for line in session.run("SELECT 1").splitlines()
-                if "payload" in line]
+        return [
+            line.split('payload "')[1].split('"')[0]
+            for line in session.run("SELECT 1").splitlines()
+            if "payload" in line
+        ]
 
     sender.run("SELECT announce('control', 'topic a'); SELECT announce('append', 'x 1:0=1')")
     equal(heard(node), ["topic a", "x 1:0=1"], "a_node_hears_both_kinds")
@@ -24,8 +27,13 @@ with Session() as sender, Session() as node, Session() as old_node, Session() as
     answer = stranger.run("NOTIFY pgcursus_control, 'stream x 1 0 t g'; SELECT pgcursus.listen_to_news()")
     ok("permission denied" in answer, "nor_may_it_ask_for_the_channel", answer)
     equal(heard(node), [], "and_nobody_listens_to_it")
-    equal(sender.run("SELECT count(*) FROM pg_stat_activity a, cluster_settings s WHERE a.query LIKE '%' || s.channel || '%'"),
-          "0", "the_name_stands_in_no_statement")
+    equal(
+        sender.run(
+            "SELECT count(*) FROM pg_stat_activity a, cluster_settings s WHERE a.query LIKE '%' || s.channel || '%'"
+        ),
+        "0",
+        "the_name_stands_in_no_statement",
+    )
 
     old_node.run("SELECT register_node('old', 'host:1')")
     node.run("SELECT register_listening_node('new', 'host:2')")

@@ -8,7 +8,8 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from sessions import Session, create_topic, equal, finish, ok, pages, psql
 
 psql(create_topic("t", "_partitions => 1"))
-psql("""
+psql(
+    """
 SET search_path = pgcursus;
 SELECT join_group('g', 'm', 't', 30000);
 CREATE FUNCTION public.begin_one(_id text, _timeout_ms int) RETURNS transaction_answer LANGUAGE plpgsql AS $$
@@ -20,7 +21,8 @@ BEGIN
                                _session.producer_epoch, 0, 1, '{data}', NULL, NULL, NULL, NULL, NULL);
   RETURN _session;
 END
-$$""")
+$$"""
+)
 GROUP, MEMBER = psql("SELECT group_id, member_id FROM pgcursus.group_members").split("|")
 CALLS = {
     "a_heartbeat": f"beat_members('{{{GROUP}}}', '{{{MEMBER}}}')",
@@ -53,8 +55,10 @@ def pages_after(session, rounds):
 
 
 with Session() as holder, Session() as node, Session() as other:
-    node.run("SET enable_seqscan = off; SET enable_bitmapscan = off; SET jit = off; SET plan_cache_mode = force_generic_plan;"
-             " SELECT beat_worker('q', 'w', 0, '{t}', NULL, NULL, NULL, 600000)")
+    node.run(
+        "SET enable_seqscan = off; SET enable_bitmapscan = off; SET jit = off; SET plan_cache_mode = force_generic_plan;"
+        " SELECT beat_worker('q', 'w', 0, '{t}', NULL, NULL, NULL, 600000)"
+    )
     holder.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM topic_definitions")
     early, late = pages_after(node, 500), pages_after(node, 2500)
     for name in early:
@@ -71,13 +75,23 @@ with Session() as holder, Session() as node, Session() as other:
     stable = node.run("SELECT end_offset FROM partitions")
     node.run("SELECT begin_one('open', 600000)")
     pages_after(node, 100)
-    equal(node.run("SELECT stable_offset FROM partitions"), stable, "an_open_transaction_holds_readers_back_while_others_end")
+    equal(
+        node.run("SELECT stable_offset FROM partitions"),
+        stable,
+        "an_open_transaction_holds_readers_back_while_others_end",
+    )
     equal(node.run(f"SELECT count(*) FROM read('t', 0, {stable} + 1)"), "0", "also_those_who_begin_behind_it")
     node.run("SELECT init_producer_id('open', 100, 200); SELECT init_producer_id('slow', 100, 200)")
-    other.run("BEGIN; SELECT begin_transaction('slow', p.producer_id, p.producer_epoch, 1) FROM current_producer('slow') p")
+    other.run(
+        "BEGIN; SELECT begin_transaction('slow', p.producer_id, p.producer_epoch, 1) FROM current_producer('slow') p"
+    )
     node.run(f"SELECT {CALLS['a_transaction']}")  # a later id, which is visible earlier
     clean_up(node)
     other.run("COMMIT")
     clean_up(node)
-    equal(node.run("SELECT done FROM abort_overdue_transactions(200)"), "1", "one_that_shows_only_after_its_deadline_is_aborted")
+    equal(
+        node.run("SELECT done FROM abort_overdue_transactions(200)"),
+        "1",
+        "one_that_shows_only_after_its_deadline_is_aborted",
+    )
 finish()

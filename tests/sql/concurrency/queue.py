@@ -13,8 +13,10 @@ from sessions import TIMEOUT, URI, Session, create_topic, equal, finish, ok, psq
 WORKERS, PARTITIONS, RECORDS = 10, 2, 500  # records in each partition
 
 psql(create_topic("t", f"_partitions => {PARTITIONS}"))
-psql("SELECT pgcursus.append_record((SELECT log_id FROM pgcursus.topic_definition('t')), p, NULL, concat(p, '-', n)::bytea, NULL,"
-     f" NULL, NULL) FROM generate_series(0, {PARTITIONS - 1}) p, generate_series(1, {RECORDS}) n")
+psql(
+    "SELECT pgcursus.append_record((SELECT log_id FROM pgcursus.topic_definition('t')), p, NULL, concat(p, '-', n)::bytea, NULL,"
+    f" NULL, NULL) FROM generate_series(0, {PARTITIONS - 1}) p, generate_series(1, {RECORDS}) n"
+)
 psql("CREATE TABLE results (job text)")
 
 # Takes a few, and stores what came of them with the acknowledgement. A worker that is late is told so, and leaves nothing.
@@ -30,8 +32,13 @@ ENDED = """SELECT r.payload FROM results JOIN records r ON job LIKE concat('%-',
 
 
 def worker():
-    process = subprocess.Popen(["psql", "-X", "-q", URI.partition("?")[0] + "?application_name=worker"], stdin=subprocess.PIPE,
-                               stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, text=True)
+    process = subprocess.Popen(
+        ["psql", "-X", "-q", URI.partition("?")[0] + "?application_name=worker"],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL,
+        text=True,
+    )
     process.stdin.write(STEPS * 100)  # what a pipe holds
     process.stdin.flush()
     return process
@@ -49,8 +56,10 @@ with Session() as observer:
         if done > last + 100:  # some work between one death and the next
             last = done
             killed += 1
-            observer.run("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'worker'"
-                         " AND state <> 'idle' ORDER BY random() LIMIT 1")
+            observer.run(
+                "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'worker'"
+                " AND state <> 'idle' ORDER BY random() LIMIT 1"
+            )
             chance.choice(workers).kill()
         workers = [process if process.poll() is None else worker() for process in workers]
     for process in workers:
@@ -58,8 +67,11 @@ with Session() as observer:
         process.wait(TIMEOUT)
     observer.run("SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE application_name = 'worker'")
     ok(killed > 3, "workers_were_killed", killed)
-    equal(observer.run(f"SELECT count(*), count(DISTINCT payload) FROM ({ENDED}) e"), f"{PARTITIONS * RECORDS}|{PARTITIONS * RECORDS}",
-          "each_job_was_done_once_or_given_up")
+    equal(
+        observer.run(f"SELECT count(*), count(DISTINCT payload) FROM ({ENDED}) e"),
+        f"{PARTITIONS * RECORDS}|{PARTITIONS * RECORDS}",
+        "each_job_was_done_once_or_given_up",
+    )
     given_up = int(observer.run("SELECT count(*) FROM staged_records"))
     ok(given_up < PARTITIONS * RECORDS / 5, "few_were_given_up", given_up)
     equal(observer.run("SELECT sum(lag) FROM group_lag"), "0", "nothing_is_left")
@@ -100,7 +112,10 @@ with Session() as first, Session() as second, Session() as observer:
     # A worker settles its jobs in several sessions at once.
     first.run("SELECT array_agg(receipt) AS jobs FROM pgcursus.take('many', 't', 3) \\gset\n")
     jobs = first.run("SELECT :'jobs'")
-    for name, step in ("extended", "extend('1 h', VARIADIC '{jobs}')"), ("given_back", "release(('{jobs}'::text[])[1])"):
+    for name, step in ("extended", "extend('1 h', VARIADIC '{jobs}')"), (
+        "given_back",
+        "release(('{jobs}'::text[])[1])",
+    ):
         first.run("BEGIN; SELECT " + step.replace("{jobs}", jobs))
         second.send(f"SELECT acknowledge(('{jobs}'::text[])[{2 + (name == 'given_back')}])")
         ok(wait_until_blocked(observer, second), f"one_job_is_done_while_others_are_{name}")
@@ -115,8 +130,13 @@ with Session() as first, Session() as second, Session() as observer:
     ok(first.run("SELECT count(*) FROM pgcursus.take('moved', 't')") == "1", "who_do_not_wait_for_him")
     first.run("COMMIT")
     ok("ERROR" not in second.answer(), "it_is_moved")
-    equal(observer.run("SELECT count(*) FROM queue_deliveries JOIN group_definitions g USING (group_id) WHERE name = 'moved'"), "0",
-          "with_nothing_left_of_what_was_handed_out")
+    equal(
+        observer.run(
+            "SELECT count(*) FROM queue_deliveries JOIN group_definitions g USING (group_id) WHERE name = 'moved'"
+        ),
+        "0",
+        "with_nothing_left_of_what_was_handed_out",
+    )
 
     # Transactions of workers that stay open.
     first.run("SELECT receipt AS job FROM pgcursus.take('slow', 't', 1, '1 ms') \\gset\n")
@@ -131,7 +151,11 @@ with Session() as first, Session() as second, Session() as observer:
     first.run("ROLLBACK")
     first.run("BEGIN")
     first.run("SELECT FROM pgcursus.take('slow', 't')")
-    equal(second.run("SELECT status FROM beat_worker('slow', 'w', 0, '{t}', NULL, '', '', 1000)"), "", "who_takes_lets_others_join")
+    equal(
+        second.run("SELECT status FROM beat_worker('slow', 'w', 0, '{t}', NULL, '', '', 1000)"),
+        "",
+        "who_takes_lets_others_join",
+    )
     second.run("UPDATE group_members SET last_heartbeat = now() - interval '1 h'")
     equal(second.run("SELECT done FROM expire_group_members(1000)"), "1", "and_be_forgotten")
     first.run("COMMIT")

@@ -13,10 +13,12 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from sessions import DAEMON, ROOT, create_topic, equal, finish, ok, psql
 
 TOOL = str(ROOT / "tools" / "private-postgres")
-APPEND = ("SELECT status, CASE WHEN status <> 0 THEN current_value END, CASE WHEN status <> 0 THEN expected_value END"
-          " FROM pgcursus.append((SELECT log_id FROM"
-          " pgcursus.topic_definition('{topic}')), NULL, 0, 1, 1, false, true, {minimum}, false, NULL, NULL, NULL, NULL,"
-          " '{{a}}', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL)")
+APPEND = (
+    "SELECT status, CASE WHEN status <> 0 THEN current_value END, CASE WHEN status <> 0 THEN expected_value END"
+    " FROM pgcursus.append((SELECT log_id FROM"
+    " pgcursus.topic_definition('{topic}')), NULL, 0, 1, 1, false, true, {minimum}, false, NULL, NULL, NULL, NULL,"
+    " '{{a}}', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL)"
+)
 
 
 def tool(*arguments):
@@ -54,8 +56,9 @@ def compacted(names):
     ask_for(names)
     removed, more = 0, "t"
     while more == "t":
-        step = psql("SET synchronous_commit = local;"
-                    " SELECT records, more FROM pgcursus.compact_logs(0.1, 5, 604800000)", uri)
+        step = psql(
+            "SET synchronous_commit = local;" " SELECT records, more FROM pgcursus.compact_logs(0.1, 5, 604800000)", uri
+        )
         removed, more = removed + int(step.split("|")[0]), step.split("|")[1]
     return removed
 
@@ -94,8 +97,11 @@ try:
     names = ["standby", "first 1 (standby)", "ANY 1 (standby, other)", "1 (other, standby)"]
     equal([held_back(name, "0||") for name in names], ["0||"] * 4, "nothing_is_held_back_while_enough_standbys_stream")
     too_many = ["2 (standby, other)", "ANY 2(standby, other)", "other"]
-    equal([held_back(name, "9||") for name in too_many], ["9||"] * 3,
-          "acks_all_is_held_back_while_too_few_standbys_stream")
+    equal(
+        [held_back(name, "9||") for name in too_many],
+        ["9||"] * 3,
+        "acks_all_is_held_back_while_too_few_standbys_stream",
+    )
     ask_for("standby")
 
     tool("stop", str(standby))

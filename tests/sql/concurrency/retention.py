@@ -38,8 +38,10 @@ def rows(topic):
 
 
 def fill(topic, count, size=10):
-    psql(f"SELECT count(pgcursus.publish_now('{topic}', 'k', convert_to(repeat('x', {size - 1}), 'UTF8'), 0))"
-         f" FROM generate_series(1, {count})")
+    psql(
+        f"SELECT count(pgcursus.publish_now('{topic}', 'k', convert_to(repeat('x', {size - 1}), 'UTF8'), 0))"
+        f" FROM generate_series(1, {count})"
+    )
 
 
 psql(RUN_STEPS)
@@ -58,8 +60,11 @@ with Session() as first, Session() as second, Session() as janitor, Session() as
     janitor.run("BEGIN")
     equal(janitor.run(retain()), "1", "a_step_is_not_committed")
     equal(first.run(append("t", "x" * 10)), "0|4", "nor_does_an_append_wait_for_it")
-    equal(first.run("SELECT next_offset FROM (SELECT end_offset AS next_offset FROM describe_topic('t', 0)) d"), "5",
-          "nor_who_asks_for_the_end")
+    equal(
+        first.run("SELECT next_offset FROM (SELECT end_offset AS next_offset FROM describe_topic('t', 0)) d"),
+        "5",
+        "nor_who_asks_for_the_end",
+    )
 
     # Two janitors, and a crash.
     equal(second.run(retain()), "0", "another_janitor_leaves_it_alone")
@@ -86,9 +91,11 @@ with Session() as first, Session() as second, Session() as janitor, Session() as
     second.run(retain(roll_ms=1))
     equal(observer.run(earliest("old")), "5000|5000", "everything_is_gone_while_a_snapshot_is_held")
     log = observer.run("SELECT log_id FROM topic_definition('old')")
-    for what, query in {"the_end": f"SELECT end_offset FROM partition_ends(ARRAY[{log}]::bigint[], '{{0}}')",
-                        "a_fetch": f"SELECT end_offset FROM fetch_batches({log}, 0, 5000, 10, 1000)",
-                        "an_append": "SELECT publish_now('old', NULL, 'x', 0)"}.items():
+    for what, query in {
+        "the_end": f"SELECT end_offset FROM partition_ends(ARRAY[{log}]::bigint[], '{{0}}')",
+        "a_fetch": f"SELECT end_offset FROM fetch_batches({log}, 0, 5000, 10, 1000)",
+        "an_append": "SELECT publish_now('old', NULL, 'x', 0)",
+    }.items():
         touched = pages(observer, query)
         ok(touched < 60, f"{what}_does_not_walk_over_what_is_gone", touched)
     first.run("COMMIT")
@@ -114,8 +121,11 @@ with Session() as first, Session() as second, Session() as janitor, Session() as
     # A snapshot that is older than a removal must not give out offsets again.
     psql(create_topic("s", "_partitions => 1; _event_sourcing => true"))
     psql(create_topic("k", "_partitions => 1; _cleanup_policy => 'compact'"))
-    publish = {"t": "publish_now('t', NULL, 'xxxxxxxxxx', 0)", "k": "publish_now('k', 'k', 'xxxxxxxxx', 0)",
-               "s": "append_stream('s', '{key}', 1, NULL, 'xxxxxxxxx')"}
+    publish = {
+        "t": "publish_now('t', NULL, 'xxxxxxxxxx', 0)",
+        "k": "publish_now('k', 'k', 'xxxxxxxxx', 0)",
+        "s": "append_stream('s', '{key}', 1, NULL, 'xxxxxxxxx')",
+    }
     for topic, call in publish.items():
         psql(f"SELECT pgcursus.{call.format(key='a')}")
         first.run("BEGIN ISOLATION LEVEL REPEATABLE READ")
@@ -123,8 +133,10 @@ with Session() as first, Session() as second, Session() as janitor, Session() as
         for key in "bcd":
             psql(f"SELECT pgcursus.{call.format(key=key)}")
         janitor.run(COMPACT if topic == "k" else retain())
-        found = observer.run(f"SELECT count(*) FROM record_batches b JOIN topic_definitions d USING (log_id)"
-                             f" WHERE d.name = '{topic}' AND b.base_offset = {before}")
+        found = observer.run(
+            f"SELECT count(*) FROM record_batches b JOIN topic_definitions d USING (log_id)"
+            f" WHERE d.name = '{topic}' AND b.base_offset = {before}"
+        )
         equal(found, "0", f"the_row_that_followed_is_gone_from_{topic}")
         answer = first.run("SELECT " + call.format(key="e"))
         ok("could not serialize" in answer, f"an_old_snapshot_appends_nothing_to_{topic}", answer)
@@ -148,8 +160,14 @@ with Session() as first, Session() as second, Session() as janitor, Session() as
     second.answer()
     while second.run("SELECT more FROM remove_old_logs()") == "t":
         pass
-    equal(observer.run(f"SELECT (SELECT count(*) FROM log_upkeep WHERE log_id = {log}),"
-                       f" (SELECT count(*) FROM log_segments WHERE log_id = {log})"), "0|0", "and_takes_all_that_it_wrote")
+    equal(
+        observer.run(
+            f"SELECT (SELECT count(*) FROM log_upkeep WHERE log_id = {log}),"
+            f" (SELECT count(*) FROM log_segments WHERE log_id = {log})"
+        ),
+        "0|0",
+        "and_takes_all_that_it_wrote",
+    )
 
     # What the nodes are told.
     first.run("SELECT listen_to_news()")

@@ -21,9 +21,16 @@ def retain(limits=LIMITS):
 
 
 def let_pass(time):
-    for table, columns in {"record_batches": ["appended_at"], "log_segments": ["last_appended_at", "ahead_since"],
-                           "log_upkeep": ["active_since", "last_appended_at"], "retention_agenda": ["due_at"]}.items():
-        psql(f"UPDATE pgcursus.{table} SET " + ", ".join(f"{column} = {column} - interval '{time}'" for column in columns))
+    for table, columns in {
+        "record_batches": ["appended_at"],
+        "log_segments": ["last_appended_at", "ahead_since"],
+        "log_upkeep": ["active_since", "last_appended_at"],
+        "retention_agenda": ["due_at"],
+    }.items():
+        psql(
+            f"UPDATE pgcursus.{table} SET "
+            + ", ".join(f"{column} = {column} - interval '{time}'" for column in columns)
+        )
     retain()
 
 
@@ -47,7 +54,9 @@ def due(topic):
 
 def after_retention(column, topic):
     retain()
-    return janitor.run(f"SELECT {column} FROM log_upkeep JOIN partition_states USING (log_id) WHERE log_id = {log(topic)}")
+    return janitor.run(
+        f"SELECT {column} FROM log_upkeep JOIN partition_states USING (log_id) WHERE log_id = {log(topic)}"
+    )
 
 
 with Session() as janitor, Session() as client:
@@ -71,9 +80,13 @@ with Session() as janitor, Session() as client:
     equal(after_retention("measured_offset", "t"), "7", "an_append_that_commits_late_is_no_pause")
 
     with_pause("transacted")
-    producer = client.run("SELECT format('%L, %L, %s', 'tx', producer_id, producer_epoch) FROM init_producer_id('tx', 100, 200)")
-    client.run(f"SELECT begin_transaction({producer}, 600000);"
-               f" SELECT append_transactional({log('transacted')}, NULL, 0, 1, {producer}, 0, 1, '{{x}}', NULL, NULL, NULL, NULL, NULL)")
+    producer = client.run(
+        "SELECT format('%L, %L, %s', 'tx', producer_id, producer_epoch) FROM init_producer_id('tx', 100, 200)"
+    )
+    client.run(
+        f"SELECT begin_transaction({producer}, 600000);"
+        f" SELECT append_transactional({log('transacted')}, NULL, 0, 1, {producer}, 0, 1, '{{x}}', NULL, NULL, NULL, NULL, NULL)"
+    )
     equal(after_retention("measured_offset", "transacted"), "4", "a_transactions_record_ends_a_pause")
     let_pass("2 minutes")
     client.run(f"SELECT end_transaction({producer}, true, NULL, 200)")

@@ -20,8 +20,10 @@ WORK = {
     "view_group_lag": "SELECT max(lag) FROM group_lag",
 }
 ROTATE = "SET lock_timeout = '100ms'; SELECT open_slice(0, true)"
-TRUNCATE = ("SELECT FROM batch_slices s, empty_slice(s) WHERE s.slice = 8;"
-            " SELECT state = 'empty' FROM batch_slices WHERE slice = 8")
+TRUNCATE = (
+    "SELECT FROM batch_slices s, empty_slice(s) WHERE s.slice = 8;"
+    " SELECT state = 'empty' FROM batch_slices WHERE slice = 8"
+)
 RELEASE = "UPDATE batch_slices SET (state, released_xid, released_at) = ('released', 0, '-infinity') WHERE slice = 8"
 
 psql(create_topic("jobs", "_partitions => 2"))
@@ -53,11 +55,16 @@ with Session() as first, Session() as second, Session() as janitor, Session() as
         succeeds_beside_workers(TRUNCATE, work, f"a_slice_is_truncated_beside_{kind}")
     for kind in "consume", "read", "publish_now", "view_partitions":
         succeeds_beside_workers(ROTATE, WORK[kind], f"the_newest_slice_is_closed_beside_{kind}")
-    janitor.run(RELEASE + "; UPDATE batch_slices SET (byte_count, due_at) = (0, 'infinity');"
-                " UPDATE batch_slices SET (state, released_xid, released_at) = ('released', 0, 'infinity') WHERE slice = 7")
-    succeeds_beside_workers("SELECT FROM recycle_slices(0, 0, 168, -1, 1000, 1000000);"
-                            " SELECT array_agg(state ORDER BY slice) = '{released,empty}' FROM batch_slices WHERE slice IN (7, 8)",
-                            WORK["read"], "the_drain_that_closes_a_slice_also_truncates_only_an_overdue_one")
+    janitor.run(
+        RELEASE + "; UPDATE batch_slices SET (byte_count, due_at) = (0, 'infinity');"
+        " UPDATE batch_slices SET (state, released_xid, released_at) = ('released', 0, 'infinity') WHERE slice = 7"
+    )
+    succeeds_beside_workers(
+        "SELECT FROM recycle_slices(0, 0, 168, -1, 1000, 1000000);"
+        " SELECT array_agg(state ORDER BY slice) = '{released,empty}' FROM batch_slices WHERE slice IN (7, 8)",
+        WORK["read"],
+        "the_drain_that_closes_a_slice_also_truncates_only_an_overdue_one",
+    )
 
     first.run("BEGIN; " + WORK["read"])
     janitor.run(RELEASE)

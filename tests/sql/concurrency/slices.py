@@ -103,7 +103,9 @@ psql(create_topic("kept", "_partitions => 1; _retention_bytes => 1000000000"))
 
 # No slice is replaced while somebody appends to it, none emptied that somebody reads or has an older snapshot for.
 NEWEST = "SELECT slice FROM batch_slices WHERE state = 'newest'"
-STEPS = "SELECT FROM recycle_slices(40000, 0, 168, 0, 10, 0)" + "; SELECT FROM recycle_slices(40000, 0, 168, 0, 10, 0)" * 9
+STEPS = (
+    "SELECT FROM recycle_slices(40000, 0, 168, 0, 10, 0)" + "; SELECT FROM recycle_slices(40000, 0, 168, 0, 10, 0)" * 9
+)
 with Session() as writer, Session() as reader, Session() as janitor:
     psql(create_topic("one", "_partitions => 1"))
     writer.run("BEGIN; " + append("one", "x" * 10))
@@ -116,9 +118,13 @@ with Session() as writer, Session() as reader, Session() as janitor:
     first = "SELECT state FROM batch_slices WHERE slice = 1"
     equal(janitor.run(first), "released", "nobody_needs_the_first_any_more")
     equal(reader.run("SELECT count(*) FROM read('one', 0)"), "1", "but_an_old_snapshot_has_everything")
-    kept_for = "UPDATE batch_slices SET (due_at, kept_since) = (now(), now() - interval '{} s') WHERE slice = 1; " + STEPS
-    ok(f"transactions end: pid {reader.pid} (" in janitor.run(kept_for.format(299)),
-       "who_keeps_it_is_named_after_five_minutes")
+    kept_for = (
+        "UPDATE batch_slices SET (due_at, kept_since) = (now(), now() - interval '{} s') WHERE slice = 1; " + STEPS
+    )
+    ok(
+        f"transactions end: pid {reader.pid} (" in janitor.run(kept_for.format(299)),
+        "who_keeps_it_is_named_after_five_minutes",
+    )
     ok("WARNING" not in janitor.run(kept_for.format(400)), "and_not_at_every_try")
     reader.run("COMMIT")
     janitor.run("UPDATE batch_slices SET due_at = '-infinity' WHERE due_at < 'infinity'; " + STEPS)
@@ -129,8 +135,14 @@ with Session() as writer, Session() as reader, Session() as janitor:
     answer = writer.run("SELECT publish_now('one', 'k', 'x', 0)")
     ok("could not serialize" in answer, "a_snapshot_from_before_another_slice_was_opened_appends_nothing", answer)
     writer.run("ROLLBACK")
-with (Session() as one, Session() as two, Session() as near, Session() as far, Session() as janitor,
-      Session() as observer):
+with (
+    Session() as one,
+    Session() as two,
+    Session() as near,
+    Session() as far,
+    Session() as janitor,
+    Session() as observer,
+):
     one.send(f"CALL public.appends('t', 'one', {APPENDS})")
     two.send(f"CALL public.appends('t', 'two', {APPENDS})")
     near.send("CALL public.reads('t', 'near', 10)")
@@ -140,9 +152,15 @@ with (Session() as one, Session() as two, Session() as near, Session() as far, S
         equal(session.answer(), "", "nothing_fails")
     equal(observer.run("SELECT string_agg(who || ': ' || problem, '; ') FROM public.race"), "", "no_hole_and_no_loss")
     equal(observer.run("SELECT end_offset FROM describe_topic('t', 0)"), str(2 * APPENDS), "every_record_has_an_offset")
-    equal(observer.run("SELECT array_agg(done) FROM public.race WHERE who IN ('near', 'far')"),
-          f"{{{2 * APPENDS},{2 * APPENDS}}}", "the_readers_got_to_the_end")
+    equal(
+        observer.run("SELECT array_agg(done) FROM public.race WHERE who IN ('near', 'far')"),
+        f"{{{2 * APPENDS},{2 * APPENDS}}}",
+        "the_readers_got_to_the_end",
+    )
     print("#", observer.run("SELECT string_agg(who || ' ' || done, ', ') FROM public.race"))
-    equal(observer.run("SELECT count(*) = max(\"offset\") + 1 FROM records WHERE topic = 'kept'"), "t",
-          "what_is_kept_is_all_there")
+    equal(
+        observer.run("SELECT count(*) = max(\"offset\") + 1 FROM records WHERE topic = 'kept'"),
+        "t",
+        "what_is_kept_is_all_there",
+    )
 finish()

@@ -9,8 +9,10 @@ from sessions import Session, create_topic, equal, finish, ok, psql, wait_until_
 
 psql(create_topic("t", "_partitions => 2") + ";" + create_topic("u", "_partitions => 1"))
 DRAIN = "SELECT partition, record_count, is_held FROM drain_staged_records() ORDER BY 1"
-LOG = ("SELECT string_agg(convert_from(payload, 'UTF8'), ' ' ORDER BY \"offset\") FROM records"
-       " WHERE topic = '{}' AND partition = 0")
+LOG = (
+    "SELECT string_agg(convert_from(payload, 'UTF8'), ' ' ORDER BY \"offset\") FROM records"
+    " WHERE topic = '{}' AND partition = 0"
+)
 
 
 def publish(payload, topic="t", partition=0):
@@ -46,9 +48,11 @@ with Session() as one, Session() as two, Session() as drainer:
     equal(drainer.run("SELECT record_count, more FROM drain_staged_records()"), "2000|t", "the_next_goes_on")
     two.run(publish("last", "u"))
     equal(drainer.run("SELECT record_count, more FROM drain_staged_records()"), "1002|f", "until_nothing_is_left")
-    equal(drainer.run(LOG.format("u")).split()[2:],
-          [str(n) for n in range(1, 2001)] + ["late"] + [str(n) for n in range(2001, 5001)] + ["last"],
-          "everything_is_in_the_log_once_and_in_order")
+    equal(
+        drainer.run(LOG.format("u")).split()[2:],
+        [str(n) for n in range(1, 2001)] + ["late"] + [str(n) for n in range(2001, 5001)] + ["last"],
+        "everything_is_in_the_log_once_and_in_order",
+    )
     equal(drainer.run("SELECT count(*) FROM staging_progress"), "1", "one_row_says_how_far_it_came")
 
     # Somebody has a partition, and does not let go.
@@ -67,20 +71,30 @@ with Session() as one, Session() as two, Session() as drainer:
     # Large enough for several rows, all of which stay behind.
     psql(create_topic("full", "_partitions => 1"))
     one.run("BEGIN; SELECT publish_now('full', 'k', 'held')")
-    psql("""SELECT pgcursus.publish('full', n, repeat('x', 200000), NULL, 'e', 'm', 'epoch', '{"h": "v"}', (n % 3)::text)
-              FROM generate_series(1, 4) n""")
+    psql(
+        """SELECT pgcursus.publish('full', n, repeat('x', 200000), NULL, 'e', 'm', 'epoch', '{"h": "v"}', (n % 3)::text)
+              FROM generate_series(1, 4) n"""
+    )
     drainer.run(DRAIN)
     one.run("ROLLBACK")
     drainer.run(held)
-    equal(drainer.run("SELECT text_of(key), length(payload), event_type, metadata, timestamp = 'epoch', headers FROM read('full', 0)"),
-          "\n".join(f'{n}|200000|e|m|t|{{"h": "v"}}' for n in (1, 2, 3)), "held_records_keep_all_they_have_and_come_once")
+    equal(
+        drainer.run(
+            "SELECT text_of(key), length(payload), event_type, metadata, timestamp = 'epoch', headers FROM read('full', 0)"
+        ),
+        "\n".join(f'{n}|200000|e|m|t|{{"h": "v"}}' for n in (1, 2, 3)),
+        "held_records_keep_all_they_have_and_come_once",
+    )
 
     # At once, in the order of everybody.
     one.run("BEGIN; SELECT * FROM publish_batch_now('t', ARRAY['order-123', 'b'], ARRAY['n1', 'n2'])")
     two.send("SELECT count(*) FROM publish_batch_now('t', ARRAY['b', 'order-123'], ARRAY['n3', 'n4'])")
     ok(wait_until_blocked(drainer, two), "who_publishes_now_waits")
-    equal(one.run("SELECT count(*) FROM publish_batch_now('t', ARRAY['b', 'order-123'], ARRAY['n5', 'n6'])"), "2",
-          "and_holds_nothing_that_the_other_one_wants")
+    equal(
+        one.run("SELECT count(*) FROM publish_batch_now('t', ARRAY['b', 'order-123'], ARRAY['n5', 'n6'])"),
+        "2",
+        "and_holds_nothing_that_the_other_one_wants",
+    )
     one.run("COMMIT")
     equal(two.answer(), "2", "and_then_goes_on")
 
@@ -104,10 +118,16 @@ with Session() as one, Session() as two, Session() as drainer:
     # A snapshot that shows a log which has been removed.
     truncate = "SELECT count(*) FROM truncate_topic('gone', NULL)"
     delete = "SELECT delete_topic('gone', false)"
-    changes = {"truncation": truncate, "deletion": delete, "re_creation": delete + ";" + create_topic("gone"),
-               "change_and_truncation": create_topic("gone", "_retention_hours => 7") + ";" + truncate}
-    for level, call in (("REPEATABLE READ", publish("x", "gone")),
-                        ("SERIALIZABLE", "SELECT publish_batch('gone', ARRAY[1], ARRAY[1])")):
+    changes = {
+        "truncation": truncate,
+        "deletion": delete,
+        "re_creation": delete + ";" + create_topic("gone"),
+        "change_and_truncation": create_topic("gone", "_retention_hours => 7") + ";" + truncate,
+    }
+    for level, call in (
+        ("REPEATABLE READ", publish("x", "gone")),
+        ("SERIALIZABLE", "SELECT publish_batch('gone', ARRAY[1], ARRAY[1])"),
+    ):
         for name, change in changes.items():
             two.run(create_topic("gone", "_retention_hours => 1"))
             one.run(f"BEGIN ISOLATION LEVEL {level}; SELECT 1")
@@ -119,7 +139,10 @@ with Session() as one, Session() as two, Session() as drainer:
     equal(one.run(publish("x", "gone")), "1", "the_deletion_of_another_topic_does_not_matter")
     equal(two.run(truncate), "1", "a_transaction_that_has_published_does_not_block_a_truncation")
     one.run("COMMIT")
-    ok('dropped 1 published records: topic "gone"' in two.run("CALL drain_outbox()"), "drain_outbox_reports_dropped_records")
+    ok(
+        'dropped 1 published records: topic "gone"' in two.run("CALL drain_outbox()"),
+        "drain_outbox_reports_dropped_records",
+    )
 
     # The drainer rests, and is told. Not while somebody who was not asked to tell has something to commit.
     one.run("BEGIN; " + publish("r1"))

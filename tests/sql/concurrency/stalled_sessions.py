@@ -44,10 +44,19 @@ with Session() as observer:
 
     calls = [call(observer, (alive, "b2")) for _ in range(5)]
     equal(calls[:3], [[]] * 3, "three_calls_terminate_nothing")
-    equal(calls[3], [str(waiter.pid), str(frozen.pid)], "the_fourth_terminates_what_a_silent_broker_has_locked_waiters_first")
-    equal(set(calls[4]) - set(calls[3]), {str(cut_off.pid)}, "the_fifth_terminates_a_dead_connection_of_a_running_broker")
-    equal([session.run("SELECT 1") for session in (idle, copy, elsewhere, alive, reader)], ["1"] * 5,
-          "other_sessions_are_left_alone")
+    equal(
+        calls[3],
+        [str(waiter.pid), str(frozen.pid)],
+        "the_fourth_terminates_what_a_silent_broker_has_locked_waiters_first",
+    )
+    equal(
+        set(calls[4]) - set(calls[3]), {str(cut_off.pid)}, "the_fifth_terminates_a_dead_connection_of_a_running_broker"
+    )
+    equal(
+        [session.run("SELECT 1") for session in (idle, copy, elsewhere, alive, reader)],
+        ["1"] * 5,
+        "other_sessions_are_left_alone",
+    )
     observer.run(f"SELECT pg_cancel_backend({busy.pid})")
     ok("canceling statement" in busy.answer(), "and_so_is_one_that_does_not_wait_for_its_client")
 

@@ -47,10 +47,12 @@ with Session() as first, Session() as second, Session() as observer:
     psql(create_topic("t", "_partitions => 2"))
     log = log_of("t")
     first.run("BEGIN")
-    first.run(f"SELECT pg_advisory_xact_lock(partition_lock_key({log}, 1));"
-              "INSERT INTO transaction_states (transactional_id, producer_id, producer_epoch, state, deadline)"
-              " VALUES ('tx', 'p', 1, 'open', now() + interval '1 hour');"
-              f"INSERT INTO transaction_partitions SELECT transaction_id, {log}, 1, 0, NULL, false FROM transaction_states")
+    first.run(
+        f"SELECT pg_advisory_xact_lock(partition_lock_key({log}, 1));"
+        "INSERT INTO transaction_states (transactional_id, producer_id, producer_epoch, state, deadline)"
+        " VALUES ('tx', 'p', 1, 'open', now() + interval '1 hour');"
+        f"INSERT INTO transaction_partitions SELECT transaction_id, {log}, 1, 0, NULL, false FROM transaction_states"
+    )
     second.send("SELECT revision FROM truncate_topic('t', 1)")
     ok(wait_until_blocked(observer, second), "truncation_waits_for_a_transaction_that_appends")
     first.run("COMMIT")
@@ -74,29 +76,41 @@ with Session() as first, Session() as second, Session() as observer:
     first.run("BEGIN")
     first.run(append("t", "b", log=log))
     ok("lock timeout" in second.run("SELECT delete_topic('t', false)"), "deletion_gives_up_waiting_for_a_partition")
-    equal(observer.run("SELECT count(*) FROM pg_locks JOIN pg_database d ON d.oid = database "
-                       "WHERE datname = current_database() AND locktype = 'advisory' AND pid <> pg_backend_pid()"), "1",
-          "and_holds_nothing_then")
+    equal(
+        observer.run(
+            "SELECT count(*) FROM pg_locks JOIN pg_database d ON d.oid = database "
+            "WHERE datname = current_database() AND locktype = 'advisory' AND pid <> pg_backend_pid()"
+        ),
+        "1",
+        "and_holds_nothing_then",
+    )
     first.run("COMMIT")
     equal(second.run("SELECT delete_topic('t', false)"), "t", "the_next_attempt_succeeds")
 
     # A transaction of SQL whose snapshot is older than the switch of the log, at each level that has one.
     for level in ("REPEATABLE READ", "SERIALIZABLE"):
-        for number, change in enumerate(("SELECT revision FROM pgcursus.truncate_topic('t', 1)",
-                                         "SELECT pgcursus.delete_topic('t', false)")):
+        for number, change in enumerate(
+            ("SELECT revision FROM pgcursus.truncate_topic('t', 1)", "SELECT pgcursus.delete_topic('t', false)")
+        ):
             psql(create_topic("t", "_partitions => 1"))
             first.run(f"BEGIN ISOLATION LEVEL {level}")
             first.run("SELECT count(*) FROM topics")
             psql(change)
-            ok("could not serialize" in first.run("SELECT publish_now('t', NULL, 'x', partition => 0)"),
-               f"publish_never_goes_to_a_log_that_is_gone_{level}_{number}")
+            ok(
+                "could not serialize" in first.run("SELECT publish_now('t', NULL, 'x', partition => 0)"),
+                f"publish_never_goes_to_a_log_that_is_gone_{level}_{number}",
+            )
             first.run("ROLLBACK")
             psql("SELECT pgcursus.delete_topic('t', true)")
         psql(create_topic("t", "_partitions => 1"))
         first.run(f"BEGIN ISOLATION LEVEL {level}")
         first.run("SELECT count(*) FROM topics")
         psql(create_topic("t", "_retention_hours => 3"))
-        equal(first.run("SELECT publish_now('t', NULL, 'x', partition => 0)"), "0", f"another_change_is_no_trouble_{level}")
+        equal(
+            first.run("SELECT publish_now('t', NULL, 'x', partition => 0)"),
+            "0",
+            f"another_change_is_no_trouble_{level}",
+        )
         psql(create_topic("t", "_retention_hours => 4"))
         first.run("COMMIT")
         psql("SELECT pgcursus.delete_topic('t', false)")

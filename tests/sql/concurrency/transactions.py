@@ -23,9 +23,11 @@ def end(name, epoch, commit=True):
 
 
 def add(name, epoch, number, partition=0, requested=None):
-    return (f"SELECT status, base_offset FROM append_transactional({LOG}, NULL, {partition}, 1, '{name}', '{producer(name)}',"
-            f" {epoch}, {partition if requested is None else requested}, {number}, ARRAY['x'::bytea], NULL, NULL, NULL, NULL,"
-            " NULL)")
+    return (
+        f"SELECT status, base_offset FROM append_transactional({LOG}, NULL, {partition}, 1, '{name}', '{producer(name)}',"
+        f" {epoch}, {partition if requested is None else requested}, {number}, ARRAY['x'::bytea], NULL, NULL, NULL, NULL,"
+        " NULL)"
+    )
 
 
 def producer(name):
@@ -50,8 +52,11 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     ok(wait_until_blocked(observer, second), "the_end_waits_for_the_append")
     first.run("COMMIT")
     equal(second.answer(), "committed", "and_commits_it")
-    equal(psql("SELECT string_agg(kind::text, ' ' ORDER BY base_offset) FROM pgcursus.record_batches"), "0 1",
-          "the_marker_is_last")
+    equal(
+        psql("SELECT string_agg(kind::text, ' ' ORDER BY base_offset) FROM pgcursus.record_batches"),
+        "0 1",
+        "the_marker_is_last",
+    )
 
     # The end in flight, then an append: it is too late.
     epoch = start(first, "a")
@@ -80,8 +85,13 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     ok(wait_until_blocked(observer, second), "a_commit_waits_for_a_new_session")
     first.run("COMMIT")
     ok("producer_fenced" in second.answer(), "and_is_fenced")
-    equal(psql(f"SELECT state FROM pgcursus.transaction_states WHERE transactional_id = 'a' AND producer_epoch = {epoch}"),
-          "aborted", "the_new_session_has_aborted_it")
+    equal(
+        psql(
+            f"SELECT state FROM pgcursus.transaction_states WHERE transactional_id = 'a' AND producer_epoch = {epoch}"
+        ),
+        "aborted",
+        "the_new_session_has_aborted_it",
+    )
 
     # Two first sessions of one id.
     first.run("BEGIN")
@@ -137,14 +147,19 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     # A commit of offsets under a rebalance.
     psql("SELECT FROM pgcursus.join_group('g', 'm', 't', 30000)")
     member = psql("SELECT member_id FROM pgcursus.group_members")
-    second.run(f"SELECT refusal FROM stage_offsets('c', '{producer('c')}', {epoch}, 'g', 't', '{member}', 1, '{{0}}', '{{5}}',"
-               " 10000, 200)")
+    second.run(
+        f"SELECT refusal FROM stage_offsets('c', '{producer('c')}', {epoch}, 'g', 't', '{member}', 1, '{{0}}', '{{5}}',"
+        " 10000, 200)"
+    )
     first.run("BEGIN")
     equal(first.run(end("c", epoch)), "committed", "a_commit_with_offsets_is_in_progress")
     second.send("BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT count(*) FROM join_group('g', 'n', 't', 30000); COMMIT")
     ok(wait_until_blocked(observer, second), "a_rebalance_waits_for_it")
-    equal(third.run(f"SELECT status FROM commit_offsets('g', 't', '{member}', 1, NULL, '{{0}}', '{{6}}')"), "2",
-          "ordinary_commits_do_not_wait")
+    equal(
+        third.run(f"SELECT status FROM commit_offsets('g', 't', '{member}', 1, NULL, '{{0}}', '{{6}}')"),
+        "2",
+        "ordinary_commits_do_not_wait",
+    )
     first.run("COMMIT")
     second.answer()
     equal(psql("SELECT max(next_offset) >= 5 FROM pgcursus.offset_commits"), "t", "the_offset_is_committed")
@@ -152,14 +167,22 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     # Two transactions are overdue, and somebody holds a partition of the first.
     for partition, name in enumerate(("held", "free")):
         third.run(add(name, start(third, name), 1, partition))
-        psql(f"UPDATE pgcursus.transaction_states SET deadline = now() - interval '{2 - partition} s'"
-             f" WHERE transactional_id = '{name}'")
-    states = ("SELECT string_agg(state, ' ' ORDER BY transaction_id) FROM pgcursus.transaction_states"
-              " WHERE transactional_id IN ('held', 'free')")
+        psql(
+            f"UPDATE pgcursus.transaction_states SET deadline = now() - interval '{2 - partition} s'"
+            f" WHERE transactional_id = '{name}'"
+        )
+    states = (
+        "SELECT string_agg(state, ' ' ORDER BY transaction_id) FROM pgcursus.transaction_states"
+        " WHERE transactional_id IN ('held', 'free')"
+    )
     overdue = "SELECT done, more FROM abort_overdue_transactions(200)"
     first.run("BEGIN")
     first.run("SELECT publish_now('t', NULL, 'x', 0)")
-    equal([second.run(overdue) for _ in range(3)], ["0|t", "1|t", "0|f"], "an_overdue_transaction_that_is_held_is_passed_by")
+    equal(
+        [second.run(overdue) for _ in range(3)],
+        ["0|t", "1|t", "0|f"],
+        "an_overdue_transaction_that_is_held_is_passed_by",
+    )
     equal(psql(states), "open aborted", "and_does_not_hold_up_another")
     first.run("COMMIT")
     equal(second.run(overdue), "1|t", "the_next_pass_ends_it")

@@ -13,18 +13,27 @@ from sessions import TIMEOUT, URI, Session, create_topic, equal, finish, ok, psq
 WORKERS, PARTITIONS, RECORDS = 10, 4, 400  # records in each partition
 
 psql(create_topic("t", f"_partitions => {PARTITIONS}"))
-psql("SELECT pgcursus.append_record((SELECT log_id FROM pgcursus.topic_definition('t')), p, NULL, n::text::bytea, NULL,"
-     f" NULL, NULL) FROM generate_series(0, {PARTITIONS - 1}) p, generate_series(1, {RECORDS}) n")
+psql(
+    "SELECT pgcursus.append_record((SELECT log_id FROM pgcursus.topic_definition('t')), p, NULL, n::text::bytea, NULL,"
+    f" NULL, NULL) FROM generate_series(0, {PARTITIONS - 1}) p, generate_series(1, {RECORDS}) n"
+)
 psql("CREATE TABLE results (place serial, partition int, record bigint)")
 
 # A transaction each time, for as long as the session lives; the pause stands for work.
-STEPS = ("WITH work AS MATERIALIZED (SELECT * FROM pgcursus.consume('g', 't', 7))"
-         " INSERT INTO results (partition, record) SELECT partition, \"offset\" FROM work, pg_sleep(0.003) \\watch 0.001\n")
+STEPS = (
+    "WITH work AS MATERIALIZED (SELECT * FROM pgcursus.consume('g', 't', 7))"
+    ' INSERT INTO results (partition, record) SELECT partition, "offset" FROM work, pg_sleep(0.003) \\watch 0.001\n'
+)
 
 
 def worker():
-    process = subprocess.Popen(["psql", "-X", "-q", URI.partition("?")[0] + "?application_name=worker"], stdin=subprocess.PIPE,
-                               stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, text=True)
+    process = subprocess.Popen(
+        ["psql", "-X", "-q", URI.partition("?")[0] + "?application_name=worker"],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL,
+        text=True,
+    )
     process.stdin.write(STEPS)
     process.stdin.flush()
     return process
@@ -46,18 +55,29 @@ with Session() as observer:
         if killed % 2:
             chance.choice(workers).kill()
         else:
-            observer.run("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'worker'"
-                         " AND state = 'active' ORDER BY random() LIMIT 1")
+            observer.run(
+                "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'worker'"
+                " AND state = 'active' ORDER BY random() LIMIT 1"
+            )
         workers = [process if process.poll() is None else worker() for process in workers]
     for process in workers:
         process.kill()
         process.wait(TIMEOUT)
     observer.run("SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE application_name = 'worker'")
     ok(killed > 3, "workers_were_killed", killed)
-    equal(observer.run("SELECT count(*), count(DISTINCT (partition, record)) FROM results"),
-          f"{PARTITIONS * RECORDS}|{PARTITIONS * RECORDS}", "each_record_was_consumed_once")
-    equal(observer.run("SELECT count(*) FROM (SELECT record < lag(record) OVER (PARTITION BY partition ORDER BY place)"
-                       " AS is_back FROM results) r WHERE is_back"), "0", "in_the_order_of_its_partition")
+    equal(
+        observer.run("SELECT count(*), count(DISTINCT (partition, record)) FROM results"),
+        f"{PARTITIONS * RECORDS}|{PARTITIONS * RECORDS}",
+        "each_record_was_consumed_once",
+    )
+    equal(
+        observer.run(
+            "SELECT count(*) FROM (SELECT record < lag(record) OVER (PARTITION BY partition ORDER BY place)"
+            " AS is_back FROM results) r WHERE is_back"
+        ),
+        "0",
+        "in_the_order_of_its_partition",
+    )
     equal(observer.run("SELECT sum(lag) FROM pgcursus.group_lag"), "0", "nothing_is_left")
 
 # Step by step: who has what.

@@ -8,13 +8,16 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
 from sessions import DAEMON, ROOT, URI, Session, create_topic, database, equal, finish, ok, psql, wait_until_blocked
 
-SNAPSHOT = ("SELECT md5(string_agg(t::text, ',' ORDER BY t::text)) FROM (SELECT version::text, checksum, applied_at"
-            " FROM pgcursus.schema_migrations UNION ALL SELECT name, checksum, applied_at FROM pgcursus.schema_files) t")
+SNAPSHOT = (
+    "SELECT md5(string_agg(t::text, ',' ORDER BY t::text)) FROM (SELECT version::text, checksum, applied_at"
+    " FROM pgcursus.schema_migrations UNION ALL SELECT name, checksum, applied_at FROM pgcursus.schema_files) t"
+)
 
 
 def start(uri, *options):
-    return subprocess.Popen([DAEMON, "migrate", "--database", uri, *options], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                            text=True)
+    return subprocess.Popen(
+        [DAEMON, "migrate", "--database", uri, *options], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+    )
 
 
 def migrate(uri, *options):
@@ -69,11 +72,14 @@ equal(psql(SNAPSHOT, uri), before, "and_left_alone")
 uri = fresh("older")
 migrate(uri)
 psql(create_topic("t"), uri)
-psql("CREATE OR REPLACE FUNCTION pgcursus.list_topics() RETURNS TABLE (topic text, auth_policy text, read_acl text,"
-     " log_id bigint, partition_count int, revision bigint) LANGUAGE sql AS"
-     " $$ SELECT 'old', '', '', 1::bigint, 1, 1::bigint $$;"
-     "UPDATE pgcursus.schema_files SET checksum = 'old' WHERE name LIKE '%/list_topics.sql';"
-     "INSERT INTO pgcursus.schema_files VALUES ('functions/topic/gone.sql', 'x')", uri)
+psql(
+    "CREATE OR REPLACE FUNCTION pgcursus.list_topics() RETURNS TABLE (topic text, auth_policy text, read_acl text,"
+    " log_id bigint, partition_count int, revision bigint) LANGUAGE sql AS"
+    " $$ SELECT 'old', '', '', 1::bigint, 1, 1::bigint $$;"
+    "UPDATE pgcursus.schema_files SET checksum = 'old' WHERE name LIKE '%/list_topics.sql';"
+    "INSERT INTO pgcursus.schema_files VALUES ('functions/topic/gone.sql', 'x')",
+    uri,
+)
 with Session(uri) as node, Session(uri) as dump:
     node.run("BEGIN; SELECT publish_now('t', NULL, 'v')")
     dump.run("BEGIN; LOCK TABLE pgcursus.records, pgcursus.topics IN ACCESS SHARE MODE")
@@ -81,8 +87,11 @@ with Session(uri) as node, Session(uri) as dump:
     ok(status == 0, "an_upgrade_waits_neither_for_writers_nor_for_a_dump", output)
     node.run("COMMIT")
     equal(node.run("SELECT topic FROM list_topics()"), "t", "running_nodes_see_the_new_functions")
-equal(psql("SELECT count(*) FROM pgcursus.schema_files WHERE name LIKE '%gone%' OR checksum = 'old'", uri), "0",
-      "an_upgrade_re_applies_functions_and_forgets_those_that_are_gone")
+equal(
+    psql("SELECT count(*) FROM pgcursus.schema_files WHERE name LIKE '%gone%' OR checksum = 'old'", uri),
+    "0",
+    "an_upgrade_re_applies_functions_and_forgets_those_that_are_gone",
+)
 
 # A lock that is held for ever is reported; how long to wait may be chosen.
 uri = fresh("locked")
@@ -96,11 +105,15 @@ with Session(uri) as holder:
     output, _ = waiting.communicate(timeout=60)
     ok(waiting.returncode == 0, "and_goes_on_when_that_is_done", output)
 
+
 # Ordinary roles that own their databases: two that may create roles, with an installation each, and one that may not.
 def owner_of_all(uri):
-    return psql("SELECT string_agg(DISTINCT pg_get_userbyid(o), ' ') FROM (SELECT relowner FROM pg_class WHERE relnamespace ="
-                " 'pgcursus'::regnamespace UNION ALL SELECT proowner FROM pg_proc WHERE pronamespace ="
-                " 'pgcursus'::regnamespace) x (o)", uri)
+    return psql(
+        "SELECT string_agg(DISTINCT pg_get_userbyid(o), ' ') FROM (SELECT relowner FROM pg_class WHERE relnamespace ="
+        " 'pgcursus'::regnamespace UNION ALL SELECT proowner FROM pg_proc WHERE pronamespace ="
+        " 'pgcursus'::regnamespace) x (o)",
+        uri,
+    )
 
 
 def may(statement, uri):
@@ -120,19 +133,28 @@ for user in "first", "second":
     status, output = migrate(uri)
     ok(status == 0, f"the_{user}_role_with_createrole_that_owns_the_database_may_migrate", output)
     equal(owner_of_all(uri), f"pgcursus_{user}_owner", f"everything_belongs_to_roles_of_the_{user}_installation")
-    equal(psql(create_topic("t") + "; SELECT pgcursus.publish('t', 'k', 'secret')", uri).split()[0], "1",
-          f"the_{user}_installer_may_act_as_a_broker")
+    equal(
+        psql(create_topic("t") + "; SELECT pgcursus.publish('t', 'k', 'secret')", uri).split()[0],
+        "1",
+        f"the_{user}_installer_may_act_as_a_broker",
+    )
 for user, other in ("first", "second"), ("second", "first"):
     foreign = as_user(database(other), f"{user}_installer")
-    ok(not may("SELECT * FROM pgcursus.record_batches", foreign) and not may("SELECT * FROM pgcursus.records", foreign)
-       and not may("SELECT * FROM pgcursus.login_users()", foreign)
-       and not may(f"SET ROLE pgcursus_{other}_owner; SELECT * FROM pgcursus.record_batches", foreign),
-       f"the_{user}_installation_s_owner_sees_nothing_of_the_{other}")
+    ok(
+        not may("SELECT * FROM pgcursus.record_batches", foreign)
+        and not may("SELECT * FROM pgcursus.records", foreign)
+        and not may("SELECT * FROM pgcursus.login_users()", foreign)
+        and not may(f"SET ROLE pgcursus_{other}_owner; SELECT * FROM pgcursus.record_batches", foreign),
+        f"the_{user}_installation_s_owner_sees_nothing_of_the_{other}",
+    )
 psql("CREATE ROLE node LOGIN IN ROLE pgcursus_first_broker; CREATE ROLE analyst LOGIN IN ROLE pgcursus_first_reader")
 status, output = migrate(as_user(database("first"), "node"))
 ok(status == 0, "a_role_that_may_only_execute_finds_a_current_schema_current", output)
-equal([may("SELECT * FROM pgcursus.records", as_user(database(name), "analyst")) for name in ("first", "second")],
-      [True, False], "readers_read_their_own_installation_only")
+equal(
+    [may("SELECT * FROM pgcursus.records", as_user(database(name), "analyst")) for name in ("first", "second")],
+    [True, False],
+    "readers_read_their_own_installation_only",
+)
 psql("UPDATE pgcursus.schema_files SET checksum = 'old' WHERE name = 'grants.sql'", database("first"))
 status, output = migrate(as_user(database("first"), "node"))
 ok(status != 0, "and_cannot_change_one_that_is_not", output)
@@ -144,9 +166,15 @@ uri = as_user(fresh("rented", "tenant"), "tenant")
 for user in "tenant", "tenant", "postgres":
     status, output = migrate(as_user(uri, user))
     equal((status, owner_of_all(uri)), (0, "tenant"), "without_createrole_everything_belongs_to_the_database_s_owner")
-equal(psql("SELECT string_agg(DISTINCT grantee, ' ') FROM information_schema.role_table_grants"
-           " WHERE table_schema = 'pgcursus' AND grantee <> 'tenant'", uri), "pgcursus_rented_reader",
-      "and_others_get_privileges_when_an_administrator_has_made_them")
+equal(
+    psql(
+        "SELECT string_agg(DISTINCT grantee, ' ') FROM information_schema.role_table_grants"
+        " WHERE table_schema = 'pgcursus' AND grantee <> 'tenant'",
+        uri,
+    ),
+    "pgcursus_rented_reader",
+    "and_others_get_privileges_when_an_administrator_has_made_them",
+)
 equal(psql(create_topic("t") + "; SELECT pgcursus.publish_now('t', 'k', 'v')", uri), "1\n0", "and_it_works")
 status, output = migrate(as_user(uri, "stranger"))
 ok(status != 0 and "permission denied" in output, "a_stranger_finds_nothing", output)
@@ -154,10 +182,14 @@ psql("CREATE DATABASE strangers")
 status, output = migrate(as_user(database("strangers"), "stranger"))
 ok(status != 0 and "may not install" in output, "who_owns_no_database_is_told_so", output)
 
+
 # A dump that was restored without owners and privileges: functions are then open to everybody.
 def who_may_manage_users(uri):
-    return psql("SELECT string_agg(rolname, ' ') FROM pg_roles WHERE NOT rolsuper AND rolname !~ '^pg_|_owner$'"
-                " AND has_function_privilege(oid, 'pgcursus.list_users()', 'EXECUTE')", uri)
+    return psql(
+        "SELECT string_agg(rolname, ' ') FROM pg_roles WHERE NOT rolsuper AND rolname !~ '^pg_|_owner$'"
+        " AND has_function_privilege(oid, 'pgcursus.list_users()', 'EXECUTE')",
+        uri,
+    )
 
 
 uri = fresh("orphan")
@@ -167,31 +199,61 @@ ok("stranger" in who_may_manage_users(uri), "without_privileges_everybody_may_ma
 status, output = migrate(uri)
 ok(status == 0, "a_database_restored_without_owners_is_taken_over", output)
 equal(who_may_manage_users(uri), "", "and_closed_to_everybody_else")
-equal(psql("SELECT DISTINCT pg_get_userbyid(relowner) FROM pg_class WHERE relnamespace = 'pgcursus'::regnamespace"
-           " UNION SELECT DISTINCT pg_get_userbyid(proowner) FROM pg_proc WHERE pronamespace = 'pgcursus'::regnamespace",
-           uri), "pgcursus_owner", "and_belongs_to_pgcursus_owner_again")
-equal(psql("SELECT has_function_privilege('pgcursus_broker', oid, 'EXECUTE') FROM pg_proc WHERE proname = 'append'"
-           " AND pronamespace = 'pgcursus'::regnamespace", uri), "t", "with_its_grants")
+equal(
+    psql(
+        "SELECT DISTINCT pg_get_userbyid(relowner) FROM pg_class WHERE relnamespace = 'pgcursus'::regnamespace"
+        " UNION SELECT DISTINCT pg_get_userbyid(proowner) FROM pg_proc WHERE pronamespace = 'pgcursus'::regnamespace",
+        uri,
+    ),
+    "pgcursus_owner",
+    "and_belongs_to_pgcursus_owner_again",
+)
+equal(
+    psql(
+        "SELECT has_function_privilege('pgcursus_broker', oid, 'EXECUTE') FROM pg_proc WHERE proname = 'append'"
+        " AND pronamespace = 'pgcursus'::regnamespace",
+        uri,
+    ),
+    "t",
+    "with_its_grants",
+)
 equal(psql("SELECT pgcursus.publish_now('t', NULL, 'w', 0) >= 0", uri), "t", "and_works")
 
 # Owners are right, privileges are not: what a restore by the owner leaves.
-psql("GRANT EXECUTE ON FUNCTION pgcursus.login_users TO public; REVOKE SELECT ON pgcursus.topics FROM pgcursus_reader;"
-     "GRANT EXECUTE ON FUNCTION pgcursus.list_users TO stranger", uri)
+psql(
+    "GRANT EXECUTE ON FUNCTION pgcursus.login_users TO public; REVOKE SELECT ON pgcursus.topics FROM pgcursus_reader;"
+    "GRANT EXECUTE ON FUNCTION pgcursus.list_users TO stranger",
+    uri,
+)
 done = subprocess.run([DAEMON, "--no-migrate", "--database", uri], capture_output=True, text=True, timeout=60)
-ok(done.returncode != 0 and "pgcursus.login_users" in done.stderr, "a_node_that_may_not_mend_privileges_refuses_them",
-   done.stderr)
+ok(
+    done.returncode != 0 and "pgcursus.login_users" in done.stderr,
+    "a_node_that_may_not_mend_privileges_refuses_them",
+    done.stderr,
+)
 migrate(uri)
-equal(psql("SELECT has_function_privilege('stranger', 'pgcursus.login_users()', 'EXECUTE'),"
-           " has_function_privilege('stranger', 'pgcursus.list_users()', 'EXECUTE'),"
-           " has_table_privilege('pgcursus_reader', 'pgcursus.topics', 'SELECT')", uri), "f|t|t",
-      "another_mends_them_and_leaves_an_administrator_s_own_grants")
+equal(
+    psql(
+        "SELECT has_function_privilege('stranger', 'pgcursus.login_users()', 'EXECUTE'),"
+        " has_function_privilege('stranger', 'pgcursus.list_users()', 'EXECUTE'),"
+        " has_table_privilege('pgcursus_reader', 'pgcursus.topics', 'SELECT')",
+        uri,
+    ),
+    "f|t|t",
+    "another_mends_them_and_leaves_an_administrator_s_own_grants",
+)
 
 # The same as a script, for those who apply it themselves: on an empty database and on an earlier version.
 script = subprocess.run([DAEMON, "migrate", "--print"], capture_output=True, text=True, check=True, timeout=60).stdout
 by_hand = fresh("by_hand")
 for what in "installs", "and_changes_nothing_the_second_time":
-    done = subprocess.run(["psql", "-X", "-q", "-1", "-v", "ON_ERROR_STOP=1", "-f", "-", by_hand], input=script, text=True,
-                          capture_output=True, timeout=90)
+    done = subprocess.run(
+        ["psql", "-X", "-q", "-1", "-v", "ON_ERROR_STOP=1", "-f", "-", by_hand],
+        input=script,
+        text=True,
+        capture_output=True,
+        timeout=90,
+    )
     ok(done.returncode == 0 and not done.stdout, f"a_printed_schema_{what}", done.stdout, done.stderr)
 before = psql(SNAPSHOT, by_hand)
 status, output = migrate(by_hand)
@@ -200,7 +262,9 @@ equal((status, psql(SNAPSHOT, by_hand)), (0, before), "the_migrator_finds_nothin
 # An outbox with one trigger an event and a role that may call publish() alone, as there were before version 50.
 early = fresh("early")
 migrate(early)
-psql(create_topic("t0", "_partitions => 1") + """;
+psql(
+    create_topic("t0", "_partitions => 1")
+    + """;
     CREATE TABLE "it's" ("größe 0" int PRIMARY KEY);
     CREATE TRIGGER renamed AFTER INSERT ON "it's" REFERENCING NEW TABLE AS changed_rows
       EXECUTE FUNCTION pgcursus.publish_rows('t0', 'größe 0', '', '');
@@ -222,34 +286,58 @@ psql(create_topic("t0", "_partitions => 1") + """;
     GRANT USAGE ON SCHEMA pgcursus TO publisher;
     GRANT EXECUTE ON FUNCTION pgcursus.publish(text, anycompatible, text, int, text, text, timestamptz, jsonb, text) TO publisher;
     SET ROLE pgcursus_owner;
-    DELETE FROM pgcursus.schema_files;""" + (ROOT / "sql/migrations/0050_callers_types.sql").read_text()
-     + "DO $$" + (ROOT / "sql/migrations/0059_outbox.sql").read_text().partition("DO $$")[2], early)
+    DELETE FROM pgcursus.schema_files;"""
+    + (ROOT / "sql/migrations/0050_callers_types.sql").read_text()
+    + "DO $$"
+    + (ROOT / "sql/migrations/0059_outbox.sql").read_text().partition("DO $$")[2],
+    early,
+)
 migrate(early)
-psql("""INSERT INTO "it's" VALUES (7); TRUNCATE "it's"; ALTER TABLE parts RENAME v TO w; INSERT INTO part VALUES (9, 'w');
-        SET ROLE publisher; SELECT pgcursus.publish('t0', 8, 'x')""", early)
-equal(psql("SELECT pgcursus.text_of(key), pgcursus.text_of(payload) FROM pgcursus.staged_records ORDER BY id", early),
-      '7|{"größe 0": 7}\n7|\n9|w\n8|x', "earlier_outboxes_and_grants_go_on_working")
+psql(
+    """INSERT INTO "it's" VALUES (7); TRUNCATE "it's"; ALTER TABLE parts RENAME v TO w; INSERT INTO part VALUES (9, 'w');
+        SET ROLE publisher; SELECT pgcursus.publish('t0', 8, 'x')""",
+    early,
+)
+equal(
+    psql("SELECT pgcursus.text_of(key), pgcursus.text_of(payload) FROM pgcursus.staged_records ORDER BY id", early),
+    '7|{"größe 0": 7}\n7|\n9|w\n8|x',
+    "earlier_outboxes_and_grants_go_on_working",
+)
 with Session(early) as curious:
-    told = curious.run("""SET client_min_messages = log; SET debug_print_plan = on; SET debug_pretty_print = off;
+    told = curious.run(
+        """SET client_min_messages = log; SET debug_print_plan = on; SET debug_pretty_print = off;
                           \\set VERBOSITY default
-                          INSERT INTO "it's" VALUES (123456)""")
+                          INSERT INTO "it's" VALUES (123456)"""
+    )
     ok("PLANNEDSTMT" in told and "49 50 51 52 53 54" not in " ".join(told.split()), "an_outbox_shows_no_rows_in_plans")
 
 # An installation that shared its roles gets its own.
 psql("CREATE ROLE pgcursus_apart_owner; ALTER SCHEMA pgcursus OWNER TO pgcursus_apart_owner", by_hand)
 migrate(by_hand)
 equal(owner_of_all(by_hand), "pgcursus_apart_owner", "a_schema_that_gets_another_owner_brings_all_along")
-equal(psql("SELECT string_agg(rolname, ' ' ORDER BY rolname) FROM pg_roles WHERE rolname ~ '^pgcursus' AND"
-           " has_schema_privilege(oid, 'pgcursus', 'USAGE')", by_hand),
-      "pgcursus_apart_broker pgcursus_apart_owner pgcursus_apart_reader pgcursus_apart_writer", "and_leaves_the_old_roles_nothing")
+equal(
+    psql(
+        "SELECT string_agg(rolname, ' ' ORDER BY rolname) FROM pg_roles WHERE rolname ~ '^pgcursus' AND"
+        " has_schema_privilege(oid, 'pgcursus', 'USAGE')",
+        by_hand,
+    ),
+    "pgcursus_apart_broker pgcursus_apart_owner pgcursus_apart_reader pgcursus_apart_writer",
+    "and_leaves_the_old_roles_nothing",
+)
 
 # Rows that came by logical replication, without their sequences.
-psql("SELECT setval(oid::regclass, 1, false) FROM pg_class WHERE relkind = 'S'"
-     " AND relnamespace = 'pgcursus'::regnamespace", uri)
+psql(
+    "SELECT setval(oid::regclass, 1, false) FROM pg_class WHERE relkind = 'S'"
+    " AND relnamespace = 'pgcursus'::regnamespace",
+    uri,
+)
 status, output = migrate(uri)
 ok(status == 0 and "log_ids" in output, "sequences_behind_the_numbers_in_use_are_raised", output)
-equal(psql(create_topic("u") + "; SELECT count(DISTINCT log_id) FROM pgcursus.topic_definitions", uri), "1\n2",
-      "a_new_topic_gets_a_log_of_its_own")
+equal(
+    psql(create_topic("u") + "; SELECT count(DISTINCT log_id) FROM pgcursus.topic_definitions", uri),
+    "1\n2",
+    "a_new_topic_gets_a_log_of_its_own",
+)
 status, output = migrate(uri)
 ok(status == 0 and "sequences" not in output, "and_then_left_alone", output)
 finish()
