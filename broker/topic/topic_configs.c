@@ -49,7 +49,7 @@ CONTROL_STATEMENT(topic_configs_set,
 #define STORAGE_ONLY(name, type, ...) CONFIG(name, TOPIC_CONFIG_STORAGE_ONLY, type, __VA_ARGS__)
 
 /* The topic configs of Kafka 4, and three of Kafka 3 that replication tools still copy.
- * docs/kafka.md has the same table. */
+ * docs/guides/kafka.md has the same table. */
 const struct topic_config topic_configs[] = {
     ENFORCED("cleanup.policy", LIST, "delete", .choices = "delete,compact",
              .column = "cleanup_policy"),

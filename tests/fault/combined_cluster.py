@@ -136,7 +136,7 @@ class Cluster:
         former, self.primary, self.standby = self.primary, self.standby, None
         self.build_standby(former.directory)
 
-    # ---- dump and restore, as docs/backup.md describes them
+    # ---- dump and restore, as docs/operations/backup.md describes them
 
     def dump(self):
         shutil.rmtree(self.folder / "dump", ignore_errors=True)

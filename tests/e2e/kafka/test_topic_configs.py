@@ -85,7 +85,7 @@ def kafka(broker):
 
 def documented_classes():
     rows = re.findall(
-        r"^\| (`.*?`) \| (enforced|default only|no effect) \|", (ROOT / "docs/kafka.md").read_text(), re.M
+        r"^\| (`.*?`) \| (enforced|default only|no effect) \|", (ROOT / "docs/guides/kafka.md").read_text(), re.M
     )
     return {name: kind for names, kind in rows for name in re.findall("`(.*?)`", names)}
 

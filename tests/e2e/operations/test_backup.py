@@ -1,4 +1,4 @@
-"""Backups taken while clients publish, and restored to a new cluster, where everybody goes on (docs/backup.md)."""
+"""Backups taken while clients publish, and restored to a new cluster, where everybody goes on (docs/operations/backup.md)."""
 
 import os
 import subprocess

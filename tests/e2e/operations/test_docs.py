@@ -92,7 +92,7 @@ def cells(text):
 
 @pytest.mark.parametrize(
     "page",
-    ["tutorial.md", "clients.md", "command-line.md", "schemas.md", "key-value.md", "queues.md", "transactions.md"],
+    ["tutorial.md", "guides/clients.md", "guides/command-line.md", "guides/schemas.md", "guides/key-value.md", "guides/queues.md", "guides/transactions.md"],
 )
 def test_what_a_page_has_pasted_prints_what_it_shows(checkout, page):
     box = re.compile(r"^```(\w+)\n(.*?)^```(?:\n```text\n(.*?)^```)?", re.MULTILINE | re.DOTALL)
@@ -122,8 +122,8 @@ def test_the_tour_of_the_readme_shows_the_same_records_everywhere(checkout):
 
 
 def test_the_examples_of_event_streams_work(checkout):
-    run_lines(checkout, ["build/" + line for line in indented("docs/event-streams.md", "Event streams")])
-    sql(checkout.dsn, "\n".join(indented("docs/event-streams.md", "In SQL")))
+    run_lines(checkout, ["build/" + line for line in indented("docs/guides/event-streams.md", "Event streams")])
+    sql(checkout.dsn, "\n".join(indented("docs/guides/event-streams.md", "In SQL")))
     assert sql(checkout.dsn, "SELECT max(version) FROM pgcursus.read_stream('order-events', 'order-123')") == [["3"]]
 
 
@@ -132,7 +132,7 @@ def test_the_import_script_copies_a_registry_and_may_be_repeated(start_broker, c
     for subject, kind in ("b", "int"), ("a", "string"), ("b", "long"):
         old.register(subject, f'"{kind}"')
     old.ask("DELETE", "/subjects/a")
-    script = "\n".join(indented("docs/schemas.md", "Moving from another registry"))
+    script = "\n".join(indented("docs/guides/schemas.md", "Moving from another registry"))
     script = script.replace("registry:8081", old.address).replace("127.0.0.1:9080", new.address)
     for _ in range(2):
         assert "error_code" not in subprocess.check_output(["bash", "-c", script], text=True)
@@ -142,7 +142,7 @@ def test_the_import_script_copies_a_registry_and_may_be_repeated(start_broker, c
 
 def test_the_statements_of_the_security_guide_leave_a_working_broker(start_broker, database):
     start_broker(database).stop()
-    page = (DOCS / "security.md").read_text()
+    page = (DOCS / "operations/security.md").read_text()
     sql(
         database,
         re.search(r"(?s)DO \$\$.*?END \$\$;", page)[0] + re.search("`(UPDATE pgcursus.cluster_settings .*?)`", page)[1],
@@ -180,7 +180,7 @@ def statements(text):
     return [("\n".join(statement), "\n".join(answer)) for statement, answer in found]
 
 
-@pytest.mark.parametrize("page", ["sql.md", "outbox.md", "queues.md", "key-value.md"])
+@pytest.mark.parametrize("page", ["guides/sql.md", "guides/outbox.md", "guides/queues.md", "guides/key-value.md"])
 def test_the_statements_of_a_page_answer_what_it_shows(checkout, page):
     text = re.sub(r"(?ms)^```.*?^```", "", (DOCS / page).read_text())
     for command in re.findall("`(pgcursus topic create .*?)`", text):

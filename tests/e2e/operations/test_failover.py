@@ -1,4 +1,4 @@
-"""What consumers see of a crash, a failover or a restore: leader epochs and the high watermark (docs/failover.md)."""
+"""What consumers see of a crash, a failover or a restore: leader epochs and the high watermark (docs/operations/failover.md)."""
 
 import subprocess
 
