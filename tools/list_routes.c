@@ -59,7 +59,7 @@ static void print_console_api(void) {
       "Parameters that are not in the path are in the query; of `POST` and `PATCH` in the body, a "
       "JSON object with `Content-Type: application/json`. Answers are JSON objects, or empty "
       "(204). An error has a word for programs in `error` and a sentence in `message`. Who may ask "
-      "from where: [security.md](../security.md#the-console).");
+      "from where: [security.md](../operations/security.md#the-console).");
   print_routes(&console_api);
 }
 
@@ -67,7 +67,7 @@ static void print_registry_api(void) {
   puts(
       "# The registry of schemas over HTTP\n\n"
       "Made by `make docs` from the table in `broker/http/registry_api/routes.c`.\n\n"
-      "Kafka's serialisers ask it ([schemas.md](../schemas.md)), and scripts may too:\n\n"
+      "Kafka's serialisers ask it ([schemas.md](../guides/schemas.md)), and scripts may too:\n\n"
       "    curl -s -u billing:TOKEN http://127.0.0.1:9080/subjects\n\n"
       "`schema`, `schemaType`, `references` and the settings are in the body, a JSON object with "
       "`Content-Type: application/json`; other parameters are in the path or in the query. An "
