@@ -5,6 +5,7 @@
 #include "net/listener.h"
 
 #include <ev.h>
+#include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdbool.h>
@@ -263,6 +264,17 @@ static void add_connection(struct listener *listener, int fd, const char *peer,
   if (connection->state == CONNECTION_NEW) connection_close(connection, "no front end took it");
 }
 
+/* Moves a socket whose number is above the descriptor limit to the number that an eviction has just
+ * freed. Otherwise the next client would get that number and be admitted without an eviction. */
+static int renumber_socket(const struct listener *listener, int fd) {
+  unsigned limit = listener->options.descriptor_limit;
+  if (!limit || (unsigned)fd < limit) return fd;
+  int lower = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+  if (lower < 0) return fd;
+  close(fd);
+  return lower;
+}
+
 /* Decides about a socket that was just accepted. Who finds no room is told so by an end at once: a
  * client that waited in the listen queue could not go to another broker. */
 static void on_accept(void *owner, int fd, const struct sockaddr_storage *address,
@@ -274,7 +286,7 @@ static void on_accept(void *owner, int fd, const struct sockaddr_storage *addres
   const char *problem = make_room(listener, fd, origin);
   if (!problem) {
     set_socket_options(fd);
-    add_connection(listener, fd, peer, origin);
+    add_connection(listener, renumber_socket(listener, fd), peer, origin);
     return;
   }
   report_event(REPORT_INFO, "turning a client away", "peer", peer, "reason", problem, NULL);

@@ -1,5 +1,6 @@
 /* The listener: addresses, who goes when there is no room, running out of descriptors, and what an
  * idle connection costs. */
+#include <fcntl.h>
 #include <arpa/inet.h>
 #include <malloc.h>
 #include <netinet/in.h>
@@ -222,6 +223,26 @@ static void clients_leave_descriptors_to_others(void **state) {
   net_fixture_close(fixture);
 }
 
+static void evictions_keep_clients_below_the_descriptor_limit(void **state) {
+  (void)state;
+  enum { CLIENTS = 60, CLIENT_FDS_FROM = 500 };
+  int next = dup(STDIN_FILENO);
+  close(next);
+  struct net_fixture *fixture =
+      net_fixture_open((struct net_fixture_options){.descriptor_limit = (unsigned)next + 20});
+  int fds[CLIENTS];
+  for (unsigned i = 0; i < CLIENTS; i++) {
+    /* The test's own sockets must not take the numbers that the listener frees. */
+    int fd = net_fixture_dial(fixture);
+    fds[i] = fcntl(fd, F_DUPFD_CLOEXEC, CLIENT_FDS_FROM);
+    close(fd);
+    net_fixture_run_until(fixture, &fixture->accepted, i + 1);
+  }
+  assert_in_range(listener_connection_count(fixture->listener), 1, 20);
+  for (unsigned i = 0; i < CLIENTS; i++) close(fds[i]);
+  net_fixture_close(fixture);
+}
+
 static void running_out_of_descriptors_pauses_and_recovers(void **state) {
   (void)state;
   struct net_fixture *fixture = open_with(NULL, 10);
@@ -312,6 +333,7 @@ int main(void) {
       cmocka_unit_test(a_stranger_has_its_time),
       cmocka_unit_test(an_address_has_its_limit),
       cmocka_unit_test(clients_leave_descriptors_to_others),
+      cmocka_unit_test(evictions_keep_clients_below_the_descriptor_limit),
       cmocka_unit_test(running_out_of_descriptors_pauses_and_recovers),
       cmocka_unit_test(stopping_refuses_new_connections_and_keeps_open_ones),
       cmocka_unit_test(an_idle_connection_costs_little_memory_and_no_time),
