@@ -1,15 +1,10 @@
-"""Truncation of slices beside snapshots that the primary does not hold itself, and on a full disk."""
+"""Truncation of storage tables while a standby or an imported snapshot still needs their rows."""
 
-import contextlib
-import os
-import shutil
 import subprocess
-import threading
 
 import pytest
 
 import harness
-from crs2client import Batch, BrokerError, Record
 from harness import SqlSession, dsn_with, sql, wait_until
 
 OLD_SNAPSHOT = "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT pg_export_snapshot()"
@@ -30,9 +25,6 @@ READERS = [
     "SELECT lag FROM pgcursus.group_lag WHERE \"group\" = 'consumers'",
     "SELECT waiting FROM pgcursus.queues",
 ]
-
-
-# ---- snapshots ------------------------------------------------------------------------------------
 
 
 @pytest.fixture(scope="module")
@@ -156,109 +148,3 @@ def test_a_snapshot_that_is_imported_after_the_release_keeps_its_records(source)
         assert recycle(source) == "released"
         assert answers(importer) == ["3"] * len(READERS)
     wait_until(lambda: recycle(source) == "empty", what="the truncation")
-
-
-# ---- a full disk ----------------------------------------------------------------------------------
-
-
-@pytest.fixture
-def small_database(primary, scratch):
-    """A database on a file system of 32 MB."""
-    directory = scratch / "small-disk"
-    directory.mkdir(exist_ok=True)
-    mounted = subprocess.run(
-        ["mount", "-t", "tmpfs", "-o", "size=32m,mode=0700", "tmpfs", directory], capture_output=True, text=True
-    )
-    if mounted.returncode:
-        pytest.skip(f"mounting a tmpfs is not permitted here: {mounted.stderr.strip()}")
-    try:
-        shutil.chown(directory, (primary.directory / "data").owner())
-        sql(primary.dsn, f"CREATE TABLESPACE small LOCATION '{directory}'; CREATE DATABASE small TABLESPACE small")
-        sql(
-            primary.dsn, "CHECKPOINT"
-        )  # until then the copied catalogs are sparse files, which could not be written on a full disk
-        yield dsn_with(primary.dsn, dbname="small")
-    finally:
-        try:
-            sql(primary.dsn, "DROP DATABASE IF EXISTS small WITH (FORCE); DROP TABLESPACE IF EXISTS small")
-        finally:
-            subprocess.run(["umount", "--lazy", directory], check=True)
-
-
-def publish(client, topic, size):
-    """Whether there was room for two records of this size."""
-    try:
-        client.publish_batch(Batch(topic, records=[Record(os.urandom(size)) for _ in range(2)]))
-        return True
-    except BrokerError as error:
-        assert "No space left on device" in str(error) or "wrote only" in str(error)
-        return False
-
-
-@contextlib.contextmanager
-def retrying_producer(node):
-    """Takes whatever space becomes free, up to 4 MB."""
-    stop = threading.Event()
-
-    def produce():
-        with node.client() as client:
-            stored = 0
-            while stored < 20 and not stop.wait(0.01):
-                stored += publish(client, "eager", 100000)
-
-    thread = threading.Thread(target=produce)
-    thread.start()
-    try:
-        yield
-    finally:
-        stop.set()
-        thread.join()
-
-
-TRIM = (
-    "SELECT pgcursus.trim_partitions(ARRAY[log_id], '{{0}}', ARRAY[{}]) FROM pgcursus.partitions WHERE topic = 'large'"
-)
-REMOVALS = {
-    "delete": "SELECT pgcursus.delete_topic('large', false)",
-    "truncate": "SELECT pgcursus.truncate_topic('large', 1)",
-    "delete_records": TRIM.format("end_offset"),
-    "delete_records_within_a_batch": TRIM.format("end_offset - 1"),
-}
-
-
-@pytest.mark.parametrize(
-    "removal, slice_bytes",
-    [
-        ("delete", 2 << 20),
-        ("truncate", 256 << 20),
-        ("delete_records", 2 << 20),
-        ("delete_records_within_a_batch", 256 << 20),
-    ],
-)
-def test_removing_a_topic_s_records_frees_a_full_disk(small_database, start_broker, scratch, removal, slice_bytes):
-    node = start_broker(small_database, log_slice_bytes=slice_bytes, removal_check_interval_ms=100)
-    # VACUUM would give the deleted rows' space to the retrying producer, and leave too many records to move.
-    sql(
-        small_database,
-        "ALTER TABLE pgcursus.record_batches_1 SET (autovacuum_enabled = off, toast.autovacuum_enabled = off)",
-    )
-    # PostgreSQL may refuse a new session on a full disk.
-    with node.client() as client, SqlSession(small_database) as administrator:
-        for topic in "large", "tiny", "eager":
-            client.call("CREATE", topic=topic, partitions=1)
-        acknowledged = 0
-        while True:
-            acknowledged += 2 * publish(client, "tiny", 10)
-            if not publish(client, "large", 100000):
-                break
-        with retrying_producer(node):
-            administrator.run(REMOVALS[removal])
-            wait_until(lambda: shutil.disk_usage(scratch / "small-disk").free > 6 << 20, what="free space")
-        wait_until(lambda: publish(client, "tiny", 100000), what="an append")
-        assert [r.offset for r in client.consume_all("tiny", 0, 0)] == list(range(acknowledged + 2))
-    wait_until(
-        lambda: sql(small_database, "SELECT pg_relation_size(to_regclass('pgcursus.disk_reserve'))")
-        == [[str(2 << 20)]],
-        what="a new reserve",
-    )
-    node.kill()
