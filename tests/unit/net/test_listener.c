@@ -1,7 +1,7 @@
 /* The listener: addresses, who goes when there is no room, running out of descriptors, and what an
  * idle connection costs. */
-#include <fcntl.h>
 #include <arpa/inet.h>
+#include <fcntl.h>
 #include <malloc.h>
 #include <netinet/in.h>
 #include <sys/resource.h>
