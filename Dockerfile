@@ -29,4 +29,4 @@ STOPSIGNAL SIGTERM
 HEALTHCHECK --interval=5s --timeout=3s --start-period=2m --retries=3 CMD ["bash", "-c", \
   "exec 3<>/dev/tcp/127.0.0.1/9080 && printf 'GET /ready HTTP/1.0\\r\\n\\r\\n' >&3 && read -r _ status _ <&3 && [ $status = 200 ]"]
 # Nodes need names of their own, and a container's name is one.
-ENTRYPOINT ["/bin/sh", "-c", "PGCURSUS_NODE_ID=${PGCURSUS_NODE_ID:-$(hostname)} exec pgcursusd \"$@\"", "pgcursusd"]
+ENTRYPOINT ["/bin/sh", "-c", "PGCURSUS_BROKER_ID=${PGCURSUS_BROKER_ID:-${PGCURSUS_NODE_ID:-$(hostname)}} exec pgcursusd \"$@\"", "pgcursusd"]

@@ -39,7 +39,7 @@ struct call {
   int formats[PARAMETERS];
 };
 
-struct lane {
+struct db_queue {
   PGconn *connection;
   struct call call;
   int64_t sent_at;
@@ -49,7 +49,7 @@ struct lane {
 
 struct floor_run {
   struct options options;
-  struct lane *lanes;
+  struct db_queue *lanes;
   struct pollfd *entries;
   struct buffer payloads, keys;
   int64_t log_id;
@@ -149,7 +149,7 @@ static void create_topic(struct floor_run *run, PGconn *connection) {
   PQclear(result);
 }
 
-static void prepare_lane(struct floor_run *run, struct lane *lane, long index) {
+static void prepare_lane(struct floor_run *run, struct db_queue *lane, long index) {
   static const Oid types[PARAMETERS] = {
       DB_INT8,       DB_INT8,       DB_INT4,       DB_INT4,        DB_INT4,
       DB_BOOL,       DB_BOOL,       DB_INT4,       DB_BOOL,        DB_TEXT,
@@ -176,7 +176,7 @@ static void prepare_lane(struct floor_run *run, struct lane *lane, long index) {
 
 /* ---- the loop -------------------------------------------------------------------------------- */
 
-static void send_group(const struct floor_run *run, struct lane *lane) {
+static void send_group(const struct floor_run *run, struct db_queue *lane) {
   struct call *call = &lane->call;
   lane->sent_at = clock_monotonic_us();
   for (long i = 0; i < run->options.calls_per_sync; i++) {
@@ -200,7 +200,7 @@ static void note_latency(struct floor_run *run, int64_t microseconds) {
   run->latencies[run->latency_count++] = (uint32_t)microseconds;
 }
 
-static void take_result(struct floor_run *run, struct lane *lane, PGresult *result) {
+static void take_result(struct floor_run *run, struct db_queue *lane, PGresult *result) {
   switch (PQresultStatus(result)) {
     case PGRES_TUPLES_OK:
       if (db_get_int4(result, 0, 0) != 0) die("append status %d", db_get_int4(result, 0, 0));
@@ -217,7 +217,7 @@ static void take_result(struct floor_run *run, struct lane *lane, PGresult *resu
   }
 }
 
-static void serve(struct floor_run *run, struct lane *lane, int64_t stop_at) {
+static void serve(struct floor_run *run, struct db_queue *lane, int64_t stop_at) {
   if (PQconsumeInput(lane->connection) != 1 || PQflush(lane->connection) < 0) {
     die("%s", PQerrorMessage(lane->connection));
   }
@@ -233,7 +233,7 @@ static void serve(struct floor_run *run, struct lane *lane, int64_t stop_at) {
 static bool watch(struct floor_run *run) {
   bool any = false;
   for (long i = 0; i < run->options.connections; i++) {
-    struct lane *lane = &run->lanes[i];
+    struct db_queue *lane = &run->lanes[i];
     int pending = lane->in_flight ? PQflush(lane->connection) : 0;
     run->entries[i] = (struct pollfd){
         .fd = lane->in_flight ? PQsocket(lane->connection) : -1,

@@ -230,8 +230,8 @@ static bool node_may_read(void *owner, const char *principal, const char *peer,
 
 /* The sessions with PostgreSQL. */
 static unsigned count_sessions(const struct config *config) {
-  return 2 * config->append_lanes + config->append_waiting_sessions + config->read_connections +
-         config->control_connections + config->transaction_connections +
+  return 2 * config->append_connections + config->append_lock_wait_connections +
+         config->read_connections + config->control_connections + config->transaction_connections +
          config->stream_connections + SINGLE_SESSIONS;
 }
 
@@ -342,10 +342,10 @@ static void open_log(struct node *node) {
       .announce = node->announce,
       .watermarks = node->watermarks,
       .topics = node->topics,
-      .lanes = config->append_lanes,
-      .waiting_sessions = config->append_waiting_sessions,
-      .group_max_bytes = config->append_group_max_bytes,
-      .group_max_items = config->append_group_max_items,
+      .lanes = config->append_connections,
+      .waiting_sessions = config->append_lock_wait_connections,
+      .group_max_bytes = config->append_batch_max_bytes,
+      .group_max_items = config->append_batch_max_requests,
       .min_insync_replicas = (int)config->min_insync_replicas,
       .lock_timeout_ms = config->append_lock_timeout_ms,
   };
@@ -353,7 +353,7 @@ static void open_log(struct node *node) {
   const struct outbox_options outbox_options = {
       .database = &node->database,
       .announce = node->announce,
-      .interval_ms = config->publish_drain_interval_ms,
+      .interval_ms = config->outbox_poll_interval_ms,
   };
   node->outbox = outbox_open(&outbox_options);
   const struct read_options read_options = {
@@ -409,7 +409,7 @@ static bool open_workers(struct node *node) {
    * silent. */
   const struct config *config = node->config;
   struct database *database = &node->database;
-  unsigned busy = 2 * config->append_lanes + config->append_waiting_sessions +
+  unsigned busy = 2 * config->append_connections + config->append_lock_wait_connections +
                   config->read_connections + config->control_connections;
   unsigned sessions = count_sessions(config);
   database->connect_workers = worker_pool_start(
@@ -478,7 +478,7 @@ struct node *node_open(struct ev_loop *loop, struct config *config) {
                                                 .listener = &node->listener,
                                                 .housekeeping = &node->housekeeping};
   node->status = status_open(&status_options);
-  turn_measure_all(loop);
+  deferred_measure_iterations(loop);
   if (!open_workers(node) || !security_open_tls(config, &node->tls) || !open_ports(node)) {
     node_close(node);
     return NULL;

@@ -97,12 +97,12 @@ struct status *status_open(const struct status_options *options) {
   status->report_wait_at_us = clock_monotonic_us() + FIRST_WAIT_REPORT_US;
   status->connections = gauge("pgcursus_connections", "Client connections open.");
   status->connections_maximum =
-      gauge("pgcursus_connections_maximum", "Client connections that there is room for.");
+      gauge("pgcursus_connections_max", "Client connections that there is room for.");
   status->database_ready =
       gauge("pgcursus_database_ready", "1 when every session to PostgreSQL is ready.");
   status->memory_used =
       gauge("pgcursus_request_memory_bytes", "Memory held by requests in progress.");
-  metric_set(gauge("pgcursus_request_memory_maximum_bytes", "Memory that they may hold."),
+  metric_set(gauge("pgcursus_request_memory_max_bytes", "Memory that they may hold."),
              (double)options->parts->config->request_memory_bytes);
   status->cache_used = gauge("pgcursus_tail_cache_bytes", "Memory held by the tail cache.");
   status->standby_missing =
@@ -191,8 +191,8 @@ void status_choose_names(struct status *status, struct parts *parts) {
   } else {
     snprintf(status->address, sizeof status->address, "%s:%s", chosen, port);
   }
-  if (config->node_id && *config->node_id) {
-    snprintf(status->id, sizeof status->id, "%s", config->node_id);
+  if (config->broker_id && *config->broker_id) {
+    snprintf(status->id, sizeof status->id, "%s", config->broker_id);
   } else {
     snprintf(status->id, sizeof status->id, "%s-%s",
              or_default(config->advertised_host, "localhost"), port);

@@ -517,7 +517,7 @@ struct users *users_open(const struct users_options *options) {
       metric_counter("pgcursus_logins_total", "Logins decided, by outcome (accepted or refused).",
                      "outcome", NULL);
   users->accepted = metric_with(logins, "accepted", NULL);
-  users->refused = metric_with(logins, "refused", NULL);
+  users->refused = metric_with(logins, "rejected", NULL);
   return users;
 }
 

@@ -5,10 +5,10 @@
 #include "base/metrics.h"
 
 static void on_prepare(struct ev_loop *loop, ev_prepare *watcher, int events) {
-  struct turn *turn = watcher->data;
+  struct deferred *turn = watcher->data;
   (void)loop;
   (void)events;
-  turn_stop(turn);
+  deferred_stop(turn);
   turn->work(turn->owner);
 }
 
@@ -18,7 +18,8 @@ static void on_idle(struct ev_loop *loop, ev_idle *watcher, int events) {
   (void)events;
 }
 
-void turn_init(struct turn *turn, struct ev_loop *loop, void (*work)(void *owner), void *owner) {
+void deferred_init(struct deferred *turn, struct ev_loop *loop, void (*work)(void *owner),
+                   void *owner) {
   turn->loop = loop;
   turn->work = work;
   turn->owner = owner;
@@ -28,14 +29,14 @@ void turn_init(struct turn *turn, struct ev_loop *loop, void (*work)(void *owner
   turn->prepare.data = turn;
 }
 
-void turn_request(struct turn *turn) {
+void deferred_schedule(struct deferred *turn) {
   if (turn->requested) return;
   turn->requested = true;
   ev_prepare_start(turn->loop, &turn->prepare);
   ev_idle_start(turn->loop, &turn->idle);
 }
 
-void turn_stop(struct turn *turn) {
+void deferred_stop(struct deferred *turn) {
   ev_prepare_stop(turn->loop, &turn->prepare);
   ev_idle_stop(turn->loop, &turn->idle);
   turn->requested = false;
@@ -53,10 +54,10 @@ static void on_sleep(struct ev_loop *loop) {
   metric_observe(ev_userdata(loop), (double)(clock_monotonic_us() - awake_since_us) / 1e6);
 }
 
-void turn_measure_all(struct ev_loop *loop) {
+void deferred_measure_iterations(struct ev_loop *loop) {
   static const double seconds[] = {0.001, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 5};
   struct metric *turns = metric_histogram(
-      "pgcursus_loop_turn_seconds",
+      "pgcursus_event_loop_iteration_seconds",
       "Time that each turn of the event loop took; everybody waits for it. The sum is its work.",
       NULL, NULL, seconds, sizeof seconds / sizeof *seconds);
   ev_set_userdata(loop, metric_with(turns, NULL, NULL));

@@ -9,7 +9,7 @@
 #include <ev.h>
 #include <stdbool.h>
 
-struct turn {
+struct deferred {
   ev_prepare prepare;
   ev_idle idle; /* keeps the loop from sleeping while there is something to do */
   struct ev_loop *loop;
@@ -18,17 +18,18 @@ struct turn {
   bool requested;
 };
 
-void turn_init(struct turn *turn, struct ev_loop *loop, void (*work)(void *owner), void *owner);
+void deferred_init(struct deferred *turn, struct ev_loop *loop, void (*work)(void *owner),
+                   void *owner);
 
 /* Has `work` called once at the end of this turn; when it is being called already, once more in the
  * next. */
-void turn_request(struct turn *turn);
+void deferred_schedule(struct deferred *turn);
 
-void turn_stop(struct turn *turn);
+void deferred_stop(struct deferred *turn);
 
 /* Shows in the metrics how long each turn takes, from the end of one sleep to the next: whatever a
  * turn does, all clients wait for it. The loop's user data and release callbacks are taken for it.
  */
-void turn_measure_all(struct ev_loop *loop);
+void deferred_measure_iterations(struct ev_loop *loop);
 
 #endif

@@ -159,7 +159,7 @@ static void warn_of_crowd(struct nodes *nodes, int connections) {
   report_event(
       REPORT_WARN,
       "the brokers take most of PostgreSQL's connections, and others will be refused: raise "
-      "max_connections, or lower append_lanes and read_connections",
+      "max_connections, or lower append_connections and read_connections",
       "brokers", counts[0], "sessions", counts[1], "connections", counts[2], NULL);
 }
 
@@ -211,7 +211,7 @@ static void note_registration(struct nodes *nodes, bool registered) {
   if (!registered && !nodes->was_told) {
     report_event(
         REPORT_ERROR,
-        "another node has this node id; give each its own with --node-id or --advertised-host",
+        "another node has this node id; give each its own with --broker-id or --advertised-host",
         "node", nodes->options.node_id, NULL);
   }
   nodes->was_told = !registered;

@@ -294,12 +294,12 @@ void survey_write_metrics(struct survey *survey, struct buffer *out) {
   size_t most = (size_t)survey->most;
   write_topics(results, most, out);
   size_t topics_left_out = results->topic_count > most ? results->topic_count - most : 0;
-  write_gauge(out, "pgcursus_survey_left_out",
+  write_gauge(out, "pgcursus_metrics_omitted_series",
               (double)(results->group_total - results->group_count + topics_left_out),
               "Partitions of groups, and topics, beyond metrics_max_series.");
   write_gauge(out, "pgcursus_postgresql_connections", server->connections,
               "Connections that PostgreSQL has, from whomever.");
-  write_gauge(out, "pgcursus_postgresql_connections_maximum", server->connections_maximum,
+  write_gauge(out, "pgcursus_postgresql_connections_max", server->connections_maximum,
               "Connections that PostgreSQL takes from others than superusers.");
   if (server->database_bytes) {
     write_gauge(out, "pgcursus_database_bytes", (double)server->database_bytes,

@@ -99,7 +99,7 @@ struct config {
   struct config_address http;   /* /live, /ready, /health, /metrics; host NULL = switched off */
   /* What clients are told to connect to. Either part NULL: use the bound address for it. */
   struct config_address advertise;
-  char *node_id; /* "" = the node makes one up */
+  char *broker_id; /* "" = the node makes one up */
   bool no_migrate;
   int64_t migration_wait_ms;
   unsigned log_level;    /* enum report_level */
@@ -134,9 +134,9 @@ struct config {
   int64_t stream_timeout; /* milliseconds */
   int64_t drain_timeout_ms;
   int64_t wait_poll_interval_ms;
-  int64_t listener_interval_ms;
+  int64_t sql_listen_interval_ms;
   int64_t high_watermark_check_interval_ms;
-  int64_t publish_drain_interval_ms; /* looks for records that SQL clients have published */
+  int64_t outbox_poll_interval_ms; /* looks for records that SQL clients have published */
 
   /* Memory and work */
   size_t request_memory_bytes;
@@ -144,10 +144,10 @@ struct config {
   unsigned worker_threads;
 
   /* Database */
-  unsigned append_lanes;
-  unsigned append_waiting_sessions;
-  size_t append_group_max_bytes;
-  unsigned append_group_max_items;
+  unsigned append_connections;
+  unsigned append_lock_wait_connections;
+  size_t append_batch_max_bytes;
+  unsigned append_batch_max_requests;
   int64_t append_lock_timeout_ms;
   unsigned read_connections;
   unsigned stream_connections;
@@ -159,7 +159,7 @@ struct config {
 
   /* Cluster, topics, durability */
   bool enabled_distribution;
-  int64_t node_expiration_ms; /* how long a node that died is still shown */
+  int64_t broker_expiration_ms; /* how long a node that died is still shown */
   int64_t default_replication_factor;
   bool auto_create_topics;
   int64_t default_partitions;
@@ -197,7 +197,7 @@ struct config {
   int64_t log_compaction_check_interval_ms;
   double log_min_cleanable_dirty_ratio;
   int64_t log_segment_bytes;
-  int64_t log_slice_bytes;
+  int64_t storage_table_bytes;
   int64_t log_segment_roll_ms;
   int64_t removal_check_interval_ms; /* looks for records of deleted and truncated topics */
   int64_t kv_expiry_interval_ms;

@@ -101,8 +101,8 @@ static enum peer_status peer_status_of(struct slice word) {
 }
 
 enum peer_status peers_failure(const struct control_result *result) {
-  return result->status == CONTROL_FAILED || result->status == CONTROL_REFUSED ? PEER_FAILED
-                                                                               : PEER_UNAVAILABLE;
+  return result->status == CONTROL_FAILED || result->status == CONTROL_REJECTED ? PEER_FAILED
+                                                                                : PEER_UNAVAILABLE;
 }
 
 static struct slice not_null(struct slice text) {

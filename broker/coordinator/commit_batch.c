@@ -24,7 +24,7 @@ struct answer {
 
 struct offset_commits {
   struct db_batch batch; /* first: callbacks get it */
-  struct lane *lane;
+  struct db_queue *lane;
   struct offset_commit *items[GROUP_MAX_ITEMS]; /* in flight, in order of groups */
   struct db_call calls[1 + GROUP_MAX_ITEMS];    /* begin_durable_change, then the items */
   struct answer answers[GROUP_MAX_ITEMS];
@@ -70,12 +70,12 @@ static void offset_commits_answer_item(struct offset_commit *item, enum control_
   item->on_done(item, &result);
 }
 
-static void offset_commits_on_end(void *owner, struct lane_item *queued, enum lane_end end,
+static void offset_commits_on_end(void *owner, struct db_queue_item *queued, enum db_queue_end end,
                                   const char *reason) {
   (void)owner;
   offset_commits_answer_item((struct offset_commit *)queued,
-                             end == LANE_OVERDUE ? CONTROL_TIMED_OUT : CONTROL_UNAVAILABLE, reason,
-                             "");
+                             end == DB_QUEUE_TIMED_OUT ? CONTROL_TIMED_OUT : CONTROL_UNAVAILABLE,
+                             reason, "");
 }
 
 /* ------------------------------------------------------------------ sending */
@@ -96,12 +96,12 @@ static int compare_items(const void *a, const void *b) {
 }
 
 static void offset_commits_choose_items(struct offset_commits *commits) {
-  struct lane_item *queued = lane_next(commits->lane, NULL), *next;
+  struct db_queue_item *queued = db_queue_next(commits->lane, NULL), *next;
   for (; queued && commits->item_count < GROUP_MAX_ITEMS; queued = next) {
     struct offset_commit *item = (struct offset_commit *)queued;
-    next = lane_next(commits->lane, queued);
+    next = db_queue_next(commits->lane, queued);
     if (item->alone && commits->item_count > 0) continue;
-    lane_take(commits->lane, queued);
+    db_queue_take(commits->lane, queued);
     commits->items[commits->item_count++] = item;
     if (item->alone) break;
   }
@@ -158,10 +158,10 @@ static void group_committed(struct offset_commits *commits) {
     } else if (given->status == STATUS_COMMITTED) {
       offset_commits_answer_item(item, CONTROL_OK, "", "");
     } else if (given->status == STATUS_REFUSED) {
-      offset_commits_answer_item(item, CONTROL_REFUSED, given->code, given->detail);
+      offset_commits_answer_item(item, CONTROL_REJECTED, given->code, given->detail);
     } else { /* a group that is being rebalanced, which takes some milliseconds */
       metric_add(commits->retries_total, 1);
-      lane_retry(commits->lane, &item->queued);
+      db_queue_retry(commits->lane, &item->queued);
     }
   }
 }
@@ -184,7 +184,7 @@ static void group_refused(struct offset_commits *commits, const struct db_failur
     } else {
       if (!conflict && !is_known) item->alone = true;
       metric_add(commits->retries_total, 1);
-      (conflict ? lane_retry : lane_put_back)(commits->lane, &item->queued);
+      (conflict ? db_queue_retry : db_queue_requeue)(commits->lane, &item->queued);
     }
   }
 }
@@ -195,7 +195,7 @@ static void group_unknown(struct offset_commits *commits) {
   metric_add(commits->retries_total, commits->item_count);
   for (unsigned i = 0; i < commits->item_count; i++) {
     commits->items[i]->maybe_committed = true;
-    lane_put_back(commits->lane, &commits->items[i]->queued);
+    db_queue_requeue(commits->lane, &commits->items[i]->queued);
   }
 }
 
@@ -212,13 +212,13 @@ static void offset_commits_on_done(struct db_batch *batch, enum db_outcome outco
   memset(commits->answers, 0, commits->item_count * sizeof *commits->answers);
   arena_release(&commits->arena);
   commits->item_count = 0;
-  lane_proceed(commits->lane);
+  db_queue_dispatch(commits->lane);
 }
 
 void offset_commits_submit(struct offset_commits *commits, struct offset_commit *item) {
   item->alone = false;
   item->maybe_committed = false;
-  lane_submit(commits->lane, &item->queued, item->deadline_us);
+  db_queue_submit(commits->lane, &item->queued, item->deadline_us);
 }
 
 /* ------------------------------------------------------------------ life */
@@ -226,12 +226,12 @@ void offset_commits_submit(struct offset_commits *commits, struct offset_commit 
 static void register_metrics(struct offset_commits *commits) {
   static const double sizes[] = {1, 2, 5, 10, 20, 50, 100, 200, 500};
   commits->group_items =
-      metric_with(metric_histogram("pgcursus_commit_group_requests",
+      metric_with(metric_histogram("pgcursus_offset_commit_batch_requests",
                                    "Offset commits that shared a transaction.", NULL, NULL, sizes,
                                    sizeof sizes / sizeof *sizes),
                   NULL, NULL);
   commits->retries_total =
-      metric_with(metric_counter("pgcursus_commit_retries_total",
+      metric_with(metric_counter("pgcursus_offset_commit_retries_total",
                                  "Offset commits sent to PostgreSQL again: their group was being "
                                  "rebalanced, or the transaction failed or got lost.",
                                  NULL, NULL),
@@ -243,19 +243,19 @@ struct offset_commits *offset_commits_open(const struct database *database) {
   commits->batch.on_result = offset_commits_on_result;
   commits->batch.on_done = offset_commits_on_done;
   register_metrics(commits);
-  commits->lane =
-      lane_open(&(struct lane_options){.database = database,
-                                       .statements = statements,
-                                       .statement_count = sizeof statements / sizeof *statements,
-                                       .sessions = 1,
-                                       .depth = 1,
-                                       .send = offset_commits_send_group,
-                                       .end = offset_commits_on_end,
-                                       .owner = commits});
+  commits->lane = db_queue_open(
+      &(struct db_queue_options){.database = database,
+                                 .statements = statements,
+                                 .statement_count = sizeof statements / sizeof *statements,
+                                 .sessions = 1,
+                                 .depth = 1,
+                                 .send = offset_commits_send_group,
+                                 .end = offset_commits_on_end,
+                                 .owner = commits});
   return commits;
 }
 
 void offset_commits_close(struct offset_commits *commits) {
-  lane_close(commits->lane);
+  db_queue_close(commits->lane);
   free(commits);
 }

@@ -22,10 +22,10 @@ struct offset_commits;
 
 /* One request: the offsets of one topic, all or none. A zeroed struct whose first part the caller
  * fills and keeps, with what it points to, until `on_done`: called exactly once, never before
- * offset_commits_submit() has returned. The result has no rows; CONTROL_REFUSED has code and detail
- * as SQL gave them. */
+ * offset_commits_submit() has returned. The result has no rows; CONTROL_REJECTED has code and
+ * detail as SQL gave them. */
 struct offset_commit {
-  struct lane_item queued; /* first; private to coordinator/commit_batch.c */
+  struct db_queue_item queued; /* first; private to coordinator/commit_batch.c */
   struct slice group, topic, member;
   int64_t generation;
   int64_t registration_epoch; /* 0: any */

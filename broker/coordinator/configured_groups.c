@@ -60,7 +60,7 @@ static void on_done(struct control_call *call, const struct control_result *resu
   if (configured->is_stopping) return;
   switch (result->status) {
     case CONTROL_OK:
-    case CONTROL_REFUSED:
+    case CONTROL_REJECTED:
     case CONTROL_FAILED:
       report(group, result);
       group->state = result->status == CONTROL_OK ? REGISTERED : REFUSED;

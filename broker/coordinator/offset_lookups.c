@@ -11,7 +11,7 @@
 
 struct offset_lookups {
   struct db_batch batch; /* first: callbacks get it */
-  struct lane *lane;
+  struct db_queue *lane;
   struct offset_lookup *asked[MAX_QUESTIONS];
   int64_t answers[MAX_QUESTIONS];
   unsigned asked_count;
@@ -32,11 +32,11 @@ static bool offset_lookups_send_questions(void *owner, struct db_connection *ses
   db_array_begin(&lookups->groups, DB_TEXT);
   db_array_begin(&lookups->log_ids, DB_INT8);
   db_array_begin(&lookups->partitions, DB_INT4);
-  struct lane_item *queued;
+  struct db_queue_item *queued;
   while (lookups->asked_count < MAX_QUESTIONS &&
-         (queued = lane_next(lookups->lane, NULL)) != NULL) {
+         (queued = db_queue_next(lookups->lane, NULL)) != NULL) {
     struct offset_lookup *request = (struct offset_lookup *)queued;
-    lane_take(lookups->lane, queued);
+    db_queue_take(lookups->lane, queued);
     lookups->asked[lookups->asked_count++] = request;
     db_array_add_bytes(&lookups->groups, request->group);
     db_array_add_int8(&lookups->log_ids, request->log_id);
@@ -77,7 +77,7 @@ static void offset_lookups_on_done(struct db_batch *batch, enum db_outcome outco
   for (unsigned i = 0; i < lookups->asked_count; i++) {
     struct offset_lookup *request = lookups->asked[i];
     if (outcome == DB_UNKNOWN) {
-      lane_put_back(lookups->lane, &request->queued);
+      db_queue_requeue(lookups->lane, &request->queued);
     } else {
       request->on_done(request, status, status == CONTROL_OK ? lookups->answers[i] : -1,
                        failure                ? failure->message
@@ -87,39 +87,39 @@ static void offset_lookups_on_done(struct db_batch *batch, enum db_outcome outco
   }
   lookups->asked_count = 0;
   lookups->is_answered = false;
-  lane_proceed(lookups->lane);
+  db_queue_dispatch(lookups->lane);
 }
 
-static void offset_lookups_on_end(void *owner, struct lane_item *queued, enum lane_end end,
+static void offset_lookups_on_end(void *owner, struct db_queue_item *queued, enum db_queue_end end,
                                   const char *reason) {
   struct offset_lookup *request = (struct offset_lookup *)queued;
   (void)owner;
-  request->on_done(request, end == LANE_OVERDUE ? CONTROL_TIMED_OUT : CONTROL_UNAVAILABLE, -1,
+  request->on_done(request, end == DB_QUEUE_TIMED_OUT ? CONTROL_TIMED_OUT : CONTROL_UNAVAILABLE, -1,
                    reason);
 }
 
 void offset_lookups_submit(struct offset_lookups *lookups, struct offset_lookup *request) {
-  lane_submit(lookups->lane, &request->queued, request->deadline_us);
+  db_queue_submit(lookups->lane, &request->queued, request->deadline_us);
 }
 
 struct offset_lookups *offset_lookups_open(const struct database *database) {
   struct offset_lookups *lookups = memory_allocate_zeroed(1, sizeof *lookups);
   lookups->batch.on_result = offset_lookups_on_result;
   lookups->batch.on_done = offset_lookups_on_done;
-  lookups->lane =
-      lane_open(&(struct lane_options){.database = database,
-                                       .statements = statements,
-                                       .statement_count = sizeof statements / sizeof *statements,
-                                       .sessions = 1,
-                                       .depth = 1,
-                                       .send = offset_lookups_send_questions,
-                                       .end = offset_lookups_on_end,
-                                       .owner = lookups});
+  lookups->lane = db_queue_open(
+      &(struct db_queue_options){.database = database,
+                                 .statements = statements,
+                                 .statement_count = sizeof statements / sizeof *statements,
+                                 .sessions = 1,
+                                 .depth = 1,
+                                 .send = offset_lookups_send_questions,
+                                 .end = offset_lookups_on_end,
+                                 .owner = lookups});
   return lookups;
 }
 
 void offset_lookups_close(struct offset_lookups *lookups) {
-  lane_close(lookups->lane);
+  db_queue_close(lookups->lane);
   db_array_release(&lookups->groups);
   db_array_release(&lookups->log_ids);
   db_array_release(&lookups->partitions);

@@ -17,7 +17,7 @@ struct offset_lookups;
 /* Embedded in the caller's struct, which keeps it and what it points to until `on_done`: called
  * exactly once, never before offset_lookups_submit() has returned. */
 struct offset_lookup {
-  struct lane_item queued; /* first; private to coordinator/offset_lookups.c */
+  struct db_queue_item queued; /* first; private to coordinator/offset_lookups.c */
   struct slice group;
   int64_t log_id;
   int32_t partition;

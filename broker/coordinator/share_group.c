@@ -250,7 +250,7 @@ static void take_give_back(struct work_take *take) {
 static void take_on_answer(struct request *request, const struct control_result *result) {
   struct work_take *take = request->state;
   const PGresult *rows = result->rows;
-  bool is_early = result->status == CONTROL_REFUSED && take->may_join_late;
+  bool is_early = result->status == CONTROL_REJECTED && take->may_join_late;
   bool is_empty = result->status == CONTROL_OK && db_is_null(rows, 0, TAKE_PARTITION);
   int64_t left_ms = (take->until_us - clock_monotonic_us()) / 1000;
   if ((is_empty || is_early) && left_ms > 0) {

@@ -45,19 +45,19 @@ static char *describe_failure(const char *text) {
 }
 
 /* Waits for the end of the statement that was sent; false on an error. */
-static bool finish_statement(PGconn *pg, const struct db_patience *patience) {
+static bool finish_statement(PGconn *pg, const struct db_wait_limit *patience) {
   PGresult *result = db_last_result(pg, patience);
   ExecStatusType status = PQresultStatus(result);
   PQclear(result);
   return status == PGRES_COMMAND_OK || status == PGRES_TUPLES_OK;
 }
 
-static bool run_sql(PGconn *pg, const char *sql, const struct db_patience *patience) {
+static bool run_sql(PGconn *pg, const char *sql, const struct db_wait_limit *patience) {
   return PQsendQuery(pg, sql) == 1 && finish_statement(pg, patience);
 }
 
 /* 0 on an error. Behind a pooler PQbackendPID() is a number that the pooler has made up. */
-static int query_backend_pid(PGconn *pg, const struct db_patience *patience) {
+static int query_backend_pid(PGconn *pg, const struct db_wait_limit *patience) {
   PGresult *result =
       PQsendQuery(pg, "SELECT pg_backend_pid()") == 1 ? db_last_result(pg, patience) : NULL;
   int pid = PQntuples(result) == 1 ? (int)strtol(PQgetvalue(result, 0, 0), NULL, 10) : 0;
@@ -68,7 +68,7 @@ static int query_backend_pid(PGconn *pg, const struct db_patience *patience) {
 /* Each statement begins with a comment by which other brokers recognize the session in
  * pg_stat_activity (sql/functions/internal/cluster/broker_sessions.sql). */
 static bool prepare_all(const struct db_connect *connect, PGconn *pg,
-                        const struct db_patience *patience) {
+                        const struct db_wait_limit *patience) {
   int pid = query_backend_pid(pg, patience);
   bool is_prepared = pid != 0;
   for (unsigned i = 0; i < connect->statement_count && is_prepared; i++) {
@@ -88,7 +88,7 @@ static bool prepare_all(const struct db_connect *connect, PGconn *pg,
  * more. It would keep its locks and its place among the server's processes for as long as the
  * standby is away, and each further try would add another. Its outcome was reported as unknown, so
  * the wait may end. That makes the commit visible, so consumers are held back from it first. */
-static bool end_abandoned_wait(PGconn *pg, int process, const struct db_patience *patience) {
+static bool end_abandoned_wait(PGconn *pg, int process, const struct db_wait_limit *patience) {
   static const char *const steps[] = {"pgcursus.hold_high_watermarks", "pg_cancel_backend"};
   for (size_t i = 0; process != 0 && i < sizeof steps / sizeof *steps; i++) {
     char sql[256];
@@ -106,7 +106,7 @@ static bool end_abandoned_wait(PGconn *pg, int process, const struct db_patience
 
 /* Asks a server which one it is. False when the session is of no use. A server that never says is
  * taken as it is (primary_admit()). */
-static bool identify(PGconn *pg, const struct db_patience *patience,
+static bool identify(PGconn *pg, const struct db_wait_limit *patience,
                      struct db_server_identity *server) {
   static const char sql[] =
       "SELECT system_identifier, ('x' || pg_catalog.left(pg_catalog.pg_walfile_name("
@@ -125,7 +125,7 @@ static bool identify(PGconn *pg, const struct db_patience *patience,
 
 /* Why a session may not be used, else NULL. */
 static const char *find_objection(PGconn *pg, const struct db_host *host,
-                                  const struct db_patience *patience, struct primary *primary,
+                                  const struct db_wait_limit *patience, struct primary *primary,
                                   struct db_server_identity *server) {
   if (!run_sql(pg, session_settings_sql, patience) || !identify(pg, patience, server)) {
     return PQerrorMessage(pg);
@@ -140,7 +140,7 @@ static const char *find_objection(PGconn *pg, const struct db_host *host,
 }
 
 /* With a `primary` only a session with it will do, and its settings are pinned. */
-static PGconn *find_session(struct db_hosts *hosts, const struct db_patience *patience,
+static PGconn *find_session(struct db_hosts *hosts, const struct db_wait_limit *patience,
                             struct primary *primary, struct db_server_identity *server,
                             char **error) {
   char *preferred = primary ? primary_host(primary) : NULL;
@@ -165,8 +165,8 @@ PGconn *db_open_session(const char *conninfo, const char *application_name, int6
                         char **error) {
   struct db_hosts hosts;
   db_hosts_find(&hosts, conninfo, application_name, timeout_ms);
-  const struct db_patience patience = {.deadline_us =
-                                           clock_monotonic_us() + hosts.timeout_ms * 1000};
+  const struct db_wait_limit patience = {.deadline_us =
+                                             clock_monotonic_us() + hosts.timeout_ms * 1000};
   PGconn *pg = find_session(&hosts, &patience, NULL, NULL, error);
   db_hosts_release(&hosts);
   return pg;
@@ -188,7 +188,7 @@ static const char keep_payloads_out_of_log[] =
  * contact for a while itself (sql/functions/internal/group/overdue_before.sql). Nodes of earlier
  * releases lack knows_refusals (sql/functions/internal/cluster/refusal_for_session.sql). */
 static bool run_common_setup(PGconn *pg, int64_t statement_timeout_ms,
-                             const struct db_patience *patience) {
+                             const struct db_wait_limit *patience) {
   char sql[640];
   snprintf(sql, sizeof sql,
            "SELECT set_config('statement_timeout', '%lld', false),"
@@ -204,7 +204,7 @@ static bool run_common_setup(PGconn *pg, int64_t statement_timeout_ms,
 
 static bool set_up(const struct db_connect *connect, PGconn *pg, int lost_process) {
   if (PQsetnonblocking(pg, 1) != 0) return false;
-  const struct db_patience patience = {
+  const struct db_wait_limit patience = {
       .deadline_us = clock_monotonic_us() + connect->database->connect_timeout_ms * 1000,
       .pool = connect->database->connect_workers};
   if (!run_sql(pg, keep_payloads_out_of_log, &patience)) return false;
@@ -235,7 +235,7 @@ static void run_connect(struct worker_job *job) {
   struct db_hosts hosts;
   db_hosts_find(&hosts, database->conninfo, database->application_name,
                 database->connect_timeout_ms);
-  const struct db_patience patience = {
+  const struct db_wait_limit patience = {
       .deadline_us = clock_monotonic_us() + hosts.timeout_ms * 1000,
       .pool = database->connect_workers};
   PGconn *pg =

@@ -50,7 +50,7 @@ struct db_connection {
   ev_io write_watcher;
   ev_timer retry_timer;
   ev_timer answer_timer;
-  struct turn deferred; /* reports batches that ended inside db_connection_send() */
+  struct deferred deferred; /* reports batches that ended inside db_connection_send() */
   int64_t retry_delay_ms;
   struct db_batch *head; /* in flight, oldest first */
   struct db_batch **tail;
@@ -389,7 +389,7 @@ void db_connection_send(struct db_connection *connection, struct db_batch *batch
   healthy = healthy && PQpipelineSync(connection->pg) == 1 && flush_output(connection);
   if (!healthy) {
     connection->is_failing = true;
-    turn_request(&connection->deferred);
+    deferred_schedule(&connection->deferred);
   }
   if (connection->in_flight == 1) restart_answer_timer(connection);
 }
@@ -486,7 +486,7 @@ static PGconn *detach_session(struct db_connection *connection) {
   PGconn *pg = connection->pg;
   unwatch_socket(connection);
   ev_timer_stop(connection->options.database->loop, &connection->answer_timer);
-  turn_stop(&connection->deferred);
+  deferred_stop(&connection->deferred);
   connection->is_failing = false;
   connection->unparsed = 0;
   connection->pg = NULL;
@@ -574,7 +574,7 @@ struct db_connection *db_connection_open(const struct db_connection_options *opt
   ev_io_init(&connection->write_watcher, on_writable, -1, EV_WRITE);
   ev_timer_init(&connection->retry_timer, on_retry, 0., 0.);
   ev_timer_init(&connection->answer_timer, on_answer_overdue, 0., 0.);
-  turn_init(&connection->deferred, options->database->loop, on_deferred, connection);
+  deferred_init(&connection->deferred, options->database->loop, on_deferred, connection);
   connection->read_watcher.data = connection->write_watcher.data = connection;
   connection->retry_timer.data = connection->answer_timer.data = connection;
   connection->follower.on_change = leave_old_primary;

@@ -35,13 +35,13 @@ struct control_batch {
   unsigned call_count;
   bool is_durable; /* its commit waits for the synchronous standbys */
   /* The refusal of its only member, while a second transaction waits for the standbys. */
-  char *refusal_code, *refusal_detail;
+  char *db_error_code, *refusal_detail;
   struct db_array locks[CONTROL_LOCK_KINDS];
   struct db_parameter lock_parameters[CONTROL_LOCK_KINDS];
 };
 
 struct control_pool {
-  struct lane *lane;
+  struct db_queue *lane;
   unsigned sessions;
   struct control_batch *running; /* utlist */
   struct metric_series *retries_total;
@@ -92,14 +92,14 @@ static bool control_must_wait(const struct control_batch *batch, const struct co
 
 /* The first call that may start now, and, when it may share its transaction, others that may. */
 static void control_choose_calls(struct control_batch *batch) {
-  struct lane *lane = batch->pool->lane;
-  struct lane_item *queued = lane_next(lane, NULL), *next;
+  struct db_queue *lane = batch->pool->lane;
+  struct db_queue_item *queued = db_queue_next(lane, NULL), *next;
   for (; queued && batch->count < CONTROL_BATCH_MAX; queued = next) {
     struct control_call *call = (struct control_call *)queued;
     bool shares = call->statement->lock && !call->runs_alone;
-    next = lane_next(lane, queued);
+    next = db_queue_next(lane, queued);
     if ((batch->count > 0 && !shares) || control_must_wait(batch, call)) continue;
-    lane_take(lane, queued);
+    db_queue_take(lane, queued);
     batch->members[batch->count++] = call;
     if (!shares) break;
   }
@@ -127,7 +127,7 @@ static void control_encode_locks(struct control_batch *batch) {
 static void control_on_result(struct db_batch *sent, unsigned index, const PGresult *result) {
   struct control_batch *batch = (struct control_batch *)sent;
   unsigned first = batch->call_count - batch->count;
-  if (index < first || batch->refusal_code) return;
+  if (index < first || batch->db_error_code) return;
   struct control_call *call = batch->members[index - first];
   PQclear(call->rows);
   call->rows = PQcopyResult(result, PG_COPYRES_ATTRS | PG_COPYRES_TUPLES);
@@ -169,13 +169,13 @@ static bool control_send_batch(void *owner, struct db_connection *session) {
 static void control_take_refusal(struct control_pool *pool, struct control_call *call,
                                  const struct db_failure *failure) {
   switch (failure->fault) {
-    case DB_FAULT_REFUSAL:
-      control_finish_call(call, CONTROL_REFUSED, failure->message, failure->detail);
+    case DB_FAULT_REJECTED:
+      control_finish_call(call, CONTROL_REJECTED, failure->message, failure->detail);
       break;
     case DB_FAULT_CONFLICT:
     case DB_FAULT_BUSY: /* what it holds itself is free while it waits */
       metric_add(pool->retries_total, 1);
-      lane_retry(pool->lane, &call->queued);
+      db_queue_retry(pool->lane, &call->queued);
       break;
     case DB_FAULT_MISTAKE:
       report_event(REPORT_ERROR, "PostgreSQL refused a control-plane call", "statement",
@@ -206,7 +206,7 @@ static void control_conclude_call(struct control_pool *pool, struct control_call
   if (outcome == DB_UNKNOWN) {
     call->maybe_done = call->maybe_done || !statement->is_read_only;
     if (statement->is_read_only || statement->is_repeatable) {
-      lane_put_back(pool->lane, &call->queued);
+      db_queue_requeue(pool->lane, &call->queued);
     } else {
       control_finish_call(call, CONTROL_UNAVAILABLE, failure->message, NULL);
     }
@@ -214,14 +214,14 @@ static void control_conclude_call(struct control_pool *pool, struct control_call
     control_take_refusal(pool, call, failure);
   } else {
     call->runs_alone = true;
-    lane_put_back(pool->lane, &call->queued);
+    db_queue_requeue(pool->lane, &call->queued);
   }
 }
 
 /* A refusal rolls back, and a rollback waits for no standby. So an empty transaction follows, in
  * the same session: another one might be with a new primary, which lacks what the refusal saw. */
 static void control_confirm_refusal(struct control_batch *batch, const struct db_failure *failure) {
-  batch->refusal_code = memory_copy_text(failure->message);
+  batch->db_error_code = memory_copy_text(failure->message);
   batch->refusal_detail = memory_copy_text(failure->detail);
   batch->call_count = 0;
   control_add_call(batch, &begin_durable_change, NULL);
@@ -233,34 +233,35 @@ static void control_on_done(struct db_batch *sent, enum db_outcome outcome,
   struct control_batch *batch = (struct control_batch *)sent;
   struct control_pool *pool = batch->pool;
   bool is_unconfirmed = batch->is_durable && batch->count == 1 && outcome == DB_REFUSED &&
-                        failure->fault == DB_FAULT_REFUSAL && !batch->refusal_code;
+                        failure->fault == DB_FAULT_REJECTED && !batch->db_error_code;
   if (is_unconfirmed && db_connection_can_send(batch->session)) {
     control_confirm_refusal(batch, failure);
     return;
   }
   DL_DELETE(pool->running, batch);
-  if (batch->refusal_code && outcome == DB_COMMITTED) {
-    control_finish_call(batch->members[0], CONTROL_REFUSED, batch->refusal_code,
+  if (batch->db_error_code && outcome == DB_COMMITTED) {
+    control_finish_call(batch->members[0], CONTROL_REJECTED, batch->db_error_code,
                         batch->refusal_detail);
-  } else if (is_unconfirmed || (batch->refusal_code && outcome == DB_UNKNOWN)) {
-    lane_put_back(pool->lane, &batch->members[0]->queued); /* it has changed nothing */
+  } else if (is_unconfirmed || (batch->db_error_code && outcome == DB_UNKNOWN)) {
+    db_queue_requeue(pool->lane, &batch->members[0]->queued); /* it has changed nothing */
   } else {
     for (unsigned i = 0; i < batch->count; i++) {
       control_conclude_call(pool, batch->members[i], batch->count == 1, outcome, failure);
     }
   }
-  free(batch->refusal_code);
+  free(batch->db_error_code);
   free(batch->refusal_detail);
   for (unsigned kind = 0; kind < CONTROL_LOCK_KINDS; kind++) db_array_release(&batch->locks[kind]);
   free(batch);
-  lane_proceed(pool->lane);
+  db_queue_dispatch(pool->lane);
 }
 
-static void control_on_end(void *owner, struct lane_item *queued, enum lane_end end,
+static void control_on_end(void *owner, struct db_queue_item *queued, enum db_queue_end end,
                            const char *reason) {
   (void)owner;
   control_finish_call((struct control_call *)queued,
-                      end == LANE_OVERDUE ? CONTROL_TIMED_OUT : CONTROL_UNAVAILABLE, reason, NULL);
+                      end == DB_QUEUE_TIMED_OUT ? CONTROL_TIMED_OUT : CONTROL_UNAVAILABLE, reason,
+                      NULL);
 }
 
 /* ------------------------------------------------------------------ life */
@@ -284,8 +285,8 @@ void control_submit(struct control *control, struct control_call *call,
     call->parameters[i] = db_encode(&call->scalars[i], call->statement->types[i], values[i]);
   }
   call->rows = NULL;
-  lane_submit(control_choose_pool(control, call->statement)->lane, &call->queued,
-              call->deadline_us);
+  db_queue_submit(control_choose_pool(control, call->statement)->lane, &call->queued,
+                  call->deadline_us);
 }
 
 static void control_open_pool(struct control_pool *pool, const struct control_options *options,
@@ -305,16 +306,16 @@ static void control_open_pool(struct control_pool *pool, const struct control_op
       metric_counter("pgcursus_control_retries_total",
                      "Control-plane transactions repeated after a conflict.", NULL, NULL),
       NULL, NULL);
-  pool->lane =
-      lane_open(&(struct lane_options){.database = options->database,
-                                       .statements = prepared,
-                                       .statement_count = count,
-                                       .setup = (const char *const[]){setup[isolation], NULL},
-                                       .sessions = options->connections[isolation],
-                                       .depth = 1,
-                                       .send = control_send_batch,
-                                       .end = control_on_end,
-                                       .owner = pool});
+  pool->lane = db_queue_open(
+      &(struct db_queue_options){.database = options->database,
+                                 .statements = prepared,
+                                 .statement_count = count,
+                                 .setup = (const char *const[]){setup[isolation], NULL},
+                                 .sessions = options->connections[isolation],
+                                 .depth = 1,
+                                 .send = control_send_batch,
+                                 .end = control_on_end,
+                                 .owner = pool});
 }
 
 struct control *control_open(const struct control_options *options) {
@@ -332,6 +333,6 @@ struct control *control_open(const struct control_options *options) {
 }
 
 void control_close(struct control *control) {
-  for (unsigned i = 0; i < CONTROL_ISOLATIONS; i++) lane_close(control->pools[i].lane);
+  for (unsigned i = 0; i < CONTROL_ISOLATIONS; i++) db_queue_close(control->pools[i].lane);
   free(control);
 }

@@ -7,7 +7,7 @@
  * repetition says so, or CONTROL_UNKNOWN. A deadline that passes then, a server that is away and a
  * refusal of the repetition say nothing about the first attempt.
  *
- * The rule for durability: CONTROL_OK and CONTROL_REFUSED are reported only when the synchronous
+ * The rule for durability: CONTROL_OK and CONTROL_REJECTED are reported only when the synchronous
  * standbys have everything that the call wrote or saw. A retry that finds its work done writes
  * nothing, and a client may take "already exists" for success, so both wait like a change. A
  * statement opts out with is_read_only or skips_standby. */
@@ -74,7 +74,7 @@ extern const struct control_statement control_barrier;
 
 enum control_status {
   CONTROL_OK,
-  CONTROL_REFUSED,     /* the function refused by rule: code and detail */
+  CONTROL_REJECTED,    /* the function refused by rule: code and detail */
   CONTROL_UNAVAILABLE, /* nothing happened; worth trying again */
   CONTROL_EXHAUSTED,   /* nothing happened, since the disk is full or the like */
   CONTROL_UNKNOWN,     /* an answer was lost: it may have happened */
@@ -86,14 +86,14 @@ enum control_status {
 struct control_result {
   enum control_status status;
   PGresult *rows;     /* CONTROL_OK only */
-  const char *code;   /* CONTROL_REFUSED: the error code; else a text for a person */
-  const char *detail; /* CONTROL_REFUSED: a JSON object of fields, or empty */
+  const char *code;   /* CONTROL_REJECTED: the error code; else a text for a person */
+  const char *detail; /* CONTROL_REJECTED: a JSON object of fields, or empty */
 };
 
 /* Embedded in the caller's struct; what its values point to stays valid until `on_done`, which is
  * called exactly once, never before control_submit() has returned. */
 struct control_call {
-  struct lane_item queued; /* first; private to db/control.c */
+  struct db_queue_item queued; /* first; private to db/control.c */
   const struct control_statement *statement;
   int64_t deadline_us; /* monotonic */
   void (*on_done)(struct control_call *call, const struct control_result *result);

@@ -75,7 +75,7 @@ PGresult *lock_wait_execute(struct lock_wait *wait, const char *sql) {
   if (PQsendQuery(wait->session, sql) != 1) return NULL;
   PGresult *last = NULL;
   for (;;) {
-    struct db_patience patience = {.deadline_us = clock_monotonic_us() + LOOK_US};
+    struct db_wait_limit patience = {.deadline_us = clock_monotonic_us() + LOOK_US};
     while (!db_await_result(wait->session, &patience) && PQstatus(wait->session) == CONNECTION_OK) {
       note_blocker(wait);
       patience.deadline_us = clock_monotonic_us() + LOOK_US;

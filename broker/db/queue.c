@@ -14,34 +14,35 @@
 #define PAUSE_FIRST_US 2000
 #define PAUSE_MAX_US 100000
 
-struct lane {
-  struct lane_options options;
+struct db_queue {
+  struct db_queue_options options;
   struct db_connection **sessions;
-  struct lane_item *queue; /* utlist, in the order of arrival */
+  struct db_queue_item *queue; /* utlist, in the order of arrival */
   uint64_t arrivals;
-  int64_t now_us;   /* as it was when the owner was last asked to send */
-  struct turn turn; /* gathers what arrives in one turn of the loop */
-  ev_timer timer;   /* for deadlines and the ends of pauses */
+  int64_t now_us;       /* as it was when the owner was last asked to send */
+  struct deferred turn; /* gathers what arrives in one turn of the loop */
+  ev_timer timer;       /* for deadlines and the ends of pauses */
   bool is_closing;
 };
 
 /* ------------------------------------------------------------------ the queue */
 
-struct lane_item *lane_next(const struct lane *lane, const struct lane_item *after) {
-  struct lane_item *item = after ? after->next : lane->queue;
+struct db_queue_item *db_queue_next(const struct db_queue *lane,
+                                    const struct db_queue_item *after) {
+  struct db_queue_item *item = after ? after->next : lane->queue;
   while (item && item->not_before_us > lane->now_us) item = item->next;
   return item;
 }
 
-void lane_take(struct lane *lane, struct lane_item *item) {
+void db_queue_take(struct db_queue *lane, struct db_queue_item *item) {
   DL_DELETE(lane->queue, item);
 }
 
 /* Ends the items whose deadline is not after `until_us`. All are taken off the queue first, since
  * who is told may submit again. */
-static void lane_end_items(struct lane *lane, int64_t until_us, enum lane_end end,
-                           const char *reason) {
-  struct lane_item *ended = NULL, *item, *next;
+static void db_queue_end_items(struct db_queue *lane, int64_t until_us, enum db_queue_end end,
+                               const char *reason) {
+  struct db_queue_item *ended = NULL, *item, *next;
   DL_FOREACH_SAFE(lane->queue, item, next) {
     if (item->deadline_us > until_us) continue;
     DL_DELETE(lane->queue, item);
@@ -52,7 +53,7 @@ static void lane_end_items(struct lane *lane, int64_t until_us, enum lane_end en
   }
 }
 
-static void lane_look_within(struct lane *lane, int64_t delay_us) {
+static void db_queue_arm_timer(struct db_queue *lane, int64_t delay_us) {
   struct ev_loop *loop = lane->options.database->loop;
   double seconds = (double)delay_us / 1e6;
   if (ev_is_active(&lane->timer) && ev_timer_remaining(loop, &lane->timer) <= seconds) return;
@@ -63,12 +64,12 @@ static void lane_look_within(struct lane *lane, int64_t delay_us) {
 
 /* Who went to the end of the queue each time would wait for ever where many want the same thing. So
  * an item goes before all that arrived after it. */
-static void lane_insert(struct lane *lane, struct lane_item *item) {
+static void db_queue_insert(struct db_queue *lane, struct db_queue_item *item) {
   if (lane->is_closing) {
-    lane->options.end(lane->options.owner, item, LANE_UNAVAILABLE, "the node is stopping");
+    lane->options.end(lane->options.owner, item, DB_QUEUE_UNAVAILABLE, "the node is stopping");
     return;
   }
-  struct lane_item *place = lane->queue;
+  struct db_queue_item *place = lane->queue;
   while (place && place->arrival < item->arrival) place = place->next;
   if (place) {
     DL_PREPEND_ELEM(lane->queue, place, item);
@@ -77,35 +78,35 @@ static void lane_insert(struct lane *lane, struct lane_item *item) {
   }
 }
 
-void lane_put_back(struct lane *lane, struct lane_item *item) {
+void db_queue_requeue(struct db_queue *lane, struct db_queue_item *item) {
   /* It may leave again at once, so the sweep would never find it in the queue. */
   if (item->deadline_us <= clock_monotonic_us()) {
-    lane->options.end(lane->options.owner, item, LANE_OVERDUE, "the request's time ran out");
+    lane->options.end(lane->options.owner, item, DB_QUEUE_TIMED_OUT, "the request's time ran out");
     return;
   }
   item->not_before_us = 0;
-  lane_insert(lane, item);
+  db_queue_insert(lane, item);
 }
 
-void lane_retry(struct lane *lane, struct lane_item *item) {
+void db_queue_retry(struct db_queue *lane, struct db_queue_item *item) {
   int64_t pause_us = PAUSE_FIRST_US << (item->attempts < 6 ? item->attempts : 6);
   if (pause_us > PAUSE_MAX_US) pause_us = PAUSE_MAX_US;
   pause_us = (int64_t)((double)pause_us * (0.5 + drand48() / 2));
   item->attempts++;
   item->not_before_us = clock_monotonic_us() + pause_us;
-  lane_insert(lane, item);
-  if (!lane->is_closing) lane_look_within(lane, pause_us);
+  db_queue_insert(lane, item);
+  if (!lane->is_closing) db_queue_arm_timer(lane, pause_us);
 }
 
-void lane_submit(struct lane *lane, struct lane_item *item, int64_t deadline_us) {
-  *item = (struct lane_item){.deadline_us = deadline_us, .arrival = lane->arrivals++};
+void db_queue_submit(struct db_queue *lane, struct db_queue_item *item, int64_t deadline_us) {
+  *item = (struct db_queue_item){.deadline_us = deadline_us, .arrival = lane->arrivals++};
   DL_APPEND(lane->queue, item);
-  turn_request(&lane->turn);
+  deferred_schedule(&lane->turn);
 }
 
 /* ------------------------------------------------------------------ sending */
 
-struct db_connection *lane_session(const struct lane *lane) {
+struct db_connection *db_queue_connection(const struct db_queue *lane) {
   struct db_connection *best = NULL;
   for (unsigned i = 0; i < lane->options.sessions; i++) {
     struct db_connection *session = lane->sessions[i];
@@ -116,61 +117,61 @@ struct db_connection *lane_session(const struct lane *lane) {
   return best;
 }
 
-static bool lane_is_down(const struct lane *lane) {
+static bool db_queue_is_down(const struct db_queue *lane) {
   for (unsigned i = 0; i < lane->options.sessions; i++) {
     if (db_connection_state(lane->sessions[i]) != DB_DOWN) return false;
   }
   return true;
 }
 
-void lane_proceed(struct lane *lane) {
-  turn_stop(&lane->turn); /* what it was asked for is done here */
+void db_queue_dispatch(struct db_queue *lane) {
+  deferred_stop(&lane->turn); /* what it was asked for is done here */
   if (lane->is_closing || lane->queue == NULL) return;
   lane->now_us = clock_monotonic_us();
   struct db_connection *session;
-  while (lane->queue && (session = lane_session(lane)) != NULL) {
+  while (lane->queue && (session = db_queue_connection(lane)) != NULL) {
     if (!lane->options.send(lane->options.owner, session)) break;
   }
-  if (lane_is_down(lane)) {
-    lane_end_items(lane, INT64_MAX, LANE_UNAVAILABLE, "PostgreSQL is not available");
+  if (db_queue_is_down(lane)) {
+    db_queue_end_items(lane, INT64_MAX, DB_QUEUE_UNAVAILABLE, "PostgreSQL is not available");
   }
-  if (lane->queue) lane_look_within(lane, SWEEP_US);
+  if (lane->queue) db_queue_arm_timer(lane, SWEEP_US);
 }
 
-static void lane_on_turn_end(void *owner) {
-  lane_proceed(owner);
+static void db_queue_on_deferred(void *owner) {
+  db_queue_dispatch(owner);
 }
 
-static void lane_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
-  struct lane *lane = timer->data;
+static void db_queue_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
+  struct db_queue *lane = timer->data;
   (void)loop;
   (void)events;
   int64_t now_us = clock_monotonic_us(), pause_us = SWEEP_US;
-  lane_end_items(lane, now_us, LANE_OVERDUE, "the request's time ran out");
-  lane_proceed(lane);
-  const struct lane_item *item;
+  db_queue_end_items(lane, now_us, DB_QUEUE_TIMED_OUT, "the request's time ran out");
+  db_queue_dispatch(lane);
+  const struct db_queue_item *item;
   DL_FOREACH(lane->queue, item) {
     int64_t left_us = item->not_before_us - now_us;
     if (left_us > 0 && left_us < pause_us) pause_us = left_us;
   }
-  if (lane->queue) lane_look_within(lane, pause_us);
+  if (lane->queue) db_queue_arm_timer(lane, pause_us);
 }
 
 /* ------------------------------------------------------------------ life */
 
-static void lane_on_state(struct db_connection *connection, void *owner, bool ready,
-                          const char *reason) {
+static void db_queue_on_state(struct db_connection *connection, void *owner, bool ready,
+                              const char *reason) {
   (void)connection;
   (void)ready;
   (void)reason;
-  lane_proceed(owner);
+  db_queue_dispatch(owner);
 }
 
-struct lane *lane_open(const struct lane_options *options) {
-  struct lane *lane = memory_allocate_zeroed(1, sizeof *lane);
+struct db_queue *db_queue_open(const struct db_queue_options *options) {
+  struct db_queue *lane = memory_allocate_zeroed(1, sizeof *lane);
   lane->options = *options;
-  turn_init(&lane->turn, options->database->loop, lane_on_turn_end, lane);
-  ev_timer_init(&lane->timer, lane_on_timer, 0., 0.);
+  deferred_init(&lane->turn, options->database->loop, db_queue_on_deferred, lane);
+  ev_timer_init(&lane->timer, db_queue_on_timer, 0., 0.);
   lane->timer.data = lane;
   const struct db_connection_options connection_options = {
       .database = options->database,
@@ -178,7 +179,7 @@ struct lane *lane_open(const struct lane_options *options) {
       .statements = options->statements,
       .statement_count = options->statement_count,
       .is_needed = true,
-      .on_state = lane_on_state,
+      .on_state = db_queue_on_state,
       .owner = lane,
   };
   lane->sessions = memory_allocate_zeroed(options->sessions, sizeof *lane->sessions);
@@ -188,11 +189,11 @@ struct lane *lane_open(const struct lane_options *options) {
   return lane;
 }
 
-void lane_close(struct lane *lane) {
+void db_queue_close(struct db_queue *lane) {
   lane->is_closing = true;
   for (unsigned i = 0; i < lane->options.sessions; i++) db_connection_close(lane->sessions[i]);
-  lane_end_items(lane, INT64_MAX, LANE_UNAVAILABLE, "the node is stopping");
-  turn_stop(&lane->turn);
+  db_queue_end_items(lane, INT64_MAX, DB_QUEUE_UNAVAILABLE, "the node is stopping");
+  deferred_stop(&lane->turn);
   ev_timer_stop(lane->options.database->loop, &lane->timer);
   free(lane->sessions);
   free(lane);

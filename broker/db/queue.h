@@ -15,24 +15,24 @@
 #include "db/connection.h"
 
 struct database;
-struct lane;
+struct db_queue;
 
 /* First in whatever queues. */
-struct lane_item {
+struct db_queue_item {
   int64_t deadline_us; /* monotonic */
   /* private to db/queue.c */
-  struct lane_item *prev, *next;
+  struct db_queue_item *prev, *next;
   uint64_t arrival;
   int64_t not_before_us;
   unsigned attempts;
 };
 
-enum lane_end {
-  LANE_OVERDUE,     /* the item's time ran out */
-  LANE_UNAVAILABLE, /* nobody can be asked: PostgreSQL is away, or the node stops */
+enum db_queue_end {
+  DB_QUEUE_TIMED_OUT,   /* the item's time ran out */
+  DB_QUEUE_UNAVAILABLE, /* nobody can be asked: PostgreSQL is away, or the node stops */
 };
 
-struct lane_options {
+struct db_queue_options {
   const struct database *database;
   const struct db_statement *statements;
   unsigned statement_count;
@@ -43,35 +43,35 @@ struct lane_options {
    * False when nothing can leave now. */
   bool (*send)(void *owner, struct db_connection *session);
   /* An item that is in the queue ends there. */
-  void (*end)(void *owner, struct lane_item *item, enum lane_end end, const char *reason);
+  void (*end)(void *owner, struct db_queue_item *item, enum db_queue_end end, const char *reason);
   void *owner;
 };
 
 /* Starts connecting. The node is ready only while all the sessions are. */
-struct lane *lane_open(const struct lane_options *options)
+struct db_queue *db_queue_open(const struct db_queue_options *options)
     __attribute__((returns_nonnull, warn_unused_result));
 
 /* Puts an item into the queue, which leaves at the end of this turn of the loop. */
-void lane_submit(struct lane *lane, struct lane_item *item, int64_t deadline_us);
+void db_queue_submit(struct db_queue *lane, struct db_queue_item *item, int64_t deadline_us);
 
 /* For `send`: the first item that may leave now, or the first behind `after`; NULL: there is none.
  * It stays in the queue until it is taken. */
-struct lane_item *lane_next(const struct lane *lane, const struct lane_item *after);
-void lane_take(struct lane *lane, struct lane_item *item);
+struct db_queue_item *db_queue_next(const struct db_queue *lane, const struct db_queue_item *after);
+void db_queue_take(struct db_queue *lane, struct db_queue_item *item);
 
 /* Puts an item that was taken back to its place: to leave with the next batch, or after a pause
- * that grows with each time. Once the lane closes it ends instead, and lane_put_back() also
+ * that grows with each time. Once the lane closes it ends instead, and db_queue_requeue() also
  * ends an item that is overdue. */
-void lane_put_back(struct lane *lane, struct lane_item *item);
-void lane_retry(struct lane *lane, struct lane_item *item);
+void db_queue_requeue(struct db_queue *lane, struct db_queue_item *item);
+void db_queue_retry(struct db_queue *lane, struct db_queue_item *item);
 
 /* Sends what can be sent. The owner calls it when it is done with the answer to a batch. */
-void lane_proceed(struct lane *lane);
+void db_queue_dispatch(struct db_queue *lane);
 
 /* The session with the fewest batches in flight; NULL when none can take one. */
-struct db_connection *lane_session(const struct lane *lane);
+struct db_connection *db_queue_connection(const struct db_queue *lane);
 
 /* Ends what queues and closes the sessions; batches in flight are reported as unknown first. */
-void lane_close(struct lane *lane);
+void db_queue_close(struct db_queue *lane);
 
 #endif

@@ -27,12 +27,12 @@ struct runner {
 
 struct db_race {
   const struct db_hosts *hosts;
-  const struct db_patience *patience;
+  const struct db_wait_limit *patience;
   struct pollfd *descriptors;
   struct runner runners[];
 };
 
-struct db_race *db_race_start(const struct db_hosts *hosts, const struct db_patience *patience) {
+struct db_race *db_race_start(const struct db_hosts *hosts, const struct db_wait_limit *patience) {
   struct db_race *race =
       memory_allocate_zeroed(1, sizeof *race + hosts->count * sizeof *race->runners);
   race->hosts = hosts;
@@ -115,7 +115,7 @@ static void wait_turn(struct db_race *race) {
         (struct pollfd){.fd = runner->state == CONNECTING ? PQsocket(runner->pg) : -1,
                         .events = is_reading ? POLLIN : POLLOUT};
   }
-  int left_ms = until_next_start(race, db_patience_turn_ms(race->patience));
+  int left_ms = until_next_start(race, db_wait_poll_ms(race->patience));
   if (poll(race->descriptors, race->hosts->count, left_ms) < 0) {
     for (unsigned i = 0; i < race->hosts->count; i++) race->descriptors[i].revents = 0;
   }
@@ -133,7 +133,7 @@ static PGconn *step(struct db_race *race, struct runner *runner) {
 }
 
 PGconn *db_race_next(struct db_race *race, unsigned *number) {
-  while (start_due(race) && !db_patience_is_over(race->patience)) {
+  while (start_due(race) && !db_wait_expired(race->patience)) {
     wait_turn(race);
     for (unsigned i = 0; i < race->hosts->count; i++) {
       bool is_ready = race->runners[i].state == CONNECTING && race->descriptors[i].revents != 0;

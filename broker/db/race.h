@@ -19,7 +19,7 @@
 struct db_race;
 
 /* Both stay the caller's until db_race_end(). */
-struct db_race *db_race_start(const struct db_hosts *hosts, const struct db_patience *patience)
+struct db_race *db_race_start(const struct db_hosts *hosts, const struct db_wait_limit *patience)
     __attribute__((returns_nonnull, warn_unused_result));
 
 /* Waits for the next session that is there; the callee owns it. `number` is set to its place. NULL

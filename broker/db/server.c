@@ -66,7 +66,7 @@ static const char advice[] =
 /* Runs one statement. The process that served it, when that is what it asks for, else 0; -1 on an
  * error or when there is no answer in time. */
 static int ask(PGconn *pg, const char *sql) {
-  const struct db_patience patience = {.deadline_us = clock_monotonic_us() + ANSWER_LIMIT_US};
+  const struct db_wait_limit patience = {.deadline_us = clock_monotonic_us() + ANSWER_LIMIT_US};
   if (PQsendQuery(pg, sql) != 1) return -1;
   PGresult *result = db_last_result(pg, &patience);
   int process = 0;

@@ -9,7 +9,7 @@ static const struct {
   const char *prefix;
   enum db_fault fault;
 } faults[] = {
-    {"PC", DB_FAULT_REFUSAL},
+    {"PC", DB_FAULT_REJECTED},
     {"40", DB_FAULT_CONFLICT},
     {"55P03", DB_FAULT_BUSY},
     {"55", DB_FAULT_PASSING},

@@ -8,7 +8,7 @@
 
 enum db_fault {
   DB_FAULT_MISTAKE,   /* of the statement or its values: trying again will not help */
-  DB_FAULT_REFUSAL,   /* a function of the schema has refused by rule */
+  DB_FAULT_REJECTED,  /* a function of the schema has refused by rule */
   DB_FAULT_CONFLICT,  /* with another transaction: the next attempt may well succeed */
   DB_FAULT_BUSY,      /* another transaction kept a lock for longer than the session waits */
   DB_FAULT_PASSING,   /* it took too long, was cancelled, or the server cannot do it just now */
@@ -32,7 +32,7 @@ static inline bool db_fault_is_conflict(enum db_fault fault) {
 
 /* The same may succeed at another time. */
 static inline bool db_fault_may_pass(enum db_fault fault) {
-  return fault != DB_FAULT_MISTAKE && fault != DB_FAULT_REFUSAL;
+  return fault != DB_FAULT_MISTAKE && fault != DB_FAULT_REJECTED;
 }
 
 #endif

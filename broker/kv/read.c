@@ -20,7 +20,7 @@ struct lookup_round {
 
 struct bucket_lookups {
   struct db_batch batch; /* first: callbacks get it */
-  struct lane *lane;
+  struct db_queue *lane;
   struct lookup_round rounds[2]; /* PostgreSQL works on one while the other's answers leave */
   unsigned current;
   struct db_array buckets, keys;
@@ -41,10 +41,11 @@ static bool bucket_lookups_send(void *owner, struct db_connection *session) {
   struct lookup_round *round = &lookups->rounds[lookups->current];
   db_array_begin(&lookups->buckets, DB_TEXT);
   db_array_begin(&lookups->keys, DB_BYTEA);
-  struct lane_item *queued;
-  while (round->asked_count < MOST_QUESTIONS && (queued = lane_next(lookups->lane, NULL)) != NULL) {
+  struct db_queue_item *queued;
+  while (round->asked_count < MOST_QUESTIONS &&
+         (queued = db_queue_next(lookups->lane, NULL)) != NULL) {
     struct bucket_lookup *lookup = (struct bucket_lookup *)queued;
-    lane_take(lookups->lane, queued);
+    db_queue_take(lookups->lane, queued);
     round->asked[round->asked_count++] = lookup;
     db_array_add_bytes(&lookups->buckets, lookup->bucket);
     db_array_add_bytes(&lookups->keys, lookup->key);
@@ -109,13 +110,13 @@ static void bucket_lookups_on_done(struct db_batch *batch, enum db_outcome outco
   db_array_release(&lookups->keys);
   lookups->current = !lookups->current;
   if (outcome == DB_COMMITTED && round->is_answered) {
-    lane_proceed(lookups->lane);
+    db_queue_dispatch(lookups->lane);
     bucket_lookups_answer(round);
   } else {
     for (unsigned i = 0; i < round->asked_count; i++) {
       struct bucket_lookup *lookup = round->asked[i];
       if (outcome == DB_UNKNOWN) {
-        lane_put_back(lookups->lane, &lookup->queued);
+        db_queue_requeue(lookups->lane, &lookup->queued);
       } else {
         lookup->on_done(lookup, &result, NULL);
       }
@@ -124,41 +125,41 @@ static void bucket_lookups_on_done(struct db_batch *batch, enum db_outcome outco
   round->asked_count = 0;
   round->is_answered = false;
   buffer_release(&round->values);
-  lane_proceed(lookups->lane);
+  db_queue_dispatch(lookups->lane);
 }
 
-static void bucket_lookups_on_end(void *owner, struct lane_item *queued, enum lane_end end,
+static void bucket_lookups_on_end(void *owner, struct db_queue_item *queued, enum db_queue_end end,
                                   const char *reason) {
   struct bucket_lookup *lookup = (struct bucket_lookup *)queued;
   (void)owner;
   const struct control_result result = {
-      .status = end == LANE_OVERDUE ? CONTROL_TIMED_OUT : CONTROL_UNAVAILABLE,
+      .status = end == DB_QUEUE_TIMED_OUT ? CONTROL_TIMED_OUT : CONTROL_UNAVAILABLE,
       .code = reason,
       .detail = ""};
   lookup->on_done(lookup, &result, NULL);
 }
 
 void bucket_lookups_submit(struct bucket_lookups *lookups, struct bucket_lookup *lookup) {
-  lane_submit(lookups->lane, &lookup->queued, lookup->deadline_us);
+  db_queue_submit(lookups->lane, &lookup->queued, lookup->deadline_us);
 }
 
 struct bucket_lookups *bucket_lookups_open(const struct database *database) {
   struct bucket_lookups *lookups = memory_allocate_zeroed(1, sizeof *lookups);
   lookups->batch.on_result = bucket_lookups_on_result;
   lookups->batch.on_done = bucket_lookups_on_done;
-  lookups->lane =
-      lane_open(&(struct lane_options){.database = database,
-                                       .statements = statements,
-                                       .statement_count = sizeof statements / sizeof *statements,
-                                       .sessions = 1,
-                                       .depth = 1,
-                                       .send = bucket_lookups_send,
-                                       .end = bucket_lookups_on_end,
-                                       .owner = lookups});
+  lookups->lane = db_queue_open(
+      &(struct db_queue_options){.database = database,
+                                 .statements = statements,
+                                 .statement_count = sizeof statements / sizeof *statements,
+                                 .sessions = 1,
+                                 .depth = 1,
+                                 .send = bucket_lookups_send,
+                                 .end = bucket_lookups_on_end,
+                                 .owner = lookups});
   return lookups;
 }
 
 void bucket_lookups_close(struct bucket_lookups *lookups) {
-  lane_close(lookups->lane);
+  db_queue_close(lookups->lane);
   free(lookups);
 }

@@ -29,7 +29,7 @@ struct bucket_entry {
 /* Embedded in the caller's struct, which keeps it and what it points to until `on_done`: called
  * exactly once, never before bucket_lookups_submit() has returned. */
 struct bucket_lookup {
-  struct lane_item queued; /* first; private to kv/read.c */
+  struct db_queue_item queued; /* first; private to kv/read.c */
   struct slice bucket, key;
   int64_t deadline_us; /* monotonic */
   /* The result has no rows; without CONTROL_OK there is no entry. */

@@ -30,7 +30,7 @@ void bucket_rows_release(struct bucket_rows *rows);
 struct bucket_question {
   int64_t bucket_id, after; /* a revision */
   struct slice key;         /* without data: any; else it is not empty */
-  /* The rows are the caller's to release. CONTROL_REFUSED: the bucket is gone; any other failure
+  /* The rows are the caller's to release. CONTROL_REJECTED: the bucket is gone; any other failure
    * may pass. Then there are none (NULL). */
   void (*on_done)(struct bucket_question *question, enum control_status status,
                   struct bucket_rows *rows);

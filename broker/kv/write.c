@@ -38,7 +38,7 @@ struct waiting_bucket {
 
 struct bucket_changes {
   struct db_batch batch; /* first: callbacks get it */
-  struct lane *lane;
+  struct db_queue *lane;
   struct announce *announce;
   struct waiting_bucket *waiting;
   struct bucket_change *changes[MOST_CHANGES]; /* in flight, by bucket */
@@ -73,11 +73,11 @@ static bool bucket_changes_let_go(struct bucket_changes *changes,
   return true;
 }
 
-static void bucket_changes_on_end(void *owner, struct lane_item *queued, enum lane_end end,
+static void bucket_changes_on_end(void *owner, struct db_queue_item *queued, enum db_queue_end end,
                                   const char *reason) {
   struct bucket_change *change = (struct bucket_change *)queued;
   bucket_changes_let_go(owner, change);
-  bucket_change_answer(change, end == LANE_OVERDUE ? CONTROL_TIMED_OUT : CONTROL_UNAVAILABLE,
+  bucket_change_answer(change, end == DB_QUEUE_TIMED_OUT ? CONTROL_TIMED_OUT : CONTROL_UNAVAILABLE,
                        reason);
 }
 
@@ -87,8 +87,8 @@ static void bucket_group_retry(struct bucket_changes *changes, const struct buck
   waiting->first = members[0];
   HASH_ADD_KEYPTR(hh, changes->waiting, members[0]->bucket.data, members[0]->bucket.length,
                   waiting);
-  for (unsigned i = 1; i < group->count; i++) lane_put_back(changes->lane, &members[i]->queued);
-  lane_retry(changes->lane, &members[0]->queued);
+  for (unsigned i = 1; i < group->count; i++) db_queue_requeue(changes->lane, &members[i]->queued);
+  db_queue_retry(changes->lane, &members[0]->queued);
 }
 
 /* ------------------------------------------------------------------ sending */
@@ -102,16 +102,16 @@ static int bucket_changes_compare(const void *a, const void *b) {
 
 /* Nodes take the locks of several buckets in one order, that of their names. */
 static void bucket_changes_choose(struct bucket_changes *changes) {
-  struct lane_item *queued, *passed = NULL;
+  struct db_queue_item *queued, *passed = NULL;
   size_t bytes = 0;
   while (changes->change_count < MOST_CHANGES && bytes < MOST_BYTES &&
-         (queued = lane_next(changes->lane, passed)) != NULL) {
+         (queued = db_queue_next(changes->lane, passed)) != NULL) {
     struct bucket_change *change = (struct bucket_change *)queued;
     if (!bucket_changes_let_go(changes, change)) {
       passed = queued;
       continue;
     }
-    lane_take(changes->lane, queued);
+    db_queue_take(changes->lane, queued);
     bytes += change->value.length;
     change->place = changes->change_count;
     changes->changes[changes->change_count++] = change;
@@ -191,9 +191,9 @@ static void bucket_group_committed(struct bucket_changes *changes, struct bucket
     if (!group->is_answered) {
       bucket_change_answer(change, CONTROL_FAILED, "change_bucket() gave no answer");
     } else if (group->status == CHANGE_NO_BUCKET) {
-      bucket_change_answer(change, CONTROL_REFUSED, "bucket_not_found");
+      bucket_change_answer(change, CONTROL_REJECTED, "bucket_not_found");
     } else if (change->value.length > group->max_value_bytes) {
-      bucket_change_answer(change, CONTROL_REFUSED, "value_too_long");
+      bucket_change_answer(change, CONTROL_REJECTED, "value_too_long");
     } else {
       change->revision = revision++;
       change->created_us = group->created_us;
@@ -222,7 +222,7 @@ static void bucket_group_refused(struct bucket_changes *changes, unsigned index,
     } else if (is_to_blame) {
       bucket_change_answer(change, CONTROL_FAILED, failure->message);
     } else {
-      lane_put_back(changes->lane, &change->queued);
+      db_queue_requeue(changes->lane, &change->queued);
     }
   }
 }
@@ -248,11 +248,11 @@ static void bucket_changes_on_done(struct db_batch *batch, enum db_outcome outco
                          "an answer of PostgreSQL was lost; the change may have been made");
   }
   changes->change_count = changes->group_count = 0;
-  lane_proceed(changes->lane);
+  db_queue_dispatch(changes->lane);
 }
 
 void bucket_changes_submit(struct bucket_changes *changes, struct bucket_change *change) {
-  lane_submit(changes->lane, &change->queued, change->deadline_us);
+  db_queue_submit(changes->lane, &change->queued, change->deadline_us);
 }
 
 /* ------------------------------------------------------------------ life */
@@ -263,19 +263,19 @@ struct bucket_changes *bucket_changes_open(const struct database *database,
   changes->batch.on_result = bucket_changes_on_result;
   changes->batch.on_done = bucket_changes_on_done;
   changes->announce = announce;
-  changes->lane =
-      lane_open(&(struct lane_options){.database = database,
-                                       .statements = statements,
-                                       .statement_count = sizeof statements / sizeof *statements,
-                                       .sessions = 1,
-                                       .depth = 1,
-                                       .send = bucket_changes_send,
-                                       .end = bucket_changes_on_end,
-                                       .owner = changes});
+  changes->lane = db_queue_open(
+      &(struct db_queue_options){.database = database,
+                                 .statements = statements,
+                                 .statement_count = sizeof statements / sizeof *statements,
+                                 .sessions = 1,
+                                 .depth = 1,
+                                 .send = bucket_changes_send,
+                                 .end = bucket_changes_on_end,
+                                 .owner = changes});
   return changes;
 }
 
 void bucket_changes_close(struct bucket_changes *changes) {
-  lane_close(changes->lane);
+  db_queue_close(changes->lane);
   free(changes);
 }

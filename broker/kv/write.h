@@ -23,12 +23,12 @@ enum bucket_operation { BUCKET_PUT, BUCKET_DELETE, BUCKET_PURGE };
 /* The caller fills a zeroed struct and keeps it, with what it points to, until `on_done`: called
  * exactly once, never before bucket_changes_submit() has returned. */
 struct bucket_change {
-  struct lane_item queued; /* first; private to kv/write.c */
-  struct slice bucket;     /* its name: text that PostgreSQL takes */
-  struct slice key, value; /* a delete and a purge have an empty one */
+  struct db_queue_item queued; /* first; private to kv/write.c */
+  struct slice bucket;         /* its name: text that PostgreSQL takes */
+  struct slice key, value;     /* a delete and a purge have an empty one */
   enum bucket_operation operation;
   int64_t deadline_us; /* monotonic */
-  /* The result has no rows. CONTROL_REFUSED has one of the words of db/error_code.h. */
+  /* The result has no rows. CONTROL_REJECTED has one of the words of db/error_code.h. */
   void (*on_done)(struct bucket_change *change, const struct control_result *result);
   int64_t revision, created_us; /* in on_done, when it is CONTROL_OK; Unix microseconds */
   /* private to kv/write.c */

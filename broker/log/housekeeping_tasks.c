@@ -21,7 +21,7 @@ const struct housekeeping_task housekeeping_tasks[] = {
      .statement =
          "SELECT done, more, records, bytes FROM pgcursus.recycle_slices($1, $2, $3, $4, $5, $6)",
      .interval = SETTING(removal_check_interval_ms),
-     .parameters = {SETTING(log_slice_bytes), SETTING(log_retention_check_interval_ms),
+     .parameters = {SETTING(storage_table_bytes), SETTING(log_retention_check_interval_ms),
                     SETTING(log_retention_hours), SETTING(log_retention_bytes),
                     SETTING(log_segment_bytes), SETTING(log_segment_roll_ms)},
      .counts_removed = true},
@@ -68,7 +68,7 @@ const struct housekeeping_task housekeeping_tasks[] = {
      .parameters = {SETTING(transactional_id_expiration_ms)}},
     {.name = "woken_listeners",
      .statement = "SELECT done, more FROM pgcursus.wake_listeners()",
-     .interval = SETTING(listener_interval_ms)},
+     .interval = SETTING(sql_listen_interval_ms)},
     {.name = "high_watermarks",
      .statement = "SELECT done, more FROM pgcursus.find_unreplicated()",
      .interval = SETTING(high_watermark_check_interval_ms)},
@@ -87,7 +87,7 @@ const struct housekeeping_task housekeeping_tasks[] = {
     {.name = "lost_nodes",
      .statement = "SELECT done, more FROM pgcursus.note_lost_nodes($1)",
      .interval = SETTING(removal_check_interval_ms),
-     .parameters = {SETTING(node_expiration_ms)}},
+     .parameters = {SETTING(broker_expiration_ms)}},
 };
 
 const unsigned housekeeping_task_count = sizeof housekeeping_tasks / sizeof *housekeeping_tasks;

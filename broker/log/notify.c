@@ -68,7 +68,7 @@ struct announce {
   struct db_call calls[MAX_PAYLOADS];
   int64_t sent_at_us;
   ev_timer timer;
-  struct turn turn;
+  struct deferred turn;
   struct metric_series *sent_total;
 };
 
@@ -213,7 +213,7 @@ void announce_end(struct announce *announce, int64_t log_id, int32_t partition,
     HASH_ADD(hh, announce->pending, key, sizeof pending->key, pending);
   }
   if (pending->end_offset < end_offset) pending->end_offset = end_offset;
-  turn_request(&announce->turn);
+  deferred_schedule(&announce->turn);
 }
 
 void announce_ends(struct announce *announce, struct slice log_ids, struct slice partitions,
@@ -240,7 +240,7 @@ bool announce_control(struct announce *announce, const char *text) {
   payload->text = memory_copy_text(text);
   LL_APPEND(announce->control, payload);
   announce->control_count++;
-  turn_request(&announce->turn);
+  deferred_schedule(&announce->turn);
   return true;
 }
 
@@ -275,11 +275,11 @@ struct announce *announce_open(const struct announce_options *options) {
   announce->batch.on_done = announce_on_done;
   announce->payloads = memory_allocate_zeroed(MAX_PAYLOADS, sizeof *announce->payloads);
   announce->sent_total = metric_with(
-      metric_counter("pgcursus_announcements_total",
+      metric_counter("pgcursus_notifications_sent_total",
                      "Notifications sent to other nodes about appended records.", NULL, NULL),
       NULL, NULL);
   choose_sender(announce);
-  turn_init(&announce->turn, options->database->loop, announce_on_turn_end, announce);
+  deferred_init(&announce->turn, options->database->loop, announce_on_turn_end, announce);
   ev_timer_init(&announce->timer, announce_on_timer, 0., 0.);
   announce->timer.data = announce;
   const struct db_connection_options connection_options = {
@@ -294,7 +294,7 @@ struct announce *announce_open(const struct announce_options *options) {
 }
 
 void announce_close(struct announce *announce) {
-  turn_stop(&announce->turn);
+  deferred_stop(&announce->turn);
   ev_timer_stop(announce->options.database->loop, &announce->timer);
   drop_pending(announce);
 

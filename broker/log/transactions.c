@@ -102,7 +102,7 @@ bool transaction_take_step(struct control_call *call, struct control_result *res
    * refused with is about the repetition only. */
   bool is_unknown = call->maybe_done && (call->statement == &transaction_stage_offsets ||
                                          call->statement == &session_stage_positions);
-  result->status = is_unknown ? CONTROL_UNKNOWN : CONTROL_REFUSED;
+  result->status = is_unknown ? CONTROL_UNKNOWN : CONTROL_REJECTED;
   result->code = PQgetvalue(rows, 0, TRANSACTION_REFUSAL);
   result->detail = PQgetvalue(rows, 0, TRANSACTION_REFUSAL_FIELDS);
   return false;

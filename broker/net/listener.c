@@ -83,9 +83,10 @@ static void count_refusal(const char *reason) {
   static struct metric *refusals;
   if (!refusals) {
     refusals = metric_counter(
-        "pgcursus_connections_refused_total",
-        "Client connections turned away or ended: full (no room), address (it has all that it may "
-        "have), gave_way (never used, and somebody else needed the place), login (none in time).",
+        "pgcursus_connections_rejected_total",
+        "Client connections rejected or closed, by reason: full (max_client_connections), address "
+        "(max_connections_per_address), evicted (unused and replaced by a new connection) or login "
+        "(authentication timed out).",
         "reason", NULL);
   }
   metric_add(metric_with(refusals, reason, NULL), 1);
@@ -185,7 +186,7 @@ static const char *make_room(struct listener *listener, int fd, const struct ori
   struct connection *stranger = origin->strangers;
   if (!stranger && !address_is_full) stranger = listener->strangers;
   if (stranger) {
-    count_refusal("gave_way");
+    count_refusal("evicted");
     connection_close(stranger, "gave way to a newer client");
     return NULL;
   }

@@ -180,19 +180,19 @@ static void registry_refuse(struct request *request, enum registry_outcome outco
   registry_end(request, &(struct registry_answer){.outcome = outcome, .reason = reason});
 }
 
-static bool registry_is_refusal(const struct control_result *result, enum refusal_code code) {
-  return result->status == CONTROL_REFUSED && refusal_code_of(slice_text(result->code)) == code;
+static bool registry_is_refusal(const struct control_result *result, enum db_error_code code) {
+  return result->status == CONTROL_REJECTED && db_error_code_of(slice_text(result->code)) == code;
 }
 
 /* A schema that refers to nothing is none. */
 static void registry_fail(struct request *request, const struct control_result *result) {
-  if (registry_is_refusal(result, REFUSAL_REFERENCE_NOT_FOUND)) {
-    const struct refusal refusal = refusal_read(result->code, result->detail, &request->arena);
+  if (registry_is_refusal(result, DB_ERROR_REFERENCE_NOT_FOUND)) {
+    const struct db_error refusal = db_error_parse(result->code, result->detail, &request->arena);
     const char *reason =
         arena_format(&request->arena, "it refers to %.*s, and %.*s has no version %.*s",
-                     SLICE_PRINT(refusal_field(&refusal, "name")),
-                     SLICE_PRINT(refusal_field(&refusal, "subject")),
-                     SLICE_PRINT(refusal_field(&refusal, "version")));
+                     SLICE_PRINT(db_error_field(&refusal, "name")),
+                     SLICE_PRINT(db_error_field(&refusal, "subject")),
+                     SLICE_PRINT(db_error_field(&refusal, "version")));
     registry_refuse(request, REGISTRY_INVALID, slice_text(reason));
   } else {
     registry_end(request, &(struct registry_answer){.outcome = REGISTRY_FAILED, .result = result});
@@ -225,7 +225,7 @@ static struct reference_arrays registry_encode_references(struct request *reques
 }
 
 static void registry_on_registered(struct request *request, const struct control_result *result) {
-  if (registry_is_refusal(result, REFUSAL_SUBJECT_CHANGED)) {
+  if (registry_is_refusal(result, DB_ERROR_SUBJECT_CHANGED)) {
     registry_begin_to_compare(request);
   } else if (result->status != CONTROL_OK) {
     registry_fail(request, result);
@@ -380,7 +380,7 @@ static void registry_on_found(struct request *request, const struct control_resu
                                            .version = db_get_int4(result->rows, 0, SCHEMA_VERSION),
                                            .guid = db_get_bytes(result->rows, 0, SCHEMA_GUID),
                                            .result = result});
-  } else if (draft->is_new && result->status == CONTROL_REFUSED) { /* there is none yet */
+  } else if (draft->is_new && result->status == CONTROL_REJECTED) { /* there is none yet */
     registry_begin_to_compare(request);
   } else {
     registry_fail(request, result);

@@ -186,16 +186,16 @@ static void topic_set_on_made(struct request *request, const struct control_resu
   if (result->status == CONTROL_OK && PQntuples(result->rows) == 1) {
     item->topic = topic_from_row(result->rows, 0);
     item->error = 0;
-  } else if (result->status == CONTROL_REFUSED &&
-             refusal_code_of(slice_text(result->code)) == REFUSAL_TOPIC_EXISTS) {
+  } else if (result->status == CONTROL_REJECTED &&
+             db_error_code_of(slice_text(result->code)) == DB_ERROR_TOPIC_EXISTS) {
     /* Somebody else was faster. */
     item->load =
         (struct topic_load){.deadline_us = request->deadline_us, .on_done = topic_set_on_other};
     topics_load(request->front_end->topics, &item->load, item->name);
     return;
   } else {
-    item->error = result->status == CONTROL_REFUSED ? set->errors->of_creation(request, result)
-                                                    : set->error_while_away;
+    item->error = result->status == CONTROL_REJECTED ? set->errors->of_creation(request, result)
+                                                     : set->error_while_away;
   }
   topic_set_create_next(set);
 }

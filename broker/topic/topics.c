@@ -43,7 +43,7 @@ struct topics {
   bool listening;
   struct loading *loading;
   struct loading *planned; /* to be asked at the end of the turn */
-  struct turn turn;
+  struct deferred turn;
 };
 
 /* ------------------------------------------------------------------ statements */
@@ -333,7 +333,7 @@ static void free_loading(struct loading *loading) {
 /* Asks at the end of the turn, for everybody who waits by then. */
 static void plan(struct topics *topics, struct loading *loading) {
   DL_APPEND2(topics->planned, loading, prev_planned, next_planned);
-  turn_request(&topics->turn);
+  deferred_schedule(&topics->turn);
 }
 
 static void answer_all(struct topic_load *loads, enum control_status status, struct topic *topic,
@@ -437,13 +437,13 @@ void topics_load_log(struct topics *topics, struct topic_load *load, int64_t log
 struct topics *topics_create(const struct topics_options *options) {
   struct topics *topics = memory_allocate_zeroed(1, sizeof *topics);
   topics->options = *options;
-  turn_init(&topics->turn, options->loop, ask_planned, topics);
+  deferred_init(&topics->turn, options->loop, ask_planned, topics);
   return topics;
 }
 
 /* What was asked has been answered by the end of the control plane. */
 static void end_loading(struct topics *topics) {
-  turn_stop(&topics->turn);
+  deferred_stop(&topics->turn);
   struct loading *loading, *next;
   HASH_ITER(hh, topics->loading, loading, next) {
     HASH_DEL(topics->loading, loading);

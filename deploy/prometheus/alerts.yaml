@@ -48,7 +48,7 @@ groups:
           summary: "More than 1 % of the requests to {{ $labels.instance }} fail for reasons that are not the client's"
 
       - alert: PgcursusLoopFull
-        expr: rate(pgcursus_loop_turn_seconds_sum[5m]) > 0.8
+        expr: rate(pgcursus_event_loop_iteration_seconds_sum[5m]) > 0.8
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -99,7 +99,7 @@ groups:
           summary: "The group {{ $labels.group }} has left records of {{ $labels.topic }} unread for 15 minutes"
 
       - alert: PgcursusPostgresqlConnections
-        expr: max(pgcursus_postgresql_connections) > 0.9 * max(pgcursus_postgresql_connections_maximum)
+        expr: max(pgcursus_postgresql_connections) > 0.9 * max(pgcursus_postgresql_connections_max)
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -126,20 +126,20 @@ groups:
           summary: "The TLS certificate of {{ $labels.instance }} expires in less than 14 days"
 
       - alert: PgcursusConnections
-        expr: pgcursus_connections > 0.9 * pgcursus_connections_maximum
+        expr: pgcursus_connections > 0.9 * pgcursus_connections_max
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has hardly any room for more clients"
 
       - alert: PgcursusFailedLogins
-        expr: sum by (instance) (increase(pgcursus_logins_total{outcome="refused"}[5m])) > 100
+        expr: sum by (instance) (increase(pgcursus_logins_total{outcome="rejected"}[5m])) > 100
         labels: {severity: warning}
         annotations:
           summary: "More than 100 logins to {{ $labels.instance }} were refused within five minutes"
 
       - alert: PgcursusMemory
-        expr: pgcursus_request_memory_bytes > 0.9 * pgcursus_request_memory_maximum_bytes
+        expr: pgcursus_request_memory_bytes > 0.9 * pgcursus_request_memory_max_bytes
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -9,7 +9,7 @@ tests:
       - {series: 'up{job="pgcursus", instance="a"}', values: "1x40"}
       - {series: 'pgcursus_standby_missing{instance="a"}', values: "0x10 1x30"}
       - {series: 'pgcursus_connections{instance="a"}', values: "500x20 950x20"}
-      - {series: 'pgcursus_connections_maximum{instance="a"}', values: "1000x40"}
+      - {series: 'pgcursus_connections_max{instance="a"}', values: "1000x40"}
       - {series: 'pgcursus_notification_queue_usage{instance="a"}', values: "0.5x40"}
       - {series: 'pgcursus_housekeeping_active{instance="a"}', values: "1x40"}
       - {series: 'pgcursus_housekeeping_active{instance="b"}', values: "0x40"}
@@ -18,21 +18,21 @@ tests:
       - {series: 'pgcursus_requests_total{instance="a", command="PUBLISH", outcome="availability"}', values: "0+30x40"}
       # Nearly idle: each failure is a large part of all requests.
       - {series: 'pgcursus_requests_total{instance="b", command="PUBLISH", outcome="internal"}', values: "0+1x40"}
-      - {series: 'pgcursus_loop_turn_seconds_sum{instance="a"}', values: "0+14x80"}
-      - {series: 'pgcursus_loop_turn_seconds_sum{instance="b"}', values: "0+5x80"}
-      - {series: 'pgcursus_logins_total{instance="a", outcome="refused"}', values: "0x10 0+10x30"}
-      - {series: 'pgcursus_logins_total{instance="b", outcome="refused"}', values: "0+1x40"}
+      - {series: 'pgcursus_event_loop_iteration_seconds_sum{instance="a"}', values: "0+14x80"}
+      - {series: 'pgcursus_event_loop_iteration_seconds_sum{instance="b"}', values: "0+5x80"}
+      - {series: 'pgcursus_logins_total{instance="a", outcome="rejected"}', values: "0x10 0+10x30"}
+      - {series: 'pgcursus_logins_total{instance="b", outcome="rejected"}', values: "0+1x40"}
       # From the broker that keeps house, which changes in between.
       - {series: 'pgcursus_group_lag_seconds{instance="a", group="bills", topic="orders"}', values: "900+15x20 _x60"}
       - {series: 'pgcursus_group_lag_seconds{instance="b", group="bills", topic="orders"}', values: "_x21 1215+15x59"}
       - {series: 'pgcursus_group_lag_seconds{instance="a", group="mails", topic="orders"}', values: "3x80"}
       - {series: 'pgcursus_postgresql_connections{instance="a"}', values: "70x20 90x20"}
-      - {series: 'pgcursus_postgresql_connections_maximum{instance="a"}', values: "97x40"}
+      - {series: 'pgcursus_postgresql_connections_max{instance="a"}', values: "97x40"}
       - {series: 'pgcursus_standby_delay_seconds{instance="a"}', values: "0x10 90x30"}
       - {series: 'pgcursus_replication_slot_bytes{instance="a"}', values: "1e9x10 11e9x60"}
       - {series: 'pgcursus_tls_certificate_expiry_timestamp_seconds{instance="a"}', values: "1209700x40"}
       - {series: 'pgcursus_request_memory_bytes{instance="a"}', values: "95x40"}
-      - {series: 'pgcursus_request_memory_maximum_bytes{instance="a"}', values: "100x40"}
+      - {series: 'pgcursus_request_memory_max_bytes{instance="a"}', values: "100x40"}
     alert_rule_test:
       - {eval_time: 2m, alertname: PgcursusFailedLogins, exp_alerts: []}
       - eval_time: 9m

@@ -24,8 +24,8 @@ REQUEST_TIMEOUT = 2  # seconds; short, so that brokers abandon waits for the sta
 SETTINGS = dict(
     client_request_timeout_ms=REQUEST_TIMEOUT * 1000,
     auto_create_topics=False,
-    append_lanes=2,
-    log_slice_bytes=SLICE_BYTES,
+    append_connections=2,
+    storage_table_bytes=SLICE_BYTES,
     log_segment_roll_ms=1000,
     log_min_cleanable_dirty_ratio=0.1,
     removal_check_interval_ms=200,
@@ -71,7 +71,7 @@ class Cluster:
             self.folder / f"broker-{index}.{self.brokers_started}.log",
             listen=self.addresses[index],
             advertise=self.proxies[index].address,
-            node_id=f"broker-{index}",
+            broker_id=f"broker-{index}",
             **SETTINGS,
         )
 

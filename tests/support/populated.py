@@ -24,7 +24,7 @@ LASTING = dict(
     consumer_session_timeout_ms=FOR_EVER,
     producer_state_ttl_ms=FOR_EVER,
     transactional_id_expiration_ms=FOR_EVER,
-    node_expiration_ms=FOR_EVER,
+    broker_expiration_ms=FOR_EVER,
     log_retention_hours=2_400_000,
 )
 SETTINGS = LASTING | dict(

@@ -52,34 +52,35 @@ void api_refuse(struct api_call *call, unsigned status, const char *error, const
 
 /* What rules forbid, for people. {name} is a field of the refusal. */
 static const struct {
-  enum refusal_code code;
+  enum db_error_code code;
   unsigned status;
   const char *sentence;
 } refusals[] = {
-    {REFUSAL_TOPIC_NOT_FOUND, 404, "There is no topic {topic}."},
-    {REFUSAL_TOPIC_EXISTS, 409, "There is a topic {topic} already."},
-    {REFUSAL_TOPIC_REFUSED, 400, "{topic}: {reason}."},
-    {REFUSAL_TOPIC_IN_USE, 409, "The topic {topic} is in use: {reason}."},
-    {REFUSAL_TOPIC_ACCESS_DENIED, 403, "The policy of topic {topic} does not let you {operation}."},
-    {REFUSAL_INVALID_TOPIC_POLICY, 400, "{reason}."},
-    {REFUSAL_INVALID_MIN_IN_SYNC_REPLICAS, 400,
+    {DB_ERROR_TOPIC_NOT_FOUND, 404, "There is no topic {topic}."},
+    {DB_ERROR_TOPIC_EXISTS, 409, "There is a topic {topic} already."},
+    {DB_ERROR_TOPIC_REFUSED, 400, "{topic}: {reason}."},
+    {DB_ERROR_TOPIC_IN_USE, 409, "The topic {topic} is in use: {reason}."},
+    {DB_ERROR_TOPIC_ACCESS_DENIED, 403,
+     "The policy of topic {topic} does not let you {operation}."},
+    {DB_ERROR_INVALID_TOPIC_POLICY, 400, "{reason}."},
+    {DB_ERROR_INVALID_MIN_IN_SYNC_REPLICAS, 400,
      "min_in_sync_replicas must be between 1 and {replication_factor}."},
-    {REFUSAL_PARTITION_NOT_FOUND, 404, "There is no partition {partition}."},
-    {REFUSAL_GROUP_NOT_FOUND, 404, "There is no group {group}."},
-    {REFUSAL_GROUP_IN_USE, 409, "The group {group} has members."},
-    {REFUSAL_OFFSETS_REFUSED, 400, "{reason}."},
-    {REFUSAL_SUBJECT_NOT_FOUND, 404, "There is no subject {subject}."},
-    {REFUSAL_VERSION_NOT_FOUND, 404, "{subject} has no version {version}."},
-    {REFUSAL_SCHEMA_NOT_FOUND, 404, "There is no such schema."},
-    {REFUSAL_MODE_FORBIDS, 422, "The mode of {subject} is {mode}."},
-    {REFUSAL_NUMBER_TAKEN, 422,
+    {DB_ERROR_PARTITION_NOT_FOUND, 404, "There is no partition {partition}."},
+    {DB_ERROR_GROUP_NOT_FOUND, 404, "There is no group {group}."},
+    {DB_ERROR_GROUP_IN_USE, 409, "The group {group} has members."},
+    {DB_ERROR_OFFSETS_REFUSED, 400, "{reason}."},
+    {DB_ERROR_SUBJECT_NOT_FOUND, 404, "There is no subject {subject}."},
+    {DB_ERROR_VERSION_NOT_FOUND, 404, "{subject} has no version {version}."},
+    {DB_ERROR_SCHEMA_NOT_FOUND, 404, "There is no such schema."},
+    {DB_ERROR_MODE_FORBIDS, 422, "The mode of {subject} is {mode}."},
+    {DB_ERROR_NUMBER_TAKEN, 422,
      "The id {schema_id}, or version {version} of {subject}, is that of another schema."},
-    {REFUSAL_SCHEMA_IN_USE, 422, "Other schemas refer to {subject}."},
-    {REFUSAL_DELETED_ALREADY, 404, "That is deleted already; permanent=true removes it."},
-    {REFUSAL_NOT_DELETED_YET, 404, "Delete it without permanent=true first."},
+    {DB_ERROR_SCHEMA_IN_USE, 422, "Other schemas refer to {subject}."},
+    {DB_ERROR_DELETED_ALREADY, 404, "That is deleted already; permanent=true removes it."},
+    {DB_ERROR_NOT_DELETED_YET, 404, "Delete it without permanent=true first."},
 };
 
-static void append_field(struct buffer *out, const struct refusal *refusal, struct slice name) {
+static void append_field(struct buffer *out, const struct db_error *refusal, struct slice name) {
   for (unsigned i = 0; i < refusal->field_count; i++) {
     if (slice_equals(refusal->fields[i].name, name)) {
       buffer_append_slice(out, refusal->fields[i].value);
@@ -88,7 +89,7 @@ static void append_field(struct buffer *out, const struct refusal *refusal, stru
 }
 
 static void refuse_by_rule(struct api_call *call, const struct control_result *result) {
-  struct refusal refusal = refusal_read(result->code, result->detail, &call->arena);
+  struct db_error refusal = db_error_parse(result->code, result->detail, &call->arena);
   unsigned status = MHD_HTTP_CONFLICT;
   const char *sentence = result->code;
   for (size_t i = 0; i < sizeof refusals / sizeof *refusals; i++) {
@@ -112,7 +113,7 @@ static void refuse_by_rule(struct api_call *call, const struct control_result *r
 
 void api_refuse_outcome(struct api_call *call, const struct control_result *result) {
   switch (result->status) {
-    case CONTROL_REFUSED:
+    case CONTROL_REJECTED:
       refuse_by_rule(call, result);
       break;
     case CONTROL_UNKNOWN:

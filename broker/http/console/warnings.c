@@ -79,7 +79,7 @@ static bool group_is_behind(struct situation *at) {
 
 static bool connections_run_out(struct situation *at) {
   double open = listener_connection_count(*at->console->options.listener);
-  double most = metrics_sum("pgcursus_connections_maximum");
+  double most = metrics_sum("pgcursus_connections_max");
   find(at, "%.0f of %.0f", open, most);
   return open > 0.9 * most;
 }

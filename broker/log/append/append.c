@@ -230,7 +230,7 @@ static void return_queues(struct append_lane *lane) {
     struct append_lane *home = append_home(lane->append, &queue->key);
     if (home == lane) continue;
     order_move(queue, &home->queues);
-    turn_request(&lane->append->turn);
+    deferred_schedule(&lane->append->turn);
   }
 }
 
@@ -297,7 +297,7 @@ void append_submit(struct append *append, struct append_item *item) {
   item->maybe_appended = false;
   append_put_back(append, item);
   append->pending++;
-  turn_request(&append->turn);
+  deferred_schedule(&append->turn);
 }
 
 unsigned append_pending(const struct append *append) {
@@ -331,11 +331,11 @@ static void register_metrics(struct append *append) {
                                  200, 500, 1000, 2000, 5000, 10000, 50000};
   unsigned count = sizeof sizes / sizeof *sizes;
   append->group_records =
-      metric_with(metric_histogram("pgcursus_append_group_records", "Records committed together.",
+      metric_with(metric_histogram("pgcursus_append_batch_records", "Records committed together.",
                                    NULL, NULL, sizes, count),
                   NULL, NULL);
   append->group_items =
-      metric_with(metric_histogram("pgcursus_append_group_publishes",
+      metric_with(metric_histogram("pgcursus_append_batch_requests",
                                    "Publishes committed together.", NULL, NULL, sizes, count),
                   NULL, NULL);
   append->records_total = metric_with(metric_counter("pgcursus_records_appended_total",
@@ -394,7 +394,7 @@ struct append *append_open(const struct append_options *options) {
   append->options = *options;
   prepare_setup(append);
   register_metrics(append);
-  turn_init(&append->turn, options->database->loop, append_on_turn_end, append);
+  deferred_init(&append->turn, options->database->loop, append_on_turn_end, append);
   ev_timer_init(&append->sweep_timer, append_on_sweep, 0., SWEEP_INTERVAL);
   append->sweep_timer.data = append;
   append->lane_count = options->lanes * 2;
@@ -413,7 +413,7 @@ void append_set_log_epoch(struct append *append, int32_t log_epoch) {
 
 void append_close(struct append *append) {
   append->closing = true;
-  turn_stop(&append->turn);
+  deferred_stop(&append->turn);
   ev_timer_stop(append->options.database->loop, &append->sweep_timer);
   for (unsigned i = 0; i < append->lane_count; i++)
     db_connection_close(append->lanes[i].connection);

@@ -74,7 +74,7 @@ static bool is_just_busy(const struct order_queue *queue, int64_t now_us) {
 static void send_home(struct append *append, struct order_queue *queue) {
   queue->busy_since_us = 0;
   order_move(queue, &append_home(append, &queue->key)->queues);
-  if (!order_settle(&append->order, queue)) turn_request(&append->turn);
+  if (!order_settle(&append->order, queue)) deferred_schedule(&append->turn);
 }
 
 /* ------------------------------------------------------------------ waiting for one partition */

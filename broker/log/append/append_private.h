@@ -39,7 +39,7 @@ struct append {
   struct renewal *renewals; /* utlist: topics that are being read again */
   unsigned pending;
   uint64_t arrivals;
-  struct turn turn; /* groups what arrived in this turn of the loop */
+  struct deferred turn; /* groups what arrived in this turn of the loop */
   ev_timer sweep_timer;
   int32_t log_epoch; /* of append_set_log_epoch() */
   bool standby_is_missing;

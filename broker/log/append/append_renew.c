@@ -82,7 +82,7 @@ static void on_loaded(struct topic_load *load, enum control_status status, struc
       order_move(queue, &append_home(append, &queue->key)->queues);
       order_settle(&append->order, queue);
     }
-    turn_request(&append->turn);
+    deferred_schedule(&append->turn);
   }
   free(renewal->topic);
   free(renewal);

@@ -4,7 +4,7 @@
  * node whose session holds a PostgreSQL advisory lock looks for what was committed and has it moved
  * there, in one transaction that any node may run. The others ask for the lock once a second.
  *
- * While records come all the time it looks every publish_drain_interval_ms, so that publishing
+ * While records come all the time it looks every outbox_poll_interval_ms, so that publishing
  * notifies nobody: a NOTIFY makes commits wait for each other. After a second without a record it
  * rests. Then publish() does notify, and outbox_wake() makes it look at once.
  *

@@ -36,7 +36,7 @@ struct query_key {
 
 /* One fetch, on its way or waiting for a session. */
 struct query {
-  struct lane_item queued; /* first; its deadline is that of the first reader to give up */
+  struct db_queue_item queued; /* first; its deadline is that of the first reader to give up */
   struct db_batch batch;
   struct read_pool *pool;
   struct query_key key;
@@ -63,12 +63,12 @@ struct poll {
 
 struct read_pool {
   struct read_options options;
-  struct lane *lane;
+  struct db_queue *lane;
   struct read_request *arrived;
   struct read_request **arrived_tail;
   struct query *unsent; /* hash by key of the queries in the lane that may be joined */
   struct query *ahead;  /* hash by key of those that read ahead, until they are answered */
-  struct turn turn;     /* reads of one turn share queries */
+  struct deferred turn; /* reads of one turn share queries */
   ev_timer poll_timer;
   struct poll poll;
   struct metric_series *queries_total;
@@ -135,7 +135,7 @@ static struct query *create_query(struct read_pool *pool, struct query_key key,
   struct query *query = memory_allocate_zeroed(1, sizeof *query);
   query->pool = pool;
   query->key = key;
-  lane_submit(pool->lane, &query->queued, deadline_us);
+  db_queue_submit(pool->lane, &query->queued, deadline_us);
   return query;
 }
 
@@ -367,17 +367,17 @@ static void read_on_query_done(struct db_batch *batch, enum db_outcome outcome,
   } else {
     fail_query(query, READ_UNAVAILABLE, failure->message);
   }
-  lane_proceed(pool->lane);
+  db_queue_dispatch(pool->lane);
 }
 
 /* ------------------------------------------------------------------ sending */
 
 static bool send_query(void *owner, struct db_connection *session) {
   struct read_pool *pool = owner;
-  struct lane_item *queued = lane_next(pool->lane, NULL);
+  struct db_queue_item *queued = db_queue_next(pool->lane, NULL);
   if (queued == NULL) return false;
   struct query *query = (struct query *)queued;
-  lane_take(pool->lane, queued);
+  db_queue_take(pool->lane, queued);
   if (!query->is_ahead) close_query(query);
   struct db_parameter *p = query->parameters;
   union db_scalar *s = query->scalars;
@@ -409,7 +409,7 @@ static void read_on_turn_end(void *owner) {
     read_serve_request(pool, request);
     request = next;
   }
-  lane_proceed(pool->lane);
+  db_queue_dispatch(pool->lane);
 }
 
 void read_submit(struct read_pool *pool, struct read_request *request) {
@@ -420,7 +420,7 @@ void read_submit(struct read_pool *pool, struct read_request *request) {
   request->next = NULL;
   *pool->arrived_tail = request;
   pool->arrived_tail = &request->next;
-  turn_request(&pool->turn);
+  deferred_schedule(&pool->turn);
 }
 
 /* ------------------------------------------------------------------ deadlines */
@@ -442,13 +442,13 @@ static void expire_readers(struct query *query) {
   }
 }
 
-static void end_query(void *owner, struct lane_item *queued, enum lane_end end,
+static void end_query(void *owner, struct db_queue_item *queued, enum db_queue_end end,
                       const char *reason) {
   struct read_pool *pool = owner;
   struct query *query = (struct query *)queued;
-  if (end == LANE_OVERDUE) expire_readers(query);
-  if (end == LANE_OVERDUE && query->readers) {
-    lane_put_back(pool->lane, queued);
+  if (end == DB_QUEUE_TIMED_OUT) expire_readers(query);
+  if (end == DB_QUEUE_TIMED_OUT && query->readers) {
+    db_queue_requeue(pool->lane, queued);
     return;
   }
   close_query(query);
@@ -491,7 +491,7 @@ static void read_on_poll(struct ev_loop *loop, ev_timer *timer, int events) {
   (void)loop;
   (void)events;
   size_t count = wake_partition_count(pool->options.wake);
-  struct db_connection *session = lane_session(pool->lane);
+  struct db_connection *session = db_queue_connection(pool->lane);
   if (count == 0 || poll->in_flight || session == NULL) return;
   db_array_begin(&poll->logs, DB_INT8);
   db_array_begin(&poll->partitions, DB_INT4);
@@ -521,27 +521,27 @@ struct read_pool *read_pool_open(const struct read_options *options) {
                                  "Reads served wholly from the tail cache.", NULL, NULL),
                   NULL, NULL);
   double interval = (double)options->poll_interval_ms / 1000.0;
-  turn_init(&pool->turn, options->database->loop, read_on_turn_end, pool);
+  deferred_init(&pool->turn, options->database->loop, read_on_turn_end, pool);
   ev_timer_init(&pool->poll_timer, read_on_poll, interval, interval);
   pool->poll_timer.data = pool;
   ev_timer_start(options->database->loop, &pool->poll_timer);
-  pool->lane = lane_open(&(struct lane_options){.database = options->database,
-                                                .statements = read_statements,
-                                                .statement_count = READ_STATEMENT_COUNT,
-                                                .setup = setup,
-                                                .sessions = options->connections,
-                                                .depth = QUERIES_PER_SESSION,
-                                                .send = send_query,
-                                                .end = end_query,
-                                                .owner = pool});
+  pool->lane = db_queue_open(&(struct db_queue_options){.database = options->database,
+                                                        .statements = read_statements,
+                                                        .statement_count = READ_STATEMENT_COUNT,
+                                                        .setup = setup,
+                                                        .sessions = options->connections,
+                                                        .depth = QUERIES_PER_SESSION,
+                                                        .send = send_query,
+                                                        .end = end_query,
+                                                        .owner = pool});
   return pool;
 }
 
 void read_pool_close(struct read_pool *pool) {
-  turn_stop(&pool->turn);
+  deferred_stop(&pool->turn);
   ev_timer_stop(pool->options.database->loop, &pool->poll_timer);
   fail_readers(pool->arrived, READ_UNAVAILABLE, "the node is stopping");
-  lane_close(pool->lane);
+  db_queue_close(pool->lane);
   db_array_release(&pool->poll.logs);
   db_array_release(&pool->poll.partitions);
   free(pool);

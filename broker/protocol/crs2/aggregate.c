@@ -25,8 +25,8 @@ static void aggregate_load_topic(struct aggregate *aggregate) {
 static void aggregate_on_answer(struct request *request, const struct control_result *result) {
   struct aggregate *aggregate = request->state;
   struct call *call = aggregate->call;
-  if (result->status == CONTROL_REFUSED &&
-      refusal_code_of(slice_text(result->code)) == REFUSAL_STALE_LOG) {
+  if (result->status == CONTROL_REJECTED &&
+      db_error_code_of(slice_text(result->code)) == DB_ERROR_STALE_LOG) {
     if (++aggregate->attempts == MAX_ATTEMPTS) {
       call_fail_control_status(call, CONTROL_UNAVAILABLE, "the topic keeps changing");
       return;

@@ -166,7 +166,7 @@ void call_fail_with(struct call *call, const char *code, const struct error_fiel
   /* The registry counts some refusals among the internal errors. Whoever watches the metrics must
    * be able to tell them from faults. */
   bool is_refusal = call->is_refused && error.error_class == ERROR_INTERNAL;
-  call->outcome = is_refusal ? "refused" : error_class_name(error.error_class);
+  call->outcome = is_refusal ? "rejected" : error_class_name(error.error_class);
   struct error_field *copies = NULL;
   if (field_count) {
     copies = arena_allocate(&call->arena, field_count * sizeof *copies);

@@ -62,80 +62,80 @@ static void fail_as(struct call *call, const char *error, const struct values *v
 
 /* ------------------------------------------------------------------ refusals */
 
-static const char *const refusals[REFUSAL_COUNT] = {
-    [REFUSAL_UNKNOWN] = "command_failed|reason",
-    [REFUSAL_TOPIC_NOT_FOUND] = "topic_not_found|topic",
-    [REFUSAL_TOPIC_REFUSED] = "create_topic_failed|topic|reason",
-    [REFUSAL_TOPIC_REVISION_CONFLICT] = "topic_revision_conflict|topic|expected|reason",
-    [REFUSAL_TOPIC_IN_USE] = "topic_delete_blocked|topic|reason",
-    [REFUSAL_TOPIC_ACCESS_DENIED] = "NOT_AUTHORIZED_FOR_TOPIC|operation|topic",
-    [REFUSAL_INVALID_TOPIC_POLICY] = "invalid_topic_policy|field|reason",
-    [REFUSAL_INVALID_MIN_IN_SYNC_REPLICAS] =
+static const char *const refusals[DB_ERROR_COUNT] = {
+    [DB_ERROR_UNKNOWN] = "command_failed|reason",
+    [DB_ERROR_TOPIC_NOT_FOUND] = "topic_not_found|topic",
+    [DB_ERROR_TOPIC_REFUSED] = "create_topic_failed|topic|reason",
+    [DB_ERROR_TOPIC_REVISION_CONFLICT] = "topic_revision_conflict|topic|expected|reason",
+    [DB_ERROR_TOPIC_IN_USE] = "topic_delete_blocked|topic|reason",
+    [DB_ERROR_TOPIC_ACCESS_DENIED] = "NOT_AUTHORIZED_FOR_TOPIC|operation|topic",
+    [DB_ERROR_INVALID_TOPIC_POLICY] = "invalid_topic_policy|field|reason",
+    [DB_ERROR_INVALID_MIN_IN_SYNC_REPLICAS] =
         "invalid_min_in_sync_replicas|value|replication_factor",
-    [REFUSAL_PARTITION_NOT_FOUND] = "partition_not_found|topic|partition",
-    [REFUSAL_LEADER_ELECTION_REJECTED] = "leader_election_rejected|topic|partition|broker|reason",
-    [REFUSAL_STALE_LOG] = "topic_not_found",
-    [REFUSAL_GROUP_NOT_FOUND] = "group_not_found|group",
-    [REFUSAL_GROUP_DIFFERS] = "register_group_failed|reason",
-    [REFUSAL_GROUP_IN_USE] = "command_failed|group",
-    [REFUSAL_GROUP_REBALANCING] = "command_failed|group",
-    [REFUSAL_GROUP_EPOCH_MISMATCH] = "group_epoch_mismatch|group",
-    [REFUSAL_INVALID_SUBSCRIPTION] = "invalid_subscription|reason",
-    [REFUSAL_TOPIC_NEEDED] = "missing_topic|command",
-    [REFUSAL_TOPIC_NOT_ASSIGNED_TO_GROUP] = "topic_not_assigned_to_group|expected|actual",
-    [REFUSAL_MEMBER_NOT_FOUND] = "member_not_found|member|group",
-    [REFUSAL_NO_MEMBER_ID] = "join_group_failed|reason",
-    [REFUSAL_WRONG_GENERATION] = "GEN_MISMATCH|current|requested|group|member",
-    [REFUSAL_NOT_OWNER] = "NOT_OWNER|partition|member|group|generation|topic",
-    [REFUSAL_OFFSET_REGRESSION] = "offset_regression|reason",
-    [REFUSAL_OFFSET_OUT_OF_RANGE] = "OFFSET_OUT_OF_RANGE|partition|requested|earliest|latest",
-    [REFUSAL_PRODUCER_NOT_FOUND] = "transaction_not_found|reason",
-    [REFUSAL_PRODUCER_REFUSED] = "init_producer_failed|reason",
-    [REFUSAL_PRODUCER_FENCED] = "producer_fenced|transactional_id|current_epoch|requested_epoch",
-    [REFUSAL_PRODUCER_REINITIALIZATION_REQUIRED] =
+    [DB_ERROR_PARTITION_NOT_FOUND] = "partition_not_found|topic|partition",
+    [DB_ERROR_LEADER_ELECTION_REJECTED] = "leader_election_rejected|topic|partition|broker|reason",
+    [DB_ERROR_STALE_LOG] = "topic_not_found",
+    [DB_ERROR_GROUP_NOT_FOUND] = "group_not_found|group",
+    [DB_ERROR_GROUP_DIFFERS] = "register_group_failed|reason",
+    [DB_ERROR_GROUP_IN_USE] = "command_failed|group",
+    [DB_ERROR_GROUP_REBALANCING] = "command_failed|group",
+    [DB_ERROR_GROUP_EPOCH_MISMATCH] = "group_epoch_mismatch|group",
+    [DB_ERROR_INVALID_SUBSCRIPTION] = "invalid_subscription|reason",
+    [DB_ERROR_TOPIC_NEEDED] = "missing_topic|command",
+    [DB_ERROR_TOPIC_NOT_ASSIGNED_TO_GROUP] = "topic_not_assigned_to_group|expected|actual",
+    [DB_ERROR_MEMBER_NOT_FOUND] = "member_not_found|member|group",
+    [DB_ERROR_NO_MEMBER_ID] = "join_group_failed|reason",
+    [DB_ERROR_WRONG_GENERATION] = "GEN_MISMATCH|current|requested|group|member",
+    [DB_ERROR_NOT_OWNER] = "NOT_OWNER|partition|member|group|generation|topic",
+    [DB_ERROR_OFFSET_REGRESSION] = "offset_regression|reason",
+    [DB_ERROR_OFFSET_OUT_OF_RANGE] = "OFFSET_OUT_OF_RANGE|partition|requested|earliest|latest",
+    [DB_ERROR_PRODUCER_NOT_FOUND] = "transaction_not_found|reason",
+    [DB_ERROR_PRODUCER_REFUSED] = "init_producer_failed|reason",
+    [DB_ERROR_PRODUCER_FENCED] = "producer_fenced|transactional_id|current_epoch|requested_epoch",
+    [DB_ERROR_PRODUCER_REINITIALIZATION_REQUIRED] =
         "producer_reinitialization_required|transactional_id|epoch",
-    [REFUSAL_EPOCH_NOT_FOUND] = "transaction_begin_failed|reason",
-    [REFUSAL_TRANSACTION_COMMITTING] =
+    [DB_ERROR_EPOCH_NOT_FOUND] = "transaction_begin_failed|reason",
+    [DB_ERROR_TRANSACTION_COMMITTING] =
         "init_producer_failed|reason=the last transaction is being committed; retry END_TXN",
-    [REFUSAL_TRANSACTION_NOT_ABORTABLE] = "transaction_not_abortable|transactional_id|state",
-    [REFUSAL_TRANSACTION_ABORTED] = "transaction_aborted|transactional_id",
-    [REFUSAL_TRANSACTION_NOT_BEGUN] = "transaction_aborted|transactional_id",
-    [REFUSAL_TRANSACTION_TIMED_OUT] = "transaction_aborted|transactional_id",
-    [REFUSAL_TRANSACTION_ALREADY_COMMITTED] = "transaction_already_committed|transactional_id",
-    [REFUSAL_COMMIT_REFUSED] = "transaction_commit_failed|state|reason",
-    [REFUSAL_OFFSETS_REFUSED] = "transaction_offsets_failed|reason",
-    [REFUSAL_INVALID_PATTERN] = "command_failed|reason",
-    [REFUSAL_SNAPSHOT_VERSION_EXCEEDS_STREAM] = "snapshot_version_exceeds_stream|version|current",
-    [REFUSAL_SNAPSHOT_OUTDATED] = "snapshot_save_failed|reason",
+    [DB_ERROR_TRANSACTION_NOT_ABORTABLE] = "transaction_not_abortable|transactional_id|state",
+    [DB_ERROR_TRANSACTION_ABORTED] = "transaction_aborted|transactional_id",
+    [DB_ERROR_TRANSACTION_NOT_BEGUN] = "transaction_aborted|transactional_id",
+    [DB_ERROR_TRANSACTION_TIMED_OUT] = "transaction_aborted|transactional_id",
+    [DB_ERROR_TRANSACTION_ALREADY_COMMITTED] = "transaction_already_committed|transactional_id",
+    [DB_ERROR_COMMIT_REFUSED] = "transaction_commit_failed|state|reason",
+    [DB_ERROR_OFFSETS_REFUSED] = "transaction_offsets_failed|reason",
+    [DB_ERROR_INVALID_PATTERN] = "command_failed|reason",
+    [DB_ERROR_SNAPSHOT_VERSION_EXCEEDS_STREAM] = "snapshot_version_exceeds_stream|version|current",
+    [DB_ERROR_SNAPSHOT_OUTDATED] = "snapshot_save_failed|reason",
 };
 
 /* What these commands call another way. */
 static const struct {
-  enum refusal_code refusal;
+  enum db_error_code refusal;
   enum command_id command;
   const char *error;
 } exceptions[] = {
-    {REFUSAL_TOPIC_IN_USE, COMMAND_CREATE, "create_topic_failed|topic|reason"},
-    {REFUSAL_TOPIC_IN_USE, COMMAND_TRUNCATE, "topic_truncate_blocked|topic|reason"},
-    {REFUSAL_PRODUCER_NOT_FOUND, COMMAND_BEGIN_TXN, "transaction_begin_failed|reason"},
+    {DB_ERROR_TOPIC_IN_USE, COMMAND_CREATE, "create_topic_failed|topic|reason"},
+    {DB_ERROR_TOPIC_IN_USE, COMMAND_TRUNCATE, "topic_truncate_blocked|topic|reason"},
+    {DB_ERROR_PRODUCER_NOT_FOUND, COMMAND_BEGIN_TXN, "transaction_begin_failed|reason"},
 };
 
 /* Why a commit is impossible begins with the word of another refusal, which has its code here too.
  */
 static struct slice translate_cause(struct call *call, struct slice reason) {
   size_t length = strspn((const char *)reason.data, "abcdefghijklmnopqrstuvwxyz_");
-  enum refusal_code cause = refusal_code_of(slice_of(reason.data, length));
-  if (cause == REFUSAL_UNKNOWN) return reason;
+  enum db_error_code cause = db_error_code_of(slice_of(reason.data, length));
+  if (cause == DB_ERROR_UNKNOWN) return reason;
   return slice_text(arena_format(&call->arena, "%.*s%s", (int)strcspn(refusals[cause], "|"),
                                  refusals[cause], reason.data + length));
 }
 
 static void fail_refusal(struct call *call, const char *word, const char *detail) {
-  struct refusal refusal = refusal_read(word, detail, &call->arena);
+  struct db_error refusal = db_error_parse(word, detail, &call->arena);
   struct values values = {.list = {FIELD_TEXT("command", call->command->name)}, .count = 1};
   for (unsigned i = 0; i < refusal.field_count; i++) {
     struct slice name = refusal.fields[i].name, value = refusal.fields[i].value;
-    bool names_cause = refusal.code == REFUSAL_COMMIT_REFUSED && slice_equals_text(name, "reason");
+    bool names_cause = refusal.code == DB_ERROR_COMMIT_REFUSED && slice_equals_text(name, "reason");
     if (names_cause) value = translate_cause(call, value);
     values.list[values.count++] = (struct error_field){.name = name, .value = value};
   }
@@ -226,7 +226,7 @@ void call_fail_control_status(struct call *call, enum control_status status, con
 }
 
 void call_fail_control(struct call *call, const struct control_result *result) {
-  if (result->status == CONTROL_REFUSED) {
+  if (result->status == CONTROL_REJECTED) {
     fail_refusal(call, result->code, result->detail);
   } else {
     fail_control(call, error_of_failure(call, result->status), result->status, result->code);

@@ -32,15 +32,15 @@ static enum kafka_error acls_check(const struct kafka_call *call, const char **r
 }
 
 static enum kafka_error acls_failure(const struct control_result *result) {
-  if (result->status == CONTROL_REFUSED) return KAFKA_POLICY_VIOLATION;
+  if (result->status == CONTROL_REJECTED) return KAFKA_POLICY_VIOLATION;
   return result->status == CONTROL_FAILED ? KAFKA_INVALID_REQUEST : KAFKA_REQUEST_TIMED_OUT;
 }
 
 /* The reason why a change was refused; null for any other failure. */
 static struct slice acls_reason(struct kafka_call *call, const struct control_result *result) {
-  if (result->status != CONTROL_REFUSED) return slice_of(NULL, 0);
-  const struct refusal refusal = refusal_read(result->code, result->detail, &call->arena);
-  return refusal_field(&refusal, "reason");
+  if (result->status != CONTROL_REJECTED) return slice_of(NULL, 0);
+  const struct db_error refusal = db_error_parse(result->code, result->detail, &call->arena);
+  return db_error_field(&refusal, "reason");
 }
 
 /* ------------------------------------------------------------------ DescribeAcls */

@@ -18,11 +18,11 @@ static enum kafka_error admin_check_group(const struct kafka_call *call, struct 
 
 static enum kafka_error remove_error(const struct control_result *result) {
   if (result->status == CONTROL_OK) return KAFKA_NONE;
-  if (result->status != CONTROL_REFUSED) return kafka_group_failure(result);
-  switch (refusal_code_of(slice_text(result->code))) {
-    case REFUSAL_GROUP_NOT_FOUND:
+  if (result->status != CONTROL_REJECTED) return kafka_group_failure(result);
+  switch (db_error_code_of(slice_text(result->code))) {
+    case DB_ERROR_GROUP_NOT_FOUND:
       return KAFKA_GROUP_ID_NOT_FOUND;
-    case REFUSAL_GROUP_IN_USE:
+    case DB_ERROR_GROUP_IN_USE:
       return KAFKA_NON_EMPTY_GROUP;
     default:
       return KAFKA_UNKNOWN_SERVER_ERROR;

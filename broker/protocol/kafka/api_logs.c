@@ -28,7 +28,7 @@ static void trim_on_done(struct request *request, const struct control_result *r
   for (unsigned i = 0; i < trim->count; i++) {
     struct delete_records_response_topics_partitions *row = trim->rows[i];
     if (result->status != CONTROL_OK) {
-      bool has_failed = result->status == CONTROL_FAILED || result->status == CONTROL_REFUSED;
+      bool has_failed = result->status == CONTROL_FAILED || result->status == CONTROL_REJECTED;
       row->error_code = has_failed ? KAFKA_UNKNOWN_SERVER_ERROR : KAFKA_REQUEST_TIMED_OUT;
     } else if (PQgetisnull(result->rows, (int)i, TRIM_EARLIEST)) {
       row->error_code = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;

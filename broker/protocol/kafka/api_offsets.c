@@ -89,7 +89,7 @@ static void offsets_ask(struct kafka_call *call, const struct control_statement 
 /* What a failure means for a partition. */
 static enum kafka_error offsets_error(const struct kafka_call *call,
                                       const struct control_result *result) {
-  bool has_failed = result->status == CONTROL_FAILED || result->status == CONTROL_REFUSED;
+  bool has_failed = result->status == CONTROL_FAILED || result->status == CONTROL_REJECTED;
   return has_failed ? KAFKA_UNKNOWN_SERVER_ERROR : offsets_error_while_away(call);
 }
 

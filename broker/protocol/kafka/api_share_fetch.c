@@ -389,7 +389,7 @@ static void fetch_on_encoded(struct worker_job *job) {
 
 static void fetch_fail(struct share_call *share, const struct control_result *result) {
   /* Nothing came in time, or the member has yet to join. */
-  bool is_empty = result->status == CONTROL_REFUSED || result->status == CONTROL_TIMED_OUT;
+  bool is_empty = result->status == CONTROL_REJECTED || result->status == CONTROL_TIMED_OUT;
   enum kafka_error error = is_empty                           ? KAFKA_NONE
                            : result->status == CONTROL_FAILED ? KAFKA_UNKNOWN_SERVER_ERROR
                                                               : KAFKA_STORAGE_ERROR;

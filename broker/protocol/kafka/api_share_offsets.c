@@ -17,15 +17,15 @@
 #define NO_START (-1)
 
 static enum kafka_error offsets_error(struct slice refusal) {
-  switch (refusal_code_of(refusal)) {
-    case REFUSAL_GROUP_NOT_FOUND:
+  switch (db_error_code_of(refusal)) {
+    case DB_ERROR_GROUP_NOT_FOUND:
       return KAFKA_GROUP_ID_NOT_FOUND;
-    case REFUSAL_GROUP_IN_USE:
+    case DB_ERROR_GROUP_IN_USE:
       return KAFKA_NON_EMPTY_GROUP;
-    case REFUSAL_TOPIC_NOT_FOUND:
-    case REFUSAL_PARTITION_NOT_FOUND:
+    case DB_ERROR_TOPIC_NOT_FOUND:
+    case DB_ERROR_PARTITION_NOT_FOUND:
       return KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
-    case REFUSAL_OFFSET_OUT_OF_RANGE:
+    case DB_ERROR_OFFSET_OUT_OF_RANGE:
       return KAFKA_OFFSET_OUT_OF_RANGE;
     default:
       return KAFKA_UNKNOWN_SERVER_ERROR;
@@ -34,8 +34,8 @@ static enum kafka_error offsets_error(struct slice refusal) {
 
 static enum kafka_error offsets_failure(const struct control_result *result) {
   if (result->status == CONTROL_OK) return KAFKA_NONE;
-  return result->status == CONTROL_REFUSED ? offsets_error(slice_text(result->code))
-                                           : kafka_group_failure(result);
+  return result->status == CONTROL_REJECTED ? offsets_error(slice_text(result->code))
+                                            : kafka_group_failure(result);
 }
 
 static enum kafka_error offsets_check_group(const struct kafka_call *call, struct slice group,

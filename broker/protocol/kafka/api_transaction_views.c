@@ -16,8 +16,8 @@ static void list_on_rows(struct request *base, const struct control_result *resu
   struct kafka_call *call = (struct kafka_call *)base;
   struct list_transactions_response *response = call->response;
   if (result->status != CONTROL_OK) {
-    bool is_pattern = result->status == CONTROL_REFUSED &&
-                      refusal_code_of(slice_text(result->code)) == REFUSAL_INVALID_PATTERN;
+    bool is_pattern = result->status == CONTROL_REJECTED &&
+                      db_error_code_of(slice_text(result->code)) == DB_ERROR_INVALID_PATTERN;
     response->error_code = (int16_t)(is_pattern ? KAFKA_INVALID_REGULAR_EXPRESSION
                                                 : kafka_transaction_error(call, result));
     kafka_answer(call);

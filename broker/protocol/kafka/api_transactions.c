@@ -27,31 +27,31 @@ static enum kafka_error transaction_fenced(const struct kafka_call *call) {
 enum kafka_error kafka_transaction_error(const struct kafka_call *call,
                                          const struct control_result *result) {
   if (result->status == CONTROL_OK) return KAFKA_NONE;
-  if (result->status != CONTROL_REFUSED) return kafka_group_failure(result);
-  switch (refusal_code_of(slice_text(result->code))) {
-    case REFUSAL_PRODUCER_NOT_FOUND:
+  if (result->status != CONTROL_REJECTED) return kafka_group_failure(result);
+  switch (db_error_code_of(slice_text(result->code))) {
+    case DB_ERROR_PRODUCER_NOT_FOUND:
       return call->api->key == INIT_PRODUCER_ID ? transaction_fenced(call)
                                                 : KAFKA_INVALID_PRODUCER_ID_MAPPING;
-    case REFUSAL_PRODUCER_FENCED:
+    case DB_ERROR_PRODUCER_FENCED:
       return transaction_fenced(call);
-    case REFUSAL_TRANSACTION_TIMED_OUT:
+    case DB_ERROR_TRANSACTION_TIMED_OUT:
       return call->api->key == END_TXN && call->version >= ENDS_SESSIONS ? KAFKA_INVALID_TXN_STATE
                                                                          : transaction_fenced(call);
-    case REFUSAL_TRANSACTION_COMMITTING:
-    case REFUSAL_TRANSACTION_NOT_ABORTABLE:
+    case DB_ERROR_TRANSACTION_COMMITTING:
+    case DB_ERROR_TRANSACTION_NOT_ABORTABLE:
       return KAFKA_CONCURRENT_TRANSACTIONS;
-    case REFUSAL_TRANSACTION_ABORTED:
-    case REFUSAL_TRANSACTION_NOT_BEGUN:
-    case REFUSAL_TRANSACTION_ALREADY_COMMITTED:
-    case REFUSAL_COMMIT_REFUSED:
-    case REFUSAL_OFFSETS_REFUSED:
+    case DB_ERROR_TRANSACTION_ABORTED:
+    case DB_ERROR_TRANSACTION_NOT_BEGUN:
+    case DB_ERROR_TRANSACTION_ALREADY_COMMITTED:
+    case DB_ERROR_COMMIT_REFUSED:
+    case DB_ERROR_OFFSETS_REFUSED:
       return KAFKA_INVALID_TXN_STATE;
-    case REFUSAL_GROUP_NOT_FOUND:
-    case REFUSAL_WRONG_GENERATION:
+    case DB_ERROR_GROUP_NOT_FOUND:
+    case DB_ERROR_WRONG_GENERATION:
       return KAFKA_ILLEGAL_GENERATION;
-    case REFUSAL_MEMBER_NOT_FOUND:
+    case DB_ERROR_MEMBER_NOT_FOUND:
       return KAFKA_UNKNOWN_MEMBER_ID;
-    case REFUSAL_PRODUCER_REFUSED:
+    case DB_ERROR_PRODUCER_REFUSED:
       return KAFKA_POLICY_VIOLATION;
     default:
       return KAFKA_UNKNOWN_SERVER_ERROR;

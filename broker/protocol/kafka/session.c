@@ -198,7 +198,7 @@ static const char *kafka_outcome(enum kafka_error error) {
     case KAFKA_UNKNOWN_SERVER_ERROR:
       return "internal";
     default:
-      return "refused";
+      return "rejected";
   }
 }
 

@@ -6,25 +6,25 @@
 enum kafka_error kafka_topic_failure(struct kafka_call *call, const struct control_result *result,
                                      const char **reason) {
   *reason = arena_copy_text(&call->arena, slice_text(result->code));
-  if (result->status != CONTROL_REFUSED) {
+  if (result->status != CONTROL_REJECTED) {
     return result->status == CONTROL_FAILED ? KAFKA_UNKNOWN_SERVER_ERROR : KAFKA_REQUEST_TIMED_OUT;
   }
-  struct refusal refusal = refusal_read(result->code, result->detail, &call->arena);
-  struct slice said = refusal_field(&refusal, "reason");
+  struct db_error refusal = db_error_parse(result->code, result->detail, &call->arena);
+  struct slice said = db_error_field(&refusal, "reason");
   if (said.data) *reason = (const char *)said.data;
   switch (refusal.code) {
-    case REFUSAL_TOPIC_EXISTS:
+    case DB_ERROR_TOPIC_EXISTS:
       *reason = "the topic exists";
       return KAFKA_TOPIC_ALREADY_EXISTS;
-    case REFUSAL_TOPIC_NOT_FOUND:
+    case DB_ERROR_TOPIC_NOT_FOUND:
       *reason = "no such topic";
       return KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
-    case REFUSAL_TOPIC_REFUSED:
+    case DB_ERROR_TOPIC_REFUSED:
       return KAFKA_INVALID_PARTITIONS;
-    case REFUSAL_TOPIC_IN_USE:
+    case DB_ERROR_TOPIC_IN_USE:
       return KAFKA_POLICY_VIOLATION;
-    case REFUSAL_INVALID_TOPIC_POLICY:
-    case REFUSAL_INVALID_MIN_IN_SYNC_REPLICAS:
+    case DB_ERROR_INVALID_TOPIC_POLICY:
+    case DB_ERROR_INVALID_MIN_IN_SYNC_REPLICAS:
       return KAFKA_INVALID_CONFIG;
     default:
       return KAFKA_UNKNOWN_SERVER_ERROR;

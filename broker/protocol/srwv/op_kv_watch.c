@@ -170,7 +170,7 @@ static void watch_on_news(struct bucket_question *question, enum control_status 
     watch_free_when_idle(watch);
     return;
   }
-  if (status == CONTROL_REFUSED) {
+  if (status == CONTROL_REJECTED) {
     watch_end(watch, false);
     return;
   }

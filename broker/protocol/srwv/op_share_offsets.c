@@ -26,12 +26,12 @@ static offsets_topic *offsets_begin(struct srwv_call *call, struct slice group, 
 }
 
 static enum srwv_error offsets_error(struct slice refusal) {
-  switch (refusal_code_of(refusal)) {
-    case REFUSAL_TOPIC_NOT_FOUND:
+  switch (db_error_code_of(refusal)) {
+    case DB_ERROR_TOPIC_NOT_FOUND:
       return SRWV_TOPIC_NOT_FOUND;
-    case REFUSAL_PARTITION_NOT_FOUND:
+    case DB_ERROR_PARTITION_NOT_FOUND:
       return SRWV_PARTITION_NOT_FOUND;
-    case REFUSAL_OFFSET_OUT_OF_RANGE:
+    case DB_ERROR_OFFSET_OUT_OF_RANGE:
       return SRWV_INVALID_OFFSET;
     default:
       return SRWV_UNKNOWN_ERROR;

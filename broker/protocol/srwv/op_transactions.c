@@ -399,8 +399,8 @@ void srwv_handle_txn_offset_commit(struct srwv_call *call) {
 /* Where nothing was begun there is nothing to commit, which is no error. */
 static void end_on_done(struct request *base, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)base;
-  bool is_empty = result->status == CONTROL_REFUSED &&
-                  refusal_code_of(slice_text(result->code)) == REFUSAL_TRANSACTION_NOT_BEGUN;
+  bool is_empty = result->status == CONTROL_REJECTED &&
+                  db_error_code_of(slice_text(result->code)) == DB_ERROR_TRANSACTION_NOT_BEGUN;
   txn_answer(call, is_empty ? SRWV_NONE : txn_error(call, result));
 }
 

@@ -234,7 +234,7 @@ static const char *srwv_outcome(enum srwv_error error) {
     case SRWV_UNKNOWN_ERROR:
       return "internal";
     default:
-      return "refused";
+      return "rejected";
   }
 }
 

@@ -154,7 +154,7 @@ def test_an_answer_fits_one_frame_and_the_rest_follows(client, topic):
 
 
 def test_a_consumer_passes_a_record_larger_than_any_limit(start_broker, database):
-    settings = dict(tail_cache_bytes=1 << 20, append_group_max_bytes=1 << 16)
+    settings = dict(tail_cache_bytes=1 << 20, append_batch_max_bytes=1 << 16)
     with start_broker(database, **settings).client() as client:
         client.call("CREATE", topic="t", partitions=1)
         client.publish("t", b"big" * (4 << 20))

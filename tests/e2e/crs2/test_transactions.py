@@ -900,10 +900,10 @@ def test_a_whole_transaction_may_be_sent_at_once(client, topic, txn):
 
 def test_records_that_are_sent_ahead_share_group_commits(broker, client, topic, txn):
     txn.begin()
-    before = broker.metric("pgcursus_append_group_publishes_count")
+    before = broker.metric("pgcursus_append_batch_requests_count")
     client.send_raw(b"".join(request(TXN_PUBLISH, n, record(txn, topic, n)) for n in range(1, 61)))
     assert all(client.recv().status == crs2.OK for _ in range(60))
-    assert broker.metric("pgcursus_append_group_publishes_count") - before <= 30
+    assert broker.metric("pgcursus_append_batch_requests_count") - before <= 30
 
 
 def test_records_that_are_sent_ahead_keep_their_order_while_the_topic_changes(client, second_client, topic, txn):

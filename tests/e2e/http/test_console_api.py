@@ -107,7 +107,7 @@ def test_console_registry_and_names_in_metrics_can_be_switched_off(start_broker,
     )
     broker.stop()
     broker = start_broker(database, metrics_max_series=0)  # its first survey sees the topic
-    wait_until(lambda: metric_of(broker, "pgcursus_survey_left_out"), what="a survey")
+    wait_until(lambda: metric_of(broker, "pgcursus_metrics_omitted_series"), what="a survey")
     assert b"hush" not in Api(broker).ask("GET", "/metrics")[1]
 
 

@@ -83,7 +83,7 @@ def test_what_a_rule_refused_is_not_counted_as_a_fault(broker, client, make_topi
     topic = make_topic(2)
 
     def count(command):
-        return metric_of(broker, f'pgcursus_requests_total{{command="{command}",outcome="refused"}}') or 0
+        return metric_of(broker, f'pgcursus_requests_total{{command="{command}",outcome="rejected"}}') or 0
 
     created, published = count("CREATE"), count("PUBLISH")
     with pytest.raises(BrokerError, match="create_topic_failed"):

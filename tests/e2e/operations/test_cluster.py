@@ -42,7 +42,7 @@ def leaders(client, topic):
 class Trio:
     def __init__(self, start, dsn, names="abc"):
         self.dsn = dsn
-        self.nodes = {name: start(dsn, node_id=name) for name in names}
+        self.nodes = {name: start(dsn, broker_id=name) for name in names}
         self.clients = {name: node.client() for name, node in self.nodes.items()}
         wait_until(lambda: all(active(c) == sorted(names) for c in self.clients.values()), what="registration")
 
@@ -208,8 +208,8 @@ def test_elect_leader_moves_a_partition_and_counts_epochs(broker, client, second
 
 
 def test_without_distribution_a_node_is_alone(start_broker, database, new_name):
-    start_broker(database, node_id="other")
-    node, topic = start_broker(database, enabled_distribution=False, node_id="alone"), new_name()
+    start_broker(database, broker_id="other")
+    node, topic = start_broker(database, enabled_distribution=False, broker_id="alone"), new_name()
     with node.client() as client:
         refused(client, "CLUSTER_STATUS", {}, "distribution_required", command="CLUSTER_STATUS")
         refused(client, "ELECT_LEADER", {}, "distribution_required", command="ELECT_LEADER")
@@ -223,7 +223,7 @@ def test_without_distribution_a_node_is_alone(start_broker, database, new_name):
 
 def test_one_address_for_all_is_told_when_it_is_advertised(start_broker, database, new_name):
     topic = new_name()
-    nodes = [start_broker(database, node_id=name, advertise="balancer.example:9000") for name in "ab"]
+    nodes = [start_broker(database, broker_id=name, advertise="balancer.example:9000") for name in "ab"]
     with nodes[0].client() as client:
         client.call("CREATE", topic=topic, partitions=4)
         wait_until(lambda: len(active(client)) == 2, what="both nodes")
@@ -269,13 +269,13 @@ def test_an_append_is_announced_at_most_once(broker, second_broker, second_clien
     topic = make_topic(40)
     streams = [Stream(broker, topic, partition=n) for n in range(40)]
     try:
-        before = second_broker.metric("pgcursus_announcements_total")
+        before = second_broker.metric("pgcursus_notifications_sent_total")
         for n in range(40):
             second_client.send_payload("PUBLISH", crs2.encode_batch(Batch(topic, n, [Record(b"x")])))
         for _ in range(40):
             second_client.answer()
         assert [s.payloads(1) for s in streams] == [[b"x"]] * 40
-        assert 1 <= second_broker.metric("pgcursus_announcements_total") - before <= 40
+        assert 1 <= second_broker.metric("pgcursus_notifications_sent_total") - before <= 40
     finally:
         for stream in streams:
             stream.client.close()
@@ -287,10 +287,10 @@ def test_a_node_that_is_alone_announces_nothing(start_broker, database, new_name
         client.call("CREATE", topic=topic, partitions=1)
 
         def nothing_is_announced():
-            before = node.metric("pgcursus_announcements_total")
+            before = node.metric("pgcursus_notifications_sent_total")
             for n in range(20):
                 client.publish(topic, f"{n}")
-            return node.metric("pgcursus_announcements_total") == before
+            return node.metric("pgcursus_notifications_sent_total") == before
 
         wait_until(nothing_is_announced, what="a silent node")  # once it has registered and knows who else is there
 
@@ -312,7 +312,7 @@ LISTENER = """SELECT a.pid FROM pg_stat_activity a WHERE a.datname = current_dat
 
 def test_a_listener_that_is_terminated_is_replaced_and_delivery_goes_on(start_broker, database, new_name):
     topic = new_name()
-    reader, writer = start_broker(database, node_id="reader"), start_broker(database, node_id="writer")
+    reader, writer = start_broker(database, broker_id="reader"), start_broker(database, broker_id="writer")
     with writer.client() as client:
         client.call("CREATE", topic=topic, partitions=1)
         with Stream(reader, topic) as stream:
@@ -334,7 +334,7 @@ def test_a_listener_that_is_terminated_is_replaced_and_delivery_goes_on(start_br
 def test_while_the_listener_is_silent_delivery_goes_on(start_broker, database, new_name):
     """The listener's server process is stopped: its packets are lost as far as the node can tell."""
     topic = new_name()
-    reader, writer = start_broker(database, node_id="reader"), start_broker(database, node_id="writer")
+    reader, writer = start_broker(database, broker_id="reader"), start_broker(database, broker_id="writer")
     with writer.client() as client:
         client.call("CREATE", topic=topic, partitions=1)
         with Stream(reader, topic) as stream:

@@ -222,8 +222,8 @@ def test_a_full_broker_turns_clients_away_at_once(start_broker, database):
         with Client(broker.listen, handshake=False) as outside:
             assert outside.is_closed()
     assert all(client.is_open() for client in inside), "those inside are served as before"
-    assert broker.metric("pgcursus_connections") == broker.metric("pgcursus_connections_maximum") == 5
-    assert broker.metric('pgcursus_connections_refused_total{reason="full"}') == 10
+    assert broker.metric("pgcursus_connections") == broker.metric("pgcursus_connections_max") == 5
+    assert broker.metric('pgcursus_connections_rejected_total{reason="full"}') == 10
     for client in inside:
         client.close()
     wait_until(lambda: broker.metric("pgcursus_connections") == 0, what="room")

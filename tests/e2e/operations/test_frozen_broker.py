@@ -32,7 +32,7 @@ def test_a_broker_frozen_in_the_middle_of_a_transaction_loses_all_its_locks(data
         sql(database, "CREATE ROLE reaper LOGIN IN ROLE pgcursus_broker, pg_read_all_stats, pg_signal_backend")
     frozen = start_broker(
         dsn_with(database, user=role),
-        node_id="a",
+        broker_id="a",
         append_lock_timeout_ms=600000,
         client_request_timeout_ms=600000,
         tail_cache_bytes=0,
@@ -61,7 +61,7 @@ def test_a_broker_frozen_in_the_middle_of_a_transaction_loses_all_its_locks(data
             pids = sql(database, f"SELECT string_agg(pid::text, ',') FROM pg_stat_activity WHERE usename = '{role}'")[
                 0
             ][0]
-            successor = start_broker(dsn_with(database, user=other_role), node_id="a")
+            successor = start_broker(dsn_with(database, user=other_role), broker_id="a")
             wait_until(lambda: not sql(database, f"SELECT 1 FROM pg_locks WHERE pid IN ({pids})"), what="the release")
             with successor.client() as client:
                 assert client.publish("t", "next", acks="all")["last_offset"] == 0

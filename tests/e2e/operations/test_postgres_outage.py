@@ -220,7 +220,7 @@ def test_idempotent_publishes_survive_terminated_sessions_without_an_error(start
 
 @pytest.mark.parametrize("pause", [0, 0.05, 0.3])
 def test_a_broker_stopped_while_it_reconnects_ends_cleanly(start_broker, own_cluster, own_database, pause):
-    broker = start_broker(own_database, append_lanes=16, read_connections=8)
+    broker = start_broker(own_database, append_connections=16, read_connections=8)
     own, where = backends(own_database)
     sql(own, f"SELECT pg_terminate_backend(pid) {where}")
     time.sleep(pause)

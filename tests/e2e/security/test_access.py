@@ -390,7 +390,7 @@ def test_a_flood_of_guesses_delays_no_other_user(start_broker, database):
             client.send("AUTH", {"principal": "victim", "token": f"guess {number}.{turn}"})
     with broker.client() as client:
         log_in(client, "eve")  # the first time, so it needs a hash of its own
-    refusals = metric_of(broker, 'pgcursus_logins_total{outcome="refused"}')
+    refusals = metric_of(broker, 'pgcursus_logins_total{outcome="rejected"}')
     assert refusals < len(guessers) * 20 / 2, "before most guesses were looked at"
     for client in guessers:
         client.close()

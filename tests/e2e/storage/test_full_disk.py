@@ -94,7 +94,7 @@ REMOVALS = {
     ],
 )
 def test_removing_a_topic_s_records_frees_a_full_disk(small_database, start_broker, scratch, removal, slice_bytes):
-    node = start_broker(small_database, log_slice_bytes=slice_bytes, removal_check_interval_ms=100)
+    node = start_broker(small_database, storage_table_bytes=slice_bytes, removal_check_interval_ms=100)
     # VACUUM would give the deleted rows' space to the retrying producer, and leave too many records to move.
     sql(
         small_database,

@@ -287,7 +287,7 @@ def test_small_rows_that_outlive_their_slice_are_merged_and_no_client_can_tell(d
             )
 
     node = start_broker(
-        database, log_slice_bytes=1 << 20, removal_check_interval_ms=50, log_retention_check_interval_ms=50
+        database, storage_table_bytes=1 << 20, removal_check_interval_ms=50, log_retention_check_interval_ms=50
     )
     with node.client() as client:
         for topic in "kept", "passing":

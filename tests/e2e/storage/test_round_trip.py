@@ -466,7 +466,7 @@ def test_records_come_back_after_their_rows_were_moved_merged_and_cut(database, 
     sql(database, "SELECT format('ALTER DATABASE %I SET TimeZone = ''Europe/Berlin''', current_database()) \\gexec")
     broker = start_broker(
         database,
-        log_slice_bytes=1 << 20,
+        storage_table_bytes=1 << 20,
         removal_check_interval_ms=50,
         log_retention_check_interval_ms=50,
         tail_cache_bytes=0,

@@ -19,7 +19,7 @@ static void work(struct ev_loop *loop, ev_timer *timer, int events) {
 static void a_turn_lasts_as_long_as_its_work_and_sleep_does_not_count(void **state) {
   (void)state;
   struct ev_loop *loop = ev_loop_new(EVFLAG_AUTO);
-  turn_measure_all(loop);
+  deferred_measure_iterations(loop);
   ev_timer timer;
   ev_timer_init(&timer, work, 0.1, 0.);
   ev_timer_start(loop, &timer);

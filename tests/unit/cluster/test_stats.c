@@ -102,7 +102,7 @@ static void lag_is_shown_by_partition_and_its_age_by_topic(void **state) {
                          "pgcursus_group_lag_seconds{group=\"mails\",topic=\"orders\"} 0\n"));
   assert_non_null(strstr(text, "pgcursus_topic_bytes{topic=\"orders\"} 64000\n"));
   assert_null(strstr(text, "ideas")); /* the smallest of three */
-  assert_non_null(strstr(text, "pgcursus_survey_left_out 5\n"));
+  assert_non_null(strstr(text, "pgcursus_metrics_omitted_series 5\n"));
   assert_non_null(strstr(text, "pgcursus_postgresql_connections 30\n"));
   free(text);
 }

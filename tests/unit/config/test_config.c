@@ -512,7 +512,7 @@ static void what_check_config_prints_is_a_file_with_the_same_meaning(void **stat
   char *first = printed(config);
   const char *path = file("copy.yaml", first);
   struct config *copy = load("", "--config", path, NULL);
-  assert_string_equal(copy->node_id, "a \"b\" # c");
+  assert_string_equal(copy->broker_id, "a \"b\" # c");
   assert_string_equal(copy->listen.host, "::1");
   assert_string_equal(copy->listen.port, "0");
   assert_string_equal(copy->advertise.host, "lb");

@@ -97,7 +97,7 @@ static void those_that_arrive_together_share_a_transaction_in_order_of_groups(vo
   PGresult *results[] = {said(0, NULL, NULL), said(1, "NOT_OWNER", "{}"), said(0, NULL, NULL)};
   commit(results, 3);
   assert_told(&requests[1], CONTROL_OK);
-  assert_told(&requests[0], CONTROL_REFUSED);
+  assert_told(&requests[0], CONTROL_REJECTED);
   assert_string_equal(requests[0].code, "NOT_OWNER");
   assert_string_equal(requests[0].detail, "{}");
   assert_told(&requests[2], CONTROL_OK);

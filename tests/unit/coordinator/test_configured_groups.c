@@ -55,7 +55,7 @@ static void note(const char *topic) {
 static void all_are_settled_when_each_has_an_answer(void **state) {
   (void)state;
   assert_int_equal(sent_count, 2);
-  answer(CONTROL_REFUSED, "topic_not_found");
+  answer(CONTROL_REJECTED, "topic_not_found");
   assert_false(configured_groups_are_settled(configured));
   answer(CONTROL_OK, "");
   assert_true(configured_groups_are_settled(configured));
@@ -63,13 +63,13 @@ static void all_are_settled_when_each_has_an_answer(void **state) {
 
 static void a_refused_group_is_tried_again_when_a_topic_of_its_own_changes(void **state) {
   (void)state;
-  answer(CONTROL_REFUSED, "topic_not_found");
+  answer(CONTROL_REJECTED, "topic_not_found");
   answer(CONTROL_OK, "");
   note("c");
   assert_int_equal(sent_count, 0);
   note("b");
   assert_int_equal(sent_count, 1);
-  answer(CONTROL_REFUSED, "topic_not_found");
+  answer(CONTROL_REJECTED, "topic_not_found");
   assert_int_equal(sent_count, 0);
   note(""); /* perhaps any */
   assert_int_equal(sent_count, 1);
@@ -81,10 +81,10 @@ static void a_refused_group_is_tried_again_when_a_topic_of_its_own_changes(void 
 static void a_change_during_the_call_is_not_missed(void **state) {
   (void)state;
   note("a");
-  answer(CONTROL_REFUSED, "topic_not_found");
+  answer(CONTROL_REJECTED, "topic_not_found");
   answer(CONTROL_OK, "");
   assert_int_equal(sent_count, 1);
-  answer(CONTROL_REFUSED, "topic_not_found");
+  answer(CONTROL_REJECTED, "topic_not_found");
   assert_int_equal(sent_count, 0);
 }
 

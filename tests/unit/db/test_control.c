@@ -173,7 +173,7 @@ static void a_refusal_by_rule_is_passed_on(void **state) {
   struct caller *caller = submit(&changes);
   turn();
   db_fixture_refuse(session, 0, "PC001", "topic_exists", "{\"topic\": \"t\"}");
-  assert_told(caller, CONTROL_REFUSED);
+  assert_told(caller, CONTROL_REJECTED);
   assert_string_equal(caller->code, "topic_exists");
   assert_string_equal(caller->detail, "{\"topic\": \"t\"}");
   assert_int_equal(caller->rows, -1);
@@ -252,7 +252,7 @@ static void a_refusal_is_reported_once_the_standby_has_what_it_saw(void **state)
   assert_begins_durably(1);
   assert_int_equal(caller->answers, 0);
   commit(session, 0);
-  assert_told(caller, CONTROL_REFUSED);
+  assert_told(caller, CONTROL_REJECTED);
   assert_int_equal(caller->rows, -1);
   assert_string_equal(caller->code, "topic_exists");
   assert_string_equal(caller->detail, "{}");
@@ -559,7 +559,7 @@ static void a_refusal_is_one_callers_and_the_others_go_again_alone(void **state)
   db_fixture_refuse(session, 0, "PC001", "producer_fenced", "{}");
   commit(session, 3);
   assert_told(&callers[0], CONTROL_OK);
-  assert_told(&callers[1], CONTROL_REFUSED);
+  assert_told(&callers[1], CONTROL_REJECTED);
   assert_told(&callers[2], CONTROL_OK);
   assert_int_equal(callers[2].value, 3);
 }

@@ -3,7 +3,7 @@
 
 #include "unit.h"
 
-static void assert_field(const struct refusal *refusal, unsigned index, const char *name,
+static void assert_field(const struct db_error *refusal, unsigned index, const char *name,
                          const char *value) {
   assert_slice_text(refusal->fields[index].name, name);
   assert_slice_text(refusal->fields[index].value, value);
@@ -12,10 +12,10 @@ static void assert_field(const struct refusal *refusal, unsigned index, const ch
 static void a_refusal_has_a_word_and_fields(void **state) {
   (void)state;
   struct arena arena = {0};
-  struct refusal refusal = refusal_read(
+  struct db_error refusal = db_error_parse(
       "wrong_generation", "{\"current\": 9223372036854775807, \"group\": \"g\", \"member\": \"\"}",
       &arena);
-  assert_int_equal(refusal.code, REFUSAL_WRONG_GENERATION);
+  assert_int_equal(refusal.code, DB_ERROR_WRONG_GENERATION);
   assert_int_equal(refusal.field_count, 3);
   assert_field(&refusal, 0, "current", "9223372036854775807");
   assert_field(&refusal, 1, "group", "g");
@@ -26,14 +26,14 @@ static void a_refusal_has_a_word_and_fields(void **state) {
 static void what_a_later_release_says_is_taken_too(void **state) {
   (void)state;
   struct arena arena = {0};
-  struct refusal refusal = refusal_read("wrong_moon", "", &arena);
-  assert_int_equal(refusal.code, REFUSAL_UNKNOWN);
+  struct db_error refusal = db_error_parse("wrong_moon", "", &arena);
+  assert_int_equal(refusal.code, DB_ERROR_UNKNOWN);
   assert_int_equal(refusal.field_count, 0);
-  refusal = refusal_read(
+  refusal = db_error_parse(
       "not_owner", "{\"a\":1,\"b\":1,\"c\":1,\"d\":1,\"e\":1,\"f\":1,\"g\":1,\"h\":1,\"i\":1}",
       &arena);
-  assert_int_equal(refusal.code, REFUSAL_NOT_OWNER);
-  assert_int_equal(refusal.field_count, REFUSAL_MAX_FIELDS);
+  assert_int_equal(refusal.code, DB_ERROR_NOT_OWNER);
+  assert_int_equal(refusal.field_count, DB_ERROR_MAX_FIELDS);
   arena_release(&arena);
 }
 

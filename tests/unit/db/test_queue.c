@@ -7,9 +7,9 @@
 enum { ITEMS = 8, DEPTH = 2 };
 
 struct word {
-  struct lane_item queued; /* first */
+  struct db_queue_item queued; /* first */
   unsigned ends;
-  enum lane_end end;
+  enum db_queue_end end;
 };
 
 /* What one batch took: as many words as the test allows, in the lane's order. */
@@ -19,11 +19,12 @@ struct group {
   unsigned count;
 };
 
-static struct lane *lane;
+static struct db_queue *lane;
 static struct word words[ITEMS];
 static struct group groups[ITEMS * 2];
 static unsigned group_count, group_size;
-static void (*again)(struct lane *lane, struct lane_item *item); /* what a lost batch's words do */
+static void (*again)(struct db_queue *lane,
+                     struct db_queue_item *item); /* what a lost batch's words do */
 
 static void on_done(struct db_batch *batch, enum db_outcome outcome,
                     const struct db_failure *failure) {
@@ -32,17 +33,17 @@ static void on_done(struct db_batch *batch, enum db_outcome outcome,
   for (unsigned i = 0; outcome != DB_COMMITTED && i < group->count; i++) {
     again(lane, &group->words[i]->queued);
   }
-  lane_proceed(lane);
+  db_queue_dispatch(lane);
 }
 
 static bool send(void *owner, struct db_connection *connection) {
   static const struct db_call call;
   struct group *group = &groups[group_count];
-  struct lane_item *item;
+  struct db_queue_item *item;
   assert_ptr_equal(owner, words);
   *group = (struct group){.batch.on_done = on_done};
-  while (group->count < group_size && (item = lane_next(lane, NULL)) != NULL) {
-    lane_take(lane, item);
+  while (group->count < group_size && (item = db_queue_next(lane, NULL)) != NULL) {
+    db_queue_take(lane, item);
     group->words[group->count++] = (struct word *)item;
   }
   if (group->count == 0) return false;
@@ -51,7 +52,8 @@ static bool send(void *owner, struct db_connection *connection) {
   return true;
 }
 
-static void end(void *owner, struct lane_item *item, enum lane_end how, const char *reason) {
+static void end(void *owner, struct db_queue_item *item, enum db_queue_end how,
+                const char *reason) {
   struct word *word = (struct word *)item;
   (void)owner;
   assert_non_null(reason);
@@ -65,27 +67,27 @@ static int open_all(void **state) {
   memset(words, 0, sizeof words);
   group_count = 0;
   group_size = ITEMS;
-  again = lane_put_back;
-  lane = lane_open(&(struct lane_options){.database = &database,
-                                          .sessions = 2,
-                                          .depth = DEPTH,
-                                          .send = send,
-                                          .end = end,
-                                          .owner = words});
+  again = db_queue_requeue;
+  lane = db_queue_open(&(struct db_queue_options){.database = &database,
+                                                  .sessions = 2,
+                                                  .depth = DEPTH,
+                                                  .send = send,
+                                                  .end = end,
+                                                  .owner = words});
   db_fixture_connect();
   return 0;
 }
 
 static int close_all(void **state) {
   (void)state;
-  if (lane) lane_close(lane);
+  if (lane) db_queue_close(lane);
   lane = NULL;
   db_fixture_end();
   return 0;
 }
 
 static void submit(unsigned first, unsigned last) {
-  for (unsigned i = first; i <= last; i++) lane_submit(lane, &words[i].queued, INT64_MAX);
+  for (unsigned i = first; i <= last; i++) db_queue_submit(lane, &words[i].queued, INT64_MAX);
 }
 
 static void submit_one(void) {
@@ -113,7 +115,7 @@ static void an_overdue_item_is_not_sent_again(void **state) {
   db_fixture_leave_unknown(session);
   assert_int_equal(group_count, 1);
   assert_int_equal(words[0].ends, 1);
-  assert_int_equal(words[0].end, LANE_OVERDUE);
+  assert_int_equal(words[0].end, DB_QUEUE_TIMED_OUT);
 }
 
 static void what_arrives_in_one_turn_leaves_together(void **state) {
@@ -155,7 +157,7 @@ static void who_goes_again_keeps_its_place(void **state) {
 
 static void a_pause_holds_up_nobody_else(void **state) {
   (void)state;
-  again = lane_retry;
+  again = db_queue_retry;
   submit(0, 0);
   turn();
   db_fixture_leave_unknown(session);
@@ -169,13 +171,13 @@ static void a_pause_holds_up_nobody_else(void **state) {
 
 static void an_item_ends_when_its_time_does_though_it_pauses(void **state) {
   (void)state;
-  again = lane_retry;
+  again = db_queue_retry;
   submit(0, 1);
   turn();
   words[1].queued.deadline_us = 1;
   db_fixture_leave_unknown(session);
   run_until(words[1].ends);
-  assert_int_equal(words[1].end, LANE_OVERDUE);
+  assert_int_equal(words[1].end, DB_QUEUE_TIMED_OUT);
   assert_int_equal(words[0].ends, 0);
 }
 
@@ -189,7 +191,7 @@ static void items_wait_for_a_session_until_the_last_is_unreachable(void **state)
   assert_int_equal(words[0].ends, 0);
   db_fixture_make_down(db_fixture[1]);
   assert_int_equal(words[0].ends + words[1].ends, 2);
-  assert_int_equal(words[0].end, LANE_UNAVAILABLE);
+  assert_int_equal(words[0].end, DB_QUEUE_UNAVAILABLE);
 }
 
 static void closing_ends_what_queues_and_what_would_go_again(void **state) {
@@ -197,11 +199,11 @@ static void closing_ends_what_queues_and_what_would_go_again(void **state) {
   group_size = 1;
   submit(0, 6);
   turn();
-  lane_close(lane);
+  db_queue_close(lane);
   lane = NULL;
   for (unsigned i = 0; i <= 6; i++) {
     assert_int_equal(words[i].ends, 1);
-    assert_int_equal(words[i].end, LANE_UNAVAILABLE);
+    assert_int_equal(words[i].end, DB_QUEUE_UNAVAILABLE);
   }
 }
 

@@ -31,7 +31,7 @@ struct server {
 
 static struct server servers[SERVERS];
 static struct db_hosts hosts;
-static struct db_patience patience;
+static struct db_wait_limit patience;
 static char conninfo[200];
 
 /* ------------------------------------------------------------------ servers */
@@ -115,7 +115,7 @@ static void start_servers(enum behaviour first, enum behaviour second) {
            servers[0].port, servers[1].port);
   db_hosts_find(&hosts, conninfo, "test", 60000);
   assert_int_equal(hosts.count, 2);
-  patience = (struct db_patience){.deadline_us = clock_monotonic_us() + 60000000};
+  patience = (struct db_wait_limit){.deadline_us = clock_monotonic_us() + 60000000};
 }
 
 static int stop_servers(void **state) {
@@ -193,7 +193,7 @@ static void the_race_ends_when_patience_does(void **state) {
   assert_non_null(strstr(answers, "gave no answer in time"));
   free(answers);
   atomic_bool is_given_up = true;
-  patience = (struct db_patience){.deadline_us = INT64_MAX, .is_given_up = &is_given_up};
+  patience = (struct db_wait_limit){.deadline_us = INT64_MAX, .is_given_up = &is_given_up};
   assert_int_equal(run(&answers), -1);
   free(answers);
 }

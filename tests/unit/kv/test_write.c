@@ -93,7 +93,7 @@ static void a_bucket_has_one_call_and_each_change_its_revision(void **state) {
   db_fixture_commit(session, results, 2);
   assert_told(0, CONTROL_OK, 7);
   assert_told(1, CONTROL_OK, 41);
-  assert_told(2, CONTROL_REFUSED, 0);
+  assert_told(2, CONTROL_REJECTED, 0);
   assert_string_equal(askers[2].code, "value_too_long");
   assert_told(3, CONTROL_OK, 8);
   assert_int_equal(announced[0], 42);
@@ -112,7 +112,7 @@ static void a_bucket_that_is_held_makes_others_wait_once(void **state) {
   assert_int_equal(db_fixture_number(&session->sent[0], 0, 4), 0);
   PGresult *gone[] = {said(CHANGE_NO_BUCKET, 0, 0)};
   db_fixture_commit(session, gone, 1);
-  assert_told(0, CONTROL_REFUSED, 0);
+  assert_told(0, CONTROL_REJECTED, 0);
 }
 
 static void what_comes_for_a_held_bucket_overtakes_nothing(void **state) {

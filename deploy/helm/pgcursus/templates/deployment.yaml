@@ -55,7 +55,7 @@ spec:
                 secretKeyRef:
                   name: {{ .Values.database.existingSecret }}
                   key: {{ .Values.database.key }}
-            - name: PGCURSUS_NODE_ID
+            - name: PGCURSUS_BROKER_ID
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
