@@ -16,6 +16,9 @@ import pytest
 import deployment
 import harness
 import srwv_wire
+from fleet import Fleet
+
+pytest_plugins = ["balanced_brokers", "cli_fixture", "cli_process"]
 
 
 def pytest_configure(config):
@@ -86,35 +89,6 @@ def replicated(lasting_pair):
     yield lasting_pair
     lasting_pair.standby.start()
     harness.wait_until(lasting_pair.standby.is_synchronous, 20 * harness.SLOWNESS, what="synchronous standby")
-
-
-class Fleet:
-    """Starts brokers and answers for their end."""
-
-    def __init__(self, directory):
-        self.directory, self.brokers, self.numbers = directory, [], itertools.count()
-
-    def start(self, dsn, **settings):
-        log = self.directory / f"broker-{id(self):x}-{next(self.numbers)}.log"
-        broker = harness.Broker(dsn, log, wait=False, **{k: v for k, v in settings.items() if k != "wait"})
-        self.brokers.append(broker)
-        if settings.get("wait", True):
-            broker.wait_ready()
-        return broker
-
-    def stop(self):
-        faults = []
-        for broker in self.brokers:
-            try:
-                if broker.process.returncode != -signal.SIGKILL:
-                    broker.stop()
-            except harness.BrokerFault as fault:
-                faults.append(str(fault))
-            finally:
-                broker.kill()
-        self.brokers.clear()
-        if faults:
-            raise harness.BrokerFault("\n".join(faults))
 
 
 @pytest.fixture

@@ -27,7 +27,6 @@ from hypothesis import stateful
 from hypothesis import strategies as st
 from psycopg.rows import namedtuple_row
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "support"))
 
 import harness
 

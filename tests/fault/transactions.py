@@ -253,7 +253,7 @@ class Worker(Party):
         for attempt in range(20):
             try:
                 return self.step("TXN_PUBLISH", dict(payload=fields["message"].encode()), self.read_place, **fields)
-            except Unknown as problem:
+            except Unknown:
                 if attempt == 19:
                     raise
                 time.sleep(0.03)

@@ -19,9 +19,9 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "support"))
 
-import crs2client as crs2
-import harness
-from history import History, Operation
+import crs2client as crs2  # noqa: E402
+import harness  # noqa: E402
+from history import History, Operation  # noqa: E402
 
 LOST = (OSError, crs2.Closed, EOFError)
 PATIENCE = 10 * harness.SLOWNESS  # seconds for what must come true once nothing dies any more

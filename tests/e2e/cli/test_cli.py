@@ -7,26 +7,8 @@ import subprocess
 
 import pytest
 
-from harness import BROKER, CLI, SANITIZER_REPORT, SLOWNESS
+from harness import BROKER, CLI, SLOWNESS
 from refusal import same
-
-
-@pytest.fixture
-def cli(broker):
-    def run(*arguments, data=b"", address=None):
-        done = subprocess.run(
-            [CLI, "-b", address or broker.listen, *map(str, arguments)],
-            input=data,
-            capture_output=True,
-            timeout=180,
-            env={k: v for k, v in os.environ.items() if not k.startswith("PGCURSUS_")},
-        )
-        errors = done.stderr.decode(errors="replace")
-        assert not SANITIZER_REPORT.search(errors), errors[:4000]
-        return done.returncode, done.stdout, errors
-
-    return run
-
 
 LINES = b"first\nsecond line = 2\n\xff\xfe bytes\tand tabs\nmessage=x acks=0\n" + b"x" * 100_000 + b"\n"
 

@@ -1,21 +1,12 @@
 """The command line client as a member of a consumer group, and its tables of groups and offsets."""
 
-import os
 import signal
 import subprocess
 
 import pytest
 
+from cli_command import ENVIRONMENT, run
 from harness import CLI, SLOWNESS, wait_until
-
-ENVIRONMENT = {k: v for k, v in os.environ.items() if not k.startswith("PGCURSUS_")}
-
-
-def run(broker, *arguments, data=b""):
-    done = subprocess.run(
-        [CLI, "-b", broker.listen, *map(str, arguments)], input=data, capture_output=True, timeout=180, env=ENVIRONMENT
-    )
-    return done.returncode, done.stdout.decode(), done.stderr.decode(errors="replace")
 
 
 class Member:

@@ -4,8 +4,6 @@ import json
 
 import pytest
 
-from test_cli import cli  # noqa: F401  pylint: disable=unused-import
-
 
 @pytest.fixture
 def streams(make_topic):

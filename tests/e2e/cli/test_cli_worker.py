@@ -7,8 +7,8 @@ import subprocess
 
 import pytest
 
+from cli_command import ENVIRONMENT, run
 from harness import CLI, wait_until
-from test_cli_groups import ENVIRONMENT, run
 
 
 @pytest.fixture

@@ -2,8 +2,12 @@
 
 import threading
 
+import pytest
+
 from crs2client import Batch, Record, encode_batch
 from harness import SANITIZED, Load
+
+pytestmark = pytest.mark.slow
 
 
 def follow(node, topic, partition, stop, out):

@@ -31,9 +31,9 @@ def users_file(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def shared_sasl(cluster, scratch, users_file):
-    import conftest
+    from fleet import Fleet
 
-    fleet = conftest.Fleet(scratch)
+    fleet = Fleet(scratch)
     yield fleet.start(cluster.create_database(), enable_sasl=True, sasl_users=users_file)
     fleet.stop()
 

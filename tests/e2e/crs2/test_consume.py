@@ -6,9 +6,9 @@ import time
 
 import pytest
 
-import conftest
 import reading
 from crs2client import Batch, Record
+from fleet import Fleet
 from harness import SLOWNESS, wait_until
 from refusal import Text, refused, refused_in_order, same
 
@@ -214,7 +214,7 @@ def wakes(waiting, publishing, topic, offset=0):
 @pytest.fixture(scope="module")
 def attentive(cluster, scratch):
     """A broker of whose readers none looks by himself: who is woken was told."""
-    fleet = conftest.Fleet(scratch)
+    fleet = Fleet(scratch)
     yield fleet.start(cluster.create_database(), wait_poll_interval_ms=3600000)
     fleet.stop()
 

@@ -6,36 +6,9 @@ import time
 import pytest
 
 import crs2client as crs2
+from crs2_consumer import Consumer
 from harness import SLOWNESS, sql, wait_until
 from refusal import Text, check, refused
-
-
-def member_of(client, group, topic, name="m"):
-    answer = client.call("JOIN_GROUP", group=group, member=name, topic=topic).ok_fields
-    return answer["member"], int(answer["generation"])
-
-
-class Consumer:
-    """A member of a group of one topic."""
-
-    def __init__(self, client, group, topic, name="m"):
-        self.client, self.group, self.topic = client, group, topic
-        self.member, self.generation = member_of(client, group, topic, name)
-
-    def fields(self, **changes):
-        return dict(topic=self.topic, group=self.group, member=self.member, generation=self.generation) | changes
-
-    def commit(self, partition, offset, **changes):
-        return self.client.call("COMMIT_OFFSET", **self.fields(partition=partition, offset=offset, **changes)).text
-
-    def batch(self, offsets, **changes):
-        return self.client.call("BATCH_COMMIT", **self.fields(offsets=offsets, **changes)).text
-
-    def consume(self, partition=0, offset=0, client=None, **more):
-        answer = (client or self.client).consume(
-            self.topic, partition, offset, member=self.member, group=self.group, generation=self.generation, **more
-        )
-        return [record.offset for record in answer.records]
 
 
 def committed(client, group, topic, partition=0):

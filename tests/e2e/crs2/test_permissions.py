@@ -80,9 +80,9 @@ def users_file(scratch):
 @pytest.fixture(scope="module")
 def guarded(cluster, scratch, users_file):
     """A broker with authentication on."""
-    import conftest
+    from fleet import Fleet
 
-    fleet = conftest.Fleet(scratch)
+    fleet = Fleet(scratch)
     # Some clients are refused again and again before they log in.
     broker = fleet.start(
         cluster.create_database(), enable_sasl=True, sasl_users=users_file, handshake_timeout_ms=600000

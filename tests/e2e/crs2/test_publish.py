@@ -200,6 +200,7 @@ def test_every_spelling_of_acks_is_taken(client, topic, acks):
     assert client.publish(topic, "x", acks=acks)["last_offset"] == 0
 
 
+@pytest.mark.smoke
 def test_acks_are_optional(client, topic):
     assert client.call("PUBLISH", topic=topic, producerId="p", message="x").json["last_offset"] == 0
 

@@ -512,7 +512,7 @@ def test_no_record_outlives_its_log_and_none_acknowledged_later_is_lost(broker, 
     wait_until(
         lambda: sql(
             broker.dsn,
-            f"""
+            """
         SELECT count(*) FROM pgcursus.removed_logs""",
         )
         == [["0"]],

@@ -30,6 +30,7 @@ def test_live(ask):
     assert (status, json.loads(body)) == (200, {"status": "live"})
 
 
+@pytest.mark.smoke
 def test_ready_names_its_checks(ask):
     status, body, _ = ask("/ready")
     answer = json.loads(body)

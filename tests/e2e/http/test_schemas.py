@@ -1,9 +1,7 @@
 """The registry of schemas: one for all nodes and protocols. What serialisers make of it is in test_kafka_clients.py."""
 
-import base64
 import concurrent.futures
 import hashlib
-import http.client
 import json
 import time
 import uuid
@@ -11,6 +9,7 @@ import uuid
 import pytest
 
 from harness import sql, wait_until
+from registry_client import Registry
 from srwv_wire import Client, Refused
 
 USERS = json.dumps(
@@ -37,39 +36,6 @@ def guid(text, *references):
     """As Java's client makes it."""
     parts = [r["name"].encode() + r["subject"].encode() + r["version"].to_bytes(4, "big") for r in references]
     return str(uuid.UUID(hashlib.md5(text.encode() + b"".join(parts)).hexdigest()))
-
-
-class Registry:
-    """Asks a node as a serialiser does."""
-
-    def __init__(self, broker, user=None):
-        self.address, self.headers = broker.http, {"Content-Type": "application/vnd.schemaregistry.v1+json"}
-        if user:
-            self.headers["Authorization"] = "Basic " + base64.b64encode(user.encode()).decode()
-
-    def ask(self, method, path, body=None, **headers):
-        connection = http.client.HTTPConnection(self.address, timeout=60)
-        try:
-            connection.request(method, path, body and json.dumps(body), self.headers | headers)
-            answer = connection.getresponse()
-            text = answer.read()
-            return answer.status, json.loads(text) if "json" in answer.getheader("Content-Type") else text
-        finally:
-            connection.close()
-
-    def get(self, path):
-        status, answer = self.ask("GET", path)
-        assert status == 200, answer
-        return answer
-
-    def register(self, subject, text, **fields):
-        return self.ask("POST", f"/subjects/{subject}/versions", {"schema": text} | fields)
-
-    def refusal(self, *question):
-        """The number of the error, whose first digits are the status."""
-        status, answer = self.ask(*question)
-        assert str(answer["error_code"]).startswith(str(status))
-        return answer["error_code"]
 
 
 @pytest.fixture

@@ -48,6 +48,7 @@ def read(members, count):
     return [found[place] for place in sorted(found)]
 
 
+@pytest.mark.smoke
 def test_what_kcat_writes_others_read_and_the_other_way_round(broker, second_broker, topic):
     kcat(broker, "-P", "-t", topic, "-p0", "-K:", "-z", "zstd", "-H", "trace=4f1", data="ann:apples\nbob:plums\n")
     assert (

@@ -31,12 +31,12 @@ def authority(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def shared_logins(cluster, scratch, tmp_path_factory, authority):
-    import conftest
+    from fleet import Fleet
 
     users = tmp_path_factory.mktemp("users") / "users.yaml"
     users.write_text(json.dumps(USERS))
     certificate, key = authority.issue("localhost")
-    fleet, dsn = conftest.Fleet(scratch), cluster.create_database()
+    fleet, dsn = Fleet(scratch), cluster.create_database()
     yield [
         fleet.start(dsn, enable_sasl=True, sasl_users=users),
         fleet.start(dsn, use_tls=True, tls_cert_path=certificate, tls_key_path=key, tls_ca_path=authority.certificate),

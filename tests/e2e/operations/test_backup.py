@@ -8,6 +8,8 @@ import pytest
 import populated
 from harness import SLOWNESS, Cluster, Load, sql, wait_until
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def start_cluster(scratch):

@@ -9,10 +9,10 @@ import pytest
 
 import crs2client as crs2
 import kafka_wire
+from crs2_stream import Stream
 from crs2client import Batch, Record
 from harness import SLOWNESS, sql, wait_until
 from refusal import Text, refused
-from test_stream import Stream
 
 
 def status(client):

@@ -12,10 +12,12 @@ import sys
 
 import pytest
 
-import conftest
 import kafka_clients
+from fleet import Fleet
 from harness import BUILD, ROOT, SANITIZED, SLOWNESS, make, sql, wait_until
-from test_schemas import Registry
+from registry_client import Registry
+
+pytestmark = pytest.mark.slow
 
 DOCS = ROOT / "docs"
 
@@ -73,7 +75,7 @@ class Checkout:
 
 @pytest.fixture(scope="module")
 def checkout(cluster, scratch):
-    fleet = conftest.Fleet(scratch)
+    fleet = Fleet(scratch)
     place = Checkout(scratch / "checkout", cluster, fleet.start(cluster.dsn))
     yield place
     place.shell.stdin.close()
@@ -92,7 +94,15 @@ def cells(text):
 
 @pytest.mark.parametrize(
     "page",
-    ["tutorial.md", "guides/clients.md", "guides/command-line.md", "guides/schemas.md", "guides/key-value.md", "guides/queues.md", "guides/transactions.md"],
+    [
+        "tutorial.md",
+        "guides/clients.md",
+        "guides/command-line.md",
+        "guides/schemas.md",
+        "guides/key-value.md",
+        "guides/queues.md",
+        "guides/transactions.md",
+    ],
 )
 def test_what_a_page_has_pasted_prints_what_it_shows(checkout, page):
     box = re.compile(r"^```(\w+)\n(.*?)^```(?:\n```text\n(.*?)^```)?", re.MULTILINE | re.DOTALL)

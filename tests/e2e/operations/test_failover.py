@@ -8,11 +8,13 @@ import deployment
 import kafka_clients
 import kafka_wire
 import srwv_wire
+from crs2_consumer import Consumer
+from crs2_producer import Txn
+from crs2_stream import Stream
 from crs2client import BrokerError
 from harness import SLOWNESS, sql, wait_for_database, wait_until
-from test_offsets import Consumer
-from test_stream import Stream
-from test_transactions import Txn
+
+pytestmark = pytest.mark.slow
 
 NOT_ENOUGH_REPLICAS, OUT_OF_ORDER_SEQUENCE_NUMBER = 19, 45
 FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH, OFFSET_NOT_AVAILABLE = 74, 75, 78
@@ -405,7 +407,8 @@ def test_a_crs2_connection_does_not_continue_at_a_position_that_was_lost(pair, s
 
 def test_a_consumer_of_a_truncated_topic_learns_that_its_epoch_ended_at_offset_0(database, start_broker):
     kafka_clients.install()
-    from confluent_kafka import Consumer as KafkaConsumer, TopicPartition
+    from confluent_kafka import Consumer as KafkaConsumer
+    from confluent_kafka import TopicPartition
 
     broker = start_broker(database)
     partition = create(broker)

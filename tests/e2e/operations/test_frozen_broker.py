@@ -9,6 +9,8 @@ import crs2client as crs2
 from deployment import freeze, thaw
 from harness import BROKER, SLOWNESS, SqlSession, dsn_with, sql, wait_for_database, wait_until
 
+pytestmark = pytest.mark.slow
+
 TERMINATED = "terminated the session of a frozen or disconnected broker"
 
 

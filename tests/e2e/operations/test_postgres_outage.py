@@ -10,10 +10,12 @@ import urllib.request
 import pytest
 
 import kafka_wire
+from cli_process import feed
 from crs2client import BrokerError, Client
 from deployment import HAProxy
-from harness import CLI, SLOWNESS, Load, SqlSession, dsn_with, metric_of, sql, status_of, wait_for_database, wait_until
-from test_cli_outage import feed, start  # noqa: F401  pylint: disable=unused-import
+from harness import CLI, Load, SqlSession, dsn_with, metric_of, sql, status_of, wait_for_database, wait_until
+
+pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(scope="module")

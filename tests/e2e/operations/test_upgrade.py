@@ -19,6 +19,8 @@ from crs2client import Batch, Record
 from harness import BROKER, ROOT, SANITIZED, SANITIZER_REPORT, SLOWNESS, Load, dsn_with, sql
 from proxy import Proxy
 
+pytestmark = pytest.mark.slow
+
 PREVIOUS = ROOT / "tests" / "vectors" / "schema-19.sql.xz"
 
 ADDED = {

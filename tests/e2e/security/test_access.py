@@ -6,11 +6,10 @@ import itertools
 
 import pytest
 
-import crs2client as crs2
+from crs2_stream import Stream
 from crs2client import COMMANDS, INTERNAL_COMMANDS, BrokerError
 from harness import metric_of, sql, wait_until
 from refusal import check, refused
-from test_stream import Stream
 
 USERS = {
     "boss": ["*"],
@@ -34,9 +33,9 @@ def users_file(scratch):
 
 @pytest.fixture(scope="module")
 def guarded(cluster, scratch, users_file):
-    import conftest
+    from fleet import Fleet
 
-    fleet = conftest.Fleet(scratch)
+    fleet = Fleet(scratch)
     dsn = cluster.create_database()
     yield [fleet.start(dsn, enable_sasl=True, sasl_users=users_file) for _ in range(2)]
     fleet.stop()

@@ -16,7 +16,7 @@ import warnings
 import pytest
 
 import crs2client as crs2
-import test_wire_probes as probes
+import wire_probes as probes
 from certificates import Authority
 from harness import CLI, COST, SANITIZER_REPORT, SLOWNESS, Load, dsn_with, sql, wait_until
 
@@ -69,9 +69,9 @@ class Secure:
 @pytest.fixture(scope="module")
 def shared_tls(cluster, scratch, authority, server_files):
     """One TLS broker for the tests that need no settings of their own."""
-    import conftest
+    from fleet import Fleet
 
-    fleet = conftest.Fleet(scratch)
+    fleet = Fleet(scratch)
     broker = fleet.start(
         cluster.create_database(),
         handshake_timeout_ms=2000,
@@ -339,9 +339,9 @@ def test_a_renegotiation_ends_its_connection(bystander, tls_broker):
 
 @pytest.fixture(scope="module")
 def strict_broker(cluster, scratch, authority, server_files):
-    import conftest
+    from fleet import Fleet
 
-    fleet = conftest.Fleet(scratch)
+    fleet = Fleet(scratch)
     broker = fleet.start(
         cluster.create_database(),
         use_tls=True,

@@ -9,10 +9,9 @@ import pytest
 import harness
 import kafka_wire
 import srwv_wire
+from api_client import Api
 from crs2client import BrokerError
-from harness import SqlSession, sql, wait_until
-from test_cli import CLI
-from test_console_api import Api
+from harness import CLI, SqlSession, sql, wait_until
 
 NEVER_MS = 600_000  # a slow look that no test waits for
 

@@ -42,6 +42,7 @@ def filled(client, topic):
 
 
 @pytest.mark.parametrize("source", ["view", "function"])
+@pytest.mark.smoke
 def test_records_published_over_the_wire_are_seen_in_sql(shared, filled, source):
     where = {
         "view": f"pgcursus.records WHERE topic = '{filled}' AND partition = 0 ORDER BY \"offset\"",

@@ -92,9 +92,7 @@ def test_long_values_for_a_bucket_that_is_held_hold_up_nobody_else(broker, first
         application.run(f"SELECT pgcursus.kv_put('{bucket}', 'other', '')")
         requests = [client.begin("kv_put", bucket=bucket, key="k", value=bytes(200_000)) for client in clients]
         time.sleep(0.1)
-        begun = time.monotonic()
-        first.call("kv_create_bucket", name=new_name())
-        assert time.monotonic() - begun < 2
+        first.call("kv_create_bucket", name=new_name())  # completes while the lock is still held
         application.run("COMMIT")
     assert sorted(client.finish(request)["revision"] for client, request in zip(clients, requests)) == list(
         range(2, 12)

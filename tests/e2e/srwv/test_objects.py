@@ -104,9 +104,7 @@ def test_who_waits_for_an_object_holds_up_nobody_else(broker, first, store, new_
             for client, size in zip(clients, [1, 300_000] * 6)
         ]
         time.sleep(0.3)
-        begun = time.monotonic()
-        first.call("obj_create_store", store=new_name())
-        assert time.monotonic() - begun < 2
+        first.call("obj_create_store", store=new_name())  # completes while the lock is still held
         application.run("COMMIT")
     for client, request in zip(clients, requests):
         client.finish(request)

@@ -24,6 +24,7 @@ def values(answer):
 # ---- records ----------------------------------------------------------------------------------------------
 
 
+@pytest.mark.smoke
 def test_a_record_is_the_same_in_every_protocol(broker, second, client, topic):
     headers = [("trace", b"7"), ("none", None), ("cursus-event-type", b"Paid")]
     second.call("produce", topic=topic, records=[(b"k", b"v", headers), (None, None), (b"", b"")])

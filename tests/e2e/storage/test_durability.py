@@ -10,12 +10,14 @@ import pytest
 
 import kafka_wire
 import srwv_wire
+from crs2_consumer import Consumer
+from crs2_producer import Txn
 from crs2client import BrokerError
 from deployment import Standby, make_synchronous
 from harness import BROKER, CLI, SLOWNESS, SqlSession, sql, wait_until
-from test_offsets import Consumer
-from test_schemas import Registry
-from test_transactions import Txn
+from registry_client import Registry
+
+pytestmark = pytest.mark.slow
 
 WAITING = "FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
 TOPIC_ALREADY_EXISTS, UNKNOWN_TOPIC_OR_PARTITION = 36, 3

@@ -8,11 +8,11 @@ import pytest
 import harness
 import kafka_wire
 import srwv_wire
+from crs2_producer import Txn
+from crs2_stream import Stream
 from crs2client import Batch, BrokerError, Record
 from harness import Load, sql, wait_until
 from refusal import check
-from test_stream import Stream
-from test_transactions import Txn
 
 SETTINGS = dict(
     log_segment_bytes=300,

@@ -16,10 +16,10 @@ import crs2client
 import crs2compress
 import kafka_wire
 import srwv_wire
+from api_client import Api
 from harness import SLOWNESS, sql, wait_until
 from kafka_wire import sized, varint
-from test_console_api import Api
-from test_kafka_shares import REJECT, Member, set_start
+from share_consumer import REJECT, Member, set_start
 
 SEED = int(os.environ.get("ROUND_TRIP_SEED", 1))
 INT64_MIN, INT64_MAX = -1 << 63, (1 << 63) - 1

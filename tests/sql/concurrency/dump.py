@@ -7,7 +7,6 @@ import sys
 import tempfile
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
 from sessions import URI, Session, append, create_topic, database, equal, finish, ok, psql
 
 TARGET = "restored"

@@ -11,7 +11,6 @@ import re
 import subprocess
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
 from sessions import URI, Session, create_topic, database, equal, finish, ok, psql, wait_until_blocked
 
 SEED = int(os.environ.get("MIRROR_SEED", "1"))

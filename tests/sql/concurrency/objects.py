@@ -4,7 +4,6 @@
 import os
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
 from sessions import Session, equal, finish, psql, wait_until_blocked
 
 psql("SELECT pgcursus.create_object_store('s')")

@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """acks=all with a real synchronous standby: the replica count follows it as it comes and goes."""
 
-import os
 import pathlib
 import shutil
 import subprocess
@@ -9,8 +8,7 @@ import sys
 import tempfile
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
-from sessions import DAEMON, ROOT, create_topic, equal, finish, ok, psql
+from sessions import DAEMON, ROOT, create_topic, equal, finish, psql
 
 TOOL = str(ROOT / "tools" / "private-postgres")
 APPEND = (

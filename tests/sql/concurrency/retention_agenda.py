@@ -5,7 +5,6 @@ import json
 import os
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
 from sessions import Session, append, create_topic, equal, finish, ok, pages, psql
 
 LIMITS = "168, -1, 10, 604800000"

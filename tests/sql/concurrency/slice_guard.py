@@ -4,7 +4,6 @@
 import os
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
 from sessions import Session, append, create_topic, equal, finish, ok, psql, wait_until_blocked
 
 # {} is the number of the worker, which is also its partition.

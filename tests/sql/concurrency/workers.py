@@ -7,7 +7,6 @@ import subprocess
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
 from sessions import TIMEOUT, URI, Session, create_topic, equal, finish, ok, psql, wait_until_blocked
 
 WORKERS, PARTITIONS, RECORDS = 10, 4, 400  # records in each partition

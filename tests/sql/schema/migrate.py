@@ -1,12 +1,10 @@
 #!/usr/bin/env python3
 """The migrator: empty, current, changed, newer and restored databases; several at once; who may run it."""
 
-import os
 import subprocess
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
-from sessions import DAEMON, ROOT, URI, Session, create_topic, database, equal, finish, ok, psql, wait_until_blocked
+from sessions import DAEMON, ROOT, Session, create_topic, database, equal, finish, ok, psql
 
 SNAPSHOT = (
     "SELECT md5(string_agg(t::text, ',' ORDER BY t::text)) FROM (SELECT version::text, checksum, applied_at"

@@ -1,0 +1,33 @@
+"""A client of the console's HTTP API."""
+
+import http.client
+import json
+import urllib.parse
+
+
+class Api:
+    """What a browser does, without the browser."""
+
+    def __init__(self, broker, **headers):
+        self.address, self.headers = broker.http, headers
+
+    def ask(self, method, path, body=None, **headers):
+        connection = http.client.HTTPConnection(self.address, timeout=120)
+        sent = {"Host": "localhost:9080"} | self.headers | {k.replace("_", "-"): v for k, v in headers.items()}
+        if body is not None:
+            sent.setdefault("Content-Type", "application/json")
+        try:
+            connection.request(method, path, None if body is None else json.dumps(body), sent)
+            answer = connection.getresponse()
+            text = answer.read()
+            return answer.status, json.loads(text) if text[:1] == b"{" else text, dict(answer.getheaders())
+        finally:
+            connection.close()
+
+    def get(self, path, **query):
+        status, answer, _ = self.ask("GET", "/api/v1" + path + "?" + urllib.parse.urlencode(query))
+        assert status == 200, answer
+        return answer
+
+    def post(self, path, body):
+        return self.ask("POST", "/api/v1" + path, body)[:2]

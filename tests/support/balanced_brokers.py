@@ -1,0 +1,38 @@
+"""Fixtures for several brokers behind HAProxy."""
+
+import pytest
+
+from deployment import HAProxy
+
+
+def port_of(address):
+    return int(address.rpartition(":")[2])
+
+
+class Nodes:
+    """Three brokers on one database behind HAProxy; each keeps its ports over restarts."""
+
+    def __init__(self, start_broker, dsn):
+        self.start_broker, self.dsn = start_broker, dsn
+        self.brokers = [start_broker(dsn) for _ in range(3)]
+        with self.brokers[0].client() as client:
+            client.call("CREATE", topic="t", partitions=3)
+
+    def ports(self):
+        return [(port_of(broker.listen), port_of(broker.http)) for broker in self.brokers]
+
+    def start_again(self, number):
+        old = self.brokers[number]
+        self.brokers[number] = self.start_broker(self.dsn, listen=old.listen, http=old.http)
+
+
+@pytest.fixture
+def nodes(start_broker, database):
+    return Nodes(start_broker, database)
+
+
+@pytest.fixture
+def haproxy(nodes, scratch):
+    with HAProxy(nodes.ports(), scratch) as proxy:
+        yield proxy
+        proxy.check()
