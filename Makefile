@@ -19,7 +19,7 @@ PACKAGES := build-essential pkg-config libev-dev libpq-dev libssl-dev zlib1g-dev
 TEST_PACKAGES := haproxy pgbouncer kcat python3-hypothesis python3-psycopg python3-venv
 # A browser for the console's tests, and the fonts of the pictures in docs/.
 CONSOLE_PACKAGES := chromium chromium-driver python3-selenium fonts-inter fonts-jetbrains-mono
-LINT_PACKAGES := clang-format clang-tidy clang shellcheck yamllint haproxy jq python3-yaml
+LINT_PACKAGES := clang-format clang-tidy clang shellcheck yamllint black flake8 haproxy jq python3-yaml
 BENCH_PACKAGES := librdkafka-dev
 FUZZ_PACKAGES := clang libclang-rt-14-dev
 
@@ -218,10 +218,27 @@ run: deps ## a private PostgreSQL under .run/ and one broker on 127.0.0.1:9000, 
 .PHONY: unit
 unit: $(UNIT_PROGRAMS) ## build the unit tests
 
-.PHONY: test
-test: deps deps-test ## every test: unit, SQL, end to end
+# tests/README.md describes the suites. TESTS="NAME ..." runs other suites, or single tests.
+CHECK_SUITES := unit sql smoke
+TEST_SUITES  := unit sql e2e fault-combined
+FULL_SUITES  := e2e-slow model fault-groups fault-queues fault-transactions console
+
+define run-tests
 	@$(MAKE) --no-print-directory installable unit
-	@PGCURSUS_BUILD=$(BUILD) tests/run $(TESTS)
+	@PGCURSUS_BUILD=$(BUILD) tests/run $(or $(TESTS),$(1))
+endef
+
+.PHONY: check
+check: deps deps-test ## unit tests, SQL tests and one smoke test per protocol
+	$(call run-tests,$(CHECK_SUITES))
+
+.PHONY: test
+test: deps deps-test ## unit, SQL and end-to-end tests, and the combined fault checker
+	$(call run-tests,$(TEST_SUITES))
+
+.PHONY: test-full
+test-full: deps deps-test deps-console ## the long suites that `make test` leaves out
+	$(call run-tests,$(FULL_SUITES))
 
 # Debian's Python, when another one comes first on the path and lacks the packages.
 SOAK_PYTHON   = $(shell python3 -c 'import psycopg, pytest' 2>/dev/null && echo python3 || echo /usr/bin/python3)
@@ -233,19 +250,13 @@ soak: deps deps-test ## all clients under all faults for SOAK_SECONDS (1800); SE
 	@PGCURSUS_BUILD=$(BUILD) $(SOAK_PYTHON) -B tests/fault/combined.py --seconds $(SOAK_SECONDS) \
 	  $(if $(SEED),--seed $(SEED)) $(if $(FAULTS),--faults $(FAULTS))
 
-.PHONY: test-console
-test-console: deps deps-test deps-console ## the console's pages in a real browser
-	@$(MAKE) --no-print-directory build
-	@PGCURSUS_BUILD=$(BUILD) tests/run console
-
 .PHONY: pictures
-pictures: ## the same, and the pictures in docs/ anew
-	@CONSOLE_PICTURES=$(CURDIR)/docs/pictures $(MAKE) --no-print-directory test-console
+pictures: ## run the browser tests and update the screenshots in docs/
+	@CONSOLE_PICTURES=$(CURDIR)/docs/pictures $(MAKE) --no-print-directory test-full TESTS=console
 
 .PHONY: asan
-asan: deps deps-test ## the whole suite again under AddressSanitizer and UBSan
-	@$(MAKE) --no-print-directory SANITIZE=1 installable unit
-	@PGCURSUS_BUILD=build-asan tests/run
+asan: ## `make test` and `make test-full` under AddressSanitizer and UBSan
+	@$(MAKE) --no-print-directory SANITIZE=1 test-full TESTS="$(or $(TESTS),$(TEST_SUITES) $(FULL_SUITES))"
 
 .PHONY: bench
 bench: deps deps-bench ## the raw-SQL floor and the broker under the same load, as ratios
@@ -258,16 +269,23 @@ fuzz: deps-fuzz ## every fuzz target for FUZZ_SECONDS (30) each
 
 C_FILES := $(shell find broker client bench tests -name '*.[ch]' | LC_ALL=C sort)
 
+# Scripts without a suffix are found by their first line.
+PYTHON_FILES = $(sort $(shell git ls-files '*.py'; git grep -l '^\#!/usr/bin/env python3'))
+
 .PHONY: fmt
-fmt: deps-lint ## format the C sources
+fmt: deps-lint ## format the C and Python sources
 	@clang-format -i $(C_FILES)
+	@black --quiet $(PYTHON_FILES)
+
+LISTERS := $(patsubst tools/list_%.c,$(BUILD)/list-%,$(wildcard tools/list_*.c))
 
 .PHONY: lint
-lint: deps deps-lint deps-bench $(MESSAGES:%=$(BUILD)/gen/%) ## formatting, static analysis, shell and YAML checks
+lint: deps deps-lint deps-bench ## formatting, static analysis, terminology, and generated pages
+	@$(MAKE) --no-print-directory $(LISTERS)
 	@tools/lint
 
 .PHONY: docs
-docs: build $(BUILD)/list-commands $(BUILD)/list-opcodes $(BUILD)/list-routes ## regenerate the reference pages made from tables in the code
+docs: $(LISTERS) ## regenerate the reference pages in docs/reference
 	@tools/docs
 
 # ---------------------------------------------------------------- installing
