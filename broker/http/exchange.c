@@ -1,5 +1,4 @@
-/* Requests that wait, in libmicrohttpd's terms: a connection is suspended until its answer is
- * there. Knows no path and no meaning. */
+/* Implements asynchronous responses by suspending the libmicrohttpd connection. */
 #include "http/exchange.h"
 
 #include <assert.h>
@@ -15,7 +14,7 @@ void exchange_add_header(struct exchange_answer *answer, const char *name, const
   answer->headers[answer->header_count++].value = value;
 }
 
-/* ------------------------------------------------------------------ what was sent */
+/* ------------------------------------------------------------------ request */
 
 const char *exchange_header(const struct exchange *exchange, const char *name) {
   return MHD_lookup_connection_value(exchange->connection, MHD_HEADER_KIND, name);
@@ -43,7 +42,7 @@ bool exchange_credentials(const struct exchange *exchange, struct arena *arena, 
   return is_given;
 }
 
-/* An IPv4 client of an IPv6 socket has an address of its own kind. */
+/* An IPv4 client of an IPv6 socket has an IPv4-mapped address. */
 static bool is_loopback(const struct sockaddr *address) {
   if (address->sa_family == AF_INET) {
     const struct sockaddr_in *four = (const struct sockaddr_in *)address;
@@ -67,7 +66,7 @@ static void note_peer(struct exchange *exchange) {
   exchange->is_local = is_loopback(address);
 }
 
-/* ------------------------------------------------------------------ the answer */
+/* ------------------------------------------------------------------ response */
 
 void exchange_answer(struct exchange *exchange, struct exchange_answer *answer) {
   assert(exchange->response == NULL);
@@ -91,7 +90,7 @@ void exchange_answer(struct exchange *exchange, struct exchange_answer *answer) 
   exchange->port->on_answer(exchange->port->owner);
 }
 
-/* ------------------------------------------------------------------ libmicrohttpd's calls */
+/* ------------------------------------------------------------------ libmicrohttpd callbacks */
 
 struct exchange *exchange_create(struct MHD_Connection *connection, const char *uri,
                                  struct exchange_port *port) {
@@ -114,8 +113,7 @@ static void end_wait(struct exchange *exchange) {
   exchange->is_waiting = false;
 }
 
-/* The first call has the headers alone, then come those with pieces of the body, and at last one
- * without any. */
+/* libmicrohttpd calls this once for the headers, once per body chunk, and finally without data. */
 enum MHD_Result exchange_run(struct exchange *exchange, const char *method, const char *upload,
                              size_t *upload_size,
                              void (*handle)(void *context, struct exchange *exchange),
@@ -134,9 +132,9 @@ enum MHD_Result exchange_run(struct exchange *exchange, const char *method, cons
   if (!exchange->is_handed_over) {
     exchange->is_handed_over = true;
     if (exchange->body.length > EXCHANGE_BODY_MAX) {
-      refuse(exchange, MHD_HTTP_CONTENT_TOO_LARGE, "more than 1 MiB\n");
+      refuse(exchange, MHD_HTTP_CONTENT_TOO_LARGE, "request body exceeds 1 MiB\n");
     } else if (exchange->port->waiting >= EXCHANGE_WAITING_MAX) {
-      refuse(exchange, MHD_HTTP_SERVICE_UNAVAILABLE, "too many requests at once; try again\n");
+      refuse(exchange, MHD_HTTP_SERVICE_UNAVAILABLE, "too many concurrent requests; try again\n");
     } else {
       handle(context, exchange);
     }

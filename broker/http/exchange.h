@@ -1,6 +1,6 @@
-/* An HTTP request whose answer may take its time: it is handed over as soon as all of its body is
- * there, and answered exactly once, at once or later. Meanwhile libmicrohttpd does not look at the
- * connection, and the loop goes on. */
+/* An HTTP request with an asynchronous response. The handler gets it once the body is complete and
+ * must respond exactly once. Until then the libmicrohttpd connection is suspended and the event
+ * loop keeps running. */
 #ifndef PGCURSUS_HTTP_EXCHANGE_H
 #define PGCURSUS_HTTP_EXCHANGE_H
 
@@ -15,14 +15,14 @@
 enum {
   EXCHANGE_BODY_MAX = 1 << 20,
   EXCHANGE_HEADERS_MAX = 10,
-  EXCHANGE_WAITING_MAX = 32, /* on one port; more are refused, so that health checks get through */
+  EXCHANGE_WAITING_MAX = 32, /* per port; leaves connections free for health checks */
 };
 
-/* Given to exchange_answer(), which takes the body. */
+/* Sending the response takes ownership of `body`. */
 struct exchange_answer {
   unsigned status;
   struct buffer body;
-  struct slice still; /* in place of the body: bytes that live as long as the program */
+  struct slice still; /* static alternative to `body` */
   struct {
     const char *name, *value; /* copied */
   } headers[EXCHANGE_HEADERS_MAX];
@@ -31,33 +31,34 @@ struct exchange_answer {
 
 void exchange_add_header(struct exchange_answer *answer, const char *name, const char *value);
 
-/* The port that requests come by. */
+/* The port that a request arrived on. */
 struct exchange_port {
-  unsigned waiting;               /* for their answers, or these for libmicrohttpd */
-  void (*on_answer)(void *owner); /* one of these has it: libmicrohttpd must run soon */
+  unsigned waiting;               /* requests whose response is not yet queued */
+  void (*on_answer)(void *owner); /* a response is ready: run libmicrohttpd soon */
   void *owner;
 };
 
 struct exchange {
   const char *method;
-  char *path; /* as it was sent, escaped, without the query */
+  char *path; /* still escaped, without the query string */
   struct buffer body;
   char peer[SOCKET_ADDRESS_SIZE]; /* "address:port" */
   bool is_local;                  /* the peer is on this machine */
-  bool is_encrypted;              /* on its way from the client, as far as that is known */
+  bool is_encrypted;              /* TLS was used up to the proxy, as far as known */
   /* private to http/ */
   struct MHD_Connection *connection;
   struct exchange_port *port;
   bool is_handed_over, is_suspended, is_waiting;
   unsigned status;
-  struct MHD_Response *response; /* once it is answered */
+  struct MHD_Response *response; /* NULL until the handler responds */
 };
 
-/* NULL when there is none. Valid until the answer. The value of a query is unescaped. */
+/* Return NULL if absent. Values are valid until the response is sent. Query values are
+ * unescaped. */
 const char *exchange_header(const struct exchange *exchange, const char *name);
 const char *exchange_cookie(const struct exchange *exchange, const char *name);
 const char *exchange_query(const struct exchange *exchange, const char *name);
-/* What HTTP's basic authentication brings; false when it does not. */
+/* Reads HTTP basic authentication credentials. Returns false if there are none. */
 bool exchange_credentials(const struct exchange *exchange, struct arena *arena, struct slice *user,
                           struct slice *password);
 
@@ -67,7 +68,7 @@ void exchange_answer(struct exchange *exchange, struct exchange_answer *answer);
 struct exchange *exchange_create(struct MHD_Connection *connection, const char *uri,
                                  struct exchange_port *port)
     __attribute__((returns_nonnull, warn_unused_result));
-/* Takes what has arrived; once that is all, `handle` is called, and must lead to an answer. */
+/* Collects the body, then calls `handle`, which must eventually respond. */
 enum MHD_Result exchange_run(struct exchange *exchange, const char *method, const char *upload,
                              size_t *upload_size,
                              void (*handle)(void *context, struct exchange *exchange),

@@ -1,13 +1,11 @@
-/* Health and metrics over HTTP, and the way to the console. libmicrohttpd speaks HTTP; it runs on
- * the broker's loop through its epoll descriptor and a timer, so there is no thread and nothing
- * blocks.
+/* Health and metrics endpoints, and dispatch to the console. libmicrohttpd is driven from the event
+ * loop through its epoll descriptor and a timer.
  *
- * Connections are accepted here and not by libmicrohttpd, which stops listening when it is full or
- * out of descriptors: a load balancer would then take a healthy broker for a dead one. Here the
- * longest connected client gives way to a new one.
+ * Connections are accepted here because libmicrohttpd stops listening when it is full or out of
+ * descriptors, and a load balancer would then consider a healthy broker dead. Instead, the oldest
+ * connection is evicted.
  *
- * Answers from what its callbacks say and decides nothing itself: no database, no protocol state.
- */
+ * Responses come from callbacks. This file has no access to the database or to protocol state. */
 #include "http/http.h"
 
 #include <ev.h>
@@ -31,7 +29,7 @@ enum {
 };
 
 struct http_client {
-  int fd; /* libmicrohttpd's */
+  int fd; /* owned by libmicrohttpd */
   struct MHD_Connection *connection;
   struct http_client *prev, *next;
 };
@@ -42,14 +40,14 @@ struct http_server {
   struct acceptor acceptor;
   struct MHD_Daemon *daemon;
   ev_io watcher;  /* of the daemon's epoll descriptor */
-  ev_timer timer; /* when the daemon wants to run next */
+  ev_timer timer; /* the daemon's next timeout */
 
-  struct http_client *clients; /* longest connected first */
+  struct http_client *clients; /* oldest first */
   unsigned client_count;
   struct exchange_port port;
 };
 
-/* Answers */
+/* Responses */
 
 struct answer {
   unsigned status;
@@ -64,7 +62,7 @@ static bool check_passes(const struct http_check *check) {
   return check->is_tolerated || strcmp(check->state, "ok") == 0;
 }
 
-/* Before start-up is complete there are no checks: that is "not ready" too. */
+/* During startup there are no checks yet, which counts as not ready. */
 static unsigned read_checks(const struct http_server *server, struct http_check *checks,
                             bool *ready) {
   unsigned count = 0;
@@ -125,9 +123,9 @@ static void answer_metrics(struct http_server *server, struct answer *answer) {
 
 static void answer_not_found(struct http_server *server, struct answer *answer) {
   static const char *const texts[] = {
-      [HTTP_HEALTH] = "not found; there are /live, /ready and /health\n",
-      [HTTP_METRICS] = "not found; there is /metrics\n",
-      [HTTP_HEALTH | HTTP_METRICS] = "not found; there are /live, /ready, /health and /metrics\n",
+      [HTTP_HEALTH] = "not found; try /live, /ready or /health\n",
+      [HTTP_METRICS] = "not found; try /metrics\n",
+      [HTTP_HEALTH | HTTP_METRICS] = "not found; try /live, /ready, /health or /metrics\n",
   };
   answer->status = MHD_HTTP_NOT_FOUND;
   buffer_append_text(&answer->body, texts[server->options.serves & (HTTP_HEALTH | HTTP_METRICS)]);
@@ -161,7 +159,7 @@ static answer_function *find_answer(unsigned serves, const char *path, const cha
 
 /* HTTP */
 
-/* libmicrohttpd leaves the body out for HEAD and still sends its length. */
+/* For HEAD, libmicrohttpd omits the body but still sends its length. */
 static enum MHD_Result send_answer(struct MHD_Connection *connection, struct answer *answer) {
   struct MHD_Response *response = MHD_create_response_from_buffer(
       answer->body.length, answer->body.data, MHD_RESPMEM_MUST_FREE);
@@ -179,8 +177,7 @@ static enum MHD_Result send_answer(struct MHD_Connection *connection, struct ans
   return result;
 }
 
-/* Whoever opens the port in a browser wants to see the console; everybody else gets the health of
- * the node there. */
+/* "/" leads to the console for browsers, and is a health check for other clients. */
 static bool is_for_console(const struct http_server *server, const struct exchange *exchange,
                            answer_function *found) {
   if (found == answer_not_found) return server->options.serves & (HTTP_CONSOLE | HTTP_SCHEMAS);
@@ -219,7 +216,7 @@ static void on_end(void *context, struct MHD_Connection *connection, void **requ
   *request = NULL;
 }
 
-/* The loop */
+/* Event loop */
 
 static void run_daemon(struct http_server *server) {
   MHD_run(server->daemon);
@@ -242,7 +239,7 @@ static void on_timeout(struct ev_loop *loop, ev_timer *timer, int revents) {
   run_daemon(timer->data);
 }
 
-/* Not at once: it may be running. */
+/* Deferred, because the caller may be inside MHD_run(). */
 static void run_daemon_soon(void *owner) {
   struct http_server *server = owner;
   ev_timer_stop(server->loop, &server->timer);
@@ -270,8 +267,8 @@ static void on_connection(void *context, struct MHD_Connection *connection, void
   }
 }
 
-/* The daemon does not look at one whose answer is being made. There are fewer of these than of all.
- */
+/* Skips suspended connections, which the daemon does not poll. EXCHANGE_WAITING_MAX is below the
+ * connection limit, so there is always another one. */
 static const struct http_client *longest_connected(const struct http_server *server) {
   const struct http_client *client = server->clients;
   while (client->next &&
@@ -286,11 +283,11 @@ static void on_accept(void *owner, int fd, const struct sockaddr_storage *addres
                       socklen_t length) {
   struct http_server *server = owner;
   if (server->client_count >= HTTP_CONNECTIONS_MAX) {
-    /* The daemon finds the end of its input when it runs, and closes the socket. */
+    /* The daemon sees EOF and closes the socket. */
     (void)shutdown(longest_connected(server)->fd, SHUT_RDWR);
     MHD_run(server->daemon);
   }
-  /* Closes the socket when it cannot take it. */
+  /* Closes the socket on failure. */
   (void)MHD_add_connection(server->daemon, fd, (const struct sockaddr *)address, length);
   run_daemon(server);
 }

@@ -1,6 +1,5 @@
-/* The HTTP ports, served by libmicrohttpd on the broker's own loop: no thread, no blocking. The end
- * points /live, /ready, /health, / and /metrics are
- * answered here, everything else by whoever is given for it. */
+/* HTTP listeners, served by libmicrohttpd on the broker's event loop without threads or blocking.
+ * /live, /ready, /health, / and /metrics are handled here. Other paths go to `on_exchange`. */
 #ifndef PGCURSUS_HTTP_HTTP_H
 #define PGCURSUS_HTTP_HTTP_H
 
@@ -11,22 +10,22 @@ struct ev_loop;
 struct exchange;
 struct http_server;
 
-/* Open at a time on one port; then the longest connected one gives way. */
+/* Per port. At the limit, the oldest connection is evicted. */
 enum { HTTP_CONNECTIONS_MAX = 64 };
 
-/* One readiness check: its name and "ok", or a text that says what is wrong. */
+/* One readiness check. `state` is "ok" or a description of the problem. */
 struct http_check {
   const char *name;
   const char *state;
-  bool is_tolerated; /* what is wrong may pass: it is shown and still counts as ready */
+  bool is_tolerated; /* transient problem: reported, but still ready */
 };
 
-/* What a port serves. */
+/* Endpoints that a port can serve. */
 enum {
   HTTP_HEALTH = 1u << 0,  /* /live, /ready, /health and / */
   HTTP_METRICS = 1u << 1, /* /metrics */
-  HTTP_CONSOLE = 1u << 2, /* the pages for people, and what they ask; with HTTP_HEALTH */
-  HTTP_SCHEMAS = 1u << 3, /* the registry of schemas; likewise */
+  HTTP_CONSOLE = 1u << 2, /* console pages and API; requires HTTP_HEALTH */
+  HTTP_SCHEMAS = 1u << 3, /* schema registry; requires HTTP_HEALTH */
 };
 
 struct http_options {
@@ -36,19 +35,19 @@ struct http_options {
   /* Fills at most `capacity` checks and returns how many there are. All "ok" means ready. */
   unsigned (*readiness)(void *context, struct http_check *checks, unsigned capacity);
   void (*write_metrics)(void *context, struct buffer *out);
-  /* With one of the last two: leads to an answer (http/exchange.h). */
+  /* Handles HTTP_CONSOLE and HTTP_SCHEMAS requests (http/exchange.h). */
   void (*on_exchange)(void *context, struct exchange *exchange);
   void *context;
 };
 
-/* NULL, with `*reason` set to a text the caller frees, when the port cannot be had. */
+/* On failure, returns NULL and sets `*reason`, which the caller frees. */
 struct http_server *http_start(struct ev_loop *loop, const struct http_options *options,
                                char **reason) __attribute__((warn_unused_result));
 
-/* "host:port" really bound. */
+/* The bound "host:port". */
 const char *http_address(const struct http_server *server);
 
-/* Nobody waits for an answer. */
+/* Whether no request is waiting for its response. */
 bool http_is_idle(const struct http_server *server);
 
 void http_stop(struct http_server *server);

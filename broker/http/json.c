@@ -1,4 +1,4 @@
-/* Rows to JSON, by the types that PostgreSQL tells. Pure but for memory. */
+/* Conversion is driven by the column type OIDs in the result. */
 #include "http/json.h"
 
 #include <json-c/json.h>
@@ -11,7 +11,7 @@
 #define TYPE_JSON 114
 #define TYPE_TIMESTAMPTZ 1184
 
-/* An infinite time is none. */
+/* Infinite timestamps become null. */
 static void append_time(struct buffer *out, int64_t database_us) {
   if (database_us == INT64_MIN || database_us == INT64_MAX) {
     buffer_append_text(out, "null");

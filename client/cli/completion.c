@@ -24,7 +24,7 @@ static const char bash_script[] =
 
 static const char zsh_script[] =
     "#compdef pgcursus\n"
-    "# zsh: source <(pgcursus completion zsh) behind compinit, or keep this as _pgcursus in a "
+    "# zsh: source <(pgcursus completion zsh) after compinit, or keep this as _pgcursus in a "
     "folder "
     "of $fpath\n"
     "_pgcursus() {\n"
@@ -208,11 +208,11 @@ int cmd_completion(struct cli *cli, int argc, char **argv) {
       .command = "completion",
       .synopsis = "bash|zsh|fish",
       .description =
-          "Prints what makes the shell complete commands, options, and the names of topics, groups "
+          "Prints a shell script that completes commands, options, and the names of topics, groups "
           "and contexts.",
       .examples =
           "  source <(pgcursus completion bash)      # in ~/.bashrc\n"
-          "  source <(pgcursus completion zsh)       # in ~/.zshrc, behind compinit\n"
+          "  source <(pgcursus completion zsh)       # in ~/.zshrc, after compinit\n"
           "  pgcursus completion fish > ~/.config/fish/completions/pgcursus.fish\n",
   };
   int words, status;
@@ -222,5 +222,5 @@ int cmd_completion(struct cli *cli, int argc, char **argv) {
     fputs(scripts[i].text, stdout);
     return cli_finish_output();
   }
-  return cli_complain("completion: bash, zsh or fish, not %s", argv[0]);
+  return cli_complain("completion: unsupported shell \"%s\": expected bash, zsh or fish", argv[0]);
 }

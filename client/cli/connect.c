@@ -90,14 +90,15 @@ static const char *find_hint(const struct pgcursus_options *options) {
   struct pgcursus *client = pgcursus_connect(&other, problem, sizeof problem);
   pgcursus_close(client);
   if (client) {
-    return options->tls ? ". This broker speaks without TLS here: leave the --tls options out"
-                        : ". This broker wants TLS: add --tls, or --tls-ca FILE";
+    return options->tls ? ". This listener does not use TLS: omit the --tls options"
+                        : ". This broker requires TLS: add --tls, or --tls-ca FILE";
   }
   if (!options->tls && strstr(problem, "certificate required")) {
-    return ". This broker wants TLS and a certificate: add --tls-ca, --tls-cert and --tls-key";
+    return ". This broker requires TLS with a client certificate: add --tls-ca, --tls-cert and "
+           "--tls-key";
   }
   if (speaks_http(options)) {
-    return ". This is a port for HTTP; the one for clients is 9000 unless --listen says otherwise";
+    return ". This is an HTTP port; the client port is set by --listen and defaults to 9000";
   }
   return "";
 }
@@ -138,8 +139,8 @@ static struct pgcursus *open_client(const struct cli *cli, struct pgcursus_optio
 static char *load_token(const struct cli *cli) {
   if (!cli->token_file && cli->token) return strdup(cli->token);
   if (!cli->token_file) {
-    (void)cli_complain("the token of %s is missing: give --token-file FILE, or set $PGCURSUS_TOKEN",
-                       cli->user);
+    (void)cli_complain(
+        "no password for user %s: use --password-file FILE, or set $PGCURSUS_PASSWORD", cli->user);
     return NULL;
   }
   FILE *file = fopen(cli->token_file, "r");
@@ -147,8 +148,8 @@ static char *load_token(const struct cli *cli) {
   size_t size = 0;
   ssize_t length = file ? getline(&line, &size, file) : -1;
   if (length < 0) {
-    (void)cli_complain("cannot read a token from %s: %s", cli->token_file,
-                       file ? "it is empty" : strerror(errno));
+    (void)cli_complain("cannot read a password from %s: %s", cli->token_file,
+                       file ? "the file is empty" : strerror(errno));
     free(line);
     line = NULL;
   } else {
@@ -182,7 +183,9 @@ struct pgcursus *cli_connect(struct cli *cli, int *status) {
   enum pgcursus_compression compressions[4];
   int count = parse_compressions(cli->compression, compressions);
   if (count < 0) {
-    *status = cli_complain("--compression: none, gzip, snappy or lz4, not %s", cli->compression);
+    *status =
+        cli_complain("invalid value \"%s\" for --compression: expected none, gzip, snappy or lz4",
+                     cli->compression);
     return NULL;
   }
   char address[300];

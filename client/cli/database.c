@@ -39,10 +39,10 @@ PGconn *database_connect(struct cli *cli, int *status) {
   }
   char *message = PQerrorMessage(database);
   message[strcspn(message, "\n")] = '\0';
-  *status = cli_complain("database: %s%s", message,
-                         cli->database ? ""
-                                       : ". Name the brokers' database: --database DSN, or "
-                                         "$PGCURSUS_DATABASE");
+  *status = cli_complain(
+      "database: %s%s", message,
+      cli->database ? ""
+                    : ". Specify the brokers' database with --database DSN or $PGCURSUS_DATABASE");
   PQfinish(database);
   return NULL;
 }
@@ -54,9 +54,9 @@ static int report_refusal(const char *word, const char *detail) {
   (void)json_object_object_get_ex(fields, "group", &group);
   const char *name = group ? json_object_get_string(group) : "";
   if (strcmp(word, "group_not_found") == 0) {
-    (void)cli_complain("there is no group %s", name);
+    (void)cli_complain("group %s does not exist", name);
   } else if (strcmp(word, "group_in_use") == 0) {
-    (void)cli_complain("group %s has members. Stop its consumers first", name);
+    (void)cli_complain("group %s has active members. Stop its consumers first", name);
   } else {
     (void)cli_complain("%s", word);
   }

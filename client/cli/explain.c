@@ -9,34 +9,36 @@
 static const struct {
   const char *code, *sentence;
 } sentences[] = {
-    {"topic_not_found", "there is no topic {topic}"},
-    {"group_not_found", "there is no group {group}"},
-    {"partition_not_found", "there is no partition {partition}"},
+    {"topic_not_found", "topic {topic} does not exist"},
+    {"group_not_found", "group {group} does not exist"},
+    {"partition_not_found", "partition {partition} does not exist"},
     {"transaction_not_found", "{reason}"},
     {"authentication_required",
-     "the broker wants to know who you are: give --user and --token-file, or set $PGCURSUS_USER "
-     "and "
-     "$PGCURSUS_TOKEN"},
-    {"authentication_failed", "there is no user {principal} any more"},
+     "authentication required: use --user and --password-file, or set $PGCURSUS_USER and "
+     "$PGCURSUS_PASSWORD"},
+    {"authentication_failed", "user {principal} no longer exists"},
     {"authentication_failed",
-     "the user or the token is wrong, or this broker has no users (see: pgcursus user add --help)"},
-    {"NOT_AUTHORIZED_FOR_OPERATION",
-     "this takes the permission {permission}, which you do not have"},
-    {"NOT_AUTHORIZED_FOR_TOPIC", "the policy of topic {topic} does not let you {operation} it"},
+     "authentication failed: invalid user name or password, or this broker has no users (see: "
+     "pgcursus user add --help)"},
+    {"NOT_AUTHORIZED_FOR_OPERATION", "permission denied: {permission} is required"},
+    {"NOT_AUTHORIZED_FOR_TOPIC", "the access policy of topic {topic} denies {operation} access"},
     {"OFFSET_OUT_OF_RANGE",
-     "offset {requested} is not there: the partition begins at {earliest} and ends at {latest}"},
-    {"topic_revision_conflict", "topic {topic} has been changed meanwhile: {reason}"},
+     "offset {requested} is out of range: the partition starts at {earliest} and ends at {latest}"},
+    {"topic_revision_conflict", "topic {topic} was changed concurrently: {reason}"},
     {"topic_delete_blocked", "topic {topic} is in use: {reason}"},
     {"topic_truncate_blocked", "topic {topic} is in use: {reason}. Stop its consumers first"},
     {"event_sourcing_not_enabled",
-     "topic {topic} has no event streams, which a topic gets when it is created: --event-sourcing"},
-    {"version_conflict", "the aggregate is at version {current}, so event {expected} is not next"},
+     "topic {topic} has no event streams: it was created without --event-sourcing"},
+    {"version_conflict",
+     "version conflict: the aggregate is at version {current}, so event {expected} cannot be "
+     "appended"},
     {"insufficient_in_sync_replicas",
-     "{current} servers are in sync, and the topic wants {required}, so nothing is stored"},
-    {"request_timeout", "the broker found no time for this, and did not do it"},
-    {"transaction_aborted", "transaction {transactional_id} is aborted"},
-    {"producer_fenced", "another producer has taken over the transactional id {transactional_id}"},
-    {"stale_producer_epoch", "another producer has taken over the producer id {producer}"},
+     "not enough in-sync replicas: {current} in sync, {required} required; nothing was stored"},
+    {"request_timeout", "the request timed out on the broker and was not executed"},
+    {"transaction_aborted", "transaction {transactional_id} was aborted"},
+    {"producer_fenced",
+     "producer fenced: another producer is using transactional ID {transactional_id}"},
+    {"stale_producer_epoch", "producer fenced: another producer is using producer ID {producer}"},
     {"invalid_topic_policy", "{field} {reason}"},
 };
 

@@ -26,7 +26,7 @@ const char *format_check(const char *format) {
     if (*at == '%') {
       at++;
       if (*at == '\0' || !strchr("topksTDSK%", *at)) {
-        return "after % comes one of t p o k s T D S K %";
+        return "% must be followed by one of t p o k s T D S K %";
       }
     } else if (*at == '\\') {
       at++;
@@ -34,7 +34,7 @@ const char *format_check(const char *format) {
         if (hex_digit(at[1]) < 0 || hex_digit(at[2]) < 0) return "\\x needs two hex digits";
         at += 2;
       } else if (*at == '\0' || !strchr("ntr0\\", *at)) {
-        return "after \\ comes one of n t r 0 x \\";
+        return "\\ must be followed by one of n t r 0 x \\";
       }
     }
   }

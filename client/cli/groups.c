@@ -113,7 +113,7 @@ int group_load(struct cli *cli, const char *name, struct group *group) {
   char *text = memory_copy_slice(slice_of(reply.payload.data, reply.payload.length));
   group->status = json_tokener_parse(text);
   free(text);
-  return group->status ? EXIT_DONE : cli_complain("GROUP_STATUS gave no JSON");
+  return group->status ? EXIT_DONE : cli_complain("GROUP_STATUS response is not valid JSON");
 }
 
 void group_release(struct group *group) {

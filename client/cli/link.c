@@ -20,7 +20,7 @@ static int pause_link(struct link *link, const char *reason, int status, int64_t
     (void)cli_complain("%s", reason);
     return status;
   }
-  if (!trouble_is_told) cli_tell(link->cli, "%s; trying again", reason);
+  if (!trouble_is_told) cli_tell(link->cli, "%s; retrying", reason);
   trouble_is_told = true;
   link->paused_until = next;
   return EXIT_DONE;

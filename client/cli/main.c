@@ -10,34 +10,35 @@
 const struct cli_command cli_commands[] = {
     {NULL, "produce", "publish lines of stdin or of files", cmd_produce},
     {NULL, "consume", "print the records of a topic, or run a command for each", cmd_consume},
-    {"topic", "create", "create a topic, or change one that exists", cmd_topic_create},
-    {"topic", "alter", "change a topic that exists", cmd_topic_alter},
-    {"topic", "describe", "show a topic's definition and partitions", cmd_topic_describe},
+    {"topic", "create", "create a topic, or update an existing one", cmd_topic_create},
+    {"topic", "alter", "change the configuration of a topic", cmd_topic_alter},
+    {"topic", "describe", "show a topic's configuration and partitions", cmd_topic_describe},
     {"topic", "list", "list the topics", cmd_topic_list},
-    {"topic", "delete", "delete topics and everything in them", cmd_topic_delete},
-    {"topic", "truncate", "empty a topic and keep its definition", cmd_topic_truncate},
+    {"topic", "delete", "delete topics and their records", cmd_topic_delete},
+    {"topic", "truncate", "delete a topic's records and keep its configuration",
+     cmd_topic_truncate},
     {"group", "list", "list the consumer groups", cmd_group_list},
     {"group", "describe", "show a group's state, members and assignments", cmd_group_describe},
     {"group", "offsets", "show a group's committed offsets and lag", cmd_group_offsets},
-    {"group", "seek", "set where a group goes on reading", cmd_group_seek},
+    {"group", "seek", "reset a group's committed offsets", cmd_group_seek},
     {"group", "delete", "delete groups and their offsets", cmd_group_delete},
-    {NULL, "top", "watch nodes, topics and groups", cmd_top},
-    {NULL, "cluster", "show the nodes and what is wrong with them", cmd_cluster},
+    {NULL, "top", "monitor brokers, topics and groups", cmd_top},
+    {NULL, "cluster", "list the brokers and report problems", cmd_cluster},
     {"txn", "status", "show the state of a transaction", cmd_txn_status},
     {"txn", "list", "list unfinished transactions", cmd_txn_list},
-    {"txn", "abort", "abort a transaction and lock out its producer", cmd_txn_abort},
+    {"txn", "abort", "abort a transaction and fence its producer", cmd_txn_abort},
     {"stream", "append", "append an event to an aggregate's stream", cmd_stream_append},
     {"stream", "read", "print an aggregate's events", cmd_stream_read},
     {"stream", "version", "show an aggregate's version", cmd_stream_version},
     {"stream", "snapshot", "show or save an aggregate's snapshot", cmd_stream_snapshot},
     {"stream", "prove", "prove that an aggregate's events are complete", cmd_stream_prove},
-    {"user", "add", "add a user to the table in the database", cmd_user_add},
-    {"user", "remove", "remove a user from the table", cmd_user_remove},
-    {"user", "list", "list the users of the table", cmd_user_list},
-    {"context", "add", "save the options of a connection under a name", cmd_context_add},
-    {"context", "use", "choose the context that counts from now on", cmd_context_use},
+    {"user", "add", "create a user in the database", cmd_user_add},
+    {"user", "remove", "delete a user from the database", cmd_user_remove},
+    {"user", "list", "list the users in the database", cmd_user_list},
+    {"context", "add", "save connection options under a name", cmd_context_add},
+    {"context", "use", "set the current context", cmd_context_use},
     {"context", "list", "list the contexts", cmd_context_list},
-    {"context", "remove", "forget contexts", cmd_context_remove},
+    {"context", "remove", "delete contexts", cmd_context_remove},
     {"bench", "publish", "measure publishing", cmd_bench_publish},
     {"bench", "consume", "measure consuming", cmd_bench_consume},
     {"bench", "transactions", "measure transactions", cmd_bench_transactions},
@@ -46,8 +47,8 @@ const struct cli_command cli_commands[] = {
     {"bench", "read-stream", "measure reading a whole stream", cmd_bench_read_stream},
     {"bench", "kv", "measure puts or gets of a key-value bucket", cmd_bench_kv},
     {NULL, "ping", "measure one round trip", cmd_ping},
-    {NULL, "raw", "send any command of the protocol", cmd_raw},
-    {NULL, "completion", "print what a shell needs to complete commands and names", cmd_completion},
+    {NULL, "raw", "send any CRS2 command", cmd_raw},
+    {NULL, "completion", "print a shell completion script", cmd_completion},
     {NULL, NULL, NULL, NULL},
 };
 
@@ -55,50 +56,51 @@ static void set_up(struct cli *cli) {
   *cli = (struct cli){.timeout_ms = 40000, .retry_ms = -1};
   const struct option_spec common[CLI_COMMON_OPTIONS] = {
       {'b', "broker", "HOST:PORT", OPTION_TEXT, &cli->broker, 0, 0,
-       "The broker. Default: $PGCURSUS_BROKER, else 127.0.0.1:9000."},
+       "Broker address. Default: $PGCURSUS_BROKER, or 127.0.0.1:9000."},
       {0, "context", "CONTEXT", OPTION_TEXT, &cli->context, 0, 0,
-       "Take the connection from a saved context (pgcursus context --help). Default: "
-       "$PGCURSUS_CONTEXT, else the one in use."},
+       "Use a saved context (see pgcursus context --help). Default: $PGCURSUS_CONTEXT, or the "
+       "current context."},
       {'j', "json", NULL, OPTION_FLAG, &cli->json, 0, 0,
-       "Print JSON: an object a line, for each row of a table or each record."},
+       "Print one line of JSON per table row or record."},
       {'q', "quiet", NULL, OPTION_FLAG, &cli->quiet, 0, 0,
-       "No progress and no remarks; errors are still written."},
+       "Suppress progress and notices. Errors are still printed."},
       {'v', "verbose", NULL, OPTION_FLAG, &cli_is_verbose, 0, 0,
-       "Show the broker's errors as it writes them, too."},
+       "Also print broker errors in their raw form."},
       {0, "retry-ms", "N", OPTION_INTEGER, &cli->retry_ms, 0, 86400000,
-       "Try again for N ms while the broker or its database is away. Default: 60000 for commands "
-       "that go on, once they have been connected; others do not try again."},
+       "Retry for N ms while the broker or its database is unavailable. Default: 60000 for "
+       "long-running commands once they have connected; other commands do not retry."},
       {0, "timeout-ms", "N", OPTION_INTEGER, &cli->timeout_ms, 1, 86400000,
-       "How long to wait for connecting and for an answer. Default: 40000, which is longer than a "
-       "broker takes to give up."},
+       "Timeout for connecting and for each response. Default: 40000, which exceeds the broker's "
+       "own request timeout."},
       {0, "compression", "C", OPTION_TEXT, &cli->compression, 0, 0,
-       "none, gzip, snappy or lz4 for the whole connection; several, best first, separated by "
-       "commas. Default: none."},
+       "Connection compression: none, gzip, snappy or lz4, or a comma-separated list in order of "
+       "preference. Default: none."},
       {0, "user", "PRINCIPAL", OPTION_TEXT, &cli->user, 0, 0,
-       "Log in as PRINCIPAL. Default: $PGCURSUS_USER, else not at all."},
-      {0, "token-file", "FILE", OPTION_TEXT, &cli->token_file, 0, 0,
-       "The file whose first line is the principal's token. Default: $PGCURSUS_TOKEN_FILE."},
-      {0, "token", "TOKEN", OPTION_TEXT, &cli->token, 0, 0,
-       "The token itself. It stays in the shell's history: prefer --token-file or "
-       "$PGCURSUS_TOKEN."},
+       "Authenticate as PRINCIPAL. Default: $PGCURSUS_USER, or no authentication."},
+      {0, "password-file", "FILE", OPTION_TEXT, &cli->token_file, 0, 0,
+       "Read the password from the first line of FILE. Default: $PGCURSUS_PASSWORD_FILE."},
+      {0, "password", "PASSWORD", OPTION_TEXT, &cli->token, 0, 0,
+       "The password. It is recorded in the shell history, so prefer --password-file or "
+       "$PGCURSUS_PASSWORD."},
       {0, "tls", NULL, OPTION_FLAG, &cli->use_tls, 0, 0,
-       "Encrypt with TLS and verify the broker's certificate and name. Implied by the options that "
-       "follow. Default: $PGCURSUS_TLS. Each of them has its variable: $PGCURSUS_TLS_CA, ..."},
+       "Use TLS and verify the broker's certificate and host name. Implied by the other --tls "
+       "options. Default: $PGCURSUS_TLS. Each of those options also has a variable: "
+       "$PGCURSUS_TLS_CA, ..."},
       {0, "tls-ca", "FILE", OPTION_TEXT, &cli->tls.ca_file, 0, 0,
-       "The CA of the broker's certificate (PEM). Default: the CAs of the system."},
+       "CA certificate for verifying the broker (PEM). Default: the system trust store."},
       {0, "tls-cert", "FILE", OPTION_TEXT, &cli->tls.cert_file, 0, 0,
-       "A client certificate (PEM), for a broker that asks for one."},
+       "Client certificate for mutual TLS (PEM)."},
       {0, "tls-key", "FILE", OPTION_TEXT, &cli->tls.key_file, 0, 0,
-       "The key of the client certificate (PEM)."},
+       "Private key of the client certificate (PEM)."},
       {0, "tls-server-name", "NAME", OPTION_TEXT, &cli->tls.server_name, 0, 0,
-       "The name or address that the broker's certificate must be for. Default: the broker's "
+       "Host name or address to verify the broker's certificate against. Default: the broker's "
        "HOST."},
       {0, "tls-insecure", NULL, OPTION_FLAG, &cli->tls.insecure, 0, 0,
-       "Accept any certificate. For trying out only: anybody may then pose as the broker."},
+       "Skip certificate verification. For testing only: this allows man-in-the-middle attacks."},
       {0, "database", "DSN", OPTION_TEXT, &cli->database, 0, 0,
-       "The brokers' database, as a libpq connection string or URI, for what only its "
-       "administrators may do: user, group seek, group delete. Keep a password in ~/.pgpass. "
-       "Default: $PGCURSUS_DATABASE, else the PG* variables."},
+       "libpq connection string or URI of the brokers' database, for the administrative commands "
+       "user, group seek and group delete. Keep the password in ~/.pgpass. Default: "
+       "$PGCURSUS_DATABASE, or the PG* variables."},
   };
   memcpy(cli->common, common, sizeof common);
 }
@@ -118,10 +120,10 @@ static struct option_usage main_usage(const struct cli *cli) {
       .command = "",
       .synopsis = "COMMAND [options] ...",
       .description =
-          "The command line of the pgcursus message broker. `pgcursus COMMAND --help` explains a "
-          "command.\n\n"
-          "Records and answers go to stdout, everything else to stderr. Exit status: 0 done, 1 the "
-          "broker refused, 2 wrong usage or no connection.",
+          "Command-line client for the pgcursus message broker. Run `pgcursus COMMAND --help` for "
+          "help on a command.\n\n"
+          "Data goes to stdout, everything else to stderr. Exit status: 0 success, 1 rejected by "
+          "the broker, 2 usage or connection error.",
       .common = cli->common,
       .common_count = CLI_COMMON_OPTIONS,
       .stop_at_word = true,
@@ -188,13 +190,13 @@ static int refuse_command(char **words, int count, bool wants_help) {
   if (is_family(words[0])) {
     wants_help = wants_help || (count > 1 && strcmp(words[1], "--help") == 0);
     FILE *to = wants_help ? stdout : stderr;
-    fprintf(to, "pgcursus %s is followed by one of:\n", words[0]);
+    fprintf(to, "pgcursus %s has these subcommands:\n", words[0]);
     print_commands(to, words[0]);
     return wants_help ? cli_finish_output() : EXIT_UNUSABLE;
   }
   struct text_nearest nearest = guess_command(words[0]);
   char guess[CLI_GUESS];
-  return cli_complain("there is no command %s (see: pgcursus --help)%s", words[0],
+  return cli_complain("unknown command %s (see: pgcursus --help)%s", words[0],
                       cli_guess(&nearest, guess));
 }
 

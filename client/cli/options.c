@@ -45,9 +45,9 @@ static enum option_outcome refuse_unknown(const struct option_usage *usage, cons
   for (size_t i = 0; i < usage->common_count; i++) {
     text_offer(&nearest, slice_text(usage->common[i].name));
   }
-  char problem[120] = "no such option";
+  char problem[120] = "unknown option";
   if (nearest.found.length) {
-    snprintf(problem, sizeof problem, "no such option; did you mean --%.*s?",
+    snprintf(problem, sizeof problem, "unknown option; did you mean --%.*s?",
              SLICE_PRINT(nearest.found));
   }
   free(name);
@@ -62,9 +62,9 @@ static bool store_integer(const struct option_spec *spec, const char *value, cha
   int64_t number = (int64_t)strtoll(value, &end, 10);
   if (errno || end == value || *end || number < spec->minimum || number > maximum) {
     if (maximum == INT64_MAX) {
-      snprintf(problem, size, "not a number of at least %lld", (long long)spec->minimum);
+      snprintf(problem, size, "must be an integer of at least %lld", (long long)spec->minimum);
     } else {
-      snprintf(problem, size, "not a number from %lld to %lld", (long long)spec->minimum,
+      snprintf(problem, size, "must be an integer from %lld to %lld", (long long)spec->minimum,
                (long long)maximum);
     }
     return false;
@@ -128,7 +128,7 @@ static enum option_outcome parse_letters(const struct option_usage *usage, const
       options_show_help(usage);
       return OPTIONS_HELP_SHOWN;
     }
-    if (!spec) return wrong(usage, shown, 2, "no such option");
+    if (!spec) return wrong(usage, shown, 2, "unknown option");
     const char *value = NULL;
     if (options_take_value(spec)) {
       value = letter + 1;
@@ -219,7 +219,7 @@ static void print_options(const char *title, const struct option_spec *specs, si
 }
 
 void options_show_common(const struct option_usage *usage) {
-  print_options("Options of every command:", usage->common, usage->common_count);
+  print_options("Global options:", usage->common, usage->common_count);
 }
 
 void options_show_help(const struct option_usage *usage) {
@@ -229,7 +229,7 @@ void options_show_help(const struct option_usage *usage) {
   if (usage->examples) printf("\nExamples:\n%s", usage->examples);
   if (*usage->command) {
     puts(
-        "\nThe options of every command (-b HOST:PORT, --json, --retry-ms N, ...): pgcursus "
-        "--help");
+        "\n"
+        "For global options (-b HOST:PORT, --json, --retry-ms N, ...), see: pgcursus --help");
   }
 }

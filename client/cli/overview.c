@@ -57,7 +57,7 @@ static int ask_brokers(struct cli *cli, struct overview *overview) {
   const char *document = strchr(text, '=');
   struct json_object *cluster = document ? json_tokener_parse(document + 1) : NULL;
   free(text);
-  if (!cluster) return cli_complain("CLUSTER_STATUS gave no JSON");
+  if (!cluster) return cli_complain("CLUSTER_STATUS response is not valid JSON");
   overview->taken_at = clock_monotonic_us();
   take_nodes(overview, group_array(cluster, "brokers"));
   take_topics(overview, group_array(cluster, "partitions"));
@@ -191,11 +191,11 @@ void overview_release(struct overview *overview) {
   *overview = (struct overview){0};
 }
 
-const struct table_column overview_node_columns[] = {{"NODE", TABLE_TEXT},
+const struct table_column overview_node_columns[] = {{"BROKER", TABLE_TEXT},
                                                      {"ADDRESS", TABLE_TEXT},
                                                      {"ALIVE", TABLE_FLAG},
-                                                     {"LEADS", TABLE_NUMBER},
-                                                     {"SESSIONS", TABLE_NUMBER}};
+                                                     {"LEADER PARTITIONS", TABLE_NUMBER},
+                                                     {"DB CONNECTIONS", TABLE_NUMBER}};
 
 void overview_add_nodes(const struct overview *overview, struct table *table) {
   for (size_t i = 0; i < overview->node_count; i++) {

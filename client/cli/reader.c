@@ -59,7 +59,7 @@ static bool skip_removed(struct reader *reader, const struct pgcursus_error *err
   }
   cli_tell(reader->link.cli,
            "partition %" PRId32 ": records %" PRIu64 " to %" PRIu64
-           " were removed before they could be read",
+           " were deleted before they could be read",
            reader->partition, reader->offset, earliest - 1);
   reader->offset = reader->wanted = earliest;
   reader->is_asked = false;
@@ -152,7 +152,7 @@ int reader_work(struct reader *reader, int64_t now) {
     bool is_late = now >= reader_due(reader);
     if (!is_late) return EXIT_DONE;
     reader->is_asked = false;
-    return link_lose(link, "no answer in time", now);
+    return link_lose(link, "timed out waiting for a response", now);
   }
   if (result == PGCURSUS_REFUSED && skip_removed(reader, pgcursus_last_error(link->client))) {
     return EXIT_DONE;

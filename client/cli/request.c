@@ -99,7 +99,7 @@ static int ask_patiently(struct cli *cli, const char *command, const struct cli_
   if (is_answered) link_note_success(&link);
   cli->client = link.client;
   if (status != EXIT_DONE || is_answered) return status;
-  return cli_complain("interrupted before the broker answered");
+  return cli_complain("interrupted before the broker responded");
 }
 
 int cli_open(struct cli *cli) {
@@ -197,6 +197,6 @@ struct cli_offsets *cli_list_offsets(struct cli *cli, const char *topic, int32_t
   }
   if (*count == room) return offsets;
   free(offsets);
-  *status = cli_complain("LIST_OFFSETS gave no offsets");
+  *status = cli_complain("LIST_OFFSETS response has no offsets");
   return NULL;
 }

@@ -106,14 +106,14 @@ static int settle_failure(struct runner *runner, int outcome, int64_t now) {
   if (cli_is_stopping()) return EXIT_DONE;
   if (++runner->failures >= runner->attempts) {
     (void)cli_complain("the command failed for %s (%s), %" PRId64
-                       " times. The record is not committed: whoever joins next begins with it",
+                       " times. The record was not committed and will be redelivered",
                        runner->place, reason, runner->failures);
     return EXIT_REFUSED;
   }
   int64_t pause_us = FIRST_PAUSE_US;
   for (int64_t i = 1; i < runner->failures && pause_us < LONGEST_PAUSE_US; i++) pause_us *= 2;
-  (void)cli_complain("the command failed for %s (%s); it is run again in %" PRId64 " s",
-                     runner->place, reason, pause_us / 1000000);
+  (void)cli_complain("the command failed for %s (%s); retrying in %" PRId64 " s", runner->place,
+                     reason, pause_us / 1000000);
   runner->retry_at = now + pause_us;
   return EXIT_DONE;
 }

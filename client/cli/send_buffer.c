@@ -160,7 +160,7 @@ static int outbox_settle(struct outbox *outbox, int64_t now) {
     outbox_report(outbox, "");
     return outbox->failure.status;
   }
-  if (is_first && !outbox->cli->quiet) outbox_report(outbox, "; trying again");
+  if (is_first && !outbox->cli->quiet) outbox_report(outbox, "; retrying");
   outbox_drop_stored(outbox);
   outbox->failure.is_noted = false;
   outbox->retry_at = next;
@@ -281,7 +281,7 @@ static void outbox_take_answers(struct outbox *outbox, int64_t now) {
   }
   bool awaits_answers = outbox->client && outbox->answered < outbox->sent;
   if (awaits_answers && now - outbox->last_answer_at > outbox->cli->timeout_ms * 1000) {
-    outbox_lose_connection(outbox, "no answer in time");
+    outbox_lose_connection(outbox, "timed out waiting for a response");
   }
 }
 

@@ -24,8 +24,8 @@ static const struct setting {
     {"broker", "PGCURSUS_BROKER", SETTING_TEXT, offsetof(struct cli, broker)},
     {"compression", "PGCURSUS_COMPRESSION", SETTING_TEXT, offsetof(struct cli, compression)},
     {"user", "PGCURSUS_USER", SETTING_TEXT, offsetof(struct cli, user)},
-    {"token", "PGCURSUS_TOKEN", SETTING_TEXT, offsetof(struct cli, token)},
-    {"token_file", "PGCURSUS_TOKEN_FILE", SETTING_FILE, offsetof(struct cli, token_file)},
+    {"password", "PGCURSUS_PASSWORD", SETTING_TEXT, offsetof(struct cli, token)},
+    {"password_file", "PGCURSUS_PASSWORD_FILE", SETTING_FILE, offsetof(struct cli, token_file)},
     {"tls", "PGCURSUS_TLS", SETTING_FLAG, offsetof(struct cli, use_tls)},
     {"tls_ca", "PGCURSUS_TLS_CA", SETTING_FILE, offsetof(struct cli, tls.ca_file)},
     {"tls_cert", "PGCURSUS_TLS_CERT", SETTING_FILE, offsetof(struct cli, tls.cert_file)},
@@ -67,7 +67,7 @@ static void take_settings(struct cli *cli,
   for (size_t i = 0; i < SETTING_COUNT; i++) {
     const struct setting *setting = &settings[i];
     const char *value = look_up(source, setting);
-    if (!value || (has_token && strncmp(setting->name, "token", 5) == 0)) continue;
+    if (!value || (has_token && strncmp(setting->name, "password", 8) == 0)) continue;
     if (setting->kind == SETTING_FLAG) {
       *flag_at(cli, setting) |= is_true(value);
     } else if (!*text_at(cli, setting)) {
@@ -115,7 +115,7 @@ struct json_object *settings_load_file(void) {
   struct json_object *file = json_object_from_file(path);
   if (!json_object_is_type(file, json_type_object) ||
       !json_object_is_type(settings_contexts(file), json_type_object)) {
-    (void)cli_complain("%s is not a file of contexts that can be read", path);
+    (void)cli_complain("cannot parse context file %s", path);
     json_object_put(file);
     file = NULL;
   }
@@ -143,7 +143,7 @@ static bool write_file(const char *path, struct json_object *file) {
 
 int settings_store_file(struct json_object *file) {
   char *path = file_path();
-  if (!path) return cli_complain("there is no $HOME to keep contexts in");
+  if (!path) return cli_complain("cannot save contexts: $HOME is not set");
   char *draft = memory_format("%s.new", path);
   errno = 0;
   bool is_stored = make_folders(path) && write_file(draft, file) && rename(draft, path) == 0;
@@ -165,7 +165,7 @@ struct json_object *settings_find(struct json_object *file, const char *name) {
     text_offer(&nearest, slice_text(each));
   }
   char guess[CLI_GUESS];
-  (void)cli_complain("there is no context %s%s", name, cli_guess(&nearest, guess));
+  (void)cli_complain("context %s does not exist%s", name, cli_guess(&nearest, guess));
   return NULL;
 }
 

@@ -122,7 +122,7 @@ static enum pgcursus_result queue_negotiation(struct pgcursus *client,
       .minimum_version = FRAME_VERSION, .maximum_version = FRAME_VERSION, .compression_count = 1};
   request.compressions[0] = COMPRESSION_NONE;
   if (options->compression_count > COMPRESSION_COUNT) {
-    return client_fail(client, PGCURSUS_INVALID, "more than four compressions");
+    return client_fail(client, PGCURSUS_INVALID, "more than four compression codecs");
   }
   for (size_t i = 0; i < options->compression_count; i++) {
     request.compressions[i] = (enum compression)options->compressions[i];
@@ -151,13 +151,13 @@ static const char *check_answer(struct pgcursus *client, const struct frame_head
                                 struct slice encoded) {
   struct slice payload;
   if (header->kind != FRAME_NEGOTIATION_RESPONSE)
-    return "the first frame is no negotiation response";
+    return "the first frame is not a negotiation response";
   if (header->command != COMMAND_NEGOTIATE || header->request_id != 0) {
-    return "the negotiation response answers something else";
+    return "the negotiation response does not match the request";
   }
   const char *reason = frame_decode_payload(header, encoded, &client->plain, &payload);
   if (reason) return reason;
-  if (header->status != FRAME_OK) return "the broker refuses the negotiation";
+  if (header->status != FRAME_OK) return "the broker rejected the negotiation";
   return negotiation_decode_response(payload, &client->compression);
 }
 

@@ -45,7 +45,7 @@ enum pgcursus_result client_fail_transport(struct pgcursus *client) {
   const struct pgcursus_transport *transport = client->transport;
   const char *problem = transport->problem ? transport->problem(transport) : "";
   if (!*problem) problem = strerror(errno);
-  return client_fail(client, PGCURSUS_BROKEN, "the connection broke: %s", problem);
+  return client_fail(client, PGCURSUS_BROKEN, "connection lost: %s", problem);
 }
 
 int64_t client_deadline(int timeout_ms) {
@@ -57,7 +57,8 @@ enum pgcursus_result client_wait(struct pgcursus *client, short events, int64_t 
     int wait_ms = -1;
     if (deadline >= 0) {
       int64_t left = deadline - clock_monotonic_us();
-      if (left <= 0) return client_fail(client, PGCURSUS_TIMEOUT, "no answer in time");
+      if (left <= 0)
+        return client_fail(client, PGCURSUS_TIMEOUT, "timed out waiting for a response");
       wait_ms = (int)((left + 999) / 1000);
     }
     struct pollfd entry = {.fd = client->transport->fd, .events = events};
@@ -186,7 +187,7 @@ enum pgcursus_result pgcursus_send_frame(struct pgcursus *client, uint8_t *frame
                                          bool expects_answer) {
   if (refuse_broken(client)) return PGCURSUS_BROKEN;
   if (length < FRAME_HEADER_SIZE) {
-    return client_fail(client, PGCURSUS_INVALID, "not a whole frame");
+    return client_fail(client, PGCURSUS_INVALID, "incomplete frame");
   }
   if (!reserve_pending(client)) return fail_without_memory(client);
   uint16_t command = (uint16_t)((frame[8] << 8) | frame[9]);
@@ -327,7 +328,7 @@ static enum pgcursus_result accept_reply(struct pgcursus *client, const struct f
       header->status == FRAME_ERROR ? decode_error_reply(client, payload) : PGCURSUS_OK;
   if (result != PGCURSUS_OK && result != PGCURSUS_REFUSED) return result;
   if (!take_pending(client, header)) {
-    return client_fail(client, PGCURSUS_BROKEN, "the broker answered a request that was not next");
+    return client_fail(client, PGCURSUS_BROKEN, "the broker sent a response out of order");
   }
   *reply = (struct pgcursus_reply){
       .request_id = header->request_id,
@@ -419,7 +420,7 @@ enum pgcursus_result pgcursus_receive(struct pgcursus *client, struct pgcursus_r
     result = client_wait(client, pgcursus_poll_events(client), deadline);
     if (result == PGCURSUS_TIMEOUT) {
       return client_fail(client, result,
-                         "no answer in time; whether the request was carried out is not known");
+                         "timed out waiting for a response; the outcome of the request is unknown");
     }
     if (result != PGCURSUS_OK) return result;
   }
@@ -430,7 +431,7 @@ enum pgcursus_result pgcursus_call(struct pgcursus *client, uint16_t command,
                                    struct pgcursus_reply *reply) {
   if (refuse_broken(client)) return PGCURSUS_BROKEN;
   if (pgcursus_outstanding(client) > 0) {
-    return client_fail(client, PGCURSUS_INVALID, "earlier answers have not been received");
+    return client_fail(client, PGCURSUS_INVALID, "earlier responses are still outstanding");
   }
   bool silent = false;
   enum pgcursus_result result = queue_fields(client, command, fields, field_count, NULL, &silent);

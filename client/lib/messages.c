@@ -116,7 +116,7 @@ enum pgcursus_result pgcursus_read_ack(struct pgcursus *client, const struct pgc
   int64_t end = 0;
   *ack = (struct pgcursus_ack){.last_offset = -1};
   if (!find_integer(reply->payload, "last_offset", &ack->last_offset)) {
-    return client_fail(client, PGCURSUS_BROKEN, "the answer of a PUBLISH is no acknowledgement");
+    return client_fail(client, PGCURSUS_BROKEN, "the PUBLISH response is not an acknowledgement");
   }
   if (find_integer(reply->payload, "seq_start", &start)) ack->sequence_start = (uint64_t)start;
   if (find_integer(reply->payload, "seq_end", &end)) ack->sequence_end = (uint64_t)end;
@@ -135,7 +135,7 @@ static enum pgcursus_result finish_publish(struct pgcursus *client, struct pgcur
 static enum pgcursus_result refuse_outstanding(struct pgcursus *client) {
   if (client->broken) return PGCURSUS_BROKEN;
   if (pgcursus_outstanding(client) == 0) return PGCURSUS_OK;
-  return client_fail(client, PGCURSUS_INVALID, "earlier answers have not been received");
+  return client_fail(client, PGCURSUS_INVALID, "earlier responses are still outstanding");
 }
 
 enum pgcursus_result pgcursus_publish(struct pgcursus *client, const char *topic, int32_t partition,

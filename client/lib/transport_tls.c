@@ -143,7 +143,7 @@ static bool load_files(SSL_CTX *context, const struct pgcursus_tls *tls, char *p
     return fail(problem, size, "CA file", tls->ca_file ? tls->ca_file : "of the system");
   }
   if (!tls->cert_file != !tls->key_file) {
-    snprintf(problem, size, "a client certificate and its key belong together: one is missing");
+    snprintf(problem, size, "a client certificate and its key must be given together");
     return false;
   }
   if (!tls->cert_file) return true;

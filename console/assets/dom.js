@@ -1,10 +1,10 @@
-// Elements from JavaScript, and a tree that is made anew for each change but put into place piece by piece: what stays
-// the same keeps its focus, its scrolling and what has been typed.
+// Minimal DOM rendering. Each render builds a new tree and patches the existing one, so unchanged elements keep their
+// focus, scroll position and input.
 
 const svgTags = new Set(['svg', 'path', 'circle', 'line', 'text', 'g', 'rect']);
 
 // h('button', { class: 'main', onclick: f }, 'Save'). Null and false children are left out, arrays are flattened.
-// `key` tells an element among its siblings; `value`, `checked`, `data` and handlers are properties, the rest are
+// `key` identifies an element among its siblings; `value`, `checked`, `data` and handlers are properties, the rest are
 // attributes.
 export function h(tag, properties, ...children) {
   const node = svgTags.has(tag) ? document.createElementNS('http://www.w3.org/2000/svg', tag)
@@ -29,7 +29,7 @@ function patch(old, wanted) {
     return;
   }
   for (const { name } of [...old.attributes]) {
-    // What people have folded stays folded.
+    // Keep <details> open or closed as the user left it.
     if (!wanted.hasAttribute(name) && !(name === 'open' && old.tagName === 'DETAILS')) old.removeAttribute(name);
   }
   for (const { name, value } of [...wanted.attributes]) {
@@ -37,11 +37,11 @@ function patch(old, wanted) {
   }
   for (const name of handlers) if (old[name] !== wanted[name]) old[name] = wanted[name];
   for (const [name, value] of Object.entries(wanted.initial || {})) {
-    // Only what the page itself has changed; what is being typed belongs to the person.
+    // Assign only when the rendered value has changed, so that user input is not overwritten.
     if (old.initial?.[name] !== value) old[name] = value;
   }
   old.initial = wanted.initial;
-  if (!old.localName.includes('-')) patchChildren(old, wanted); // an element of our own draws itself
+  if (!old.localName.includes('-')) patchChildren(old, wanted); // custom elements render themselves
 }
 
 function isLike(old, wanted) {
@@ -68,7 +68,7 @@ function patchChildren(parent, wanted) {
   }
 }
 
-// Makes the children of `parent` like `children`.
+// Patches the children of `parent` to match `children`.
 export function show(parent, ...children) {
   patchChildren(parent, h('div', null, ...children));
 }

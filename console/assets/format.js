@@ -1,14 +1,14 @@
-// Numbers, sizes and times for people. What is not known is a dash, and says so to who asks.
+// Formatting of numbers, sizes and times. An unknown value is shown as a dash with a tooltip.
 
 import { h } from './dom.js';
 
-export function unknown(reason = 'Not known') {
+export function unknown(reason = 'Unknown') {
   return h('span', { class: 'muted', title: reason }, h('span', { 'aria-hidden': 'true' }, '–'),
     h('span', { class: 'unheard' }, reason));
 }
 
 const isKnown = (value) => value !== null && value !== undefined && !Number.isNaN(value);
-// Without Intl, here and below: a browser takes a tenth of a page's time to load it.
+// Intl is avoided in this file: loading it takes a tenth of the page load time.
 const whole = (value) => String(+Number(value).toFixed(3)).replace(/\d+/, (digits) => digits.replace(/\B(?=(\d{3})+$)/g, ','));
 
 export function number(value) {
@@ -57,7 +57,7 @@ const day = (at) => `${at.getDate()} ${at.toDateString().slice(4, 7)}`;
 export const clock = (time) => new Date(time).toTimeString().slice(0, 8);
 const exactly = (at) => `${clock(at)}.${String(at.getMilliseconds()).padStart(3, '0')}`;
 
-// "3 minutes ago", and when exactly to who points at it.
+// "3 minutes ago", with the exact time as a tooltip.
 export function ago(time) {
   if (!isKnown(time)) return unknown();
   const seconds = secondsSince(time);
@@ -71,7 +71,7 @@ export function full(time) {
   return `${day(at)}${year}, ${exactly(at)}`;
 }
 
-// Of a record in a list: today by the hour, else with the day.
+// A record's timestamp in a list. The date is omitted for today.
 export function moment(time) {
   const at = new Date(time);
   const isToday = at.toDateString() === new Date().toDateString();
@@ -81,6 +81,6 @@ export function moment(time) {
 
 export function retention(ms, sizeLimit) {
   const days = ms / 86400000;
-  const age = ms === null ? 'broker’s default' : ms < 0 ? 'for ever' : days >= 1 ? plural(Math.round(days), 'day') : duration(ms / 1000);
-  return sizeLimit > 0 ? `${age}, ${size(sizeLimit)} a partition` : age;
+  const age = ms === null ? 'broker default' : ms < 0 ? 'unlimited' : days >= 1 ? plural(Math.round(days), 'day') : duration(ms / 1000);
+  return sizeLimit > 0 ? `${age}, ${size(sizeLimit)} per partition` : age;
 }

@@ -1,4 +1,4 @@
-// All consumer groups, those that are furthest behind first.
+// The list of consumer groups, highest lag first.
 
 import { ago, duration, number, plural, secondsSince } from './format.js';
 import { h } from './dom.js';
@@ -6,17 +6,17 @@ import { empty, head, table } from './parts.js';
 
 export function stateOf({ lag, members, taken, waits_since: since }) {
   if (!lag) return h('span', { class: 'pill good' }, 'up to date');
-  if (taken) return h('span', { class: 'pill' }, 'at work');
-  if (!members && secondsSince(since) > 30) return h('span', { class: 'pill bad' }, 'nobody reads');
-  return h('span', { class: `pill${secondsSince(since) > 60 ? ' warn' : ''}` }, secondsSince(since) > 60 ? 'behind' : 'reading');
+  if (taken) return h('span', { class: 'pill' }, 'processing');
+  if (!members && secondsSince(since) > 30) return h('span', { class: 'pill bad' }, 'no consumers');
+  return h('span', { class: `pill${secondsSince(since) > 60 ? ' warn' : ''}` }, secondsSince(since) > 60 ? 'lagging' : 'consuming');
 }
 
 export function open(view) {
   let search = view.query.get('search') || '';
   const load = async () => {
-    const asked = search;
+    const requested = search;
     const { groups } = await view.get('/groups', { search });
-    if (asked !== search) return;
+    if (requested !== search) return;
     const total = groups[0]?.total || 0;
     view.show('Groups', head('Groups', `${plural(total, 'consumer group')}${search ? ' found' : ''}`),
       (total > 10 || search) && h('div', { class: 'tools', key: 'tools' }, h('input', {
@@ -27,13 +27,13 @@ export function open(view) {
         },
       })),
       groups.length ? h('div', { class: 'card', key: 'groups' }, table('Consumer groups', [['Group', 'name'], ['State'], ['Topics', 'optional'], ['Members', 'number optional'],
-        ['Behind', 'number'], ['Waiting for', 'number optional'], ['Last commit', 'number optional']], groups.map((group) => ({
+        ['Lag', 'number'], ['Time lag', 'number optional'], ['Last commit', 'number optional']], groups.map((group) => ({
         key: group.group,
         cells: [h('a', { href: `/console/groups/${encodeURIComponent(group.group)}` }, group.group), stateOf(group), group.topics.join(', '),
           number(group.members), number(group.lag), group.waits_since ? duration(secondsSince(group.waits_since)) : h('span', { class: 'muted' }, '–'), ago(group.committed_at)],
-      }))), total > groups.length && h('p', { class: 'more' }, `The ${groups.length} that are furthest behind. Search for others.`))
-        : empty(search ? `No group has “${search}” in its name` : 'Nobody reads yet', search ? 'Case does not matter.'
-          : 'A consumer group remembers how far its consumers have read. It is there with the first of them:', !search && h('pre', null, 'pgcursus consume orders -g billing')));
+      }))), total > groups.length && h('p', { class: 'more' }, `Showing the ${groups.length} groups with the highest lag. Search to find others.`))
+        : empty(search ? `No group matches “${search}”` : 'No consumer groups yet', search ? 'The search is case-insensitive.'
+          : 'A consumer group tracks the offsets of its consumers. It is created when the first consumer joins:', !search && h('pre', null, 'pgcursus consume orders -g billing')));
   };
   view.show('Groups', head('Groups', null));
   view.every(5, load);

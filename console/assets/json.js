@@ -1,4 +1,4 @@
-// JSON to fold open and shut.
+// A collapsible JSON tree.
 
 import { h } from './dom.js';
 import { plural } from './format.js';
@@ -22,7 +22,7 @@ function node(name, value, comma, depth) {
     h('div', null, end, comma));
 }
 
-// Text that is a JSON object or array, else null.
+// Parses a JSON object or array. Returns null for any other text.
 export function parseTree(text) {
   if (!/^\s*[[{]/.test(text)) return null;
   try {

@@ -1,6 +1,6 @@
-// The frame of the console: which page is shown, who is logged in, and what all pages need.
+// The application shell: routing, the login session, and the view object that pages use.
 
-import { get, ask, Refusal } from './api.js';
+import { get, request, ApiError } from './api.js';
 import { h, show } from './dom.js';
 import { login } from './login.js';
 import * as overview from './overview.js';
@@ -9,17 +9,17 @@ import * as topic from './topic.js';
 import * as records from './records.js';
 import * as groups from './groups.js';
 import * as group from './group.js';
-import * as holdupsPage from './holdups.js';
+import * as diagnostics from './diagnostics.js';
 
-// Behind /console/; a word in braces is a part of the path that the page gets.
-const places = [
+// Paths under /console/. A segment in braces is passed to the page as a parameter.
+const routes = [
   ['', 'overview', overview],
   ['topics', 'topics', topics],
   ['topics/{topic}', 'topics', topic],
   ['records', 'records', records],
   ['groups', 'groups', groups],
   ['groups/{group}', 'groups', group],
-  ['holdups', 'holdups', holdupsPage],
+  ['diagnostics', 'diagnostics', diagnostics],
 ];
 
 const main = document.getElementById('page');
@@ -30,7 +30,7 @@ export const may = (permission) => session.permissions.includes(permission);
 
 function find(path) {
   const parts = path.replace(/^\/console\/?/, '').replace(/\/$/, '').split('/');
-  for (const [pattern, name, page] of places) {
+  for (const [pattern, name, page] of routes) {
     const wanted = pattern.split('/');
     const given = {};
     const fits = wanted.length === parts.length && wanted.every((word, i) => {
@@ -43,17 +43,17 @@ function find(path) {
   return null;
 }
 
-// What a page works with while it is there.
-function place(given) {
+// Creates the view through which a page renders, fetches and polls until the user navigates away.
+function createView(given) {
   const controller = new AbortController();
   const timers = new Set();
   let problem = null;
   const isProblem = (node) => node.key === 'problem';
   const notice = (hasContent) => problem && h('div', { class: 'notice urgent', role: 'alert', key: 'problem' }, h('div', null,
     h('p', null, h('strong', null, problem.message)),
-    h('p', null, hasContent ? 'What you see is what was known last. It goes on by itself.' : 'The page comes by itself.')));
-  // Above what is shown, which stays as it is.
-  const tellProblem = () => {
+    h('p', null, hasContent ? 'Showing the last known data. Retrying automatically.' : 'Retrying automatically.')));
+  // Updates the error banner without touching the content below it.
+  const showProblem = () => {
     const old = [...main.children].find(isProblem);
     const now = notice([...main.children].some((node) => !isProblem(node)));
     if (old && now) show(old, ...now.childNodes);
@@ -70,7 +70,7 @@ function place(given) {
       document.title = `${title} · pgcursus`;
       show(main, notice(true), ...children);
     },
-    // Runs now, and again while somebody looks. What fails is told, and tried again.
+    // Runs now, then periodically while the tab is visible. Failures are displayed and retried.
     every(seconds, run) {
       let isRunning = false;
       const tick = async () => {
@@ -79,7 +79,7 @@ function place(given) {
         try {
           await run();
           problem = null;
-          if (!controller.signal.aborted) tellProblem();
+          if (!controller.signal.aborted) showProblem();
         } catch (failure) {
           view.fail(failure);
         }
@@ -95,15 +95,15 @@ function place(given) {
       if (failure.name === 'AbortError' || controller.signal.aborted) return;
       if (failure.status === 401) {
         start();
-      } else if (failure.status === 404 || failure.status === 403 || !(failure instanceof Refusal)) {
+      } else if (failure.status === 404 || failure.status === 403 || !(failure instanceof ApiError)) {
         view.stop();
         show(main, h('div', { class: 'card empty' }, h('h1', null, failure.message),
-          h('p', null, failure instanceof Refusal ? 'It may have been removed, or you may not see it.' : 'This is a mistake of the console.'),
-          h('a', { class: 'button', href: '/console/' }, 'To the overview')));
-        if (!(failure instanceof Refusal)) console.error(failure);
+          h('p', null, failure instanceof ApiError ? 'It may have been deleted, or you may lack permission to view it.' : 'This is a bug in the console.'),
+          h('a', { class: 'button', href: '/console/' }, 'Go to the overview')));
+        if (!(failure instanceof ApiError)) console.error(failure);
       } else {
         problem = failure;
-        tellProblem();
+        showProblem();
       }
     },
     stop() {
@@ -121,7 +121,7 @@ function open() {
     if (link.dataset.page === found.name) link.setAttribute('aria-current', 'page');
     else link.removeAttribute('aria-current');
   }
-  const view = place(found.given);
+  const view = createView(found.given);
   leave = view.stop;
   main.replaceChildren();
   Promise.resolve().then(() => found.page.open(view)).catch(view.fail);
@@ -150,37 +150,37 @@ document.getElementById('theme').onclick = () => {
   localStorage.setItem('theme', document.documentElement.dataset.theme);
 };
 
-function showWhose() {
+function showUser() {
   show(document.getElementById('whose'), session.principal || session.node, session.principal && [' · ', h('button', {
     type: 'button', class: 'link', async onclick() {
-      await ask('DELETE', '/session');
+      await request('DELETE', '/session');
       location.assign('/console/');
     },
   }, 'Log out')]);
 }
 
-// Beside the page's name in the menu, and on the overview: how much there is to see.
-export const holdups = { holders: 0, waits: 0 };
+// Counts for the navigation badge and the overview's warning.
+export const blockers = { holders: 0, waits: 0 };
 
-async function countHoldups() {
+async function countBlockers() {
   if (document.hidden || !session || !may('admin')) return;
-  const badge = document.getElementById('holdups');
+  const badge = document.getElementById('diagnostics');
   try {
-    const found = await get('/obstacles');
-    Object.assign(holdups, { holders: found.holders.length, waits: found.waits.length });
-    const count = holdups.holders + holdups.waits;
+    const found = await get('/blockers');
+    Object.assign(blockers, { holders: found.holders.length, waits: found.waits.length });
+    const count = blockers.holders + blockers.waits;
     badge.hidden = count === 0;
     badge.textContent = count;
-    badge.setAttribute('aria-label', `${count} now`);
-  } catch { /* the page itself says why */ }
+    badge.setAttribute('aria-label', `${count} active`);
+  } catch { /* the current page reports the error */ }
 }
-setInterval(countHoldups, 15000);
+setInterval(countBlockers, 15000);
 
 export async function start() {
   try {
     session = await get('/session');
   } catch (failure) {
-    show(main, h('div', { class: 'card empty' }, h('h1', null, failure.message), h('p', null, 'Trying again…')));
+    show(main, h('div', { class: 'card empty' }, h('h1', null, failure.message), h('p', null, 'Retrying…')));
     setTimeout(start, 2000);
     return;
   }
@@ -189,8 +189,8 @@ export async function start() {
     login(main, start);
     return;
   }
-  showWhose();
+  showUser();
   open();
-  countHoldups();
+  countBlockers();
 }
 start();

@@ -1,30 +1,30 @@
-// The cluster at a glance: what is wrong, what comes and goes, who is behind, and the machines behind it.
+// The cluster overview: warnings, throughput, consumer lag, brokers and PostgreSQL.
 
 import { ago, bytes, duration, number, plural, rate, short, size, unknown } from './format.js';
 import { h } from './dom.js';
-import { holdups, may } from './main.js';
+import { blockers, may } from './main.js';
 import { card, empty, facts, head, table, tiles } from './parts.js';
 import { plot } from './plot.js';
 
 const keptMs = 20 * 60 * 1000;
-const past = { times: [] }; // the broker tells what is new only
+const past = { times: [] }; // the broker sends only new points
 
-function remember(news) {
-  for (const name of Object.keys(news)) past[name] = [...(past[name] || []), ...news[name]];
+function remember(points) {
+  for (const name of Object.keys(points)) past[name] = [...(past[name] || []), ...points[name]];
   const old = past.times.findIndex((time) => time > Date.now() - keptMs);
   if (old > 0) for (const name of Object.keys(past)) past[name] = past[name].slice(old);
 }
 
 function warnings(found) {
   if (!found) return null; // for administrators only
-  if (holdups.holders) {
+  if (blockers.holders) {
     found = [{
       is_urgent: true,
-      sentence: `A session has ${plural(holdups.holders, 'partition')} for itself${holdups.waits ? `, and ${plural(holdups.waits, 'other')} wait` : ''}.`,
-      advice: h('a', { href: '/console/holdups' }, 'See what holds things up'),
+      sentence: `${plural(blockers.holders, 'partition')} locked by a SQL session${blockers.waits ? `, ${plural(blockers.waits, 'session')} waiting` : ''}.`,
+      advice: h('a', { href: '/console/diagnostics' }, 'Open diagnostics'),
     }, ...found];
   }
-  if (!found.length) return h('p', { class: 'calm', key: 'warnings' }, 'All is well: nothing needs your attention.');
+  if (!found.length) return h('p', { class: 'calm', key: 'warnings' }, 'No warnings.');
   return h('div', { class: 'notices', key: 'warnings' }, found.map((row) => h('div', { class: `notice${row.is_urgent ? ' urgent' : ''}` },
     h('div', null, h('p', null, h('strong', null, row.sentence)), h('p', null, row.advice)))));
 }
@@ -32,8 +32,8 @@ function warnings(found) {
 function brokers(nodes) {
   return card('Brokers', null, table('Brokers', [['Name'], ['Address', 'optional'], ['State'], ['Since', 'number']], nodes.map((node) => ({
     key: node.id,
-    cells: [h('span', null, node.id, node.is_this && h('span', { class: 'muted' }, ' · this one')), h('span', { class: 'mono' }, node.address),
-      h('span', { class: `pill ${node.is_alive ? 'good' : 'bad'}` }, node.is_alive ? 'up' : 'gone'),
+    cells: [h('span', null, node.id, node.is_this && h('span', { class: 'muted' }, ' · this broker')), h('span', { class: 'mono' }, node.address),
+      h('span', { class: `pill ${node.is_alive ? 'good' : 'bad'}` }, node.is_alive ? 'up' : 'down'),
       ago(node.is_alive ? node.started_at : node.last_seen)],
   }))), 'half');
 }
@@ -42,30 +42,30 @@ function server({ is_ready, state, server: at }, totals) {
   const share = totals && totals.connections / totals.connections_maximum;
   const meter = totals && h('i');
   if (meter) meter.style.width = `${Math.min(share, 1) * 100}%`;
-  return card('PostgreSQL', h('span', { class: `pill ${is_ready ? 'good' : 'bad'}`, title: state }, is_ready ? 'up' : 'not reached'), facts([
+  return card('PostgreSQL', h('span', { class: `pill ${is_ready ? 'good' : 'bad'}`, title: state }, is_ready ? 'up' : 'unreachable'), facts([
     ['Primary', at ? h('span', null, at.address || 'local socket', h('span', { class: 'muted' }, ` · ${at.version.split(' ')[0]}`)) : unknown()],
-    ['Standbys', !at || !at.standbys ? unknown('The schema’s owner may not see them') : !at.standbys.length ? 'none'
+    ['Standbys', !at || !at.standbys ? unknown('Not visible to the schema owner') : !at.standbys.length ? 'none'
       : h('ul', null, at.standbys.map((standby) => h('li', null, standby.name, ' ',
         h('span', { class: `pill ${standby.state === 'streaming' ? 'good' : 'warn'}` }, standby.state),
         h('span', { class: 'muted' }, ` ${standby.is_synchronous ? 'synchronous, ' : ''}${duration(standby.delay_seconds)} behind`))))],
-    ['Disk', totals ? h('span', null, bytes(totals.database_bytes), h('span', { class: 'muted' }, ' without the write-ahead log')) : unknown()],
+    ['Disk', totals ? h('span', null, bytes(totals.database_bytes), h('span', { class: 'muted' }, ' excluding WAL')) : unknown()],
     ['Connections', totals ? h('span', null, `${totals.connections} of ${totals.connections_maximum}`, h('div', { class: 'meter' }, meter)) : unknown()],
   ]), 'half');
 }
 
 function behind(groups) {
-  if (!groups.length) return card('Who is behind', null, h('p', { class: 'inside muted' }, 'Nobody: every group has read everything.'), 'half');
-  return card('Who is behind', h('a', { href: '/console/groups' }, 'All groups'), table('Groups that are furthest behind',
-    [['Group', 'name'], ['Topic', 'optional'], ['Records', 'number'], ['Waiting', 'number']], groups.map((row) => ({
+  if (!groups.length) return card('Lagging groups', null, h('p', { class: 'inside muted' }, 'All groups are up to date.'), 'half');
+  return card('Lagging groups', h('a', { href: '/console/groups' }, 'All groups'), table('Groups with the highest lag',
+    [['Group', 'name'], ['Topic', 'optional'], ['Lag', 'number'], ['Time lag', 'number']], groups.map((row) => ({
       key: `${row.group} ${row.topic}`,
       cells: [h('a', { href: `/console/groups/${encodeURIComponent(row.group)}` }, row.group), row.topic, number(row.lag),
-        row.waits_seconds < 1 ? 'a moment' : duration(row.waits_seconds)],
+        row.waits_seconds < 1 ? '< 1 second' : duration(row.waits_seconds)],
     }))), 'half');
 }
 
 function busiest(topics) {
-  return card('Where the records are', h('a', { href: '/console/topics' }, 'All topics'), table('Largest topics',
-    [['Topic', 'name'], ['Records', 'number'], ['Size', 'number'], ['Per second', 'number']], topics.map((row) => ({
+  return card('Largest topics', h('a', { href: '/console/topics' }, 'All topics'), table('Largest topics',
+    [['Topic', 'name'], ['Records', 'number'], ['Size', 'number'], ['Records/s', 'number']], topics.map((row) => ({
       key: row.topic,
       cells: [h('a', { href: `/console/topics/${encodeURIComponent(row.topic)}` }, row.topic), number(row.records), bytes(row.bytes),
         rate(row.records_per_second)],
@@ -82,21 +82,21 @@ function render(view, found) {
   view.show('Overview',
     head('Overview', `${plural(alive, 'broker')}${postgresql.server ? ` on PostgreSQL ${postgresql.server.version.split(' ')[0]}, database ${postgresql.server.database}` : ''}`),
     warnings(found.warnings),
-    isNew ? empty('There is no topic yet', 'Records live in topics. Make the first one here, or from a terminal:',
+    isNew ? empty('No topics yet', 'Records are stored in topics. Create one here, or from a terminal:',
       h('pre', null, 'pgcursus topic create orders\nseq 3 | pgcursus produce orders'), h('p'),
       may('admin') && h('a', { class: 'button main', href: '/console/topics?new' }, 'Create a topic')) : [
       tiles([
-        ['Records in', rate(latest('records_in')), 'a second, whole cluster'],
-        ['Records out', rate(latest('records_out')), 'a second, by this broker'],
-        ['Still to be read', totals ? rate(latest('lag')) : unknown(), totals && `by ${plural(totals.groups, 'group')}`],
-        ['Records kept', totals ? short(totals.records) : unknown(), totals && `${size(totals.bytes)} in ${plural(totals.topics, 'topic')}`],
+        ['Records in', rate(latest('records_in')), 'per second, all brokers'],
+        ['Records out', rate(latest('records_out')), 'per second, this broker'],
+        ['Consumer lag', totals ? rate(latest('lag')) : unknown(), totals && `across ${plural(totals.groups, 'group')}`],
+        ['Records stored', totals ? short(totals.records) : unknown(), totals && `${size(totals.bytes)} in ${plural(totals.topics, 'topic')}`],
       ]),
       h('div', { class: 'grid', key: 'plots' },
-        card('Records a second', null, h('div', { class: 'inside' }, plot('Records a second', {
+        card('Records per second', null, h('div', { class: 'inside' }, plot('Records per second', {
           times: past.times, lines: lines(['in', 'records_in'], ['out', 'records_out']) })), 'third'),
-        card('Bytes a second', null, h('div', { class: 'inside' }, plot('Bytes a second', {
+        card('Bytes per second', null, h('div', { class: 'inside' }, plot('Bytes per second', {
           times: past.times, format: size, lines: lines(['in', 'bytes_in'], ['out', 'bytes_out']) })), 'third'),
-        card('Still to be read', null, h('div', { class: 'inside' }, plot('Records that groups have still to read', {
+        card('Consumer lag', null, h('div', { class: 'inside' }, plot('Total consumer lag', {
           times: past.times, lines: lines(['records', 'lag']) })), 'third')),
       found.largest && h('div', { class: 'grid', key: 'most' }, behind(found.behind), busiest(found.largest)),
     ],
@@ -109,7 +109,7 @@ export function open(view) {
     const found = await view.get('/overview', { after: past.times[past.times.length - 1] });
     remember(found.history);
     render(view, found);
-    // While nobody looks the broker counts once a minute. This question has made it count anew.
+    // With no page open, the broker collects stats only once a minute. This request has triggered a refresh.
     if (isFirst && !(found.totals?.seconds_old < 5)) setTimeout(refresh, 1000);
     isFirst = false;
   });

@@ -1,4 +1,4 @@
-// Pieces that several pages are made of.
+// Components shared by several pages.
 
 import { h, show } from './dom.js';
 
@@ -47,7 +47,7 @@ export function copyButton(text, name = 'Copy') {
       await navigator.clipboard.writeText(text);
       tell('Copied.');
     } catch {
-      tell('The browser does not let the console copy. Select the text instead.');
+      tell('The browser denied clipboard access. Select the text instead.');
     }
   } }, name);
 }
@@ -60,15 +60,15 @@ export function select(properties, choices, chosen) {
   return h('select', { ...properties, value: chosen }, choices.map(([value, text]) => h('option', { value }, text)));
 }
 
-// A dialog that does something: `render(dialog)` gives its content, again at each dialog.change(), and `act` what the
-// main button does. It closes when that has worked, and else says why not.
+// A modal form. `render(state, change)` returns its content and runs again after each change(). `act` runs on submit.
+// The dialog closes if `act` succeeds, and otherwise shows the error.
 export function dialog({ title, button, isDangerous, render, act }) {
   const box = h('dialog', { 'aria-labelledby': 'dialog-title' });
-  const state = { complaint: null, isBusy: false, isReady: true };
+  const state = { error: null, isBusy: false, isReady: true };
   const change = (changes = {}) => {
     Object.assign(state, changes);
     show(box, h('form', { novalidate: true, onsubmit: submit }, h('h2', { id: 'dialog-title' }, title), render(state, change),
-      state.complaint && h('p', { class: 'complaint', role: 'alert', key: 'complaint' }, state.complaint),
+      state.error && h('p', { class: 'complaint', role: 'alert', key: 'complaint' }, state.error),
       h('div', { class: 'end', key: 'end' }, h('button', { type: 'button', onclick: () => box.close() }, 'Cancel'),
         h('button', { class: `main${isDangerous ? ' danger' : ''}`, disabled: state.isBusy || !state.isReady },
           typeof button === 'function' ? button(state) : button))));
@@ -77,12 +77,12 @@ export function dialog({ title, button, isDangerous, render, act }) {
     event.preventDefault();
     const form = event.currentTarget;
     if (!form.reportValidity()) return;
-    change({ isBusy: true, complaint: null });
+    change({ isBusy: true, error: null });
     try {
       await act(form, state);
       box.close();
     } catch (failure) {
-      change({ isBusy: false, complaint: failure.message });
+      change({ isBusy: false, error: failure.message });
     }
   }
   box.onclose = () => box.remove();

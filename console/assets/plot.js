@@ -1,4 +1,4 @@
-// <line-plot>: lines over time, drawn as SVG as wide as there is room. A gap is where a value is not known.
+// <line-plot>: a time series chart in SVG that fills the available width. Unknown values leave gaps.
 
 import { h } from './dom.js';
 import { clock, short, size } from './format.js';
@@ -8,7 +8,7 @@ const top = 8;
 const left = 44;
 const isKnown = (value) => value !== null && value !== undefined;
 
-// A round number at or above, with few digits: 1, 2, 4, 5 or 8 of some power of ten; of bytes, some of a unit.
+// Rounds up to 1, 2, 4, 5 or 8 times a power of ten. Sizes are rounded within their binary unit.
 function roundUp(value, isSize) {
   if (!(value > (isSize ? 8 : 1))) return isSize ? 8 : 1;
   const unit = isSize ? 1024 ** Math.floor(Math.log2(value) / 10) : 1;
@@ -30,8 +30,8 @@ class LinePlot extends HTMLElement {
 
   #format(value) { return (this.#given.format || short)(value); }
 
-  // The values under the pointer, or else the latest.
-  #tell(i) {
+  // Shows point `i` in the legend: the one under the pointer, or the latest.
+  #showLegend(i) {
     const { times, lines } = this.#given;
     const isLatest = i >= times.length - 1;
     this.querySelector('.legend').replaceChildren(...lines.map((line, n) => h('span', { class: `s${n % 8}` }, `${line.name} `,
@@ -59,25 +59,25 @@ class LinePlot extends HTMLElement {
           clock(times[0] + share * span).slice(0, span < 180000 ? 8 : 5))]),
       isThere && lines.map((line, n) => h('g', { class: `s${n % 8}` }, this.#curve(line.values, x, y, lines.length < 3))),
       marks);
-    this.replaceChildren(svg, ...(isThere ? [] : [h('p', { class: 'waiting' }, 'Gathering the first points…')]),
+    this.replaceChildren(svg, ...(isThere ? [] : [h('p', { class: 'waiting' }, 'Collecting data…')]),
       h('div', { class: 'legend' }));
-    this.#tell(times.length - 1);
+    this.#showLegend(times.length - 1);
     if (!isThere) return;
     svg.onpointermove = (event) => {
       const wanted = event.clientX - svg.getBoundingClientRect().left;
       const nearest = times.reduce((best, _, i) => Math.abs(x(i) - wanted) < Math.abs(x(best) - wanted) ? i : best, 0);
-      this.#tell(nearest);
+      this.#showLegend(nearest);
       marks.replaceChildren(h('line', { class: 'cursor', x1: x(nearest), x2: x(nearest), y1: top, y2: height - bottom }),
         ...lines.flatMap((line, n) => isKnown(line.values[nearest])
           ? [h('circle', { class: `dot s${n % 8}`, cx: x(nearest), cy: y(line.values[nearest]), r: 3.5 })] : []));
     };
     svg.onpointerleave = () => {
       marks.replaceChildren();
-      this.#tell(times.length - 1);
+      this.#showLegend(times.length - 1);
     };
   }
 
-  // A stretch a run of known values; under few lines the ground is tinted.
+  // Draws one path per run of known values, and optionally fills the area below it.
   #curve(values, x, y, isTinted) {
     const runs = [];
     values.forEach((value, i) => {

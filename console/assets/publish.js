@@ -1,10 +1,10 @@
-// Publishing a record by hand.
+// The dialog for publishing a record.
 
 import { part, post } from './api.js';
 import { h } from './dom.js';
 import { dialog, field, select, tell } from './parts.js';
 
-// A header a line: name: value
+// Parses one "name: value" header per line.
 function readHeaders(text) {
   return Object.fromEntries(text.split('\n').filter((line) => line.trim()).map((line) => {
     const colon = line.indexOf(':');
@@ -17,11 +17,11 @@ export function publishRecord(topic, partitions, onDone) {
     title: `Publish to ${topic}`,
     button: 'Publish',
     render: () => [
-      h('p', { class: 'muted' }, 'Everybody who reads the topic gets it, as from any other producer.'),
+      h('p', { class: 'muted' }, 'The record is delivered to all consumers of the topic.'),
       field('Payload', h('textarea', { name: 'payload', spellcheck: 'false', autofocus: true, placeholder: '{"id": 7}' })),
       h('div', { class: 'row' }, field('Key', h('input', { name: 'key', autocomplete: 'off', placeholder: 'none' })),
-        field('Partition', select({ name: 'partition' }, [['', 'by the key, or any'], ...Array.from({ length: partitions }, (_, i) => [i, i])], ''))),
-      field('Headers', h('textarea', { name: 'headers', rows: 2, class: 'low', spellcheck: 'false', placeholder: 'name: value' }), 'One a line'),
+        field('Partition', select({ name: 'partition' }, [['', 'automatic'], ...Array.from({ length: partitions }, (_, i) => [i, i])], ''))),
+      field('Headers', h('textarea', { name: 'headers', rows: 2, class: 'low', spellcheck: 'false', placeholder: 'name: value' }), 'One per line'),
     ],
     async act(form) {
       const headers = readHeaders(form.headers.value);

@@ -1,4 +1,4 @@
-// The records of a topic: the newest, from a place on, by key or text, and live.
+// The record browser: paging, seeking, filtering by key or payload, and live tail.
 
 import { part } from './api.js';
 import { h } from './dom.js';
@@ -10,12 +10,12 @@ import { publishRecord } from './publish.js';
 import { recordsSql } from './sql.js';
 
 const pageSize = 50;
-const mostLive = 500;
+const maxLiveRecords = 500;
 const isBytes = (value) => value !== null && typeof value === 'object';
 const textOf = (value) => value === null ? '' : isBytes(value) ? value.base64 : value;
 const id = (record) => `${record.partition}:${record.offset}`;
 
-// The beginning; of what was searched for, its surroundings.
+// The start of the text, or the context of the first search match.
 function excerpt(text, searched) {
   const at = searched ? text.indexOf(searched) : -1;
   if (at < 0) return text.slice(0, 300);
@@ -27,35 +27,35 @@ function inspect(topic, record) {
   const tree = isBytes(record.payload) || record.payload === null ? null : parseTree(record.payload);
   const isCut = !isBytes(record.payload) && record.payload !== null && record.payload.length === 4096;
   const facts = [
-    ['Partition and offset', `${record.partition} / ${number(record.offset)}`], ['Time', full(record.timestamp)],
+    ['Partition and offset', `${record.partition} / ${number(record.offset)}`], ['Timestamp', full(record.timestamp)],
     ['Appended', full(record.appended_at)], ['Size', size(record.payload_bytes ?? 0)],
     record.producer_id && ['Producer', record.producer_id], record.event_type && ['Event type', record.event_type],
-    record.schema_version && ['Schema version', record.schema_version], record.aggregate_version && ['Version in its stream', record.aggregate_version],
+    record.schema_version && ['Schema version', record.schema_version], record.aggregate_version && ['Stream version', record.aggregate_version],
     record.metadata && ['Metadata', record.metadata], record.in_transaction && ['Transaction', 'committed'],
   ].filter(Boolean);
   return h('div', { class: 'inspect' },
     h('section', null,
-      h('h3', null, isBytes(record.payload) ? 'Payload, bytes in base64' : 'Payload', record.payload !== null && copyButton(textOf(record.payload))),
-      h('div', { class: 'box' }, record.payload === null ? h('p', { class: 'muted' }, 'None: it deletes its key in a compacted topic.')
+      h('h3', null, isBytes(record.payload) ? 'Payload (base64)' : 'Payload', record.payload !== null && copyButton(textOf(record.payload))),
+      h('div', { class: 'box' }, record.payload === null ? h('p', { class: 'muted' }, 'Tombstone: deletes the key in a compacted topic.')
         : tree ? jsonTree(tree) : h('pre', null, textOf(record.payload))),
-      isCut && h('p', { class: 'muted' }, 'Cut off here. ', h('a', {
+      isCut && h('p', { class: 'muted' }, 'Truncated. ', h('a', {
         href: `/api/v1/topics/${part(topic)}/records?partition=${record.partition}&at=${record.offset}&backwards=false&limit=1&characters=16777216`,
-      }, 'All of it'))),
+      }, 'Show the full record'))),
     h('section', null,
       h('h3', null, 'Key', record.key !== null && copyButton(textOf(record.key))),
       h('p', { class: 'mono' }, record.key === null ? h('span', { class: 'muted' }, 'none') : textOf(record.key)),
       record.headers && [h('h3', null, 'Headers'), h('dl', { class: 'facts mono' }, Object.entries(record.headers).flatMap(([name, value]) => [
         h('dt', null, name), h('dd', null, value === null ? 'null' : textOf(value))]))],
-      h('h3', null, 'About it'), h('dl', { class: 'facts' }, facts.flatMap(([name, value]) => [h('dt', null, name), h('dd', null, value)]))));
+      h('h3', null, 'Details'), h('dl', { class: 'facts' }, facts.flatMap(([name, value]) => [h('dt', null, name), h('dd', null, value)]))));
 }
 
 function chooser(view, topics) {
   const names = topics.map((row) => row.topic);
-  return view.show('Records', head('Records', 'Choose a topic to look into'),
+  return view.show('Records', head('Records', 'Choose a topic to browse'),
     names.length ? h('div', { class: 'card', key: 'names' }, h('table', { 'aria-label': 'Topics' }, h('tbody', null, topics.map((row) => h('tr', { key: row.topic },
       h('td', { class: 'name' }, h('a', { href: `/console/records?topic=${part(row.topic)}` }, row.topic)),
       h('td', { class: 'number muted' }, plural(row.records, 'record')))))))
-      : empty('There are no records yet', 'Records live in topics, and there is none.', h('a', { class: 'button main', href: '/console/topics?new' }, 'Create a topic')));
+      : empty('No records yet', 'Create a topic to store records in.', h('a', { class: 'button main', href: '/console/topics?new' }, 'Create a topic')));
 }
 
 export async function open(view) {
@@ -69,10 +69,10 @@ export async function open(view) {
   const state = { records: [], older: null, newer: null, isEnd: false, searched: 0, isLive: false, isBusy: true, shown: null, fresh: new Set(), run: 0 };
   let partitions = 0;
 
-  const isForth = () => wanted.at !== '' && wanted.at !== 'latest';
+  const isForward = () => wanted.at !== '' && wanted.at !== 'latest';
   const filter = () => ({ partition: wanted.partition, key: wanted.key, contains: wanted.contains });
 
-  // The next page in the direction of reading. With a filter a step may find nothing, and the search goes on.
+  // Loads the next page. With a filter a request may return no match, so the search continues from the cursor.
   async function more(isFirst) {
     const run = ++state.run;
     state.isBusy = true;
@@ -80,29 +80,29 @@ export async function open(view) {
     render();
     const enough = state.records.length + pageSize;
     do {
-      const cursor = isForth() ? state.newer : state.older;
-      const page = await view.get(path, { ...filter(), backwards: !isForth(), limit: enough - state.records.length,
+      const cursor = isForward() ? state.newer : state.older;
+      const page = await view.get(path, { ...filter(), backwards: !isForward(), limit: enough - state.records.length,
         ...(cursor ? { cursor } : { at: wanted.at }) });
       if (run !== state.run) return;
       state.records.push(...page.records);
       state.searched += page.searched;
       state.isEnd = page.is_end;
-      if (isForth() || !state.newer) state.newer = page.newer;
-      if (!isForth() || !state.older) state.older = page.older;
+      if (isForward() || !state.newer) state.newer = page.newer;
+      if (!isForward() || !state.older) state.older = page.older;
       render();
     } while (!state.isEnd && state.records.length < enough && state.isBusy);
     state.isBusy = false;
     render();
   }
 
-  // What has come since, on top.
+  // Prepends the records that have arrived since the last poll.
   async function follow() {
     if (!state.isLive || !state.newer) return;
     const page = await view.get(path, { ...filter(), backwards: false, limit: 200, cursor: state.newer });
     if (!state.isLive) return;
     state.newer = page.newer;
     state.fresh = new Set(page.records.map(id));
-    state.records = [...page.records.reverse(), ...state.records].slice(0, mostLive);
+    state.records = [...page.records.reverse(), ...state.records].slice(0, maxLiveRecords);
     render();
   }
 
@@ -111,11 +111,11 @@ export async function open(view) {
     Object.assign(wanted, changes);
     const query = new URLSearchParams(Object.entries({ topic, ...wanted }).filter(([, value]) => value !== ''));
     history.replaceState(null, '', `/console/records?${query}`);
-    if (isForth()) state.isLive = false;
+    if (isForward()) state.isLive = false;
     search();
   };
 
-  function place(event) {
+  function seek(event) {
     const { value } = event.target;
     if (value === 'latest' || value === 'earliest') change({ at: value === 'latest' ? '' : value });
     else {
@@ -125,25 +125,25 @@ export async function open(view) {
   }
 
   const localTime = (time) => new Date(new Date(time) - new Date(time).getTimezoneOffset() * 60000).toISOString().slice(0, 19);
-  const placeKind = () => !isForth() ? 'latest' : wanted.at === 'earliest' ? 'earliest' : /^\d+$/.test(wanted.at) ? 'offset' : 'time';
+  const seekKind = () => !isForward() ? 'latest' : wanted.at === 'earliest' ? 'earliest' : /^\d+$/.test(wanted.at) ? 'offset' : 'time';
 
   function tools() {
-    const kind = placeKind();
+    const kind = seekKind();
     const later = (name) => (event) => change({ [name]: event.target.value.trim() });
     return h('div', { class: 'tools', key: 'tools' },
       field('Partition', select({ onchange: later('partition') }, [['', 'all'], ...Array.from({ length: partitions }, (_, i) => [String(i), i])], wanted.partition), null, 'small'),
-      field('Begin at', select({ onchange: place }, [['latest', 'the newest'], ['earliest', 'the oldest'], ['offset', 'an offset'], ['time', 'a time']], kind), null, 'small'),
+      field('Start from', select({ onchange: seek }, [['latest', 'latest'], ['earliest', 'earliest'], ['offset', 'specific offset'], ['time', 'timestamp']], kind), null, 'small'),
       kind === 'offset' && field('Offset', h('input', { type: 'number', min: 0, value: wanted.at, onchange: later('at') }), null, 'small'),
       kind === 'time' && field('Time', h('input', { type: 'datetime-local', step: 1, value: localTime(wanted.at),
         onchange: (event) => event.target.value && change({ at: new Date(event.target.value).toISOString() }) })),
       field('Key', h('input', { type: 'search', placeholder: 'any', value: wanted.key, onchange: later('key') })),
-      field('Payload has', h('input', { type: 'search', placeholder: 'any text', value: wanted.contains, onchange: later('contains') }), null, 'wide'),
-      h('button', { type: 'button', 'aria-pressed': String(state.isLive), disabled: isForth(), title: 'Shows new records as they come',
+      field('Payload contains', h('input', { type: 'search', placeholder: 'any text', value: wanted.contains, onchange: later('contains') }), null, 'wide'),
+      h('button', { type: 'button', 'aria-pressed': String(state.isLive), disabled: isForward(), title: 'Shows new records as they arrive',
         onclick() {
           state.isLive = !state.isLive;
           render();
           if (state.isLive) follow().catch(view.fail);
-        } }, state.isLive ? 'Live' : 'Follow live'));
+        } }, state.isLive ? 'Live' : 'Live tail'));
   }
 
   function rows(record) {
@@ -154,7 +154,7 @@ export async function open(view) {
       state.shown = isOpen ? null : key;
       render();
     };
-    const payload = record.payload === null ? h('span', { class: 'muted' }, 'no payload') : excerpt(textOf(record.payload), wanted.contains);
+    const payload = record.payload === null ? h('span', { class: 'muted' }, 'tombstone') : excerpt(textOf(record.payload), wanted.contains);
     return [h('tr', { key, class: `row${isOpen ? ' open' : ''}${state.fresh.has(key) ? ' fresh' : ''}`, onclick: fold },
       h('td', null, h('button', { type: 'button', class: 'fold', 'aria-expanded': String(isOpen), 'aria-label': `Record ${record.offset} of partition ${record.partition}` })),
       h('td', { class: 'number muted' }, moment(record.timestamp)),
@@ -167,24 +167,24 @@ export async function open(view) {
   function foot() {
     const last = state.records[state.records.length - 1];
     const searched = (wanted.key || wanted.contains) && `${plural(state.searched, 'record')} searched`;
-    const text = [plural(state.records.length, 'record'), searched, last && `${isForth() ? 'up' : 'back'} to ${clock(last.appended_at)}`].filter(Boolean).join(', ');
+    const text = [plural(state.records.length, 'record'), searched, last && `${isForward() ? 'up' : 'back'} to ${clock(last.appended_at)}`].filter(Boolean).join(', ');
     return h('div', { class: 'more' }, h('span', null, state.isBusy ? `Searching… ${text}` : text),
       state.isBusy && searched ? h('button', { type: 'button', onclick() { state.isBusy = false; } }, 'Stop')
-        : state.isEnd ? h('span', null, isForth() ? 'Nothing newer yet' : 'Nothing older')
-          : h('button', { type: 'button', disabled: state.isBusy, onclick: () => more(false).catch(view.fail) }, isForth() ? 'Newer records' : 'Older records'));
+        : state.isEnd ? h('span', null, isForward() ? 'No newer records' : 'No older records')
+          : h('button', { type: 'button', disabled: state.isBusy, onclick: () => more(false).catch(view.fail) }, isForward() ? 'Newer records' : 'Older records'));
   }
 
   function render() {
     const isEmpty = !state.records.length && !state.isBusy;
     const sql = recordsSql({ topic, ...wanted });
     view.show(`Records of ${topic}`,
-      head(['Records of ', topic], 'As a consumer gets them: nothing of open or aborted transactions', [
+      head(['Records of ', topic], 'Read committed: open and aborted transactions are hidden', [
         may('topic.write') && h('button', { type: 'button', onclick: () => publishRecord(topic, partitions, () => state.isLive ? follow() : search()) }, 'Publish a record'),
         h('button', { type: 'button', title: sql, onclick: () => navigator.clipboard.writeText(sql).then(() => tell('Copied. Run it in psql.'), () => tell(sql)) }, 'Copy as SQL'),
       ], { href: `/console/topics/${part(topic)}`, text: `Topic ${topic}` }),
       tools(),
-      isEmpty ? empty(wanted.key || wanted.contains ? 'No record fits' : 'There is nothing here yet',
-        wanted.key || wanted.contains ? `${plural(state.searched, 'record')} searched. Keys must be equal, and case matters.` : 'New records show up here when you follow live.')
+      isEmpty ? empty(wanted.key || wanted.contains ? 'No matching records' : 'No records yet',
+        wanted.key || wanted.contains ? `${plural(state.searched, 'record')} searched. Keys must match exactly, and the search is case-sensitive.` : 'Turn on live tail to see new records as they arrive.')
         : h('div', { class: 'card records', key: 'records' }, h('div', { class: 'scroll' }, h('table', { 'aria-label': `Records of ${topic}` },
           h('thead', null, h('tr', null, h('th', null, h('span', { class: 'unheard' }, 'Open')), ['Time', 'Partition', 'Offset'].map((name, i) => h('th', { class: `number${i ? ' optional' : ''}`, scope: 'col' }, name)),
             ['Key', 'Payload'].map((name) => h('th', { scope: 'col' }, name)))),

@@ -1,5 +1,5 @@
-// Before anything is painted: light or dark, if somebody has chosen. Otherwise it is as the system has it.
+// Applies the saved theme before the first paint. Without one, the system preference applies.
 try {
   const theme = localStorage.getItem('theme');
   if (theme) document.documentElement.dataset.theme = theme;
-} catch { /* a browser that keeps nothing */ }
+} catch { /* storage is disabled */ }

@@ -1,16 +1,16 @@
-// Creating, changing and deleting a topic.
+// Dialogs for creating, editing and deleting a topic.
 
-import { ask, part, post } from './api.js';
+import { request, part, post } from './api.js';
 import { h } from './dom.js';
 import { number, plural } from './format.js';
 import { go } from './main.js';
 import { dialog, field, select, tell } from './parts.js';
 
 const hour = 3600000;
-const ages = [['', 'the broker’s default'], [hour, '1 hour'], [24 * hour, '1 day'], [7 * 24 * hour, '7 days'], [30 * 24 * hour, '30 days'],
-  [365 * 24 * hour, '1 year'], [-1, 'for ever']];
+const ages = [['', 'broker default'], [hour, '1 hour'], [24 * hour, '1 day'], [7 * 24 * hour, '7 days'], [30 * 24 * hour, '30 days'],
+  [365 * 24 * hour, '1 year'], [-1, 'unlimited']];
 
-// A time that is none of these is kept among them.
+// Adds the current retention to the choices if it is not a preset.
 function ageChoices(ms) {
   const isThere = ms === null || ages.some(([value]) => value === ms);
   return isThere ? ages : [...ages, [ms, `${number(ms / hour)} hours`]];
@@ -22,13 +22,13 @@ function settings(topic) {
   return [
     h('div', { class: 'row' },
       field('Partitions', h('input', { name: 'partitions', type: 'number', min: topic?.partitions || 1, max: 1024, required: true, value: topic?.partitions || 4 }),
-        topic ? 'It can only get more' : 'As many consumers share the work'),
-      field('What is removed', select({ name: 'cleanup_policy' }, [['delete', 'what is old'], ['compact', 'all but the newest of each key'], ['delete,compact', 'both']],
+        topic ? 'Can only be increased' : 'Limits the active consumers per group'),
+      field('Cleanup policy', select({ name: 'cleanup_policy' }, [['delete', 'delete'], ['compact', 'compact'], ['delete,compact', 'delete and compact']],
         topic?.cleanup_policy || 'delete'))),
     h('div', { class: 'row' },
-      field('Records are kept for', select({ name: 'retention_ms' }, ageChoices(topic?.retention_ms ?? null), topic?.retention_ms ?? '')),
-      field('Largest size of a partition', h('input', { name: 'retention_mib', type: 'number', min: 1, placeholder: 'any', value: topic?.retention_bytes > 0 ? Math.round(topic.retention_bytes / 1048576) : '' }),
-        'MiB; the oldest records go first')),
+      field('Retention time', select({ name: 'retention_ms' }, ageChoices(topic?.retention_ms ?? null), topic?.retention_ms ?? '')),
+      field('Retention size (MiB)', h('input', { name: 'retention_mib', type: 'number', min: 1, placeholder: 'unlimited', value: topic?.retention_bytes > 0 ? Math.round(topic.retention_bytes / 1048576) : '' }),
+        'Per partition; the oldest records are deleted first')),
   ];
 }
 
@@ -54,7 +54,7 @@ export function createTopic() {
     async act(form) {
       const topic = form.topic.value;
       await post('/topics', { topic, ...read(form) });
-      tell(`The topic ${topic} is there.`);
+      tell(`Created topic ${topic}.`);
       go(`/console/topics/${part(topic)}`);
     },
   });
@@ -62,22 +62,22 @@ export function createTopic() {
 
 export function changeTopic(topic, onDone) {
   dialog({
-    title: `Change ${topic.topic}`,
+    title: `Edit ${topic.topic}`,
     button: 'Save',
     render: (state, change) => {
       const policy = state.policy || topic.auth_policy;
       return [
         settings(topic),
-        field('Who may use it', select({ name: 'auth_policy', onchange: (event) => change({ policy: event.target.value }) }, [
-          ['open', 'everybody with the permission'], ['deny_write', 'nobody writes'], ['deny_read', 'nobody reads'], ['acl', 'the users named below'],
+        field('Access policy', select({ name: 'auth_policy', onchange: (event) => change({ policy: event.target.value }) }, [
+          ['open', 'open'], ['deny_write', 'deny writes'], ['deny_read', 'deny reads'], ['acl', 'ACL'],
         ], topic.auth_policy)),
         policy === 'acl' && h('div', { class: 'row' },
-          field('May read', h('input', { name: 'read_acl', value: topic.read_acl.join(' ') }), 'Users; * is everybody'),
-          field('May write', h('input', { name: 'write_acl', value: topic.write_acl.join(' ') }))),
+          field('Read ACL', h('input', { name: 'read_acl', value: topic.read_acl.join(' ') }), 'User names, or * for all users'),
+          field('Write ACL', h('input', { name: 'write_acl', value: topic.write_acl.join(' ') }))),
       ];
     },
     async act(form) {
-      await ask('PATCH', `/topics/${part(topic.topic)}`, { body: {
+      await request('PATCH', `/topics/${part(topic.topic)}`, { body: {
         ...read(form), auth_policy: form.auth_policy.value,
         ...(form.read_acl && { read_acl: lists(form.read_acl.value), write_acl: lists(form.write_acl.value) }),
       } });
@@ -95,14 +95,14 @@ export function deleteTopic(topic, records) {
     isDangerous: true,
     render: (state, change) => [
       h('p', null, 'This removes ', h('strong', null, records ? `up to ${plural(records, 'record')}` : 'the empty topic'),
-        ` in ${plural(topic.partitions, 'partition')}. It cannot be taken back.`),
-      readers.length > 0 && h('p', null, `${readers.join(', ')} ${readers.length === 1 ? 'reads it and loses its' : 'read it and lose their'} place.`),
-      field(`Type the topic’s name to go on`, h('input', { name: 'name', autocomplete: 'off', autofocus: true,
+        ` in ${plural(topic.partitions, 'partition')}. This cannot be undone.`),
+      readers.length > 0 && h('p', null, `The committed offsets of ${readers.join(', ')} for this topic are also deleted.`),
+      field(`Type the topic’s name to confirm`, h('input', { name: 'name', autocomplete: 'off', autofocus: true,
         oninput: (event) => change({ isReady: event.target.value === topic.topic }) })),
     ],
     async act() {
-      await ask('DELETE', `/topics/${part(topic.topic)}`);
-      tell(`The topic ${topic.topic} is gone.`);
+      await request('DELETE', `/topics/${part(topic.topic)}`);
+      tell(`Deleted topic ${topic.topic}.`);
       go('/console/topics');
     },
   })({ isReady: false });

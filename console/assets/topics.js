@@ -1,14 +1,14 @@
-// All topics: how much comes, how much is kept, for how long, and who reads it.
+// The list of topics, with throughput, size, retention and consumer lag.
 
-import { Refusal } from './api.js';
+import { ApiError } from './api.js';
 import { ago, bytes, clock, number, rate, retention } from './format.js';
 import { h } from './dom.js';
 import { may } from './main.js';
 import { empty, head } from './parts.js';
 import { createTopic } from './topic_form.js';
 
-const columns = [['Topic', 'name'], ['Partitions', null, 'optional'], ['Records', 'records'], ['Size', 'bytes'], ['Per second', 'rate', 'optional'],
-  ['Behind', 'lag', 'optional'], ['Oldest', null, 'optional'], ['Kept for', null, 'optional']];
+const columns = [['Topic', 'name'], ['Partitions', null, 'optional'], ['Records', 'records'], ['Size', 'bytes'], ['Records/s', 'rate', 'optional'],
+  ['Lag', 'lag', 'optional'], ['Oldest', null, 'optional'], ['Retention', null, 'optional']];
 const page = 100;
 
 export function open(view) {
@@ -28,17 +28,17 @@ export function open(view) {
     h('td', { class: 'number' }, number(topic.records)),
     h('td', { class: 'number' }, bytes(topic.bytes)),
     h('td', { class: 'number optional' }, rate(topic.records_per_second)),
-    h('td', { class: 'number optional' }, topic.readers ? number(topic.lag) : h('span', { class: 'muted' }, 'no readers')),
+    h('td', { class: 'number optional' }, topic.readers ? number(topic.lag) : h('span', { class: 'muted' }, 'no consumers')),
     h('td', { class: 'number optional' }, topic.records ? ago(topic.oldest_at) : h('span', { class: 'muted' }, 'empty')),
-    h('td', { class: 'number optional' }, topic.cleanup_policy === 'compact' ? 'newest of each key' : retention(topic.retention_ms, topic.retention_bytes)));
+    h('td', { class: 'number optional' }, topic.cleanup_policy === 'compact' ? 'compacted' : retention(topic.retention_ms, topic.retention_bytes)));
 
   function list() {
     if (!found) return h('div', { class: 'card', key: 'list' }, h('p', { class: 'inside muted' }, 'Loading…'));
     if (!found.total && !state.search) {
-      return empty('There is no topic yet', 'A topic is a log of records in one or more partitions. Producers write to it, and each consumer group reads it at its own pace.',
+      return empty('No topics yet', 'A topic is a log of records in one or more partitions. Producers write to it, and each consumer group reads it at its own pace.',
         may('admin') && h('button', { class: 'main', onclick: createTopic }, 'Create a topic'));
     }
-    if (!found.total) return empty(`No topic has “${state.search}” in its name`, 'Case does not matter.');
+    if (!found.total) return empty(`No topic matches “${state.search}”`, 'The search is case-insensitive.');
     const last = state.skip + found.topics.length;
     return h('div', { class: 'card', key: 'list' },
       h('div', { class: 'scroll' }, h('table', { 'aria-label': 'Topics' },
@@ -49,7 +49,7 @@ export function open(view) {
         h('tbody', null, found.topics.map(row)))),
       found.total > page && h('div', { class: 'more' }, h('span', null, `${state.skip + 1} to ${last} of `, number(found.total)),
         h('span', { class: 'actions' },
-          h('button', { disabled: !state.skip, onclick: () => change({ skip: state.skip - page }) }, 'Back'),
+          h('button', { disabled: !state.skip, onclick: () => change({ skip: state.skip - page }) }, 'Previous'),
           h('button', { disabled: last >= found.total, onclick: () => change({ skip: last }) }, 'Next'))));
   }
 
@@ -64,11 +64,11 @@ export function open(view) {
     list());
 
   const load = async () => {
-    const asked = { search: state.search, sort: state.sort, skip: state.skip, limit: page };
-    const answer = await view.get('/topics', asked);
-    if (asked.search === state.search && asked.sort === state.sort && asked.skip === state.skip) found = answer;
+    const requested = { search: state.search, sort: state.sort, skip: state.skip, limit: page };
+    const response = await view.get('/topics', requested);
+    if (requested.search === state.search && requested.sort === state.sort && requested.skip === state.skip) found = response;
     render();
-    if (!answer.is_current) throw new Refusal(503, { message: 'PostgreSQL cannot be asked now.' });
+    if (!response.is_current) throw new ApiError(503, { message: 'PostgreSQL is unavailable.' });
   };
   const refresh = () => load().catch(view.fail);
   render();

@@ -1,4 +1,4 @@
-"""The console's pages, used as people use them. What they ask is tested by test_console_api.py."""
+"""The console's pages, driven through a browser. Their API is tested by test_console_api.py."""
 
 import itertools
 import json
@@ -13,7 +13,7 @@ from browser import Browser  # noqa: E402
 from harness import SqlSession, sql, wait_until  # noqa: E402
 
 USERS = json.dumps([{"principal": "boss", "token": "secret", "permissions": ["*"]}])
-PAGES = ["", "topics", "topics/orders", "records", "records?topic=orders", "groups", "groups/billing", "holdups"]
+PAGES = ["", "topics", "topics/orders", "records", "records?topic=orders", "groups", "groups/billing", "diagnostics"]
 
 
 @pytest.fixture(scope="module")
@@ -80,7 +80,7 @@ def shop(shared):
 
 def test_from_nothing_to_a_record_by_clicks(browser, start_broker, database):
     browser.open(start_broker(database))
-    browser.see("There is no topic yet", "All is well")
+    browser.see("No topics yet", "No warnings")
     browser.click("Create a topic")
     browser.fill("Name", "first steps")
     browser.click("Create")  # the browser itself says what is wrong with the name
@@ -93,7 +93,7 @@ def test_from_nothing_to_a_record_by_clicks(browser, start_broker, database):
     browser.fill("Headers", "by: hand")
     browser.click("Publish")
     browser.see("Published to partition")
-    browser.click("Look at its records")
+    browser.click("Browse records")
     browser.click("Record 0")
     browser.see('"number": 1', "by\nhand")
     browser.click("Topic steps")
@@ -101,41 +101,41 @@ def test_from_nothing_to_a_record_by_clicks(browser, start_broker, database):
     browser.see("up to 1 record")
     browser.fill("Type the topic’s name", "steps")
     browser.click("Delete the topic")
-    browser.see("There is no topic yet")
+    browser.see("No topics yet")
     assert browser.complaints() == []
 
 
 def test_records_come_live_and_are_found(browser, broker, shop, client):
     browser.open(broker, "records?topic=emails")
-    browser.see("There is nothing here yet")
-    browser.click("Follow live")
+    browser.see("No records yet")
+    browser.click("Live tail")
     client.publish("emails", "good morning", key="ada")
     client.publish("emails", "good evening", key="grace")
     browser.see("good morning", "good evening")
-    browser.fill("Payload has", "morning\n")
+    browser.fill("Payload contains", "morning\n")
     browser.see("2 records searched")
     assert "good evening" not in browser.text()
-    browser.fill("Payload has", "noon\n")
-    browser.see("No record fits")
+    browser.fill("Payload contains", "noon\n")
+    browser.see("No matching records")
 
 
 def test_a_group_is_rewound_by_clicks(browser, broker, shop):
     browser.open(broker)
     browser.click("Groups")
     browser.click("warehouse")
-    browser.see("the beginning")
-    browser.click("Rewind or skip")
-    browser.click("what comes from now on")
-    browser.see("left out")
-    browser.click("Move 4 partitions")
-    browser.see("warehouse goes on from there")
+    browser.see("not committed")
+    browser.click("Reset offsets")
+    browser.click("latest offset")
+    browser.see("skipped")
+    browser.click("Reset 4 partitions")
+    browser.see("Offsets of warehouse have been reset")
     committed = "SELECT min(committed) FROM pgcursus.group_lag WHERE \"group\" = 'warehouse'"
     assert int(sql(broker.dsn, committed)[0][0]) > 0
-    browser.click("Rewind or skip")
-    browser.click("the oldest record")
-    browser.see("again")
+    browser.click("Reset offsets")
+    browser.click("earliest offset")
+    browser.see("replayed")
     browser.picture("rewind")
-    browser.click("Move 4 partitions")
+    browser.click("Reset 4 partitions")
     wait_until(lambda: sql(broker.dsn, committed) == [["0"]], what="the first offset")
 
 
@@ -145,7 +145,7 @@ def test_a_queue_shows_what_is_in_work(browser, broker, client, make_topic):
         client.publish(topic, str(n))
     sql(broker.dsn, f"SELECT FROM pgcursus.take('encoders', '{topic}', 2)")
     browser.open(broker, "groups/encoders")
-    browser.see(f"is a work queue of {topic}", "Waiting\n1", "In work\n2")
+    browser.see(f"Work queue on {topic}", "Waiting\n1", "In flight\n2")
 
 
 def test_a_blocked_partition_is_explained_by_clicks(browser, broker, shop):
@@ -153,25 +153,25 @@ def test_a_blocked_partition_is_explained_by_clicks(browser, broker, shop):
         forgetful.run("BEGIN")
         forgetful.run("SELECT pgcursus.publish_now('clicks', 'k', 'v', 0)")
         browser.open(broker)
-        browser.see("A session has 1 partition for itself")
-        browser.click("See what holds things up")
-        browser.see("(shop)", "clicks / 0", "It has forgotten to commit")
-        browser.picture("holdups")
+        browser.see("1 partition locked by a SQL session")
+        browser.click("Open diagnostics")
+        browser.see("(shop)", "clicks / 0", "The session is idle and has not committed")
+        browser.picture("diagnostics")
         remedy = browser.run("return document.querySelector('.do code').textContent")
         assert sql(broker.dsn, remedy) == [["t"]]
-        browser.see("No session has a partition for itself")
+        browser.see("No partition is locked by a SQL session")
 
 
 def test_who_must_log_in_does_so_first(browser, start_broker, database):
     browser.open(start_broker(database, enable_sasl=True, sasl_users=USERS), "topics")
     browser.fill("User", "boss")
-    browser.fill("Token", "wrong\n")
-    browser.see("There is no such user")
-    browser.fill("Token", "secret\n")
-    browser.see("There is no topic yet", "boss")
+    browser.fill("Password", "wrong\n")
+    browser.see("Invalid user name or password")
+    browser.fill("Password", "secret\n")
+    browser.see("No topics yet", "boss")
     assert "pgcursus=" not in browser.run("return document.cookie")
     browser.click("Log out")
-    browser.see("Token")
+    browser.see("Password")
 
 
 def test_without_postgresql_it_says_so_and_shows_what_was_known(browser, make_cluster, start_broker):
@@ -180,18 +180,18 @@ def test_without_postgresql_it_says_so_and_shows_what_was_known(browser, make_cl
     with broker.client() as client:
         client.call("CREATE", topic="kept", partitions=1)
     browser.open(broker)
-    browser.see("Records kept")
+    browser.see("Records stored")
     browser.click("Topics")
     browser.see("kept")
     cluster.stop()
-    browser.see("PostgreSQL cannot be asked now", "kept")
+    browser.see("PostgreSQL is unavailable", "kept")
     browser.click("Overview")
-    browser.see("PostgreSQL cannot be reached", "Records kept")
+    browser.see("PostgreSQL cannot be reached", "Records stored")
     browser.click("Groups")
-    browser.see("PostgreSQL cannot be asked now")
+    browser.see("PostgreSQL is unavailable")
     cluster.start()
-    browser.see("Nobody reads yet")
-    assert "cannot be asked" not in browser.text()
+    browser.see("No consumer groups yet")
+    assert "is unavailable" not in browser.text()
 
 
 def test_every_page_fits_a_telephone_and_names_its_controls(browser, broker, shop):
@@ -223,7 +223,7 @@ def test_every_page_fits_a_telephone_and_names_its_controls(browser, broker, sho
 
 def test_pictures_for_the_documents(browser, broker, shop):
     for name, page, shown in (
-        ("overview", "", "Who is behind"),
+        ("overview", "", "Lagging groups"),
         ("topics", "topics", "payments"),
         ("records", "records?topic=orders", "customer-"),
         ("group", "groups/warehouse", "partition 0"),

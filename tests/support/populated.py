@@ -173,7 +173,7 @@ def populate(node):
         for number in range(10, 16):  # with these the last of `removed` goes
             client.publish("numbered", PAYLOAD, acks="all", isIdempotent=True, seqNum=number)
     subprocess.run(
-        [CLI, "user", "add", "billing", "--permissions", "*", "--token-file", "-", "--database", node.dsn],
+        [CLI, "user", "add", "billing", "--permissions", "*", "--password-file", "-", "--database", node.dsn],
         input=TOKEN,
         text=True,
         check=True,

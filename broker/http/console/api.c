@@ -1,4 +1,4 @@
-/* From an HTTP request to its route, and from what PostgreSQL says to the answer. */
+/* Routing, parameter validation, authorization, and conversion of query results to responses. */
 #include "http/console/api.h"
 
 #include <errno.h>
@@ -18,7 +18,7 @@
 #include "http/json.h"
 #include "server/access.h"
 
-/* ------------------------------------------------------------------ answers */
+/* ------------------------------------------------------------------ responses */
 
 static void finish(struct api_call *call) {
   struct exchange *exchange = call->exchange;
@@ -50,34 +50,37 @@ void api_refuse(struct api_call *call, unsigned status, const char *error, const
   finish(call);
 }
 
-/* What rules forbid, for people. {name} is a field of the refusal. */
+/* HTTP statuses and messages for core errors. {name} is replaced by that field of the error. */
 static const struct {
   enum db_error_code code;
   unsigned status;
   const char *sentence;
 } refusals[] = {
-    {DB_ERROR_TOPIC_NOT_FOUND, 404, "There is no topic {topic}."},
-    {DB_ERROR_TOPIC_EXISTS, 409, "There is a topic {topic} already."},
+    {DB_ERROR_TOPIC_NOT_FOUND, 404, "Topic \"{topic}\" does not exist."},
+    {DB_ERROR_TOPIC_EXISTS, 409, "Topic \"{topic}\" already exists."},
     {DB_ERROR_TOPIC_REFUSED, 400, "{topic}: {reason}."},
-    {DB_ERROR_TOPIC_IN_USE, 409, "The topic {topic} is in use: {reason}."},
+    {DB_ERROR_TOPIC_IN_USE, 409, "Topic \"{topic}\" is in use: {reason}."},
     {DB_ERROR_TOPIC_ACCESS_DENIED, 403,
-     "The policy of topic {topic} does not let you {operation}."},
+     "The access policy of topic \"{topic}\" denies {operation} access."},
     {DB_ERROR_INVALID_TOPIC_POLICY, 400, "{reason}."},
     {DB_ERROR_INVALID_MIN_IN_SYNC_REPLICAS, 400,
      "min_in_sync_replicas must be between 1 and {replication_factor}."},
-    {DB_ERROR_PARTITION_NOT_FOUND, 404, "There is no partition {partition}."},
-    {DB_ERROR_GROUP_NOT_FOUND, 404, "There is no group {group}."},
-    {DB_ERROR_GROUP_IN_USE, 409, "The group {group} has members."},
+    {DB_ERROR_PARTITION_NOT_FOUND, 404, "Partition {partition} does not exist."},
+    {DB_ERROR_GROUP_NOT_FOUND, 404, "Group \"{group}\" does not exist."},
+    {DB_ERROR_GROUP_IN_USE, 409, "Group \"{group}\" has active members."},
     {DB_ERROR_OFFSETS_REFUSED, 400, "{reason}."},
-    {DB_ERROR_SUBJECT_NOT_FOUND, 404, "There is no subject {subject}."},
-    {DB_ERROR_VERSION_NOT_FOUND, 404, "{subject} has no version {version}."},
-    {DB_ERROR_SCHEMA_NOT_FOUND, 404, "There is no such schema."},
-    {DB_ERROR_MODE_FORBIDS, 422, "The mode of {subject} is {mode}."},
+    {DB_ERROR_SUBJECT_NOT_FOUND, 404, "Subject \"{subject}\" not found."},
+    {DB_ERROR_VERSION_NOT_FOUND, 404, "Version {version} of subject \"{subject}\" not found."},
+    {DB_ERROR_SCHEMA_NOT_FOUND, 404, "Schema not found."},
+    {DB_ERROR_MODE_FORBIDS, 422, "Subject \"{subject}\" is in {mode} mode."},
     {DB_ERROR_NUMBER_TAKEN, 422,
-     "The id {schema_id}, or version {version} of {subject}, is that of another schema."},
-    {DB_ERROR_SCHEMA_IN_USE, 422, "Other schemas refer to {subject}."},
-    {DB_ERROR_DELETED_ALREADY, 404, "That is deleted already; permanent=true removes it."},
-    {DB_ERROR_NOT_DELETED_YET, 404, "Delete it without permanent=true first."},
+     "ID {schema_id}, or version {version} of subject \"{subject}\", belongs to another schema."},
+    {DB_ERROR_SCHEMA_IN_USE, 422, "Subject \"{subject}\" is referenced by other schemas."},
+    {DB_ERROR_DELETED_ALREADY, 404,
+     "The subject or version is already soft-deleted. Use permanent=true to delete it "
+     "permanently."},
+    {DB_ERROR_NOT_DELETED_YET, 404,
+     "The subject or version must be soft-deleted first, without permanent=true."},
 };
 
 static void append_field(struct buffer *out, const struct db_error *refusal, struct slice name) {
@@ -118,19 +121,18 @@ void api_refuse_outcome(struct api_call *call, const struct control_result *resu
       break;
     case CONTROL_UNKNOWN:
       api_refuse(call, MHD_HTTP_INTERNAL_SERVER_ERROR, "outcome_unknown",
-                 "It may have been done, or not: %s.", result->code);
+                 "The outcome of the request is unknown: %s.", result->code);
       break;
     case CONTROL_FAILED:
-      api_refuse(call, MHD_HTTP_INTERNAL_SERVER_ERROR, "failed", "PostgreSQL refused it: %s.",
+      api_refuse(call, MHD_HTTP_INTERNAL_SERVER_ERROR, "failed", "The query failed: %s.",
                  result->code);
       break;
     case CONTROL_TIMED_OUT:
-      api_refuse(call, MHD_HTTP_SERVICE_UNAVAILABLE, "timed_out",
-                 "PostgreSQL did not answer in time.");
+      api_refuse(call, MHD_HTTP_SERVICE_UNAVAILABLE, "timed_out", "The query timed out.");
       break;
     default:
       api_refuse(call, MHD_HTTP_SERVICE_UNAVAILABLE, "postgresql_unavailable",
-                 "PostgreSQL cannot be asked now: %s.", result->code);
+                 "PostgreSQL is unavailable: %s.", result->code);
   }
 }
 
@@ -148,7 +150,7 @@ static void answer_rows(struct request *request, const struct control_result *re
     buffer_append_u8(body, '}');
   } else if (!route->is_silent) {
     if (PQntuples(result->rows) == 0) {
-      api_refuse(call, MHD_HTTP_NOT_FOUND, "not_found", "There is no %s %.*s.",
+      api_refuse(call, MHD_HTTP_NOT_FOUND, "not_found", "The %s \"%.*s\" does not exist.",
                  route->parameters[0].name, SLICE_PRINT(call->values[0].bytes));
       return;
     }
@@ -157,7 +159,7 @@ static void answer_rows(struct request *request, const struct control_result *re
   api_answer(call);
 }
 
-/* ------------------------------------------------------------------ rights */
+/* ------------------------------------------------------------------ authorization */
 
 struct api_look {
   struct topic_load load; /* first */
@@ -176,7 +178,7 @@ static void run_route(struct api_call *call) {
   }
 }
 
-/* What is cached is enough to let somebody read, and not to refuse. */
+/* A cached policy may grant access, but a denial is confirmed against a freshly loaded topic. */
 static void on_topic(struct topic_load *load, enum control_status status, struct topic *topic,
                      const char *reason) {
   struct api_call *call = ((struct api_look *)load)->call;
@@ -184,9 +186,9 @@ static void on_topic(struct topic_load *load, enum control_status status, struct
     api_refuse_outcome(call, &(struct control_result){.status = status, .code = reason});
   } else if (topic && !access_allows(&call->request, TOPIC_READ_ACCESS, topic)) {
     api_refuse(call, MHD_HTTP_FORBIDDEN, "topic_access_denied",
-               "The policy of topic %s does not let you read it.", topic->name);
+               "The access policy of topic \"%s\" denies read access.", topic->name);
   } else {
-    run_route(call); /* which says when there is no such topic */
+    run_route(call); /* reports a missing topic itself */
   }
 }
 
@@ -216,10 +218,10 @@ static void on_checked(struct request *request, const struct access_result *resu
       break;
     case ACCESS_NOBODY:
     case ACCESS_UNKNOWN_USER:
-      api_refuse(call, MHD_HTTP_UNAUTHORIZED, "login_required", "Log in first.");
+      api_refuse(call, MHD_HTTP_UNAUTHORIZED, "login_required", "Authentication required.");
       break;
     case ACCESS_NOT_PERMITTED:
-      api_refuse(call, MHD_HTTP_FORBIDDEN, "not_permitted", "You need the permission %s for that.",
+      api_refuse(call, MHD_HTTP_FORBIDDEN, "not_permitted", "Permission \"%s\" is required.",
                  result->permission);
       break;
     case ACCESS_UNDECIDED:
@@ -228,12 +230,12 @@ static void on_checked(struct request *request, const struct access_result *resu
       break;
     default:
       api_refuse(call, MHD_HTTP_FORBIDDEN, "topic_access_denied",
-                 "The policy of a topic does not let you do that.");
+                 "Denied by the access policy of a topic.");
   }
 }
 
-/* As every protocol: the policies of topics count for what takes more than the right to administer.
- */
+/* As in the other protocols, topic policies apply to topic and group operations but not to
+ * admin-only routes. */
 static void check_rights(struct api_call *call) {
   unsigned topical =
       CONFIG_PERMISSION_TOPIC_READ | CONFIG_PERMISSION_TOPIC_WRITE | CONFIG_PERMISSION_GROUP;
@@ -270,8 +272,8 @@ int64_t api_number(const struct api_call *call, const char *name) {
   return find_value(call, name)->number;
 }
 
-/* A member of the body as text; an object or an array as its JSON. What holds a NUL would be cut
- * off there: it is given as no UTF-8, and refused. */
+/* Returns a body member as text (objects and arrays as JSON). A string with an embedded NUL would
+ * be truncated, so invalid UTF-8 is returned instead to fail validation. */
 static const char *member_text(const struct api_call *call, const char *name) {
   struct json_object *member;
   if (!json_object_object_get_ex(call->body, name, &member) || member == NULL) return NULL;
@@ -281,7 +283,7 @@ static const char *member_text(const struct api_call *call, const char *name) {
   return has_nul ? "\xff" : text;
 }
 
-/* NULL, or what is wrong with it. */
+/* Returns NULL, or the validation error. */
 static const char *read_value(const struct api_parameter *parameter, Oid type, const char *text,
                               struct db_value *value) {
   *value = db_text(slice_text(text));
@@ -302,11 +304,10 @@ static const char *read_value(const struct api_parameter *parameter, Oid type, c
   if (errno || end == text || *end) return "must be a number";
   bool is_outside = parameter->maximum &&
                     (value->number < parameter->minimum || value->number > parameter->maximum);
-  return is_outside ? "is too small or too large" : NULL;
+  return is_outside ? "is out of range" : NULL;
 }
 
-/* The path says most of what a request is about; the rest is in the query, or in the body of what
- * changes something. */
+/* Looks for each parameter in the path, then the body, then the query string. */
 static bool read_parameters(struct api_call *call, char *const path_values[]) {
   const struct api_route *route = call->route;
   for (unsigned i = 0; i < API_MAX_PARAMETERS && route->parameters[i].name; i++) {
@@ -327,8 +328,7 @@ static bool read_parameters(struct api_call *call, char *const path_values[]) {
 
 /* ------------------------------------------------------------------ routes */
 
-/* Compares a path with a route's, and puts what stands for its parameters into `values`, unescaped.
- */
+/* Matches a path against a route and stores the unescaped path parameters in `values`. */
 static bool matches(const struct api_route *route, const char *path, struct arena *arena,
                     char *values[API_MAX_PARAMETERS]) {
   const char *wanted = route->path;
@@ -359,7 +359,8 @@ bool api_has(const struct api *api, const char *path) {
   return false;
 }
 
-/* NULL, and whether another method would do. */
+/* Returns NULL if no route matches. `*is_known` is set if the path exists, even for another
+ * method. */
 static const struct api_route *find_route(const struct api *api, const struct exchange *exchange,
                                           struct arena *arena, char *values[API_MAX_PARAMETERS],
                                           bool *is_known) {
@@ -409,7 +410,7 @@ void api_handle(struct console *console, const struct api *api, struct exchange 
   call->route = find_route(api, exchange, &call->arena, path_values, &is_known);
   if (call->route == NULL) {
     api_refuse(call, is_known ? MHD_HTTP_METHOD_NOT_ALLOWED : MHD_HTTP_NOT_FOUND, "no_such_request",
-               "There is no %s %s.", exchange->method, exchange->path);
+               "Unknown endpoint: %s %s.", exchange->method, exchange->path);
   } else if (!read_body(call)) {
     api_refuse(call, MHD_HTTP_BAD_REQUEST, "invalid_body", "The body must be a JSON object.");
   } else if (read_parameters(call, path_values)) {

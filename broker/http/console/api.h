@@ -1,10 +1,10 @@
-/* JSON over HTTP: the API under /api/v1, which the console's pages ask and anybody else may, and
- * the one that serialisers know from other registries of schemas.
+/* JSON over HTTP: the console's API under /api/v1, and the Confluent-compatible schema registry
+ * API.
  *
- * A kind of request is a row in routes.c or routes.c: its path, the permissions that it
- * takes, its parameters, and either the statement whose rows are the answer or a function.
- * Dispatch, checks and the reference page come from that row. A request is one of server/request.h,
- * so rights and questions to PostgreSQL are those of every protocol. */
+ * Each endpoint is a row in console/routes.c or registry_api/routes.c with its path, required
+ * permissions, parameters, and either an SQL statement or a handler. Dispatch, validation and the
+ * reference pages are all derived from that row. A call embeds a request (server/request.h), so
+ * authorization and database queries work as in the other protocols. */
 #ifndef PGCURSUS_HTTP_CONSOLE_API_H
 #define PGCURSUS_HTTP_CONSOLE_API_H
 
@@ -23,42 +23,42 @@ struct json_object;
 #define API_PATH "/api/v1"
 #define API_MAX_PARAMETERS 10
 
-/* In the order of the statement's own, whose types they have. */
+/* For a route with a statement, parameters follow the statement's order and types. */
 struct api_parameter {
   const char *name;
   const char *help; /* for the reference page */
   bool is_required;
-  Oid type;                            /* of a route without a statement: 0 is a text */
-  int64_t minimum, maximum, otherwise; /* of a number; maximum 0: these say nothing */
-  bool has_default;                    /* `otherwise`, when it is left out */
+  Oid type;                            /* for routes without a statement; 0: text */
+  int64_t minimum, maximum, otherwise; /* for numbers; maximum 0: unbounded */
+  bool has_default;                    /* use `otherwise` when omitted */
 };
 
 struct api_route {
   const char *method;
-  const char *path;     /* behind that of the API; {name} is a parameter */
-  unsigned permissions; /* set of enum config_permission: one of them is enough; none: anybody */
+  const char *path;     /* relative to the API's; {name} is a parameter */
+  unsigned permissions; /* enum config_permission bits; any one suffices; 0: public */
   const char *summary;  /* a sentence */
   struct api_parameter parameters[API_MAX_PARAMETERS];
-  bool reads_records; /* of `topic`, so its policy counts also where nobody logs in */
-  /* Either the statement that is asked: its only row is the answer, or all of them in an array that
-   * is called `list`, or nothing is, when it only does something. Or a function, which answers. */
+  bool reads_records; /* enforce the policy of `topic` even without authentication */
+  /* Set either `statement` or `handle`. A statement's response is its only row, or all rows in an
+   * array named `list`, or empty if `is_silent`. */
   const struct control_statement *statement;
   const char *list;
   bool is_silent;
   void (*handle)(struct api_call *call);
-  const char *answer; /* for the reference page, of what no statement tells */
+  const char *answer; /* describes the response on the reference page */
 };
 
-/* Their lists end with a row without a path. */
+/* `routes` ends with a row whose path is NULL. */
 struct api {
-  const char *path; /* that all its routes begin with */
+  const char *path; /* prefix of all routes */
   const struct api_route *routes;
   const char *content_type;
-  /* Makes the body of a refusal, as api_refuse() has it. */
+  /* Writes the body of an error response. */
   void (*write_error)(struct api_call *call, unsigned status, const char *error, struct slice text);
 };
-extern const struct api console_api;  /* routes.c */
-extern const struct api registry_api; /* routes.c */
+extern const struct api console_api;  /* console/routes.c */
+extern const struct api registry_api; /* registry_api/routes.c */
 
 struct api_call {
   union { /* first */
@@ -72,39 +72,40 @@ struct api_call {
   const struct api_route *route;
   struct json_object *body; /* an object, or NULL */
   struct db_value values[API_MAX_PARAMETERS];
-  struct exchange_answer reply;           /* headers may be added before the answer */
-  void (*proceed)(struct api_call *call); /* private to login.c, and the next */
+  struct exchange_answer reply;           /* handlers may add headers */
+  void (*proceed)(struct api_call *call); /* this and on_key are private to login.c */
   void (*on_key)(struct api_call *call);
-  void (*on_free)(struct api_call *call); /* gives back what a handler holds; may be NULL */
+  void (*on_free)(struct api_call *call); /* frees handler state; may be NULL */
 };
 
-/* Whether a path begins like one of the API's. */
+/* Whether the path's first segment matches one of the API's routes. */
 bool api_has(const struct api *api, const char *path);
 
-/* Answers a request for such a path, from somebody who may come at all. */
+/* Handles a request for such a path. The caller has checked the client's origin. */
 void api_handle(struct console *console, const struct api *api, struct exchange *exchange);
 
 /* For handlers. */
 
-/* What was given for a parameter. */
+/* Parameter values by name. */
 struct slice api_text(const struct api_call *call, const char *name);
 int64_t api_number(const struct api_call *call, const char *name);
 
-/* Each ends the call: it is freed when the function returns. The answer is what was appended to
- * `call->reply.body`; without anything there it says "done" by its status alone. */
+/* The next three functions send the response and free the call. This one sends `call->reply.body`,
+ * or 204 No Content if it is empty. */
 void api_answer(struct api_call *call);
-/* With a word for programs and a sentence. */
+/* Sends an error with a machine-readable code and a message. */
 void api_refuse(struct api_call *call, unsigned status, const char *error, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
-/* For every outcome but CONTROL_OK. */
+/* Sends the error for any result other than CONTROL_OK. */
 void api_refuse_outcome(struct api_call *call, const struct control_result *result);
 
-/* As whom the client acts; NULL: nobody. */
+/* The authenticated user, or NULL. */
 static inline const char *api_principal(const struct api_call *call) {
   return call->actor.principal;
 }
 
-/* It sees the names of all topics and groups: nobody logs in here, or it is an administrator. */
+/* Whether the client may list all topics and groups: it is an administrator, or authentication is
+ * disabled. */
 bool api_sees_all(const struct api_call *call);
 
 #endif

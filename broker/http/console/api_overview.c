@@ -1,5 +1,5 @@
-/* The overview, from what this node knows already: it costs PostgreSQL nothing and is there when
- * PostgreSQL is not. Only the state of the server is asked for, now and then. */
+/* GET /overview. Built from cached state, so it is cheap and works while PostgreSQL is unavailable.
+ * Only the server status is queried, at most once per SERVER_AGE_US. */
 #include <string.h>
 
 #include "base/clock.h"
@@ -25,7 +25,7 @@ static CONTROL_STATEMENT(
         " FROM pgcursus.show_server()",
     .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 
-/* ------------------------------------------------------------------ parts of the answer */
+/* ------------------------------------------------------------------ response sections */
 
 static void append_nodes(struct api_call *call, struct buffer *out) {
   struct node_list nodes = nodes_list(call->front_end->nodes, &call->arena);
@@ -59,7 +59,7 @@ static void append_database(const struct api_call *call, struct buffer *out) {
   buffer_append_text(out, "},");
 }
 
-/* The partitions of a group follow one another. */
+/* Rows of the same group are adjacent. */
 static size_t count_groups(const struct survey_results *survey) {
   size_t count = 0;
   for (size_t i = 0; i < survey->group_count; i++) {
@@ -89,7 +89,7 @@ static void append_totals(struct buffer *out, const struct survey_results *surve
       survey->server.connections_maximum, (double)(clock_monotonic_us() - survey->taken_us) / 1e6);
 }
 
-/* The lines of a short list, the greatest first. */
+/* A top-N list in descending order. */
 struct top {
   struct top_row {
     double size;
@@ -126,7 +126,7 @@ static void append_largest(struct buffer *out, const struct survey_results *surv
   buffer_append_text(out, "],");
 }
 
-/* Groups and their topics. The partitions of each follow one another. */
+/* Sums lag per group and topic. Their rows are adjacent. */
 static void append_behind(struct buffer *out, const struct survey_results *survey) {
   struct top top = {.count = 0};
   for (size_t i = 0; i < survey->group_count;) {
@@ -177,7 +177,7 @@ static void answer_overview(struct api_call *call) {
   api_answer(call);
 }
 
-/* ------------------------------------------------------------------ */
+/* ------------------------------------------------------------------ handlers */
 
 static void on_server(struct request *request, const struct control_result *result) {
   struct api_call *call = (struct api_call *)request;
@@ -191,7 +191,7 @@ static void on_server(struct request *request, const struct control_result *resu
   answer_overview(call);
 }
 
-/* One page asks for all that are open. */
+/* Only one request at a time refreshes the server status; the others use the cached copy. */
 void api_show_overview(struct api_call *call) {
   struct console *console = call->console;
   bool is_old = !console->server_us || clock_monotonic_us() - console->server_us > SERVER_AGE_US;

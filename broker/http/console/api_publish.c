@@ -1,4 +1,4 @@
-/* Publishes one record, on the way that every client's records take. */
+/* POST /topics/{topic}/records: publishes one record through the normal produce path. */
 #include <json-c/json.h>
 #include <string.h>
 
@@ -16,7 +16,7 @@ struct publish {
   struct buffer headers;
 };
 
-/* log/headers.h says how they are kept. */
+/* Encodes headers in the format of log/headers.h. */
 static void add_headers(struct publish *publish, struct json_object *headers) {
   struct buffer *block = &publish->headers;
   uint32_t count = 0;
@@ -46,16 +46,16 @@ static enum produce_verdict check_topic(struct produce *produce, const struct to
   }
   if (!is_allowed) {
     api_refuse(call, MHD_HTTP_FORBIDDEN, "topic_access_denied",
-               "The policy of topic %s does not let you write.", topic->name);
+               "The access policy of topic \"%s\" denies write access.", topic->name);
     return PRODUCE_REFUSED;
   }
   if (topic->aggregate_replay) {
     api_refuse(call, MHD_HTTP_BAD_REQUEST, "topic_refused",
-               "The topic %s takes events of its streams only.", topic->name);
+               "Topic \"%s\" accepts only stream events.", topic->name);
     return PRODUCE_REFUSED;
   }
   if (partition >= topic->partition_count) {
-    api_refuse(call, MHD_HTTP_NOT_FOUND, "partition_not_found", "There is no partition %lld.",
+    api_refuse(call, MHD_HTTP_NOT_FOUND, "partition_not_found", "Partition %lld does not exist.",
                (long long)partition);
     return PRODUCE_REFUSED;
   }
@@ -85,7 +85,7 @@ static bool on_built(struct produce *produce) {
 static void on_no_topic(struct produce *produce, enum control_status status, const char *reason) {
   struct api_call *call = ((struct publish *)produce)->call;
   if (status == CONTROL_OK) {
-    api_refuse(call, MHD_HTTP_NOT_FOUND, "topic_not_found", "There is no topic %.*s.",
+    api_refuse(call, MHD_HTTP_NOT_FOUND, "topic_not_found", "Topic \"%.*s\" does not exist.",
                SLICE_PRINT(produce->item.topic));
   } else {
     api_refuse_outcome(call, &(struct control_result){.status = status, .code = reason});
@@ -100,10 +100,11 @@ static void on_appended(struct append_item *item, const struct append_result *re
     api_answer(call);
   } else if (result->status == APPEND_UNKNOWN) {
     api_refuse(call, MHD_HTTP_INTERNAL_SERVER_ERROR, "outcome_unknown",
-               "It may have been published, or not: %s.", result->reason);
+               "The record may or may not have been published: %s.", result->reason);
   } else {
-    api_refuse(call, MHD_HTTP_SERVICE_UNAVAILABLE, "not_published", "It was not published: %s.",
-               *result->reason ? result->reason : "the topic does not take it now");
+    api_refuse(call, MHD_HTTP_SERVICE_UNAVAILABLE, "not_published",
+               "The record was not published: %s.",
+               *result->reason ? result->reason : "the topic is not accepting records");
   }
 }
 

@@ -1,5 +1,5 @@
-/* Topics, which are listed from the survey of the cluster, what changes them, and the list of
- * groups: of both people see what the policies of topics let them. */
+/* Endpoints that list and alter topics, and list groups. The topic list comes from the cluster
+ * stats. Both lists are filtered by topic policies. */
 #include <json-c/json.h>
 #include <math.h>
 #include <stdlib.h>
@@ -29,11 +29,11 @@ static CONTROL_STATEMENT(show_groups, .sql = "SELECT * FROM pgcursus.show_groups
                          .types = {DB_TEXT, DB_TEXT, DB_INT4}, .isolation = CONTROL_SNAPSHOT,
                          .is_read_only = true);
 
-/* ------------------------------------------------------------------ the list */
+/* ------------------------------------------------------------------ topic list */
 
 struct listed {
   const struct survey_topic *topic;
-  int64_t lag; /* of the group that is furthest behind */
+  int64_t lag; /* maximum over its groups */
   unsigned readers;
 };
 
@@ -41,11 +41,11 @@ struct topic_list {
   struct survey_wait wait; /* first */
   struct api_call *call;
   struct listed *rows;
-  size_t count, from, to; /* those to show */
-  int64_t taken_us;       /* when the survey was, monotonic */
+  size_t count, from, to; /* the page is [from, to) */
+  int64_t taken_us;       /* time of the stats, monotonic */
 };
 
-/* Case does not matter to who searches. */
+/* Case-insensitive. */
 static bool contains(const char *name, struct slice search) {
   return search.length == 0 || strcasestr(name, (const char *)search.data);
 }
@@ -57,7 +57,7 @@ static bool may_see(const struct api_call *call, const struct survey_topic *topi
   return api_sees_all(call) || access_allows(&call->request, TOPIC_READ_ACCESS, &definition);
 }
 
-/* In the order of names, which the survey has. */
+/* Keeps the order of the stats, which are sorted by name. */
 static void choose_topics(struct topic_list *list, const struct survey_results *results) {
   struct api_call *call = list->call;
   list->rows = arena_allocate(&call->arena, (results->topic_count + 1) * sizeof *list->rows);
@@ -72,7 +72,7 @@ static int compare_names(const void *a, const void *b) {
   return strcmp(((const struct listed *)a)->topic->topic, ((const struct listed *)b)->topic->topic);
 }
 
-/* Rows of one group and topic follow one another. */
+/* Rows of the same group and topic are adjacent. */
 static void add_readers(struct topic_list *list, const struct survey_results *results) {
   for (size_t i = 0; i < results->group_count;) {
     const struct survey_group *first = &results->groups[i];
@@ -151,7 +151,7 @@ static void append_topic(struct buffer *out, const struct listed *row, const PGr
   buffer_append_u8(out, '}');
 }
 
-/* Without PostgreSQL the ages are not known. */
+/* If the query failed, the record ages are null. */
 static void answer_list(struct request *request, const struct control_result *result) {
   struct api_call *call = (struct api_call *)request;
   const struct topic_list *list = call->state;
@@ -167,7 +167,7 @@ static void answer_list(struct request *request, const struct control_result *re
   api_answer(call);
 }
 
-/* The survey's texts may go while PostgreSQL is asked, so the page keeps its own. */
+/* Copies the page's strings, because the stats may be replaced during the query. */
 static void keep_texts(struct topic_list *list) {
   struct arena *arena = &list->call->arena;
   for (size_t i = list->from; i < list->to; i++) {
@@ -181,7 +181,7 @@ static void keep_texts(struct topic_list *list) {
 
 static void refuse_without_survey(struct api_call *call) {
   api_refuse(call, MHD_HTTP_SERVICE_UNAVAILABLE, "postgresql_unavailable",
-             "PostgreSQL cannot be asked now.");
+             "PostgreSQL is unavailable.");
 }
 
 static void on_survey(struct survey_wait *wait, const struct survey_results *results) {
@@ -220,7 +220,7 @@ void api_list_topics(struct api_call *call) {
 
 /* ------------------------------------------------------------------ groups */
 
-/* Who may not read a topic does not hear of its readers. */
+/* Omits groups that the client is not authorized to read. */
 static void on_groups(struct request *request, const struct control_result *result) {
   struct api_call *call = (struct api_call *)request;
   struct buffer *body = &call->reply.body;
@@ -290,7 +290,7 @@ static void on_topic_changed(struct request *request, const struct control_resul
   }
 }
 
-/* The body is what save_topic() takes, but for the name. */
+/* Passes the body, without the topic name, to save_topic() as its settings. */
 static void save(struct api_call *call, bool is_new) {
   const struct config *config = call->config;
   if (call->body) json_object_object_del(call->body, "topic");
@@ -305,7 +305,7 @@ static void save(struct api_call *call, bool is_new) {
 }
 
 void api_create_topic(struct api_call *call) {
-  /* Its memory goes with the member that save() removes. */
+  /* Copy the name, because save() deletes the JSON member that owns it. */
   struct slice *name = &call->values[0].bytes;
   *name = slice_text(arena_copy_text(&call->arena, *name));
   save(call, true);

@@ -1,7 +1,8 @@
-/* Lets people in and sends them on, to the pages or to an API. What each may do, the API decides.
+/* Checks where a request comes from and dispatches it to the pages or to an API. Authorization is
+ * done by the API.
  *
- * Who may come at all: people on this machine, and those who come by console_url, which a proxy in
- * front of this port ends TLS for. Everybody else would send a token, or read records, in clear. */
+ * The console accepts local clients, and clients that use console_url through a TLS-terminating
+ * proxy. Any other client would send passwords and read records in plaintext. */
 #include "http/console/console.h"
 
 #include <stdlib.h>
@@ -18,7 +19,7 @@
 #include "http/exchange.h"
 #include "net/budget.h"
 
-/* ------------------------------------------------------------------ who may come */
+/* ------------------------------------------------------------------ origin checks */
 
 /* The host, and the port if there is one, of a URL or an origin. */
 static struct slice authority_of(const char *url) {
@@ -32,7 +33,7 @@ static bool is_authority(const char *value, struct slice authority) {
          strncasecmp(value, (const char *)authority.data, authority.length) == 0;
 }
 
-/* By its name: a page from elsewhere may have made its own name point to this machine. */
+/* Checks the Host header, to defend against DNS rebinding. */
 static bool names_this_machine(const char *host) {
   static const char *const names[] = {"localhost", "127.0.0.1", "[::1]"};
   for (size_t i = 0; host && i < sizeof names / sizeof *names; i++) {
@@ -55,25 +56,24 @@ static bool came_by_proxy(const struct exchange *exchange) {
   return exchange_header(exchange, "X-Forwarded-For") || exchange_header(exchange, "Forwarded");
 }
 
-/* NULL, or why the client may not come in. */
+/* Returns NULL, or the reason for denying access. */
 static const char *find_objection(const struct console *console, struct exchange *exchange) {
   const struct config *config = console->front_end.config;
   const struct users *users = console->front_end.users;
   if (came_by_url(exchange, config->console_url)) {
     exchange->is_encrypted = strncmp(config->console_url, "https:", 6) == 0;
     if (!exchange->is_encrypted || users_must_log_in(users)) return NULL;
-    return users_are_read(users)
-               ? "Nobody has to log in to this broker, so everybody would be its administrator "
-                 "here. Start it with enable_sasl."
-               : "The broker is starting. Try again in a moment.";
+    return users_are_read(users) ? "Remote access to the console requires authentication. Start "
+                                   "the broker with enable_sasl."
+                                 : "The broker is starting. Try again in a moment.";
   }
   if (exchange->is_local && !came_by_proxy(exchange) &&
       names_this_machine(exchange_header(exchange, MHD_HTTP_HEADER_HOST))) {
     return NULL;
   }
-  return "The console is for people on the broker's own machine, and for those who come over TLS. "
-         "From elsewhere: ssh -L 9080:127.0.0.1:9080 HOST, then http://localhost:9080/. Or put a "
-         "proxy with TLS in front of it, and set console_url.";
+  return "The console accepts only local or TLS connections. For remote access, run ssh -L "
+         "9080:127.0.0.1:9080 HOST and open http://localhost:9080/, or put a TLS proxy in front of "
+         "it and set console_url.";
 }
 
 static bool begins_with(const char *text, const char *beginning) {
@@ -85,8 +85,8 @@ static bool is_json(const char *type) {
                   begins_with(type, "application/vnd.schemaregistry"));
 }
 
-/* What changes something must come from the console's own pages, or from a program. A page from
- * elsewhere can neither send JSON without being asked where it comes from, nor hide that. */
+/* CSRF protection for modifying requests. A browser cannot send cross-origin JSON without a CORS
+ * preflight, and cannot omit the Origin header. Other clients send no Origin and pass. */
 static bool is_sent_by_stranger(const struct console *console, const struct exchange *exchange) {
   if (strcmp(exchange->method, "GET") == 0 || strcmp(exchange->method, "HEAD") == 0) return false;
   const char *origin = exchange_header(exchange, MHD_HTTP_HEADER_ORIGIN);
@@ -99,7 +99,7 @@ static bool is_sent_by_stranger(const struct console *console, const struct exch
          !(*url && slice_equals(authority_of(url), authority));
 }
 
-/* ------------------------------------------------------------------ where they go */
+/* ------------------------------------------------------------------ dispatch */
 
 static void refuse(struct exchange *exchange, unsigned status, const char *sentence) {
   struct exchange_answer answer = {.status = status};
@@ -124,14 +124,14 @@ static void send_to_pages(struct exchange *exchange) {
   exchange_answer(exchange, &answer);
 }
 
-/* Serialisers come from anywhere, as clients of the broker's own port do. Pages do not. */
+/* Serializers may connect from any host, like broker clients. Browser requests get the console's
+ * origin checks. */
 static void serve_registry(struct console *console, struct exchange *exchange) {
   bool is_from_page = exchange_header(exchange, MHD_HTTP_HEADER_ORIGIN);
   if (is_sent_by_stranger(console, exchange) ||
       (is_from_page && find_objection(console, exchange))) {
     refuse(exchange, MHD_HTTP_FORBIDDEN,
-           "Send JSON with the header Content-Type: application/json. Pages of other sites may not "
-           "ask.");
+           "Requests must have Content-Type: application/json and must not be cross-origin.");
   } else {
     api_handle(console, &registry_api, exchange);
   }
@@ -139,27 +139,28 @@ static void serve_registry(struct console *console, struct exchange *exchange) {
 
 void console_handle(struct console *console, struct exchange *exchange) {
   struct parts *parts = (struct parts *)&console->front_end;
-  *parts = *console->options.parts; /* the configuration may be another one */
+  *parts = *console->options.parts; /* the configuration may have been reloaded */
   const char *path = exchange->path;
   if (parts->config->enable_schema_registry && api_has(&registry_api, path)) {
     serve_registry(console, exchange);
     return;
   }
   if (!parts->config->enable_console) {
-    refuse(exchange, MHD_HTTP_NOT_FOUND, "not found; there are /live, /ready and /health");
+    refuse(exchange, MHD_HTTP_NOT_FOUND, "not found; try /live, /ready or /health");
     return;
   }
   bool is_page = begins_with(path, PAGES_PATH), is_api = begins_with(path, API_PATH "/");
   if (!is_page && !is_api && strcmp(path, "/") != 0 && strcmp(path, "/console") != 0) {
     refuse(exchange, MHD_HTTP_NOT_FOUND,
-           "not found; there are /live, /ready, /health, /metrics and /console/");
+           "not found; try /live, /ready, /health, /metrics or /console/");
     return;
   }
   const char *objection = find_objection(console, exchange);
   if (objection) {
     refuse(exchange, MHD_HTTP_FORBIDDEN, objection);
   } else if (is_sent_by_stranger(console, exchange)) {
-    refuse(exchange, MHD_HTTP_FORBIDDEN, "This does not come from the console, or is no JSON.");
+    refuse(exchange, MHD_HTTP_FORBIDDEN,
+           "Requests must have Content-Type: application/json and must not be cross-origin.");
   } else if (is_api) {
     api_handle(console, &console_api, exchange);
   } else if (strcmp(exchange->method, "GET") != 0 && strcmp(exchange->method, "HEAD") != 0) {
@@ -171,7 +172,7 @@ void console_handle(struct console *console, struct exchange *exchange) {
   }
 }
 
-/* ------------------------------------------------------------------ life */
+/* ------------------------------------------------------------------ lifecycle */
 
 struct console *console_open(const struct console_options *options) {
   struct console *console = memory_allocate_zeroed(1, sizeof *console);

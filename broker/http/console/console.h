@@ -1,4 +1,4 @@
-/* The console: pages for people on the HTTP port, and the JSON API that they use. */
+/* The web console and its JSON API on the HTTP port. */
 #ifndef PGCURSUS_HTTP_CONSOLE_CONSOLE_H
 #define PGCURSUS_HTTP_CONSOLE_CONSOLE_H
 
@@ -10,7 +10,7 @@ struct exchange;
 struct listener;
 struct parts;
 
-/* What is pointed to may be opened later, but before the loop runs. */
+/* The referenced objects may be initialized later, but before the event loop starts. */
 struct console_options {
   const struct parts *parts;
   const struct db_health *health;
@@ -20,10 +20,10 @@ struct console_options {
 struct console *console_open(const struct console_options *options)
     __attribute__((returns_nonnull, warn_unused_result));
 
-/* Leads to an answer, at once or later. */
+/* Responds now or asynchronously. */
 void console_handle(struct console *console, struct exchange *exchange);
 
-/* Everything that was asked must have been answered: the parts are closed. NULL is fine. */
+/* No request may be pending, so close the services first. Accepts NULL. */
 void console_close(struct console *console);
 
 #endif

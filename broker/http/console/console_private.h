@@ -1,4 +1,4 @@
-/* What the files of the console share. */
+/* State shared by the console's source files. */
 #ifndef PGCURSUS_HTTP_CONSOLE_CONSOLE_PRIVATE_H
 #define PGCURSUS_HTTP_CONSOLE_CONSOLE_PRIVATE_H
 
@@ -14,15 +14,15 @@ struct memory_account;
 struct pages;
 
 struct console {
-  struct front_end front_end; /* so that its requests are like those of a protocol */
+  struct front_end front_end; /* lets API calls use the common request pipeline */
   struct console_options options;
   struct memory_account *account;
   struct pages *pages;
   struct history *history;
-  int64_t changed_us; /* when topics were last changed here */
-  /* What was last said of the PostgreSQL server, as JSON. */
+  int64_t changed_us; /* last topic change through this console */
+  /* Cached status of the PostgreSQL server, as JSON. */
   struct buffer server;
-  int64_t server_us; /* when */
+  int64_t server_us; /* time of that query */
   bool is_asking_server;
   bool has_session_key;
   uint8_t session_key[32];

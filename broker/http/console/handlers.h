@@ -1,4 +1,4 @@
-/* The functions of routes.c that answer what one statement cannot. */
+/* Handlers for the routes in routes.c that need more than one SQL statement. */
 #ifndef PGCURSUS_HTTP_CONSOLE_HANDLERS_H
 #define PGCURSUS_HTTP_CONSOLE_HANDLERS_H
 

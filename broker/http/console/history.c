@@ -1,4 +1,4 @@
-/* Keeps points. Counters become rates here, between one point and the next. */
+/* Samples the stats and converts counters to rates between consecutive points. */
 #include "http/console/history.h"
 
 #include <ev.h>
@@ -21,9 +21,9 @@
 
 #define POINTS 240u
 #define TICK_SECONDS 1.0
-#define WATCHED_AGE_US 5000000 /* of the survey, while somebody looks */
+#define WATCHED_AGE_US 5000000 /* max stats age while a page is open */
 #define IDLE_AGE_US 60000000
-#define WATCH_US 15000000 /* after the last request of a page */
+#define WATCH_US 15000000 /* a page counts as open this long after a request */
 
 enum figure { RECORDS_IN, BYTES_IN, RECORDS_OUT, BYTES_OUT, LAG, FIGURES };
 
@@ -34,11 +34,11 @@ static const char *const figure_names[FIGURES] = {
 
 /* The lag of a group in a partition. */
 struct track {
-  char *key; /* group, topic and partition, each behind a NUL but the first */
+  char *key; /* group, topic and partition, NUL-separated */
   size_t key_length;
   const char *group, *topic;
   int32_t partition;
-  uint64_t seen; /* the last point with it */
+  uint64_t seen; /* last point that included it */
   float lag[POINTS];
   UT_hash_handle hh;
 };
@@ -47,11 +47,11 @@ struct history {
   const struct parts *parts;
   ev_timer timer;
   int64_t watched_us;
-  int64_t taken_us; /* the survey of the last point */
-  uint64_t count;   /* of points, ever */
+  int64_t taken_us; /* stats time of the last point */
+  uint64_t count;   /* total points added */
   int64_t times_ms[POINTS];
   double values[FIGURES][POINTS];
-  double delivered[2]; /* records and bytes, as counted at the last point */
+  double delivered[2]; /* record and byte counters at the last point */
   struct track *tracks;
 };
 
@@ -91,7 +91,8 @@ static void free_track(struct history *history, struct track *track) {
   free(track);
 }
 
-/* A partition that is not among those that lag most is not known, and forgotten in the end. */
+/* The stats include only the partitions with the highest lag. Others are recorded as unknown, and
+ * dropped once they have no point left in the ring. */
 static void add_lags(struct history *history, const struct survey_results *results) {
   uint64_t place = history->count % POINTS;
   for (size_t i = 0; i < results->group_count; i++) {
@@ -124,7 +125,7 @@ static void add_point(struct history *history, const struct survey_results *resu
   history->values[LAG][place] = lag;
   for (unsigned i = 0; i < 2; i++) {
     double total = metrics_sum(counters[i]);
-    if (isnan(total)) total = 0; /* nobody has read yet */
+    if (isnan(total)) total = 0; /* nothing delivered yet */
     history->values[RECORDS_OUT + i][place] =
         history->count ? (total - history->delivered[i]) / seconds : NAN;
     history->delivered[i] = total;
@@ -135,7 +136,7 @@ static void add_point(struct history *history, const struct survey_results *resu
   history->count++;
 }
 
-/* Asks for a survey when the last one is old, and takes what is new. */
+/* Requests fresh stats if they are stale, and adds a point if they have changed. */
 static void look(struct history *history) {
   const struct survey_results *results =
       survey_latest(history->parts->survey, is_watched(history) ? WATCHED_AGE_US : IDLE_AGE_US);
@@ -150,7 +151,7 @@ static void on_tick(struct ev_loop *loop, ev_timer *timer, int events) {
 
 void history_watch(struct history *history) {
   history->watched_us = clock_monotonic_us();
-  look(history); /* the plots are to fit the figures beside them */
+  look(history); /* keep the charts consistent with the totals */
 }
 
 /* ------------------------------------------------------------------ JSON */
@@ -201,7 +202,7 @@ void history_append_group(const struct history *history, struct buffer *out, str
   buffer_append_text(out, "]}");
 }
 
-/* ------------------------------------------------------------------ life */
+/* ------------------------------------------------------------------ lifecycle */
 
 struct history *history_open(const struct console_options *options) {
   struct history *history = memory_allocate_zeroed(1, sizeof *history);

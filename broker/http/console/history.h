@@ -1,6 +1,6 @@
-/* What the console's plots show: some figures of the last minutes, so that a page that is opened
- * has them at once. The points come from the survey of the cluster, which is taken more often while
- * somebody looks. Bounded: a ring of points, and as many groups' partitions as a survey has. */
+/* Recent time series for the console's charts, kept so that a newly opened page has data at once.
+ * Points come from the cluster stats, which are refreshed more often while a page is open. Memory
+ * is bounded by a ring of points and by the number of group partitions in the stats. */
 #ifndef PGCURSUS_HTTP_CONSOLE_HISTORY_H
 #define PGCURSUS_HTTP_CONSOLE_HISTORY_H
 
@@ -15,14 +15,14 @@ struct history *history_open(const struct console_options *options)
     __attribute__((returns_nonnull, warn_unused_result));
 void history_close(struct history *history);
 
-/* Somebody looks at a page now. */
+/* Notes that a page is open, which raises the sampling rate. */
 void history_watch(struct history *history);
 
-/* Appends an object of arrays, a member a figure, with the points later than `after_ms` (Unix
- * milliseconds); null: not known. */
+/* Appends a JSON object with one array per series, for points after `after_ms` (Unix milliseconds).
+ * Unknown values are null. */
 void history_append(const struct history *history, struct buffer *out, int64_t after_ms);
 
-/* Likewise the lag of each partition that a group consumes. */
+/* Appends the lag history of each partition that a group consumes. */
 void history_append_group(const struct history *history, struct buffer *out, struct slice group);
 
 #endif

@@ -1,4 +1,4 @@
-/* Holds no secret but the key of the cookies. Must never log one, nor a token. */
+/* The cookie signing key is the only secret held here. Never log it or a password. */
 #include "http/console/login.h"
 
 #include <json-c/json.h>
@@ -25,7 +25,7 @@ static void append_hex(struct buffer *out, struct slice bytes) {
   for (size_t i = 0; i < bytes.length; i++) buffer_append_format(out, "%02x", bytes.data[i]);
 }
 
-/* NULL when it is none. */
+/* Returns NULL for invalid input. */
 static char *read_hex(struct arena *arena, struct slice digits) {
   char *text = arena_allocate(arena, digits.length / 2 + 1);
   for (size_t i = 0; i < digits.length / 2; i++) {
@@ -37,7 +37,8 @@ static char *read_hex(struct arena *arena, struct slice digits) {
   return text;
 }
 
-/* UNTIL.PRINCIPAL.SIGNATURE, in hexadecimal digits. It is void once the user has another token. */
+/* Builds EXPIRY.PRINCIPAL.SIGNATURE in hex. Changing the user's password invalidates the
+ * signature. */
 static char *make_cookie(struct api_call *call, const char *principal, long long until) {
   struct slice key = slice_of(call->console->session_key, sizeof call->console->session_key);
   uint8_t signature[TOKEN_HASH_SIZE], mark[TOKEN_HASH_SIZE];
@@ -56,7 +57,7 @@ static char *make_cookie(struct api_call *call, const char *principal, long long
   return cookie;
 }
 
-/* The principal that a cookie was made for, or NULL. It is made once more from what it says. */
+/* Verifies a cookie by recomputing it. Returns its principal, or NULL. */
 static const char *read_cookie(struct api_call *call, const char *cookie) {
   struct slice rest = slice_text(cookie), until_digits, name_digits;
   if (!text_take_item(&rest, '.', &until_digits) || !text_take_item(&rest, '.', &name_digits)) {
@@ -80,7 +81,7 @@ static void set_cookie(struct api_call *call, const char *value, long long secon
                    value, seconds, call->exchange->is_encrypted ? "; Secure" : ""));
 }
 
-/* The key never changes while the node runs. */
+/* The key is cached for the life of the process. */
 static void on_key(struct request *request, const struct control_result *result) {
   struct api_call *call = (struct api_call *)request;
   struct console *console = call->console;
@@ -108,7 +109,7 @@ static void with_key(struct api_call *call, void (*proceed)(struct api_call *cal
   }
 }
 
-/* ------------------------------------------------------------------ who it is */
+/* ------------------------------------------------------------------ authentication */
 
 static void on_login(struct request *request, const struct access_result *result) {
   struct api_call *call = (struct api_call *)request;
@@ -121,11 +122,11 @@ static void on_login(struct request *request, const struct access_result *result
           call, &(struct control_result){.status = result->status, .code = result->reason});
       break;
     case ACCESS_LOGIN_LATE:
-      api_refuse(call, MHD_HTTP_SERVICE_UNAVAILABLE, "busy", "Too many log in at once. Try again.");
+      api_refuse(call, MHD_HTTP_SERVICE_UNAVAILABLE, "busy",
+                 "Too many concurrent logins. Try again.");
       break;
     default:
-      api_refuse(call, MHD_HTTP_UNAUTHORIZED, "login_refused",
-                 "There is no such user, or the token is another one.");
+      api_refuse(call, MHD_HTTP_UNAUTHORIZED, "login_refused", "Invalid user name or password.");
   }
 }
 
@@ -155,7 +156,7 @@ void login_identify(struct api_call *call, void (*proceed)(struct api_call *call
 
 /* ------------------------------------------------------------------ routes */
 
-/* What the pages need to know before they show anything. */
+/* Returns the session state that the pages need before rendering. */
 void login_show(struct api_call *call) {
   const struct front_end *front_end = call->front_end;
   const char *principal = api_principal(call);
@@ -191,7 +192,7 @@ static void on_welcome(struct api_call *call) {
 
 void login_begin(struct api_call *call) {
   call->proceed = on_welcome;
-  access_login(&call->request, text_trim(api_text(call, "principal")), api_text(call, "token"),
+  access_login(&call->request, text_trim(api_text(call, "principal")), api_text(call, "password"),
                on_login);
 }
 

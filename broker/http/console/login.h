@@ -1,15 +1,15 @@
-/* Who uses the console: logins with the broker's users, and the cookies that remember them.
+/* Console authentication against the broker's users, and session cookies.
  *
- * A cookie says who and until when, signed with a key that all nodes of a database share. So no
- * node keeps sessions, and a load balancer may send each request to another one. What the user may
- * do is looked up each time. */
+ * A cookie holds the user name and expiry time, signed with a key shared by all brokers of a
+ * database. Brokers keep no session state, so a load balancer needs no sticky sessions. Permissions
+ * are looked up on every request. */
 #ifndef PGCURSUS_HTTP_CONSOLE_LOGIN_H
 #define PGCURSUS_HTTP_CONSOLE_LOGIN_H
 
 struct api_call;
 
-/* Finds out as whom the client acts, by its cookie or by HTTP's own authentication, and goes on;
- * or refuses the call. Nobody is fine too. */
+/* Identifies the client by HTTP basic authentication or its cookie, then calls `proceed`, also for
+ * anonymous clients. Sends an error instead if authentication fails. */
 void login_identify(struct api_call *call, void (*proceed)(struct api_call *call));
 
 /* Routes. */

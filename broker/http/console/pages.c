@@ -1,4 +1,4 @@
-/* Serves what was compiled in. No templates, no state. */
+/* Static file serving for the console. */
 #include "http/console/pages.h"
 
 #include <stdio.h>
@@ -14,7 +14,7 @@ struct page {
   const struct embedded_file *file;
   const char *content_type;
   char tag[32];
-  struct buffer compressed; /* empty: it cannot be */
+  struct buffer compressed; /* empty if compression failed */
 };
 
 struct pages {
@@ -62,7 +62,7 @@ static const struct page *find_page(const struct pages *pages, const char *name)
   return NULL;
 }
 
-/* Nothing from elsewhere, no script or style in the markup, and no frame around it. */
+/* Forbids external resources, inline scripts and styles, and framing. */
 static void add_policies(struct exchange_answer *answer) {
   exchange_add_header(answer, "Content-Security-Policy",
                       "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
@@ -92,7 +92,7 @@ void pages_handle(const struct pages *pages, struct exchange *exchange) {
   }
   add_policies(&answer);
   exchange_add_header(&answer, MHD_HTTP_HEADER_ETAG, page->tag);
-  exchange_add_header(&answer, MHD_HTTP_HEADER_CACHE_CONTROL, "no-cache"); /* ask each time */
+  exchange_add_header(&answer, MHD_HTTP_HEADER_CACHE_CONTROL, "no-cache"); /* revalidate */
   exchange_add_header(&answer, MHD_HTTP_HEADER_VARY, MHD_HTTP_HEADER_ACCEPT_ENCODING);
   if (header_has(exchange, MHD_HTTP_HEADER_IF_NONE_MATCH, page->tag)) {
     answer.status = MHD_HTTP_NOT_MODIFIED;

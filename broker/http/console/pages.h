@@ -1,6 +1,5 @@
-/* The files of console/, compiled into the daemon by tools/embed-files: markup, styles and modules.
- * Each is compressed once and has an entity tag, so that a page which is opened again costs
- * nothing. */
+/* Serves the files of console/, which tools/embed-files compiles into the broker. Each file is
+ * compressed once and has an ETag for revalidation. */
 #ifndef PGCURSUS_HTTP_CONSOLE_PAGES_H
 #define PGCURSUS_HTTP_CONSOLE_PAGES_H
 
@@ -16,8 +15,8 @@ extern const size_t embedded_page_count;
 
 struct pages *pages_open(void) __attribute__((returns_nonnull, warn_unused_result));
 
-/* Answers a request for something below PAGES_PATH. What names no file is a place in the console,
- * for which its first page is shown: the modules know the rest. */
+/* Serves a path under PAGES_PATH. An unknown path outside assets/ is a client-side route and gets
+ * index.html. */
 void pages_handle(const struct pages *pages, struct exchange *exchange);
 
 void pages_close(struct pages *pages);

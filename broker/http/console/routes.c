@@ -1,4 +1,4 @@
-/* THE table of the console's API. Dispatch, checks and docs/reference/api.md come from it. */
+/* The console API's route table. It drives dispatch, validation and docs/reference/api.md. */
 #include "base/text.h"
 #include "http/console/api.h"
 #include "http/console/handlers.h"
@@ -25,162 +25,159 @@ static CONTROL_STATEMENT(drop_group, .sql = "SELECT pgcursus.remove_group($1)", 
 static CONTROL_STATEMENT(show_obstacles, .sql = "SELECT * FROM pgcursus.show_obstacles()",
                          .isolation = CONTROL_READ_COMMITTED, .is_read_only = true);
 
-/* Parameters: one that must be there, and any other. */
+/* Required and optional parameters. */
 #define NEEDED(title, text) \
   { .name = title, .help = text, .is_required = true }
 #define GIVEN(title, text, ...) \
   { .name = title, .help = text, __VA_ARGS__ }
 
-#define TOPIC_SETTINGS                                                                           \
-  "The body may also have `partitions`, `cleanup_policy` (`delete`, `compact` or "               \
-  "`delete,compact`), `retention_ms` (-1: for ever), `retention_bytes` (of a partition), "       \
-  "`min_in_sync_replicas`, `segment_ms`, `segment_bytes`, `segment_jitter_ms`, "                 \
-  "`min_compaction_lag_ms`, "                                                                    \
-  "`max_compaction_lag_ms`, `min_cleanable_dirty_ratio`, `delete_retention_ms`, `auth_policy`, " \
-  "and the lists `read_acl` and `write_acl`. `null` is "                                         \
-  "the broker's own."
+#define TOPIC_SETTINGS                                                                      \
+  "The body may also contain `partitions`, `cleanup_policy` (`delete`, `compact` or "       \
+  "`delete,compact`), `retention_ms` (-1: unlimited), `retention_bytes` (per partition), "  \
+  "`min_in_sync_replicas`, `segment_ms`, `segment_bytes`, `segment_jitter_ms`, "            \
+  "`min_compaction_lag_ms`, `max_compaction_lag_ms`, `min_cleanable_dirty_ratio`, "         \
+  "`delete_retention_ms`, `auth_policy`, and the lists `read_acl` and `write_acl`. `null` " \
+  "selects the broker default."
 
 static const struct api_route api_routes[] = {
-    {"GET", "/session", 0, "Tells who is logged in, and what that user may do.",
-     .handle = login_show,
-     .answer = "`must_log_in`, `principal`, `permissions`, and the `node` that answers."},
+    {"GET", "/session", 0, "Returns the current user and its permissions.", .handle = login_show,
+     .answer = "`must_log_in`, `principal`, `permissions`, and `node`, the ID of this broker."},
     {"POST",
      "/session",
      0,
-     "Logs in, and remembers it for 12 hours by a cookie.",
-     {NEEDED("principal", "The user"), NEEDED("token", "The user's token")},
+     "Logs in and sets a session cookie that is valid for 12 hours.",
+     {NEEDED("principal", "User name"), NEEDED("password", "Password")},
      .handle = login_begin,
-     .answer = "As above."},
+     .answer = "The same as `GET /session`."},
     {"DELETE", "/session", 0, "Logs out.", .handle = login_end},
 
     {"GET",
      "/overview",
      READ,
-     "The cluster at a glance: nodes, PostgreSQL, totals, warnings, and the last minutes of what "
-     "came and went.",
-     {GIVEN("after", "Only points later than this, in Unix milliseconds", .type = DB_INT8,
-            .has_default = true)},
+     "Returns the cluster overview: brokers, PostgreSQL, totals, warnings and recent throughput.",
+     {GIVEN("after", "Return only history points after this time, in Unix milliseconds",
+            .type = DB_INT8, .has_default = true)},
      .handle = api_show_overview,
-     .answer = "`nodes`, `postgresql`, `totals`, and `history`: arrays of `times` and of a value "
-               "for each, `null` where it is not known. For administrators also `warnings`, the "
-               "`largest` topics, and the groups that are furthest `behind`."},
+     .answer = "`nodes` (the brokers), `postgresql`, `totals`, and `history`, which has an array "
+               "`times` and one array per series (`null` where unknown). Administrators also get "
+               "`warnings`, the `largest` topics, and `behind`, the groups with the highest lag."},
 
     {"GET",
      "/topics",
      READ,
      "Lists topics.",
-     {GIVEN("search", "A part of the name"),
-      GIVEN("sort", "`name`, or by `records`, `bytes`, `rate` or `lag`, the greatest first"),
-      GIVEN("limit", "How many", .type = DB_INT8, .minimum = 1, .maximum = 500, .otherwise = 100,
-            .has_default = true),
-      GIVEN("skip", "How many to leave out before them", .type = DB_INT8, .has_default = true)},
+     {GIVEN("search", "Case-insensitive substring of the name"),
+      GIVEN("sort", "`name`, or `records`, `bytes`, `rate` or `lag` in descending order"),
+      GIVEN("limit", "Maximum number of results", .type = DB_INT8, .minimum = 1, .maximum = 500,
+            .otherwise = 100, .has_default = true),
+      GIVEN("skip", "Number of results to skip", .type = DB_INT8, .has_default = true)},
      .handle = api_list_topics,
-     .answer = "`topics`, their `total` number without a limit, how many `seconds_old` sizes and "
-               "rates are, and whether that `is_current`: not while PostgreSQL cannot be asked."},
+     .answer = "`topics`; `total`, their number before paging; `seconds_old`, the age of sizes and "
+               "rates; and `is_current`, which is false while PostgreSQL is unavailable."},
     {"POST",
      "/topics",
      ADMIN,
      "Creates a topic. " TOPIC_SETTINGS,
-     {NEEDED("topic", "Its name")},
+     {NEEDED("topic", "Topic name")},
      .handle = api_create_topic},
     {"GET",
      "/topics/{topic}",
      READ,
-     "Describes a topic, with its partitions and the groups that read it.",
-     {NEEDED("topic", "Its name")},
+     "Describes a topic, its partitions and its consumer groups.",
+     {NEEDED("topic", "Topic name")},
      .statement = &show_topic},
     {"PATCH",
      "/topics/{topic}",
      ADMIN,
-     "Changes a topic. " TOPIC_SETTINGS,
-     {NEEDED("topic", "Its name")},
+     "Alters a topic. " TOPIC_SETTINGS,
+     {NEEDED("topic", "Topic name")},
      .handle = api_change_topic},
     {"DELETE",
      "/topics/{topic}",
      ADMIN,
      "Deletes a topic with all its records.",
-     {NEEDED("topic", "Its name")},
+     {NEEDED("topic", "Topic name")},
      .handle = api_delete_topic},
 
     {"GET",
      "/topics/{topic}/records",
      READ,
-     "A page of records, of one partition or of all by the time of their arrival.",
-     {NEEDED("topic", "Its name"), GIVEN("partition", "Only this one"),
-      GIVEN("at", "Where to begin: `latest`, `earliest`, an offset, or a time"),
-      GIVEN("cursor", "In place of `at`: what an earlier answer has in `older` or `newer`"),
+     "Returns a page of records from one partition, or from all partitions ordered by append time.",
+     {NEEDED("topic", "Topic name"), GIVEN("partition", "Restrict to this partition"),
+      GIVEN("at", "Start position: `latest`, `earliest`, an offset or a timestamp"),
+      GIVEN("cursor", "`older` or `newer` from a previous response; replaces `at`"),
       GIVEN("backwards",
-            "`true`: what is before that place, the newest first. `false`: from there on",
+            "`true`: records before the position, newest first. `false`: records from the position "
+            "onward",
             .otherwise = true, .has_default = true),
-      GIVEN("limit", "How many", .minimum = 1, .maximum = 500, .otherwise = 50,
+      GIVEN("limit", "Maximum number of results", .minimum = 1, .maximum = 500, .otherwise = 50,
             .has_default = true),
       GIVEN("key", "Only records with this key"),
-      GIVEN("contains", "Only records whose payload has this text"),
-      GIVEN("characters",
-            "Keys and payloads are cut off behind so many, or behind 16777216 / limit",
+      GIVEN("contains", "Only records whose payload contains this text"),
+      GIVEN("characters", "Truncate keys and payloads to this length, at most 16777216 / limit",
             .minimum = 1, .maximum = 1 << 24, .otherwise = 4096, .has_default = true)},
      .reads_records = true,
      .statement = &show_records,
-     .answer = "`records`, the cursors `older` and `newer`, how many records were `searched`, and "
-               "`is_end`. A filter may leave none of those that were searched: go on with the "
-               "cursor. Bytes that are no text are `{\"base64\": \"...\"}`."},
+     .answer = "`records`, the cursors `older` and `newer`, the number of records `searched`, and "
+               "`is_end`. With a filter, a page may be empty before the end: continue with the "
+               "cursor. Binary values are returned as `{\"base64\": \"...\"}`."},
     {"POST",
      "/topics/{topic}/records",
      WRITE,
      "Publishes a record.",
-     {NEEDED("topic", "Its name"), GIVEN("payload", "A text"), GIVEN("key", "A text"),
-      GIVEN("partition", "Otherwise the broker chooses it", .type = DB_INT8),
-      GIVEN("headers", "An object of texts")},
+     {NEEDED("topic", "Topic name"), GIVEN("payload", "String"), GIVEN("key", "String"),
+      GIVEN("partition", "Target partition; chosen by the broker if omitted", .type = DB_INT8),
+      GIVEN("headers", "Object with string values")},
      .handle = api_publish_record,
      .answer = "`partition` and `offset`."},
 
     {"GET",
      "/groups",
      GROUP,
-     "Lists consumer groups, those that are furthest behind first.",
-     {GIVEN("search", "A part of the name"),
-      GIVEN("limit", "How many", .type = DB_INT8, .minimum = 1, .maximum = 1000, .otherwise = 200,
-            .has_default = true)},
+     "Lists consumer groups, highest lag first.",
+     {GIVEN("search", "Case-insensitive substring of the name"),
+      GIVEN("limit", "Maximum number of results", .type = DB_INT8, .minimum = 1, .maximum = 1000,
+            .otherwise = 200, .has_default = true)},
      .handle = api_list_groups,
      .answer =
-         "`groups`: each with its `topics`, `members`, `lag`, and since when the first record "
-         "that it has not read waits for it; of a work queue also how many records are `taken`."},
+         "`groups`, each with `topics`, `members`, `lag` and `waits_since`, the time of its oldest "
+         "unread record. Work queues also have `taken`, the number of records in flight."},
     {"GET",
      "/groups/{group}",
      GROUP,
      "Describes a group, with its members and partitions.",
-     {NEEDED("group", "Its name")},
+     {NEEDED("group", "Group name")},
      .statement = &show_group},
     {"GET",
      "/groups/{group}/history",
      GROUP,
-     "The lag of each partition over the last minutes.",
-     {NEEDED("group", "Its name")},
+     "Returns the recent lag history of each partition.",
+     {NEEDED("group", "Group name")},
      .handle = api_show_history,
-     .answer = "`times`, and `partitions` with a `lag` for each, `null` where it is not known."},
+     .answer = "`times`, and `partitions`, each with a `lag` array (`null` where unknown)."},
     {"POST",
      "/groups/{group}/offsets",
      ADMIN,
-     "Has a group go on reading somewhere else, back or forth.",
-     {NEEDED("group", "Its name"), NEEDED("topic", "One that it consumes"),
-      GIVEN("partition", "Only this one"),
-      NEEDED("target", "`earliest`, `latest`, an offset, or a time"),
-      GIVEN("force", "Also when the group has members, who then have to join again",
+     "Resets the committed offsets of a group.",
+     {NEEDED("group", "Group name"), NEEDED("topic", "A topic that the group consumes"),
+      GIVEN("partition", "Restrict to this partition"),
+      NEEDED("target", "`earliest`, `latest`, an offset or a timestamp"),
+      GIVEN("force", "Reset even if the group has active members; they must rejoin",
             .has_default = true),
-      GIVEN("preview", "Only tell what would be done", .has_default = true)},
+      GIVEN("preview", "Return the new offsets without changing anything", .has_default = true)},
      .statement = &move_group,
      .list = "partitions"},
     {"DELETE",
      "/groups/{group}",
      ADMIN,
-     "Removes a group that has no members, with its offsets.",
-     {NEEDED("group", "Its name")},
+     "Deletes an empty group and its committed offsets.",
+     {NEEDED("group", "Group name")},
      .statement = &drop_group,
      .is_silent = true},
 
-    {"GET", "/obstacles", ADMIN,
-     "What holds things up in the database: sessions that have a partition for themselves, open "
-     "transactions, waits for locks, dead rows, forgotten replication slots.",
+    {"GET", "/blockers", ADMIN,
+     "Lists blockers in the database: partition lock holders, open transactions, lock waits, "
+     "bloated tables and inactive replication slots.",
      .statement = &show_obstacles},
     {NULL},
 };

@@ -1,4 +1,4 @@
-/* A table of conditions. Each looks at what is there already, and asks nobody. */
+/* A table of conditions. All of them use cached state; none queries PostgreSQL. */
 #include "http/console/warnings.h"
 
 #include <math.h>
@@ -24,8 +24,8 @@
 struct situation {
   const struct console *console;
   const struct parts *parts;
-  const struct survey_results *survey; /* NULL: not known */
-  char detail[400];                    /* what the condition has found, for {} in the sentence */
+  const struct survey_results *survey; /* NULL: not available */
+  char detail[400];                    /* replaces {} in the message */
 };
 
 static void find(struct situation *situation, const char *format, ...)
@@ -72,7 +72,7 @@ static bool group_is_behind(struct situation *at) {
     if (!worst || row->waits_seconds > worst->waits_seconds) worst = row;
   }
   if (!worst || worst->waits_seconds < 600) return false;
-  find(at, "%s has not read what came to %s %.0f minutes ago", worst->group, worst->topic,
+  find(at, "Group %s is lagging on topic %s by %.0f minutes", worst->group, worst->topic,
        worst->waits_seconds / 60);
   return true;
 }
@@ -123,43 +123,45 @@ static bool nobody_logs_in(struct situation *at) {
   return !users_must_log_in(at->parts->users) && !listener_is_local(*at->console->options.listener);
 }
 
-/* {} stands for what the condition has found. */
+/* {} is replaced by the condition's detail. */
 static const struct {
   bool (*holds)(struct situation *at);
-  bool is_urgent; /* something does not work now */
+  bool is_urgent; /* something is failing now */
   const char *sentence, *advice;
 } rows[] = {
     {database_is_away, true, "PostgreSQL cannot be reached: {}.",
-     "Clients get errors that they may repeat, and all goes on by itself once it is back. Is the "
-     "server running, and does it take this broker's sessions?"},
+     "Clients receive retriable errors, and the broker reconnects automatically. Check that the "
+     "server is running and accepts this broker's connections."},
     {standby_is_missing, true,
-     "Publishes with acks=all wait for a synchronous standby that is missing.",
-     "Bring the standby back, or take it out of synchronous_standby_names, knowing what that "
-     "means."},
-    {outbox_waits, true, "Records that publish() was given have waited for {} seconds.",
-     "Somebody may have their partition for himself: see what holds things up."},
+     "Publishes with acks=all are waiting for a missing synchronous standby.",
+     "Restore the standby, or remove it from synchronous_standby_names at the cost of durability."},
+    {outbox_waits, true, "Records from publish() have been waiting in the outbox for {} seconds.",
+     "A session may be holding the partition lock. See the Diagnostics page."},
     {group_is_behind, false, "{}.",
-     "Are its consumers running? Add some, up to one for each partition, or make them faster."},
-    {node_is_lost, false, "The broker {} has gone without saying so.",
-     "The others serve meanwhile. Its log says why; it is forgotten after an hour."},
+     "Check that its consumers are running. Add consumers, up to one per partition, or speed them "
+     "up."},
+    {node_is_lost, false, "Broker {} stopped without a clean shutdown.",
+     "The other brokers continue to serve clients. Check its log. It is removed from the list "
+     "after an hour."},
     {connections_run_out, false, "This broker has {} client connections.",
      "Look for a client that leaks connections, raise max_client_connections, or add a broker."},
     {sessions_run_out, false, "PostgreSQL has {} connections.",
-     "The next that connects is refused, psql included. Raise max_connections, or give brokers "
-     "and applications fewer sessions."},
+     "At the limit, new connections are rejected, including psql. Raise max_connections, or reduce "
+     "the pools of brokers and applications."},
     {standby_is_late, false, "A standby is {} seconds behind.",
-     "It would lose as much that is not acks=all in a fail-over, or take as long to be ready."},
-    {slot_keeps_much, false, "A replication slot keeps {} of write-ahead log.",
-     "Nobody reads it, and the disk fills: see what holds things up."},
-    {memory_is_short, false, "Requests in progress take all of request_memory_bytes.",
-     "Small requests go on, large ones wait. PostgreSQL may be slow, or clients send much at "
-     "once."},
+     "A failover could lose that much data written without acks=all, or take that long to "
+     "complete."},
+    {slot_keeps_much, false, "A replication slot is retaining {} of WAL.",
+     "An inactive slot can fill the disk. See the Diagnostics page."},
+    {memory_is_short, false, "In-flight requests have used up request_memory_bytes.",
+     "Large requests are delayed; small ones continue. PostgreSQL may be slow, or clients may be "
+     "sending bursts."},
     {news_pile_up, false, "PostgreSQL's notification queue is {} full.",
-     "A session listens in a transaction that it does not end. PostgreSQL's log names it."},
+     "A session that ran LISTEN is in a long transaction. The PostgreSQL log names it."},
     {certificate_expires, false, "The TLS certificate expires in {} days.",
-     "Put a new one in its place, and send SIGHUP to the brokers."},
-    {nobody_logs_in, false, "Everybody who reaches this broker's port is an administrator.",
-     "It listens beyond this machine, and nobody has to log in: start it with enable_sasl."},
+     "Replace the certificate and send SIGHUP to the brokers."},
+    {nobody_logs_in, false, "Authentication is disabled, so every client is an administrator.",
+     "This broker listens on a non-loopback address. Start it with enable_sasl."},
 };
 
 void warnings_append(const struct console *console, struct buffer *out) {

@@ -1,12 +1,12 @@
-/* What is wrong with the cluster, as this node sees it, in sentences for people: what it means, and
- * what to do. The same as the alerts in deploy/prometheus/, for those who have no Prometheus. */
+/* Cluster warnings with advice, as seen by this broker. They mirror the alerts in
+ * deploy/prometheus/ for installations without Prometheus. */
 #ifndef PGCURSUS_HTTP_CONSOLE_WARNINGS_H
 #define PGCURSUS_HTTP_CONSOLE_WARNINGS_H
 
 struct buffer;
 struct console;
 
-/* Appends a JSON array, the worst first; empty when all is well. */
+/* Appends the warnings as a JSON array, most severe first. */
 void warnings_append(const struct console *console, struct buffer *out);
 
 #endif

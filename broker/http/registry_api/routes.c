@@ -1,5 +1,5 @@
-/* THE table of the registry of schemas, with the paths, words and numbers that Kafka's serialisers
- * know. Dispatch, checks and docs/reference/schemas.md come from it. */
+/* The schema registry's route table, with the paths and error codes of the Confluent Schema
+ * Registry API. It drives dispatch, validation and docs/reference/schemas.md. */
 #include <string.h>
 
 #include "base/text.h"
@@ -7,8 +7,8 @@
 
 /* ------------------------------------------------------------------ errors */
 
-/* Numbers that clients look at; the first three digits are the status of the answer. Every other
- * error is known by its status alone. */
+/* Confluent error codes; the first three digits are the HTTP status. Other errors use the status as
+ * their code. */
 static const struct {
   const char *error;
   int number;
@@ -39,7 +39,7 @@ static void write_error(struct api_call *call, unsigned status, const char *erro
   for (size_t i = 0; i < sizeof error_numbers / sizeof *error_numbers; i++) {
     if (strcmp(error_numbers[i].error, error) == 0) number = error_numbers[i].number;
   }
-  /* Of a single version these two have numbers of their own. */
+  /* These two errors have different codes for a version than for a subject. */
   bool is_about_deleting = number == 40404 || number == 40405;
   if (is_about_deleting && api_text(call, "version").data) number += 2;
   buffer_append_format(&call->reply.body, "{\"error_code\":%d,\"message\":", number);
@@ -47,24 +47,24 @@ static void write_error(struct api_call *call, unsigned status, const char *erro
   buffer_append_u8(&call->reply.body, '}');
 }
 
-/* ------------------------------------------------------------------ THE table */
+/* ------------------------------------------------------------------ routes */
 
 #define ADMIN CONFIG_PERMISSION_ADMIN
 #define WRITE CONFIG_PERMISSION_TOPIC_WRITE
 #define ANY CONFIG_PERMISSION_TOPIC_READ | CONFIG_PERMISSION_TOPIC_WRITE
 
 #define SUBJECT \
-  { .name = "subject", .help = "Its name", .is_required = true }
+  { .name = "subject", .help = "Subject name", .is_required = true }
 #define VERSION \
-  { .name = "version", .help = "Its number, or `latest`", .is_required = true }
+  { .name = "version", .help = "Version number, or `latest`", .is_required = true }
 #define ID \
-  { .name = "id", .help = "Its number", .is_required = true, .type = DB_INT8 }
-#define GUID                                                                    \
-  {                                                                             \
-    .name = "guid", .help = "A hash of the schema, the same in all registries", \
-    .is_required = true                                                         \
+  { .name = "id", .help = "Schema ID", .is_required = true, .type = DB_INT8 }
+#define GUID                                                                          \
+  {                                                                                   \
+    .name = "guid", .help = "Schema GUID, a hash that is the same in all registries", \
+    .is_required = true                                                               \
   }
-/* New schemas get numbers behind the greatest, so there must be some left. */
+/* New schemas get IDs above the highest one, so imports must leave headroom. */
 #define MOST 2000000000
 #define NUMBER(title, text, least)                                                   \
   {                                                                                  \
@@ -73,198 +73,212 @@ static void write_error(struct api_call *call, unsigned status, const char *erro
   }
 #define FLAG(title, text) \
   { .name = title, .help = text, .type = DB_BOOL }
-#define FORMAT                                                                              \
-  {                                                                                         \
-    .name = "format",                                                                       \
-    .help = "`serialized`: of Protobuf a `FileDescriptorProto` in base64, in place of text" \
+#define FORMAT                                                                         \
+  {                                                                                    \
+    .name = "format",                                                                  \
+    .help = "`serialized` returns a Protobuf schema as a base64 `FileDescriptorProto`" \
   }
-#define DELETED FLAG("deleted", "Deleted ones, too")
+#define DELETED FLAG("deleted", "Include soft-deleted entries")
 #define COMPATIBILITY                                                                         \
   {                                                                                           \
     .name = "compatibility", .is_required = true,                                             \
     .help = "`NONE`, `BACKWARD`, `FORWARD` or `FULL`, the last three also with `_TRANSITIVE`" \
   }
-#define MODE                                                                            \
-  {                                                                                     \
-    .name = "mode",                                                                     \
-    .help = "`READWRITE`, `READONLY`, or `IMPORT` to take schemas over with their ids", \
-    .is_required = true                                                                 \
+#define MODE                                                                         \
+  {                                                                                  \
+    .name = "mode",                                                                  \
+    .help = "`READWRITE`, `READONLY`, or `IMPORT` to import schemas with their IDs", \
+    .is_required = true                                                              \
   }
-#define PAGE NUMBER("offset", "How many to leave out", 0), NUMBER("limit", "How many (-1: all)", -1)
-#define SCHEMA                                                                           \
-  {.name = "schema", .help = "Its text"},                                                \
-      {.name = "schemaType", .help = "`AVRO` when left out, `JSON` or `PROTOBUF`"},      \
-      {.name = "references",                                                             \
-       .help = "What the text refers to: objects with `name`, `subject` and `version`"}, \
-      FLAG("normalize", "Keep the text in a form that is the same for all ways to write it")
+#define PAGE                                        \
+  NUMBER("offset", "Number of results to skip", 0), \
+      NUMBER("limit", "Maximum number of results (-1: all)", -1)
+#define SCHEMA                                                                     \
+  {.name = "schema", .help = "Schema text"},                                       \
+      {.name = "schemaType", .help = "`AVRO` (default), `JSON` or `PROTOBUF`"},    \
+      {.name = "references",                                                       \
+       .help = "Schema references: objects with `name`, `subject` and `version`"}, \
+      FLAG("normalize", "Normalize the schema")
 
 static const struct api_route routes[] = {
     {"GET",
      "/subjects",
      ANY,
      "Lists subjects.",
-     {{.name = "subjectPrefix", .help = "How their names begin"},
+     {{.name = "subjectPrefix", .help = "Subject name prefix"},
       DELETED,
-      FLAG("deletedOnly", "Only deleted ones"),
+      FLAG("deletedOnly", "Return only soft-deleted entries"),
       PAGE},
      .handle = schemas_show_subjects},
     {"POST",
      "/subjects/{subject}",
      ANY,
-     "Finds the version that has this schema.",
+     "Looks up a schema under a subject.",
      {SUBJECT, SCHEMA, DELETED, FORMAT},
      .handle = schemas_find_version},
     {"DELETE",
      "/subjects/{subject}",
      WRITE,
-     "Deletes a subject. Its schemas can still be read by their ids.",
-     {SUBJECT, FLAG("permanent", "Remove what is deleted already, and the ids with it")},
+     "Soft-deletes a subject. Its schemas remain readable by ID.",
+     {SUBJECT, FLAG("permanent", "Permanently delete a soft-deleted subject and its schema IDs")},
      .handle = schemas_delete_subject},
     {"GET",
      "/subjects/{subject}/versions",
      ANY,
-     "Lists the numbers of a subject's versions.",
-     {SUBJECT, DELETED, FLAG("deletedOnly", "Only deleted ones"), PAGE},
+     "Lists the version numbers of a subject.",
+     {SUBJECT, DELETED, FLAG("deletedOnly", "Return only soft-deleted entries"), PAGE},
      .handle = schemas_show_versions},
     {"POST",
      "/subjects/{subject}/versions",
      WRITE,
-     "Registers a schema as the next version, or finds that it is there.",
-     {SUBJECT, SCHEMA, NUMBER("id", "That of another registry, in the mode IMPORT", 0),
-      NUMBER("version", "Likewise", 0)},
+     "Registers a schema as the next version, or returns its ID if it is already registered.",
+     {SUBJECT, SCHEMA, NUMBER("id", "Schema ID to assign, in IMPORT mode", 0),
+      NUMBER("version", "Version to assign, in IMPORT mode", 0)},
      .handle = schemas_register_version},
     {"GET",
      "/subjects/{subject}/versions/{version}",
      ANY,
-     "Shows a version.",
+     "Returns a version of a subject.",
      {SUBJECT, VERSION, DELETED, FORMAT},
      .handle = schemas_show_version},
     {"DELETE",
      "/subjects/{subject}/versions/{version}",
      WRITE,
-     "Deletes a version.",
-     {SUBJECT, VERSION, FLAG("permanent", "Remove it, when it is deleted already")},
+     "Soft-deletes a version.",
+     {SUBJECT, VERSION, FLAG("permanent", "Permanently delete a soft-deleted version")},
      .handle = schemas_delete_version},
     {"GET",
      "/subjects/{subject}/versions/{version}/schema",
      ANY,
-     "Shows its text alone.",
+     "Returns only the schema text.",
      {SUBJECT, VERSION, DELETED},
      .handle = schemas_show_version_text},
     {"GET",
      "/subjects/{subject}/versions/{version}/referencedby",
      ANY,
-     "Lists the ids of the schemas that refer to it.",
+     "Lists the IDs of the schemas that reference a version.",
      {SUBJECT, VERSION, DELETED, PAGE},
      .handle = schemas_show_referrers},
 
     {"GET",
      "/schemas",
      ANY,
-     "Lists versions with their schemas, at most 1,000 or 8 MiB at once.",
-     {{.name = "subjectPrefix", .help = "How the subjects' names begin"},
+     "Lists versions with their schemas, at most 1,000 or 8 MiB per response.",
+     {{.name = "subjectPrefix", .help = "Subject name prefix"},
       DELETED,
-      FLAG("latestOnly", "Only the last of each subject"),
+      FLAG("latestOnly", "Return only the latest version of each subject"),
       PAGE},
      .handle = schemas_show_schemas},
-    {"GET", "/schemas/types", ANY, "Lists the languages of schemas.", .handle = schemas_show_types},
+    {"GET", "/schemas/types", ANY, "Lists the supported schema types.",
+     .handle = schemas_show_types},
     {"GET",
      "/schemas/ids/{id}",
      ANY,
-     "Shows the schema that records with this id were written by.",
-     {ID, FORMAT, FLAG("fetchMaxId", "Tell the greatest id, too")},
+     "Returns the schema with this ID.",
+     {ID, FORMAT, FLAG("fetchMaxId", "Also return the highest schema ID")},
      .handle = schemas_show_schema},
     {"GET",
      "/schemas/ids/{id}/schema",
      ANY,
-     "Shows its text alone.",
+     "Returns only the schema text.",
      {ID},
      .handle = schemas_show_schema_text},
     {"GET",
      "/schemas/ids/{id}/subjects",
      ANY,
-     "Lists the subjects that have it.",
+     "Lists the subjects that use a schema.",
      {ID, DELETED, PAGE},
      .handle = schemas_show_schema_subjects},
     {"GET",
      "/schemas/ids/{id}/versions",
      ANY,
-     "Lists the versions of subjects that have it.",
+     "Lists the subject versions that use a schema.",
      {ID, DELETED, PAGE},
      .handle = schemas_show_schema_versions},
 
     {"GET",
      "/schemas/guids/{guid}",
      ANY,
-     "Shows the schema that records with this guid in a header were written by.",
+     "Returns the schema with this GUID.",
      {GUID, FORMAT},
      .handle = schemas_show_schema_of_guid},
     {"GET",
      "/schemas/guids/{guid}/ids",
      ANY,
-     "Tells its id.",
+     "Returns the schema ID for a GUID.",
      {GUID},
      .handle = schemas_show_guid_ids},
 
     {"POST",
      "/compatibility/subjects/{subject}/versions",
      ANY,
-     "Tells whether a schema could be the next version.",
-     {SUBJECT, SCHEMA, FLAG("verbose", "Say why not")},
+     "Checks whether a schema is compatible as the next version of a subject.",
+     {SUBJECT, SCHEMA, FLAG("verbose", "Include the incompatibilities")},
      .handle = schemas_compare_with_all},
     {"POST",
      "/compatibility/subjects/{subject}/versions/{version}",
      ANY,
-     "Tells whether a schema gets along with one version.",
-     {SUBJECT, VERSION, SCHEMA, FLAG("verbose", "Say why not")},
+     "Checks a schema for compatibility with one version.",
+     {SUBJECT, VERSION, SCHEMA, FLAG("verbose", "Include the incompatibilities")},
      .handle = schemas_compare_with_version},
 
-    {"GET", "/config", ANY, "Shows the compatibility of all subjects that have none themselves.",
+    {"GET", "/config", ANY, "Returns the global compatibility level.",
      .handle = schemas_show_setting},
-    {"PUT", "/config", ADMIN, "Sets it.", {COMPATIBILITY}, .handle = schemas_set_setting},
-    {"DELETE", "/config", ADMIN, "Takes it back.", .handle = schemas_unset_setting},
+    {"PUT",
+     "/config",
+     ADMIN,
+     "Sets the global compatibility level.",
+     {COMPATIBILITY},
+     .handle = schemas_set_setting},
+    {"DELETE", "/config", ADMIN, "Resets the global compatibility level.",
+     .handle = schemas_unset_setting},
     {"GET",
      "/config/{subject}",
      ANY,
-     "Shows the compatibility of a subject.",
-     {SUBJECT, FLAG("defaultToGlobal", "That of all, when the subject has none itself")},
+     "Returns the compatibility level of a subject.",
+     {SUBJECT, FLAG("defaultToGlobal", "Fall back to the global setting")},
      .handle = schemas_show_setting},
     {"PUT",
      "/config/{subject}",
      ADMIN,
-     "Sets it.",
+     "Sets the compatibility level of a subject.",
      {SUBJECT, COMPATIBILITY},
      .handle = schemas_set_setting},
     {"DELETE",
      "/config/{subject}",
      ADMIN,
-     "Takes it back.",
+     "Removes the subject's override of the global setting.",
      {SUBJECT},
      .handle = schemas_unset_setting},
-    {"GET", "/mode", ANY, "Shows the mode of all subjects that have none themselves.",
-     .handle = schemas_show_setting},
-    {"PUT", "/mode", ADMIN, "Sets it.", {MODE}, .handle = schemas_set_setting},
-    {"DELETE", "/mode", ADMIN, "Takes it back.", .handle = schemas_unset_setting},
+    {"GET", "/mode", ANY, "Returns the global mode.", .handle = schemas_show_setting},
+    {"PUT", "/mode", ADMIN, "Sets the global mode.", {MODE}, .handle = schemas_set_setting},
+    {"DELETE", "/mode", ADMIN, "Resets the global mode.", .handle = schemas_unset_setting},
     {"GET",
      "/mode/{subject}",
      ANY,
-     "Shows the mode of a subject.",
-     {SUBJECT, FLAG("defaultToGlobal", "That of all, when the subject has none itself")},
+     "Returns the mode of a subject.",
+     {SUBJECT, FLAG("defaultToGlobal", "Fall back to the global setting")},
      .handle = schemas_show_setting},
-    {"PUT", "/mode/{subject}", ADMIN, "Sets it.", {SUBJECT, MODE}, .handle = schemas_set_setting},
+    {"PUT",
+     "/mode/{subject}",
+     ADMIN,
+     "Sets the mode of a subject.",
+     {SUBJECT, MODE},
+     .handle = schemas_set_setting},
     {"DELETE",
      "/mode/{subject}",
      ADMIN,
-     "Takes it back.",
+     "Removes the subject's override of the global setting.",
      {SUBJECT},
      .handle = schemas_unset_setting},
 
-    {"GET", "/contexts", ANY, "There is one.", .handle = schemas_show_contexts},
+    {"GET", "/contexts", ANY, "Lists contexts. Only the default context exists.",
+     .handle = schemas_show_contexts},
     {"GET",
      "/associations/resources/{namespace}/{resource}",
      ANY,
-     "Tells that no subject was given to a topic by hand: clients then go by its name.",
-     {{.name = "namespace", .help = "A cluster"}, {.name = "resource", .help = "A topic"}},
+     "Reports no associations, so that clients derive the subject from the topic name.",
+     {{.name = "namespace", .help = "Cluster ID"}, {.name = "resource", .help = "Topic name"}},
      .handle = schemas_show_associations},
     {NULL},
 };

@@ -1,4 +1,4 @@
-/* The registry of schemas as Kafka's serialisers ask it: subjects, schemas and ids. */
+/* Schema registry handlers for subjects, schemas and IDs. */
 #include "http/registry_api/schemas.h"
 
 #include <json-c/json.h>
@@ -9,14 +9,14 @@
 #include "db/array.h"
 #include "http/json.h"
 
-/* ------------------------------------------------------------------ what is asked for */
+/* ------------------------------------------------------------------ request parsing */
 
 bool schemas_check_subject(struct api_call *call, enum acl_operation operation) {
   struct slice subject = api_text(call, "subject");
   if (!registry_name_is_valid(subject)) {
-    api_refuse(call, 422, "invalid_subject", "A subject's name has 1 to 1000 bytes.");
+    api_refuse(call, 422, "invalid_subject", "Subject name must be 1 to 1000 bytes long.");
   } else if (!registry_allows(&call->request, subject, operation)) {
-    api_refuse(call, 403, "not_permitted", "The subject %.*s is not for you.",
+    api_refuse(call, 403, "not_permitted", "Not authorized to access subject \"%.*s\".",
                SLICE_PRINT(subject));
   } else {
     return true;
@@ -34,13 +34,14 @@ static bool read_version(struct api_call *call, int32_t *version) {
   } else if (*end == '\0' && (number == REGISTRY_LATEST || number > 0) && number <= INT32_MAX) {
     *version = (int32_t)number;
   } else {
-    api_refuse(call, 422, "invalid_version", "A version is a number from 1 on, or latest.");
+    api_refuse(call, 422, "invalid_version", "Version must be a positive integer or \"latest\".");
     return false;
   }
   return true;
 }
 
-/* What asks for something that this broker would leave undone must not seem to be granted. */
+/* Finds an unsupported field. Such requests are rejected, since ignoring the field would look like
+ * success. */
 static const char *find_given(const struct api_call *call, const char *const names[]) {
   struct json_object *value;
   for (; *names; names++) {
@@ -49,7 +50,7 @@ static const char *find_given(const struct api_call *call, const char *const nam
   return NULL;
 }
 
-/* NULL, and answered, when there is nothing to be done with it. */
+/* Parses the schema in the request. Sends an error and returns NULL if the request is invalid. */
 static struct registry_draft *read_draft(struct api_call *call,
                                          void (*on_done)(struct request *,
                                                          const struct registry_answer *)) {
@@ -65,15 +66,15 @@ static struct registry_draft *read_draft(struct api_call *call,
   draft->with_deleted = api_number(call, "deleted") != 0;
   draft->on_done = on_done;
   if (draft->text.length == 0) {
-    api_refuse(call, 422, "invalid_schema", "There is no schema in the body.");
+    api_refuse(call, 422, "invalid_schema", "The request body contains no schema.");
   } else if (given) {
-    api_refuse(call, 422, "invalid_schema", "%s is not kept here, only schemas are.", given);
+    api_refuse(call, 422, "invalid_schema", "Field \"%s\" is not supported.", given);
   } else if (type.length && !schema_type_find(type, &draft->type)) {
-    api_refuse(call, 422, "invalid_schema", "Schemas are of the type AVRO, JSON or PROTOBUF.");
+    api_refuse(call, 422, "invalid_schema", "schemaType must be AVRO, JSON or PROTOBUF.");
   } else if (!registry_read_references(&call->request, references, &draft->references,
                                        &draft->reference_count)) {
     api_refuse(call, 422, "invalid_schema",
-               "references are objects with a name, a subject and a version.");
+               "Each reference must be an object with name, subject and version.");
   } else {
     return draft;
   }
@@ -93,7 +94,7 @@ static void refuse_draft(struct api_call *call, const struct registry_answer *an
   }
 }
 
-/* ------------------------------------------------------------------ answers */
+/* ------------------------------------------------------------------ responses */
 
 struct api_call *schemas_call_of(struct request *request, const struct control_result *result) {
   struct api_call *call = (struct api_call *)request;
@@ -102,7 +103,7 @@ struct api_call *schemas_call_of(struct request *request, const struct control_r
   return NULL;
 }
 
-/* An array of which the client wants a page, by `offset` and `limit`. */
+/* A JSON array paginated by the `offset` and `limit` parameters. */
 struct page {
   const struct api_call *call;
   struct buffer *out;
@@ -114,7 +115,7 @@ static struct page page_begin(struct api_call *call) {
   return (struct page){.call = call, .out = &call->reply.body};
 }
 
-/* True: an element is to be appended. */
+/* Advances, and returns true if the caller should append this element. */
 static bool page_has_next(struct page *page) {
   int64_t place = page->place++ - api_number(page->call, "offset");
   int64_t limit = api_number(page->call, "limit");
@@ -138,7 +139,7 @@ static void answer_numbers(struct request *request, const struct control_result 
   page_answer(call);
 }
 
-/* The end of an object that has begun. Avro is what is meant where no type is said. */
+/* Appends the schema members and closes the object. schemaType is omitted for Avro, the default. */
 static void append_schema(struct buffer *out, struct slice type, struct slice text,
                           struct slice refers_to) {
   if (!slice_equals_text(type, schema_type_names[SCHEMA_AVRO])) {
@@ -158,7 +159,7 @@ static void answer_schema(struct api_call *call, struct slice type, struct slice
   api_answer(call);
 }
 
-/* A schema whose text must be given another form first. */
+/* State for converting a schema to its serialized form. */
 struct reshaped {
   struct registry_draft draft; /* first */
   struct slice refers_to;
@@ -175,7 +176,7 @@ static void on_serialized(struct request *request, const struct registry_answer 
   }
 }
 
-/* The same in the form that the client asks for. */
+/* Sends the schema in the requested `format`. */
 static void answer_schema_as_asked(struct api_call *call, struct slice type, struct slice text,
                                    struct slice refers_to) {
   if (!slice_equals_text(api_text(call, "format"), "serialized") ||
@@ -198,7 +199,7 @@ static void answer_schema_as_asked(struct api_call *call, struct slice type, str
   registry_serialize(&call->request, &schema->draft);
 }
 
-/* The beginning of an object that says which version it is. */
+/* Opens an object and appends the members that identify the version. */
 static void append_version(struct buffer *out, struct slice subject, const PGresult *rows,
                            int row) {
   buffer_append_text(out, "{\"subject\":");
@@ -235,7 +236,7 @@ static void answer_subjects(struct request *request, const struct control_result
   page_answer(call);
 }
 
-/* ":*:" means all contexts, and there is one. */
+/* The prefix ":*:" selects all contexts. Only one exists, so it is stripped. */
 static void ask_for_subjects(struct api_call *call,
                              void (*on_done)(struct request *, const struct control_result *)) {
   struct slice prefix = api_text(call, "subjectPrefix");
@@ -269,7 +270,7 @@ static void answer_schemas(struct request *request, const struct control_result 
   api_answer(call);
 }
 
-/* PostgreSQL counts the page, so it is asked only for what the client may see. */
+/* Pagination happens in SQL, so the query gets only the subjects that the client may see. */
 static void on_subjects_to_show(struct request *request, const struct control_result *result) {
   struct api_call *call = schemas_call_of(request, result);
   if (call == NULL) return;
@@ -385,7 +386,7 @@ static void on_registered(struct request *request, const struct registry_answer 
   api_answer(call);
 }
 
-/* Who copies another registry says which numbers a schema has there. */
+/* In IMPORT mode, the client supplies the ID and version from the source registry. */
 void schemas_register_version(struct api_call *call) {
   if (!schemas_check_subject(call, ACL_WRITE)) return;
   struct registry_draft *draft = read_draft(call, on_registered);
@@ -393,7 +394,8 @@ void schemas_register_version(struct api_call *call) {
   draft->schema_id = (int32_t)api_number(call, "id");
   draft->version = (int32_t)api_number(call, "version");
   if (draft->version && !draft->schema_id) {
-    api_refuse(call, 422, "invalid_version", "A version is given by the broker, or has an id.");
+    api_refuse(call, 422, "invalid_version",
+               "A version can be specified only together with an id.");
   } else {
     registry_register(&call->request, draft);
   }
@@ -414,7 +416,8 @@ void schemas_find_version(struct api_call *call) {
   if (draft) registry_find(&call->request, draft);
 }
 
-/* Why not is said only to those who ask for it, who then also get to know that it is no schema. */
+/* With `verbose`, the response lists the reasons, and an invalid schema is reported among them
+ * instead of as an error. */
 static void on_compared(struct request *request, const struct registry_answer *answer) {
   struct api_call *call = (struct api_call *)request;
   struct buffer *out = &call->reply.body;
@@ -457,7 +460,7 @@ void schemas_compare_with_version(struct api_call *call) {
 
 /* ------------------------------------------------------------------ ids */
 
-/* The subjects that have the schema, as far as they are for the client. */
+/* Iterates over the subjects that use a schema and that the client may describe. */
 struct holders {
   struct cursor subjects, versions;
   struct slice subject;
@@ -485,7 +488,7 @@ static void ask_for_id(struct api_call *call, bool with_deleted,
               DB_VALUES(db_number(api_number(call, "id")), db_number(with_deleted)), on_done);
 }
 
-/* NULL, and answered, when the schema is not for the client. */
+/* Sends an error and returns NULL unless the client may describe one of the schema's subjects. */
 static struct api_call *call_of_holder(struct request *request,
                                        const struct control_result *result) {
   struct api_call *call = schemas_call_of(request, result);
@@ -493,7 +496,7 @@ static struct api_call *call_of_holder(struct request *request,
   if (call == NULL) return NULL;
   holders = holders_of(result->rows);
   if (holders_next(request, &holders)) return call;
-  api_refuse(call, 403, "not_permitted", "The schema is not for you.");
+  api_refuse(call, 403, "not_permitted", "Not authorized to access this schema.");
   return NULL;
 }
 
@@ -579,7 +582,7 @@ void schemas_show_schema_versions(struct api_call *call) {
   ask_for_id(call, api_number(call, "deleted") != 0, on_schema_versions);
 }
 
-/* ------------------------------------------------------------------ what never changes */
+/* ------------------------------------------------------------------ constant responses */
 
 void schemas_show_types(struct api_call *call) {
   answer_text(call, slice_text("[\"JSON\",\"PROTOBUF\",\"AVRO\"]"));

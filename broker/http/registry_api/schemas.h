@@ -1,14 +1,15 @@
-/* The handlers of routes.c, and what they share. */
+/* Handlers for routes.c, and their shared helpers. */
 #ifndef PGCURSUS_HTTP_REGISTRY_API_SCHEMAS_H
 #define PGCURSUS_HTTP_REGISTRY_API_SCHEMAS_H
 
 #include "http/console/api.h"
 #include "registry/registry.h"
 
-/* False, and answered, when the subject is none or not for the client. */
+/* Sends an error and returns false if the subject name is invalid or the client is not
+ * authorized. */
 bool schemas_check_subject(struct api_call *call, enum acl_operation operation);
 
-/* NULL, and answered, when PostgreSQL has refused it or cannot be asked. */
+/* Returns the call. If the query failed, sends the error and returns NULL. */
 struct api_call *schemas_call_of(struct request *request, const struct control_result *result);
 
 /* schemas.c */

@@ -1,5 +1,4 @@
-/* What holds for subjects: which schemas their next one must get along with (/config), and whether
- * they take any (/mode). Both are asked for and changed alike. */
+/* Handlers for the compatibility level (/config) and the mode (/mode), global or per subject. */
 #include <json-c/json.h>
 #include <string.h>
 
@@ -7,10 +6,10 @@
 
 struct setting {
   const char *name;  /* in requests and in PostgreSQL */
-  const char *shown; /* in answers */
+  const char *shown; /* in responses */
   const char *(*find_word)(struct slice given);
   enum subject_settings_column own, effective;
-  const char *missing, *invalid; /* errors */
+  const char *missing, *invalid; /* error codes */
 };
 
 static const char *find_mode(struct slice given) {
@@ -40,7 +39,7 @@ static const struct setting *setting_of(const struct api_call *call) {
   return strncmp(call->route->path, "/mode", 5) == 0 ? &mode : &compatibility;
 }
 
-/* Without one it is about all subjects. */
+/* An empty subject selects the global setting. */
 static struct slice subject_or_all(const struct api_call *call) {
   struct slice subject = api_text(call, "subject");
   return subject.data ? subject : slice_text("");
@@ -57,7 +56,7 @@ static void answer_setting(struct api_call *call, const char *name, struct slice
 
 static void refuse_without_setting(struct api_call *call) {
   const struct setting *setting = setting_of(call);
-  api_refuse(call, 404, setting->missing, "%.*s has no %s of its own.",
+  api_refuse(call, 404, setting->missing, "Subject \"%.*s\" has no subject-level %s configured.",
              SLICE_PRINT(subject_or_all(call)), setting->name);
 }
 
@@ -80,7 +79,7 @@ void schemas_show_setting(struct api_call *call) {
 
 /* ------------------------------------------------------------------ changes */
 
-/* `word` is NULL for none. */
+/* A NULL `word` removes the setting. */
 static void change_setting(struct api_call *call, const char *word,
                            void (*on_done)(struct request *, const struct control_result *)) {
   const char *quote = word ? "\"" : "";
@@ -98,7 +97,8 @@ static void on_set(struct request *request, const struct control_result *result)
                  slice_text(setting->find_word(api_text(call, setting->name))));
 }
 
-/* Other registries have more settings. One that is not kept here must not seem to be. */
+/* Finds a setting that other registries have and this one does not, so that it is rejected instead
+ * of ignored. */
 static const char *find_other(const struct api_call *call, const char *known) {
   if (call->body == NULL) return NULL;
   json_object_object_foreach(call->body, name, value) {
@@ -113,16 +113,16 @@ void schemas_set_setting(struct api_call *call) {
   const char *word = setting->find_word(given), *other = find_other(call, setting->name);
   if (!check_subject_or_all(call, ACL_ALTER)) return;
   if (other) {
-    api_refuse(call, 422, setting->invalid, "There is no setting %s here.", other);
+    api_refuse(call, 422, setting->invalid, "Setting \"%s\" is not supported.", other);
   } else if (word == NULL) {
-    api_refuse(call, 422, setting->invalid, "%.*s is no %s here.", SLICE_PRINT(given),
+    api_refuse(call, 422, setting->invalid, "\"%.*s\" is not a valid %s.", SLICE_PRINT(given),
                setting->name);
   } else {
     change_setting(call, word, on_set);
   }
 }
 
-/* What the subject had itself stands where read_subject_settings() says what holds. */
+/* The `effective` column of this result holds the subject's previous setting. */
 static void on_unset(struct request *request, const struct control_result *result) {
   struct api_call *call = schemas_call_of(request, result);
   if (call == NULL) return;

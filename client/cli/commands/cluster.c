@@ -12,12 +12,12 @@ static int count_problems(const struct cli *cli, const struct overview *overview
     const struct overview_node *node = &overview->nodes[i];
     if (node->is_alive) continue;
     problems++;
-    (void)cli_complain("node %s at %s is gone", node->id, node->address);
+    (void)cli_complain("broker %s at %s is down", node->id, node->address);
   }
   for (size_t i = 0; i < overview->holder_count; i++) {
     const struct overview_holder *holder = &overview->holders[i];
     problems++;
-    (void)cli_complain("%s has had partition %s of topic %s for %s s, and others wait (%s)",
+    (void)cli_complain("%s has held the lock on partition %s of topic %s for %s s (%s)",
                        *holder->application ? holder->application : "a session", holder->partition,
                        holder->topic, holder->seconds, holder->state);
   }
@@ -27,8 +27,9 @@ static int count_problems(const struct cli *cli, const struct overview *overview
                        overview->max_sessions);
   }
   if (problems == 0) {
-    cli_tell(cli, "nothing is wrong%s",
-             overview->has_database ? "" : " as far as brokers know; --database tells more");
+    cli_tell(
+        cli, "no problems found%s",
+        overview->has_database ? "" : " on the brokers; add --database to check PostgreSQL too");
   }
   return problems;
 }
@@ -38,10 +39,10 @@ int cmd_cluster(struct cli *cli, int argc, char **argv) {
       .command = "cluster",
       .synopsis = "",
       .description =
-          "Shows the nodes, of how many partitions each is the leader, which is where clients are "
-          "sent to, and on stderr what is wrong: then the exit status is 1. With --database also "
-          "how many sessions each node has with PostgreSQL, and who has held a partition for more "
-          "than a second. Takes the permission admin.",
+          "Lists the brokers and the number of partitions that each one leads. Clients are "
+          "directed to a partition's leader. Problems are reported on stderr, with exit status 1. "
+          "With --database, also shows each broker's PostgreSQL connections and any partition lock "
+          "held for more than a second. Requires the admin permission.",
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 0, 0, &words, &status)) return status;

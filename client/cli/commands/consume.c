@@ -71,7 +71,8 @@ static int begin_alone(struct consumer *consumer) {
   int status = EXIT_DONE;
   bool is_pattern = strpbrk(options->topic, "*?") != NULL;
   if (is_pattern && (options->partition < 0 || strchr("l-@", *options->offset))) {
-    return cli_complain("consume: a pattern needs -p, and -o earliest or an offset");
+    return cli_complain(
+        "consume: a topic pattern requires -p, and -o must be earliest or an offset");
   }
   if (!is_pattern && !(options->partition >= 0 && is_number(options->offset))) {
     offsets = cli_list_offsets(consumer->cli, options->topic, (int32_t)options->partition,
@@ -337,23 +338,27 @@ static int check_place(const struct consume_options *options, int64_t *since_ms)
   *since_ms = 0;
   if (*offset == '@') {
     if (when_parse(offset + 1, clock_wall_us() / 1000, since_ms)) return EXIT_DONE;
-    return cli_complain("consume: %s is no time; what is: %s", offset + 1, WHEN_FORMS);
+    return cli_complain("consume: invalid time \"%s\": expected for example %s", offset + 1,
+                        WHEN_FORMS);
   }
   bool is_place = strcmp(offset, "earliest") == 0 || strcmp(offset, "latest") == 0 ||
                   is_number(offset) || (*offset == '-' && is_number(offset + 1));
   if (is_place) return EXIT_DONE;
-  return cli_complain("consume: -o is earliest, latest, an offset, -N or @TIME, not %s", offset);
+  return cli_complain(
+      "consume: invalid value \"%s\" for -o: expected earliest, latest, an offset, -N or @TIME",
+      offset);
 }
 
 static int check_options(const struct consume_options *options) {
   if (options->group && options->partition >= 0) {
-    return cli_complain("consume: with -g the group chooses the partitions, so -p is no use");
+    return cli_complain(
+        "consume: -p cannot be used with -g, because the group assigns the partitions");
   }
   if (options->stream && (options->stop_at_end || strpbrk(options->topic, "*?"))) {
-    return cli_complain("consume: --stream goes with neither -e nor a pattern");
+    return cli_complain("consume: --stream cannot be used with -e or a topic pattern");
   }
   if (options->acknowledges && (!options->group || options->command)) {
-    return cli_complain("consume: --ack is for -g, and --exec needs none");
+    return cli_complain("consume: --ack requires -g and cannot be used with --exec");
   }
   if (strcmp(options->format, "json") == 0) return EXIT_DONE;
   const char *problem = format_check(options->format);
@@ -365,49 +370,46 @@ int cmd_consume(struct cli *cli, int argc, char **argv) {
       .partition = -1, .count = -1, .attempts = 3, .format = "%s\\n", .offset = "earliest"};
   const struct option_spec options[] = {
       {'g', "group", "GROUP", OPTION_TEXT, &values.group, 0, 0,
-       "Consume as a member of GROUP, which shares the partitions out among its members: begin "
-       "where the group has committed (-o says where otherwise), commit what is done with, leave "
-       "at "
-       "the end."},
+       "Consume as a member of consumer group GROUP. Starts at the committed offsets (or at -o if "
+       "there are none), commits processed records, and leaves the group on exit."},
       {0, "exec", "COMMAND", OPTION_TEXT, &values.command, 0, 0,
-       "Run COMMAND with /bin/sh for each record, one after another, instead of printing it. It "
-       "reads the record, as -f says, from its standard input. The record is done with when it "
-       "exits with 0."},
+       "Run COMMAND with /bin/sh for each record, one at a time, instead of printing it. The "
+       "record is passed on standard input, formatted by -f. Exit status 0 marks it as processed."},
       {0, "attempts", "N", OPTION_INTEGER, &values.attempts, 1, INT64_MAX,
-       "Run COMMAND up to N times for a record, after 1, 2, 4 ... 60 s. Then consume ends with "
-       "status 1 and has not committed the record. Default: 3."},
+       "Run COMMAND up to N times per record, with a backoff of 1, 2, 4 ... 60 s. After the last "
+       "failure, exit with status 1 without committing the record. Default: 3."},
       {0, "ack", NULL, OPTION_FLAG, &values.acknowledges, 0, 0,
-       "A record is done with when a line on standard input says so: one for each, in their "
-       "order."},
+       "Commit a record only after it is acknowledged. Each line on standard input acknowledges "
+       "the next record."},
       {'p', "partition", "N", OPTION_INTEGER, &values.partition, 0, INT32_MAX,
-       "Only partition N. Default: all."},
+       "Read only partition N. Default: all."},
       {'o', "offset", "OFFSET", OPTION_TEXT, &values.offset, 0, 0,
-       "Where to begin: earliest, latest, an offset, -N for the last N records of a partition, or "
-       "@TIME for what was published then and later (@14:00, @'2026-03-01 14:00', @10m). Default: "
-       "earliest."},
+       "Start position: earliest, latest, an offset, -N for the last N records of each partition, "
+       "or @TIME for records published at or after TIME (@14:00, @'2026-03-01 14:00', @10m). "
+       "Default: earliest."},
       {'n', "count", "COUNT", OPTION_INTEGER, &values.count, 0, INT64_MAX,
        "Stop after COUNT records."},
       {'e', "exit-at-end", NULL, OPTION_FLAG, &values.stop_at_end, 0, 0,
-       "Stop when every partition has been read to its end. Default: wait for more."},
+       "Exit at the end of all partitions. Default: wait for new records."},
       {'f', "format", "FORMAT", OPTION_TEXT, &values.format, 0, 0,
-       "What to print for a record: %t topic, %p partition, %o offset, %k key, %s payload, %D date "
-       "and time, %T the same in Unix ms, %S payload size, %K key size, %% percent; \\n \\t \\r "
-       "\\0 "
-       "\\xHH \\\\. Or json. Default: %s\\n."},
+       "Output format of a record: %t topic, %p partition, %o offset, %k key, %s payload, %D date "
+       "and time, %T timestamp in Unix ms, %S payload size, %K key size, %% percent; \\n"
+       " \\t \\r \\0 \\xHH \\\\. Or json. Default: %s\\n"
+       "."},
       {0, "isolation", "I", OPTION_TEXT, &values.isolation, 0, 0,
        "read_committed (default) or read_uncommitted."},
       {0, "stream", NULL, OPTION_FLAG, &values.stream, 0, 0,
-       "Have the broker push records (STREAM) instead of asking for them."},
+       "Have the broker push records (STREAM) instead of polling."},
   };
   struct option_usage usage = {
       .command = "consume",
       .synopsis = "TOPIC [options]",
       .description =
-          "Prints the records of TOPIC and goes on as they arrive, until interrupted, also when "
-          "brokers come and go. The order holds within a partition.\n\n"
-          "With -g each record comes at least once. It is committed when it has been written out, "
-          "or, into a pipe, when it has been read there. A worker that must not lose what it has "
-          "in hand is run by --exec, or answers with --ack.",
+          "Prints the records of TOPIC and waits for new ones until interrupted. Reconnects if a "
+          "broker fails. Records are ordered within each partition.\n\n"
+          "With -g, delivery is at least once. A record is committed after it has been written or, "
+          "if stdout is a pipe, read from the pipe. To commit only after processing, use --exec or "
+          "--ack.",
       .examples =
           "  pgcursus consume orders -e\n"
           "  pgcursus consume orders -o @10m -f '%D %k: %s\\n'\n"

@@ -22,15 +22,13 @@ int cmd_context_add(struct cli *cli, int argc, char **argv) {
       .command = "context add",
       .synopsis = "NAME [options]",
       .description =
-          "Saves what the options of every command say of the connection (-b, --user, "
-          "--token-file, "
-          "--tls..., --compression, --database) as the context NAME, which is replaced if it "
-          "exists. The first one is in use at once. Only you can read the file, "
-          "~/.config/pgcursus/contexts.json. A token is better kept in a file of its own and named "
-          "with --token-file.",
+          "Saves the connection options (-b, --user, --password-file, --tls..., --compression, "
+          "--database) as context NAME, replacing any context of that name. The first context "
+          "becomes the current one. Contexts are stored in ~/.config/pgcursus/contexts.json, which "
+          "only you can read. Prefer --password-file to storing a password in a context.",
       .examples =
           "  pgcursus context add local -b 127.0.0.1:9000\n"
-          "  pgcursus context add prod -b broker.example.com:9000 --tls --user ops --token-file "
+          "  pgcursus context add prod -b broker.example.com:9000 --tls --user ops --password-file "
           "~/.ops\n"
           "  pgcursus context use prod\n"
           "  pgcursus --context local topic list\n",
@@ -53,8 +51,8 @@ int cmd_context_use(struct cli *cli, int argc, char **argv) {
       .command = "context use",
       .synopsis = "CONTEXT",
       .description =
-          "Chooses the context that counts from now on, unless --context, -b, $PGCURSUS_CONTEXT or "
-          "$PGCURSUS_BROKER say otherwise.",
+          "Sets the current context. It is overridden by --context, -b, $PGCURSUS_CONTEXT and "
+          "$PGCURSUS_BROKER.",
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;
@@ -76,7 +74,7 @@ int cmd_context_list(struct cli *cli, int argc, char **argv) {
   struct option_usage usage = {
       .command = "context list",
       .synopsis = "",
-      .description = "Lists the contexts. Tokens are not shown.",
+      .description = "Lists the saved contexts, without their passwords.",
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 0, 0, &words, &status)) return status;
@@ -99,7 +97,7 @@ int cmd_context_remove(struct cli *cli, int argc, char **argv) {
   struct option_usage usage = {
       .command = "context remove",
       .synopsis = "CONTEXT ...",
-      .description = "Forgets contexts.",
+      .description = "Deletes saved contexts.",
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, -1, &words, &status)) return status;

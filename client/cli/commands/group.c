@@ -53,12 +53,12 @@ int cmd_group_list(struct cli *cli, int argc, char **argv) {
   bool is_long = false;
   const struct option_spec options[] = {
       {'l', "long", NULL, OPTION_FLAG, &is_long, 0, 0,
-       "A table with the state, members, lag and topics of each."},
+       "Show the state, members, lag and topics of each group."},
   };
   struct option_usage usage = {
       .command = "group list",
       .synopsis = "[options]",
-      .description = "Prints the names of the consumer groups, one a line.",
+      .description = "Prints the names of the consumer groups, one per line.",
       .options = options,
       .option_count = 1,
   };
@@ -130,8 +130,8 @@ int cmd_group_describe(struct cli *cli, int argc, char **argv) {
       .command = "group describe",
       .synopsis = "GROUP",
       .description =
-          "Shows the state, the members and the assignments of a consumer group. With --json: the "
-          "broker's document (GROUP_STATUS).",
+          "Shows the state, members and assignments of a consumer group. With --json, prints the "
+          "broker's GROUP_STATUS response.",
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;
@@ -175,10 +175,9 @@ int cmd_group_offsets(struct cli *cli, int argc, char **argv) {
       .command = "group offsets",
       .synopsis = "GROUP [TOPIC]",
       .description =
-          "Prints, for each partition that GROUP consumes (of TOPIC only, when it is given), the "
-          "next offset that it has committed, the partition's end, the lag between them, and the "
-          "member that has it. `-` is an offset that never was committed, or nobody. The lag "
-          "counts what is retained.",
+          "Prints the committed offset, end offset, lag and assigned member of each partition that "
+          "GROUP consumes, optionally only for TOPIC. `-` means no committed offset or no member. "
+          "Lag counts only retained records.",
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, 2, &words, &status)) return status;

@@ -30,8 +30,8 @@ static int read_target(const char *target, char *text, size_t size) {
   int64_t time_ms;
   struct tm parts;
   if (!when_parse(target, clock_wall_us() / 1000, &time_ms)) {
-    return cli_complain("group seek: --to takes an offset, earliest, latest, or a time: %s",
-                        WHEN_FORMS);
+    return cli_complain(
+        "group seek: --to must be an offset, earliest, latest, or a time such as %s", WHEN_FORMS);
   }
   time_t seconds = time_ms / 1000;
   (void)gmtime_r(&seconds, &parts);
@@ -44,7 +44,7 @@ enum reset_column { RESET_TOPIC, RESET_PARTITION, RESET_COMMITTED, RESET_NEXT, R
 static int print_seek(const struct cli *cli, const PGresult *result, bool is_dry) {
   static const struct table_column columns[] = {
       {"TOPIC", TABLE_TEXT},     {"PARTITION", TABLE_NUMBER}, {"COMMITTED", TABLE_NUMBER},
-      {"NEW", TABLE_NUMBER},     {"END", TABLE_NUMBER},       {"AGAIN", TABLE_NUMBER},
+      {"NEW", TABLE_NUMBER},     {"END", TABLE_NUMBER},       {"REPLAYED", TABLE_NUMBER},
       {"SKIPPED", TABLE_NUMBER},
   };
   struct table table = TABLE(columns);
@@ -62,8 +62,8 @@ static int print_seek(const struct cli *cli, const PGresult *result, bool is_dry
     skipped += change > 0 ? change : 0;
   }
   int status = table_print(&table, cli);
-  cli_tell(cli, "%" PRId64 " records %s again, %" PRId64 " %s skipped%s", again,
-           is_dry ? "would come" : "come", skipped, is_dry ? "would be" : "are",
+  cli_tell(cli, "%" PRId64 " records %s replayed, %" PRId64 " %s skipped%s", again,
+           is_dry ? "would be" : "will be", skipped, is_dry ? "would be" : "will be",
            is_dry ? "; nothing was changed" : "");
   return status;
 }
@@ -93,7 +93,7 @@ static int seek(struct cli *cli, const struct seek *options, const char *group, 
   if (PQresultStatus(result) != PGRES_TUPLES_OK) {
     status = database_report(database, result);
   } else if (PQntuples(result) == 0) {
-    (void)cli_complain("there is no group %s, or it consumes no topic", group);
+    (void)cli_complain("group %s does not exist or has no topics", group);
     status = EXIT_REFUSED;
   } else {
     status = print_seek(cli, result, options->is_dry);
@@ -107,23 +107,23 @@ int cmd_group_seek(struct cli *cli, int argc, char **argv) {
   struct seek options = {.partition = -1};
   const struct option_spec specs[] = {
       {0, "to", "WHERE", OPTION_TEXT, &options.target, 0, 0,
-       "An offset, earliest, latest, or a time: the first record published then or "
-       "later (" WHEN_FORMS "). Required."},
+       "An offset, earliest, latest, or a time, which selects the first record published at or "
+       "after it (" WHEN_FORMS "). Required."},
       {'p', "partition", "N", OPTION_INTEGER, &options.partition, 0, INT32_MAX,
-       "This partition only."},
+       "Reset only partition N."},
       {'n', "dry-run", NULL, OPTION_FLAG, &options.is_dry, 0, 0,
-       "Show what would come again and what would be skipped, and change nothing."},
+       "Show how many records would be replayed or skipped, without changing anything."},
       {0, "force", NULL, OPTION_FLAG, &options.is_forced, 0, 0,
-       "Also when the group has members. They lose their membership, and begin at the new offset "
-       "once they have joined again."},
+       "Reset even if the group has active members. They are removed from the group, and resume at "
+       "the new offsets when they rejoin."},
   };
   struct option_usage usage = {
       .command = "group seek",
       .synopsis = "GROUP [TOPIC] --to WHERE [options]",
       .description =
-          "Sets where a consumer group goes on reading, back or forth, in one topic or in all that "
-          "it consumes. Stop its consumers first. This needs the brokers' database (--database) "
-          "and a member of pgcursus_owner.",
+          "Resets the committed offsets of a consumer group, for one topic or for all of its "
+          "topics. Stop the group's consumers first. Requires --database and membership in "
+          "pgcursus_owner.",
       .examples =
           "  pgcursus group seek billing orders --to 14:00 --dry-run\n"
           "  pgcursus group seek billing --to '2 hours ago'\n"
@@ -133,7 +133,7 @@ int cmd_group_seek(struct cli *cli, int argc, char **argv) {
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, 2, &words, &status)) return status;
-  if (!options.target) return cli_complain("group seek: --to is missing");
+  if (!options.target) return cli_complain("group seek: --to is required");
   return seek(cli, &options, argv[0], words > 1 ? argv[1] : NULL);
 }
 
@@ -142,7 +142,7 @@ int cmd_group_seek(struct cli *cli, int argc, char **argv) {
 static int print_deleted(const struct cli *cli, const char *group) {
   static const struct table_column columns[] = {{"GROUP", TABLE_TEXT}, {"DELETED", TABLE_FLAG}};
   if (!cli->json) {
-    printf("Group %s is deleted.\n", group);
+    printf("Deleted group %s.\n", group);
     return cli_finish_output();
   }
   struct table table = TABLE(columns);
@@ -156,9 +156,8 @@ int cmd_group_delete(struct cli *cli, int argc, char **argv) {
       .command = "group delete",
       .synopsis = "GROUP ...",
       .description =
-          "Deletes groups that have no members, with all that they have committed. Whoever joins "
-          "under the name again begins as a new group. This needs the brokers' database "
-          "(--database) and a member of pgcursus_owner.",
+          "Deletes empty groups and their committed offsets. A consumer that later joins under the "
+          "same name starts a new group. Requires --database and membership in pgcursus_owner.",
       .examples = "  pgcursus group delete billing-test\n",
   };
   int words, status;

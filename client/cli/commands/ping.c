@@ -13,14 +13,14 @@ static int ping_once(struct cli *cli, double connect_ms) {
   static const struct table_column columns[] = {{"BROKER", TABLE_TEXT},
                                                 {"COMPRESSION", TABLE_TEXT},
                                                 {"CONNECT MS", TABLE_NUMBER},
-                                                {"ANSWER MS", TABLE_NUMBER}};
+                                                {"RESPONSE MS", TABLE_NUMBER}};
   struct pgcursus_reply reply;
   int64_t start = clock_monotonic_us();
   int status = cli_ask(cli, "HELP", NULL, 0, &reply);
   if (status != EXIT_DONE) return status;
   double answer_ms = milliseconds_since(start);
   if (!cli->json) {
-    printf("%s: answer in %.3f ms\n", cli->broker, answer_ms);
+    printf("%s: response in %.3f ms\n", cli->broker, answer_ms);
     return cli_finish_output();
   }
   struct table table = TABLE(columns);
@@ -35,15 +35,15 @@ int cmd_ping(struct cli *cli, int argc, char **argv) {
   int64_t count = 1;
   int64_t interval_ms = 1000;
   const struct option_spec options[] = {
-      {'c', "count", "N", OPTION_INTEGER, &count, 1, 1000000000, "How many times. Default: 1."},
+      {'c', "count", "N", OPTION_INTEGER, &count, 1, 1000000000, "Number of requests. Default: 1."},
       {'i', "interval-ms", "N", OPTION_INTEGER, &interval_ms, 0, 3600000,
-       "Time between two. Default: 1000."},
+       "Interval between requests. Default: 1000."},
   };
   struct option_usage usage = {
       .command = "ping",
       .synopsis = "[options]",
       .description =
-          "Asks the broker for HELP, which needs no permission, and prints how long that took.",
+          "Sends a HELP request, which needs no permission, and prints the round-trip time.",
       .options = options,
       .option_count = 2,
   };

@@ -208,7 +208,7 @@ static int look_up_topic(struct producer *producer) {
   if (producer->is_placed) return EXIT_DONE;
   producer->partition_count = cli_read_partition_count(&reply);
   producer->is_placed = producer->partition_count > 0;
-  return producer->is_placed ? EXIT_DONE : cli_complain("METADATA names no partition count");
+  return producer->is_placed ? EXIT_DONE : cli_complain("METADATA response has no partition count");
 }
 
 /* Records are numbered under an id that nobody else has, unless the caller gives one: what came
@@ -226,7 +226,7 @@ static int prepare_numbering(struct producer *producer) {
   if (!is_own || !producer->is_placed) return EXIT_DONE;
   uint64_t random;
   if (getrandom(&random, sizeof random, 0) != sizeof random) {
-    return cli_complain("no random numbers: %s", strerror(errno));
+    return cli_complain("cannot generate a random number: %s", strerror(errno));
   }
   /* Many short runs without keys shall not all begin with the first partition. */
   producer->turn = (int32_t)(random % (uint64_t)producer->partition_count);
@@ -276,7 +276,7 @@ static uint64_t first_line_left(const struct producer *producer) {
 static void report_stop(const struct producer *producer) {
   const struct outbox *outbox = &producer->outbox;
   if (outbox_is_silent(outbox)) {
-    (void)cli_complain("stopped: %" PRIu64 " records were sent, and how many are stored is unknown",
+    (void)cli_complain("stopped: %" PRIu64 " records were sent; the number stored is unknown",
                        outbox->stored);
     return;
   }
@@ -289,8 +289,8 @@ static void report_stop(const struct producer *producer) {
              outbox->stored - before);
   }
   if (unanswered > 0) {
-    snprintf(unknown, sizeof unknown, "; %" PRIu64 " were not answered and may be stored or not",
-             unanswered);
+    snprintf(unknown, sizeof unknown,
+             "; %" PRIu64 " were not acknowledged and may or may not be stored", unanswered);
   }
   (void)cli_complain("stopped before line %" PRIu64 ": %" PRIu64 " lines before it are stored%s%s",
                      before + 1, before, later, unknown);
@@ -304,8 +304,8 @@ static int end_transaction(struct producer *producer, int status) {
   if (!outbox->client) outbox->client = cli_connect(producer->cli, &reconnected);
   int ended = outbox->client ? produce_txn_end(&outbox->txn, outbox->client, commit) : reconnected;
   if (commit && ended == EXIT_DONE) return EXIT_DONE;
-  (void)cli_complain("nothing is published: the transaction %s",
-                     commit ? "was not committed" : "is aborted");
+  (void)cli_complain("nothing was published: the transaction %s",
+                     commit ? "was not committed" : "was aborted");
   if (status != EXIT_DONE) return status;
   return ended == EXIT_DONE ? EXIT_REFUSED : ended;
 }
@@ -345,22 +345,24 @@ static int produce(struct cli *cli, const struct produce_options *options, char 
 /* Combinations that make no sense, before anything is sent. */
 static int check_options(struct produce_options *options) {
   if (options->key && options->separator)
-    return cli_complain("produce: -k and -K exclude each other");
+    return cli_complain("produce: -k and -K cannot be used together");
   if (options->separator && !*options->separator)
-    return cli_complain("produce: -K needs a separator");
+    return cli_complain("produce: -K requires a non-empty separator");
   if (options->separator && strcmp(options->separator, "\\t") == 0) options->separator = "\t";
   if (!options->acks) options->acks = "all";
   static const char *const acks[] = {"0", "1", "-1", "all"};
   bool known = false;
   for (size_t i = 0; i < 4; i++) known = known || strcmp(options->acks, acks[i]) == 0;
-  if (!known) return cli_complain("produce: --acks is 0, 1, -1 or all, not %s", options->acks);
+  if (!known)
+    return cli_complain("produce: invalid value \"%s\" for --acks: expected 0, 1, -1 or all",
+                        options->acks);
   if (options->idempotent && !options->producer_id) {
-    return cli_complain("produce: --idempotent needs a --producer-id");
+    return cli_complain("produce: --idempotent requires --producer-id");
   }
   if (options->transactional_id &&
       (options->idempotent || options->batch > 0 || options->producer_id)) {
     return cli_complain(
-        "produce: --transactional-id excludes --idempotent, --batch and --producer-id");
+        "produce: --transactional-id cannot be used with --idempotent, --batch or --producer-id");
   }
   if (options->batch == 0) options->batch = DEFAULT_BATCH;
   return EXIT_DONE;
@@ -370,46 +372,42 @@ int cmd_produce(struct cli *cli, int argc, char **argv) {
   struct produce_options values = {.partition = -1};
   const struct option_spec options[] = {
       {'p', "partition", "N", OPTION_INTEGER, &values.partition, -1, INT32_MAX,
-       "Publish to partition N. Default: by the key, else in turn."},
+       "Publish to partition N. Default: by key hash, or round robin without a key."},
       {'k', "key", "KEY", OPTION_TEXT, &values.key, 0, 0, "The key of every record."},
       {'K', "key-separator", "SEP", OPTION_TEXT, &values.separator, 0, 0,
-       "What precedes the first SEP of a line is its key (\\t is a tab). A line without SEP has no "
-       "key."},
+       "Split each line into key and payload at the first SEP (\\t is a tab). A line without SEP "
+       "has no key."},
       {0, "acks", "A", OPTION_TEXT, &values.acks, 0, 0,
-       "0: do not wait and never hear of a failure; 1: stored; all (-1): on the synchronous "
-       "standbys too. Default: all."},
+       "0: no acknowledgement, so failures go unnoticed; 1: stored on the primary; all (-1): also "
+       "stored on the synchronous standbys. Default: all."},
       {0, "batch", "N", OPTION_INTEGER, &values.batch, 1, 100000,
-       "At most N lines of a partition travel as one batch, which is stored whole or not at all. "
-       "Default: 1000."},
+       "Maximum records per batch. A batch is stored atomically. Default: 1000."},
       {0, "linger-ms", "N", OPTION_INTEGER, &values.linger_ms, 0, 60000,
-       "How long a batch that is not full waits for more lines, at least; and until earlier ones "
-       "are "
-       "answered. Default: 0."},
+       "Minimum time that a partial batch waits for more lines. It also waits until earlier "
+       "batches are acknowledged. Default: 0."},
       {0, "producer-id", "ID", OPTION_TEXT, &values.producer_id, 0, 0,
-       "Stored with each record. Without --idempotent nothing is then sent a second time. Default: "
-       "pgcursus-cli- and a number that is this run's alone."},
+       "Producer ID stored with each record. Setting it without --idempotent disables retries of "
+       "sent records. Default: pgcursus-cli- followed by a random number."},
       {0, "idempotent", NULL, OPTION_FLAG, &values.idempotent, 0, 0,
-       "Number the records from 1 in each partition, so that repeating the same input with the "
-       "same producer "
-       "id stores nothing twice."},
+       "Assign sequence numbers from 1 in each partition, so that repeating the same input with "
+       "the same producer ID stores no duplicates."},
       {0, "epoch", "N", OPTION_INTEGER, &values.epoch, 0, 0,
-       "The producer's epoch; a higher one begins a new numbering and locks out the older. "
+       "Producer epoch. A higher epoch restarts the sequence numbers and fences older producers. "
        "Default: 0."},
       {0, "transactional-id", "ID", OPTION_TEXT, &values.transactional_id, 0, 0,
-       "Publish the whole input in one transaction, of at most 10000 records: read_committed "
-       "consumers see all of it or nothing. One refused record aborts it."},
+       "Publish the whole input, up to 10000 records, in one transaction: read_committed consumers "
+       "see all of it or nothing. A rejected record aborts the transaction."},
   };
   struct option_usage usage = {
       .command = "produce",
       .synopsis = "TOPIC [options] [FILE ...]",
       .description =
-          "Publishes each line of standard input, or of the files, as a record. The order of the "
-          "input holds within a partition. Records are numbered, so what is not known to be stored "
-          "is sent again, also over a new connection, and stored once. (Not with other acks than "
-          "all, not in compacted topics, and without -p only for who may read the topic.) What "
-          "cannot be stored, or not within --retry-ms, ends the run: the first line that is "
-          "missing "
-          "is named, and the exit status is not 0.",
+          "Publishes each line of standard input, or of the files, as a record. Input order is "
+          "preserved within each partition. Publishing is idempotent: unacknowledged records are "
+          "retried, also after a reconnect, without creating duplicates. This requires acks=all, a "
+          "topic that is not compacted, and either -p or read access to the topic. If a record is "
+          "rejected or cannot be stored within --retry-ms, the command reports the first line that "
+          "was not stored and exits with a nonzero status.",
       .examples =
           "  echo hello | pgcursus produce orders\n"
           "  pgcursus produce orders -K : --compression lz4 orders.txt\n",

@@ -39,7 +39,7 @@ static int refuse_command(const char *name) {
     text_offer(&nearest, slice_text(each->command));
   }
   char guess[CLI_GUESS];
-  return cli_complain("raw: there is no command %s%s", name, cli_guess(&nearest, guess));
+  return cli_complain("raw: unknown command %s%s", name, cli_guess(&nearest, guess));
 }
 
 static int send_request(struct cli *cli, struct slice name, struct arena *arena,
@@ -138,18 +138,14 @@ int cmd_raw(struct cli *cli, int argc, char **argv) {
       .command = "raw",
       .synopsis = "[COMMAND field=value ...]",
       .description =
-          "Sends any CRS2 command and prints the readable answer: text and JSON as they are, "
-          "batches as a "
+          "Sends any CRS2 command and prints the response: text and JSON unchanged, batches as a "
           "listing, errors on stderr.\n\n"
-          "The words are read as one line of the protocol's readable form: everything after "
-          "message= (else "
-          "payload=) is its value, and before message= everything after metadata= likewise. As "
-          "soon as a word "
-          "holds a blank, each word is one field instead and its value is taken exactly as it "
-          "is.\n\n"
-          "Without COMMAND, each line of standard input is a request; empty lines and lines that "
-          "begin with # "
-          "are skipped.",
+          "The arguments are parsed as one line in the protocol's readable form. Everything after "
+          "message= (or else payload=) is that field's value, and so is everything between "
+          "metadata= and message=. If any argument contains whitespace, each argument is instead "
+          "one field whose value is taken literally.\n\n"
+          "Without COMMAND, each line of standard input is a request. Empty lines and lines that "
+          "start with # are skipped.",
       .examples =
           "  pgcursus raw METADATA topic=orders\n"
           "  pgcursus raw PUBLISH topic=orders producerId=p1 message=hello world\n"

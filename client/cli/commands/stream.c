@@ -104,15 +104,13 @@ int cmd_stream_append(struct cli *cli, int argc, char **argv) {
   struct append_options values = {0};
   const struct option_spec options[] = {
       {0, "version", "N", OPTION_TEXT, &values.version, 0, 0,
-       "The number the event shall have: one more than the aggregate's version, else the broker "
-       "refuses "
-       "with version_conflict. Default: whatever is next."},
+       "Version of the new event. The broker rejects it with version_conflict unless it is the "
+       "aggregate's version plus one. Default: the next version."},
       {0, "event-type", "NAME", OPTION_TEXT, &values.event_type, 0, 0, "The event's type."},
       {0, "schema-version", "N", OPTION_TEXT, &values.schema_version, 0, 0, "Default: 1."},
-      {0, "metadata", "TEXT", OPTION_TEXT, &values.metadata, 0, 0,
-       "Any text, kept with the event."},
+      {0, "metadata", "TEXT", OPTION_TEXT, &values.metadata, 0, 0, "Text to store with the event."},
       {0, "event-id", "ID", OPTION_TEXT, &values.event_id, 0, 0,
-       "The event's identity (topics with aggregate replay)."},
+       "The event ID (topics with aggregate replay)."},
       {0, "producer-id", "ID", OPTION_TEXT, &values.producer_id, 0, 0,
        "The producer (topics with aggregate replay)."},
       {0, "sequence", "N", OPTION_TEXT, &values.sequence, 0, 0,
@@ -124,8 +122,8 @@ int cmd_stream_append(struct cli *cli, int argc, char **argv) {
       .command = "stream append",
       .synopsis = "TOPIC KEY [PAYLOAD] [options]",
       .description =
-          "Appends one event to the stream of aggregate KEY and prints its version and place. "
-          "Without PAYLOAD, all of standard input is the payload.",
+          "Appends one event to the stream of aggregate KEY and prints its version, offset and "
+          "partition. Without PAYLOAD, the payload is read from standard input.",
       .examples =
           "  pgcursus stream append orders order-123 '{\"customer\":\"alice\"}' \\\n"
           "      --version 1 --event-type OrderCreated\n",
@@ -171,15 +169,15 @@ int cmd_stream_read(struct cli *cli, int argc, char **argv) {
   const char *from = NULL;
   const char *maximum = NULL;
   const struct option_spec options[] = {
-      {0, "from-version", "N", OPTION_TEXT, &from, 0, 0, "The first version wanted. Default: 1."},
-      {'n', "max-events", "N", OPTION_TEXT, &maximum, 0, 0, "A page of at most N events."},
+      {0, "from-version", "N", OPTION_TEXT, &from, 0, 0, "First version to read. Default: 1."},
+      {'n', "max-events", "N", OPTION_TEXT, &maximum, 0, 0, "Read at most N events."},
   };
   struct option_usage usage = {
       .command = "stream read",
       .synopsis = "TOPIC KEY [options]",
       .description =
-          "Prints the stream of aggregate KEY: a line of JSON, with the snapshot if there is one "
-          "that helps, and a listing of the events after it; with --json a line of JSON each.",
+          "Prints the stream of aggregate KEY: a line of JSON that includes the snapshot, if one "
+          "applies, followed by the later events. With --json, each event is a line of JSON.",
       .options = options,
       .option_count = sizeof options / sizeof *options,
   };
@@ -230,7 +228,7 @@ int cmd_stream_snapshot(struct cli *cli, int argc, char **argv) {
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 2, 3, &words, &status)) return status;
   if ((words == 3) != (version != NULL)) {
-    return cli_complain("stream snapshot: a PAYLOAD and its --version go together");
+    return cli_complain("stream snapshot: PAYLOAD and --version must be given together");
   }
   const struct cli_field fields[] = {{"topic", argv[0]},
                                      {"key", argv[1]},
@@ -252,9 +250,9 @@ int cmd_stream_prove(struct cli *cli, int argc, char **argv) {
       .command = "stream prove",
       .synopsis = "TOPIC KEY [options]",
       .description =
-          "Proves from the retained log that the events of aggregate KEY are complete (topics with "
-          "aggregate replay), and prints the proof as JSON. Exit status 1 when they are not; the "
-          "reason is on stderr.",
+          "Verifies from the retained log that the events of aggregate KEY are complete (topics "
+          "with aggregate replay), and prints the proof as JSON. If they are not, prints the "
+          "reason on stderr and exits with status 1.",
       .options = options,
       .option_count = sizeof options / sizeof *options,
   };

@@ -25,8 +25,8 @@ static const struct table_column group_columns[] = {{"GROUP", TABLE_TEXT},
                                                     {"LAG", TABLE_NUMBER},
                                                     {"RATE", TABLE_NUMBER}};
 static const struct table_column holder_columns[] = {
-    {"HELD TOPIC", TABLE_TEXT}, {"PARTITION", TABLE_NUMBER}, {"SECONDS", TABLE_NUMBER},
-    {"WAITING", TABLE_NUMBER},  {"GROUP", TABLE_TEXT},       {"APPLICATION", TABLE_TEXT},
+    {"LOCKED TOPIC", TABLE_TEXT}, {"PARTITION", TABLE_NUMBER}, {"SECONDS", TABLE_NUMBER},
+    {"WAITING", TABLE_NUMBER},    {"GROUP", TABLE_TEXT},       {"APPLICATION", TABLE_TEXT},
     {"STATE", TABLE_TEXT},
 };
 
@@ -122,7 +122,7 @@ static void write_page(const struct overview *new, const struct overview *old, b
   struct tm parts;
   strftime(clock, sizeof clock, "%H:%M:%S", localtime_r(&now, &parts));
   buffer_append_format(
-      out, "%s  nodes: %zu, topics: %zu, groups: %zu; rates are records a second\n\n", clock,
+      out, "%s  brokers: %zu, topics: %zu, groups: %zu; rates are records per second\n\n", clock,
       new->node_count, new->topic_count, new->group_count + new->more_groups);
   overview_add_nodes(new, &tables[0]);
   add_topics(&tables[1], new, old, most);
@@ -135,14 +135,17 @@ static void write_page(const struct overview *new, const struct overview *old, b
     table_clear(&tables[i]);
   }
   if (!new->has_database) {
-    buffer_append_text(out, "\nWho holds partitions up is known with --database.\n");
+    buffer_append_text(out,
+                       "\n"
+                       "Add --database to show partition lock holders.\n");
   }
 }
 
 static void write_json(const struct overview *new, const struct overview *old, struct buffer *out) {
   struct table tables[] = {TABLE(overview_node_columns), TABLE(topic_columns), TABLE(group_columns),
                            TABLE(holder_columns)};
-  static const char *const names[] = {"{\"nodes\":", ",\"topics\":", ",\"groups\":", ",\"held\":"};
+  static const char *const names[] = {
+      "{\"brokers\":", ",\"topics\":", ",\"groups\":", ",\"held\":"};
   overview_add_nodes(new, &tables[0]);
   add_topics(&tables[1], new, old, SIZE_MAX);
   add_groups(&tables[2], new, old, SIZE_MAX);
@@ -204,17 +207,18 @@ int cmd_top(struct cli *cli, int argc, char **argv) {
   bool once = false;
   int64_t interval_ms = 2000;
   const struct option_spec options[] = {
-      {'1', "once", NULL, OPTION_FLAG, &once, 0, 0, "Look twice, show the second, and end."},
+      {'1', "once", NULL, OPTION_FLAG, &once, 0, 0,
+       "Take two samples, print the result once, and exit."},
       {'i', "interval-ms", "N", OPTION_INTEGER, &interval_ms, 100, 3600000,
-       "Time between two looks. Default: 2000."},
+       "Refresh interval. Default: 2000."},
   };
   struct option_usage usage = {
       .command = "top",
       .synopsis = "[options]",
       .description =
-          "Shows the nodes, the busiest topics, the groups that are furthest behind and, with "
-          "--database, who holds partitions up, until interrupted. Takes the permissions admin, "
-          "topic.read and group. With --json: an object a look, with a list of each.",
+          "Shows the brokers, the busiest topics, the groups with the highest lag and, with "
+          "--database, partition lock holders. Refreshes until interrupted. Requires the admin, "
+          "topic.read and group permissions. With --json, prints one object per refresh.",
       .examples =
           "  pgcursus top\n  pgcursus top --once --json | jq '.groups[] | select(.lag > 1000)'\n",
       .options = options,

@@ -25,17 +25,17 @@ struct topic_fields {
 static void list_topic_options(struct topic_fields *fields, struct option_spec *options) {
   const struct option_spec list[TOPIC_OPTIONS] = {
       {'p', "partitions", "N", OPTION_TEXT, &fields->partitions, 0, 0,
-       "Number of partitions; may only grow later. Default for a new topic: 4."},
+       "Number of partitions; can only be increased later. Default for a new topic: 4."},
       {0, "replication-factor", "N", OPTION_TEXT, &fields->replication_factor, 0, 0,
-       "Stored and shown; cannot be changed later."},
+       "Informational only; cannot be changed later."},
       {0, "min-in-sync-replicas", "N", OPTION_TEXT, &fields->min_in_sync_replicas, 0, 0,
-       "How many replicas acks=all waits for (alter: also `default`)."},
+       "Number of replicas that acks=all waits for. topic alter also accepts `default`."},
       {0, "idempotent", "BOOL", OPTION_SWITCH, &fields->idempotent, 0, 0,
        "Every publish is checked for duplicates; cannot be changed later."},
       {0, "event-sourcing", "BOOL", OPTION_SWITCH, &fields->event_sourcing, 0, 0,
        "Allow event streams; cannot be changed later."},
       {0, "aggregate-replay", "BOOL", OPTION_SWITCH, &fields->aggregate_replay, 0, 0,
-       "Keep proofs of complete replay; needs the two above; cannot be changed later."},
+       "Keep replay proofs; requires --idempotent and --event-sourcing; cannot be changed later."},
       {0, "cleanup-policy", "POLICY", OPTION_TEXT, &fields->cleanup_policy, 0, 0,
        "delete, compact or delete,compact."},
       {0, "retention-hours", "N", OPTION_TEXT, &fields->retention_hours, 0, 0,
@@ -47,9 +47,10 @@ static void list_topic_options(struct topic_fields *fields, struct option_spec *
       {0, "auth-policy", "POLICY", OPTION_TEXT, &fields->auth_policy, 0, 0,
        "open (default), deny_write, deny_read or acl."},
       {0, "read-acl", "LIST", OPTION_TEXT, &fields->read_acl, 0, 0,
-       "Principals that may read under auth policy acl, separated by commas; * = everybody who is "
-       "authenticated; an empty list clears it."},
-      {0, "write-acl", "LIST", OPTION_TEXT, &fields->write_acl, 0, 0, "The same for writing."},
+       "Comma-separated users that may read under auth policy acl; * = any authenticated user; an "
+       "empty list clears the ACL."},
+      {0, "write-acl", "LIST", OPTION_TEXT, &fields->write_acl, 0, 0,
+       "Like --read-acl, for writing."},
   };
   memcpy(options, list, sizeof list);
 }
@@ -130,9 +131,8 @@ int cmd_topic_create(struct cli *cli, int argc, char **argv) {
       .command = "topic create",
       .synopsis = "TOPIC [options]",
       .description =
-          "Creates TOPIC. When it exists, the options given are changed and the others kept; a "
-          "request that "
-          "changes nothing is fine, so a script may create its topics each time it runs.",
+          "Creates TOPIC. If it already exists, the given options are changed and the others are "
+          "kept, so the command is safe to repeat.",
       .examples =
           "  pgcursus topic create orders -p 8 --retention-hours 72\n"
           "  pgcursus topic create audit --auth-policy acl --read-acl alice,bob --write-acl app\n",
@@ -184,7 +184,7 @@ int cmd_topic_alter(struct cli *cli, int argc, char **argv) {
   struct option_usage usage = {
       .command = "topic alter",
       .synopsis = "TOPIC option ...",
-      .description = "Changes the given options of a topic that exists and keeps the others.",
+      .description = "Changes the given options of an existing topic and keeps the others.",
       .examples =
           "  pgcursus topic alter orders --retention-hours 24\n"
           "  pgcursus topic alter orders --min-in-sync-replicas default\n",
@@ -228,8 +228,8 @@ int cmd_topic_describe(struct cli *cli, int argc, char **argv) {
       .command = "topic describe",
       .synopsis = "TOPIC",
       .description =
-          "Shows the definition of TOPIC, and of each partition its first offset, its end, and the "
-          "node that clients are sent to. With --json: the broker's document (DESCRIBE).",
+          "Shows the configuration of TOPIC, and the log start offset, end offset and leader of "
+          "each partition. With --json, prints the broker's DESCRIBE response.",
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;
@@ -289,12 +289,12 @@ int cmd_topic_list(struct cli *cli, int argc, char **argv) {
   bool is_long = false;
   const struct option_spec options[] = {
       {'l', "long", NULL, OPTION_FLAG, &is_long, 0, 0,
-       "A table with the partitions, records and policies of each."},
+       "Show the partitions, records and policies of each topic."},
   };
   struct option_usage usage = {
       .command = "topic list",
       .synopsis = "[options]",
-      .description = "Prints the names of the topics that you may read, one a line.",
+      .description = "Prints the names of the topics that you may read, one per line.",
       .options = options,
       .option_count = 1,
   };
@@ -331,12 +331,14 @@ int cmd_topic_delete(struct cli *cli, int argc, char **argv) {
   bool if_exists = false;
   const struct option_spec options[] = {
       {0, "if-exists", NULL, OPTION_FLAG, &if_exists, 0, 0,
-       "A topic that does not exist is no error."},
+       "Do not fail if a topic does not exist."},
   };
   struct option_usage usage = {
       .command = "topic delete",
       .synopsis = "TOPIC ... [options]",
-      .description = "Deletes the topics with their records, offsets and producer state, for good.",
+      .description =
+          "Permanently deletes the topics with their records, committed offsets and producer "
+          "state.",
       .options = options,
       .option_count = 1,
   };
@@ -349,8 +351,7 @@ int cmd_topic_delete(struct cli *cli, int argc, char **argv) {
     status = cli_ask(cli, "DELETE", fields, 2, &reply);
     if (status != EXIT_DONE) break;
     bool was_there = pgcursus_ok_field(reply.payload, "deleted").length == 4; /* true */
-    status =
-        print_outcome(cli, columns, 2, reply.payload, was_there ? "is deleted" : "did not exist");
+    status = print_outcome(cli, columns, 2, reply.payload, was_there ? "deleted" : "did not exist");
   }
   return status;
 }
@@ -361,15 +362,15 @@ int cmd_topic_truncate(struct cli *cli, int argc, char **argv) {
   const char *expected = NULL;
   const struct option_spec options[] = {
       {0, "expected-revision", "N", OPTION_TEXT, &expected, 0, 0,
-       "Refuse unless the topic's revision is N, which also makes a repeat after a lost answer "
-       "harmless. Default: the revision it has now."},
+       "Fail unless the topic's revision is N. This makes it safe to retry after a lost response. "
+       "Default: the current revision."},
   };
   struct option_usage usage = {
       .command = "topic truncate",
       .synopsis = "TOPIC [options]",
       .description =
-          "Removes every record of TOPIC, its groups' offsets and its producers' state. The "
-          "definition stays; offsets begin at 0 again.",
+          "Deletes all records, committed offsets and producer state of TOPIC. The configuration "
+          "is kept, and offsets restart at 0.",
       .options = options,
       .option_count = 1,
   };
@@ -386,5 +387,5 @@ int cmd_topic_truncate(struct cli *cli, int argc, char **argv) {
   }
   const struct cli_field fields[] = {{"topic", argv[0]}, {"expected_revision", expected}};
   status = cli_ask(cli, "TRUNCATE", fields, 2, &reply);
-  return status == EXIT_DONE ? print_outcome(cli, columns, 3, reply.payload, "is empty") : status;
+  return status == EXIT_DONE ? print_outcome(cli, columns, 3, reply.payload, "truncated") : status;
 }

@@ -18,9 +18,9 @@ int cmd_txn_status(struct cli *cli, int argc, char **argv) {
       .command = "txn status",
       .synopsis = "TRANSACTIONAL_ID",
       .description =
-          "Shows the state of a transactional id: open, prepare_commit, prepare_abort, committed "
-          "or aborted (also when none was begun), with the numbers of its records and staged "
-          "offsets.",
+          "Shows the state of a transactional ID (open, prepare_commit, prepare_abort, committed, "
+          "or aborted, which also means that none was started) and the number of its records and "
+          "pending offsets.",
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;
@@ -63,9 +63,8 @@ int cmd_txn_list(struct cli *cli, int argc, char **argv) {
       .command = "txn list",
       .synopsis = "",
       .description =
-          "Lists the transactions that are not finished, the oldest first: how long ago each was "
-          "begun, what it holds, and how many records of its partitions read_committed consumers "
-          "cannot see meanwhile.",
+          "Lists unfinished transactions, oldest first, with their age, their contents, and the "
+          "number of records that they hold back from read_committed consumers.",
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 0, 0, &words, &status)) return status;
@@ -78,7 +77,7 @@ int cmd_txn_list(struct cli *cli, int argc, char **argv) {
   free(text);
   if (!json_object_is_type(list, json_type_array)) {
     json_object_put(list);
-    return cli_complain("TXN_STATUS gave no list");
+    return cli_complain("TXN_STATUS response is not a list");
   }
   struct table table = TABLE(columns);
   for (size_t i = 0; i < group_length(list); i++) {
@@ -97,9 +96,9 @@ int cmd_txn_abort(struct cli *cli, int argc, char **argv) {
       .command = "txn abort",
       .synopsis = "TRANSACTIONAL_ID",
       .description =
-          "Aborts the open transaction of a transactional id and locks out its producer, which "
-          "must begin a new session (INIT_PRODUCER_ID) to go on. One that is already being "
-          "committed is not aborted any more.",
+          "Aborts the open transaction of a transactional ID and fences its producer, which must "
+          "send INIT_PRODUCER_ID to continue. A transaction that is already committing is not "
+          "aborted.",
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;

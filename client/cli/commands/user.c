@@ -25,10 +25,10 @@ static bool read_line(FILE *file, char *line, size_t size) {
 
 static int read_token_file(const char *path, char *token, size_t size) {
   FILE *file = strcmp(path, "-") == 0 ? stdin : fopen(path, "r");
-  if (!file) return cli_complain("cannot read a token from %s: %s", path, strerror(errno));
+  if (!file) return cli_complain("cannot read a password from %s: %s", path, strerror(errno));
   bool read = read_line(file, token, size);
   if (file != stdin) fclose(file);
-  return read && *token ? EXIT_DONE : cli_complain("there is no token in %s", path);
+  return read && *token ? EXIT_DONE : cli_complain("no password found in %s", path);
 }
 
 /* Asks on the terminal, without showing what is typed. */
@@ -49,14 +49,14 @@ static bool ask(FILE *terminal, const char *question, char *answer, size_t size)
 static int ask_token(char *token, size_t size) {
   char again[TOKEN_TYPED_MAX + 2];
   FILE *terminal = fopen("/dev/tty", "r+");
-  if (!terminal) return cli_complain("there is no terminal to ask for the token on");
-  bool read =
-      ask(terminal, "Token: ", token, size) && ask(terminal, "Token, again: ", again, sizeof again);
+  if (!terminal) return cli_complain("cannot prompt for a password without a terminal");
+  bool read = ask(terminal, "Password: ", token, size) &&
+              ask(terminal, "Confirm password: ", again, sizeof again);
   fclose(terminal);
   bool same = read && strcmp(token, again) == 0;
   explicit_bzero(again, sizeof again);
-  if (!read || !*token) return cli_complain("no token was given");
-  return same ? EXIT_DONE : cli_complain("the two tokens differ");
+  if (!read || !*token) return cli_complain("no password was given");
+  return same ? EXIT_DONE : cli_complain("the passwords do not match");
 }
 
 /* 258 random bits in the letters of base64url. */
@@ -87,12 +87,12 @@ static int choose_token(const struct cli *cli, const struct user_add *add, bool 
   status = add->token_file ? read_token_file(add->token_file, token, size) : ask_token(token, size);
   if (status != EXIT_DONE) return status;
   if (strlen(token) > TOKEN_TYPED_MAX) {
-    return cli_complain("a token has at most %d bytes", TOKEN_TYPED_MAX);
+    return cli_complain("password must not exceed %d bytes", TOKEN_TYPED_MAX);
   }
   if (strlen(token) < TOKEN_SHORT && !cli->quiet) {
     fprintf(stderr,
-            "pgcursus: a token of %zu characters may be guessed; without --token-file and "
-            "--ask a random one is made\n",
+            "pgcursus: a password of %zu characters may be guessed; omit --password-file and --ask "
+            "to generate a random one\n",
             strlen(token));
   }
   return status;
@@ -146,7 +146,8 @@ static PGresult *store_user(PGconn *database, const char *principal, const struc
 
 /* The token alone is data, so that it can go into a file. */
 static int print_user(const struct cli *cli, const char *principal, const char *token) {
-  static const struct table_column columns[] = {{"PRINCIPAL", TABLE_TEXT}, {"TOKEN", TABLE_TEXT}};
+  static const struct table_column columns[] = {{"PRINCIPAL", TABLE_TEXT},
+                                                {"PASSWORD", TABLE_TEXT}};
   if (cli->json) {
     struct table table = TABLE(columns);
     table_add(&table, principal);
@@ -171,7 +172,7 @@ static int add_user(struct cli *cli, const struct user_add *add, const char *pri
     if (!cli->quiet) {
       bool is_new = strcmp(PQgetvalue(result, 0, 0), "t") == 0;
       fprintf(stderr, "user %s %s%s\n", principal, is_new ? "added" : "changed",
-              is_made ? "; its token is shown this once" : "");
+              is_made ? "; the password is shown only once" : "");
     }
     status = print_user(cli, principal, is_made ? token : NULL);
   }
@@ -185,31 +186,32 @@ int cmd_user_add(struct cli *cli, int argc, char **argv) {
   struct user_add add = {0};
   const struct option_spec options[] = {
       {0, "permissions", "LIST", OPTION_TEXT, &add.permissions, 0, 0,
-       "What the user may do: admin, topic.read, topic.write, group, transaction or *, separated "
-       "by commas. Required."},
-      {0, "token-file", "FILE", OPTION_TEXT, &add.token_file, 0, 0,
-       "The file whose first line is the new user's token; - is standard input."},
+       "Comma-separated permissions: admin, topic.read, topic.write, group, transaction or *. "
+       "Required."},
+      {0, "password-file", "FILE", OPTION_TEXT, &add.token_file, 0, 0,
+       "Read the new user's password from the first line of FILE; - is standard input."},
       {0, "replace", NULL, OPTION_FLAG, &add.replace, 0, 0,
-       "Give a user that exists a new token and these permissions."},
-      {0, "keep-token", NULL, OPTION_FLAG, &add.keep_token, 0, 0, "Change the permissions only."},
-      {0, "ask", NULL, OPTION_FLAG, &add.ask, 0, 0, "Ask for the token on the terminal."},
+       "Replace the password and permissions of an existing user."},
+      {0, "keep-password", NULL, OPTION_FLAG, &add.keep_token, 0, 0,
+       "Change the permissions only."},
+      {0, "ask", NULL, OPTION_FLAG, &add.ask, 0, 0, "Prompt for the password on the terminal."},
   };
   struct option_usage usage = {
       .command = "user add",
       .synopsis = "PRINCIPAL --permissions LIST [options]",
       .description =
-          "Adds a user to the table in the database. All nodes know it at once. Its token is the "
-          "first line of --token-file (- is standard input), asked for with --ask, or made at "
-          "random and printed on stdout. Only salted hashes of it are stored.",
+          "Creates a user in the database, effective immediately on all brokers. The password is "
+          "read from --password-file (- is standard input), prompted for with --ask, or generated "
+          "and printed on stdout. Only salted hashes are stored.",
       .examples =
-          "  pgcursus user add billing --permissions topic.read,group > billing.token\n"
-          "  pgcursus --user billing --token-file billing.token consume orders\n",
+          "  pgcursus user add billing --permissions topic.read,group > billing.password\n"
+          "  pgcursus --user billing --password-file billing.password consume orders\n",
       .options = options,
       .option_count = sizeof options / sizeof options[0],
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;
-  if (!add.permissions) return cli_complain("user add: --permissions is missing");
+  if (!add.permissions) return cli_complain("user add: --permissions is required");
   return add_user(cli, &add, argv[0]);
 }
 
@@ -220,8 +222,8 @@ int cmd_user_remove(struct cli *cli, int argc, char **argv) {
       .command = "user remove",
       .synopsis = "PRINCIPAL [options]",
       .description =
-          "Removes a user from the table. Its open connections are refused at their next "
-          "request.",
+          "Deletes a user from the database. The next request on each of its open connections is "
+          "rejected.",
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;
@@ -233,7 +235,7 @@ int cmd_user_remove(struct cli *cli, int argc, char **argv) {
   if (PQresultStatus(result) != PGRES_TUPLES_OK) {
     status = database_report(database, result);
   } else if (strcmp(PQgetvalue(result, 0, 0), "t") != 0) {
-    (void)cli_complain("there is no user %s in the table", argv[0]);
+    (void)cli_complain("user %s does not exist in the database", argv[0]);
     status = EXIT_REFUSED;
   } else {
     status = EXIT_DONE;
@@ -250,8 +252,8 @@ int cmd_user_list(struct cli *cli, int argc, char **argv) {
       .command = "user list",
       .synopsis = "",
       .description =
-          "Lists the users of the table in the database (--database). Users of the brokers' "
-          "configuration are not among them.",
+          "Lists the users stored in the database (--database). Users defined in the broker "
+          "configuration are not included.",
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 0, 0, &words, &status)) return status;

@@ -89,15 +89,15 @@ def test_a_refusal_is_exit_status_1_with_the_error_on_stderr(cli, new_name):
     name = new_name()
     status, out, errors = cli("raw", "DESCRIBE", f"topic={name}")
     assert (status, out) == (1, b"")
-    assert errors == f"pgcursus: there is no topic {name}\n"
+    assert errors == f"pgcursus: topic {name} does not exist\n"
     for command in (("consume", name, "-e"), ("produce", name), ("topic", "describe", name)):
         status, out, errors = cli(*command, data=b"x\n")
-        assert (status, out) == (1, b"") and f"there is no topic {name}" in errors
+        assert (status, out) == (1, b"") and f"topic {name} does not exist" in errors
     assert "ERROR: topic_not_found class=not_found" in cli("-v", "topic", "describe", name)[2]
 
 
 def test_a_slip_is_answered_with_what_was_meant(cli, topic):
-    assert f"there is no topic {topic[:-3]}. Did you mean {topic}?" in cli("consume", topic[:-3], "-e")[2]
+    assert f"topic {topic[:-3]} does not exist. Did you mean {topic}?" in cli("consume", topic[:-3], "-e")[2]
     for words, meant in (
         (["tpic"], "topic"),
         (["publish"], "produce"),
@@ -111,11 +111,11 @@ def test_a_slip_is_answered_with_what_was_meant(cli, topic):
 
 
 def test_who_is_on_the_port_is_told_apart(cli, broker, topic, tmp_path):
-    assert "a port for HTTP" in cli("ping", address=broker.http)[2]
-    assert "without TLS here" in cli("--tls", "ping")[2]
-    assert "the token of ann is missing" in cli("--user", "ann", "ping")[2]
+    assert "an HTTP port" in cli("ping", address=broker.http)[2]
+    assert "does not use TLS" in cli("--tls", "ping")[2]
+    assert "no password for user ann" in cli("--user", "ann", "ping")[2]
     assert "cannot read no-such-file: No such file" in cli("produce", topic, "no-such-file")[2]
-    assert "Name the brokers' database: --database DSN" in cli("user", "list")[2]
+    assert "Specify the brokers' database with --database DSN" in cli("user", "list")[2]
 
 
 @pytest.mark.parametrize(
@@ -188,16 +188,16 @@ def test_a_topic_is_altered_truncated_and_deleted(cli, new_name):
     assert (status, out.decode()) == (0, f"Topic {topic} has 1 partition (retention hours 3).\n")
     assert b"effective_min_in_sync_replicas=2" in cli("raw", "CREATE", f"topic={topic}")[1]
     status, out, errors = cli("topic", "truncate", topic, "--expected-revision", 1)
-    assert (status, out) == (1, b"") and "has been changed meanwhile" in errors
+    assert (status, out) == (1, b"") and "was changed concurrently" in errors
     status, out, _ = cli("topic", "truncate", topic, "--json")
     assert (status, json.loads(out)) == (0, {"topic": topic, "truncated": True, "revision": 4})
     assert cli("consume", topic, "-p", 0, "-e")[:2] == (0, b"")
-    assert cli("topic", "delete", topic)[:2] == (0, f"Topic {topic} is deleted.\n".encode())
+    assert cli("topic", "delete", topic)[:2] == (0, f"Topic {topic} deleted.\n".encode())
     status, out, errors = cli("topic", "delete", topic)
-    assert (status, out) == (1, b"") and "there is no topic" in errors
+    assert (status, out) == (1, b"") and "does not exist" in errors
     assert cli("topic", "delete", "--if-exists", topic)[:2] == (0, f"Topic {topic} did not exist.\n".encode())
     status, _, errors = cli("topic", "alter", topic, "--retention-hours", 1)
-    assert status == 1 and "there is no topic" in errors, "altering must not create"
+    assert status == 1 and "does not exist" in errors, "altering must not create"
 
 
 def test_a_whole_input_is_produced_in_one_transaction_or_not_at_all(cli, topic, new_name):
@@ -207,7 +207,7 @@ def test_a_whole_input_is_produced_in_one_transaction_or_not_at_all(cli, topic, 
     status, out, _ = cli("txn", "status", name, "--json")
     assert status == 0 and json.loads(out).items() >= {"state": "committed", "messages": 2}.items()
     status, _, errors = cli("produce", topic, "-p", 0, "--transactional-id", name, data=b"c\n\nd\n")
-    assert status == 1 and "line 2" in errors and "nothing is published" in errors
+    assert status == 1 and "line 2" in errors and "nothing was published" in errors
     assert cli("consume", topic, "-p", 0, "-e")[1] == b"a\nb\n"
     assert cli("produce", topic, "--transactional-id", name, "--batch", 3)[0] == 2
 

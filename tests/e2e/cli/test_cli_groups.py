@@ -145,13 +145,13 @@ def test_a_group_is_sent_back_and_its_members_follow(broker, client, topic, new_
     status, out, _ = seek("--to", "1", "--dry-run")
     assert (status, out.splitlines()[1].split()) == (0, [topic, "0", "3", "1", "3", "2", "0"])
     status, out, errors = seek("--to", "1")
-    assert (status, out) == (1, "") and "has members" in errors
+    assert (status, out) == (1, "") and "has active members" in errors
     assert seek("--to", "soon")[0] == 2
     assert seek("--to", "1", "-p", "0", "--force")[0] == 0
     wait_until(lambda: running.lines() == ["0", "1", "2", "1", "2"], within=20 * SLOWNESS, what="what comes again")
     delete = ("group", "delete", group, "--database", broker.dsn)
     status, _, errors = run(broker, *delete)
-    assert status == 1 and f"group {group} has members" in errors
+    assert status == 1 and f"group {group} has active members" in errors
     assert running.stop()[0] == 0
-    assert run(broker, *delete)[:2] == (0, f"Group {group} is deleted.\n")
-    assert f"there is no group {group}" in run(broker, *delete)[2]
+    assert run(broker, *delete)[:2] == (0, f"Deleted group {group}.\n")
+    assert f"group {group} does not exist" in run(broker, *delete)[2]

@@ -84,7 +84,7 @@ def test_a_refusal_that_passes_is_repeated(start_broker, database, producer):
     with SqlSession(database) as holder:
         holder.run("BEGIN; SELECT pgcursus.publish_now('t', NULL, 'never')")
         running.feed(range(100, 200))
-        wait_until(lambda: "trying again" in running.errors(), what="a refusal")
+        wait_until(lambda: "retrying" in running.errors(), what="a refusal")
         holder.run("ROLLBACK")
     assert running.end() == 0, running.errors()
     assert stored(database, "t") == list(range(200))
@@ -98,5 +98,5 @@ def test_it_stops_at_the_first_line_that_is_not_stored(broker, client, topic, pr
     client.call("DELETE", topic=topic)
     running.feed([3, 4, 5])
     assert running.end() == 1
-    assert f"lines 3 to 5: there is no topic {topic}" in running.errors()
+    assert f"lines 3 to 5: topic {topic} does not exist" in running.errors()
     assert "stopped before line 3: 2 lines before it are stored\n" in running.errors()

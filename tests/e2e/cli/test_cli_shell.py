@@ -27,7 +27,7 @@ def test_a_context_names_a_broker_with_its_login(shell, broker, second_broker, t
     assert shell("context", "add", "here", "-b", broker.listen)[0] == 0
     assert (
         shell(
-            "context", "add", "there", "-b", second_broker.listen, "--user", "ann", "--token-file", f"{tmp_path}/token"
+            "context", "add", "there", "-b", second_broker.listen, "--user", "ann", "--password-file", f"{tmp_path}/token"
         )[0]
         == 0
     )
@@ -45,10 +45,10 @@ def test_a_context_names_a_broker_with_its_login(shell, broker, second_broker, t
     assert address() == broker.listen
     assert address(PGCURSUS_BROKER=second_broker.listen) == second_broker.listen
     assert shell("context", "use", "there")[0] == 0
-    assert "the user or the token is wrong" in shell("ping")[2], "the login goes along"
+    assert "invalid user name or password" in shell("ping")[2], "the login goes along"
     assert address("-b", second_broker.listen) == second_broker.listen, "and stays behind with another address"
     assert address("--context", "here") == broker.listen
-    assert "there is no context her. Did you mean here?" in shell("--context", "her", "ping")[2]
+    assert "context her does not exist. Did you mean here?" in shell("--context", "her", "ping")[2]
     assert shell("context", "remove", "here", "there")[0] == 0 and shell("context", "list", "--json")[1] == ""
 
 
@@ -82,10 +82,10 @@ def test_the_cluster_is_looked_at(shell, broker, shared, topic, client):
     options = ["-b", broker.listen, "--database", shared.dsn, "--json"]
     seen = json.loads(shell(*options, "top", "--once", "--interval-ms", "100")[1])
     assert {"topic": topic, "partitions": 1, "published": 1, "rate": 0} in seen["topics"]
-    assert any(node["address"] == broker.listen and node["alive"] and node["sessions"] > 5 for node in seen["nodes"])
+    assert any(node["address"] == broker.listen and node["alive"] and node["db_connections"] > 5 for node in seen["brokers"])
     with SqlSession(shared.dsn) as session:
         session.run(f"BEGIN; SELECT pgcursus.publish_now('{topic}', NULL, 'x'); SELECT pg_sleep(1.1)")
         status, out, errors = shell(*options, "cluster")
         session.run("ROLLBACK")
-    assert status == 1 and "psql has had partition 0" in errors
+    assert status == 1 and "psql has held the lock on partition 0" in errors
     assert json.loads(out.splitlines()[0])["alive"]

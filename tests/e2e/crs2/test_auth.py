@@ -260,7 +260,7 @@ def test_the_life_of_a_user(empty_sasl, database, manage):
 
     with logged_in(first, "carol", token) as client:
         refused(client, "CREATE", {"topic": "t"}, "NOT_AUTHORIZED_FOR_OPERATION", command="CREATE", permission="admin")
-        assert manage(database, "add", "carol", "--permissions", "admin", "--keep-token")[0] == 0
+        assert manage(database, "add", "carol", "--permissions", "admin", "--keep-password")[0] == 0
         wait_until(lambda: "permission=admin" not in outcome(client, "CREATE"), what="the new permission")
         assert may_log_in(first, "carol", token)
 
@@ -293,12 +293,12 @@ def test_tokens_come_from_files_and_standard_input(empty_sasl, database, manage,
     node = empty_sasl[0]
     file = tmp_path / "token"
     file.write_text("a token of one line\nand no more\n")
-    assert manage(database, "add", "filed", "--permissions", "*", "--token-file", file)[:2] == (0, "")
-    assert manage(database, "add", "piped", "--permissions", "*", "--token-file", "-", data=b"short\n")[:2] == (0, "")
+    assert manage(database, "add", "filed", "--permissions", "*", "--password-file", file)[:2] == (0, "")
+    assert manage(database, "add", "piped", "--permissions", "*", "--password-file", "-", data=b"short\n")[:2] == (0, "")
     wait_until(lambda: may_log_in(node, "piped", "short"))
     assert may_log_in(node, "filed", "a token of one line")
     # The token of the administrator's own shell must not become somebody else's.
-    status, out, _ = manage(database, "add", "made", "--permissions", "*", PGCURSUS_TOKEN="mine")
+    status, out, _ = manage(database, "add", "made", "--permissions", "*", PGCURSUS_PASSWORD="mine")
     wait_until(lambda: may_log_in(node, "made", out.rstrip("\n")))
     assert not may_log_in(node, "made", "mine")
 
@@ -314,7 +314,7 @@ def test_tokens_come_from_files_and_standard_input(empty_sasl, database, manage,
         (["dave", "--permissions", ""], "permissions are"),
         (["dave", "--permissions", "," * 5000], "permissions are"),
         (["dave", "--permissions", 'a"},{"b'], "permissions are"),
-        (["dave", "--permissions", "*", "--keep-token"], "no user dave"),
+        (["dave", "--permissions", "*", "--keep-password"], "no user dave"),
     ],
     ids=lambda a: " ".join(a)[:40] if isinstance(a, list) else None,
 )
@@ -337,8 +337,8 @@ def test_a_database_that_cannot_be_reached_is_status_2(manage):
 
 def test_a_user_of_the_file_hides_one_of_the_table(start_broker, database, manage, users_file):
     broker = start_broker(database, enable_sasl=True, sasl_users=users_file)
-    assert manage(database, "add", "alice", "--permissions", "*", "--token-file", "-", data=b"other\n")[0] == 0
-    assert manage(database, "add", "zoe", "--permissions", "*", "--token-file", "-", data=b"zoe\n")[0] == 0
+    assert manage(database, "add", "alice", "--permissions", "*", "--password-file", "-", data=b"other\n")[0] == 0
+    assert manage(database, "add", "zoe", "--permissions", "*", "--password-file", "-", data=b"zoe\n")[0] == 0
     wait_until(lambda: may_log_in(broker, "zoe", "zoe"))
     assert may_log_in(broker, "alice", "secret") and not may_log_in(broker, "alice", "other")
     with logged_in(broker, "alice", "secret") as client:
@@ -367,7 +367,7 @@ def test_the_table_is_read_when_its_announcement_was_missed(start_broker, databa
         "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE query LIKE 'LISTEN%'"
         " AND application_name LIKE 'pgcursus %' AND datname = current_database()",
     )
-    assert manage(database, "add", "late", "--permissions", "*", "--token-file", "-", data=b"late\n")[0] == 0
+    assert manage(database, "add", "late", "--permissions", "*", "--password-file", "-", data=b"late\n")[0] == 0
     wait_until(lambda: may_log_in(broker, "late", "late"))
 
 
@@ -377,7 +377,7 @@ def test_the_table_is_read_when_its_announcement_was_missed(start_broker, databa
 def test_tokens_are_nowhere_to_be_read(start_broker, database, users_file, manage):
     broker = start_broker(database, enable_sasl=True, sasl_users=users_file, log_level="debug")
     secret = "a-token-nobody-may-see"
-    assert manage(database, "add", "sam", "--permissions", "*", "--token-file", "-", data=secret.encode())[0] == 0
+    assert manage(database, "add", "sam", "--permissions", "*", "--password-file", "-", data=secret.encode())[0] == 0
     wait_until(lambda: may_log_in(broker, "sam", secret))
     assert not may_log_in(broker, "sam", "wrong-" + secret)
     with broker.client() as client:

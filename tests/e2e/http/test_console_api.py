@@ -42,8 +42,8 @@ def test_users_have_the_rights_that_they_have_everywhere(start_broker, database)
     broker = start_broker(database, enable_sasl=True, sasl_users=USERS, console_url="https://console.example.com")
     api = Api(broker)
     assert api.ask("GET", "/api/v1/topics")[0] == 401
-    assert api.post("/session", {"principal": "boss", "token": "wrong"})[0] == 401
-    status, answer, headers = api.ask("POST", "/api/v1/session", {"principal": "boss", "token": "secret"})
+    assert api.post("/session", {"principal": "boss", "password": "wrong"})[0] == 401
+    status, answer, headers = api.ask("POST", "/api/v1/session", {"principal": "boss", "password": "secret"})
     cookie = headers["Set-Cookie"]
     assert status == 200 and "admin" in answer["permissions"] and "HttpOnly; SameSite=Strict" in cookie
     api.headers["Cookie"] = cookie.partition(";")[0]
@@ -53,7 +53,7 @@ def test_users_have_the_rights_that_they_have_everywhere(start_broker, database)
     other = start_broker(database, enable_sasl=True, sasl_users=USERS, console_url="https://console.example.com")
     assert Api(other, **api.headers).get("/topics")["total"] == 2, "every broker takes the cookie"
     proxied = Api(broker, Host="10.0.0.7:9080").ask(
-        "POST", "/api/v1/session", {"principal": "boss", "token": "secret"}, X_Forwarded_Host="console.example.com"
+        "POST", "/api/v1/session", {"principal": "boss", "password": "secret"}, X_Forwarded_Host="console.example.com"
     )
     assert "; Secure" in proxied[2]["Set-Cookie"]
     forged = api.headers["Cookie"][:-1] + ("0" if api.headers["Cookie"][-1] != "0" else "1")
@@ -65,7 +65,7 @@ def test_users_have_the_rights_that_they_have_everywhere(start_broker, database)
     assert reader.ask("GET", "/api/v1/topics/pay/records")[0] == 403
     assert reader.ask("GET", "/api/v1/topics/news/records")[0] == 200
     assert reader.ask("DELETE", "/api/v1/topics/news")[0] == 403
-    assert reader.ask("GET", "/api/v1/obstacles")[0] == 403
+    assert reader.ask("GET", "/api/v1/blockers")[0] == 403
 
 
 def test_console_registry_and_names_in_metrics_can_be_switched_off(start_broker, database, api):
@@ -91,8 +91,8 @@ def test_another_token_ends_what_was_logged_in_with_the_old_one(start_broker, da
         sql(database, f"SELECT pgcursus.set_user('ann', '{{topic.read}}', '{'s' * 16}', 4096, '\\x{digest}', true)")
 
     set_token("old")
-    wait_until(lambda: api.post("/session", {"principal": "ann", "token": "old"})[0] == 200, what="ann")
-    api.headers["Cookie"] = api.ask("POST", "/api/v1/session", {"principal": "ann", "token": "old"})[2][
+    wait_until(lambda: api.post("/session", {"principal": "ann", "password": "old"})[0] == 200, what="ann")
+    api.headers["Cookie"] = api.ask("POST", "/api/v1/session", {"principal": "ann", "password": "old"})[2][
         "Set-Cookie"
     ].partition(";")[0]
     assert api.ask("GET", "/api/v1/topics")[0] == 200

@@ -87,7 +87,7 @@ def test_the_command_line_outlasts_a_crash(start_broker, own_cluster, own_databa
             own_cluster.crash()
         feed(producer, range(count - 100, count))
         if count == 300:
-            wait_until(lambda: "trying again" in producer.errors.read_text(), what="the loss")
+            wait_until(lambda: "retrying" in producer.errors.read_text(), what="the loss")
             own_cluster.start()
         wait_until(lambda: all(len(each.numbers()) >= count for each in consumers), what="the records")
     producer.process.stdin.close()

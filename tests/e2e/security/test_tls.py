@@ -610,13 +610,13 @@ def test_the_command_line_shows_its_certificate(cli, strict_broker, authority, c
     status, _, errors = cli(*options, "ping")
     assert status == 2 and "certificate required" in errors
     status, _, errors = cli(*options, *certificate[:2], "ping")
-    assert status == 2 and "belong together" in errors
+    assert status == 2 and "must be given together" in errors
 
 
 def test_a_token_on_the_command_line_is_not_left_there(tls_broker):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         process = subprocess.Popen(
-            [CLI, "-b", "127.0.0.1:%d" % silent.getsockname()[1], "--user", "a", "--token", "very-secret", "ping"],
+            [CLI, "-b", "127.0.0.1:%d" % silent.getsockname()[1], "--user", "a", "--password", "very-secret", "ping"],
             stderr=subprocess.DEVNULL,
         )
         silent.accept()[0].close()

@@ -161,7 +161,7 @@ static void it_gives_up_when_nothing_gets_through_for_too_long(void **state) {
   send_three(run);
   run->fixture.closes = true;
   assert_int_equal(outbox_work(&run->outbox), EXIT_DONE);
-  assert_non_null(strstr(complaint, "trying again"));
+  assert_non_null(strstr(complaint, "retrying"));
   run->outbox.retry_at = run->outbox.retry.give_up_at = 1;
   assert_int_equal(outbox_work(&run->outbox), EXIT_UNUSABLE);
   assert_non_null(strstr(complaint, "line 1: nobody there"));

@@ -80,7 +80,7 @@ static void assert_explained(const char *code, struct pgcursus_field field, cons
 
 static void refusals_are_sentences(void **state) {
   (void)state;
-  assert_explained("topic_not_found", FIELD("topic", "t"), "there is no topic t");
+  assert_explained("topic_not_found", FIELD("topic", "t"), "topic t does not exist");
   assert_explained("topic_not_found", FIELD("other", "t"), "topic not found (other t)");
   assert_explained("create_topic_failed", FIELD("reason", "why"), "why");
   assert_explained("missing_topic", FIELD("command", "LIST"), "missing topic");

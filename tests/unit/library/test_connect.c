@@ -90,7 +90,7 @@ static void a_response_is_no_negotiation(void **state) {
   struct client_fixture fixture;
   client_fixture_open(&fixture);
   client_fixture_respond(&fixture, COMMAND_HELP, 1, "OK");
-  assert_fails(&fixture, "no negotiation response");
+  assert_fails(&fixture, "not a negotiation response");
 }
 
 static void an_error_status_is_a_refusal(void **state) {
