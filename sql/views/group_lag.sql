@@ -1,22 +1,19 @@
--- group_lag: how far each consumer group is behind, a row for each partition it consumes.
+-- group_lag: consumer lag, one row per group and partition.
 --
--- committed is the next offset to read, NULL when nothing was ever committed. lag counts what is
--- retained: a group whose committed offset has been removed lags by what is left, one that has never
--- committed by everything. Markers of transactions count too. member is NULL while nobody has the
--- partition.
+-- The lag counts retained offsets, including transaction markers. If the group has no committed offset, or retention
+-- has passed it, the lag is counted from the log start offset.
 --
 -- Columns:
---   group            its name
---   topic            that it consumes
---   partition        from 0 on
---   member           who has it; NULL: nobody, or workers that call consume()
---   committed        the next offset to read; NULL: nothing was ever committed. Of a work queue that of the first
---                    record that is not done
---   earliest_offset  that of the first record that is kept
---   end_offset       that of the next record
---   stable_offset    where readers of committed records stop
---   lag              how many records are still to be read, at most
---   committed_at     when the offset was committed
+--   group            group name
+--   topic            topic name
+--   partition        partition number, from 0
+--   member           the assigned member; NULL if unassigned or consumed through consume()
+--   committed        the next offset to read; NULL if none was committed. For a queue, the first unacknowledged offset
+--   earliest_offset  log start offset
+--   end_offset       log end offset: the offset of the next record
+--   stable_offset    last stable offset, where read_committed consumers stop
+--   lag              upper bound on the number of unread records
+--   committed_at     time of the offset commit
 CREATE OR REPLACE VIEW pgcursus.group_lag AS
 SELECT g.name AS "group",
        x.topic,
@@ -34,7 +31,8 @@ SELECT g.name AS "group",
       FROM unnest(g.topics, g.partition_counts) WITH ORDINALITY AS t (topic, partitions, place)
      CROSS JOIN LATERAL generate_series(0, t.partitions - 1) AS n (partition)) x
   JOIN pgcursus.topic_definitions t ON t.name = x.topic
-  -- One by one: PostgreSQL expects that a group has thousands, and would go through all that there are for each.
+  -- LIMIT forces one index lookup per partition. The planner expects thousands of partitions per group and would
+  -- otherwise scan the table for each group.
  CROSS JOIN LATERAL (
     SELECT s.*
       FROM pgcursus.partition_states s
@@ -61,7 +59,7 @@ SELECT g.name AS "group",
       WHERE o.group_id = g.group_id AND o.log_id = p.log_id AND o.partition = p.partition
       ORDER BY o.next_offset DESC
       LIMIT 1)
-     UNION ALL  -- a group has the one or the other
+     UNION ALL  -- a group has rows in only one of the two
     (SELECT coalesce((SELECT lower(d.offsets)
                         FROM pgcursus.queue_deliveries d
                        WHERE d.log_id = p.log_id AND d.partition = p.partition AND d.group_id = g.group_id

@@ -1,19 +1,19 @@
--- groups: every registered consumer group.
+-- groups: the registered consumer groups.
 --
 -- Columns:
---   group               its name
---   state               Stable: it has members; Empty: it has none at the moment
---   generation          rises with each change of its members
---   members             how many it has
---   selector            how its topics were chosen: topic, topics, pattern, members: by each of them, or queue: by
---                       workers that take() single records
---   selector_text       by which words
---   topics              what it consumes
---   partitions          how many these topics have
---   last_rebalance      when members last changed
---   registration_epoch  rises when the name is registered anew
---   registered_at       when it was registered
---   group_id            the number of this registration
+--   group               group name
+--   state               Stable if it has members, otherwise Empty
+--   generation          incremented by each rebalance
+--   members             number of members
+--   selector            subscription type: topic, topics, pattern, members (each member subscribes) or queue (workers
+--                       call take())
+--   selector_text       the subscription as it was specified
+--   topics              the subscribed topics
+--   partitions          total number of partitions in those topics
+--   last_rebalance      time of the last rebalance
+--   registration_epoch  incremented when the name is registered again
+--   registered_at       time of registration
+--   group_id            internal ID of this registration
 CREATE OR REPLACE VIEW pgcursus.groups AS
 SELECT g.name AS "group",
        CASE WHEN members.n > 0 THEN 'Stable' ELSE 'Empty' END AS state,

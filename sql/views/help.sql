@@ -1,13 +1,13 @@
--- help: the functions that the asking role may call, each with a description and an example.
+-- help: the API functions that the current role may call, with descriptions and examples.
 --
--- psql's \df+ has the same, between the functions' sources. Steps of the broker are not here.
+-- Internal functions are omitted. psql's \df+ shows the same descriptions.
 --
 -- Columns:
---   name         of the function; some have several forms
---   arguments    with their types and defaults
---   result       its type
---   description  what it does, with arguments, results and an example
---   summary      the first sentence of that
+--   name         function name; an overloaded function has several rows
+--   arguments    argument names, types and defaults
+--   result       result type
+--   description  purpose, arguments, result and an example
+--   summary      first line of the description
 CREATE OR REPLACE VIEW pgcursus.help AS
 SELECT p.proname::text AS name,
        pg_get_function_arguments(p.oid) AS arguments,

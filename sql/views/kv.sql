@@ -1,16 +1,16 @@
--- kv: what the keys of key-value buckets have now.
+-- kv: the current value of every key in the key-value buckets.
 --
--- For looking at whole buckets; kv_get() finds one key by the index. Buckets that the role may not read are not there; being a
--- security barrier, the view calls no function of a condition on their entries.
+-- Use it to scan buckets; kv_get() looks up one key by index. Buckets that the role may not read are omitted, and the
+-- view is a security barrier.
 --
 -- Columns:
---   bucket      its name
+--   bucket      bucket name
 --   key         the key
---   value       what it has, as bytes
---   revision    of the change that gave it that
---   created_at  when that was
---   value_text  the value as text; NULL: it is none, or not UTF-8
---   value_json  the value as JSON; NULL: it is none
+--   value       the value, as bytes
+--   revision    revision of the last put
+--   created_at  time of the last put
+--   value_text  the value as text; NULL if it is not UTF-8 text
+--   value_json  the value as jsonb; NULL if it is not valid JSON
 CREATE OR REPLACE VIEW pgcursus.kv WITH (security_barrier) AS
 SELECT b.name AS bucket,
        convert_from(c.key, 'UTF8') AS key,
@@ -21,7 +21,7 @@ SELECT b.name AS bucket,
        pgcursus.json_of(c.value) AS value_json
   FROM pgcursus.kv_buckets b
   JOIN pgcursus.kv_entries e USING (bucket_id)
- CROSS JOIN LATERAL (  -- records.sql says why
+ CROSS JOIN LATERAL (  -- prevents a leak; see records.sql
    SELECT CASE WHEN b.bucket_id = e.bucket_id THEN coalesce(e.whole_key, e.key) END AS key,
           CASE WHEN b.bucket_id = e.bucket_id THEN e.value END AS value) c
  WHERE pgcursus.sql_may_read('_kv_' || b.name, 'open', NULL)

@@ -1,14 +1,13 @@
--- nodes: the broker nodes that are registered.
+-- nodes: the registered brokers.
 --
--- alive tells whether the node's session is there now. A node that died stays for a while; last_seen
--- is then about when that was noticed.
+-- A broker that has failed stays listed for a while; last_seen is then roughly the time when the failure was detected.
 --
 -- Columns:
---   node_id     its name
---   address     where clients reach it
---   started_at  when it registered
---   last_seen   when it was last known to be alive
---   alive       whether it is there now
+--   node_id     broker ID
+--   address     advertised address
+--   started_at  time of registration
+--   last_seen   last time the broker was known to be alive
+--   alive       whether the broker is connected to the database
 CREATE OR REPLACE VIEW pgcursus.nodes AS
 SELECT n.node_id, n.address, n.started_at, n.last_seen, n.is_alive AS alive
   FROM pgcursus.registered_nodes() n;

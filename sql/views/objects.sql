@@ -1,13 +1,13 @@
--- objects: the objects of all stores.
+-- objects: the objects in all object stores.
 --
--- Stores that the role may not read are not there. object_get() and object_parts() have the bytes.
+-- Stores that the role may not read are omitted. object_get() and object_parts() return the content.
 --
 -- Columns:
---   store         where it is
---   name          what it is called there
---   bytes         how many it has
---   content_type  what it is, as it was said; NULL: not at all
---   created_at    when it was stored
+--   store         store name
+--   name          object name
+--   bytes         size in bytes
+--   content_type  media type; NULL if none was given
+--   created_at    time when the object was stored
 CREATE OR REPLACE VIEW pgcursus.objects WITH (security_barrier) AS
 SELECT s.name AS store,
        v.name,

@@ -1,23 +1,21 @@
--- partition_holders: which sessions hold a partition, so that others wait for it or pass it by.
+-- partition_holders: the PostgreSQL sessions that hold partition locks.
 --
--- A broker's sessions are here for milliseconds. What stays is an application's transaction that has not ended: it has
--- called publish_now() or append_stream(), and other writers of the partition wait; or consume(), and other workers of the
--- group take other partitions. waiting counts the sessions that are blocked by the lock at this moment; brokers look again
--- and again instead and are not among them. What another user's session runs is shown to superusers and members of
--- pg_read_all_stats only.
+-- Brokers hold these locks for milliseconds, so a lasting row indicates an open application transaction. After
+-- publish_now() or append_stream() it blocks other writers of the partition; after consume() other workers of the group
+-- skip the partition. The activity of other roles is visible only to superusers and members of pg_read_all_stats.
 --
 -- Columns:
---   topic        its name; a key-value bucket is there as the partition 0 of _kv_ and its name
---   partition    from 0 on
---   pid          the session's process, for pg_terminate_backend()
---   user         its role
+--   topic        topic name; a key-value bucket appears as partition 0 of _kv_BUCKET
+--   partition    partition number, from 0
+--   pid          backend process ID, for pg_terminate_backend()
+--   user         the session's role
 --   application  its application_name
---   address      where it comes from; NULL: a local socket
---   state        as in pg_stat_activity; idle in transaction: it does nothing and holds on
---   since        when its transaction began
---   waiting      how many sessions wait for it
---   query        its latest statement
---   group        for which it consumes the partition; NULL: it writes to it
+--   address      client address; NULL for a Unix-domain socket
+--   state        as in pg_stat_activity, for example idle in transaction
+--   since        start of its transaction
+--   waiting      number of sessions blocked on the lock; brokers poll for the lock and are not counted
+--   query        its most recent statement
+--   group        the group for which it consumes the partition; NULL for a writer
 CREATE OR REPLACE VIEW pgcursus.partition_holders AS
 WITH locks AS MATERIALIZED (
   SELECT l.pid, l.granted, l.mode = 'ExclusiveLock' AS is_exclusive, (l.classid::bigint << 32) | l.objid::bigint AS key
@@ -32,7 +30,7 @@ WITH locks AS MATERIALIZED (
           SELECT '_kv_' || b.name, b.bucket_id FROM pgcursus.kv_buckets b) t ON t.log_id = (l.key >> 16) & 4294967295
    WHERE l.granted AND l.key >> 48 IN (0, 28771)
    UNION ALL
-  -- What consumer_lock_key() says, which is not for readers to call.
+  -- Inlines consumer_lock_key(), which readers may not execute.
   SELECT hashtextextended(format('%s/%s/%s', g.group_id, p.log_id, p.partition), 1) | (-9223372036854775808)::bigint,
          t.name, p.partition, g.name
     FROM pgcursus.group_definitions g

@@ -1,19 +1,16 @@
--- partitions: every partition of every topic with its bounds.
---
--- end_offset is the offset of the next record; stable_offset is where read_committed readers stop.
--- records_bound is the span of offsets: an upper bound of the number of records.
+-- partitions: the partitions of all topics, with their offsets.
 --
 -- Columns:
---   topic             its name
---   partition         from 0 on
---   earliest_offset   that of the first record that is kept
---   end_offset        that of the next record
---   stable_offset     where readers of committed records stop
---   records_bound     how many records it holds at most
---   last_appended_at  when the last record came
---   leader_epoch      rises with each election, and after a crash, failover or restore
---   preferred_node    the node that clients are sent to; NULL: any
---   log_id            the topic's
+--   topic             topic name
+--   partition         partition number, from 0
+--   earliest_offset   log start offset
+--   end_offset        log end offset: the offset of the next record
+--   stable_offset     last stable offset, where read_committed consumers stop
+--   records_bound     end_offset - earliest_offset, an upper bound on the number of records
+--   last_appended_at  time of the last append
+--   leader_epoch      incremented by each leader election, crash, failover and restore
+--   preferred_node    the broker that clients are directed to; NULL: any
+--   log_id            internal ID of the topic's log
 --   high_watermark    where consumers stop: end_offset, unless a synchronous standby may lack the last records
 CREATE OR REPLACE VIEW pgcursus.partitions AS
 SELECT t.name AS topic,

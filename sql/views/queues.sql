@@ -1,12 +1,12 @@
--- queues: what there is to do in each work queue, by partition.
+-- queues: the backlog of each work queue, by partition.
 --
 -- Columns:
---   group       the workers' common name
---   topic       whose records are the jobs
---   partition   the partition
---   waiting     records that nobody has: new ones, those that were given back, and those whose lease has ended
---   taken       records that workers have now
---   lease_ends  when the first of these go to others, unless they are done by then
+--   group       queue name
+--   topic       topic name
+--   partition   partition number, from 0
+--   waiting     number of available records: new, released, or with an expired lease
+--   taken       number of leased records
+--   lease_ends  earliest expiry of those leases
 CREATE OR REPLACE VIEW pgcursus.queues AS
 SELECT g.name AS "group",
        t.name AS topic,

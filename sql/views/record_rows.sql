@@ -1,9 +1,8 @@
--- record_rows: batches unpacked into records, with the columns by which an index finds a batch.
+-- record_rows: record batches unpacked into records, with the index columns of each batch.
 --
--- For records and read(), which have what users see; nobody else may use it. A schema_version above
--- the range of int shows as NULL, and a timestamp outside the years 1 to 9999, which a client may have
--- written by mistake, as the time of appending: one odd record must not break everyone's query. So does -1, which
--- in Kafka means that the record has no timestamp.
+-- Internal; the basis of the view records and of read(). One malformed record must not fail a query, so a
+-- schema_version outside the range of int becomes NULL, and a timestamp outside the years 1 to 9999 becomes the append
+-- time. So does -1, Kafka's value for "no timestamp".
 CREATE OR REPLACE VIEW pgcursus.record_rows AS
 SELECT b.log_id,
        b.partition,
@@ -13,7 +12,7 @@ SELECT b.log_id,
        r.key,
        r.payload,
        CASE WHEN r.unix_ms BETWEEN -62135596800000 AND 253402300799999 AND r.unix_ms <> -1
-            -- In two steps: the product is a float8, which cannot hold every millisecond of these years.
+            -- Two steps, because the product is a float8 and would lose milliseconds over this range.
             THEN timestamptz 'epoch' + r.unix_ms / 1000 * interval '1 second' + r.unix_ms % 1000 * interval '1 millisecond'
             ELSE own.appended_at
        END AS "timestamp",
@@ -44,8 +43,8 @@ SELECT b.log_id,
   FROM pgcursus.record_batches b
   LEFT JOIN pgcursus.transaction_states x USING (transaction_id)
  CROSS JOIN LATERAL (
-    -- Side by side in a select list, where this takes half the time that it takes in FROM. LIMIT lets the planner
-    -- expect less than the thousand records a row that it takes for granted.
+    -- Set-returning functions take half as long in a select list as in FROM. LIMIT lowers the planner's default
+    -- estimate of 1,000 records per batch.
     SELECT generate_series(1, b.record_count) AS n, unnest(b.payloads) AS payload, unnest(b.keys) AS key,
            unnest(b.timestamps) AS unix_ms, unnest(b.offset_deltas) AS offset_delta,
            unnest(b.producer_ids) AS producer_id, unnest(b.producer_epochs) AS producer_epoch,

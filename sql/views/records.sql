@@ -1,36 +1,34 @@
--- records: every retained record of every topic, one row each, whatever its transaction's state.
+-- records: the retained records of all topics, including aborted and control records.
 --
--- For looking at a whole topic or many. A condition on an offset reads all of it, as an offset is known only after its
--- row has been unpacked: the function records() has the same rows, and begins at an offset or a time by the index.
--- Markers of transactions are rows with
--- is_control. The first 17 columns are those of the type log_record. Topics that the role may not read are not there; being
--- a security barrier, the view calls no function of a condition on their records.
+-- Use it to scan topics. A condition on offset still unpacks every batch; the function records() returns the same rows
+-- and seeks by index. The first 17 columns match the type log_record. Topics that the role may not read are omitted,
+-- and the view is a security barrier.
 --
 -- Columns:
---   topic              its name
---   partition          from 0 on
---   offset             its place in the partition
---   key                the bytes by which records belong together; NULL: none
---   payload            what it says, as bytes; NULL: nothing, which deletes the key in a compacted topic
---   timestamp          the record's own time; when it was appended if it has none (-1), or one outside the years 1 to 9999
---   appended_at        when it was appended
---   producer_id        who sent it, as far as it is known
---   producer_epoch     of that producer
---   sequence           of that producer
---   transaction_state  NULL without a transaction; else open, committed or aborted
---   is_control         whether it is the marker of a transaction's end, and no record of a client
---   event_type         of an event, or as the client says
---   schema_version     of the payload
---   aggregate_version  of an event, in its stream
---   metadata           the client's
---   headers            the client's, as an object, without the cursus-* headers that are shown as columns
---   payload_text       the payload as text; NULL: it is none, or not UTF-8
---   payload_json       the payload as JSON; NULL: it is none
---   batch_offset       of the first record that was appended with it; its own offset once its row has been merged
+--   topic              topic name
+--   partition          partition number, from 0
+--   offset             offset in the partition
+--   key                record key; NULL if it has none
+--   payload            record value; NULL is a tombstone, which deletes the key in a compacted topic
+--   timestamp          record timestamp; the append time if it is missing (-1) or outside the years 1 to 9999
+--   appended_at        time when the record was appended
+--   producer_id        producer ID, if known
+--   producer_epoch     producer epoch
+--   sequence           producer sequence number
+--   transaction_state  open, committed or aborted; NULL for a non-transactional record
+--   is_control         whether it is a control record (a transaction marker)
+--   event_type         event type, set by the producer
+--   schema_version     schema version of the payload
+--   aggregate_version  version of the event in its stream
+--   metadata           metadata set by the producer
+--   headers            record headers as an object, except the cursus-* headers that are shown as columns
+--   payload_text       the payload as text; NULL if it is not UTF-8 text
+--   payload_json       the payload as jsonb; NULL if it is not valid JSON
+--   batch_offset       base offset of the record's batch; the record's own offset once batches have been merged
 CREATE OR REPLACE VIEW pgcursus.records WITH (security_barrier) AS
 WITH retained AS NOT MATERIALIZED (
-  -- Comparisons pass the barrier, and EXPLAIN ANALYZE counts what they let through. So what a record says depends on the
-  -- row of its topic, and cannot be looked at before that has been let through.
+  -- Leakproof comparisons are pushed below the barrier, and EXPLAIN ANALYZE reports how many rows they pass. The CASE
+  -- makes the content depend on the topic's row, so it cannot be compared before the access check.
   SELECT t.name AS topic, r.partition, r.base_offset, r."offset", r."timestamp", r.appended_at, r.producer_id,
          r.producer_epoch, r.sequence, r.transaction_state, r.is_control, r.schema_version, r.aggregate_version,
          r.is_merged, r.row_appended_at,
@@ -65,7 +63,7 @@ SELECT r.topic,
        pgcursus.text_of(r.payload) AS payload_text,
        pgcursus.json_of(r.payload) AS payload_json,
        r.batch_offset
-  -- In two parts, so that conditions on appended_at and batch_offset need unpack only rows that were merged.
+  -- Two branches, so that conditions on appended_at and batch_offset need to unpack only merged batches.
   FROM (SELECT o.*, o.row_appended_at AS append_time, o.base_offset AS batch_offset FROM retained o WHERE NOT o.is_merged
          UNION ALL
         SELECT m.*, m.appended_at, m."offset" FROM retained m WHERE m.is_merged) r;

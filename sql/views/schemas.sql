@@ -1,17 +1,17 @@
--- schemas: every version of every subject that is not deleted, with its schema.
+-- schemas: the schema registry's subject versions and their schemas.
 --
--- Subjects that entries keep from the role are not there.
+-- Deleted versions and subjects that the role may not read are omitted.
 --
 -- Columns:
---   subject        under which schemas succeed each other; mostly a topic's name with -key or -value behind it
---   version        its number there
---   is_latest      whether there is no newer one
---   schema_id      what records have at their beginning, see schema_id_of()
+--   subject        subject name, usually TOPIC-key or TOPIC-value
+--   version        version within the subject
+--   is_latest      whether it is the subject's latest version
+--   schema_id      the ID in a record's wire-format prefix; see schema_id_of()
 --   schema_type    AVRO, JSON or PROTOBUF
---   schema_text    as it was registered
---   refers_to      an array of {name, subject, version}; NULL: to nothing
---   registered_at  when
---   guid           what records have in a header that name their schema there
+--   schema_text    the schema as it was registered
+--   refers_to      schema references, an array of {name, subject, version}; NULL if there are none
+--   registered_at  time of registration
+--   guid           the schema's GUID, used by records that identify their schema in a header
 CREATE OR REPLACE VIEW pgcursus.schemas WITH (security_barrier) AS
 SELECT v.subject::text AS subject,
        v.version,
@@ -20,7 +20,7 @@ SELECT v.subject::text AS subject,
                     WHERE n.subject = v.subject AND n.version > v.version AND NOT n.is_deleted) AS is_latest,
        v.schema_id,
        t.schema_type,
-       CASE WHEN v.schema_id = t.schema_id THEN t.schema_text END AS schema_text,  -- records.sql says why
+       CASE WHEN v.schema_id = t.schema_id THEN t.schema_text END AS schema_text,  -- prevents a leak; see records.sql
        r.refers_to,
        v.registered_at,
        t.guid

@@ -1,8 +1,7 @@
--- stream_event_rows: the events of streams that are still in the log, each with the columns by which an
--- index finds it.
+-- stream_event_rows: the retained events of all streams, with their index columns.
 --
--- For the functions that read streams; nobody else may use it. Sequence, event id and the like are
--- those of the record; version and stream_key are those of the index that led to it.
+-- Internal; used by the functions that read streams. version and stream_key come from stream_versions, the event's
+-- attributes from its batch.
 CREATE OR REPLACE VIEW pgcursus.stream_event_rows AS
 SELECT v.log_id,
        v.stream_key,

@@ -1,21 +1,20 @@
--- streams: every aggregate of every topic with event streams, at its current version.
+-- streams: the event streams of all topics, one row per aggregate at its current version.
 --
--- last_event_at is NULL once retention has removed the last event. Finds the aggregates of a topic by the
--- index; one alone is found by read_stream(). A key of 1,000 bytes or more shows whole only
--- while its last event is there. Topics that the role may not read are not there.
+-- A condition on topic uses an index; use read_stream() for a single aggregate. A key of 1,000 bytes or more is shown
+-- in full only while its last event is retained. Topics that the role may not read are omitted.
 --
 -- Columns:
---   topic             its name
+--   topic             topic name
 --   aggregate         the stream's key
---   version           of its last event
---   partition         where its events are
---   last_event_at     when that was appended; NULL: retention has removed it
---   snapshot_version  of the latest snapshot; NULL: there is none
---   snapshot_at       when it was saved
---   log_id            the topic's
+--   version           version of the last event
+--   partition         the partition that holds the stream
+--   last_event_at     append time of the last event; NULL if retention has removed it
+--   snapshot_version  version of the latest snapshot; NULL if there is none
+--   snapshot_at       time when that snapshot was saved
+--   log_id            internal ID of the topic's log
 CREATE OR REPLACE VIEW pgcursus.streams WITH (security_barrier) AS
 SELECT t.name AS topic,
-       CASE WHEN t.log_id = v.log_id  -- records.sql says why
+       CASE WHEN t.log_id = v.log_id  -- prevents a leak; see records.sql
             THEN coalesce(b.keys[v.record_offset - v.base_offset + 1], v.stream_key) END AS aggregate,
        v.version,
        v.partition,

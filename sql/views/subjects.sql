@@ -1,14 +1,14 @@
--- subjects: every subject that has schemas, with the rules for its next one.
+-- subjects: the schema registry's subjects, with their compatibility settings.
 --
--- Subjects that entries keep from the role are not there.
+-- Subjects that the role may not read are omitted.
 --
 -- Columns:
---   subject         its name
---   versions        how many it has
---   latest_version  the number of the newest
---   compatibility   with which older versions the next one must get along, and how
---   mode            READONLY: it gets no new one
---   changed_at      when the newest was registered
+--   subject         subject name
+--   versions        number of versions
+--   latest_version  the highest version
+--   compatibility   the compatibility level that a new version must satisfy
+--   mode            the subject's mode; READONLY rejects new versions
+--   changed_at      time when the latest version was registered
 CREATE OR REPLACE VIEW pgcursus.subjects WITH (security_barrier) AS
 SELECT v.subject::text AS subject,
        v.versions,

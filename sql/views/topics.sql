@@ -1,32 +1,32 @@
--- topics: every topic with its definition, policy and size.
+-- topics: all topics, with their configuration and size.
 --
--- records_bound is the span of offsets, so it counts markers and what compaction removed: an upper
--- bound that costs an index probe a partition. bytes is what retention has counted, and what came since.
+-- records_bound includes transaction markers and offsets removed by compaction; it costs one index lookup per
+-- partition. bytes is the size last measured by retention plus the batches appended since.
 --
 -- Columns:
---   topic                 its name
---   partitions            how many it has
---   replication_factor    as it was asked for; PostgreSQL's standbys decide how many copies there are
---   idempotent            whether its producers must number their records
---   event_sourcing        whether it has event streams
---   aggregate_replay      whether its events carry what proves a stream to be complete
---   min_in_sync_replicas  how many standbys acks=all needs; NULL: as the brokers are configured
+--   topic                 topic name
+--   partitions            number of partitions
+--   replication_factor    as requested; the actual number of copies depends on PostgreSQL's standbys
+--   idempotent            whether producers must send sequence numbers
+--   event_sourcing        whether the topic holds event streams
+--   aggregate_replay      whether events carry the data needed to verify that a stream is complete
+--   min_in_sync_replicas  in-sync replicas required by acks=all; NULL: the broker default
 --   cleanup_policy        delete (by age and size), compact (by key), or both
---   retention_hours       how long records are kept, unless retention_ms says it; 0: as the brokers are configured
---   retention_bytes       how much a partition may hold; 0: as the brokers are configured, unless the topic config
---                         retention.bytes is 0; -1: any size
---   partitioner           hash_key, murmur2: equal keys share a partition; round_robin: any
---   auth_policy           open, deny_write, deny_read, or acl: by the two lists
---   read_acl              who may read it: principals, role:NAME for a role of the database, or *
---   write_acl             who may write to it, alike
---   revision              rises with each change of the definition
---   lifecycle_epoch       rises when the topic is emptied
---   created_at            when it was created
---   log_id                under which its records are stored; another one after TRUNCATE
---   records_bound         how many records it holds at most
---   bytes                 of their payloads and keys
---   retention_ms          how long records are kept, in milliseconds; -1: for ever; NULL: see retention_hours
---   max_batch_bytes       what one request may bring for a partition over protocols that ask; NULL: no limit of its own
+--   retention_hours       retention time, unless retention_ms is set; 0: the broker default
+--   retention_bytes       maximum size of a partition; -1: unlimited; 0: the broker default, unless the topic config
+--                         retention.bytes is 0
+--   partitioner           hash_key or murmur2 (by key), or round_robin
+--   auth_policy           open, deny_write, deny_read, or acl (read_acl and write_acl apply)
+--   read_acl              allowed readers: principals, role:NAME for a database role, or *
+--   write_acl             allowed writers, in the same format
+--   revision              incremented by each change to the definition
+--   lifecycle_epoch       incremented when the topic is truncated
+--   created_at            time of creation
+--   log_id                internal ID of the topic's log; changes when the topic is truncated
+--   records_bound         upper bound on the number of records
+--   bytes                 total size of keys and payloads
+--   retention_ms          retention time in milliseconds; -1: unlimited; NULL: retention_hours applies
+--   max_batch_bytes       maximum size of a produced batch, where the protocol enforces it; NULL: no topic limit
 CREATE OR REPLACE VIEW pgcursus.topics AS
 SELECT t.name AS topic,
        t.partition_count AS partitions,

@@ -1,26 +1,25 @@
--- transactions: every transaction that is known, with its age and what it has touched.
+-- transactions: producer transactions, with their age and partitions.
 --
--- A hanging one is easily found: WHERE NOT is_final ORDER BY age DESC. messages and offsets are what it
--- holds, or held at its end. touched lists partitions as topic/partition; a topic that was deleted or
--- truncated since shows as its log's number. holds_back counts the records of the touched partitions that
--- read_committed readers cannot see because of it or of others.
+-- To find a hanging transaction, use WHERE NOT is_final ORDER BY age DESC. For a completed transaction, messages and
+-- offsets are the counts at its end.
 --
 -- Columns:
---   transactional_id  the name that the producer gave itself
---   producer_id       of its session
---   producer_epoch    which one of the transactional id's it is
+--   transactional_id  the producer's transactional ID
+--   producer_id       producer ID
+--   producer_epoch    the epoch that identifies this transaction within its transactional ID
 --   state             open, prepare_commit, prepare_abort, committed or aborted
---   is_final          whether it has ended
---   begun_at          when it began
---   deadline          when it is aborted if it has not ended
---   changed_at        when its state last changed
---   age               how long it lasted, or has lasted so far
---   messages          how many records it has; NULL where records are appended in batches and not counted
---   offsets           how many offsets it commits
---   group             whose offsets these are
---   touched           the partitions that it has written to, as topic/partition
---   holds_back        how many records readers cannot see yet because of it
---   session_epoch     the same for all transactions of a session, where it may have several
+--   is_final          whether it is committed or aborted
+--   begun_at          start time
+--   deadline          time at which it is aborted if still open
+--   changed_at        time of the last state change
+--   age               its duration, or the time since it started
+--   messages          number of records; NULL if they were appended in batches and not counted
+--   offsets           number of consumer offsets that it commits
+--   group             the consumer group of those offsets
+--   touched           the partitions written, as topic/partition; a deleted or truncated topic is shown by its log ID
+--   holds_back        records in those partitions that are hidden from read_committed consumers by this or other open
+--                     transactions
+--   session_epoch     the epoch at which the producer was initialized, shared by all its transactions
 CREATE OR REPLACE VIEW pgcursus.transactions AS
 SELECT t.transactional_id,
        t.producer_id,

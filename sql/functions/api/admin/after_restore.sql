@@ -1,14 +1,14 @@
--- after_restore: tells clients that the database has gone back to an earlier moment. For administrators, once after a
--- backup was restored and before the brokers start.
+-- after_restore: starts a new leader epoch on every partition after a restore from backup.
 --
 -- Arguments: none.
 -- Returns:   the number of partitions.
--- Errors:    none.
 -- Tables:    delegation_tokens (written), and as begin_log_epoch().
 --
--- Offsets after the restored end will be assigned again, to other records, so every leader epoch rises. Brokers detect most
--- restores themselves, but not a copy of a server that was shut down. All delegation tokens are revoked, because some may
--- have been revoked since the backup.
+-- For administrators. Run it once after the restore, before the brokers start.
+--
+-- Offsets beyond the restored log end will be reused, and the new epoch lets clients detect the truncation (KIP-320).
+-- Brokers detect most restores themselves, but not a copy of a cleanly stopped server. All delegation tokens are
+-- revoked, because some may have been revoked since the backup.
 CREATE OR REPLACE FUNCTION pgcursus.after_restore()
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER

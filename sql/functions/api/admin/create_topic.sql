@@ -1,20 +1,20 @@
--- create_topic: makes a topic.
+-- create_topic_in_sql: creates a topic.
 --
 -- Arguments: topic;
 --            partitions;
---            settings  an object with some of: cleanup_policy ('delete', 'compact' or 'delete,compact'), retention_ms,
---              retention_bytes (of a partition), min_in_sync_replicas, segment_ms, segment_bytes, segment_jitter_ms,
---              min_compaction_lag_ms, max_compaction_lag_ms, min_cleanable_dirty_ratio, delete_retention_ms, which act
---              as the Kafka topic configs of the same names; auth_policy, read_acl, write_acl;
---            if_not_exists  leave one that exists as it is.
--- Returns:   whether it is new.
+--            settings  an object with any of cleanup_policy ('delete', 'compact' or 'delete,compact'), retention_ms,
+--              retention_bytes (per partition), min_in_sync_replicas, segment_ms, segment_bytes, segment_jitter_ms,
+--              min_compaction_lag_ms, max_compaction_lag_ms, min_cleanable_dirty_ratio and delete_retention_ms, which
+--              act as the Kafka topic configs of the same names, and auth_policy, read_acl and write_acl;
+--            if_not_exists  do nothing if the topic exists.
+-- Returns:   true if the topic was created.
 -- Example:   SELECT pgcursus.create_topic('orders', 4, '{"retention_ms": 604800000}');
--- Errors:    duplicate_object for a topic that exists; invalid_parameter_value for what it cannot have;
---            serialization_failure above READ COMMITTED, when somebody else makes it just now.
+-- Errors:    duplicate_object if the topic exists; invalid_parameter_value for an invalid name or setting;
+--            serialization_failure above READ COMMITTED if it is created concurrently.
 -- Tables:    topic_definitions (read), and as save_topic().
 --
--- For administrators, and those whom they grant it: migrations of an application may so bring its topics along. Nodes learn
--- of it when the caller commits. What they limit by their settings an administrator of the database decides himself.
+-- For administrators, who may grant it to other roles, for example for application migrations. Brokers see the topic
+-- when the caller commits. The brokers' limits on topics and partitions do not apply.
 CREATE OR REPLACE FUNCTION pgcursus.create_topic(
   topic text, partitions int DEFAULT 1, settings jsonb DEFAULT '{}', if_not_exists boolean DEFAULT false)
 RETURNS boolean

@@ -1,8 +1,7 @@
--- list_users: every user of the table, without what could verify a token.
+-- list_users: lists the users and their permissions, without credentials.
 --
 -- Arguments: none.
--- Returns:   a row a user, in bytewise order of principals.
--- Errors:    none.
+-- Returns:   one row per user, ordered bytewise by principal.
 -- Tables:    users (read).
 --
 -- For administrators.

@@ -1,11 +1,10 @@
--- remove_user: removes a user and its delegation tokens; its connections are refused from their next request on.
+-- remove_user: removes a user and its delegation tokens.
 --
--- Arguments: _principal  the user.
--- Returns:   false when there is none.
--- Errors:    none.
+-- Arguments: _principal  the user name.
+-- Returns:   false if the user does not exist.
 -- Tables:    users, delegation_tokens (written).
 --
--- For administrators.
+-- For administrators. Open connections of the user are rejected at their next request.
 CREATE OR REPLACE FUNCTION pgcursus.remove_user(_principal text)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER

@@ -1,17 +1,17 @@
--- set_user: adds a user, or replaces the token and permissions of one.
+-- set_user: creates a user, or replaces its password and permissions.
 --
--- Arguments: _principal    one word of at most 249 bytes without commas, not '*' and without 'role:' in front,
---                          which is for roles of the database (sql_may_read());
---            _permissions  among admin, topic.read, topic.write, group, transaction and *;
---            _salt, _iterations, _hash  the token's PBKDF2-HMAC-SHA256, 32 bytes, and behind it the same by
---              HMAC-SHA512, 64 bytes, which may be missing; all NULL keeps the token of a user who exists;
---            _replace      whether there may be such a user already.
--- Returns:   true when the user is new.
--- Errors:    invalid_parameter_value; unique_violation when the user exists and _replace is false;
---            no_data_found when there is no token to keep.
+-- Arguments: _principal    at most 249 bytes, without spaces or commas; not '*', and not starting with 'role:', which
+--              denotes a database role (sql_may_read());
+--            _permissions  any of admin, topic.read, topic.write, group, transaction and *;
+--            _salt, _iterations, _hash  the password's PBKDF2-HMAC-SHA256 (32 bytes), optionally followed by its
+--              PBKDF2-HMAC-SHA512 (64 bytes); all NULL keeps an existing user's password;
+--            _replace      whether an existing user may be replaced.
+-- Returns:   true if the user was created.
+-- Errors:    invalid_parameter_value; unique_violation if the user exists and _replace is false; no_data_found if a new
+--            user has no password.
 -- Tables:    users, delegation_tokens (written).
 --
--- For administrators: `pgcursus user add` makes the hash, so the token never reaches the server.
+-- For administrators. `pgcursus user add` computes the hash, so the password never reaches the server.
 CREATE OR REPLACE FUNCTION pgcursus.set_user(
   _principal text, _permissions text[], _salt bytea, _iterations int, _hash bytea,
   _replace boolean DEFAULT false)
@@ -60,7 +60,7 @@ BEGIN
            iterations = CASE WHEN _hash IS NULL THEN u.iterations ELSE _iterations END
      WHERE u.principal = _principal;
   END IF;
-  IF _hash IS NOT NULL THEN  -- whoever had the token of before may have made these with it
+  IF _hash IS NOT NULL THEN  -- they may have been created with the old password
     DELETE FROM delegation_tokens d WHERE d.owner = _principal;
   END IF;
   PERFORM announce('control', 'users');

@@ -1,22 +1,20 @@
--- commit_offset: commits a consumer group's offset, within the caller's own transaction.
+-- commit_offset: commits a consumer group's offset in the caller's transaction.
 --
 -- Arguments: "group", topic, partition;
---            next_offset  the next offset to read;
---            member, generation  of a member of the group, which then must own the partition; without
---              them the group must have no members: the caller is its only consumer.
--- Returns:   nothing. The offset counts when the caller commits.
+--            next_offset  the offset of the next record to read;
+--            member, generation  identify a group member, which must be assigned the partition; if they are omitted,
+--              the group must have no members.
+-- Returns:   nothing. The offset takes effect when the caller commits.
 -- Example:   SELECT pgcursus.commit_offset('billing', 'orders', partition => 0, next_offset => 120);
--- Errors:    undefined_object for an unknown topic, insufficient_privilege when its policy denies reading:
---            who commits decides what the others of the group get; invalid_parameter_value for a partition or an
---            offset that cannot be, a topic that the group does not consume, or an offset below the one
---            that is stored or beyond the end; object_in_use when the group has members and the caller is none;
---            object_not_in_prerequisite_state when the member may not commit the partition (any more);
---            lock_not_available at READ COMMITTED when the group is being rebalanced, and above it
---            serialization_failure when it just was: try the transaction again.
+-- Errors:    undefined_object for an unknown topic; insufficient_privilege if the role may not read the topic;
+--            invalid_parameter_value for an invalid partition, a topic that the group does not consume, or an offset
+--            that is negative, below the committed offset or beyond the log end; object_in_use if the group has members
+--            and the caller is not one; object_not_in_prerequisite_state if the member is fenced or not assigned the
+--            partition; lock_not_available (READ COMMITTED) or serialization_failure (higher levels) on a concurrent
+--            rebalance: retry the transaction.
 -- Tables:    offset_commits (written), group_definitions (written when the group is new).
 --
--- A group that is not registered yet is registered for the topic. Until the caller's transaction ends
--- nobody can join or leave the group.
+-- An unknown group is registered for the topic. Members cannot join or leave until the caller's transaction ends.
 CREATE OR REPLACE FUNCTION pgcursus.commit_offset(
   "group" text, topic text, partition int, next_offset bigint, member text DEFAULT NULL,
   generation bigint DEFAULT NULL)
@@ -43,8 +41,8 @@ BEGIN
       MESSAGE = 'member and generation go together';
   END IF;
 
-  -- The row before the advisory lock, in the order of all others. Above READ COMMITTED it must be locked, as the
-  -- snapshot may be older than the wait for the advisory lock.
+  -- Lock order: the row, then the advisory lock. Above READ COMMITTED the row must be locked, because the snapshot may
+  -- predate the wait for the advisory lock.
   IF _is_read_committed THEN
     PERFORM FROM group_definitions g WHERE g.name = commit_offset."group" AND g.registered;
   ELSE
@@ -58,8 +56,8 @@ BEGIN
       PERFORM store_group(_current, commit_offset."group", 'topic', _topic.name, ARRAY[_topic.name]);
     END IF;
   END IF;
-  -- Whoever has waited for the row must not be refused because a transaction that ends frees the row an instant before
-  -- the advisory lock; that lock's holders have the row already, so that waiting for it cannot deadlock.
+  -- An ending transaction releases the row lock just before its advisory lock, so a caller that waited for the row must
+  -- wait here too instead of failing. This cannot deadlock: holders of the advisory lock already have the row.
   IF NOT _is_read_committed THEN
     PERFORM pg_advisory_xact_lock_shared(group_lock_key(commit_offset."group"));
   ELSIF NOT pg_try_advisory_xact_lock_shared(group_lock_key(commit_offset."group")) THEN

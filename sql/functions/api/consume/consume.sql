@@ -1,34 +1,34 @@
--- consume: the next records of a topic for one of any number of workers, each record for one of them.
+-- consume: returns the next records of a topic and commits the group's offset in the caller's transaction.
 --
--- Arguments: "group"      the workers' common name; a new one is registered and begins with the earliest records;
+-- Arguments: "group"      the consumer group; an unknown group is registered and starts at the earliest offset;
 --            topic;
---            max_records  at most this many records; 0: none, but the group is registered;
---            max_bytes    stop before keys and payloads pass this; the first record always comes.
--- Returns:   records of one partition in their order, as read() shows them to read_committed; nothing when all are
---            consumed or in the hands of others.
+--            max_records  the maximum number of records; 0 only registers the group;
+--            max_bytes    the maximum total size of keys and payloads; the first record is always returned.
+-- Returns:   committed records of one partition, in offset order; no rows if every partition is consumed or locked by
+--            another worker.
 -- Example:   INSERT INTO bills SELECT ... FROM pgcursus.consume('billing', 'orders');
--- Errors:    undefined_object for an unknown topic; insufficient_privilege for a role that may not read() the topic;
---            invalid_parameter_value for a name or a number that cannot be, or a topic that the group does not consume;
---            object_in_use while the group has members; object_not_in_prerequisite_state above READ COMMITTED.
+-- Errors:    undefined_object for an unknown topic; insufficient_privilege if the role may not read the topic;
+--            invalid_parameter_value for an invalid argument or a topic that the group does not consume; object_in_use
+--            while the group has members; object_not_in_prerequisite_state above READ COMMITTED.
 -- Tables:    offset_commits (written), group_definitions (written when the group is new), group_members,
 --            partition_states, record_batches, transaction_states, transaction_partitions (read).
 --
--- The group's offset moves when the caller commits, and with it whatever the caller has made of the records; when it
--- rolls back, or dies, another worker gets the same records. Until then its partition is nobody else's. Further calls in
--- the same transaction go on there, and take another partition once nothing is left. Otherwise the partition comes
--- first that has been waiting for the longest time.
+-- A worker's writes and its consumer offset commit together, so each record is processed exactly once. After a rollback
+-- or crash another worker receives the same records. The partition stays locked until the transaction ends; further
+-- calls in that transaction continue in it until it is exhausted. Otherwise the partition that has waited longest is
+-- chosen.
 --
--- What is returned counts as consumed, whatever the statement does with it: it belongs into FROM, without a LIMIT.
+-- Every returned row counts as consumed, even if the statement discards it. Call the function in FROM, without LIMIT.
 --
--- Members, who join by the protocol, and workers exclude each other: nobody joins until all workers' transactions have
--- ended, then the workers are refused until the last member has left. Workers never wait for each other. While the group is being
--- registered or changed by somebody else they get nothing.
+-- A group has either protocol members or SQL workers. A join waits for all workers' transactions, and workers are then
+-- rejected until the last member has left. Workers never wait for each other, and receive no rows while another
+-- transaction registers or changes the group.
 CREATE OR REPLACE FUNCTION pgcursus.consume(
   "group" text, topic text, max_records int DEFAULT 100, max_bytes bigint DEFAULT 16777216)
 RETURNS SETOF pgcursus.log_record
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
--- As read(), for the same reason.
+-- See read() for these settings.
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET enable_sort = off
@@ -38,7 +38,7 @@ AS $$
 DECLARE
   _topic      topic_definitions := worker_topic(consume.topic);
   _fence      commit_fence;
-  _mine       text;  -- the setting that remembers the caller's partition while its transaction lasts
+  _mine       text;  -- name of the transaction-local setting that holds the caller's partition
   _partition  int;
   _from       bigint;
   _end        bigint;
@@ -68,7 +68,7 @@ BEGIN
     SELECT c.from_offset, c.end_offset INTO _from, _end
       FROM claim_partition(_fence.group_id, _fence.log_id, _partition) c;
     CONTINUE WHEN _from IS NULL;
-    -- One statement finds the first row and reads on: between two, that row might be merged into an earlier one.
+    -- Find the first batch and read from it in one statement: between two, it could be merged into an earlier batch.
     FOR _record IN
       SELECT _topic.name, r.partition, r."offset", r.key, r.payload, r."timestamp", r.appended_at,
              r.producer_id, r.producer_epoch, r.sequence, r.transaction_state, r.is_control,
@@ -94,7 +94,7 @@ BEGIN
       _count := _count + 1;
       RETURN NEXT _record;
     END LOOP;
-    -- Also when there was nothing to see but markers and what was aborted.
+    -- The offset also advances over control records and aborted records.
     IF _end > _from THEN
       INSERT INTO offset_commits (group_id, log_id, partition, next_offset)
       VALUES (_fence.group_id, _fence.log_id, _partition, _end)

@@ -1,15 +1,15 @@
--- listen: has the calling session notified when a topic gets records.
+-- listen: subscribes the session to notifications about new records in a topic.
 --
 -- Arguments: topic.
--- Returns:   the name of the channel, for UNLISTEN. Notifications carry the topic's name.
+-- Returns:   the channel name, for UNLISTEN. The payload of each notification is the topic name.
 -- Example:   SELECT pgcursus.listen('orders');
--- Errors:    undefined_object for an unknown topic; insufficient_privilege when its policy denies reading.
+-- Errors:    undefined_object for an unknown topic; insufficient_privilege if the role may not read the topic.
 -- Tables:    cluster_settings (read).
 --
--- Takes effect when the caller commits, so look for records after that, and again at each notification; one comes
--- soon after the commit in any case. Several appends make one notification. Nobody who may not read the topic can hear
--- of it, as the name of the channel cannot be guessed. The lock tells wake_listeners() that somebody listens, and goes
--- with the session.
+-- It takes effect at commit. Poll for records after the commit and after each notification; one notification always
+-- follows soon after the commit. Several appends may share a notification. The channel name cannot be guessed, so roles
+-- without read access cannot listen. A session-level advisory lock tells wake_listeners() that the topic has a
+-- listener.
 CREATE OR REPLACE FUNCTION pgcursus.listen(topic text)
 RETURNS text
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER

@@ -1,13 +1,13 @@
--- offset_at: the first offset of a partition whose record was appended at a time or later.
+-- offset_at: finds the first offset of a partition that was appended at or after a given time.
 --
 -- Arguments: topic, partition; since  the time.
--- Returns:   the offset; that of the next record when nothing was appended since.
+-- Returns:   the offset; the log end offset if nothing has been appended since.
 -- Example:   SELECT * FROM pgcursus.read('orders', 0, pgcursus.offset_at('orders', 0, 'yesterday'));
--- Errors:    undefined_object for an unknown topic; insufficient_privilege when its policy denies reading;
---            invalid_parameter_value for a partition that the topic does not have, or no time.
+-- Errors:    undefined_object for an unknown topic; insufficient_privilege if the role may not read the topic;
+--            invalid_parameter_value for an unknown partition or a NULL time.
 -- Tables:    topic_definitions, partition_states, record_batches (read).
 --
--- Not by the records' own times, which clients write: one clock that runs ahead would lead everybody to its record.
+-- It uses the append time, not the record timestamp, so a producer with a wrong clock cannot affect the result.
 CREATE OR REPLACE FUNCTION pgcursus.offset_at(topic text, partition int, since timestamptz)
 RETURNS bigint
 LANGUAGE plpgsql STABLE SECURITY DEFINER

@@ -1,14 +1,13 @@
--- project: has a function of the caller's do something with the next records of a topic.
+-- project: calls a handler function for each of the next records of a topic.
 --
--- Arguments: "group", topic, max_records  as consume();
---            handler  the name of a function that takes a pgcursus.log_record; what it returns is ignored.
--- Returns:   how many records there were; 0: nothing to do for now.
+-- Arguments: "group", topic, max_records  as in consume();
+--            handler  a function that takes a pgcursus.log_record; its result is ignored.
+-- Returns:   the number of records processed.
 -- Example:   SELECT pgcursus.project('billing', 'orders', 'apply_order');
--- Errors:    as consume(), and those of the handler: then the group's offset stays where it is.
+-- Errors:    as consume(), and any error of the handler, which leaves the group's offset unchanged.
 -- Tables:    as consume().
 --
--- The records, what the handler does with them and the group's new offset are one transaction. The handler runs as the
--- caller, so this function does too.
+-- The handler's writes and the group's offset commit in one transaction. The handler runs with the caller's privileges.
 CREATE OR REPLACE FUNCTION pgcursus.project(
   "group" text, topic text, handler regproc, max_records int DEFAULT 100)
 RETURNS bigint

@@ -1,27 +1,27 @@
--- read: the records of one partition from an offset on.
+-- read: reads the records of one partition, starting at an offset.
 --
 -- Arguments: topic, partition;
---            from_offset  the first offset wanted; one below the earliest starts at the earliest;
---            max_records  at most this many records;
---            isolation    'read_committed': stop at the first record of an undecided transaction, and
---                         leave out aborted records and markers; 'read_uncommitted': everything.
--- Returns:   the columns of the view records, in offset order; nothing at or above the high watermark.
+--            from_offset  the first offset; a value below the log start offset reads from the log start;
+--            max_records  the maximum number of records;
+--            isolation    'read_committed' stops at the last stable offset and omits aborted and control records;
+--              'read_uncommitted' returns all records.
+-- Returns:   log_record rows (see the view records) in offset order, up to the high watermark.
 -- Example:   SELECT * FROM pgcursus.read('orders', 0, from_offset => 1200, max_records => 50);
--- Errors:    undefined_object for an unknown topic; insufficient_privilege when its policy denies reading;
---            invalid_parameter_value for a partition that the topic does not have, an offset beyond its end,
---            and any other bad argument.
+-- Errors:    undefined_object for an unknown topic; insufficient_privilege if the role may not read the topic;
+--            invalid_parameter_value for an unknown partition, an offset beyond the log end, or another invalid
+--            argument.
 -- Tables:    topic_definitions, partition_states, record_batches, transaction_states,
 --            transaction_partitions (read).
 --
--- The start is found by the index, so the cost depends on what is returned and not on the offset.
+-- The first record is found by index, so the cost depends on the size of the result, not on the offset.
 CREATE OR REPLACE FUNCTION pgcursus.read(
   topic text, partition int, from_offset bigint DEFAULT 0, max_records int DEFAULT 1000,
   isolation text DEFAULT 'read_committed')
 RETURNS SETOF pgcursus.log_record
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
--- However small the planner believes the table to be: the index gives the order, batch by batch, so
--- that reading stops when there is enough. To compile a query for a few records takes longer than to run it.
+-- Force an ordered index scan whatever the statistics say, so that reading stops at the limit. JIT compilation would
+-- take longer than the query.
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET enable_sort = off
@@ -60,7 +60,7 @@ BEGIN
       MESSAGE = format('offset %s is beyond the end of partition %s of topic %s, which is %s',
                        read.from_offset, read.partition, read.topic, _end);
   END IF;
-  -- The batch that holds the first offset starts at or before it.
+  -- The batch that contains the first offset starts at or before it.
   SELECT b.base_offset INTO _first_base
     FROM record_batches b
    WHERE b.log_id = _log_id AND b.partition = read.partition

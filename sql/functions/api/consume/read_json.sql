@@ -1,10 +1,9 @@
--- read_json: the records of one partition, with payloads as jsonb.
+-- read_json: reads the records of one partition, with payloads as jsonb.
 --
 -- Arguments: as read_text().
--- Returns:   as read_text(), but what is no JSON has a NULL payload and its bytes in raw. A payload that is the JSON
---            null is one: raw is NULL then.
+-- Returns:   as read_text(). If a payload is not valid JSON, payload is NULL and raw has its bytes. JSON null is valid.
 -- Example:   SELECT payload ->> 'id' FROM pgcursus.read_json('orders', 0, max_records => 10);
--- Errors:    as read_text(); never because of what a record holds.
+-- Errors:    as read_text(). The content of a record never causes an error.
 -- Tables:    as read().
 CREATE OR REPLACE FUNCTION pgcursus.read_json(
   topic text, partition int, from_offset bigint DEFAULT 0, max_records int DEFAULT 1000,

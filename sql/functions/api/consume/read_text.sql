@@ -1,9 +1,9 @@
--- read_text: the records of one partition, with keys and payloads as text.
+-- read_text: reads the records of one partition, with keys and payloads as text.
 --
--- Arguments: topic, partition, from_offset, max_records  as read();
---            since  a time instead of from_offset: the first record appended then or later.
--- Returns:   committed records in the order of their offsets. What is no text (UTF-8 without NUL) has a NULL payload
---            and its bytes in raw; such a key is shown as \x and its bytes in hexadecimal.
+-- Arguments: topic, partition, from_offset, max_records  as in read();
+--            since  start at the first record appended at or after this time, instead of from_offset.
+-- Returns:   committed records in offset order. If a payload is not text (UTF-8 without NUL), payload is NULL and raw
+--            has its bytes. Such a key is shown in hexadecimal after \x.
 -- Example:   SELECT * FROM pgcursus.read_text('orders', 0, since => now() - interval '1 hour');
 -- Errors:    as read() and offset_at().
 -- Tables:    as read().

@@ -1,13 +1,14 @@
--- records: what the view records has of a topic from an offset or a time on, found by the index.
+-- records: reads a topic like the view records, but seeks to an offset or a time by index.
 --
 -- Arguments: topic;
---            partition    NULL: all;
---            from_offset  the first offset wanted;
---            since        only what was appended then or later; NULL: any time;
---            max_records  at most this many of each partition; NULL: all. LIMIT saves no work here.
--- Returns:   the columns of the view but batch_offset, by partition and offset, whatever their transaction's state.
+--            partition    NULL: all partitions;
+--            from_offset  the first offset;
+--            since        the earliest append time; NULL: no restriction;
+--            max_records  the maximum per partition; NULL: no limit. A LIMIT clause does not reduce the work.
+-- Returns:   the columns of the view except batch_offset, ordered by partition and offset, including records of open
+--            and aborted transactions.
 -- Example:   SELECT * FROM pgcursus.records('orders', since => now() - interval '10 minutes');
--- Errors:    as read(); a partition that ends before from_offset has no rows.
+-- Errors:    as read(), except that a partition that ends before from_offset returns no rows.
 -- Tables:    as read().
 CREATE OR REPLACE FUNCTION pgcursus.records(
   topic text, partition int DEFAULT NULL, from_offset bigint DEFAULT 0, since timestamptz DEFAULT NULL,

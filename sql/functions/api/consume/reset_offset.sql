@@ -1,23 +1,21 @@
--- reset_offset: has a consumer group go on reading somewhere else, back or forth.
+-- reset_offset: resets a consumer group's committed offsets, backward or forward.
 --
 -- Arguments: "group", topic;
---            partition  NULL: every partition of the topic;
---            target     an offset, 'earliest', 'latest', or a time: the first record appended then or later
---              ('2026-03-01 14:00', '14:00' for today, '2 hours ago'; in the session's time zone);
---            force      also when the group has members: they lose their membership, and those that join
---              again begin at the new offset;
---            preview    tell what would be done, and do nothing.
--- Returns:   a row for each partition, in order: what was committed, and what is now.
+--            partition  NULL: all partitions;
+--            target     an offset, 'earliest', 'latest', or an append time in the session's time zone ('2026-03-01
+--              14:00', '14:00' for today, '2 hours ago');
+--            force      remove the group's members first; they resume at the new offset when they rejoin;
+--            preview    return the result without changing anything.
+-- Returns:   one row per partition, in order, with the old and the new offset.
 -- Example:   SELECT * FROM pgcursus.reset_offset('billing', 'orders', NULL, '14:00', preview => true);
--- Errors:    undefined_object for an unknown topic or group; object_in_use when the group has members;
---            invalid_parameter_value for a partition that is not there, a topic that the group does not
---            consume, or an offset outside the partition; invalid_datetime_format when the target is nothing
---            of the above; object_not_in_prerequisite_state above READ COMMITTED.
+-- Errors:    undefined_object for an unknown topic or group; object_in_use if the group has members;
+--            invalid_parameter_value for an unknown partition, a topic that the group does not consume, or an offset
+--            out of range; invalid_datetime_format for an unrecognized target; object_not_in_prerequisite_state above
+--            READ COMMITTED.
 -- Tables:    group_definitions, group_members, offset_commits, queue_positions, queue_deliveries (written),
 --            topic_definitions, partition_states, record_batches (read).
 --
--- For administrators: granted to nobody. Begins a new generation, so that nobody who has read on from the
--- old offset commits over the new one.
+-- For administrators; not granted by default. It starts a new generation, which fences commits based on the old offset.
 CREATE OR REPLACE FUNCTION pgcursus.reset_offset(
   "group" text, topic text, partition int, target text, force boolean DEFAULT false,
   preview boolean DEFAULT false)

@@ -1,16 +1,16 @@
--- kv_changes: what has changed in a bucket since a revision.
+-- kv_changes: lists the changes to a bucket after a revision.
 --
 -- Arguments: bucket;
---            after        the last revision that the caller has seen; 0: begin with all that there is;
---            max_changes  at most this many; NULL: all.
--- Returns:   a row a change, in order of revision; operation is put or delete, which has no value. Of each key there is the
---            last change at least, and the ones before it as far as its history goes. What was purged, and what has been
---            deleted for as long as the bucket's time to live, is forgotten after a minute.
+--            after        the last revision that the caller has seen; 0: from the beginning;
+--            max_changes  the maximum number of rows; NULL: no limit.
+-- Returns:   one row per change, in revision order. operation is put or delete. Each key has at least its last change,
+--            and earlier ones within the bucket's history limit. Purges, and deletes older than the bucket's TTL, are
+--            removed after a minute.
 -- Example:   SELECT revision, key, pgcursus.text_of(value) FROM pgcursus.kv_changes('settings', after => 41);
 -- Errors:    as kv_get().
 -- Tables:    kv_buckets, kv_entries (read).
 --
--- A bucket is locked while it is changed, so no revision appears below one that could be seen before.
+-- Writers lock the bucket, so revisions become visible in order.
 CREATE OR REPLACE FUNCTION pgcursus.kv_changes(bucket text, after bigint DEFAULT 0, max_changes bigint DEFAULT NULL)
 RETURNS TABLE (revision bigint, key text, operation text, value bytea, created_at timestamptz)
 LANGUAGE plpgsql STABLE SECURITY DEFINER

@@ -1,7 +1,7 @@
--- kv_delete: deletes a key of a bucket. Its history keeps what it had, and the delete.
+-- kv_delete: deletes a key from a bucket. Its history is kept and records the delete.
 --
 -- Arguments: bucket, key.
--- Returns:   the change's revision.
+-- Returns:   the revision of the change.
 -- Example:   SELECT pgcursus.kv_delete('settings', 'colour');
 -- Errors:    as kv_put().
 -- Tables:    as kv_put().

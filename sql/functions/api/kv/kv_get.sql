@@ -1,9 +1,9 @@
--- kv_get: the value of a key of a bucket.
+-- kv_get: returns the current value of a key.
 --
 -- Arguments: bucket, key.
--- Returns:   the value; NULL for a key that has none. text_of() and json_of() make text and jsonb of it.
+-- Returns:   the value, or NULL if the key does not exist. text_of() and json_of() convert it to text and jsonb.
 -- Example:   SELECT pgcursus.text_of(pgcursus.kv_get('settings', 'colour'));
--- Errors:    undefined_object for an unknown bucket; insufficient_privilege where an ACL denies reading.
+-- Errors:    undefined_object for an unknown bucket; insufficient_privilege if an ACL denies reading.
 -- Tables:    kv_buckets, kv_entries (read).
 CREATE OR REPLACE FUNCTION pgcursus.kv_get(bucket text, key text)
 RETURNS bytea

@@ -1,7 +1,7 @@
--- kv_history: the last puts and deletes of a key, as many as its bucket keeps, oldest first.
+-- kv_history: lists the retained puts and deletes of a key, oldest first.
 --
 -- Arguments: bucket, key.
--- Returns:   a row each; operation is put or delete, which has no value.
+-- Returns:   one row per change. operation is put or delete; a delete has no value.
 -- Example:   SELECT revision, operation, pgcursus.text_of(value) FROM pgcursus.kv_history('settings', 'colour');
 -- Errors:    as kv_get().
 -- Tables:    as kv_get().

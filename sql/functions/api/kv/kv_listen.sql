@@ -1,12 +1,12 @@
--- kv_listen: has the calling session notified when a bucket changes.
+-- kv_listen: subscribes the session to notifications about changes to a bucket.
 --
 -- Arguments: bucket.
--- Returns:   the name of the channel, for UNLISTEN. Notifications carry the bucket's name.
+-- Returns:   the channel name, for UNLISTEN. The payload of each notification is the bucket name.
 -- Example:   SELECT pgcursus.kv_listen('settings');
 -- Errors:    as kv_get().
 -- Tables:    kv_buckets, cluster_settings (read).
 --
--- What is said of listen() goes for buckets too.
+-- The notes on listen() apply.
 CREATE OR REPLACE FUNCTION pgcursus.kv_listen(bucket text)
 RETURNS text
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER

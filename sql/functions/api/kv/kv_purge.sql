@@ -1,7 +1,7 @@
--- kv_purge: removes a key of a bucket with its history.
+-- kv_purge: removes a key and its history from a bucket.
 --
 -- Arguments: bucket, key.
--- Returns:   the change's revision.
+-- Returns:   the revision of the change.
 -- Example:   SELECT pgcursus.kv_purge('settings', 'colour');
 -- Errors:    as kv_put().
 -- Tables:    as kv_put().

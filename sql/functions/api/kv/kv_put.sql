@@ -1,16 +1,16 @@
--- kv_put: gives a key of a bucket a value.
+-- kv_put: sets the value of a key.
 --
 -- Arguments: bucket, key;
---            value  of any type, stored as bytes_of() says: text, json, jsonb and bytea keep every byte;
---            expected_revision  put it only if the key's value is the one of this revision; 0: only if it has none.
--- Returns:   the change's revision; NULL: the value was not the expected one, and stays.
+--            value  of any type, converted by bytes_of(); text, json, jsonb and bytea are stored byte for byte;
+--            expected_revision  write only if this is the key's current revision; 0: only if the key does not exist.
+-- Returns:   the revision of the change; NULL if expected_revision did not match and nothing was written.
 -- Example:   SELECT pgcursus.kv_put('settings', 'colour', 'red');
--- Errors:    undefined_object for an unknown bucket; invalid_parameter_value for a key or a value that cannot be;
---            insufficient_privilege where an ACL denies writing.
+-- Errors:    undefined_object for an unknown bucket; invalid_parameter_value for an invalid key or value;
+--            insufficient_privilege if an ACL denies writing.
 -- Tables:    kv_buckets (read), kv_entries (written).
 --
--- The bucket is locked until the caller's transaction ends: others that change it wait, and nobody else. Keep it short. This
--- form takes what is no text; kv_put_text.sql has the other, which a literal means.
+-- Other writers of the bucket wait until the caller's transaction ends, so keep it short. Readers do not wait. The
+-- overload for text and string literals is in kv_put_text.sql.
 CREATE OR REPLACE FUNCTION pgcursus.kv_put(bucket text, key text, value anyelement, expected_revision bigint DEFAULT NULL)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE

@@ -1,4 +1,4 @@
--- kv_put_text: kv_put() for a value of text, and for literals; kv_put.sql describes both.
+-- kv_put_text: the overload of kv_put() for text values and string literals. See kv_put.sql.
 CREATE OR REPLACE FUNCTION pgcursus.kv_put(bucket text, key text, value text, expected_revision bigint DEFAULT NULL)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE

@@ -1,10 +1,10 @@
--- object_append: adds the next piece of an object that is being written.
+-- object_append: appends a chunk to an object upload.
 --
--- Arguments: upload  from object_begin();
---            data    the piece; a quarter of a megabyte, in a transaction of its own, disturbs others least.
--- Returns:   how many bytes it has now.
+-- Arguments: upload  the ID returned by object_begin();
+--            data    the chunk; 256 KiB per transaction has the least impact on other clients.
+-- Returns:   the size of the upload so far, in bytes.
 -- Example:   SELECT pgcursus.object_append(17, '\x00ff');
--- Errors:    undefined_object when it is not being written; insufficient_privilege where an ACL denies writing.
+-- Errors:    undefined_object if the upload is not in progress; insufficient_privilege if an ACL denies writing.
 -- Tables:    as object_put().
 CREATE OR REPLACE FUNCTION pgcursus.object_append(upload bigint, data bytea)
 RETURNS bigint

@@ -1,7 +1,7 @@
--- object_begin: begins to write an object of any length, which nobody sees before object_finish().
+-- object_begin: starts a chunked upload of an object, which stays invisible until object_finish().
 --
--- Arguments: store, name, content_type  as object_put() takes them.
--- Returns:   a number for object_append() and object_finish().
+-- Arguments: store, name, content_type  as in object_put().
+-- Returns:   the upload ID, for object_append() and object_finish().
 -- Example:   SELECT pgcursus.object_begin('backups', 'monday.tar', 'application/x-tar');
 -- Errors:    as object_put().
 -- Tables:    as object_put().

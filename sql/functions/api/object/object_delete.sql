@@ -3,7 +3,7 @@
 -- Arguments: store, name.
 -- Returns:   nothing.
 -- Example:   SELECT pgcursus.object_delete('backups', 'notes.txt');
--- Errors:    as object_put(); object_not_found when there is none.
+-- Errors:    as object_put(); object_not_found if the object does not exist.
 -- Tables:    object_stores (read), object_versions (written).
 CREATE OR REPLACE FUNCTION pgcursus.object_delete(store text, name text)
 RETURNS void

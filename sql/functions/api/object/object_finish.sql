@@ -1,7 +1,7 @@
--- object_finish: puts a written object in the place of the one that had its name.
+-- object_finish: completes an upload, replacing any object of the same name.
 --
--- Arguments: upload  from object_begin().
--- Returns:   how many bytes it has.
+-- Arguments: upload  the ID returned by object_begin().
+-- Returns:   the size of the object in bytes.
 -- Example:   SELECT pgcursus.object_finish(17);
 -- Errors:    as object_append().
 -- Tables:    as object_put().

@@ -1,9 +1,9 @@
--- object_get: a whole object.
+-- object_get: returns the content of an object as one value.
 --
 -- Arguments: store, name.
--- Returns:   its bytes; NULL for an object that is not there.
+-- Returns:   the content, or NULL if the object does not exist. Use object_parts() for objects too large for one bytea.
 -- Example:   SELECT pgcursus.text_of(pgcursus.object_get('backups', 'notes.txt'));
--- Errors:    as object_parts(), which has those that are too long for one value.
+-- Errors:    as object_parts().
 -- Tables:    as object_parts().
 CREATE OR REPLACE FUNCTION pgcursus.object_get(store text, name text)
 RETURNS bytea

@@ -1,14 +1,13 @@
--- object_parts: an object in pieces, in order.
+-- object_parts: returns the content of an object in chunks.
 --
 -- Arguments: store, name.
--- Returns:   a row for each piece of at most 128 KiB, with the position of its first byte; nothing for an object that is
---            not there.
+-- Returns:   one row per chunk of at most 128 KiB, in order, with the position of its first byte; no rows if the object
+--            does not exist.
 -- Example:   SELECT data FROM pgcursus.object_parts('backups', 'monday.tar');
--- Errors:    undefined_object for an unknown store; insufficient_privilege where an ACL denies reading.
+-- Errors:    undefined_object for an unknown store; insufficient_privilege if an ACL denies reading.
 -- Tables:    object_stores, object_versions, object_chunks (read).
 --
--- A client that fetches by a cursor never has more than some pieces in memory, and the object stays whole for it, whoever
--- replaces it meanwhile.
+-- Fetch through a cursor to bound the client's memory. The result stays consistent if the object is replaced meanwhile.
 CREATE OR REPLACE FUNCTION pgcursus.object_parts(store text, name text)
 RETURNS TABLE ("position" bigint, data bytea)
 LANGUAGE plpgsql STABLE SECURITY DEFINER

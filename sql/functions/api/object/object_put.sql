@@ -1,12 +1,12 @@
--- object_put: stores an object, in the place of the one that had its name.
+-- object_put: stores an object, replacing any object of the same name.
 --
 -- Arguments: store, name;
---            data          the whole of it. object_begin() and the next two take one in pieces;
---            content_type  what it is: 'image/png'; NULL: not said.
--- Returns:   how many bytes it has.
+--            data          the whole content; object_begin() starts a chunked upload instead;
+--            content_type  the media type, such as 'image/png'; optional.
+-- Returns:   the size of the object in bytes.
 -- Example:   SELECT pgcursus.object_put('backups', 'notes.txt', 'remember the milk', 'text/plain');
--- Errors:    undefined_object for an unknown store; insufficient_privilege where an ACL denies writing; object_refused
---            for a name that cannot be.
+-- Errors:    undefined_object for an unknown store; insufficient_privilege if an ACL denies writing; object_refused for
+--            an invalid name.
 -- Tables:    object_stores (read), object_versions, object_chunks (written).
 CREATE OR REPLACE FUNCTION pgcursus.object_put(store text, name text, data bytea, content_type text DEFAULT NULL)
 RETURNS bigint

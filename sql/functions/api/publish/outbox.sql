@@ -1,26 +1,26 @@
--- outbox: publishes every change of a table from now on, whichever role makes it.
+-- outbox: installs triggers that publish the changes of a table to a topic.
 --
 -- Arguments: source   the table, including its partitions;
 --            topic;
---            key      the column that is the record's key; NULL: the primary key, as a JSON array if it has several
---                     columns, or no key if the table has none;
---            payload  the column that is the payload; NULL: the whole row, as a JSON object;
---            headers  a column with headers as publish() takes them; NULL: none;
---            events   some of insert, update and delete. With delete, a key that is deleted, truncated or changed gets
---                     a tombstone. With all three, the last record of each key is the table's row.
--- Returns:   nothing. It replaces an earlier outbox of the same table and topic.
+--            key      the column to use as the record key; NULL: the primary key (a JSON array if it has several
+--              columns), or no key if the table has none;
+--            payload  the column to use as the payload; NULL: the whole row as a JSON object;
+--            headers  a column with headers in the format of publish(); optional;
+--            events   any of insert, update and delete. With delete, a key that is deleted, truncated or changed gets a
+--              tombstone. With all three, the last record of each key matches the table's row.
+-- Returns:   nothing. An existing outbox for the same table and topic is replaced.
 -- Example:   SELECT pgcursus.outbox('shop.orders', 'orders', events => '{insert,update,delete}');
--- Errors:    insufficient_privilege when the caller may not create triggers on the table, or its owner not publish;
---            undefined_column; undefined_object for an unknown topic; invalid_parameter_value for other events, and for
---            delete without a key.
--- Tables:    the source gets triggers.
+-- Errors:    insufficient_privilege if the caller may not create triggers on the table or its owner may not publish;
+--            undefined_column; undefined_object for an unknown topic; invalid_parameter_value for an unknown event, or
+--            for delete without a key.
+-- Tables:    creates triggers on the source table.
 --
--- It runs with the rights of the caller, as CREATE TRIGGER does. The triggers are the outbox's only definition, so it
--- follows the table through RENAME, SET SCHEMA, DROP and pg_dump:
---   collect, publish       a pair that fires in this order for each row. Arguments: the topic, the events, and which of
---                          key, payload and headers are named columns;
+-- It runs with the caller's privileges, like CREATE TRIGGER. Changes by any role are published. The triggers are the
+-- outbox's only definition, so it follows the table through RENAME, SET SCHEMA, DROP and pg_dump:
+--   collect, publish       fire in this order for each row. Arguments: the topic, the events, and which of key,
+--                          payload and headers are named columns;
 --   truncate_collect, ...  the same pair for TRUNCATE, which PostgreSQL does not copy to partitions;
---   key, payload, headers  never fire. Their UPDATE OF clause is a reference to the column that PostgreSQL maintains.
+--   key, payload, headers  never fire. Their UPDATE OF clause is a column reference that PostgreSQL maintains.
 CREATE OR REPLACE FUNCTION pgcursus.outbox(
   source regclass, topic text, key text DEFAULT NULL, payload text DEFAULT NULL, headers text DEFAULT NULL,
   events text[] DEFAULT '{insert}')

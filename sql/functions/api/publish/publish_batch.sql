@@ -1,13 +1,13 @@
--- publish_batch: publishes many records in one call, as publish() does one.
+-- publish_batch: publishes an array of records, like one publish() call for each.
 --
 -- Arguments: topic;
---            keys, payloads  arrays of any type, of which bytes_of() makes bytes; keys may be NULL: none has any;
---            partition       of all; NULL: by the topic's partitioner;
---            the rest        arrays of what publish() takes, one element a record; NULL: none has any.
--- Returns:   how many records they are.
+--            keys, payloads  arrays of any type, converted by bytes_of(); keys may be NULL;
+--            partition       for all records; NULL: chosen by the topic's partitioner;
+--            the others      optional arrays of the arguments of publish(), one element per record.
+-- Returns:   the number of records.
 -- Example:   SELECT pgcursus.publish_batch('orders', keys => array_agg(o.id), payloads => array_agg(to_jsonb(o)))
 --              FROM orders o;
--- Errors:    as publish(), and invalid_parameter_value for arrays that differ in length.
+-- Errors:    as publish(); invalid_parameter_value if the arrays differ in length.
 -- Tables:    as stage_records().
 CREATE OR REPLACE FUNCTION pgcursus.publish_batch(
   topic text, keys anycompatiblearray, payloads anyarray, partition int DEFAULT NULL, event_types text[] DEFAULT NULL,

@@ -1,13 +1,13 @@
--- publish_batch_now: appends many records to the log at once, within the caller's own transaction.
+-- publish_batch_now: appends an array of records directly to the log in the caller's transaction.
 --
 -- Arguments: as publish_batch(), without idempotency_keys.
--- Returns:   partition and offset of each record, in the order of the arrays. They are final when the caller commits.
+-- Returns:   the partition and offset of each record, in array order. They are final when the caller commits.
 -- Example:   SELECT * FROM pgcursus.publish_batch_now('orders', keys => ARRAY[7, 8], payloads => ARRAY['{}', '{}']);
 -- Errors:    as publish_now() and publish_batch().
 -- Tables:    staged_records, partition_states (locked, above READ COMMITTED), and as append() (written).
 --
--- Partitions are locked in the order in which everybody does it, so two that publish to the same ones wait, and do not
--- deadlock, unless their transactions have locked others before.
+-- Partitions are locked in the global lock order, so concurrent calls cannot deadlock unless their transactions already
+-- hold other partition locks.
 CREATE OR REPLACE FUNCTION pgcursus.publish_batch_now(
   topic text, keys anycompatiblearray, payloads anyarray, partition int DEFAULT NULL, event_types text[] DEFAULT NULL,
   metadata text[] DEFAULT NULL, created_at timestamptz[] DEFAULT NULL, headers jsonb[] DEFAULT NULL)

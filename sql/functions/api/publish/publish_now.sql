@@ -1,16 +1,14 @@
--- publish_now: appends one record to the log at once, within the caller's own transaction.
+-- publish_now: appends one record directly to the log in the caller's transaction.
 --
 -- Arguments: as publish(), without idempotency_key.
--- Returns:   the record's offset. It is final when the caller commits; if the caller rolls back, the record never was
---            and the offset goes to another.
+-- Returns:   the record's offset, which is final when the caller commits. After a rollback the offset is reused.
 -- Example:   SELECT pgcursus.publish_now('orders', key => 'order-7', payload => '{"id": 7}');
--- Errors:    as publish(), and serialization_failure when a caller above READ COMMITTED has missed a concurrent append:
---            try the transaction again.
+-- Errors:    as publish(); serialization_failure above READ COMMITTED after a concurrent append: retry the transaction.
 -- Tables:    as append_now().
 --
--- For short transactions that need the offset; others publish(). Everybody else who writes to the partition waits until
--- the caller ends. Who calls it for several partitions takes them in the order of topics and partitions, else two may
--- wait for each other and one fails; publish_batch_now() does it by itself. publish_now_text.sql has the form for text.
+-- Use it in short transactions that need the offset, and publish() otherwise: all other writers of the partition wait
+-- until the transaction ends. To avoid deadlocks, write to several partitions in topic and partition order, as
+-- publish_batch_now() does. The overload for text and string literals is in publish_now_text.sql.
 CREATE OR REPLACE FUNCTION pgcursus.publish_now(
   topic text, key anycompatible, payload anyelement, partition int DEFAULT NULL, event_type text DEFAULT NULL,
   metadata text DEFAULT NULL, created_at timestamptz DEFAULT NULL, headers jsonb DEFAULT NULL)

@@ -1,4 +1,4 @@
--- publish_now_text: publish_now() for a payload of text, and for literals; publish_now.sql describes both.
+-- publish_now_text: the overload of publish_now() for text payloads and string literals. See publish_now.sql.
 CREATE OR REPLACE FUNCTION pgcursus.publish_now(
   topic text, key anycompatible, payload text, partition int DEFAULT NULL, event_type text DEFAULT NULL,
   metadata text DEFAULT NULL, created_at timestamptz DEFAULT NULL, headers jsonb DEFAULT NULL)

@@ -1,4 +1,4 @@
--- publish_text: publish() for a payload of text, and for literals; publish.sql describes both.
+-- publish_text: the overload of publish() for text payloads and string literals. See publish.sql.
 CREATE OR REPLACE FUNCTION pgcursus.publish(
   topic text, key anycompatible, payload text, partition int DEFAULT NULL, event_type text DEFAULT NULL,
   metadata text DEFAULT NULL, created_at timestamptz DEFAULT NULL, headers jsonb DEFAULT NULL,

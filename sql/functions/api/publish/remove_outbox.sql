@@ -1,13 +1,13 @@
--- remove_outbox: ends what outbox() has begun.
+-- remove_outbox: drops the triggers that outbox() created on a table.
 --
 -- Arguments: source  the table;
---            topic   NULL: whatever topics it is published to.
--- Returns:   nothing, also when there was none.
+--            topic   NULL: all topics.
+-- Returns:   nothing. It is not an error if the table has no outbox.
 -- Example:   SELECT pgcursus.remove_outbox('shop.orders');
--- Errors:    insufficient_privilege when the table is not the caller's.
--- Tables:    the source and its partitions lose their triggers.
+-- Errors:    insufficient_privilege if the caller does not own the table.
+-- Tables:    drops triggers on the source table and its partitions.
 --
--- It runs with the rights of the caller, as DROP TRIGGER does.
+-- It runs with the caller's privileges, like DROP TRIGGER.
 CREATE OR REPLACE FUNCTION pgcursus.remove_outbox(source regclass, topic text DEFAULT NULL)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
@@ -22,7 +22,7 @@ BEGIN
      WHERE t.tgfoid IN ('pgcursus.collect_rows()'::regprocedure, 'pgcursus.publish_rows()'::regprocedure)
        AND (t.tgrelid = remove_outbox.source
             OR (t.tgparentid = 0 AND t.tgrelid IN (SELECT p.relid FROM pg_partition_tree(remove_outbox.source) p)
-                -- A partition's own outbox to another topic stays.
+                -- Keep a partition's own outbox to another topic.
                 AND (remove_outbox.topic IS NOT NULL
                      OR EXISTS (SELECT FROM pg_trigger s WHERE s.tgrelid = remove_outbox.source AND s.tgargs = t.tgargs))))
        AND (remove_outbox.topic IS NULL OR position(convert_to(remove_outbox.topic, 'UTF8') || decode('00', 'hex') IN t.tgargs) = 1)

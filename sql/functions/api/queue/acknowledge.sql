@@ -1,14 +1,14 @@
--- acknowledge: says that records of a work queue are done.
+-- acknowledge: marks queue records as processed.
 --
--- Arguments: receipts  of take(), each by itself, or an array behind VARIADIC.
--- Returns:   nothing. It counts when the caller commits, with whatever else the transaction has done.
+-- Arguments: receipts  returned by take(), as separate arguments or a VARIADIC array.
+-- Returns:   nothing. The acknowledgement takes effect when the caller commits.
 -- Example:   SELECT pgcursus.acknowledge($1);
--- Errors:    object_not_in_prerequisite_state when one of the records is not the caller's any more, since its lease ran
---            out and another worker asked, or since it was acknowledged before: then none is done;
---            invalid_parameter_value for what is no receipt; insufficient_privilege when the topic denies reading.
+-- Errors:    object_not_in_prerequisite_state if a record was already acknowledged, or its lease expired and another
+--            worker polled the queue; invalid_parameter_value for an invalid receipt; insufficient_privilege if the
+--            role may not read the topic.
 -- Tables:    queue_deliveries (written).
 --
--- A worker that is late is told so, by an error that takes back what the same transaction has written.
+-- On an error no record is acknowledged, and the worker's other writes in the transaction are rolled back.
 CREATE OR REPLACE FUNCTION pgcursus.acknowledge(VARIADIC receipts text[])
 RETURNS void
 LANGUAGE sql VOLATILE SECURITY DEFINER

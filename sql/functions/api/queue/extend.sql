@@ -1,10 +1,10 @@
--- extend: keeps records of a work queue for longer.
+-- extend: extends the lease on queue records.
 --
--- Arguments: lease     from now on; it never ends earlier than before;
---            receipts  as acknowledge().
+-- Arguments: lease     the new duration, counted from now; a lease is never shortened;
+--            receipts  as in acknowledge().
 -- Returns:   nothing.
 -- Example:   SELECT pgcursus.extend('5 minutes', $1);
--- Errors:    as acknowledge(); invalid_parameter_value for a lease that take() would refuse.
+-- Errors:    as acknowledge(); invalid_parameter_value for an invalid lease.
 -- Tables:    queue_deliveries (written).
 CREATE OR REPLACE FUNCTION pgcursus.extend(lease interval, VARIADIC receipts text[])
 RETURNS void

@@ -1,7 +1,7 @@
--- reject: says that nobody will be able to process records of a work queue.
+-- reject: moves queue records that cannot be processed to the dead-letter topic.
 --
 -- Arguments: receipts  as acknowledge().
--- Returns:   nothing. They are done, and copies go to the topic TOPIC.dlq.
+-- Returns:   nothing. The records are copied to the topic TOPIC.dlq and are not delivered again.
 -- Example:   SELECT pgcursus.reject($1);
 -- Errors:    as acknowledge().
 -- Tables:    queue_deliveries, staged_records (written).

@@ -1,4 +1,4 @@
--- release: gives records of a work queue back, for any worker to try again at once.
+-- release: returns queue records for immediate redelivery to any worker.
 --
 -- Arguments: receipts  as acknowledge().
 -- Returns:   nothing.

@@ -1,23 +1,22 @@
--- take: records of a work queue for one of any number of workers, who has them for a time.
+-- take: leases records from a work queue to the caller.
 --
--- Arguments: "group"      the workers' common name; a new one becomes a queue that begins with the earliest records;
+-- Arguments: "group"      the queue's name; an unknown group becomes a queue that starts at the earliest offset;
 --            topic;
---            max_records  at most this many;
---            lease        how long the records are the caller's. Then others get them, unless they were acknowledged;
---            max_bytes    stop when keys and payloads come to about so much; the first record always comes.
--- Returns:   records that nobody else has, as read() shows them to read_committed: with a receipt, which names this
---            delivery to acknowledge(), release(), reject() and extend(), and the number of the delivery. Nothing when
---            all are done or in the hands of others.
+--            max_records  the maximum number of records;
+--            lease        the time after which unacknowledged records are delivered again;
+--            max_bytes    the approximate maximum size of keys and payloads; the first record is always returned.
+-- Returns:   committed records, each with its delivery count and a receipt for acknowledge(), release(), reject() and
+--            extend(); no rows if all records are acknowledged or leased.
 -- Example:   SELECT "offset", payload, receipt FROM pgcursus.take('mailers', 'mails', 10);
--- Errors:    as consume(); invalid_parameter_value also for a group that is no queue.
+-- Errors:    as consume(); also invalid_parameter_value if the group is not a queue.
 -- Tables:    queue_positions, queue_deliveries (written), group_definitions (written when the group is new),
 --            partition_states, record_batches, transaction_states, transaction_partitions (read).
 --
--- For work that takes longer than a transaction should: commit at once, work, acknowledge. Until the caller has
--- committed others wait a moment for the partition, and get nothing then. For work that is done by the transaction
--- itself, consume() is simpler, and exact.
+-- Use it for work that takes longer than a transaction should: take, commit, process, acknowledge. Until the caller
+-- commits, other workers wait briefly for the partition and then skip it. For work done inside the transaction,
+-- consume() is simpler and exactly-once.
 --
--- A record that was handed out five times and never acknowledged goes to the topic TOPIC.dlq.
+-- A record that is delivered five times without an acknowledgement goes to the dead-letter topic TOPIC.dlq.
 CREATE OR REPLACE FUNCTION pgcursus.take(
   "group" text, topic text, max_records int DEFAULT 1, lease interval DEFAULT '30 seconds',
   max_bytes bigint DEFAULT 16777216)

@@ -1,24 +1,22 @@
--- append_stream: appends an event to an aggregate's stream, within the caller's own transaction.
+-- append_stream: appends an event to an aggregate's stream in the caller's transaction.
 --
--- Arguments: topic, key      the aggregate; the key of any type, as in publish();
---            expected_version  the number that the event shall have: one more than the current version;
---            event_type, payload, metadata, schema_version   the event; the payload likewise;
---            event_id, producer_id, sequence, producer_epoch   needed in a topic with aggregate_replay,
---                            ignored in others.
--- Returns:   the event's offset; in a topic with aggregate_replay the original one for an exact repeat.
---            It is final when the caller commits.
+-- Arguments: topic, key        the aggregate; the key may have any type, as in publish();
+--            expected_version  the version of the new event: the current version plus one;
+--            event_type, payload, metadata, schema_version  the event; the payload may have any type;
+--            event_id, producer_id, sequence, producer_epoch  required if the topic has aggregate_replay, otherwise
+--              ignored.
+-- Returns:   the event's offset, which is final when the caller commits. With aggregate_replay, an exact duplicate
+--            returns the original offset.
 -- Example:   SELECT pgcursus.append_stream('orders', 'order-7', 4, 'Paid', '{"total": 12}');
--- Errors:    as a node refuses it: serialization_failure when the current version is not
---            expected_version - 1 (DETAIL tells it), or when a caller above READ COMMITTED has missed a
---            concurrent append: read the stream and decide again; unique_violation for another event
---            with this version or event id in a topic with aggregate_replay;
---            object_not_in_prerequisite_state for a topic without event_sourcing, or a producer's
---            sequence or epoch that does not follow; invalid_parameter_value, undefined_object and
---            insufficient_privilege as publish().
+-- Errors:    serialization_failure if the current version (given in DETAIL) is not expected_version - 1, or above READ
+--            COMMITTED after a concurrent append: read the stream again and retry; unique_violation if, with
+--            aggregate_replay, a different event has this version or event ID; object_not_in_prerequisite_state for a
+--            topic without event_sourcing, an out-of-order sequence or a stale producer epoch; invalid_parameter_value,
+--            undefined_object and insufficient_privilege as in publish().
 -- Tables:    partition_states (locked, above READ COMMITTED), and as append_events().
 --
--- Locks and durability are those of publish_now(). Above READ COMMITTED a unique_violation may also stand
--- for a concurrent append. append_stream_text.sql has the form for text.
+-- Locking and durability are as in publish_now(). Above READ COMMITTED a concurrent append can also cause
+-- unique_violation. The overload for text and string literals is in append_stream_text.sql.
 CREATE OR REPLACE FUNCTION pgcursus.append_stream(
   topic text, key anycompatible, expected_version bigint, event_type text, payload anyelement,
   metadata text DEFAULT NULL, schema_version bigint DEFAULT 1, event_id text DEFAULT NULL,

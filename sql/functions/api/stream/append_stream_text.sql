@@ -1,4 +1,4 @@
--- append_stream_text: append_stream() for a payload of text, and for literals; append_stream.sql describes both.
+-- append_stream_text: the overload of append_stream() for text payloads and string literals. See append_stream.sql.
 CREATE OR REPLACE FUNCTION pgcursus.append_stream(
   topic text, key anycompatible, expected_version bigint, event_type text, payload text,
   metadata text DEFAULT NULL, schema_version bigint DEFAULT 1, event_id text DEFAULT NULL,

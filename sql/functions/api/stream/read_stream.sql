@@ -1,11 +1,10 @@
--- read_stream: the events of an aggregate's stream, in order.
+-- read_stream: reads the events of an aggregate's stream in version order.
 --
 -- Arguments: topic, key    the aggregate;
---            from_version  the first version wanted.
--- Returns:   a row an event that retention has left; nothing for an unknown key. Snapshots are not
---            looked at.
+--            from_version  the first version to return.
+-- Returns:   one row per retained event; no rows for an unknown key. Snapshots are ignored.
 -- Example:   SELECT version, event_type FROM pgcursus.read_stream('orders', 'order-7');
--- Errors:    undefined_object for an unknown topic; insufficient_privilege when its policy denies reading.
+-- Errors:    undefined_object for an unknown topic; insufficient_privilege if the role may not read the topic.
 -- Tables:    topic_definitions, stream_versions, record_batches, partition_states (read).
 CREATE OR REPLACE FUNCTION pgcursus.read_stream(topic text, key bytea, from_version bigint DEFAULT 1)
 RETURNS SETOF pgcursus.stream_event

@@ -1,7 +1,5 @@
--- append_batch_now: what publish_batch_now() does, for bytes.
+-- append_batch_now: implements publish_batch_now() for keys and payloads that are already bytea.
 --
--- Arguments: as publish_batch_now(), none with a default.
--- Returns:   as publish_batch_now().
 -- Errors:    as publish_batch_now().
 -- Tables:    as publish_batch_now().
 CREATE OR REPLACE FUNCTION pgcursus.append_batch_now(
@@ -24,7 +22,7 @@ DECLARE
 BEGIN
   PERFORM FROM batch_slice_guard;
   IF current_setting('transaction_isolation') <> 'read committed' THEN
-    PERFORM FROM topic_definitions t WHERE t.topic_id = _found.topic_id FOR KEY SHARE;  -- append_now() says why
+    PERFORM FROM topic_definitions t WHERE t.topic_id = _found.topic_id FOR KEY SHARE;  -- see append_now()
   END IF;
   FOR _part IN
     SELECT s.partition, count(*)::int AS size, array_agg(s.id ORDER BY s.id) AS ids

@@ -1,6 +1,5 @@
--- append_now: appends one record to the log, for publish_now().
+-- append_now: implements publish_now() for a key and payload that are already bytea.
 --
--- Arguments: as publish_now(), with key and payload as bytes.
 -- Returns:   the record's offset.
 -- Errors:    as publish_now().
 -- Tables:    topic_definitions, partition_states (locked, above READ COMMITTED), and as append().
@@ -26,8 +25,8 @@ BEGIN
     _found := publishable_topic(_topic, _partition, sql_role());
     _chosen := choose_partition(_found.partitioner, _found.partition_count, _partition, _key);
     IF NOT _is_read_committed THEN
-      -- The caller's snapshot may be older than a switch of the topic's log, which this lock notices,
-      -- and than the partition's last batch, which the primary key does.
+      -- The snapshot may predate a change of the topic's log, which this lock detects, or the partition's last batch,
+      -- which the primary key detects.
       PERFORM FROM topic_definitions t WHERE t.topic_id = _found.topic_id FOR KEY SHARE;
       PERFORM check_snapshot(_found.log_id, _chosen);
       BEGIN
@@ -38,7 +37,7 @@ BEGIN
       EXIT;
     END IF;
     _result := append_record(_found.log_id, _chosen, _key, _payload, _event_type, _metadata, _created_at, _block);
-    EXIT WHEN _result.status <> 2;  -- else the topic has got another log meanwhile
+    EXIT WHEN _result.status <> 2;  -- otherwise the topic's log was replaced: retry
   END LOOP;
   IF _result.status = 2 THEN
     RAISE EXCEPTION USING ERRCODE = 'serialization_failure',

@@ -1,8 +1,5 @@
--- append_record: appends one record without a producer, as a batch of its own.
+-- append_record: appends one record, without a producer ID, as a single batch.
 --
--- Arguments: _log_id, _partition; _key, _payload, _event_type, _metadata, _timestamp, _headers: the
---            record, where NULL means that it has none.
--- Returns:   as append().
 -- Errors:    as append().
 -- Tables:    as append().
 CREATE OR REPLACE FUNCTION pgcursus.append_record(

@@ -1,7 +1,5 @@
--- append_to_stream: what append_stream() does, for bytes.
+-- append_to_stream: implements append_stream() for a key and payload that are already bytea.
 --
--- Arguments: as append_stream(), none with a default.
--- Returns:   as append_stream().
 -- Errors:    as append_stream().
 -- Tables:    as append_stream().
 CREATE OR REPLACE FUNCTION pgcursus.append_to_stream(
@@ -43,7 +41,7 @@ BEGIN
                        ' producer_epoch of 0 or more', _topic.name);
   END IF;
 
-  -- The stream's own partition, where it has one.
+  -- An existing stream stays in its partition.
   SELECT v.partition INTO _partition
     FROM stream_versions v
    WHERE v.log_id = _topic.log_id AND v.stream_key = short_key(_key)

@@ -1,14 +1,10 @@
--- bytes_of: the bytes that stand for a value as a record's key or payload.
+-- bytes_of: converts a value to the bytes of a record key or payload.
 --
--- Arguments: _value  of any type but those that have a form of their own: bytes_of_bytea.sql, bytes_of_text.sql and
---                    bytes_of_json.sql, which keep every byte.
--- Returns:   in UTF-8 what JSON makes of it, a text without its quotes: 42, true, 2026-01-31, a uuid, an object for a
---            row, a list for an array.
--- Errors:    none.
--- Tables:    none.
+-- Returns:   the value's JSON representation in UTF-8, without quotes around a string: 42, true, 2026-01-31, an object
+--            for a row, an array for an array. The overloads for bytea, text and json preserve every byte.
 --
--- It calls the casts that a type's owner has given it, so it must run with the rights of who brings the value. The output
--- formats are pinned: the bytes of a key choose its partition, and must not depend on the session.
+-- It may call user-defined casts, so it must run with the caller's privileges. The output formats are pinned because a
+-- key's bytes select its partition and must not depend on session settings.
 CREATE OR REPLACE FUNCTION pgcursus.bytes_of(_value anyelement)
 RETURNS bytea
 LANGUAGE plpgsql STABLE

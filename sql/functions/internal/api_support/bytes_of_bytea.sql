@@ -1,4 +1,4 @@
--- bytes_of_bytea: bytes stand for themselves; bytes_of.sql describes all forms.
+-- bytes_of_bytea: the overload of bytes_of() that returns bytea unchanged.
 CREATE OR REPLACE FUNCTION pgcursus.bytes_of(_value bytea)
 RETURNS bytea
 LANGUAGE sql IMMUTABLE

@@ -1,4 +1,4 @@
--- bytes_of_json: json as it was written, blanks and all; bytes_of.sql describes all forms.
+-- bytes_of_json: the overload of bytes_of() for json, which preserves whitespace.
 CREATE OR REPLACE FUNCTION pgcursus.bytes_of(_value json)
 RETURNS bytea
 LANGUAGE sql STABLE

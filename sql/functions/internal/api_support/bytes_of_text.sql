@@ -1,4 +1,4 @@
--- bytes_of_text: a text in UTF-8; bytes_of.sql describes all forms.
+-- bytes_of_text: the overload of bytes_of() that encodes text as UTF-8.
 CREATE OR REPLACE FUNCTION pgcursus.bytes_of(_value text)
 RETURNS bytea
 LANGUAGE sql STABLE

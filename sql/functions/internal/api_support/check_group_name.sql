@@ -1,9 +1,6 @@
--- check_group_name: refuses what cannot be the name of a consumer group, for SQL users.
+-- check_group_name: validates a consumer group name passed to the SQL API.
 --
--- Arguments: _group.
--- Returns:   nothing.
 -- Errors:    invalid_parameter_value.
--- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus.check_group_name(_group text)
 RETURNS void
 LANGUAGE plpgsql IMMUTABLE

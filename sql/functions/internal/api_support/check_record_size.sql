@@ -1,10 +1,9 @@
--- check_record_size: refuses a record that could not be read back.
+-- check_record_size: rejects a record that is too large to be fetched.
 --
--- Arguments: _bytes  of payload, key, event type and metadata.
--- Returns:   nothing.
--- Errors:    invalid_parameter_value: a reader gets a record in one frame of at most 64 MiB, and what is
---            left of that is for the rest of it.
--- Tables:    none.
+-- Arguments: _bytes  the total size of payload, key, event type and metadata.
+-- Errors:    invalid_parameter_value.
+--
+-- A record must fit in one 64 MiB frame together with its other fields.
 CREATE OR REPLACE FUNCTION pgcursus.check_record_size(_bytes int)
 RETURNS void
 LANGUAGE plpgsql IMMUTABLE

@@ -1,11 +1,10 @@
--- check_snapshot: refuses to append above READ COMMITTED where rows were removed behind the snapshot.
+-- check_snapshot: above READ COMMITTED, verifies that the snapshot is recent enough for an append.
 --
--- Arguments: _log_id, _partition.
--- Returns:   nothing. Until the transaction ends nothing is removed from the partition.
--- Errors:    serialization_failure when retention or compaction has removed rows since the snapshot, or another
---            slice has become the newest: an append would not notice that a row which is not there, or not in
---            the same table, has had its offsets.
+-- Errors:    serialization_failure if rows were removed or the storage tables rotated after the snapshot. The primary
+--            key could not detect reused offsets in either case.
 -- Tables:    partition_states, batch_slices (locked, above READ COMMITTED).
+--
+-- The locks prevent removal from the partition until the transaction ends.
 CREATE OR REPLACE FUNCTION pgcursus.check_snapshot(_log_id bigint, _partition int)
 RETURNS void
 LANGUAGE plpgsql VOLATILE

@@ -1,12 +1,7 @@
--- choose_partition: where a record goes that names no partition.
+-- choose_partition: returns _partition if it is given, otherwise the partition that the topic's partitioner selects.
 --
--- Arguments: _partitioner, _partition_count  the topic's;
---            _partition  what the caller asked for, or NULL;
---            _key.
--- Returns:   _partition; else, with the partitioner hash_key or murmur2 and a key, where the nodes put it; else any.
---            murmur2 hashes an empty key, as Kafka's Java producer does; hash_key follows CRS2 and treats it as none.
--- Errors:    none.
--- Tables:    none.
+-- Without a key, or with round_robin, the choice is random. murmur2 hashes an empty key, as Kafka's Java producer does;
+-- hash_key follows CRS2 and treats it as no key.
 CREATE OR REPLACE FUNCTION pgcursus.choose_partition(
   _partitioner text, _partition_count int, _partition int, _key bytea)
 RETURNS int

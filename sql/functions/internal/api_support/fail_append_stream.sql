@@ -1,11 +1,6 @@
--- fail_append_stream: raises what append_stream() says of a refused event.
+-- fail_append_stream: raises the append_stream() error for a rejected result of append_events().
 --
--- Arguments: _result            of append_events(), for one event;
---            _expected_version  what the caller asked for;
---            _topic             its name.
--- Returns:   never.
--- Errors:    as append_stream() documents them.
--- Tables:    none.
+-- Errors:    as append_stream().
 CREATE OR REPLACE FUNCTION pgcursus.fail_append_stream(
   _result pgcursus.append_events_result, _expected_version bigint, _topic text)
 RETURNS void

@@ -1,11 +1,7 @@
--- fail_commit: raises what SQL users are told when they may not move a group's offsets.
+-- fail_commit: raises the SQL API error for a failed check_lone_commit() or check_commit_fence().
 --
--- Arguments: _group;
---            _fence  with a refusal, of check_lone_commit() or check_commit_fence().
--- Returns:   never.
--- Errors:    invalid_parameter_value for a topic that the group does not consume; object_in_use when the group
---            has members and the caller is none; else object_not_in_prerequisite_state.
--- Tables:    none.
+-- Errors:    invalid_parameter_value for a topic that the group does not consume; object_in_use if the group has
+--            members and the caller is not one; otherwise object_not_in_prerequisite_state.
 CREATE OR REPLACE FUNCTION pgcursus.fail_commit(_group text, _fence pgcursus.commit_fence)
 RETURNS void
 LANGUAGE plpgsql IMMUTABLE

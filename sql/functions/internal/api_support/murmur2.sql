@@ -1,11 +1,6 @@
--- murmur2: the hash by which the partitioner murmur2 places keys: MurmurHash2, 32 bit, without the top bit.
+-- murmur2: computes the 32-bit MurmurHash2 of a key without its sign bit, as Kafka's default partitioner does.
 --
--- Arguments: _key.
--- Returns:   0 to 2147483647; modulo the number of partitions it is where many clients of other protocols send the key.
--- Errors:    none.
--- Tables:    none.
---
--- A product of 32 and 31 bits fits a bigint.
+-- The products have at most 63 bits and fit in a bigint.
 CREATE OR REPLACE FUNCTION pgcursus.murmur2(_key bytea)
 RETURNS bigint
 LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE

@@ -1,22 +1,17 @@
--- partition_of_key: where the partitioner hash_key puts a key: FNV-1a, 64 bit, modulo the count.
+-- partition_of_key: implements the hash_key partitioner: 64-bit FNV-1a modulo the partition count, as in the broker.
 --
--- Arguments: _key, _partition_count.
--- Returns:   the partition, the same that a node computes.
--- Errors:    none.
--- Tables:    none.
---
--- The hash is kept as two unsigned halves of 32 bits, since bigint is signed and refuses to overflow.
--- Multiplying by the prime 2^40 + 435 modulo 2^64: the low half times 435 carries into the high half,
--- to which the low half shifted by 8 (that is 40 - 32) is added.
+-- The hash is kept as two unsigned 32-bit halves, because bigint arithmetic raises an error on overflow. To multiply by
+-- the prime 2^40 + 435 modulo 2^64, the low half times 435 carries into the high half, to which the low half shifted
+-- left by 8 (40 - 32) is added.
 CREATE OR REPLACE FUNCTION pgcursus.partition_of_key(_key bytea, _partition_count int)
 RETURNS int
 LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE
 AS $$
 DECLARE
-  _low  bigint := x'84222325'::bigint;  -- of the offset basis 14695981039346656037
+  _low  bigint := x'84222325'::bigint;  -- low half of the offset basis 14695981039346656037
   _high bigint;
 BEGIN
-  -- Modulo a power of two the low half decides alone.
+  -- Modulo a power of two, only the low half matters.
   IF _partition_count & (_partition_count - 1) = 0 THEN
     FOR _i IN 0 .. octet_length(_key) - 1 LOOP
       _low := ((_low # get_byte(_key, _i)) * 435) & x'ffffffff'::bigint;

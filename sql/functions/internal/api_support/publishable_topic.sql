@@ -1,7 +1,5 @@
--- publishable_topic: the definition of a topic to which a role of the database may publish.
+-- publishable_topic: returns the definition of a topic to which a role may publish.
 --
--- Arguments: _topic, _partition (NULL: only the topic must exist), _role.
--- Returns:   the topic's row.
 -- Errors:    as topic_for_role(); feature_not_supported for an aggregate_replay topic.
 -- Tables:    topic_definitions (read).
 CREATE OR REPLACE FUNCTION pgcursus.publishable_topic(_topic text, _partition int, _role name)

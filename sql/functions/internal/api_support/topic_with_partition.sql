@@ -1,9 +1,6 @@
--- topic_with_partition: the definition of a topic that must have a partition, for SQL users.
+-- topic_with_partition: returns a topic's definition after checking that _partition, unless NULL, exists.
 --
--- Arguments: _topic, _partition (NULL: only the topic must exist).
--- Returns:   the topic's row.
--- Errors:    undefined_object when there is no such topic; invalid_parameter_value when it has no such
---            partition.
+-- Errors:    undefined_object for an unknown topic; invalid_parameter_value for an unknown partition.
 -- Tables:    topic_definitions (read).
 CREATE OR REPLACE FUNCTION pgcursus.topic_with_partition(_topic text, _partition int)
 RETURNS pgcursus.topic_definitions

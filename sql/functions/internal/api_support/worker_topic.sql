@@ -1,8 +1,6 @@
--- worker_topic: the definition of a topic whose records the calling SQL user may consume.
+-- worker_topic: returns the definition of a topic that the calling role may consume.
 --
--- Arguments: _topic.
--- Returns:   the topic's row.
--- Errors:    as readable_topic(); insufficient_privilege also for a role that may move offsets but not read();
+-- Errors:    as readable_topic(); insufficient_privilege if the role may not execute read();
 --            object_not_in_prerequisite_state above READ COMMITTED.
 -- Tables:    topic_definitions (read).
 CREATE OR REPLACE FUNCTION pgcursus.worker_topic(_topic text)

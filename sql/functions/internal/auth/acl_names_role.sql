@@ -1,9 +1,6 @@
--- acl_names_role: whether a topic's list names a role.
+-- acl_names_role: tests whether a topic's read_acl or write_acl includes a database role.
 --
--- Arguments: _acl   what read_acl and write_acl hold: principals of the protocol, `role:NAME`, and `*` for everybody;
---            _role  who asks.
--- Returns:   true for `*`, and for a role whose privileges _role has: itself, or one that it inherits from.
--- Errors:    none; roles that do not exist name nobody.
+-- Returns:   true if the list contains `*`, or `role:NAME` for _role or a role from which it inherits.
 -- Tables:    pg_roles (read).
 CREATE OR REPLACE FUNCTION pgcursus.acl_names_role(_acl text[], _role name)
 RETURNS boolean

@@ -1,12 +1,11 @@
--- acl_permits: what acl_entries say of a role of the database and a topic.
+-- acl_permits: evaluates acl_entries for a database role and a topic.
 --
--- Arguments: _topic; _operation  read or write; _role.
--- Returns:   whether it may; NULL when nothing is said of the topic, which leaves it to its policy.
--- Errors:    none.
+-- Arguments: _operation  read or write.
+-- Returns:   whether it is allowed; NULL if no entry matches the topic, in which case its auth_policy applies.
 -- Tables:    acl_entries, pg_namespace (read), and as acl_names_role().
 --
--- As nodes judge a principal (broker/auth/acls.c). The role NAME is the principal `User:role:NAME`. Entries for one
--- address are about clients of the nodes. Members of the schema's owner are administrators, who are above entries.
+-- The rules are those of broker/auth/acls.c. Role NAME is the principal `User:role:NAME`. Host-specific entries do not
+-- apply to SQL clients. Members of the schema's owner role are exempt from entries.
 CREATE OR REPLACE FUNCTION pgcursus.acl_permits(_topic text, _operation text, _role name)
 RETURNS boolean
 LANGUAGE sql STABLE PARALLEL RESTRICTED

@@ -1,8 +1,7 @@
--- add_acl_entries: says who may do what from now on.
+-- add_acl_entries: adds ACL entries, given as one array per column of acl_entries.
 --
--- Arguments: the columns of acl_entries, an array each, all of one length.
--- Returns:   how many entries are new; one that is there already is no error.
--- Errors:    check_violation for an entry that is none: nothing is added; as check_outboxes_work().
+-- Returns:   the number of new entries; duplicates are ignored.
+-- Errors:    check_violation for an invalid entry; as check_outboxes_work().
 -- Tables:    acl_entries (written).
 CREATE OR REPLACE FUNCTION pgcursus.add_acl_entries(
   _resource_types text[], _resource_names text[], _pattern_types text[], _principals text[], _hosts text[],

@@ -1,10 +1,8 @@
--- change_delegation_token: has a token expire earlier or later.
+-- change_delegation_token: renews or expires a delegation token (KIP-48).
 --
--- Arguments: _hmac    the token;
---            _asker   who wants that: its owner, or one of its renewers; null: an administrator;
---            _period_ms  from now on; not beyond its end. 0 or less: it expires now.
--- Returns:   when it expires, in Unix milliseconds; null when there is no such token for the asker.
--- Errors:    none.
+-- Arguments: _requester  must be the owner or a renewer; NULL: an administrator;
+--            _period_ms  the new validity from now, capped by the maximum lifetime; 0 or less expires it immediately.
+-- Returns:   the expiry time in Unix milliseconds; NULL if the requester has no such token.
 -- Tables:    delegation_tokens (written).
 CREATE OR REPLACE FUNCTION pgcursus.change_delegation_token(_hmac bytea, _asker text, _period_ms bigint)
 RETURNS bigint

@@ -1,9 +1,8 @@
--- check_role_may: refuses the calling SQL user what ACLs deny him.
+-- check_role_may: raises an error if the ACLs deny the calling role access to a bucket or an object store.
 --
--- Arguments: _resource   the name of the topic that stands for something else there;
+-- Arguments: _resource   the topic name that represents it in ACLs;
 --            _operation  read or write;
---            _shown      what it is: 'bucket settings'.
--- Returns:   nothing.
+--            _shown      its description for the message: 'bucket "settings"'.
 -- Errors:    insufficient_privilege.
 -- Tables:    as acl_permits().
 CREATE OR REPLACE FUNCTION pgcursus.check_role_may(_resource text, _operation text, _shown text)

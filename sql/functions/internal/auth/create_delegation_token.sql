@@ -1,10 +1,7 @@
--- create_delegation_token: lets whoever has the token act for its owner, for a day unless it is renewed.
+-- create_delegation_token: creates a delegation token (KIP-48) that is valid for one day unless renewed.
 --
--- Arguments: _token_id, _hmac  that nobody else has: by these a client logs in;
---            _owner, _requester  users;  _renewers  users who may handle it as its owner does;
---            _lifetime_ms  after which it ends in any case, at most 7 days; 0 or less: these.
--- Returns:   a row with its times in Unix milliseconds; none when the owner has 1000 tokens already.
--- Errors:    none.
+-- Arguments: _lifetime_ms  the maximum lifetime, at most 7 days; 0 or less: 7 days.
+-- Returns:   its times in Unix milliseconds; no row if the owner already has 1,000 tokens.
 -- Tables:    delegation_tokens (written).
 CREATE OR REPLACE FUNCTION pgcursus.create_delegation_token(
   _token_id text, _hmac bytea, _owner text, _requester text, _renewers text[], _lifetime_ms bigint)

@@ -1,8 +1,6 @@
--- forget_delegation_tokens: removes tokens that have expired, and tells the nodes, so that who used them is cut off.
+-- forget_delegation_tokens: deletes expired delegation tokens and notifies the brokers, which revoke their logins.
 --
--- Arguments: none.
--- Returns:   done  tokens removed; more  false: all were.
--- Errors:    none.
+-- Returns:   done  the number of tokens deleted; more  always false.
 -- Tables:    delegation_tokens (written).
 CREATE OR REPLACE FUNCTION pgcursus.forget_delegation_tokens(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER

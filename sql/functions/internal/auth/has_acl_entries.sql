@@ -1,8 +1,5 @@
--- has_acl_entries: whether acl_entries say something of a topic: then its policy does not decide.
+-- has_acl_entries: tests whether any ACL entry matches a topic. If so, its auth_policy does not apply.
 --
--- Arguments: _topic.
--- Returns:   true or false.
--- Errors:    none.
 -- Tables:    acl_entries (read).
 CREATE OR REPLACE FUNCTION pgcursus.has_acl_entries(_topic text)
 RETURNS boolean

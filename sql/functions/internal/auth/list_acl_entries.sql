@@ -1,11 +1,8 @@
--- list_acl_entries: all that acl_entries says.
+-- list_acl_entries: lists all ACL entries in key order.
 --
--- Arguments: none.
--- Returns:   a row an entry, in the order of its key.
--- Errors:    none.
 -- Tables:    acl_entries (read).
 --
--- A node keeps them in memory, and reads them again when it is told of news of `acls`.
+-- Brokers cache the result and reload it on an `acls` notification.
 CREATE OR REPLACE FUNCTION pgcursus.list_acl_entries()
 RETURNS TABLE (
   resource_type text, resource_name text, pattern_type text, principal text, host text, operation text,

@@ -1,11 +1,8 @@
--- list_client_quotas: all that client_quotas says.
+-- list_client_quotas: lists all client quotas, ordered by principal and client ID.
 --
--- Arguments: none.
--- Returns:   a row a quota, in the order of its names.
--- Errors:    none.
 -- Tables:    client_quotas (read).
 --
--- A node keeps them in memory, and reads them again when it is told of news of `quotas`.
+-- Brokers cache the result and reload it on a `quotas` notification.
 CREATE OR REPLACE FUNCTION pgcursus.list_client_quotas()
 RETURNS TABLE (principal text, client_id text, producer_byte_rate bigint, consumer_byte_rate bigint)
 LANGUAGE sql STABLE SECURITY DEFINER

@@ -1,9 +1,7 @@
--- list_delegation_tokens: the tokens that somebody may handle.
+-- list_delegation_tokens: lists the unexpired delegation tokens that a user owns or may renew.
 --
--- Arguments: _asker   as change_delegation_token() has it;
---            _owners  whose; null: everybody's.
--- Returns:   a row a token that has not expired, with its times in Unix milliseconds.
--- Errors:    none.
+-- Arguments: _requester  NULL: an administrator;
+--            _owners     a filter; NULL: all owners.
 -- Tables:    delegation_tokens (read).
 CREATE OR REPLACE FUNCTION pgcursus.list_delegation_tokens(_asker text, _owners text[])
 RETURNS TABLE (

@@ -1,9 +1,5 @@
--- login_tokens: what logs clients in by delegation tokens, for a node.
+-- login_tokens: lists the unexpired delegation tokens with their secrets, for authentication by brokers.
 --
--- Arguments: none.
--- Returns:   a row a token that has not expired: its id, for whom it acts, the text that a client sends, and until when
---            that is good, in Unix milliseconds.
--- Errors:    none.
 -- Tables:    delegation_tokens (read).
 CREATE OR REPLACE FUNCTION pgcursus.login_tokens()
 RETURNS TABLE (principal text, owner text, token text, expires_ms bigint)

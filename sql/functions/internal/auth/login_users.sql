@@ -1,9 +1,6 @@
--- login_users: every user with the hashes that verify its token, for a node.
+-- login_users: lists the users with their password hashes, for authentication by brokers.
 --
--- Arguments: none.
--- Returns:   a row a user; permissions separated by commas. hash is made by HMAC-SHA256, hash_sha512 by the other one,
---            and NULL when there is none; each has its salt and iterations.
--- Errors:    none.
+-- Returns:   permissions is comma-separated; hash uses HMAC-SHA256; hash_sha512 may be NULL.
 -- Tables:    users (read).
 CREATE OR REPLACE FUNCTION pgcursus.login_users()
 RETURNS TABLE (

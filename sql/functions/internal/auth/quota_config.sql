@@ -1,8 +1,5 @@
--- quota_config: whether quotas are in force, and that of whoever has none of his own.
+-- quota_config: returns whether quotas are enforced, and the default rates (NULL: unlimited).
 --
--- Arguments: none.
--- Returns:   one row; a rate is null when there is none.
--- Errors:    none.
 -- Tables:    cluster_settings, client_quotas (read).
 CREATE OR REPLACE FUNCTION pgcursus.quota_config()
 RETURNS TABLE (is_enforced boolean, producer_byte_rate bigint, consumer_byte_rate bigint)

@@ -1,8 +1,6 @@
--- readable_topic: the definition of a topic that the calling SQL user may read.
+-- readable_topic: returns the definition of a topic that the calling role may read.
 --
--- Arguments: _topic, _partition (NULL: only the topic must exist).
--- Returns:   the topic's row.
--- Errors:    as topic_with_partition(); insufficient_privilege when sql_may_read() says no; as check_slice_snapshot().
+-- Errors:    as topic_with_partition() and check_slice_snapshot(); insufficient_privilege unless sql_may_read().
 -- Tables:    topic_definitions, batch_slice_guard (read).
 CREATE OR REPLACE FUNCTION pgcursus.readable_topic(_topic text, _partition int)
 RETURNS pgcursus.topic_definitions

@@ -1,7 +1,6 @@
--- remove_acl_entries: takes entries back.
+-- remove_acl_entries: deletes ACL entries, given as one array per column of acl_entries.
 --
--- Arguments: the columns of acl_entries, an array each, all of one length.
--- Returns:   the place in the arrays, from 1 on, of each entry that was there.
+-- Returns:   the 1-based array index of each entry that existed.
 -- Errors:    as check_outboxes_work().
 -- Tables:    acl_entries (written).
 CREATE OR REPLACE FUNCTION pgcursus.remove_acl_entries(

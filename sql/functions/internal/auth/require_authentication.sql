@@ -1,12 +1,10 @@
--- require_authentication: whether clients must log in; a node asks before it serves any.
+-- require_authentication: returns whether clients must authenticate. A broker calls it before it serves clients.
 --
--- Arguments: _by_node  the node's own setting enable_sasl. When it is on, every node of this database asks
---              its clients to log in from now on, whatever its own setting.
--- Returns:   true once a node with the setting has asked, until waive_authentication().
--- Errors:    none.
+-- Arguments: _by_node  the broker's enable_sasl setting.
 -- Tables:    cluster_settings (written).
 --
--- So a node that lacks the setting by mistake does not serve everybody as administrator.
+-- Once one broker has enabled SASL, all brokers require it until waive_authentication(). A misconfigured broker
+-- therefore cannot grant administrator access to every client.
 CREATE OR REPLACE FUNCTION pgcursus.require_authentication(_by_node boolean)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER

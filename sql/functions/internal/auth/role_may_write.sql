@@ -1,12 +1,8 @@
--- role_may_write: whether a role of the database may write to a topic, by the entries about it or else its policy.
+-- role_may_write: tests whether a database role may write to a topic, by its ACL entries or else its auth_policy.
 --
--- Arguments: _topic, _auth_policy, _write_acl  its name and policy;
---            _role  often sql_role().
--- Returns:   what a node would say to a principal `role:NAME`.
--- Errors:    none.
 -- Tables:    as acl_permits().
 --
--- Nobody is above the policy here: an administrator who wants to write can change it.
+-- The result is the broker's for the principal `role:NAME`. Administrators are not exempt from the policy.
 CREATE OR REPLACE FUNCTION pgcursus.role_may_write(_topic text, _auth_policy text, _write_acl text[], _role name)
 RETURNS boolean
 LANGUAGE sql STABLE PARALLEL RESTRICTED

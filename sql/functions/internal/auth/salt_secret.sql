@@ -1,8 +1,5 @@
--- salt_secret: what nodes make salts of, for principals that have none.
+-- salt_secret: returns the cluster-wide secret from which brokers derive salts for principals that have none.
 --
--- Arguments: none.
--- Returns:   the secret, which is the same for all nodes.
--- Errors:    none.
 -- Tables:    cluster_settings (read).
 CREATE OR REPLACE FUNCTION pgcursus.salt_secret()
 RETURNS uuid

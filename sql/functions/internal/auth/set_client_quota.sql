@@ -1,10 +1,8 @@
--- set_client_quota: changes how much clients may send and fetch.
+-- set_client_quota: changes the byte rates of a client quota.
 --
--- Arguments: _principal, _client_id  as client_quotas has them;
---            _rates  an object of what to change among producer_byte_rate and consumer_byte_rate; null: what a less
---                    telling quota says.
--- Returns:   nothing.
--- Errors:    check_violation for names or a rate that cannot be.
+-- Arguments: _rates  an object with producer_byte_rate, consumer_byte_rate or both; null removes a rate, so that a less
+--              specific quota applies.
+-- Errors:    check_violation for an invalid name or rate.
 -- Tables:    client_quotas (written).
 CREATE OR REPLACE FUNCTION pgcursus.set_client_quota(_principal text, _client_id text, _rates jsonb)
 RETURNS void

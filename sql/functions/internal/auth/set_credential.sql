@@ -1,13 +1,10 @@
--- set_credential: gives a user another token, by one of its hashes.
+-- set_credential: replaces a user's SCRAM-SHA-256 or SCRAM-SHA-512 credential.
 --
--- Arguments: _principal  the user;
---            _is_sha512  which hash: PBKDF2 by HMAC-SHA512, else by HMAC-SHA256;
---            _salt, _iterations, _hash.
--- Returns:   false when there is no such user.
--- Errors:    check_violation for a salt, a number or a hash that is none.
+-- Returns:   false if the user does not exist.
+-- Errors:    check_violation for an invalid salt, iteration count or hash.
 -- Tables:    users, delegation_tokens (written).
 --
--- The other hash stays: a client that uses it goes on with the token of before. Delegation tokens end, as in set_user().
+-- The other mechanism keeps the old password. Delegation tokens are revoked, as in set_user().
 CREATE OR REPLACE FUNCTION pgcursus.set_credential(
   _principal text, _is_sha512 boolean, _salt bytea, _iterations int, _hash bytea)
 RETURNS boolean

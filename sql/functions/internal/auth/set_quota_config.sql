@@ -1,9 +1,8 @@
--- set_quota_config: changes what quota_config() says.
+-- set_quota_config: enables or disables quotas and changes the default rates.
 --
--- Arguments: _enforces  whether quotas are in force, all of them; null: as before;
---            _rates     as set_client_quota() has them.
--- Returns:   nothing.
--- Errors:    check_violation for a rate that cannot be.
+-- Arguments: _enforces  NULL: unchanged;
+--            _rates     as in set_client_quota().
+-- Errors:    check_violation for an invalid rate.
 -- Tables:    cluster_settings (written), and as set_client_quota().
 CREATE OR REPLACE FUNCTION pgcursus.set_quota_config(_enforces boolean, _rates jsonb)
 RETURNS void

@@ -1,13 +1,9 @@
--- sql_may_read: whether the calling session may read a topic, by the entries about it or else its policy.
+-- sql_may_read: tests whether the calling role may read a topic, by its ACL entries or else its auth_policy.
 --
--- Arguments: _topic, _auth_policy, _read_acl  its name and policy.
--- Returns:   what a node would say to a principal `role:NAME`, NAME being sql_role(). Members of the schema's owner
---            may read everything.
--- Errors:    none.
 -- Tables:    as acl_permits().
 --
--- Everything that shows records to SQL users asks here, and what writes them asks role_may_write(). Whether the session
--- may use that function or view at all is the business of GRANT.
+-- The result is the broker's for the principal `role:NAME`, but members of the schema's owner role may read everything.
+-- Every function and view that exposes records calls it. GRANT separately controls access to those objects.
 CREATE OR REPLACE FUNCTION pgcursus.sql_may_read(_topic text, _auth_policy text, _read_acl text[])
 RETURNS boolean
 LANGUAGE plpgsql STABLE SECURITY DEFINER PARALLEL RESTRICTED

@@ -1,14 +1,8 @@
--- sql_role: the role for which the calling session acts.
+-- sql_role: returns the role set by SET ROLE, or else the session user.
 --
--- Arguments: none.
--- Returns:   the role of SET ROLE while there is one, else the one that has logged in.
--- Errors:    none.
--- Tables:    none.
---
--- Not current_user, which is the owner in every function that asks. Not session_user, since a pool logs in as one
--- role for many: it takes up the right one by SET ROLE, and gives up the others' rights with that. Who may SET ROLE
--- has the rights of that role anyway. A function of an application that is SECURITY DEFINER does not lend the rights
--- of its owner, as nobody below it can tell who that is.
+-- current_user would be the owner inside SECURITY DEFINER functions, and session_user is wrong for connection pools
+-- that log in as one role and switch with SET ROLE. An application's own SECURITY DEFINER function does not lend its
+-- owner's privileges, because that owner cannot be determined here.
 CREATE OR REPLACE FUNCTION pgcursus.sql_role()
 RETURNS name
 LANGUAGE sql STABLE PARALLEL RESTRICTED

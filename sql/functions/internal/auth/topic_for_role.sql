@@ -1,8 +1,6 @@
--- topic_for_role: the definition of a topic that a role may write to.
+-- topic_for_role: returns the definition of a topic to which a role may write.
 --
--- Arguments: _topic, _partition (NULL: only the topic must exist), _role.
--- Returns:   the topic's row.
--- Errors:    as topic_with_partition(); insufficient_privilege when role_may_write() says no.
+-- Errors:    as topic_with_partition(); insufficient_privilege unless role_may_write().
 -- Tables:    topic_definitions (read).
 CREATE OR REPLACE FUNCTION pgcursus.topic_for_role(_topic text, _partition int, _role name)
 RETURNS pgcursus.topic_definitions
@@ -12,7 +10,7 @@ DECLARE
   _found topic_definitions := topic_with_partition(_topic, _partition);
 BEGIN
   IF _found.auth_policy = 'open' AND NOT EXISTS (SELECT FROM acl_entries) THEN
-    RETURN _found;  -- most are; to look at lists is a query of its own
+    RETURN _found;  -- the common case; saves the ACL query
   END IF;
   IF NOT role_may_write(_found.name, _found.auth_policy, _found.write_acl, _role) THEN
     RAISE EXCEPTION USING ERRCODE = 'insufficient_privilege',

@@ -1,9 +1,4 @@
--- unix_ms: a time as clients count it.
---
--- Arguments: _at.
--- Returns:   milliseconds after 1970.
--- Errors:    none.
--- Tables:    none.
+-- unix_ms: converts a timestamp to Unix milliseconds.
 CREATE OR REPLACE FUNCTION pgcursus.unix_ms(_at timestamptz)
 RETURNS bigint
 LANGUAGE sql IMMUTABLE PARALLEL SAFE

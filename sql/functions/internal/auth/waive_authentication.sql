@@ -1,11 +1,8 @@
--- waive_authentication: nodes without enable_sasl serve everybody again, as administrators.
+-- waive_authentication: lets brokers without enable_sasl accept unauthenticated clients, as administrators, again.
 --
--- Arguments: none.
--- Returns:   nothing.
--- Errors:    none.
 -- Tables:    cluster_settings (written).
 --
--- For administrators, once no node has enable_sasl: a node that has it requires authentication again.
+-- For administrators. Disable enable_sasl on all brokers first, or one will require authentication again.
 CREATE OR REPLACE FUNCTION pgcursus.waive_authentication()
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER

@@ -1,7 +1,5 @@
--- writable_topic: the definition of a topic that the calling SQL user may write to.
+-- writable_topic: returns the definition of a topic to which the calling role may write.
 --
--- Arguments: _topic, _partition (NULL: only the topic must exist).
--- Returns:   the topic's row.
 -- Errors:    as topic_for_role().
 -- Tables:    topic_definitions (read).
 CREATE OR REPLACE FUNCTION pgcursus.writable_topic(_topic text, _partition int)

@@ -1,13 +1,10 @@
--- peer_advance: takes a group as far as it can go now.
+-- peer_advance: advances the rebalance of a locked classic group and returns its row.
 --
--- Arguments: _g  the locked group.
--- Returns:   the group's row.
--- Errors:    none.
 -- Tables:    group_definitions, group_members (written).
 --
--- Joining ends when all members have joined, or at its deadline: then who has not is removed, but for those who
--- keep their name over restarts, whose session decides. Who does not ask for its part in time is removed too, and
--- the others join again. Whoever comes first after a deadline does this, on whatever node.
+-- The join phase ends when all members have joined or the rebalance timeout expires. Members that missed it are
+-- removed, but static members (KIP-345) stay until their session times out. Members that miss the sync deadline are
+-- removed and the others rejoin. The first request after a deadline, on any broker, performs the transition.
 CREATE OR REPLACE FUNCTION pgcursus.peer_advance(_g pgcursus.group_definitions)
 RETURNS pgcursus.group_definitions
 LANGUAGE plpgsql VOLATILE

@@ -1,9 +1,5 @@
--- peer_agrees: is there a protocol that a member and all others know?
+-- peer_agrees: tests whether a member shares a protocol with all other members of a locked group.
 --
--- Arguments: _g  the locked group; _member, _instance  who it is, and is not compared with;
---            _type, _protocols  as peer_join().
--- Returns:   true also when there are no others.
--- Errors:    none.
 -- Tables:    group_members (read).
 CREATE OR REPLACE FUNCTION pgcursus.peer_agrees(
   _g pgcursus.group_definitions, _member text, _instance text, _type text, _protocols text[])

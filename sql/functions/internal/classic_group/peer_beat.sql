@@ -1,9 +1,7 @@
--- peer_beat: a member's heartbeat.
+-- peer_beat: handles a Heartbeat from a classic group member.
 --
--- Arguments: _group, _member; _instance  NULL: none; _generation.
--- Returns:   status  NULL: all is well; rebalancing: join again, the heartbeat counts all the same; or as
---            peer_refusal(); group_id, generation.
--- Errors:    none.
+-- Returns:   status  NULL on success; rebalancing if the member must rejoin (the heartbeat still counts); or as
+--            peer_refusal().
 -- Tables:    group_definitions (read), group_members (locked), member_beats (written).
 CREATE OR REPLACE FUNCTION pgcursus.peer_beat(
   _group text, _member text, _instance text, _generation bigint, OUT status text, OUT group_id bigint,

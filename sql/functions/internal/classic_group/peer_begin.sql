@@ -1,13 +1,9 @@
--- peer_begin: calls the members of a group to join its next generation.
+-- peer_begin: starts the join phase of a locked classic group and returns its row.
 --
--- Arguments: _g  the locked group;
---            _first_wait_ms  it was empty: how long it waits for others, even when all that are there have joined;
---                            NULL: it was not.
--- Returns:   the group's row.
--- Errors:    none.
+-- Arguments: _first_wait_ms  the initial rebalance delay (KIP-134) if the group was empty; otherwise NULL.
 -- Tables:    group_definitions (written), and as begin_rebalance().
 --
--- A group that was empty keeps emptied_at until it has members that have joined.
+-- A group that was empty keeps emptied_at until the join completes.
 CREATE OR REPLACE FUNCTION pgcursus.peer_begin(_g pgcursus.group_definitions, _first_wait_ms int)
 RETURNS pgcursus.group_definitions
 LANGUAGE plpgsql VOLATILE

@@ -1,11 +1,8 @@
--- peer_complete: begins the generation that the members have joined. They ask for their parts next.
+-- peer_complete: ends the join phase of a locked classic group and starts the sync phase of the new generation.
 --
--- Arguments: _g  the locked group, with at least one member that has joined.
--- Returns:   the group's row.
--- Errors:    none.
 -- Tables:    group_definitions, group_members (written).
 --
--- Who led before goes on leading, if it has joined; else whoever has been there for longest.
+-- At least one member must have joined. The leader is kept if it has rejoined; otherwise the oldest member leads.
 CREATE OR REPLACE FUNCTION pgcursus.peer_complete(_g pgcursus.group_definitions)
 RETURNS pgcursus.group_definitions
 LANGUAGE plpgsql VOLATILE

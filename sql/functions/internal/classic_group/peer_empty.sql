@@ -1,8 +1,5 @@
--- peer_empty: notes that a group has no members any more. Its offsets and its generation stay.
+-- peer_empty: marks a locked classic group as empty and increments its generation. Its offsets are kept.
 --
--- Arguments: _g  the locked group.
--- Returns:   the group's row.
--- Errors:    none.
 -- Tables:    group_definitions (written).
 CREATE OR REPLACE FUNCTION pgcursus.peer_empty(_g pgcursus.group_definitions)
 RETURNS pgcursus.group_definitions

@@ -1,8 +1,5 @@
--- peer_go_on: what becomes of a group that has lost members.
+-- peer_go_on: starts or advances the rebalance of a locked classic group that has lost members.
 --
--- Arguments: _g  the locked group.
--- Returns:   the group's row.
--- Errors:    none.
 -- Tables:    group_definitions, group_members (written).
 CREATE OR REPLACE FUNCTION pgcursus.peer_go_on(_g pgcursus.group_definitions)
 RETURNS pgcursus.group_definitions

@@ -1,11 +1,9 @@
--- peer_groups: groups of every kind, with their members.
+-- peer_groups: describes groups of all types with their members, for DescribeGroups and ListGroups.
 --
--- Arguments: _groups  names; NULL: all groups, without their members.
--- Returns:   a row for each member, in order of group and member; a group without members has one without member_id.
---            state          as group_state();
---            member_format  whose layout metadata and assignment have; NULL: the broker divides the partitions, and
---                           topics and partitions say what the member has, an element each.
--- Errors:    none.
+-- Arguments: _groups  NULL: all groups, without members.
+-- Returns:   one row per member, in order, or one row without member_id for an empty group. member_format names the
+--            encoding of metadata and assignment. If it is NULL, the broker assigns partitions, and topics and
+--            partitions hold the assignment.
 -- Tables:    group_definitions, group_members (read).
 CREATE OR REPLACE FUNCTION pgcursus.peer_groups(_groups text[])
 RETURNS TABLE (

@@ -1,24 +1,18 @@
--- peer_join: makes somebody a member of a group whose members divide its partitions among themselves, or lets a
--- member take part in the next generation.
+-- peer_join: handles JoinGroup for a classic group, in which the members compute the assignment.
 --
--- Arguments: _group;
---            _member       its id; '' when it has none yet. _new_member  the one that it gets then;
---            _instance     a name that it keeps over restarts; NULL: none;
---            _client_id, _client_host  for people;
---            _session_ms   how long it may be silent; _rebalance_ms  how long others shall wait for it to join;
---            _format       whose layout its bytes have: groups are not mixed;
---            _type, _protocols, _metadata  what it can agree to, best first, with its bytes for each;
---            _topics       what it reads, as far as that is known; NULL: it is not;
---            _needs_id     a newcomer must come again with its id, so that none is there twice;
---            _skips        it understands that it leads without dividing anything;
---            _first_wait_ms  how long an empty group waits for others, after each that comes.
--- Returns:   peer_answer (0024). status: done; wait: ask again with the same arguments and the member_id of the
---            answer, after a notification of the group or wait_ms; id_needed; or unknown_member, fenced_instance,
---            inconsistent.
--- Errors:    none.
+-- Arguments: _member         the member ID; '' for a new member, which is given _new_member;
+--            _instance       the static member's instance ID (KIP-345), or NULL;
+--            _format         the encoding of the metadata, which must be the same for all members;
+--            _type, _protocols, _metadata  the supported protocols in order of preference, with their metadata;
+--            _topics         the subscription; NULL if unknown;
+--            _needs_id       a new member must repeat the request with its ID (KIP-394);
+--            _skips          a static leader supports skipping the assignment (KIP-814);
+--            _first_wait_ms  the initial rebalance delay, restarted by each new member.
+-- Returns:   status is done, id_needed, unknown_member, fenced_instance, inconsistent, or wait: call again with the
+--            returned member_id after a group notification or wait_ms.
 -- Tables:    group_definitions, group_members (written).
 --
--- At READ COMMITTED: what follows the group's lock sees what its last holder left.
+-- Runs at READ COMMITTED, so statements after the lock see the previous holder's changes.
 CREATE OR REPLACE FUNCTION pgcursus.peer_join(
   _group text, _member text, _new_member text, _instance text, _client_id text, _client_host text,
   _session_ms int, _rebalance_ms int, _format text, _type text, _protocols text[], _metadata bytea[],
@@ -31,10 +25,10 @@ DECLARE
   _g        group_definitions := lock_group(_group);
   _m        group_members;
   _answer   peer_answer;
-  _replaced text;      -- the id that a returning instance had
-  _news     boolean;   -- the member is new, or has changed what it can agree to
+  _replaced text;      -- the previous member ID of a returning static member
+  _news     boolean;   -- the member is new or its protocols have changed
 BEGIN
-  -- Sent once more, since its answer was lost.
+  -- A retry after a lost response.
   IF _member = '' AND EXISTS (SELECT FROM group_members m
                                WHERE m.group_id = _g.group_id AND m.member_id = _new_member) THEN
     _member := _new_member;
@@ -69,7 +63,7 @@ BEGIN
     VALUES (_g.group_id, _new_member, _instance, _session_ms)
     RETURNING n.* INTO _m;
     IF _g.phase = 'joining' AND _g.emptied_at IS NOT NULL THEN
-      -- Who comes during the first wait is seldom the last one: it begins anew, for as long as members wait to join.
+      -- Each new member restarts the initial rebalance delay, up to the rebalance timeout.
       UPDATE group_definitions g
          SET phase_deadline = least(clock_timestamp() + _first_wait_ms * interval '1 millisecond',
                                     (SELECT min(m.joined_at) + max(coalesce(m.rebalance_timeout_ms, m.session_timeout_ms))
@@ -102,7 +96,7 @@ BEGIN
   END IF;
 
   IF _replaced IS NOT NULL AND _g.phase = 'stable' AND peer_protocol(_g.group_id, _g.leader_id) = _g.protocol THEN
-    -- It goes on where it was, and only its former self must notice.
+    -- The static member resumes without a rebalance. The notification fences its old member ID.
     PERFORM announce('control', 'group ' || _group);
     _answer := peer_joined(_g, _m);
     IF _g.leader_id = _m.member_id AND NOT _skips THEN

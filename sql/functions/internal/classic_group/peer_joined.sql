@@ -1,9 +1,7 @@
--- peer_joined: what a member that wants to join is told.
+-- peer_joined: builds the JoinGroup result for a member; _m is NULL if it has been removed.
 --
--- Arguments: _g  the group; _m  the member; NULL: it has been removed meanwhile.
--- Returns:   peer_answer: done, wait or unknown_member. Only the leader gets the members,
---            itself first and then by the time for which they have been there: some deal partitions out in this order.
--- Errors:    none.
+-- Returns:   status is done, wait or unknown_member. Only the leader receives the member list, with itself first and
+--            then by join time, because some assignors depend on that order.
 -- Tables:    group_members (read).
 CREATE OR REPLACE FUNCTION pgcursus.peer_joined(_g pgcursus.group_definitions, _m pgcursus.group_members)
 RETURNS pgcursus.peer_answer

@@ -1,8 +1,6 @@
--- peer_leave: removes members, by their ids or by the names that they keep over restarts.
+-- peer_leave: handles LeaveGroup for members identified by member ID or, where that is '', by instance ID.
 --
--- Arguments: _group; _members, _instances  arrays of one length; '' in the first: by the second.
--- Returns:   one element each: NULL: it is gone; unknown_group, unknown_member, fenced_instance.
--- Errors:    none.
+-- Returns:   one status per member: NULL on success, unknown_group, unknown_member or fenced_instance.
 -- Tables:    group_definitions, group_members (written).
 CREATE OR REPLACE FUNCTION pgcursus.peer_leave(_group text, _members text[], _instances text[])
 RETURNS text[]

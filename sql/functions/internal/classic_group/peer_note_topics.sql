@@ -1,8 +1,5 @@
--- peer_note_topics: adds what a member reads to what its group is known to read, for those who look at groups.
+-- peer_note_topics: records a member's subscription and protocol type in a locked group, for monitoring.
 --
--- Arguments: _g  the locked group; _topics  NULL: not known; _type  what the members of the group do.
--- Returns:   the group's row.
--- Errors:    none.
 -- Tables:    group_definitions (written), topic_definitions (read).
 CREATE OR REPLACE FUNCTION pgcursus.peer_note_topics(_g pgcursus.group_definitions, _topics text[], _type text)
 RETURNS pgcursus.group_definitions

@@ -1,9 +1,8 @@
--- peer_protocol: the protocol that the members of a group choose.
+-- peer_protocol: selects a classic group's protocol by vote; NULL if the members have none in common.
 --
--- Arguments: _group_id; _leader_id  whose choice decides a tie.
--- Returns:   of those that all know each votes for the one it likes best; NULL when there is none.
--- Errors:    none.
 -- Tables:    group_members (read).
+--
+-- Each member votes for its preferred protocol among those that all support. The leader breaks ties.
 CREATE OR REPLACE FUNCTION pgcursus.peer_protocol(_group_id bigint, _leader_id text)
 RETURNS text
 LANGUAGE sql STABLE

@@ -1,9 +1,6 @@
--- peer_refusal: why a member may not do what it asks for.
+-- peer_refusal: validates a member's identity and generation.
 --
--- Arguments: _g  the group; NULL: there is none; _member; _instance  NULL: none;
---            _generation  what it takes for the current one.
--- Returns:   unknown_group, unknown_member, fenced_instance, wrong_generation, or NULL: it may.
--- Errors:    none.
+-- Returns:   NULL if valid; otherwise unknown_group, unknown_member, fenced_instance or wrong_generation.
 -- Tables:    group_members (read).
 CREATE OR REPLACE FUNCTION pgcursus.peer_refusal(
   _g pgcursus.group_definitions, _member text, _instance text, _generation bigint)

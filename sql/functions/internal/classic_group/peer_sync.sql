@@ -1,11 +1,8 @@
--- peer_sync: gives a member its part of what the group divides, or takes all parts from the one who divides them.
+-- peer_sync: handles SyncGroup: stores the leader's assignments and returns the member's own.
 --
--- Arguments: _group, _member; _instance  NULL: none; _generation;
---            _type, _protocol  NULL: not said;
---            _members, _assignments  from the leader: arrays of one length.
--- Returns:   peer_answer: done with the assignment; wait: ask again, as peer_join(); or unknown_group,
---            unknown_member, fenced_instance, wrong_generation, inconsistent, rebalancing: join again.
--- Errors:    none.
+-- Arguments: _type, _protocol  checked unless NULL;
+--            _members, _assignments  parallel arrays, from the leader.
+-- Returns:   status is done, wait (as in peer_join()), inconsistent, rebalancing, or as peer_refusal().
 -- Tables:    group_definitions, group_members (written).
 CREATE OR REPLACE FUNCTION pgcursus.peer_sync(
   _group text, _member text, _instance text, _generation bigint, _type text, _protocol text,

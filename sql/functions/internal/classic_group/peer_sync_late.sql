@@ -1,9 +1,8 @@
--- peer_sync_late: as peer_sync(), but the parts of a generation are given out also while the next one is being joined.
+-- peer_sync_late: like peer_sync(), but also returns assignments while the next generation is joining.
 --
--- Arguments: as peer_sync().
--- Returns:   as peer_sync(), and never rebalancing: a member hears of it by its next heartbeat.
--- Errors:    none.
 -- Tables:    as peer_sync().
+--
+-- It never returns rebalancing; the member learns of the rebalance from its next heartbeat.
 CREATE OR REPLACE FUNCTION pgcursus.peer_sync_late(
   _group text, _member text, _instance text, _generation bigint, _type text, _protocol text,
   _members text[], _assignments bytea[])

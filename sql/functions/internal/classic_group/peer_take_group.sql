@@ -1,13 +1,12 @@
--- peer_take_group: makes a group one whose members divide its partitions, if nobody is in it who does otherwise.
+-- peer_take_group: registers a group as a classic group, or converts an empty one.
 --
--- Arguments: _current  the locked row of the name; NULL when it was never registered;
---            _group, _format  as peer_join().
--- Returns:   the group's row; NULL when it belongs to others.
+-- Arguments: _current  the locked row; NULL if the name was never registered.
+-- Returns:   the group's row; NULL if it is a queue or has members of another protocol.
 -- Errors:    as store_group().
 -- Tables:    group_definitions (written), group_members (read).
 --
--- An empty group is taken over as it is: its id, its generation and its offsets stay, so that an application moves
--- from one protocol to another by stopping and starting it. A work queue has no offsets that others could go by.
+-- Conversion keeps the ID, generation and offsets, so an application can switch protocols with a restart. A queue has
+-- no committed offsets to carry over.
 CREATE OR REPLACE FUNCTION pgcursus.peer_take_group(_current pgcursus.group_definitions, _group text, _format text)
 RETURNS pgcursus.group_definitions
 LANGUAGE plpgsql VOLATILE

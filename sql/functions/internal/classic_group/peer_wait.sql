@@ -1,9 +1,6 @@
--- peer_wait: for how long a member that waits may be left alone.
+-- peer_wait: returns the milliseconds after which a waiting member's request must be retried.
 --
--- Arguments: _g  the group; _m  the member.
--- Returns:   milliseconds: to the end of the phase, and in time for its session, which asking again keeps alive.
--- Errors:    none.
--- Tables:    none.
+-- That is the phase deadline or a third of the session timeout, if sooner: each retry counts as a heartbeat.
 CREATE OR REPLACE FUNCTION pgcursus.peer_wait(_g pgcursus.group_definitions, _m pgcursus.group_members)
 RETURNS int
 LANGUAGE sql STABLE

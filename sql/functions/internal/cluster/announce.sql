@@ -1,10 +1,7 @@
--- announce: tells all nodes something, once the calling transaction has committed.
+-- announce: notifies all brokers when the calling transaction commits.
 --
--- Arguments: _kind     'control' (a word that names the news, and what it is about) or 'append' (how
---              far partitions reach);
---            _payload  less than 8000 bytes.
--- Returns:   nothing.
--- Errors:    none.
+-- Arguments: _kind     'control' (an event name and its subject) or 'append' (log end offsets);
+--            _payload  less than 8,000 bytes.
 -- Tables:    cluster_settings, node_registrations (read).
 CREATE OR REPLACE FUNCTION pgcursus.announce(_kind text, _payload text)
 RETURNS void

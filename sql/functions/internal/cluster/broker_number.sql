@@ -1,8 +1,6 @@
--- broker_number: the number of a broker, for protocols that know brokers by one.
+-- broker_number: returns the stable numeric broker ID, from 1, for an advertised host:port.
 --
--- Arguments: _address  the advertised address of a registered node, host:port.
--- Returns:   from 1 on; always the same for an address, also when its node has gone and comes again.
--- Errors:    serialization_failure above READ COMMITTED when another session numbers an address at the same time.
+-- Errors:    serialization_failure above READ COMMITTED if another ID is allocated concurrently.
 -- Tables:    broker_numbers (read, written).
 CREATE OR REPLACE FUNCTION pgcursus.broker_number(_address text)
 RETURNS int
@@ -17,7 +15,7 @@ BEGIN
     IF FOUND THEN
       RETURN _number;
     END IF;
-    -- Another session may take the same number for another address; then this begins again.
+    -- Retry if a concurrent transaction takes the same number.
     INSERT INTO broker_numbers (address, number)
     SELECT _address, coalesce(max(o.number), 0) + 1 FROM broker_numbers o
         ON CONFLICT DO NOTHING;

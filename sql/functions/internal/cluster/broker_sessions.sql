@@ -1,13 +1,11 @@
--- broker_sessions: the sessions of brokers in this database, as far as the caller may see them in pg_stat_activity.
+-- broker_sessions: lists the brokers' sessions in this database, as far as pg_stat_activity shows them to the caller.
 --
--- Arguments: none.
--- Returns:   a row per session. incarnation identifies one run of one broker process; activity changes with each
---            statement that the session starts.
--- Errors:    none.
+-- Returns:   incarnation identifies one run of a broker process; activity changes with each statement.
 -- Tables:    pg_stat_activity (read).
 --
--- A broker begins each statement with a comment that has its incarnation and the session's pid (broker/db/connect.c). So
--- neither a reused pid, nor a restarted broker with the same id, nor a copy of the statement in psql is mistaken for it.
+-- A broker prefixes each statement with a comment that holds its incarnation and the backend's PID
+-- (broker/db/connect.c). A reused PID, a restarted broker or a statement pasted into psql therefore cannot be mistaken
+-- for it.
 CREATE OR REPLACE FUNCTION pgcursus.broker_sessions()
 RETURNS TABLE (pid int, incarnation text, activity text, application_name text, wait_event_type text)
 LANGUAGE sql VOLATILE

@@ -1,8 +1,5 @@
--- cluster_id: what tells this cluster from others.
+-- cluster_id: returns the permanent ID of the cluster.
 --
--- Arguments: none.
--- Returns:   the same for all nodes, for good.
--- Errors:    none.
 -- Tables:    cluster_identity (read).
 CREATE OR REPLACE FUNCTION pgcursus.cluster_id()
 RETURNS uuid

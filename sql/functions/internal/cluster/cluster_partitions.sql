@@ -1,8 +1,6 @@
--- cluster_partitions: every partition of every topic, as CLUSTER_STATUS shows them.
+-- cluster_partitions: lists all partitions for CLUSTER_STATUS.
 --
--- Arguments: none.
--- Returns:   a row a partition, ordered by '<topic>-<partition>' (bytewise). end_offset is the high watermark.
--- Errors:    none.
+-- Returns:   one row per partition, ordered bytewise by '<topic>-<partition>'. end_offset is the high watermark.
 -- Tables:    topic_definitions, partition_states, record_batches (read).
 CREATE OR REPLACE FUNCTION pgcursus.cluster_partitions()
 RETURNS TABLE (topic text, partition int, leader_epoch bigint, preferred_node text, end_offset bigint)

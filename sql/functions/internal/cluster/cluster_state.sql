@@ -1,10 +1,7 @@
--- cluster_state: what belongs to no node and no partition in CLUSTER_STATUS.
+-- cluster_state: returns the cluster-wide fields of CLUSTER_STATUS.
 --
--- Arguments: none.
--- Returns:   wal_position  bytes of WAL written so far;
---            leader        the id of the node that keeps house; NULL when there is none, or when
---                          the owner lacks pg_read_all_stats.
--- Errors:    none.
+-- Returns:   wal_position  the current WAL position in bytes;
+--            leader        the housekeeping leader; NULL if there is none or the owner lacks pg_read_all_stats.
 -- Tables:    node_registrations, pg_locks, pg_stat_activity (read).
 CREATE OR REPLACE FUNCTION pgcursus.cluster_state(OUT wal_position bigint, OUT leader text)
 LANGUAGE sql VOLATILE SECURITY DEFINER

@@ -1,14 +1,10 @@
--- elect_leader: makes a node the preferred one of a partition.
+-- elect_leader: makes a broker the preferred leader of a partition.
 --
--- Arguments: _topic, _partition;
---            _broker        the node's id;
---            _leader        the node that leads while none is elected, as the caller computes it;
---            _leader_epoch  the partition's epoch as the caller has read it.
--- Returns:   one row: previous_leader, leader, leader_epoch, changed. The epoch rises by one when the
---            leader changes; a node that leads already is only pinned.
--- Errors:    PC001 partition_not_found {topic, partition};
---            PC001 leader_election_rejected {topic, partition, broker, reason}: the node is unknown or
---            not alive, or the epoch has moved since.
+-- Arguments: _leader        the default leader, as computed by the caller;
+--            _leader_epoch  the leader epoch that the caller has read.
+-- Returns:   one row. The epoch is incremented only if the leader changes.
+-- Errors:    PC001 partition_not_found {topic, partition}; leader_election_rejected {topic, partition, broker, reason}
+--            if the broker is unknown or not alive, or the epoch has changed.
 -- Tables:    topic_definitions, node_registrations (read), partition_states (written).
 CREATE OR REPLACE FUNCTION pgcursus.elect_leader(
   _topic text, _partition int, _broker text, _leader text, _leader_epoch bigint)

@@ -1,11 +1,8 @@
--- listen_to_news: makes the calling session hear what announce() tells.
+-- listen_to_news: subscribes the session to the channels of announce(), whose names end in _KIND.
 --
--- Arguments: none.
--- Returns:   nothing. Notifications come on channels whose names end with _ and the kind.
--- Errors:    none.
 -- Tables:    cluster_settings (read).
 --
--- A function, so that the name of the channel stands in no statement that others might see.
+-- It is a function so that the secret channel name does not appear in pg_stat_activity.
 CREATE OR REPLACE FUNCTION pgcursus.listen_to_news()
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER

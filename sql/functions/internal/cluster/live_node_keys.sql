@@ -1,8 +1,5 @@
--- live_node_keys: the lock_key of every node that is alive.
+-- live_node_keys: returns the lock_key of every live broker.
 --
--- Arguments: none.
--- Returns:   an array, empty when no node is.
--- Errors:    none.
 -- Tables:    pg_locks (read).
 CREATE OR REPLACE FUNCTION pgcursus.live_node_keys()
 RETURNS int[]

@@ -1,12 +1,9 @@
--- note_lost_nodes: a step of housekeeping: notes since when nodes are dead, forgets those long dead.
+-- note_lost_nodes: housekeeping step that marks dead brokers and deletes them after _expiration_ms.
 --
--- Arguments: _expiration_ms  how long a dead node is still shown.
--- Returns:   done  rows changed or removed; more  always false.
--- Errors:    none.
+-- Returns:   done  the number of rows changed; more  always false.
 -- Tables:    node_registrations (written).
 --
--- A node that registers again locks its row first and is seen to be alive, or finds the row gone and
--- tries again.
+-- A broker that registers again either locks its row first and is seen as alive, or finds it deleted and retries.
 CREATE OR REPLACE FUNCTION pgcursus.note_lost_nodes(_expiration_ms bigint, OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp

@@ -1,12 +1,8 @@
--- refuse: ends the transaction because a rule forbids what was asked.
+-- refuse: raises a broker error, which each protocol maps to its own error code.
 --
--- Arguments: _code    one of the words of broker/db/error_code.h, e.g. 'wrong_generation';
---            _fields  what belongs to it, by plain names; numbers are numbers.
--- Returns:   never.
+-- Arguments: _code    a name from broker/db/error_code.h, such as 'wrong_generation';
+--            _fields  the details of the error.
 -- Errors:    PC001, MESSAGE = _code, DETAIL = _fields as JSON.
--- Tables:    none.
---
--- Each protocol makes its own error of it.
 CREATE OR REPLACE FUNCTION pgcursus.refuse(_code text, _fields jsonb)
 RETURNS void
 LANGUAGE plpgsql STABLE

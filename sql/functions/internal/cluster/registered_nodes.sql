@@ -1,9 +1,6 @@
--- registered_nodes: every registered node, and whether it is alive now.
+-- registered_nodes: lists the registered brokers, ordered bytewise by ID.
 --
--- Arguments: none.
--- Returns:   a row a node, ordered by id (bytewise). last_seen is now for a node that is alive; for
---            another the time when its death was noticed, or, until then, now.
--- Errors:    none.
+-- Returns:   last_seen is the time when a broker's failure was detected, or else the current time.
 -- Tables:    node_registrations (read).
 CREATE OR REPLACE FUNCTION pgcursus.registered_nodes()
 RETURNS TABLE (node_id text, address text, started_at timestamptz, last_seen timestamptz, is_alive boolean)

@@ -1,10 +1,8 @@
--- survey_groups: how far consumer groups are behind, for metrics.
+-- survey_groups: returns consumer lag per group and partition, for metrics.
 --
--- Arguments: _most  partitions in the answer; when there are more, those that lag most.
--- Returns:   a row for each partition of each group, ordered by names;
---            waits_seconds  how long the first record that was not read has been there; 0: all was read;
---            total          how many rows there would be without a limit.
--- Errors:    none.
+-- Arguments: _max_count  the maximum number of rows; those with the highest lag are kept.
+-- Returns:   waits_seconds  the age of the first unread record, or 0;
+--            total          the number of rows without the limit.
 -- Tables:    topic_definitions, record_batches, and as the view group_lag (read).
 CREATE OR REPLACE FUNCTION pgcursus.survey_groups(_most int)
 RETURNS TABLE ("group" text, topic text, partition int, lag bigint, waits_seconds float8, total bigint)

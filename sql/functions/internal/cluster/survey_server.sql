@@ -1,14 +1,10 @@
--- survey_server: how much of PostgreSQL is in use, for metrics.
+-- survey_server: returns PostgreSQL resource usage, for metrics.
 --
--- Arguments: none.
--- Returns:   connections            of clients, to all databases;
---            connections_maximum    that others than superusers may have;
---            database_bytes         this database on disk; NULL: the owner may not know;
---            standby_delay_seconds  between a commit here and the slowest connected standby's replay of it;
---            slot_bytes             write-ahead log that is kept for the replication slot that is furthest behind.
---            Without pg_read_all_stats the owner sees no standbys.
--- Errors:    none.
--- Tables:    none.
+-- Returns:   connections            client connections to all databases;
+--            connections_maximum    the limit for non-superusers;
+--            database_bytes         NULL if the owner lacks the privilege;
+--            standby_delay_seconds  the highest replay lag; needs pg_read_all_stats;
+--            slot_bytes             WAL retained for the oldest replication slot.
 CREATE OR REPLACE FUNCTION pgcursus.survey_server(
   OUT connections int, OUT connections_maximum int, OUT database_bytes bigint, OUT standby_delay_seconds float8,
   OUT slot_bytes bigint)

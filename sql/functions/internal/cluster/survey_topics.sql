@@ -1,16 +1,13 @@
--- survey_topics: what topics are and how much they hold, for metrics and for people.
+-- survey_topics: returns the size and settings of every topic, for metrics and the console.
 --
--- Arguments: none.
--- Returns:   a row a topic, ordered by name;
---            records   the span of offsets: an upper bound;
---            bytes     payloads and keys: what retention has counted, and an estimate of what came since;
---            appended  the sum of its partitions' next offsets;
---            record_bytes  the size of the latest records, on the average;
---            retention_ms, retention_bytes  NULL: the broker's own; below 0: no limit.
--- Errors:    none.
+-- Returns:   records       the offset span, an upper bound;
+--            bytes         the size measured by retention plus an estimate for newer records;
+--            appended      the sum of the log end offsets;
+--            record_bytes  the average size of the latest records;
+--            retention_ms, retention_bytes  NULL: the broker default; negative: unlimited.
 -- Tables:    topic_definitions, partition_states, log_upkeep, record_batches (read).
 --
--- Looks at the last row of each partition only. It says how large the records are that retention has not counted yet.
+-- It reads only the last batch of each partition.
 CREATE OR REPLACE FUNCTION pgcursus.survey_topics()
 RETURNS TABLE (
   topic text, partitions int, records bigint, bytes bigint, appended bigint, record_bytes float8, cleanup_policy text,

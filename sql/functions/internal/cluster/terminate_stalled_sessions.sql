@@ -1,29 +1,28 @@
--- terminate_stalled_sessions: releases the locks of brokers that are frozen or disconnected. Every broker calls it every two
--- seconds, always in the same session.
+-- terminate_stalled_sessions: releases the locks of frozen or disconnected brokers.
 --
--- Arguments: none.
--- Returns:   a row per session that was to be terminated; error is NULL if it was.
--- Errors:    none.
--- Tables:    pg_locks (read), and as broker_sessions() and hold_high_watermarks(). Keeps its observations in
---            pgcursus.stalled_sessions.
+-- Returns:   one row per session that it tried to terminate; error is NULL on success.
+-- Tables:    pg_locks (read), and as broker_sessions() and hold_high_watermarks().
 --
--- No timeout of PostgreSQL covers a backend that waits for the rest of a pipeline, or for its client to read a result. A session
--- that holds a lock is terminated when
---   * its broker has started no statement in any session during the last three calls (a running broker does so every second); or
---   * it has held an advisory lock and waited for its broker, in the same statement, for five calls: that connection is dead.
--- Calls are counted, not seconds, so a pause of PostgreSQL or a clock step makes no broker look frozen.
+-- Every broker calls it every two seconds on the same connection, which keeps its observations in
+-- pgcursus.stalled_sessions.
 --
--- Terminating a backend that waits for the standby makes a commit visible that is not replicated. So one call holds back the
--- high watermarks of its partitions and commits, and the next call terminates it. A backend that runs is left alone.
+-- No PostgreSQL timeout covers a backend that waits for the rest of a pipeline or for its client to read a result. A
+-- session that holds a lock is terminated when
+--   * its broker has started no statement in any session for three calls (a running broker does so every second); or
+--   * it has held an advisory lock and waited for its broker, in the same statement, for five calls.
+-- Counting calls instead of seconds prevents a PostgreSQL pause or a clock step from making brokers look frozen.
 --
--- It runs with the caller's rights, because a role may terminate its own sessions and the schema's owner may not.
+-- Terminating a backend that waits for the standby makes an unreplicated commit visible. One call therefore holds back
+-- the high watermarks of its partitions, and the next call terminates it. A running backend is never terminated.
+--
+-- It runs with the caller's privileges, because a role may terminate its own sessions and the schema's owner may not.
 CREATE OR REPLACE FUNCTION pgcursus.terminate_stalled_sessions()
 RETURNS TABLE (pid int, application_name text, error text)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  -- By activity: for how many calls it has been unchanged, and for how many it has waited for the client.
+  -- Per activity: the number of calls for which it has been unchanged, and for which it has waited for the client.
   _before CONSTANT jsonb := nullif(current_setting('pgcursus.stalled_sessions', true), '')::jsonb;
   _now    jsonb;
   _frozen text[];
@@ -51,7 +50,7 @@ BEGIN
   END LOOP;
   PERFORM set_config('pgcursus.stalled_sessions', coalesce(_now::text, ''), false);
 
-  -- Sessions that wait for a lock go first. Otherwise they might get it, and commit while they are being terminated.
+  -- Terminate lock waiters first. Otherwise they could acquire the lock and commit while being terminated.
   FOR pid, application_name IN
     SELECT s.pid, s.application_name
       FROM broker_sessions() s

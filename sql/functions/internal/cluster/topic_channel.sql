@@ -1,9 +1,8 @@
--- topic_channel: the channel on which SQL sessions hear of a topic's records.
+-- topic_channel: returns the notification channel of a topic, for SQL clients.
 --
--- Arguments: _topic  its name.
--- Returns:   a name that tells nothing of the nodes' own channel, from which it is made.
--- Errors:    none.
 -- Tables:    cluster_settings (read).
+--
+-- The name is a hash, so it does not reveal the brokers' secret channel.
 CREATE OR REPLACE FUNCTION pgcursus.topic_channel(_topic text)
 RETURNS text
 LANGUAGE sql STABLE

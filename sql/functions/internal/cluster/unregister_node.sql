@@ -1,8 +1,5 @@
--- unregister_node: a node leaves; its session holds the registration.
+-- unregister_node: deletes a broker's registration. Called on the connection that holds it.
 --
--- Arguments: _node_id.
--- Returns:   nothing.
--- Errors:    none.
 -- Tables:    node_registrations (written).
 CREATE OR REPLACE FUNCTION pgcursus.unregister_node(_node_id text)
 RETURNS void

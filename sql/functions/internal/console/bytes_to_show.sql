@@ -1,9 +1,6 @@
--- bytes_to_show: a key or a payload for people to look at, as JSON.
+-- bytes_to_show: renders a key or payload as JSON for the console, truncated to _max_count characters.
 --
--- Arguments: _bytes; _most  characters that are wanted.
--- Returns:   a text when it is one, else {"base64": "..."}; NULL for NULL. Cut off behind _most.
--- Errors:    none.
--- Tables:    none.
+-- Returns:   a string if the bytes are text, otherwise {"base64": "..."}.
 CREATE OR REPLACE FUNCTION pgcursus.bytes_to_show(_bytes bytea, _most int)
 RETURNS json
 LANGUAGE sql IMMUTABLE STRICT

@@ -1,20 +1,15 @@
--- find_to_show: the next records of one partition that a person looks for, in one direction.
+-- find_to_show: searches one partition, forward or backward, for committed records that match a filter.
 --
--- Arguments: _log_id, _partition;
---            _from, _to  the offsets to look at: from _from on, and below _to;
---            _is_back    begin at _to;
---            _most       records;
---            _key        only records with this key; NULL: any;
---            _text       only those whose payload contains this; NULL: any;
---            _deadline   look no further once it has passed.
--- Returns:   base_offsets, offsets, times  of what was found, in the order in which it was found;
---            reached   up to where everything was looked at, in the direction of the search;
---            searched  how many records were.
--- Errors:    none.
+-- Arguments: _from, _to  the offset range, excluding _to;
+--            _is_back    search backward from _to;
+--            _key, _text  the key, and a substring of the payload; NULL: no filter;
+--            _deadline   the time after which the search stops.
+-- Returns:   base_offsets, offsets, times  the matches, in search order;
+--            reached   the offset up to which the search is complete;
+--            searched  the number of records examined.
 -- Tables:    record_batches (read).
 --
--- Leaves out what a read_committed consumer does not get. Looks at a stretch of rows at a time, and at no more
--- of them than it takes when every record is wanted.
+-- It scans in chunks. Without a filter it reads no more batches than it needs.
 CREATE OR REPLACE FUNCTION pgcursus.find_to_show(
   _log_id bigint, _partition int, _from bigint, _to bigint, _is_back boolean, _most int, _key bytea, _text bytea,
   _deadline timestamptz,
@@ -26,7 +21,7 @@ SET enable_bitmapscan = off
 SET jit = off
 AS $$
 DECLARE
-  -- Whoever filters sees few of the records that are looked at.
+  -- A filter discards most records, so use larger chunks.
   _stretch int := CASE WHEN _key IS NULL AND _text IS NULL THEN _most ELSE 5000 END;
   _low     bigint;
   _high    bigint;
@@ -40,7 +35,7 @@ BEGIN
   reached := CASE WHEN _is_back THEN _to ELSE _from END;
   WHILE cardinality(offsets) < _most AND (CASE WHEN _is_back THEN reached > _from ELSE reached < _to END)
         AND (searched = 0 OR clock_timestamp() < _deadline) LOOP
-    -- The rows of the next stretch. The first may begin below the offset that it is wanted for.
+    -- Find the batches of the next chunk. The first may start below the requested offset.
     IF _is_back THEN
       SELECT min(b.base_offset), max(b.last_offset), sum(b.record_count) INTO _low, _high, _records
         FROM (SELECT r.base_offset, r.last_offset, r.record_count,

@@ -1,8 +1,6 @@
--- move_group: reset_offset() for clients, who are told by a refusal why it cannot be done.
+-- move_group: calls reset_offset() for a broker and converts its errors to broker errors.
 --
--- Arguments: as reset_offset().
--- Returns:   a row for each partition.
--- Errors:    PC001 offsets_refused {reason}: in the words of reset_offset().
+-- Errors:    PC001 offsets_refused {reason}.
 -- Tables:    as reset_offset().
 CREATE OR REPLACE FUNCTION pgcursus.move_group(
   _group text, _topic text, _partition int, _target text, _force boolean, _preview boolean)

@@ -1,10 +1,8 @@
--- places_to_show: the offsets that a place in a topic means in each of its partitions.
+-- places_to_show: resolves a seek target to one offset per partition.
 --
--- Arguments: _log_id; _earliest, _latest  the bounds of each partition, in order;
---            _at  earliest, latest, an offset, or a time: the first record appended then or later ('2026-03-01 14:00',
---              '14:00' for today, '2 hours ago'; in the session's time zone).
--- Returns:   an offset for each partition.
--- Errors:    PC001 offsets_refused {reason} when it is none of these.
+-- Arguments: _earliest, _latest  the bounds of each partition, in order;
+--            _at  a target as in reset_offset().
+-- Errors:    PC001 offsets_refused {reason} for an invalid target.
 -- Tables:    as offset_appended_at().
 CREATE OR REPLACE FUNCTION pgcursus.places_to_show(_log_id bigint, _earliest bigint[], _latest bigint[], _at text)
 RETURNS bigint[]

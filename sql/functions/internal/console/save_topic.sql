@@ -1,13 +1,9 @@
--- save_topic: creates a topic, or changes one, as a person has filled in.
+-- save_topic: creates or alters a topic from a settings object, for the console and the SQL API.
 --
--- Arguments: _topic;
---            _is_new    it must not exist yet; else it must;
---            _settings  an object with some of: partitions, cleanup_policy, retention_ms, retention_bytes,
---              min_in_sync_replicas, segment_ms, segment_bytes, segment_jitter_ms, min_compaction_lag_ms,
---              max_compaction_lag_ms, min_cleanable_dirty_ratio, delete_retention_ms,
---              auth_policy, read_acl, write_acl. null: the broker's own; what is left out stays;
---            the others  as create_topic() has them.
--- Returns:   nothing.
+-- Arguments: _is_new    true: the topic must not exist; false: it must exist;
+--            _settings  keys from _configs and _others below; null restores the broker default, and omitted keys are
+--              unchanged;
+--            the others  as in create_topic().
 -- Errors:    PC001 topic_exists {topic}, topic_not_found {topic}, topic_refused {topic, reason},
 --            invalid_topic_policy {reason}, and as create_topic() and set_topic_configs().
 -- Tables:    as create_topic() and set_topic_configs().
@@ -40,7 +36,7 @@ BEGIN
     PERFORM refuse('topic_refused', jsonb_build_object('topic', _topic, 'reason', 'it needs at least one partition'));
   END IF;
 
-  PERFORM pg_advisory_xact_lock(partition_lock_key(0, 0));  -- as create_topic()
+  PERFORM pg_advisory_xact_lock(partition_lock_key(0, 0));  -- as in create_topic()
   IF EXISTS (SELECT FROM topic_definitions t WHERE t.name = _topic) THEN
     IF _is_new THEN
       PERFORM refuse('topic_exists', jsonb_build_object('topic', _topic));
@@ -56,7 +52,7 @@ BEGIN
     _default_replication_factor, _default_cleanup_policy, _max_topics, _max_partitions_per_topic, _max_partitions);
   UPDATE topic_definitions t SET uses_configs = true WHERE t.name = _topic AND _is_new;
   IF (_settings ->> 'retention_bytes')::bigint = 0 THEN
-    _settings := _settings || '{"retention_bytes": null}';  -- the broker's limit, as in the view topics
+    _settings := _settings || '{"retention_bytes": null}';  -- the broker default, as in the view topics
   END IF;
   PERFORM set_topic_configs(_topic, _settings - _others, '{}', _default_cleanup_policy, false, false);
 EXCEPTION WHEN data_exception THEN

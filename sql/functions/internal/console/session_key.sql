@@ -1,10 +1,9 @@
--- session_key: the secret by which nodes sign and check who has logged in to the console.
+-- session_key: returns the 32-byte secret with which brokers sign console session cookies.
 --
--- Arguments: none.
--- Returns:   32 bytes. `UPDATE pgcursus.cluster_settings SET session_key = DEFAULT`, and a restart of the nodes, log
---            everybody out.
--- Errors:    none.
 -- Tables:    cluster_settings (read).
+--
+-- To end all console sessions, run `UPDATE pgcursus.cluster_settings SET session_key = DEFAULT` and restart the
+-- brokers.
 CREATE OR REPLACE FUNCTION pgcursus.session_key()
 RETURNS bytea
 LANGUAGE sql STABLE SECURITY DEFINER

@@ -1,11 +1,7 @@
--- show_group: a consumer group with its members and partitions, for people.
+-- show_group: describes a consumer group for the console; no row if it does not exist.
 --
--- Arguments: _group.
--- Returns:   no row for an unknown group;
---            parts    a JSON array of the partitions that it consumes: who has each, what was committed, the lag; of a queue how many records its
---                     workers have, and nobody;
---            member_list  a JSON array of its members.
--- Errors:    none.
+-- Returns:   parts        a JSON array of partitions with member, committed offset, lag and queue counts;
+--            member_list  a JSON array of members.
 -- Tables:    group_members, and as the views groups, group_lag and queues (read).
 CREATE OR REPLACE FUNCTION pgcursus.show_group(_group text)
 RETURNS TABLE (

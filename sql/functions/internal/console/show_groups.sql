@@ -1,14 +1,10 @@
--- show_groups: consumer groups and how far they are behind, for people.
+-- show_groups: lists consumer groups for the console, highest lag first.
 --
--- Arguments: _hidden  topics, separated by commas, whose readers are left out; NULL: none;
---            _search  a part of the name; NULL: any;
---            _most    rows: those that are furthest behind.
--- Returns:   a row a group, the one that is furthest behind first;
---            lag          records that are still to be read, at most;
---            waits_since  when the first of them was appended; NULL: all was read;
---            total        how many groups there would be without a limit;
---            taken        records that the workers of a queue have now; NULL: it is none.
--- Errors:    none.
+-- Arguments: _hidden  comma-separated topics whose groups are omitted, or NULL;
+--            _search  a substring of the name, or NULL.
+-- Returns:   waits_since  the append time of the oldest unread record, or NULL;
+--            total        the number of groups without the limit;
+--            taken        the number of leased records; NULL unless the group is a queue.
 -- Tables:    topic_definitions, record_batches, and as the views groups, group_lag and queues (read).
 CREATE OR REPLACE FUNCTION pgcursus.show_groups(_hidden text, _search text, _most int)
 RETURNS TABLE (

@@ -1,19 +1,16 @@
--- show_obstacles: what holds things up in this database at the moment, for people who are to mend it.
+-- show_obstacles: reports the current blockers in this database, for the console's diagnostics.
 --
--- Arguments: none.
--- Returns:   one row of JSON arrays, each empty when there is nothing of the kind:
---            holders       sessions that have had a partition for themselves for more than a second;
---            transactions  of clients, which are open for more than a second, the oldest first;
---            sessions      SQL transactions that are open for more than ten seconds;
---            waits         sessions that wait for a lock, and for whom;
---            tables        where many dead rows have gathered;
---            slots         replication slots that keep write-ahead log and are not read;
---            keeper        the node that keeps house; NULL: nobody, or the owner lacks pg_read_all_stats;
---            removed_logs  deleted and emptied topics whose rows housekeeping has still to remove.
--- Errors:    none.
+-- Returns:   holders       sessions that hold a partition lock in a transaction older than a second;
+--            transactions  producer transactions open for more than a second, oldest first;
+--            sessions      SQL transactions open for more than ten seconds;
+--            waits         lock waiters and their blockers;
+--            tables        tables with many dead rows;
+--            slots         inactive replication slots that retain WAL;
+--            keeper        the housekeeping leader, as in cluster_state();
+--            removed_logs  the number of deleted or truncated logs that await cleanup.
 -- Tables:    removed_logs, and as the views partition_holders and transactions (read).
 --
--- Shows what others' sessions run: for administrators.
+-- It exposes other sessions' queries, so it is for administrators only.
 CREATE OR REPLACE FUNCTION pgcursus.show_obstacles(
   OUT holders json, OUT transactions json, OUT sessions json, OUT waits json, OUT tables json, OUT slots json,
   OUT keeper text, OUT removed_logs bigint)

@@ -1,24 +1,22 @@
--- show_records: a page of a topic's records, of one partition or of all, for people who look into it.
+-- show_records: returns a page of a topic's committed records for the console.
 --
--- Arguments: _topic;
---            _partition  NULL: all;
---            _at         where to begin: earliest, latest, an offset, or a time as reset_offset() takes it. NULL: latest;
---            _cursor     in place of _at, what an earlier answer said in `older` or `newer`;
---            _is_back    the records before that place, the newest first; else those from there on;
---            _most       records;
---            _key, _text only records with this key, whose payload contains this text; NULL: any;
---            _most_characters  of a key and a payload; what is longer is cut off.
--- Returns:   records   a JSON array, in the order of the search;
---            older, newer  where what lies on both sides of them begins, for _cursor;
---            searched  how many records were looked at; a filter may leave none of them;
---            is_end    there is nothing more in this direction now.
--- Errors:    PC001 topic_not_found {topic}, partition_not_found {partition}, offsets_refused {reason}: there is no
---            such place.
+-- Arguments: _partition  NULL: all partitions;
+--            _at         a target as in reset_offset(); NULL: latest;
+--            _cursor     `older` or `newer` from a previous result, instead of _at;
+--            _is_back    return the preceding records, newest first;
+--            _key, _text  the key, and a substring of the payload; NULL: no filter;
+--            _max_characters  the length at which keys and payloads are truncated.
+-- Returns:   records       a JSON array, in search order;
+--            older, newer  cursors for the adjacent pages;
+--            searched      the number of records examined;
+--            is_end        whether the search reached the end of the log in this direction.
+-- Errors:    PC001 topic_not_found {topic}, partition_not_found {partition}, offsets_refused {reason} for an invalid
+--            target or cursor.
 -- Tables:    topic_definitions, partition_states, record_batches, transaction_partitions (read).
 --
--- The node has looked whether the client may read the topic. Shows what a read_committed consumer gets. A search ends
--- after some tenths of a second, and goes on with the cursor. A node has the whole answer in memory, so no part of a
--- record is longer than there is room for when all are: texts are cut off there, and longer headers left out.
+-- The broker has authorized the client. A search stops after about 300 ms and resumes with the cursor. The broker
+-- buffers the whole result, so each field is limited to an equal share of 16 MiB: longer text is truncated and longer
+-- headers are omitted.
 CREATE OR REPLACE FUNCTION pgcursus.show_records(
   _topic text, _partition int, _at text, _cursor text, _is_back boolean, _most int, _key text, _text text,
   _most_characters int,
@@ -34,7 +32,7 @@ DECLARE
   _deadline  timestamptz := clock_timestamp() + interval '300 ms';
   _room      CONSTANT int := 16777216 / _most;
   _shown     CONSTANT int := least(_most_characters, _room);
-  _starts    bigint[];  -- a place for each partition
+  _starts    bigint[];  -- one offset per partition
   _places    record;
 BEGIN
   SELECT t.* INTO _found FROM topic_definitions t WHERE t.name = _topic;
@@ -63,7 +61,7 @@ BEGIN
     FROM unnest(_places.earliest, _places.stable) WITH ORDINALITY AS p (earliest, stable, n)
     LEFT JOIN unnest(_starts) WITH ORDINALITY AS s (start, n) USING (n);
 
-  -- Each partition gives as many as are wanted in all, and of these the nearest in time are shown.
+  -- Take a full page from each partition, then keep the records nearest in time.
   WITH found AS MATERIALIZED (
     SELECT p.n - 1 AS partition, p.start, f.*
       FROM unnest(_starts, _places.earliest, _places.stable) WITH ORDINALITY AS p (start, earliest, stable, n)
@@ -81,7 +79,7 @@ BEGIN
   ), shown AS MATERIALIZED (
     SELECT * FROM candidates c WHERE c.place <= _most
   ), reached AS (
-    -- Where a partition's records were left out the next page begins with them.
+    -- The next page starts at the first record of each partition that did not fit.
     SELECT f.partition, f.searched, f.start,
            CASE WHEN s.count = cardinality(f.offsets) THEN f.reached
                 WHEN s.count = 0 THEN f.start

@@ -1,11 +1,7 @@
--- show_server: the PostgreSQL server as people who run it want to see it.
+-- show_server: describes the PostgreSQL server for the console.
 --
--- Arguments: none.
--- Returns:   address     host:port of the server; NULL: a local socket;
---            standbys    a JSON array: name, address, state, whether commits wait for it, how far it is behind.
---            Without pg_read_all_stats the owner sees no standbys: NULL then.
--- Errors:    none.
--- Tables:    none.
+-- Returns:   address   host:port; NULL for a Unix-domain socket;
+--            standbys  a JSON array; NULL if the owner lacks pg_read_all_stats.
 CREATE OR REPLACE FUNCTION pgcursus.show_server(
   OUT version text, OUT address text, OUT database text, OUT started_at timestamptz, OUT synchronous_standbys text,
   OUT standbys json)

@@ -1,10 +1,7 @@
--- show_topic: a topic with its partitions and those who read it, for people.
+-- show_topic: describes a topic for the console; no row if it does not exist.
 --
--- Arguments: _topic.
--- Returns:   no row for an unknown topic; the definition as the view topics has it, and
---            parts    a JSON array of its partitions;
---            readers  a JSON array of the consumer groups that read it, those that are furthest behind first.
--- Errors:    none.
+-- Returns:   parts    a JSON array of partitions;
+--            readers  a JSON array of consumer groups, highest lag first.
 -- Tables:    topic_definitions, and as the views partitions and group_lag (read).
 CREATE OR REPLACE FUNCTION pgcursus.show_topic(_topic text)
 RETURNS TABLE (

@@ -1,8 +1,5 @@
--- topic_ages: when the oldest and the newest records of topics were appended, for people.
+-- topic_ages: returns the append times of the oldest and newest record of each topic in a comma-separated list.
 --
--- Arguments: _topics  names, separated by commas.
--- Returns:   a row for each that exists; NULL: it is empty.
--- Errors:    none.
 -- Tables:    topic_definitions, partition_states, record_batches (read).
 CREATE OR REPLACE FUNCTION pgcursus.topic_ages(_topics text)
 RETURNS TABLE (topic text, oldest_at timestamptz, newest_at timestamptz)

@@ -1,13 +1,10 @@
--- add_group_topics: adds topics to a group whose members choose what they read.
+-- add_group_topics: adds existing topics to a classic group.
 --
--- Arguments: _group   its name. One that is not known comes into being; one of another kind, which has no members,
---                     becomes such a group and keeps its offsets;
---            _topics  existing ones.
--- Returns:   the group's row; NULL when somebody is changing the group or a topic: try again.
--- Errors:    none.
+-- Returns:   the group's row; NULL if the group or a topic is locked: retry.
 -- Tables:    group_definitions (written), topic_definitions (locked).
 --
--- Waits for nobody, so that its caller may hold the group's lock with others: then it does not get it alone.
+-- An unknown group is created, and an empty group of another type is converted and keeps its offsets. It never waits,
+-- so the caller may already hold the group lock in shared mode.
 CREATE OR REPLACE FUNCTION pgcursus.add_group_topics(_group text, _topics text[])
 RETURNS pgcursus.group_definitions
 LANGUAGE plpgsql VOLATILE

@@ -1,12 +1,9 @@
--- adopt_group: makes a group whose members chose what they read one that has its topics itself.
+-- adopt_group: converts a locked, empty classic group to one with broker-side assignment.
 --
--- Arguments: _group     its row, locked;
---            _selector, _selector_text, _topics  as store_group().
--- Returns:   its row: offsets and generation stay.
--- Errors:    PC001 no_member_id {reason} while it has members.
+-- Errors:    PC001 no_member_id {reason} if it has members.
 -- Tables:    group_members, topic_definitions (read), group_definitions (written).
 --
--- So an application moves from one protocol to another by being stopped and started.
+-- The offsets and generation are kept, so an application can switch protocols with a restart.
 CREATE OR REPLACE FUNCTION pgcursus.adopt_group(
   _group pgcursus.group_definitions, _selector text, _selector_text text, _topics text[])
 RETURNS pgcursus.group_definitions

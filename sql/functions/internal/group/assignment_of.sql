@@ -1,9 +1,6 @@
--- assignment_of: what a member has, as joining and synchronizing answer it.
+-- assignment_of: returns an existing member's assignment, optionally for one topic.
 --
--- Arguments: _group   the group's name; _member  the member's id; both exist;
---            _topic   only this topic's partitions; NULL: all.
--- Returns:   a row a partition in order; one row without topic and partition when there is none.
--- Errors:    none.
+-- Returns:   one row per partition, in order; one row without topic and partition if it has none.
 -- Tables:    group_definitions, group_members (read).
 CREATE OR REPLACE FUNCTION pgcursus.assignment_of(_group text, _member text, _topic text)
 RETURNS SETOF pgcursus.member_assignment

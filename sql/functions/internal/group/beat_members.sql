@@ -1,14 +1,11 @@
--- beat_members: the heartbeats of many members, which a node has accepted and gathered.
+-- beat_members: records a batch of heartbeats that a broker has accepted.
 --
--- Arguments: _group_ids, _members  arrays of one length.
--- Returns:   a row each, in order: the group's generation, NULL when the member is gone; and whether
---              the heartbeat was written down: not while the member's row is locked; then it comes
---              again with the next ones.
--- Errors:    none.
+-- Returns:   one row per member, in order: the group's generation (NULL if the member is gone), and whether the
+--            heartbeat was written. It is not written while the member's row is locked; the broker then resends it.
 -- Tables:    group_definitions (read), group_members (locked), member_beats (written).
 --
--- Waits for nobody, so a rebalance in progress costs nothing here and cannot deadlock with it. A node
--- accepts heartbeats of what it takes for the current generation; one that is wrong learns it here.
+-- It never waits, so it cannot deadlock with a rebalance. A broker with a stale cached generation learns the new one
+-- here.
 CREATE OR REPLACE FUNCTION pgcursus.beat_members(_group_ids bigint[], _members text[])
 RETURNS TABLE (current_generation bigint, is_written boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 100

@@ -1,13 +1,9 @@
--- begin_rebalance: has the members of a group join again that divide its partitions themselves.
+-- begin_rebalance: makes the members of a locked classic group rejoin, and returns the current generation.
 --
--- Arguments: _group  its name; it is locked.
--- Returns:   its generation, which rises when they have.
--- Errors:    none.
 -- Tables:    group_definitions (written), group_members (read).
 --
--- Who has not come until phase_deadline, the greatest time that one of them allows itself, is left behind. A rebalance
--- that is under way goes on: it may be over now that one member less is waited for, so the nodes are told in any case.
--- One that nobody has joined in time begins anew.
+-- The deadline is the members' longest rebalance timeout. A rebalance in progress continues, and restarts only if no
+-- member joined in time. Brokers are always notified, because the loss of a member may have completed it.
 CREATE OR REPLACE FUNCTION pgcursus.begin_rebalance(_group text)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE

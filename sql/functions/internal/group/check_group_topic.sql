@@ -1,7 +1,5 @@
--- check_group_topic: refuses a request whose topic does not fit its group.
+-- check_group_topic: rejects a request whose topic does not belong to its group.
 --
--- Arguments: _group; _topic  the group's, or as group_topic(); NULL: none named.
--- Returns:   nothing.
 -- Errors:    PC001 as refuse_wrong_topic().
 -- Tables:    group_definitions (read).
 CREATE OR REPLACE FUNCTION pgcursus.check_group_topic(_group text, _topic text)

@@ -1,9 +1,5 @@
--- check_member: finds a member, or refuses.
+-- check_member: verifies that a group and member exist and, unless _generation is NULL, that it is current.
 --
--- Arguments: _group   the group's row; NULL (or a tombstone) when there is none;
---            _name, _member  the names asked for;
---            _generation  what the client takes for the current one; NULL: do not compare.
--- Returns:   nothing.
 -- Errors:    PC001 group_not_found {group}, member_not_found {member, group}, wrong_generation
 --            {current, requested, group, member}.
 -- Tables:    group_members (read).

@@ -1,9 +1,7 @@
--- describe_group: a group, its members and what they have.
+-- describe_group: describes a group with its members and assignments.
 --
--- Arguments: _group  the group's name.
--- Returns:   a row for each member and partition it has, in order; a member without partitions has one
---            row without topic and partition, a group without members one row without member.
---            last_rebalance is NULL when there was none.
+-- Returns:   one row per member and partition, in order. A member without partitions and a group without members each
+--            yield one row with NULLs.
 -- Errors:    PC001 group_not_found {group}.
 -- Tables:    group_definitions, group_members (read).
 CREATE OR REPLACE FUNCTION pgcursus.describe_group(_group text)

@@ -1,11 +1,7 @@
--- describe_members: a group, and what its members have told.
+-- describe_members: describes a group with its members' protocol metadata.
 --
--- Arguments: _group  its name.
--- Returns:   a row a member, those that have joined first; one row without member_id for a group without members;
---            none for an unknown group. member_format, protocol_type, protocol, phase and leader_id are NULL in a group
---            that divides its partitions itself; describe_group() has what its members got.
---            metadata is what the member has told for the group's protocol.
--- Errors:    none.
+-- Returns:   one row per member, joined members first; one row without member_id for an empty group; no rows for an
+--            unknown group. The classic protocol's columns are NULL if the broker assigns partitions.
 -- Tables:    group_definitions, group_members (read).
 CREATE OR REPLACE FUNCTION pgcursus.describe_members(_group text)
 RETURNS TABLE (

@@ -1,16 +1,12 @@
--- expire_group_members: a step of removing the members, of whatever group, that have been silent for
--- too long.
+-- expire_group_members: housekeeping step that removes members whose session has timed out.
 --
--- Arguments: _session_timeout_ms  how long a member may be silent that has no timeout of its own.
--- Returns:   done  groups that lost members;
---            more  whether there may be more to do.
--- Errors:    serialization_failure above READ COMMITTED: try again.
+-- Arguments: _session_timeout_ms  the default for members without their own.
+-- Returns:   done  the number of groups that lost members; more  whether work may remain.
+-- Errors:    serialization_failure above READ COMMITTED.
 -- Tables:    group_members, group_definitions (written), member_beats (read).
 --
--- A group's generation rises once, however many it loses. Each group is looked at again under its
--- lock, so two that sweep at the same time do no harm. A group that is being changed, or held by a
--- transaction that commits offsets, is left for the next time: it must not hold up the others. Some
--- worker of a queue nearly always holds its lock, which members need not.
+-- Each group is rechecked under its lock and rebalanced once, so concurrent calls are safe. A locked group is skipped
+-- until the next call. A queue is processed without its advisory lock, which some worker nearly always holds.
 CREATE OR REPLACE FUNCTION pgcursus.expire_group_members(_session_timeout_ms bigint)
 RETURNS TABLE (done bigint, more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1

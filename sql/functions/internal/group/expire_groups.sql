@@ -1,13 +1,11 @@
--- expire_groups: a step of removing groups that nobody has used for long.
+-- expire_groups: housekeeping step that deletes classic groups with no members or commits for _retention_ms.
 --
--- Arguments: _retention_ms  since the last member went and the last offset was committed.
--- Returns:   done  groups removed; more  whether there may be others.
--- Errors:    none.
+-- Returns:   done  the number of groups deleted; more  whether work may remain.
 -- Tables:    group_definitions (written), group_members, offset_commits, transaction_states,
 --            transaction_offsets (read).
 --
--- Only those whose members choose what they read: the others were registered and stay. One that is being used is
--- left for the next time, and so is one whose offsets an open transaction may still commit.
+-- Other group types are registered explicitly and never expire. Locked groups, and groups with offsets pending in an
+-- open transaction, are skipped.
 CREATE OR REPLACE FUNCTION pgcursus.expire_groups(_retention_ms bigint, OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
@@ -27,7 +25,7 @@ BEGIN
        FOR UPDATE SKIP LOCKED
   LOOP
     CONTINUE WHEN NOT pg_try_advisory_xact_lock(group_lock_key(_group.name));
-    -- Again, now that nobody can commit or join.
+    -- Recheck now that the lock excludes commits and joins.
     PERFORM
        FROM group_definitions g
       WHERE g.name = _group.name AND g.emptied_at < _before

@@ -1,8 +1,5 @@
--- group_generation: how often the members of a group have changed.
+-- group_generation: returns a group's generation; NULL if the group does not exist.
 --
--- Arguments: _group.
--- Returns:   NULL: there is no such group.
--- Errors:    none.
 -- Tables:    group_definitions (read).
 CREATE OR REPLACE FUNCTION pgcursus.group_generation(_group text)
 RETURNS bigint

@@ -1,9 +1,5 @@
--- group_in_use: whether a group depends on a topic.
+-- group_in_use: returns the first group that has members and a broker-side assignment on a topic, or NULL.
 --
--- Arguments: _topic  the topic's name.
--- Returns:   the first group that consumes it and has members; NULL when there is none. Members that choose
---            themselves what they read can do without it.
--- Errors:    none.
 -- Tables:    group_definitions, group_members (read).
 CREATE OR REPLACE FUNCTION pgcursus.group_in_use(_topic text)
 RETURNS text

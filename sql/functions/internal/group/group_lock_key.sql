@@ -1,13 +1,8 @@
--- group_lock_key: the advisory lock of a consumer group.
+-- group_lock_key: returns the advisory lock key of a consumer group.
 --
--- Arguments: _group  the group's name.
--- Returns:   a negative number, so that it is no partition's. Two names may share one: they then wait
---            for each other, which harms nothing else.
--- Errors:    none.
--- Tables:    none.
---
--- Commits take it shared and only when it is free, so that a lane of commits never waits for one
--- group; whatever changes members or generation takes it exclusively, after the group's row.
+-- The key is negative and so never a partition's. A hash collision only causes extra waiting. Brokers' offset commits
+-- try the lock in shared mode, so a commit batch never waits for one group. Changes to members or generation take it
+-- exclusively, after the group's row. See docs/internals/locking.md.
 CREATE OR REPLACE FUNCTION pgcursus.group_lock_key(_group text)
 RETURNS bigint
 LANGUAGE sql IMMUTABLE PARALLEL SAFE

@@ -1,9 +1,7 @@
--- group_positions: where groups stand that have committed something, and how far the topics go.
+-- group_positions: returns the committed offsets of groups (NULL: all) with the bounds of their partitions.
 --
--- Arguments: _groups  names; NULL: all groups.
--- Returns:   a row for each partition that has a committed offset, in order of group, topic and partition; a group without
---            any has one row without a topic. state as group_state(); the offsets as in the view group_lag.
--- Errors:    none.
+-- Returns:   one row per committed offset, in order, as in the view group_lag; one row without a topic for a group that
+--            has none.
 -- Tables:    group_definitions, group_members (read), and as group_lag.
 CREATE OR REPLACE FUNCTION pgcursus.group_positions(_groups text[])
 RETURNS TABLE (

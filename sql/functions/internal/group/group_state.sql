@@ -1,8 +1,5 @@
--- group_state: what a group is doing.
+-- group_state: returns a group's state: empty, joining, syncing or stable.
 --
--- Arguments: _g  its row.
--- Returns:   empty, joining, syncing or stable.
--- Errors:    none.
 -- Tables:    group_members (read).
 CREATE OR REPLACE FUNCTION pgcursus.group_state(_g pgcursus.group_definitions)
 RETURNS text

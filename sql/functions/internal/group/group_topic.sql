@@ -1,12 +1,8 @@
--- group_topic: the topic of a group that a request means.
+-- group_topic: resolves the topic named in a group request.
 --
--- Arguments: _topics  the group's; _topic  as the request names it.
--- Returns:   the group's topic, when it has one only and the request names a pattern that matches it;
---            else _topic itself.
--- Errors:    none.
--- Tables:    none.
+-- Returns:   the group's only topic if _topic is a pattern that matches it; otherwise _topic.
 --
--- Who reads by a pattern commits by it. A topic's own name never has a wildcard.
+-- A client that consumes by pattern also commits by pattern. Topic names never contain wildcards.
 CREATE OR REPLACE FUNCTION pgcursus.group_topic(_topics text[], _topic text)
 RETURNS text
 LANGUAGE sql IMMUTABLE PARALLEL SAFE

@@ -1,11 +1,8 @@
--- group_topics: the topics that a group consumes, with their logs.
+-- group_topics: lists a group's topics in bytewise order, with their log IDs.
 --
--- Arguments: _group  the group's name.
--- Returns:   a row a topic, in bytewise order; none when there is no such group.
--- Errors:    none.
 -- Tables:    group_definitions, topic_definitions (read).
 --
--- A node asks before it lets a client touch the group: who may not read one of them may not either.
+-- Brokers use it for authorization: access to a group requires read access to all its topics.
 CREATE OR REPLACE FUNCTION pgcursus.group_topics(_group text)
 RETURNS TABLE (topic text, log_id bigint)
 LANGUAGE sql STABLE SECURITY DEFINER

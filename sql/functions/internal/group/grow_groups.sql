@@ -1,13 +1,9 @@
--- grow_groups: gives the new partitions of a topic to the groups that consume it.
+-- grow_groups: assigns the new partitions of a locked topic to the groups that consume it.
 --
--- Arguments: _topic  the topic's name, whose row is locked; _partition_count  its new number of
---              partitions.
--- Returns:   nothing.
 -- Errors:    serialization_failure: try again.
 -- Tables:    group_definitions, group_members (written).
 --
--- A group with members begins a new generation; one without just has more to assign. Members that divide the
--- partitions themselves see to it when they learn of the new ones.
+-- Groups with members are rebalanced, except classic groups, whose members react to the metadata change themselves.
 CREATE OR REPLACE FUNCTION pgcursus.grow_groups(_topic text, _partition_count int)
 RETURNS void
 LANGUAGE plpgsql VOLATILE

@@ -1,8 +1,6 @@
--- is_overdue: whether a member has been silent for too long.
+-- is_overdue: tests whether a member's session has timed out; NULL while expiry is suspended.
 --
--- Arguments: _m  the member; _before  what overdue_before() says of those without a timeout of their own.
--- Returns:   that; NULL while nobody is to be removed.
--- Errors:    none.
+-- Arguments: _before  overdue_before() of the default session timeout.
 -- Tables:    member_beats (read).
 CREATE OR REPLACE FUNCTION pgcursus.is_overdue(_m pgcursus.group_members, _before timestamptz)
 RETURNS boolean

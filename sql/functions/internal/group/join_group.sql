@@ -1,14 +1,12 @@
--- join_group: makes a new member of a group, which is registered for its topic if it is not yet.
+-- join_group: adds a member to a group with broker-side assignment, registering the group if necessary.
 --
--- Arguments: _group   the group's name; _member  the name the client chose, without the digits;
---            _topic   NULL: none named;
---            _session_timeout_ms  members silent for longer are removed first (remove_overdue_members).
--- Returns:   as assignment_of(): the new member with its generation and partitions.
+-- Arguments: _member  the client's chosen name, without the numeric suffix;
+--            _topic   may be NULL;
+--            _session_timeout_ms  the timeout by which expired members are removed first.
+-- Returns:   the new member's assignment, as assignment_of().
 -- Errors:    PC001 topic_needed, topic_not_assigned_to_group, topic_not_found {topic},
 --            no_member_id {reason}, also as adopt_group(); serialization_failure: try again.
 -- Tables:    group_definitions, group_members (written), topic_definitions (locked).
---
--- Registration, the member, the generation and the assignment appear together.
 CREATE OR REPLACE FUNCTION pgcursus.join_group(
   _group text, _member text, _topic text, _session_timeout_ms bigint)
 RETURNS SETOF pgcursus.member_assignment

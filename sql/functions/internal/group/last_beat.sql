@@ -1,14 +1,11 @@
--- last_beat: a member's row in member_beats.
+-- last_beat: returns the time and ctid of a member's last heartbeat row, if any.
 --
--- Arguments: _group_id, _member;
---            _if_recent  only when it is some seconds old at most, as it nearly always is.
--- Returns:   its time and its place in the table; no row before the first heartbeat.
--- Errors:    none.
+-- Arguments: _if_recent  consider only the last 15 seconds.
 -- Tables:    member_beats (read).
 --
--- Backwards, so that it meets no old version in the table. But of a page of the index PostgreSQL reads all entries that
--- match, and under an old snapshot these are hundreds: so callers try _if_recent first. Without settings, so that
--- PostgreSQL puts the query in place of the call.
+-- The backward scan avoids dead heap tuples, but PostgreSQL still reads all matching entries of an index page, which
+-- are hundreds under an old snapshot. Callers therefore try _if_recent first. There is no SET clause, so that it can be
+-- inlined.
 CREATE OR REPLACE FUNCTION pgcursus.last_beat(_group_id bigint, _member text, _if_recent boolean DEFAULT false)
 RETURNS TABLE (beat_at timestamptz, place tid)
 LANGUAGE sql STABLE ROWS 1

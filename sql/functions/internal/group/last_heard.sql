@@ -1,8 +1,5 @@
--- last_heard: when a member last gave a sign of life.
+-- last_heard: returns the time of a member's last heartbeat or rebalance request.
 --
--- Arguments: _m  the member.
--- Returns:   the time of its latest heartbeat, or of what it last did in a rebalance.
--- Errors:    none.
 -- Tables:    member_beats (read).
 CREATE OR REPLACE FUNCTION pgcursus.last_heard(_m pgcursus.group_members)
 RETURNS timestamptz

@@ -1,8 +1,5 @@
--- leave_group: removes a member and gives its partitions to the others.
+-- leave_group: removes a member and rebalances its group. _topic and _generation are checked unless NULL.
 --
--- Arguments: _group, _member (the whole id), _topic (NULL: none named);
---            _generation  the member's; NULL: do not compare.
--- Returns:   nothing.
 -- Errors:    PC001 as refuse_wrong_topic() and check_member(); serialization_failure: try again.
 -- Tables:    group_definitions, group_members (written).
 CREATE OR REPLACE FUNCTION pgcursus.leave_group(

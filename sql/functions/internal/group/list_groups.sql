@@ -1,8 +1,5 @@
--- list_groups: the names of all registered groups.
+-- list_groups: lists the names of the registered groups in bytewise order.
 --
--- Arguments: none.
--- Returns:   a row a group, in bytewise order of names.
--- Errors:    none.
 -- Tables:    group_definitions (read).
 CREATE OR REPLACE FUNCTION pgcursus.list_groups()
 RETURNS TABLE (name text)

@@ -1,12 +1,11 @@
--- lock_group: makes the caller the only one who changes a group, until its transaction ends.
+-- lock_group: locks a group exclusively until the transaction ends.
 --
--- Arguments: _group  the group's name.
--- Returns:   the group's row, also of a tombstone; NULL when the name was never registered.
--- Errors:    serialization_failure above READ COMMITTED when another has just changed the group.
+-- Returns:   the group's row, even if it is no longer registered; NULL if the name was never registered.
+-- Errors:    serialization_failure above READ COMMITTED after a concurrent change.
 -- Tables:    group_definitions (locked).
 --
--- First the row, then the lock that commits share: those who change groups queue at the row, and
--- commits get their turn between two of them.
+-- The row is locked before the advisory lock. Writers thus queue on the row, and offset commits can take the shared
+-- lock between two of them.
 CREATE OR REPLACE FUNCTION pgcursus.lock_group(_group text)
 RETURNS pgcursus.group_definitions
 LANGUAGE plpgsql VOLATILE

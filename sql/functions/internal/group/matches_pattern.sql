@@ -1,9 +1,4 @@
--- matches_pattern: whether a topic's name matches a pattern.
---
--- Arguments: _name; _pattern  `*` is any run of characters, `?` exactly one, everything else itself.
--- Returns:   true or false.
--- Errors:    none.
--- Tables:    none.
+-- matches_pattern: matches a topic name against a pattern with the wildcards `*` and `?`.
 CREATE OR REPLACE FUNCTION pgcursus.matches_pattern(_name text, _pattern text)
 RETURNS boolean
 LANGUAGE sql IMMUTABLE PARALLEL SAFE

@@ -1,13 +1,9 @@
--- new_member_id: an id for a member that joins.
+-- new_member_id: generates an unused member ID, _base plus a hyphen and four digits, for a locked group.
 --
--- Arguments: _group_id  the group, which is locked; _generation  its current one;
---            _base  the name that the client chose.
--- Returns:   the name, a hyphen, four digits: an id that no member has.
--- Errors:    PC001 no_member_id {reason} when 64 draws were all taken.
+-- Errors:    PC001 no_member_id {reason} after 64 collisions.
 -- Tables:    group_members (read).
 --
--- The digits follow from the generation, which every join raises: they look random, and who is gone
--- does not come back as somebody else within 10000 generations.
+-- The digits are derived from the generation, so an ID is not reused within 10,000 generations.
 CREATE OR REPLACE FUNCTION pgcursus.new_member_id(_group_id bigint, _generation bigint, _base text)
 RETURNS text
 LANGUAGE plpgsql VOLATILE
@@ -17,7 +13,7 @@ DECLARE
   _id text;
 BEGIN
   FOR _draw IN 1..64 LOOP
-    -- 3877 has no factor in common with 10000: each number has its turn.
+    -- 3877 is coprime to 10000, so the sequence covers every number.
     _id := _base || '-' || lpad((((_generation + _draw) % 10000 * 3877 + _group_id % 10000 * 6151) % 10000)::text,
                                 4, '0');
     PERFORM FROM group_members m WHERE m.group_id = _group_id AND m.member_id = _id;

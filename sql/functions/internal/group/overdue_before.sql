@@ -1,14 +1,9 @@
--- overdue_before: members last heard of before this time have lost their place.
+-- overdue_before: returns the time before which a last heartbeat means that the session has timed out.
 --
--- Arguments: _session_timeout_ms  how long a member may be silent.
--- Returns:   a time; NULL while nobody is to be removed: the caller's session has been connected for
---            less than the timeout, so heartbeats may not have got through of late.
--- Errors:    none.
--- Tables:    none.
+-- Returns:   NULL while the broker's connection is younger than the timeout (pgcursus.contact_since), because
+--            heartbeats may have been lost.
 --
--- Nodes write heartbeats down up to a second after they came, and one that is killed or has just lost its
--- session has not written the last ones; nobody may lose a place by that, hence two seconds more. A node
--- says in pgcursus.contact_since when its session began.
+-- Two seconds of grace are added: brokers write heartbeats up to a second late, and lose the last ones when they fail.
 CREATE OR REPLACE FUNCTION pgcursus.overdue_before(_session_timeout_ms bigint)
 RETURNS timestamptz
 LANGUAGE plpgsql VOLATILE

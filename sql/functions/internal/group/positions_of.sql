@@ -1,10 +1,4 @@
--- positions_of: the partitions at a range of positions of a group's expansion.
---
--- Arguments: _topics, _partition_counts  the expansion;
---            _first, _count              the range.
--- Returns:   a row a partition, in the order of topics and partitions.
--- Errors:    none.
--- Tables:    none.
+-- positions_of: maps a range of indexes in a group's concatenated partition list to topics and partitions.
 CREATE OR REPLACE FUNCTION pgcursus.positions_of(
   _topics text[], _partition_counts int[], _first int, _count int)
 RETURNS TABLE (topic text, partition int)

@@ -1,13 +1,10 @@
--- rebalance_group: begins the group's next generation and assigns its partitions to its members.
+-- rebalance_group: starts a new generation of a locked group, assigns its partitions and notifies the brokers.
 --
--- Arguments: _group  the group's name; it is locked.
--- Returns:   the new generation. Where the members divide the partitions, it is the old one, and they are to join
---            again for the next.
--- Errors:    none.
+-- Returns:   the new generation. For a classic group it starts the join phase and returns the current one.
 -- Tables:    group_definitions, group_members (written).
 --
--- Of n partitions and m members, both sorted, each member takes n/m in a row and the first n mod m
--- take one more. Tells the nodes, whose cached generation is then worth nothing.
+-- Range assignment: with n partitions and m members, both sorted, each member gets n/m consecutive partitions and the
+-- first n mod m members one more.
 CREATE OR REPLACE FUNCTION pgcursus.rebalance_group(_group text)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
@@ -27,7 +24,7 @@ BEGIN
                                THEN clock_timestamp() ELSE g.last_rebalance END
    WHERE g.name = _group
   RETURNING g.group_id, g.generation,
-            CASE WHEN g.selector <> 'queue'  -- where everybody gets records of all partitions
+            CASE WHEN g.selector <> 'queue'  -- queue members share all partitions
                  THEN (SELECT sum(c.n) FROM unnest(g.partition_counts) AS c (n)) END
        INTO STRICT _group_id, _generation, _partitions;
   IF _partitions > 0 THEN

@@ -1,11 +1,7 @@
--- refuse_wrong_topic: refuses a request whose topic does not fit its group.
+-- refuse_wrong_topic: like check_group_topic(), for a group row that the caller has already read.
 --
--- Arguments: _group  the group's row; NULL (or a tombstone) when there is no such group;
---            _topic  the topic of the request; NULL when it names none.
--- Returns:   nothing.
--- Errors:    PC001 topic_needed when no topic is named and the group is no subscription of
---            several; topic_not_assigned_to_group {expected, actual}, or {actual} for a subscription.
--- Tables:    none.
+-- Errors:    PC001 topic_needed if _topic is NULL and the group is unknown or has a single topic;
+--            topic_not_assigned_to_group, with wrong_topic_fields().
 CREATE OR REPLACE FUNCTION pgcursus.refuse_wrong_topic(_group pgcursus.group_definitions, _topic text)
 RETURNS void
 LANGUAGE plpgsql STABLE

@@ -1,11 +1,7 @@
--- register_configured_group: registers a group of a node's configuration, or finds it registered alike.
+-- register_configured_group: idempotently registers a group from a broker's configuration.
 --
--- Arguments: _group       the name, which is valid;
---            _topics      what it consumes, one at least;
---            _partitions  how many partitions each of them must have; 0: any number.
--- Returns:   nothing.
--- Errors:    as register_group(); PC001 group_differs {reason} when a topic has another number
---            of partitions: then nothing is registered.
+-- Arguments: _partitions  the required partition count of each topic; 0: any.
+-- Errors:    as register_group(); PC001 group_differs {reason} if a partition count differs.
 -- Tables:    as register_group().
 CREATE OR REPLACE FUNCTION pgcursus.register_configured_group(
   _group text, _topics text[], _partitions int[])

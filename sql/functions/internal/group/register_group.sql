@@ -1,8 +1,7 @@
--- register_group: registers a consumer group, or finds it registered alike.
+-- register_group: idempotently registers a consumer group.
 --
--- Arguments: _group     the name, which is valid;
---            _selector  'topic', 'topics' or 'pattern'; _selector_text  its value.
--- Returns:   the topics that the group consumes, comma separated in bytewise order.
+-- Arguments: _selector  'topic', 'topics' or 'pattern'; _selector_text  its value.
+-- Returns:   the group's topics, comma-separated in bytewise order.
 -- Errors:    PC001 as resolve_subscription() and adopt_group(); group_differs {reason} when the group is
 --            registered differently; serialization_failure: try again.
 -- Tables:    group_definitions (written), topic_definitions (locked).

@@ -1,7 +1,5 @@
--- remove_group: removes a group with its offsets.
+-- remove_group: deletes an empty group and its offsets.
 --
--- Arguments: _group.
--- Returns:   nothing.
 -- Errors:    PC001 group_not_found {group}, group_in_use {group}: it has members; serialization_failure: try again.
 -- Tables:    group_definitions (written), group_members (read).
 CREATE OR REPLACE FUNCTION pgcursus.remove_group(_group text)

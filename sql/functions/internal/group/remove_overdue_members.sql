@@ -1,10 +1,8 @@
--- remove_overdue_members: takes the members out of a group that have been silent for too long.
+-- remove_overdue_members: removes the timed-out members of a locked group and returns their number.
 --
--- Arguments: _group_id            the group, which is locked;
---            _session_timeout_ms  how long a member may be silent that has no timeout of its own.
--- Returns:   how many were removed; the caller rebalances.
--- Errors:    none.
 -- Tables:    group_members (written), member_beats (read).
+--
+-- The caller rebalances. _session_timeout_ms is the default for members without their own.
 CREATE OR REPLACE FUNCTION pgcursus.remove_overdue_members(_group_id bigint, _session_timeout_ms bigint)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
@@ -16,7 +14,7 @@ DECLARE
   _removed bigint := 0::bigint;
 BEGIN
   FOR _member IN SELECT m.* FROM group_members m WHERE m.group_id = _group_id AND is_overdue(m, _before) FOR UPDATE LOOP
-    -- Again, as who had the row's lock may have written a heartbeat.
+    -- Recheck: the previous holder of the row lock may have written a heartbeat.
     DELETE FROM group_members m WHERE m.group_id = _group_id AND m.member_id = _member.member_id AND is_overdue(m, _before);
     _removed := _removed + FOUND::int;
   END LOOP;

@@ -1,11 +1,7 @@
--- resolve_subscription: the topics that a selector stands for, kept as they are until the transaction
--- ends.
+-- resolve_subscription: resolves a selector to sorted topic names and locks those topics in shared mode.
 --
--- Arguments: _group     the group, for the errors;
---            _selector  'topic', 'topics' or 'pattern'; _selector_text  its value.
--- Returns:   the names, sorted and without repeats.
--- Errors:    PC001 invalid_subscription {reason} (a pattern that matches nothing), topic_not_found
---            {topic}, group_differs {reason} (a topic twice).
+-- Errors:    PC001 invalid_subscription {reason} if a pattern matches nothing; topic_not_found {topic}; group_differs
+--            {reason} for a duplicate topic.
 -- Tables:    topic_definitions (locked).
 CREATE OR REPLACE FUNCTION pgcursus.resolve_subscription(
   _group text, _selector text, _selector_text text)
@@ -27,7 +23,7 @@ BEGIN
     _named := CASE _selector WHEN 'topic' THEN ARRAY[_selector_text]
                              ELSE string_to_array(_selector_text, ',') END;
   END IF;
-  -- Partitions cannot be added to a topic, nor can it be dropped, while its row is locked.
+  -- The row lock prevents dropping a topic or adding partitions to it.
   PERFORM t.name FROM topic_definitions t WHERE t.name = ANY (_named) ORDER BY t.name FOR SHARE;
   SELECT n.name INTO _missing
     FROM unnest(_named) WITH ORDINALITY AS n (name, place)

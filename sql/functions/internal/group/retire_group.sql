@@ -1,12 +1,9 @@
--- retire_group: ends the registration of a group, and with it its offsets.
+-- retire_group: unregisters a locked, empty group.
 --
--- Arguments: _group  its name; it is locked, and has no members.
--- Returns:   nothing.
--- Errors:    none.
 -- Tables:    group_definitions, queue_positions, queue_deliveries (written).
 --
--- The name keeps its registration epoch, raised by one. The offsets belong to an incarnation that is no more, so
--- nobody sees them; trim_offset_commits() removes them.
+-- The row stays, with an incremented registration epoch. The offsets belong to the old group ID and become invisible;
+-- trim_offset_commits() deletes them.
 CREATE OR REPLACE FUNCTION pgcursus.retire_group(_group text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE

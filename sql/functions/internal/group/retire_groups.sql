@@ -1,13 +1,10 @@
--- retire_groups: ends the groups that consume a topic, when the topic is deleted or truncated.
+-- retire_groups: unregisters the groups of a locked topic that is being deleted or truncated.
 --
--- Arguments: _topic  the topic's name, whose row is locked. No group on it has members
---              (group_in_use).
--- Returns:   nothing.
 -- Errors:    serialization_failure: try again.
 -- Tables:    group_definitions (written).
 --
--- A group whose members choose what they read goes on without the topic, and so does a work queue that has others. What
--- a queue knows of the topic goes with its log.
+-- The caller has checked group_in_use(). Classic groups, and queues with members or other topics, only lose the topic.
+-- A queue's state for the topic is removed with its log.
 CREATE OR REPLACE FUNCTION pgcursus.retire_groups(_topic text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE

@@ -1,8 +1,5 @@
--- store_beat: writes a member's heartbeat down.
+-- store_beat: records a heartbeat. The caller holds the member's row lock, at READ COMMITTED.
 --
--- Arguments: _group_id, _member  whose row the caller has locked, at READ COMMITTED.
--- Returns:   nothing.
--- Errors:    none.
 -- Tables:    member_beats (written).
 CREATE OR REPLACE FUNCTION pgcursus.store_beat(_group_id bigint, _member text)
 RETURNS void

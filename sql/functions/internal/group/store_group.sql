@@ -1,10 +1,9 @@
--- store_group: registers a group name, for the first time or again.
+-- store_group: registers a new or previously unregistered group name.
 --
--- Arguments: _current  the locked row of the name; NULL when it was never registered;
---            _group    the name; _selector ('topic', 'topics', 'pattern', 'members'), _selector_text  as given;
---            _topics   sorted and without repeats, all of them existing and locked.
--- Returns:   the new row: generation 0, no members, no offsets.
--- Errors:    serialization_failure when another session registers the name at the same time.
+-- Arguments: _current  the locked row; NULL if the name was never registered;
+--            _topics   existing, locked topics, sorted and distinct.
+-- Returns:   the new row, with generation 0 and no members or offsets.
+-- Errors:    serialization_failure if the name is registered concurrently.
 -- Tables:    group_definitions (written), topic_definitions (read).
 CREATE OR REPLACE FUNCTION pgcursus.store_group(
   _current pgcursus.group_definitions, _group text, _selector text, _selector_text text,

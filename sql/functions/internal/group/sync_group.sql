@@ -1,8 +1,5 @@
--- sync_group: a member's assignment; it also counts as a heartbeat.
+-- sync_group: returns a member's assignment and records a heartbeat. _topic and _generation are checked unless NULL.
 --
--- Arguments: _group, _member (the whole id), _topic (NULL: none named);
---            _generation  the member's; NULL: do not compare.
--- Returns:   as assignment_of().
 -- Errors:    PC001 as refuse_wrong_topic() and check_member(); serialization_failure: try again.
 -- Tables:    group_definitions (read), group_members (written).
 CREATE OR REPLACE FUNCTION pgcursus.sync_group(
@@ -15,7 +12,7 @@ AS $$
 DECLARE
   _current group_definitions;
 BEGIN
-  -- The share lock keeps generation and members as they are seen here, whatever the isolation level.
+  -- The share lock keeps the generation and members stable at any isolation level.
   SELECT g.* INTO _current FROM group_definitions g WHERE g.name = _group FOR SHARE;
   PERFORM refuse_wrong_topic(_current, _topic);
   PERFORM check_member(_current, _group, _member, _generation);

@@ -1,8 +1,5 @@
--- topics_of_pattern: the topics whose names a pattern matches.
+-- topics_of_pattern: returns the names of the topics that match a pattern, in bytewise order; NULL if there are none.
 --
--- Arguments: _pattern  as matches_pattern().
--- Returns:   their names in bytewise order; NULL when there is none.
--- Errors:    none.
 -- Tables:    topic_definitions (read).
 CREATE OR REPLACE FUNCTION pgcursus.topics_of_pattern(_pattern text)
 RETURNS text[]

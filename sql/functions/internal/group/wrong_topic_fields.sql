@@ -1,9 +1,4 @@
--- wrong_topic_fields: the fields of topic_not_assigned_to_group.
---
--- Arguments: _selector, _topics  of the group; _topic  that of the request.
--- Returns:   {expected, actual}; without `expected` for a subscription, which has several.
--- Errors:    none.
--- Tables:    none.
+-- wrong_topic_fields: builds the fields of topic_not_assigned_to_group; `expected` only for a single-topic group.
 CREATE OR REPLACE FUNCTION pgcursus.wrong_topic_fields(_selector text, _topics text[], _topic text)
 RETURNS jsonb
 LANGUAGE sql IMMUTABLE

@@ -1,12 +1,9 @@
--- bucket_for_role: a bucket that the calling SQL user may use.
+-- bucket_for_role: returns a bucket that the calling role may read or write, according to _operation.
 --
--- Arguments: _bucket     its name;
---            _operation  read or write.
--- Returns:   its row.
--- Errors:    undefined_object for an unknown bucket; insufficient_privilege where an ACL says no.
+-- Errors:    undefined_object for an unknown bucket; insufficient_privilege if an ACL denies access.
 -- Tables:    kv_buckets (read), and as acl_permits().
 --
--- To ACLs a bucket is a topic with _kv_ before its name.
+-- In ACLs a bucket is the topic _kv_NAME.
 CREATE OR REPLACE FUNCTION pgcursus.bucket_for_role(_bucket text, _operation text)
 RETURNS pgcursus.kv_buckets
 LANGUAGE plpgsql STABLE

@@ -1,7 +1,5 @@
--- bucket_named: a bucket that there must be.
+-- bucket_named: returns a bucket by name.
 --
--- Arguments: _bucket  its name.
--- Returns:   its row.
 -- Errors:    bucket_not_found.
 -- Tables:    kv_buckets (read).
 CREATE OR REPLACE FUNCTION pgcursus.bucket_named(_bucket text)

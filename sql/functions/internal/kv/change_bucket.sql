@@ -1,18 +1,15 @@
--- change_bucket: makes changes of one bucket, which get the next revisions in their order.
+-- change_bucket: applies a batch of changes to a bucket and assigns consecutive revisions.
 --
--- Arguments: _bucket       its name;
---            _keys, _values, _operations  arrays of one length: keys in UTF-8, and for each 0 put, 1 delete or 2 purge,
---                          which have an empty value;
---            _patience_ms  as lock_bucket() takes it.
--- Returns:   status  0 done: first_revision, and created_at, the time of all. Values of more than max_value_bytes have been
---                    left out, and got no revision;
---                    1 there is no such bucket;
---                    2 somebody else has it, and the session's patience is over.
+-- Arguments: _keys, _values, _operations  parallel arrays; an operation is 0 (put), 1 (delete) or 2 (purge), and the
+--              last two have an empty value;
+--            _timeout_ms  as in lock_bucket().
+-- Returns:   status 0: applied, except values larger than max_value_bytes, which get no revision; 1: unknown bucket; 2:
+--            lock timeout.
 -- Errors:    as lock_bucket().
 -- Tables:    kv_buckets (read), kv_entries (read, written).
 --
--- A node gathers what all its clients want for one call, and one commit. At READ COMMITTED each statement sees what was
--- committed before it, so what follows the lock sees what its last holder has done.
+-- A broker batches its clients' writes into one call. It runs at READ COMMITTED, so statements after the lock see the
+-- previous holder's changes.
 CREATE OR REPLACE FUNCTION pgcursus.change_bucket(
   _bucket text, _keys bytea[], _values bytea[], _operations int[], _patience_ms int)
 RETURNS pgcursus.kv_change
@@ -38,7 +35,7 @@ BEGIN
     FROM kv_buckets b
     LEFT JOIN LATERAL kv_tail(_bucket_id) t ON true
    WHERE b.bucket_id = _bucket_id;
-  IF _max_bytes IS NULL THEN  -- deleted meanwhile
+  IF _max_bytes IS NULL THEN  -- deleted concurrently
     RETURN ROW(1, NULL, NULL, NULL, NULL)::kv_change;
   END IF;
   INSERT INTO kv_entries (bucket_id, revision, created_at, operation, key, whole_key, value)

@@ -1,13 +1,10 @@
--- change_key: a change of one key by an SQL user.
+-- change_key: puts, deletes or purges one key for the SQL API.
 --
--- Arguments: _bucket     its name;
---            _key;
---            _value      of a put;
---            _operation  as change_bucket() takes it;
---            _expected   the revision of the key's present value, 0 for none; NULL: any.
--- Returns:   the change's revision; NULL: another value was there than expected, and nothing has changed.
--- Errors:    as bucket_for_role(); invalid_parameter_value for an empty or missing key or value, or one too long;
---            serialization_failure above READ COMMITTED.
+-- Arguments: _operation  as in change_bucket();
+--            _expected   the required current revision; 0: the key must not exist; NULL: no check.
+-- Returns:   the revision of the change; NULL if _expected did not match.
+-- Errors:    as bucket_for_role(); invalid_parameter_value for an invalid key or value; serialization_failure above
+--            READ COMMITTED.
 -- Tables:    kv_upkeep (locked, above READ COMMITTED), and as change_bucket().
 CREATE OR REPLACE FUNCTION pgcursus.change_key(_bucket text, _key text, _value bytea, _operation int, _expected bigint DEFAULT NULL)
 RETURNS bigint
@@ -37,8 +34,8 @@ BEGIN
   IF current_setting('transaction_isolation') = 'read committed' THEN
     _change := change_bucket(_bucket, ARRAY[_bytes], ARRAY[_value], ARRAY[_operation], NULL);
   ELSE
-    -- The caller's snapshot may be older than the bucket's last revision, which the primary key notices, and than the
-    -- removal of revisions, which this lock does.
+    -- The snapshot may predate the bucket's last revision, which the primary key detects, or the removal of revisions,
+    -- which this lock detects.
     PERFORM FROM kv_upkeep u WHERE u.bucket_id = _found.bucket_id FOR SHARE;
     BEGIN
       _change := change_bucket(_bucket, ARRAY[_bytes], ARRAY[_value], ARRAY[_operation], NULL);

@@ -1,11 +1,9 @@
--- changes_of_bucket: what has changed in a bucket since a revision, for those who watch it.
+-- changes_of_bucket: returns a bucket's changes after a revision, for watchers.
 --
--- Arguments: _bucket_id;
---            _after      a revision;
---            _key        only of this key, in UTF-8; NULL: of any;
---            _max_bytes  it ends with the entry that goes beyond it.
--- Returns:   entries in the order of their revisions. A row without an operation comes last, with the revision up to which
---            nothing else has changed. It is a lower one than _after when a fail-over has lost changes.
+-- Arguments: _key        a filter, in UTF-8; NULL: all keys;
+--            _max_bytes  the result ends with the entry that exceeds it.
+-- Returns:   entries in revision order. A complete result ends with a row without an operation that holds the bucket's
+--            last revision, which is below _after if a failover lost changes.
 -- Errors:    bucket_not_found.
 -- Tables:    kv_buckets, kv_entries (read).
 CREATE OR REPLACE FUNCTION pgcursus.changes_of_bucket(

@@ -1,16 +1,16 @@
--- create_bucket: makes a key-value bucket.
+-- create_bucket: creates a key-value bucket.
 --
--- Arguments: bucket           its name: 1 to 1,000 bytes;
---            max_history      how many entries each key keeps;
---            max_value_bytes  how long a value may be; 104,791,600 at most, which fits the frames of all protocols;
---            ttl              how long entries count; NULL, or a century: for ever;
---            if_not_exists    leave one that exists as it is.
+-- Arguments: bucket           the name, 1 to 1,000 bytes;
+--            max_history      the number of entries retained per key;
+--            max_value_bytes  the maximum value size; capped at 104,791,600, which fits the frames of all protocols;
+--            ttl              the time after which entries expire; NULL, or 100 years or more: never;
+--            if_not_exists    do nothing if the bucket exists.
 -- Returns:   nothing.
 -- Example:   SELECT pgcursus.create_bucket('sessions', ttl => interval '1 hour');
 -- Errors:    bucket_exists; bucket_refused, with a reason.
 -- Tables:    kv_buckets, kv_upkeep (written).
 --
--- For administrators, and for those to whom they grant it.
+-- For administrators, who may grant it to other roles.
 CREATE OR REPLACE FUNCTION pgcursus.create_bucket(
   bucket text, max_history int DEFAULT 1, max_value_bytes int DEFAULT 1048576, ttl interval DEFAULT NULL,
   if_not_exists boolean DEFAULT false)

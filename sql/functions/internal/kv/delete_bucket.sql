@@ -1,12 +1,12 @@
--- delete_bucket: deletes a key-value bucket with all it has. Watches of it end.
+-- delete_bucket: deletes a key-value bucket and its entries, and ends its watches.
 --
--- Arguments: bucket  its name.
+-- Arguments: bucket.
 -- Returns:   nothing.
 -- Example:   SELECT pgcursus.delete_bucket('sessions');
 -- Errors:    bucket_not_found; lock_not_available after lock_timeout.
 -- Tables:    kv_buckets (written).
 --
--- Housekeeping removes its entries. For administrators, and for those to whom they grant it.
+-- For administrators, who may grant it to other roles. Housekeeping reclaims the space.
 CREATE OR REPLACE FUNCTION pgcursus.delete_bucket(bucket text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER

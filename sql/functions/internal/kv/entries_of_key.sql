@@ -1,9 +1,7 @@
--- entries_of_key: the history of a key, oldest first: its last puts and deletes, as many as its bucket keeps.
+-- entries_of_key: returns the retained history of a key, oldest first.
 --
--- Arguments: _bucket     its name;
---            _key        in UTF-8;
---            _max_bytes  of the values: what goes beyond it is left out, the oldest first, but for the newest.
--- Returns:   a row each; operation is 0 for a put and 1 for a delete.
+-- Arguments: _max_bytes  the limit on the size of the values; the oldest are omitted first, the newest never.
+-- Returns:   operation is 0 for a put and 1 for a delete.
 -- Errors:    bucket_not_found.
 -- Tables:    kv_buckets, kv_entries (read).
 CREATE OR REPLACE FUNCTION pgcursus.entries_of_key(_bucket text, _key bytea, _max_bytes bigint)

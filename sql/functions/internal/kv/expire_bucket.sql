@@ -1,10 +1,8 @@
--- expire_bucket: deletes keys of a bucket whose time is over.
+-- expire_bucket: writes deletes for the keys whose current revision is in (_from, _upto], and returns their number.
 --
--- Arguments: _bucket_id;
---            _from, _upto  revisions: those behind the first, up to the second, are so old. The caller has the bucket's lock.
--- Returns:   the number of keys.
--- Errors:    none.
 -- Tables:    kv_entries (written).
+--
+-- The caller holds the bucket's lock.
 CREATE OR REPLACE FUNCTION pgcursus.expire_bucket(_bucket_id bigint, _from bigint, _upto bigint)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE

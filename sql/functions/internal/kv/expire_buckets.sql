@@ -1,13 +1,10 @@
--- expire_buckets: a step of deleting what has outlived the time that its key-value bucket gives it.
+-- expire_buckets: housekeeping step that applies the TTL of key-value buckets.
 --
--- Arguments: none.
--- Returns:   done  rows written and removed; more  whether there may be more.
--- Errors:    none.
+-- Returns:   done  the number of rows written and deleted; more  whether work may remain.
 -- Tables:    kv_buckets (read), kv_entries, kv_upkeep (written).
 --
--- Readers miss such entries at the moment itself. This is for histories and watches, which get a delete; and for room, as
--- a key that was deleted for as long, and for a minute at least, is forgotten. A bucket is looked at when something in it may
--- be so old: one without changes, once in that time.
+-- Reads already ignore expired entries. This step writes the deletes that histories and watchers see, and removes keys
+-- that have been deleted for the TTL and at least a minute. An idle bucket is checked once per TTL.
 CREATE OR REPLACE FUNCTION pgcursus.expire_buckets(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
@@ -32,13 +29,13 @@ BEGIN
   LOOP
     EXIT WHEN done >= 1000;
     CONTINUE WHEN NOT lock_bucket(_bucket.bucket_id, _patience_ms);
-    _patience_ms := 0;  -- who wants the buckets that it has must not wait for others
+    _patience_ms := 0;  -- never wait while holding other buckets' locks
     _expired := coalesce(upkeep_end(_bucket.bucket_id, _bucket.expired_revision, clock_timestamp() - _bucket.ttl, 500),
                          _bucket.expired_revision);
     _forgotten := coalesce(upkeep_end(_bucket.bucket_id, _bucket.forgotten_revision,
                                       clock_timestamp() - _bucket.deletes_stay, 500),
                            _bucket.forgotten_revision);
-    -- The next revision is counted from the last one, which therefore stays.
+    -- Keep the last entry: the next revision is derived from it.
     _forgotten := least(_forgotten, (SELECT t.revision - 1 FROM kv_tail(_bucket.bucket_id) t));
     done := done + expire_bucket(_bucket.bucket_id, _bucket.expired_revision, _expired)
             + forget_deleted_keys(_bucket.bucket_id, _bucket.forgotten_revision, _forgotten);

@@ -1,12 +1,8 @@
--- find_entries: what keys of any buckets have, of one snapshot.
+-- find_entries: looks up a batch of keys, in any buckets, in one snapshot.
 --
--- Arguments: _buckets, _keys  arrays of one length: names, and keys in UTF-8;
---            _max_bytes       longer values are not shown, only how long they are.
--- Returns:   a row each, in order: whether there is such a bucket, and the entry; NULL where the key has none.
--- Errors:    none.
+-- Arguments: _max_bytes  for a larger value only the size is returned.
+-- Returns:   one row per key, in order; the entry's columns are NULL if the key does not exist.
 -- Tables:    kv_buckets, kv_entries (read).
---
--- One query for all clients of a node that ask at the same time.
 CREATE OR REPLACE FUNCTION pgcursus.find_entries(_buckets text[], _keys bytea[], _max_bytes int)
 RETURNS TABLE (has_bucket boolean, revision bigint, created_at timestamptz, byte_count int, value bytea)
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 10

@@ -1,10 +1,9 @@
--- forget_deleted_keys: removes keys of a bucket with their histories that were deleted, and not given a value since.
+-- forget_deleted_keys: removes the history of keys whose last change is a delete in (_from, _upto].
 --
--- Arguments: _bucket_id;
---            _from, _upto  revisions: deletes behind the first, up to the second, are so old. The caller has the bucket's lock.
 -- Returns:   the number of rows removed.
--- Errors:    none.
 -- Tables:    kv_entries (written).
+--
+-- The caller holds the bucket's lock.
 CREATE OR REPLACE FUNCTION pgcursus.forget_deleted_keys(_bucket_id bigint, _from bigint, _upto bigint)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE

@@ -1,9 +1,5 @@
--- kv_entry: what a key has now.
+-- kv_entry: returns the current entry of a short_key(); no row if it is missing, deleted or expired.
 --
--- Arguments: _bucket_id, _ttl  of the bucket;
---            _key              as short_key() makes it.
--- Returns:   the entry; no row for a key that has none, or whose time is over.
--- Errors:    none.
 -- Tables:    kv_entries (read).
 CREATE OR REPLACE FUNCTION pgcursus.kv_entry(_bucket_id bigint, _ttl interval, _key bytea)
 RETURNS TABLE (revision bigint, created_at timestamptz, value bytea)

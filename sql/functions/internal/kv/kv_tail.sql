@@ -1,8 +1,5 @@
--- kv_tail: the last change of a bucket.
+-- kv_tail: returns the revision and time of a bucket's last change, if any.
 --
--- Arguments: _bucket_id.
--- Returns:   its revision and its time; no row for a bucket that never had one.
--- Errors:    none.
 -- Tables:    kv_entries (read).
 CREATE OR REPLACE FUNCTION pgcursus.kv_tail(_bucket_id bigint)
 RETURNS TABLE (revision bigint, created_at timestamptz)

@@ -1,8 +1,5 @@
--- list_buckets: the names of all key-value buckets, by their bytes.
+-- list_buckets: lists the bucket names in bytewise order.
 --
--- Arguments: none.
--- Returns:   a row each.
--- Errors:    none.
 -- Tables:    kv_buckets (read).
 CREATE OR REPLACE FUNCTION pgcursus.list_buckets()
 RETURNS SETOF text

@@ -1,8 +1,5 @@
--- list_keys: the keys of a bucket that have a value, by their bytes.
+-- list_keys: lists a bucket's live keys in bytewise order, up to about _max_bytes.
 --
--- Arguments: _bucket     its name;
---            _max_bytes  of the list: what goes beyond it is left out, but for the first.
--- Returns:   a row each.
 -- Errors:    bucket_not_found.
 -- Tables:    kv_buckets, kv_entries (read).
 CREATE OR REPLACE FUNCTION pgcursus.list_keys(_bucket text, _max_bytes bigint)

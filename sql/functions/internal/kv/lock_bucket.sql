@@ -1,13 +1,11 @@
--- lock_bucket: has the calling transaction alone give out a bucket's revisions, until it ends.
+-- lock_bucket: takes the transaction-level lock that serializes a bucket's revisions.
 --
--- Arguments: _bucket_id;
---            _patience_ms  how long it waits for another that does; NULL: as long as lock_timeout allows.
--- Returns:   whether it has the bucket.
--- Errors:    lock_not_available after lock_timeout, without a patience of its own.
--- Tables:    none.
+-- Arguments: _timeout_ms  the maximum wait; NULL: lock_timeout applies.
+-- Returns:   false on timeout.
+-- Errors:    lock_not_available if _timeout_ms is NULL and lock_timeout expires.
 --
--- Another node has a bucket for some milliseconds, and stands in the same line. An application has it for as long as its
--- transaction takes: a node that waited for that would keep its clients from all other buckets.
+-- Brokers hold the lock for milliseconds, but an application holds it for its whole transaction. Brokers therefore wait
+-- only briefly, so that other buckets are not blocked.
 CREATE OR REPLACE FUNCTION pgcursus.lock_bucket(_bucket_id bigint, _patience_ms int)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE

@@ -1,7 +1,5 @@
--- put_value: what kv_put() does, for bytes.
+-- put_value: implements kv_put() for a value that is already bytea.
 --
--- Arguments: as kv_put(), none with a default.
--- Returns:   as kv_put().
 -- Errors:    as kv_put().
 -- Tables:    as change_key().
 CREATE OR REPLACE FUNCTION pgcursus.put_value(_bucket text, _key text, _value bytea, _expected_revision bigint)

@@ -1,14 +1,10 @@
--- trim_bucket: removes what entries of a bucket have superseded: what their keys have beyond the bucket's history, and what
--- was purged.
+-- trim_bucket: deletes purged entries, and entries beyond the history limit, of the keys changed in [_from, _upto].
 --
--- Arguments: _bucket_id, _max_history  of the bucket;
---            _from, _upto              revisions: those from the first to the second are looked at.
--- Returns:   the number of rows removed.
--- Errors:    none.
+-- Returns:   the number of rows deleted.
 -- Tables:    kv_entries (written).
 --
--- A purge goes with what it has purged. Only the last revision of a bucket stays, since the next one is counted from it: the
--- next step looks at it again.
+-- A purge entry is deleted too. The bucket's last entry is kept until a later step, because the next revision is
+-- derived from it.
 CREATE OR REPLACE FUNCTION pgcursus.trim_bucket(_bucket_id bigint, _max_history int, _from bigint, _upto bigint)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE

@@ -1,14 +1,10 @@
--- trim_buckets: a step of removing what key-value buckets need no more: superseded entries after a minute, and all that is
--- left of deleted buckets.
+-- trim_buckets: housekeeping step that removes superseded entries and the entries of deleted buckets.
 --
--- Arguments: none.
--- Returns:   done  rows removed; more  whether there may be more.
--- Errors:    none.
+-- Returns:   done  the number of rows deleted; more  whether work may remain.
 -- Tables:    kv_buckets (read), kv_entries, kv_upkeep (written).
 --
--- Who watches a bucket and is not quite up to date still finds everything of the last minute. A step begins anywhere
--- among the buckets, looks for some that have something to be removed, and takes these in any order: so neither many buckets
--- nor a busy one keep others waiting.
+-- Superseded entries are kept for a minute, for lagging watchers. A step starts at a random bucket and proceeds in
+-- random order, so that no bucket starves.
 CREATE OR REPLACE FUNCTION pgcursus.trim_buckets(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
@@ -52,7 +48,7 @@ BEGIN
         GET DIAGNOSTICS _count = ROW_COUNT;
         DELETE FROM kv_upkeep u WHERE u.bucket_id = _bucket.bucket_id AND _upto IS NULL;
       ELSE
-        -- A long history is walked for each key.
+        -- The history is scanned for each key, so a long history needs smaller steps.
         _upto := upkeep_end(_bucket.bucket_id, _bucket.trimmed_revision, _before,
                             greatest(1, least(1000, 100000 / _bucket.max_history)));
         _count := trim_bucket(_bucket.bucket_id, _bucket.max_history, _bucket.trimmed_revision, _upto);

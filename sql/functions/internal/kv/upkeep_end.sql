@@ -1,12 +1,8 @@
--- upkeep_end: how far a step of housekeeping goes in a bucket.
+-- upkeep_end: returns the last revision that a housekeeping step covers in a bucket; NULL if there is no work.
 --
--- Arguments: _bucket_id;
---            _from      where the last one ended;
---            _before    it does not go over entries of a later time;
---            _max_rows  that it looks at.
--- Returns:   a revision, with 8 MiB of values before it at most; NULL when there is nothing to do.
--- Errors:    none.
 -- Tables:    kv_entries (read).
+--
+-- The step starts after _from and covers at most _max_rows entries and about 8 MiB of values, none newer than _before.
 CREATE OR REPLACE FUNCTION pgcursus.upkeep_end(_bucket_id bigint, _from bigint, _before timestamptz, _max_rows int)
 RETURNS bigint
 LANGUAGE sql STABLE

@@ -1,7 +1,5 @@
--- watch_start: where somebody begins who wants to be told of changes of a bucket.
+-- watch_start: returns a bucket's ID and last revision, where a new watch starts.
 --
--- Arguments: _bucket  its name.
--- Returns:   its number, and its last revision.
 -- Errors:    bucket_not_found.
 -- Tables:    kv_buckets, kv_entries (read).
 CREATE OR REPLACE FUNCTION pgcursus.watch_start(_bucket text, OUT bucket_id bigint, OUT revision bigint)

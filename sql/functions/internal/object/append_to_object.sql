@@ -1,13 +1,7 @@
--- append_to_object: stores a piece of an object that is being written.
+-- append_to_object: idempotently stores data at byte _position of an upload, and returns the next position.
 --
--- Arguments: _object_id  from begin_object();
---            _position   of the piece's first byte;
---            _data       the piece.
--- Returns:   the position behind it.
--- Errors:    object_not_found when it is not being written, or was given up.
+-- Errors:    object_not_found if the upload is not in progress.
 -- Tables:    object_versions, object_chunks (written).
---
--- The same piece may be sent again.
 CREATE OR REPLACE FUNCTION pgcursus.append_to_object(_object_id bigint, _position bigint, _data bytea)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER

@@ -1,8 +1,5 @@
--- begin_object: begins to write an object, which nobody sees before finish_object().
+-- begin_object: starts an upload, which is invisible until finish_object(), and returns its object ID.
 --
--- Arguments: _store, _name  where it will be: 1 to 1,000 bytes each;
---            _content_type  or NULL.
--- Returns:   its number.
 -- Errors:    store_not_found; object_refused, with a reason.
 -- Tables:    object_stores (read), object_versions (written).
 CREATE OR REPLACE FUNCTION pgcursus.begin_object(_store text, _name text, _content_type text)

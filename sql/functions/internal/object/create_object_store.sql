@@ -1,12 +1,12 @@
--- create_object_store: makes a store for objects, unless there is one.
+-- create_object_store: creates an object store if it does not exist.
 --
--- Arguments: store  its name: 1 to 1,000 bytes.
+-- Arguments: store  the name, 1 to 1,000 bytes.
 -- Returns:   nothing.
 -- Example:   SELECT pgcursus.create_object_store('backups');
 -- Errors:    object_refused, with a reason.
 -- Tables:    object_stores (written).
 --
--- For administrators, and for those to whom they grant it.
+-- For administrators, who may grant it to other roles.
 CREATE OR REPLACE FUNCTION pgcursus.create_object_store(store text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER

@@ -1,11 +1,7 @@
--- delete_object: deletes an object.
+-- delete_object: marks an object as deleted. Housekeeping removes its chunks.
 --
--- Arguments: _store, _name.
--- Returns:   nothing.
 -- Errors:    store_not_found, object_not_found.
 -- Tables:    object_stores (read), object_versions (written).
---
--- Housekeeping removes its bytes.
 CREATE OR REPLACE FUNCTION pgcursus.delete_object(_store text, _name text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER

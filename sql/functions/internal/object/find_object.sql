@@ -1,7 +1,5 @@
--- find_object: an object that there must be.
+-- find_object: returns the ID, size, content type and creation time of an object.
 --
--- Arguments: _store, _name.
--- Returns:   its number, what it is, and when it was stored.
 -- Errors:    store_not_found, object_not_found.
 -- Tables:    object_stores, object_versions (read).
 CREATE OR REPLACE FUNCTION pgcursus.find_object(

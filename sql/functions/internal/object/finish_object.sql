@@ -1,13 +1,11 @@
--- finish_object: puts a written object in the place of the one that had its name.
+-- finish_object: completes an upload of _byte_count bytes, replacing any object of the same name.
 --
--- Arguments: _object_id  from begin_object();
---            _byte_count  how long it is: the position behind its last piece.
--- Returns:   when that was.
--- Errors:    object_not_found when it was given up; object_refused when a piece is missing; serialization_failure above
---            READ COMMITTED.
+-- Returns:   the creation time.
+-- Errors:    object_not_found if the upload has expired; object_refused if a chunk is missing; serialization_failure
+--            above READ COMMITTED.
 -- Tables:    object_versions (written), object_chunks (read).
 --
--- The second time it changes nothing and says the same. Who reads the old one has a minute to end.
+-- It is idempotent. Readers of the replaced object have a minute to finish.
 CREATE OR REPLACE FUNCTION pgcursus.finish_object(_object_id bigint, _byte_count bigint)
 RETURNS timestamptz
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -38,7 +36,7 @@ BEGIN
        WHERE v.object_id = _object_id
       RETURNING v.* INTO _version;
       RETURN _version.touched_at;
-    EXCEPTION WHEN unique_violation THEN  -- another was finished at this moment
+    EXCEPTION WHEN unique_violation THEN  -- a concurrent upload finished first: retry
     END;
   END LOOP;
   RAISE EXCEPTION USING ERRCODE = 'serialization_failure',

@@ -1,7 +1,5 @@
--- list_objects: the objects of a store, by the bytes of their names.
+-- list_objects: lists the objects of a store, ordered bytewise by name.
 --
--- Arguments: _store.
--- Returns:   a row each.
 -- Errors:    store_not_found.
 -- Tables:    object_stores, object_versions (read).
 CREATE OR REPLACE FUNCTION pgcursus.list_objects(_store text)

@@ -1,10 +1,7 @@
--- put_object: stores a whole object that is not long.
+-- put_object: stores a small object in one call and returns its creation time.
 --
--- Arguments: _store, _name, _content_type  as begin_object() takes them;
---            _data  the object.
--- Returns:   when that was.
 -- Errors:    as begin_object() and finish_object().
--- Tables:    as these.
+-- Tables:    as begin_object(), append_to_object() and finish_object().
 CREATE OR REPLACE FUNCTION pgcursus.put_object(_store text, _name text, _content_type text, _data bytea)
 RETURNS timestamptz
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER

@@ -1,10 +1,6 @@
--- read_object: a piece of an object.
+-- read_object: returns up to _chunks chunks of an object, starting at a chunk's byte position.
 --
--- Arguments: _object_id  from find_object();
---            _position   where a chunk begins;
---            _chunks     how many of them.
--- Returns:   a row for each chunk, in order; none when the object was replaced and its removal has begun.
--- Errors:    none.
+-- Returns:   no rows once housekeeping has started to remove the object.
 -- Tables:    object_versions, object_chunks (read).
 CREATE OR REPLACE FUNCTION pgcursus.read_object(_object_id bigint, _position bigint, _chunks int)
 RETURNS SETOF bytea

@@ -1,19 +1,17 @@
--- remove_objects: a step of removing objects that were replaced or deleted a minute ago, and those that nobody has
--- finished to write for an hour.
+-- remove_objects: housekeeping step that removes objects replaced or deleted a minute ago, and uploads idle for an
+-- hour.
 --
--- Arguments: none.
--- Returns:   done  rows removed; more  whether there may be more.
--- Errors:    none.
+-- Returns:   done  the number of rows deleted; more  whether work may remain.
 -- Tables:    object_versions, object_chunks (written).
 --
--- An object that takes more than one step is marked as `removing` by the first. It cannot be appended to, finished or
--- read from then on, and is due whatever the clock says.
+-- An object that needs several steps is marked `removing` by the first. From then on it cannot be appended to, finished
+-- or read, and is due regardless of the clock.
 CREATE OR REPLACE FUNCTION pgcursus.remove_objects(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _most      CONSTANT int := 64;  -- objects, and chunks: 8 MiB
+  _most      CONSTANT int := 64;  -- limits both objects and chunks (8 MiB)
   _left      int := _most;
   _count     int;
   _object_id bigint;

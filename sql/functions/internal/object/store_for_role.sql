@@ -1,12 +1,9 @@
--- store_for_role: looks whether the calling SQL user may use a store.
+-- store_for_role: verifies that the calling role may read or write an object store, and returns its name.
 --
--- Arguments: _store      its name;
---            _operation  read or write.
--- Returns:   its name.
--- Errors:    undefined_object for an unknown store; insufficient_privilege where an ACL says no.
+-- Errors:    undefined_object for an unknown store; insufficient_privilege if an ACL denies access.
 -- Tables:    object_stores (read), and as acl_permits().
 --
--- To ACLs a store is a topic with _obj_ before its name.
+-- In ACLs a store is the topic _obj_NAME.
 CREATE OR REPLACE FUNCTION pgcursus.store_for_role(_store text, _operation text)
 RETURNS text
 LANGUAGE plpgsql STABLE

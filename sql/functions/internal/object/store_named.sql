@@ -1,7 +1,5 @@
--- store_named: the number of a store that there must be.
+-- store_named: returns the ID of an object store.
 --
--- Arguments: _store  its name.
--- Returns:   its number.
 -- Errors:    store_not_found.
 -- Tables:    object_stores (read).
 CREATE OR REPLACE FUNCTION pgcursus.store_named(_store text)

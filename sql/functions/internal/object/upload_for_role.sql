@@ -1,11 +1,9 @@
--- upload_for_role: looks whether an object is being written, and by whom the calling SQL user may stand in for.
+-- upload_for_role: verifies that the calling role may continue an upload, and returns its size so far.
 --
--- Arguments: _upload  from object_begin().
--- Returns:   how many bytes it has.
--- Errors:    undefined_object when it is not being written; insufficient_privilege where an ACL says no.
+-- Errors:    undefined_object if the upload is not in progress; insufficient_privilege if an ACL denies writing.
 -- Tables:    object_stores, object_versions, object_chunks (read), and as acl_permits(); object_versions (locked).
 --
--- Who adds a piece at the same time is waited for, so that its bytes are counted.
+-- The row lock waits for a concurrent append, so that its bytes are counted.
 CREATE OR REPLACE FUNCTION pgcursus.upload_for_role(_upload bigint)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE

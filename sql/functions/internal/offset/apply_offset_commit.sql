@@ -1,13 +1,7 @@
--- apply_offset_commit: stores offsets, all or none.
+-- apply_offset_commit: atomically stores offsets of distinct partitions after a successful check_commit_fence().
 --
--- Arguments: _fence   what check_commit_fence() found, without a refusal;
---            _group, _topic          for the refusal;
---            _partitions, _offsets   arrays of one length, each partition once.
--- Returns:   NULL when they are stored, or as offset_refusal(): then nothing was done.
--- Errors:    none.
+-- Returns:   NULL on success; otherwise the result of offset_refusal(), and nothing is stored.
 -- Tables:    offset_commits (written), and as offset_refusal().
---
--- An offset that is stored already is not stored again.
 CREATE OR REPLACE FUNCTION pgcursus.apply_offset_commit(
   _fence pgcursus.commit_fence, _group text, _topic text, _partitions int[], _offsets bigint[])
 RETURNS jsonb
@@ -22,7 +16,7 @@ DECLARE
   _refusal   jsonb;
 BEGIN
   IF cardinality(_partitions) = 1 THEN
-    -- One statement in the usual case: the offset rises, and the partition reaches as far.
+    -- Fast path: the offset advances and is within the log.
     INSERT INTO offset_commits (group_id, log_id, partition, next_offset)
     SELECT _group_id, _log_id, _partition, _offset
      WHERE NOT EXISTS (SELECT FROM offset_commits o

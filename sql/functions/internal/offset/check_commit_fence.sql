@@ -1,20 +1,15 @@
--- check_commit_fence: may this member commit offsets of these partitions now?
+-- check_commit_fence: checks that a member may commit offsets for the given partitions.
 --
--- Arguments: _group, _topic, _member, _generation  as the member says;
---              (_topic  the group's, or as group_topic());
---            _partitions          the partitions of the topic;
---            _registration_epoch  the incarnation that the client means; NULL: do not compare.
--- Returns:   a refusal (code, fields), or with a NULL code what the offsets are stored under.
--- Errors:    serialization_failure above READ COMMITTED when the group has just changed.
+-- Arguments: _topic  resolved by group_topic();
+--            _registration_epoch  checked unless NULL.
+-- Returns:   the group and log IDs, or an error code with fields. In order of precedence: group_not_found,
+--            topic_not_assigned_to_group, group_epoch_mismatch, member_not_found, wrong_generation, not_owner.
+-- Errors:    serialization_failure above READ COMMITTED after a concurrent change.
 -- Tables:    group_definitions, group_members, topic_definitions (read).
 --
--- The refusals in their order: topic_not_assigned_to_group, group_not_found, group_epoch_mismatch,
--- member_not_found, wrong_generation, not_owner for the first partition that is not the member's.
---
--- What it finds stays true until the caller's transaction ends: the caller holds the group's advisory
--- lock, shared (group_lock_key). Above READ COMMITTED the snapshot may be older than the lock, hence
--- the row lock there; such a caller should have taken it before the advisory lock, or it may deadlock
--- with whoever changes the group.
+-- The caller holds group_lock_key() in shared mode, so the result stays valid until the transaction ends. Above READ
+-- COMMITTED the snapshot may predate that lock, so the row is locked too. Such a caller must lock the row before the
+-- advisory lock, or it can deadlock with lock_group().
 CREATE OR REPLACE FUNCTION pgcursus.check_commit_fence(
   _group text, _topic text, _member text, _generation bigint, _partitions int[],
   _registration_epoch bigint DEFAULT NULL)

@@ -1,11 +1,10 @@
--- check_lone_commit: may somebody who is no member commit offsets of a topic for this group?
+-- check_lone_commit: checks that a non-member may commit offsets of a topic for a registered group.
 --
--- Arguments: _group   a registered group, whose advisory lock the caller holds and, above READ COMMITTED,
---              its row lock; _topic.
--- Returns:   as check_commit_fence(): topic_not_assigned_to_group, group_in_use while the group has
---            members, group_differs for a work queue, else what offsets are stored under.
--- Errors:    none.
+-- Returns:   as check_commit_fence(), with the errors group_in_use (it has members), group_differs (it is a queue) and
+--            topic_not_assigned_to_group.
 -- Tables:    group_definitions, group_members, topic_definitions (read).
+--
+-- The caller holds the group's advisory lock and, above READ COMMITTED, its row lock.
 CREATE OR REPLACE FUNCTION pgcursus.check_lone_commit(_group text, _topic text)
 RETURNS pgcursus.commit_fence
 LANGUAGE plpgsql VOLATILE

@@ -1,12 +1,9 @@
--- check_positions: may somebody say what a group is to read next?
+-- check_positions: performs the checks of commit_positions(), whose arguments and results it shares.
 --
--- Arguments: as commit_positions().
--- Returns:   as commit_positions(); group_id  what the offsets are stored under, NULL when there is no such partition;
---            phase  of the group.
--- Errors:    none.
+-- Returns:   also the group's phase, and group_id, which is NULL if none of the partitions exists.
 -- Tables:    topic_definitions, group_definitions, group_members (read), and as add_group_topics().
 --
--- What it finds stays true until the transaction ends: it takes the group's advisory lock, shared.
+-- It takes the group's advisory lock in shared mode, so the result stays valid until the transaction ends.
 CREATE OR REPLACE FUNCTION pgcursus.check_positions(
   _group text, _member text, _generation bigint, _force boolean, _log_ids bigint[], _partitions int[],
   OUT status int, OUT refusal text, OUT fields text, OUT unknown int[], OUT group_id bigint, OUT phase text)
@@ -29,7 +26,7 @@ BEGIN
     FROM group_members m
    WHERE m.group_id = _current.group_id;
   refusal := CASE
-    WHEN _current.selector = 'queue' THEN 'group_not_found'  -- for whoever knows groups by their offsets
+    WHEN _current.selector = 'queue' THEN 'group_not_found'  -- a queue has no committed offsets
     WHEN _force THEN NULL
     WHEN _current.group_id IS NULL AND (_member IS NOT NULL OR _generation IS NOT NULL) THEN 'group_not_found'
     WHEN CASE WHEN _member IS NULL THEN _has_members ELSE NOT _is_member END THEN 'member_not_found'
@@ -46,7 +43,7 @@ BEGIN
     INTO _topics, unknown
     FROM unnest(_log_ids, _partitions) WITH ORDINALITY AS p (log_id, partition, place)
     LEFT JOIN topic_definitions t ON t.log_id = p.log_id AND p.partition BETWEEN 0 AND t.partition_count - 1;
-  -- A group that divides partitions by its topics keeps them while it has members.
+  -- A group with broker-side assignment keeps its topics while it has members.
   IF NOT _topics <@ coalesce(_current.topics, '{}') AND (_current.selector = 'members' OR NOT _has_members) THEN
     _current := add_group_topics(_group, _topics);
     IF _current.group_id IS NULL THEN

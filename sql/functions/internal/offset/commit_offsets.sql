@@ -1,13 +1,9 @@
--- commit_offsets: commits the offsets of one topic for a member of a group, all or none.
+-- commit_offsets: atomically commits a member's offsets for one topic. Offsets may only advance.
 --
--- Arguments: as check_commit_fence(); _offsets  the next offset to read of each partition.
--- Returns:   status, code and fields; commit_result explains them. A refusal is no error, so that the
---            commits of others in the same transaction stand.
--- Errors:    none but PostgreSQL's own.
+-- Returns:   a commit_result. A rejection is returned, not raised, so the rest of the commit batch succeeds.
 -- Tables:    as check_commit_fence() and apply_offset_commit().
 --
--- Runs at READ COMMITTED: what follows the lock sees the group as it is then. Waits for no group; when
--- one is just being rebalanced the status says so.
+-- Runs at READ COMMITTED. It never waits for a group: during a rebalance the status tells the caller to retry.
 CREATE OR REPLACE FUNCTION pgcursus.commit_offsets(
   _group text, _topic text, _member text, _generation bigint, _registration_epoch bigint,
   _partitions int[], _offsets bigint[])

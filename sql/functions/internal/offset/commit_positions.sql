@@ -1,20 +1,17 @@
--- commit_positions: makes offsets a group's, of several topics, whether they rise or fall.
+-- commit_positions: commits offsets of several topics with Kafka's semantics, in which an offset may move backward.
 --
--- Arguments: _group       its name, which is valid; one that is not known comes into being;
---            _member      NULL: somebody who is none. The group must then have no members, unless _force;
---            _generation  the member's; NULL: do not compare;
---            _force       do not ask who commits;
---            _log_ids, _partitions  arrays of one length, as all that follow; each partition once;
---            _offsets     the next ones to read; a negative one takes back what was committed;
---            _leader_epochs, _metadata  kept beside them; NULL elements: none.
--- Returns:   status   0: committed; 1: refused, see refusal and fields; 2: the group is just being changed, nothing
---                     was done: try again;
---            unknown  the places in the arrays, from 1 on, of partitions that are not there (any more).
---            The refusals in their order: group_not_found, member_not_found, wrong_generation, group_rebalancing.
--- Errors:    none but PostgreSQL's own.
+-- Arguments: _group       created if it is unknown;
+--            _member      NULL for a non-member; the group must then be empty;
+--            _generation  checked unless NULL;
+--            _force       skip the membership checks;
+--            _log_ids, _partitions, _offsets, _leader_epochs, _metadata  parallel arrays of distinct partitions; a
+--              negative offset deletes the committed offset.
+-- Returns:   status   0: committed; 1: rejected (group_not_found, member_not_found, wrong_generation or
+--            group_rebalancing, in that order); 2: the group is locked, retry;
+--            unknown  the 1-based array indexes of partitions that do not exist.
 -- Tables:    as check_positions() and store_positions().
 --
--- For protocols in which the last commit counts. At READ COMMITTED, and waits for no group, as commit_offsets().
+-- Like commit_offsets(), it runs at READ COMMITTED and never waits for a group.
 CREATE OR REPLACE FUNCTION pgcursus.commit_positions(
   _group text, _member text, _generation bigint, _force boolean, _log_ids bigint[], _partitions int[],
   _offsets bigint[], _leader_epochs int[], _metadata text[],

@@ -1,13 +1,10 @@
--- committed_offset: the next offset that a group has committed for a partition.
+-- committed_offset: returns a group's committed offset for a partition, or NULL.
 --
--- Arguments: _group_id  an incarnation of a group; _log_id, _partition.
--- Returns:   the offset; NULL when nothing was ever committed.
--- Errors:    none.
 -- Tables:    offset_commits (read).
 CREATE OR REPLACE FUNCTION pgcursus.committed_offset(_group_id bigint, _log_id bigint, _partition int)
 RETURNS bigint
 LANGUAGE plpgsql STABLE
--- Its plan is kept, however small the tables were.
+-- The cached plan must use the index even if the table was small when it was planned.
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$

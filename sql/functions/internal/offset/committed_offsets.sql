@@ -1,13 +1,9 @@
--- committed_offsets: what several groups have committed, of one snapshot.
+-- committed_offsets: looks up a batch of committed offsets, of any groups, in one snapshot.
 --
--- Arguments: _groups, _log_ids, _partitions  arrays of one length.
--- Returns:   a row each, in order; NULL where nothing was committed or the group is not registered. Of a work queue the
---            first record that is not done.
--- Errors:    none.
+-- Returns:   one row per array element, in order; NULL if there is no offset. For a queue, queue_start().
 -- Tables:    group_definitions, offset_commits (read), and as queue_start().
 --
--- Where consumers of a node begin: one query for all that ask at the same time. It looks for itself, since
--- committed_offset() would be a query for each.
+-- It inlines committed_offset(), which would run one query per element.
 CREATE OR REPLACE FUNCTION pgcursus.committed_offsets(
   _groups text[], _log_ids bigint[], _partitions int[])
 RETURNS SETOF bigint

@@ -1,10 +1,8 @@
--- committed_positions: what a group has committed, with all that was kept beside it.
+-- committed_positions: returns a group's committed offsets with leader epoch and metadata, for OffsetFetch.
 --
--- Arguments: _group;
---            _log_ids, _partitions  arrays of one length; both NULL: every partition for which it has committed.
--- Returns:   a row for each partition that has an offset, by topic and partition. is_staged: an open transaction may
---            change it when it commits; then there is a row also without an offset.
--- Errors:    none.
+-- Arguments: _log_ids, _partitions  parallel arrays; NULL: all partitions.
+-- Returns:   one row per partition with a committed or pending offset. is_staged: an open transaction has an offset
+--            pending (KIP-447).
 -- Tables:    group_definitions, offset_commits, topic_definitions, transaction_offsets, transaction_states,
 --            transaction_cleanup (read).
 CREATE OR REPLACE FUNCTION pgcursus.committed_positions(_group text, _log_ids bigint[], _partitions int[])

@@ -1,8 +1,6 @@
--- fetch_offset: the committed offset of a group for a partition.
+-- fetch_offset: returns a group's committed offset for a partition, and its registration epoch.
 --
--- Arguments: _group; _topic  the group's, or as group_topic(); _partition.
--- Returns:   one row: next_offset, NULL when nothing was committed (also for a partition that is not
---            there), and the group's registration epoch. Of a work queue the first record that is not done.
+-- Returns:   next_offset is NULL if there is none or the partition does not exist. For a queue, queue_start().
 -- Errors:    PC001 group_not_found {group}, topic_not_assigned_to_group.
 -- Tables:    group_definitions, topic_definitions, offset_commits (read).
 CREATE OR REPLACE FUNCTION pgcursus.fetch_offset(

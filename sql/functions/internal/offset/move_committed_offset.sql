@@ -1,13 +1,9 @@
--- move_committed_offset: makes an offset the committed one, whether it is greater or less.
+-- move_committed_offset: sets a committed offset, backward or forward. The caller holds the group's advisory lock.
 --
--- Arguments: _group_id, _log_id, _partition, _offset.
--- Returns:   nothing.
--- Errors:    none.
 -- Tables:    offset_commits (written), offset_trim_progress (locked).
 --
--- The greatest offset counts, so those above go. Ordinary commits only insert and never come here. The
--- caller holds the group's advisory lock. Trimming passes by while its row is locked: the two would
--- otherwise delete the same rows, each in an order of its own.
+-- The highest stored offset is the committed one, so higher rows are deleted. The lock on offset_trim_progress keeps
+-- trim_offset_commits() from deleting the same rows in another order, which could deadlock.
 CREATE OR REPLACE FUNCTION pgcursus.move_committed_offset(
   _group_id bigint, _log_id bigint, _partition int, _offset bigint)
 RETURNS void

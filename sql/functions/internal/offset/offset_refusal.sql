@@ -1,20 +1,14 @@
--- offset_refusal: why these offsets cannot become a group's.
+-- offset_refusal: validates offsets after a successful check_commit_fence().
 --
--- Arguments: _fence   what check_commit_fence() found, without a refusal;
---            _group, _topic          for the refusal;
---            _partitions, _offsets   arrays of one length.
--- Returns:   NULL when nothing is wrong, else {code, fields} of the first that is: offset_regression when
---            it is below what is committed, offset_out_of_range when it is beyond the end of its partition.
--- Errors:    none.
+-- Returns:   NULL if all are valid; otherwise {code, fields} for the first invalid one: offset_regression below the
+--            committed offset, or offset_out_of_range beyond the log end, which would silently skip records.
 -- Tables:    offset_commits, partition_states, record_batches (read).
---
--- An offset beyond the end would skip records that nobody has read yet, without a word.
 CREATE OR REPLACE FUNCTION pgcursus.offset_refusal(
   _fence pgcursus.commit_fence, _group text, _topic text, _partitions int[], _offsets bigint[])
 RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus, pg_catalog, pg_temp
--- Its plan is kept, however small the tables were.
+-- The cached plan must use the index even if the table was small when it was planned.
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$

@@ -1,9 +1,4 @@
--- offset_regression_fields: what the refusal of an offset below the committed one says.
---
--- Arguments: _group, _topic, _partition; _current  what is committed; _offset  what was wanted.
--- Returns:   {reason}.
--- Errors:    none.
--- Tables:    none.
+-- offset_regression_fields: builds the fields of the error offset_regression.
 CREATE OR REPLACE FUNCTION pgcursus.offset_regression_fields(
   _group text, _topic text, _partition int, _current bigint, _offset bigint)
 RETURNS jsonb

@@ -1,13 +1,9 @@
--- store_positions: makes offsets the committed ones of a group, whether they are greater or less than before.
+-- store_positions: stores the offsets of commit_positions(), skipping unknown partitions.
 --
--- Arguments: _group_id; the rest as commit_positions().
--- Returns:   nothing.
--- Errors:    none.
 -- Tables:    offset_commits (written), topic_definitions (read), offset_trim_progress (locked).
 --
--- Partitions that are not there are passed over. The greatest offset counts, so a lower one takes those above away;
--- trimming stands aside meanwhile, as in move_committed_offset(). What is committed again and again is noted once a
--- day, as a sign of life (expire_groups()).
+-- Moving an offset backward works as in move_committed_offset(). An unchanged offset is rewritten once a day, so that
+-- expire_groups() sees the group as active.
 CREATE OR REPLACE FUNCTION pgcursus.store_positions(
   _group_id bigint, _log_ids bigint[], _partitions int[], _offsets bigint[], _leader_epochs int[], _metadata text[])
 RETURNS void

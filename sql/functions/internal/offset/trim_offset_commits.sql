@@ -1,17 +1,13 @@
--- trim_offset_commits: a step of removing committed offsets that count no more.
+-- trim_offset_commits: housekeeping step that deletes superseded offsets and those of unregistered groups.
 --
--- Arguments: none.
--- Returns:   done  rows removed;
---            more  whether the pass through the table goes on.
--- Errors:    none.
+-- Returns:   done  the number of rows deleted; more  whether the pass continues.
 -- Tables:    offset_commits, offset_trim_progress (written), group_definitions (read).
 --
--- Removes those below the partition's current one, and all of an incarnation that is no more. A step
--- looks at so many rows in the order of the key and remembers where it stopped; the last one is looked
--- at again, as it may be superseded by the next.
+-- Each step scans a fixed number of rows in key order and saves its position. The last row is scanned again, because
+-- the next row may supersede it.
 --
--- While a snapshot keeps what the last pass removed, no other pass begins: it would walk over all of that again, and
--- free nothing. The session remembers the last transaction that removed something.
+-- No new pass starts while a snapshot can still see the rows that the last one deleted: it would rescan them and free
+-- nothing. The session remembers the last transaction that deleted rows.
 CREATE OR REPLACE FUNCTION pgcursus.trim_offset_commits()
 RETURNS TABLE (done bigint, more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1

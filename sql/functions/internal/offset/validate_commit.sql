@@ -1,8 +1,7 @@
--- validate_commit: would a commit be accepted now?
+-- validate_commit: performs the checks of commit_offsets() for one partition, without committing.
 --
--- Arguments: as commit_offsets(), of one partition; _offset  NULL: only whether the member may.
--- Returns:   nothing.
--- Errors:    PC001, the refusals of commit_offsets(); serialization_failure: try again.
+-- Arguments: _offset  NULL: check only the membership.
+-- Errors:    PC001 with the error codes of commit_offsets(); serialization_failure: try again.
 -- Tables:    as check_commit_fence() and offset_refusal().
 CREATE OR REPLACE FUNCTION pgcursus.validate_commit(
   _group text, _topic text, _member text, _generation bigint, _registration_epoch bigint,

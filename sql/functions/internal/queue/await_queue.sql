@@ -1,12 +1,6 @@
--- await_queue: waits until nobody else is taking records of a partition for a queue, but not for long.
+-- await_queue: waits up to _timeout_ms for a queue's lock on a partition; false on timeout.
 --
--- Arguments: _group_id, _log_id, _partition; _patience_ms  0: not at all.
--- Returns:   whether the caller has the partition now, until its transaction ends.
--- Errors:    none.
--- Tables:    none.
---
--- Who waits in the line of the lock gets it in turn, however many want it. Somebody who took records in a transaction
--- that stays open must not hold up the others for as long.
+-- The lock queue makes the wait fair. The timeout keeps a long transaction from blocking other workers.
 CREATE OR REPLACE FUNCTION pgcursus.await_queue(_group_id bigint, _log_id bigint, _partition int, _patience_ms int)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
@@ -23,6 +17,6 @@ BEGIN
   PERFORM set_config('lock_timeout', _before, true);
   RETURN true;
 EXCEPTION WHEN lock_not_available THEN
-  RETURN false;  -- and with the subtransaction the setting has gone back
+  RETURN false;  -- the subtransaction's rollback restores lock_timeout
 END
 $$;

@@ -1,19 +1,15 @@
--- beat_worker: a worker joins a work queue, says that it is still there, or leaves.
+-- beat_worker: handles ShareGroupHeartbeat (KIP-932): a share consumer joins, stays in or leaves a queue.
 --
--- Arguments: _group, _member  names, which are valid;
---            _epoch     0: joins, perhaps again; greater: what it was told last; less: leaves, and gives back what it
---                       has;
---            _topics    what it wants records of, also topics that do not exist yet; NULL: as before;
---            _rack_id, _client_id, _client_host  for people;
---            _session_ms  how long it may be silent.
--- Returns:   status     NULL: all is well; unknown_group, unknown_member: it has to join; wrong_epoch; inconsistent:
---                       the group is no queue;
---            epoch      of the queue, which rises with its members and what they read;
---            topics     those of the worker.
+-- Arguments: _epoch   0: join; positive: the last epoch received; negative: leave and release all records;
+--            _topics  the subscription, which may name missing topics; NULL: unchanged.
+-- Returns:   status  NULL on success; unknown_group, unknown_member, wrong_epoch, or inconsistent if the group is not a
+--            queue;
+--            epoch   the group epoch;
+--            topics  the member's subscription.
 -- Errors:    serialization_failure: try again.
 -- Tables:    group_definitions, group_members, member_beats, queue_deliveries (written), topic_definitions (read).
 --
--- Every worker may have records of all partitions of its topics, so there is nothing to divide and nobody to wait for.
+-- Every member may acquire from all partitions of its topics, so there is no assignment to wait for.
 CREATE OR REPLACE FUNCTION pgcursus.beat_worker(
   _group text, _member text, _epoch bigint, _topics text[], _rack_id text, _client_id text, _client_host text,
   _session_ms int, OUT status text, OUT epoch bigint, OUT topics text[])
@@ -59,7 +55,7 @@ BEGIN
         DO UPDATE SET topics = excluded.topics, rack_id = excluded.rack_id, last_heartbeat = clock_timestamp();
     epoch := rebalance_group(_group);
   ELSE
-    PERFORM set_config('synchronous_commit', 'off', true);  -- there will be another in some seconds
+    PERFORM set_config('synchronous_commit', 'off', true);  -- a lost heartbeat is harmless
     PERFORM FROM group_members m WHERE m.group_id = _g.group_id AND m.member_id = _member FOR NO KEY UPDATE;
     IF FOUND THEN
       PERFORM store_beat(_g.group_id, _member);

@@ -1,15 +1,14 @@
--- copy_dead_letters: copies records that nobody could process to a topic of their own.
+-- copy_dead_letters: copies records that still exist to the dead-letter topic, in the caller's transaction.
 --
--- Arguments: _log_id, _partition, _offsets  the records;
---            _suffix   see dead_letter_topic();
---            _headers  what their headers get more, as header_block() makes it.
--- Returns:   nothing. What was removed meanwhile is not copied.
+-- Arguments: _suffix   as in dead_letter_topic();
+--            _headers  additional headers, encoded by header_block().
 -- Errors:    as dead_letter_topic() and check_log_not_removed().
--- Tables:    record_batches, partition_states, drainer_rests (read), staged_records (written), and as dead_letter_topic() and append().
+-- Tables:    record_batches, partition_states, drainer_rests (read), staged_records (written), and as
+--            dead_letter_topic() and append().
 --
--- A copy keeps everything but the offset and the producer. It is there if, and only if, the caller's transaction commits. Copies take
--- the way of publish(), so that nobody has to wait for the partition of the dead letters. A node whose transaction ends
--- at once (pgcursus.ends_soon) appends them itself when nobody else is appending there: its client may look for them.
+-- A copy keeps everything except the offset and the producer. Copies go through the outbox, so the caller never waits
+-- for the dead-letter partition. A broker that commits immediately (pgcursus.ends_soon) appends them directly if the
+-- partition is free, so that its client can read them at once.
 CREATE OR REPLACE FUNCTION pgcursus.copy_dead_letters(
   _log_id bigint, _partition int, _offsets int8multirange, _suffix text, _headers bytea)
 RETURNS void
@@ -17,7 +16,7 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
-SET jit = off  -- which PostgreSQL would take for the price of a scan that is off
+SET jit = off  -- the cost of a disabled scan would trigger JIT
 AS $$
 DECLARE
   _target bigint := dead_letter_topic(_log_id, _suffix);
@@ -28,9 +27,9 @@ DECLARE
   _result append_result;
 BEGIN
   IF _target IS NULL THEN
-    RETURN;  -- the topic is gone, and its records with it
+    RETURN;  -- the source topic was deleted
   END IF;
-  IF _name IS NULL THEN  -- the dead letter topic was truncated or deleted just now
+  IF _name IS NULL THEN  -- the dead-letter topic was truncated or deleted concurrently
     PERFORM copy_dead_letters(_log_id, _partition, _offsets, _suffix, _headers);
     RETURN;
   END IF;
@@ -67,7 +66,7 @@ BEGIN
         nullif(ARRAY[_letter.aggregate_version], '{NULL}'), nullif(ARRAY[_letter.metadata], '{NULL}'),
         nullif(ARRAY[_letter.event_id], '{NULL}'), nullif(ARRAY[_letter.payload_digest], '{NULL}'),
         _headers => ARRAY[_letter.headers]);
-      _is_now := _result.status = 0;  -- a rejected record and those after it are staged
+      _is_now := _result.status = 0;  -- after a rejection, use the outbox
     END IF;
     IF NOT _is_now THEN
       INSERT INTO staged_records (

@@ -1,9 +1,4 @@
--- count_offsets: how many offsets there are in a set.
---
--- Arguments: _offsets  bounded.
--- Returns:   the number.
--- Errors:    none.
--- Tables:    none.
+-- count_offsets: returns the number of offsets in a bounded multirange.
 CREATE OR REPLACE FUNCTION pgcursus.count_offsets(_offsets int8multirange)
 RETURNS bigint
 LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE

@@ -1,15 +1,12 @@
--- dead_letter_topic: the topic that takes what nobody could process of another one; it is made when it is first needed.
+-- dead_letter_topic: returns the log ID of a topic's dead-letter topic, creating it if necessary.
 --
--- Arguments: _log_id  of the other topic; _suffix  what its name has more.
--- Returns:   the log of the dead letters; NULL when the other topic is gone.
--- Errors:    none.
+-- Returns:   NULL if the source topic no longer exists.
 -- Tables:    topic_definitions, acl_entries (read, written), partition_states (written).
 --
--- It has one partition and keeps records for a week. Who may use the one topic may use the other: a record must not
--- become public by failing. A name that would be too long ends with a hash instead.
+-- The name is the source's plus _suffix, shortened with a hash if necessary. The topic has one partition and a week of
+-- retention. It inherits the source's access rules, so that failed records do not become public.
 --
--- Creators of topics wait for one another (create_topic). A worker's transaction may last, so nobody waits for this one
--- but who needs the same topic.
+-- It does not take create_topic()'s global lock, because a worker's transaction may be long.
 CREATE OR REPLACE FUNCTION pgcursus.dead_letter_topic(_log_id bigint, _suffix text)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
@@ -34,7 +31,7 @@ BEGIN
           _topic.auth_policy, _topic.read_acl, _topic.write_acl)
       ON CONFLICT DO NOTHING
   RETURNING t.log_id INTO _found;
-  IF NOT FOUND THEN  -- somebody else has just made it
+  IF NOT FOUND THEN  -- created concurrently
     RETURN (SELECT t.log_id FROM topic_definitions t WHERE t.name = _name);
   END IF;
   INSERT INTO partition_states (log_id, partition) VALUES (_found, 0);

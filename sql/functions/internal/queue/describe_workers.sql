@@ -1,9 +1,5 @@
--- describe_workers: work queues with those who have joined them.
+-- describe_workers: lists the members of queues, in order; an empty queue has one row without member_id.
 --
--- Arguments: _groups  names.
--- Returns:   a row for each worker, in order of group and worker; a queue without any has one row without member_id.
---            epoch  as beat_worker().
--- Errors:    none.
 -- Tables:    group_definitions, group_members (read).
 CREATE OR REPLACE FUNCTION pgcursus.describe_workers(_groups text[])
 RETURNS TABLE (name text, member_id text, rack_id text, client_id text, client_host text, topics text[],

@@ -1,7 +1,5 @@
--- give_up: puts records of a queue among the dead letters.
+-- give_up: copies records to the topic NAME.dlq with the header delivery-count.
 --
--- Arguments: _log_id, _partition, _offsets  the records; _delivery_count  how many times they were handed out.
--- Returns:   nothing. They are in the topic NAME.dlq, with the number as the header delivery-count.
 -- Errors:    as dead_letter_topic().
 -- Tables:    as copy_dead_letters().
 CREATE OR REPLACE FUNCTION pgcursus.give_up(

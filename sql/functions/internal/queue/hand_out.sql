@@ -1,18 +1,14 @@
--- hand_out: gives a worker of a queue records of one partition, for a time.
+-- hand_out: leases records of one partition to a worker: released and expired records first, then new ones.
 --
--- Arguments: _group_id    a queue that the caller keeps (lock_queue);
---            _log_id, _partition  the caller has its consumer_lock_key();
---            _holder      the worker;
---            _most, _most_bytes  as visible_offsets();
---            _until       when the records are anybody's again;
---            _from_end    where a queue begins that has had nothing of the partition: with what is appended from now
---                         on, or with the earliest.
--- Returns:   a row for each lot of records: offsets, and how many times they have been handed out, this one included;
---            byte_count   about what they have.
+-- Arguments: _holder    the worker;
+--            _max_count, _max_bytes  as in visible_offsets();
+--            _until     the end of the lease;
+--            _from_end  start a new partition at the log end instead of the log start.
+-- Returns:   one row per set of offsets, with its delivery count, including this delivery, and approximate size.
 -- Errors:    as give_up().
 -- Tables:    queue_positions, queue_deliveries (written), partition_states, record_batches, transaction_states (read).
 --
--- First what others have given back or kept for too long, then what nobody has had.
+-- The caller holds lock_queue() and the partition's consumer_lock_key().
 CREATE OR REPLACE FUNCTION pgcursus.hand_out(
   _group_id bigint, _log_id bigint, _partition int, _holder text, _most bigint, _most_bytes bigint, _until timestamptz,
   _from_end boolean)
@@ -32,7 +28,7 @@ BEGIN
   SELECT q.* INTO _old FROM queue_position(_group_id, _log_id, _partition) q;
   SELECT t.earliest_offset, t.committed_limit INTO _earliest, _end FROM partition_tail(_log_id, _partition) t;
   IF NOT FOUND THEN
-    RETURN;  -- a topic that was deleted or truncated
+    RETURN;  -- the topic was deleted or truncated
   END IF;
   _new := _old;
   IF _old.version IS NULL THEN
@@ -46,7 +42,7 @@ BEGIN
                                WHERE o.log_id = _log_id AND o.partition = _partition AND o.group_id = _group_id
                                  AND o.leased_until <= _now
                                  FOR UPDATE SKIP LOCKED);
-    -- What somebody is just settling may come back, if his transaction fails.
+    -- Recheck skipped rows in a second: the transaction that is acknowledging them may roll back.
     SELECT coalesce(min(CASE WHEN d.leased_until <= _now THEN _now + interval '1 second' ELSE d.leased_until END),
                     'infinity') INTO _new.next_expiry
       FROM queue_deliveries d

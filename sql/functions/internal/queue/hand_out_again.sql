@@ -1,13 +1,10 @@
--- hand_out_again: gives a worker what others of its queue have had and not done.
+-- hand_out_again: leases released and expired records to a worker. Arguments and result are those of hand_out().
 --
--- Arguments: as hand_out().
--- Returns:   as hand_out(); byte_count  about what the records have.
 -- Errors:    as give_up().
 -- Tables:    queue_deliveries (written), and as visible_offsets() and give_up().
 --
--- Records that were handed out five times are given up here: a queue must not come to a halt over one that nobody can
--- process, nor over the time that many of them take, so that a call copies only some. What retention or compaction has
--- removed meanwhile is forgotten.
+-- Records that were delivered five times are dead-lettered instead, a limited number per call, so that they cannot
+-- stall the queue. Records removed by retention or compaction are dropped.
 CREATE OR REPLACE FUNCTION pgcursus.hand_out_again(
   _group_id bigint, _log_id bigint, _partition int, _holder text, _most bigint, _most_bytes bigint, _until timestamptz)
 RETURNS TABLE (offsets int8multirange, delivery_count int, byte_count bigint)
@@ -17,7 +14,7 @@ AS $$
 #variable_conflict use_column
 DECLARE
   _most_deliveries CONSTANT int := 5;
-  _letters      bigint := 1000::bigint;  -- as many and as large as one call gives up
+  _letters      bigint := 1000::bigint;  -- dead-letter limits per call
   _letter_bytes bigint := 16777216::bigint;
   _is_over      boolean;
   _row          queue_deliveries;

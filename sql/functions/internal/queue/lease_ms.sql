@@ -1,9 +1,6 @@
--- lease_ms: how long a worker wants to have a record.
+-- lease_ms: validates a lease duration and converts it to milliseconds.
 --
--- Arguments: _lease.
--- Returns:   milliseconds.
--- Errors:    invalid_parameter_value unless it lasts a millisecond at least, and a year at most.
--- Tables:    none.
+-- Errors:    invalid_parameter_value unless it is between 1 millisecond and 365 days.
 CREATE OR REPLACE FUNCTION pgcursus.lease_ms(_lease interval)
 RETURNS bigint
 LANGUAGE plpgsql IMMUTABLE

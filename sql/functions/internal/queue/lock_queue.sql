@@ -1,11 +1,10 @@
--- lock_queue: keeps a work queue as it is until the caller's transaction ends; one that does not exist is made.
+-- lock_queue: locks a queue in shared mode, after creating it or adding _topics if necessary.
 --
--- Arguments: as make_queue().
--- Returns:   the group's id; NULL for a group of another kind.
--- Errors:    serialization_failure when the group or a topic is removed at the same time: try again.
+-- Returns:   the group ID; NULL if the group is not a queue.
+-- Errors:    serialization_failure if the group or a topic is removed concurrently.
 -- Tables:    group_definitions (read), and as make_queue().
 --
--- Any number of callers share a queue. What they look at under the lock is newer than the lock, at READ COMMITTED.
+-- It needs READ COMMITTED, so that later statements see the state as of the lock.
 CREATE OR REPLACE FUNCTION pgcursus.lock_queue(_group text, _topics text[])
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE

@@ -1,14 +1,10 @@
--- make_queue: makes a group a work queue that has certain topics, if it is none yet, and the caller the only one who
--- changes who and what is in it.
+-- make_queue: creates a queue or adds existing topics to one, and locks its row.
 --
--- Arguments: _group   its name, which is valid; _topics  existing ones, beside those that it has.
--- Returns:   the group's row; NULL for a group of another kind, also one without members: its offsets say nothing of
---            single records.
--- Errors:    none.
+-- Returns:   the group's row; NULL for another group type, even an empty one, which has no per-record state.
 -- Tables:    group_definitions (written), topic_definitions (locked).
 --
--- For READ COMMITTED. The locks in the order of all others: topics, the group's row, and for a new queue its advisory
--- lock. That of an old one its workers have for as long as their transactions last, and others may join meanwhile.
+-- Runs at READ COMMITTED. Lock order: topics, the group's row and, for a new queue only, its advisory lock. Workers
+-- hold an existing queue's advisory lock for whole transactions, and members must be able to join meanwhile.
 CREATE OR REPLACE FUNCTION pgcursus.make_queue(_group text, _topics text[])
 RETURNS pgcursus.group_definitions
 LANGUAGE plpgsql VOLATILE
@@ -37,7 +33,7 @@ BEGIN
              WHERE t.name = ANY (_current.topics || _topics))
      WHERE g.name = _group
     RETURNING g.* INTO STRICT _current;
-    PERFORM announce('control', 'group ' || _group);  -- who may look at it depends on its topics
+    PERFORM announce('control', 'group ' || _group);  -- authorization depends on the topics
   END IF;
   RETURN _current;
 END

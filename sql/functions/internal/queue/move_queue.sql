@@ -1,11 +1,9 @@
--- move_queue: has a work queue go on somewhere else in a partition.
+-- move_queue: sets a queue's start offset in a partition and discards its deliveries.
 --
--- Arguments: _group_id, _log_id, _partition; the caller has the group alone (lock_group);
---            _offset  the next record to hand out; NULL: the queue forgets the partition, and begins anew when it is
---                     asked.
--- Returns:   nothing. What was leased is no longer, and what waited is forgotten.
--- Errors:    none.
+-- Arguments: _offset  NULL deletes the partition's state.
 -- Tables:    queue_positions, queue_deliveries (written).
+--
+-- The caller holds lock_group().
 CREATE OR REPLACE FUNCTION pgcursus.move_queue(_group_id bigint, _log_id bigint, _partition int, _offset bigint)
 RETURNS void
 LANGUAGE plpgsql VOLATILE

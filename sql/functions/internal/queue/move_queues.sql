@@ -1,10 +1,8 @@
--- move_queues: has a work queue go on elsewhere, or forget topics.
+-- move_queues: sets or deletes the start offsets of a queue without members.
 --
--- Arguments: _group;
---            _topics, _partitions, _offsets  an element each: the next record to hand out. Without a partition: the
---                                            queue forgets the topic.
--- Returns:   the place in the arrays, from 1 on, of each that is not there, and why: topic_not_found: the topic, or the
---            queue has it not; partition_not_found; offset_out_of_range.
+-- Arguments: _topics, _partitions, _offsets  parallel arrays; a NULL partition removes the topic from the queue.
+-- Returns:   the 1-based index of each failed element, with topic_not_found, partition_not_found or
+--            offset_out_of_range.
 -- Errors:    PC001 group_not_found {group}, group_in_use {group} while it has workers; serialization_failure: try
 --            again.
 -- Tables:    group_definitions, queue_positions, queue_deliveries (written), group_members, partition_states (read).
@@ -48,7 +46,7 @@ BEGIN
          SET topics = array_remove(g.topics, _asked.topic),
              partition_counts = g.partition_counts[:array_position(g.topics, _asked.topic) - 1]
                                 || g.partition_counts[array_position(g.topics, _asked.topic) + 1:]
-       WHERE g.name = _group AND _asked.topic = ANY (g.topics);  -- else it was named twice
+       WHERE g.name = _group AND _asked.topic = ANY (g.topics);  -- otherwise a duplicate
     END IF;
   END LOOP;
 END

@@ -1,15 +1,13 @@
--- nack_record: somebody could not process a record, whatever group it reads for; when that has happened too often, the
--- record goes to the dead letters.
+-- nack_record: counts a processing failure of a record, across all groups, and dead-letters it after _max_count
+-- retries.
 --
--- Arguments: _log_id, _partition, _offset  the record;
---            _most     how often it may be tried again;
---            _suffix, _headers  as copy_dead_letters().
--- Returns:   is_routed    it is among the dead letters, and forgotten here;
---            retry_count  else how often that has happened.
--- Errors:    PC001 offset_out_of_range {offset} when there is no such record; and as copy_dead_letters().
+-- Arguments: _suffix, _headers  as in copy_dead_letters().
+-- Returns:   is_routed    whether it was dead-lettered, which resets the count;
+--            retry_count  the number of failures so far.
+-- Errors:    PC001 offset_out_of_range {offset} if the record does not exist; as copy_dead_letters().
 -- Tables:    nack_retries (written), and as copy_dead_letters().
 --
--- Whoever reads it begins anew when nobody has asked for five minutes.
+-- The count also resets after five minutes without a failure.
 CREATE OR REPLACE FUNCTION pgcursus.nack_record(
   _log_id bigint, _partition int, _offset bigint, _most int, _suffix text, _headers bytea,
   OUT is_routed boolean, OUT retry_count int)

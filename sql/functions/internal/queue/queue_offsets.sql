@@ -1,8 +1,5 @@
--- queue_offsets: where a work queue stands.
+-- queue_offsets: returns a queue's start offset and lag for each partition; both are NULL before the first delivery.
 --
--- Arguments: _group.
--- Returns:   a row for each partition of its topics, in order: start_offset as queue_start(), NULL where nothing was
---            handed out; leader_epoch; lag: how many offsets are not done, NULL likewise.
 -- Errors:    PC001 group_not_found {group}.
 -- Tables:    group_definitions, topic_definitions, partition_states, queue_positions, queue_deliveries (read).
 CREATE OR REPLACE FUNCTION pgcursus.queue_offsets(_group text)

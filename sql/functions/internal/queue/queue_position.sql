@@ -1,11 +1,8 @@
--- queue_position: how far a partition has been handed out to the workers of a queue.
+-- queue_position: returns a queue's current position row for a partition; no row before the first delivery.
 --
--- Arguments: _group_id, _log_id, _partition.
--- Returns:   the row that counts; none: nothing was ever handed out.
--- Errors:    none.
 -- Tables:    queue_positions (read).
 --
--- PostgreSQL puts the query in place of the call.
+-- There is no SET clause, so that it can be inlined.
 CREATE OR REPLACE FUNCTION pgcursus.queue_position(_group_id bigint, _log_id bigint, _partition int)
 RETURNS SETOF pgcursus.queue_positions
 LANGUAGE sql STABLE ROWS 1

@@ -1,8 +1,5 @@
--- queue_settings_of: what is set for work queues.
+-- queue_settings_of: returns the stored settings of the named queues, in order.
 --
--- Arguments: _groups  names.
--- Returns:   a row for each that has settings, in order.
--- Errors:    none.
 -- Tables:    queue_settings (read).
 CREATE OR REPLACE FUNCTION pgcursus.queue_settings_of(_groups text[])
 RETURNS SETOF pgcursus.queue_settings

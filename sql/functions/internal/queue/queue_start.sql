@@ -1,8 +1,5 @@
--- queue_start: the first record of a partition that the workers of a queue have not done.
+-- queue_start: returns a queue's first unacknowledged offset in a partition; NULL before the first delivery.
 --
--- Arguments: _group_id, _log_id, _partition.
--- Returns:   its offset, which is that of the next record when all are done; NULL: nothing was ever handed out.
--- Errors:    none.
 -- Tables:    queue_positions, queue_deliveries (read).
 CREATE OR REPLACE FUNCTION pgcursus.queue_start(_group_id bigint, _log_id bigint, _partition int)
 RETURNS bigint

@@ -1,9 +1,5 @@
--- release_for_worker: gives back whatever a worker has of some partitions.
+-- release_for_worker: releases all records that a share consumer holds in the given partitions.
 --
--- Arguments: _group, _member  as beat_worker();
---            _log_ids, _partitions  two arrays of one length.
--- Returns:   nothing.
--- Errors:    none.
 -- Tables:    group_definitions (read), queue_deliveries (written).
 CREATE OR REPLACE FUNCTION pgcursus.release_for_worker(
   _group text, _member text, _log_ids bigint[], _partitions int[])
@@ -18,7 +14,7 @@ BEGIN
    WHERE g.name = _group AND g.registered AND d.group_id = g.group_id AND d.holder = _member
      AND d.log_id = p.log_id AND d.partition = p.partition;
   IF FOUND THEN
-    PERFORM announce('control', 'group ' || _group);  -- others wait for records
+    PERFORM announce('control', 'group ' || _group);  -- wake waiting consumers
   END IF;
 END
 $$;

@@ -1,9 +1,6 @@
--- set_queue: says where a work queue begins in partitions that it has had nothing of.
+-- set_queue: sets where a queue, which need not exist yet, starts in new partitions.
 --
--- Arguments: _group     its name, which is valid; there may be no such group yet;
---            _from_end  with what is appended from then on, or else with the earliest record; NULL: as its workers ask.
--- Returns:   nothing.
--- Errors:    none.
+-- Arguments: _from_end  true: the log end; false: the log start; NULL: as the worker requests.
 -- Tables:    queue_settings (written).
 CREATE OR REPLACE FUNCTION pgcursus.set_queue(_group text, _from_end boolean)
 RETURNS void

@@ -1,10 +1,7 @@
--- settle_for_worker: hears from a worker that has joined a work queue what has become of records.
+-- settle_for_worker: applies a share consumer's acknowledgements, even if it has left the group.
 --
--- Arguments: _group, _member  as beat_worker(), who may have left meanwhile;
---            _log_ids, _partitions, _firsts, _lasts, _outcomes  an element a stretch, as settle_records();
---            _lease_ms  as settle_records().
--- Returns:   a row for each partition, in order: whether all of its records were the worker's. Where one was not, nothing has
---            happened.
+-- Arguments: _log_ids, _partitions, _firsts, _lasts, _outcomes  parallel arrays, as in settle_records().
+-- Returns:   one row per partition, in order, with the result of settle_records().
 -- Errors:    PC001 group_not_found {group}; and as settle_records().
 -- Tables:    group_definitions (read), and as settle_records().
 CREATE OR REPLACE FUNCTION pgcursus.settle_for_worker(
@@ -41,7 +38,7 @@ BEGIN
     RETURN NEXT;
   END LOOP;
   IF 'release' = ANY (_outcomes) THEN
-    PERFORM announce('control', 'group ' || _group);  -- others wait for records
+    PERFORM announce('control', 'group ' || _group);  -- wake waiting consumers
   END IF;
 END
 $$;

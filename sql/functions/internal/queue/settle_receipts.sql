@@ -1,10 +1,7 @@
--- settle_receipts: hears from an SQL user what has become of deliveries.
+-- settle_receipts: applies an outcome of settle_records() to receipts from take().
 --
--- Arguments: _receipts  of take(); _outcome, _lease_ms  as settle_records().
--- Returns:   nothing.
--- Errors:    invalid_parameter_value for what is no receipt; insufficient_privilege when the topic denies reading;
---            object_not_in_prerequisite_state when one of the records is not the caller's any more: then nothing has
---            happened.
+-- Errors:    invalid_parameter_value for an invalid receipt; insufficient_privilege if the role may not read the topic;
+--            object_not_in_prerequisite_state if the caller no longer holds a record.
 -- Tables:    topic_definitions, group_definitions (read), and as settle_records().
 CREATE OR REPLACE FUNCTION pgcursus.settle_receipts(_receipts text[], _outcome text, _lease_ms bigint)
 RETURNS void
@@ -35,7 +32,7 @@ BEGIN
       PERFORM readable_topic(_topic, NULL);
       IF settle_records(_lot.group_id, _lot.log_id, _lot.partition, _lot.holder, _lot.offsets, _lot.offsets,
                         array_fill(_outcome, ARRAY[_lot.records]), _lease_ms) THEN
-        IF _outcome = 'release' THEN  -- members on the nodes wait for records
+        IF _outcome = 'release' THEN  -- wake waiting share consumers
           PERFORM announce('control', 'group ' || _group);
         END IF;
         CONTINUE;

@@ -1,18 +1,14 @@
--- settle_records: hears from a worker what has become of records of a partition.
+-- settle_records: applies a worker's acknowledgements in one partition.
 --
--- Arguments: _group_id, _log_id, _partition  the caller has the group's lock, shared, so that nobody moves the queue;
---            _holder    the worker;
---            _firsts, _lasts, _outcomes  stretches of offsets, and of each: accept, it is done; reject, nobody can do
---                       it, and it goes to the dead letters; release, others shall try; extend, the worker needs more
---                       time; skip, there is no record;
---            _lease_ms  the time that `extend` gives, from now on.
--- Returns:   false when one of the records is not the worker's, who has had it for too long, or has settled it: then
---            nothing has happened. Others may have it.
+-- Arguments: _firsts, _lasts, _outcomes  offset ranges, each with accept, reject (dead-letter), release, extend or skip
+--              (a gap);
+--            _lease_ms  the new lease for extend, counted from now.
+-- Returns:   false, with nothing changed, if the worker no longer holds one of the records.
 -- Errors:    as give_up().
 -- Tables:    queue_deliveries (written).
 --
--- A lease that has run out counts until somebody else asks for the record. So whoever is a little late does not do the
--- work for nothing.
+-- The caller holds the group's lock in shared mode, which prevents an offset reset. An expired lease stays valid until
+-- another worker polls the partition, so slightly late work is not wasted.
 CREATE OR REPLACE FUNCTION pgcursus.settle_records(
   _group_id bigint, _log_id bigint, _partition int, _holder text, _firsts bigint[], _lasts bigint[], _outcomes text[],
   _lease_ms bigint)
@@ -61,7 +57,7 @@ BEGIN
      CROSS JOIN unnest(d.offsets) AS o (r);
     _missing := _asked.held - _had.held;
     EXIT WHEN isempty(_missing) AND _asked.extended <@ _had.leased;
-    -- A row that was waited for may have been divided meanwhile, where the worker settles its records one by one.
+    -- Retry if a concurrent acknowledgement by the same worker split a row while this one waited for its lock.
     IF isempty(_missing)
        OR NOT EXISTS (SELECT
                         FROM queue_deliveries d
@@ -85,7 +81,7 @@ BEGIN
     DELETE FROM queue_deliveries d
      WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
        AND d.first_offset = _row.first_offset;
-    -- Neighbours that fare alike stay together, and no row reaches over another.
+    -- Adjacent ranges with the same outcome share a row, and rows never interleave.
     INSERT INTO queue_deliveries (
       log_id, partition, group_id, first_offset, delivery_count, leased_until, holder, offsets)
     SELECT _log_id, _partition, _group_id, min(lower(n.r)), _row.delivery_count,

@@ -1,9 +1,8 @@
--- store_queue_position: puts a row in place of the one that counted.
+-- store_queue_position: replaces a queue's position row with the next version.
 --
--- Arguments: _position  the old row with what has changed in it.
--- Returns:   nothing.
--- Errors:    none: whoever comes here has the partition's consumer_lock_key(), or the group alone.
 -- Tables:    queue_positions (written).
+--
+-- The caller holds the partition's consumer_lock_key() or lock_group().
 CREATE OR REPLACE FUNCTION pgcursus.store_queue_position(_position pgcursus.queue_positions)
 RETURNS void
 LANGUAGE plpgsql VOLATILE

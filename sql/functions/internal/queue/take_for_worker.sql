@@ -1,13 +1,11 @@
--- take_for_worker: gives a worker that has joined a work queue records of any of several partitions, for a time.
+-- take_for_worker: leases records from several partitions to a share consumer.
 --
--- Arguments: _group, _member  as beat_worker(); the rest as take_records(), but that set_queue() may overrule _from_end.
--- Returns:   a row for each stretch of records, in no order; when there are none, one row without a partition. wait_ms
---            as take_records().
+-- Arguments: as in take_records(); set_queue() overrides _from_end.
+-- Returns:   one row per offset range, unordered; otherwise as take_records().
 -- Errors:    PC001 group_not_found {group}, member_not_found {group, member}; serialization_failure: try again.
 -- Tables:    group_members, queue_settings (read), and as lock_queue() and take_records().
 --
--- Its commit is not waited for: if a crash takes the lease back, the records are handed out again, and the worker is
--- told when it comes to settle them.
+-- The commit is asynchronous. If a crash loses the lease, the records are redelivered and the acknowledgement fails.
 CREATE OR REPLACE FUNCTION pgcursus.take_for_worker(
   _group text, _member text, _log_ids bigint[], _partitions int[], _most int, _most_bytes bigint, _lease_ms bigint,
   _from_end boolean, _patience_ms int)

@@ -1,19 +1,15 @@
--- take_records: gives a worker of a queue records of any of several partitions, for a time.
+-- take_records: leases records from several partitions to a worker.
 --
--- Arguments: _group_id, _holder, _most, _most_bytes, _from_end  as hand_out();
---            _log_ids, _partitions  two arrays of one length;
---            _lease_ms     how long the records are the worker's;
---            _patience_ms  how long to wait for a partition that somebody is just taking records of, when no other has
---                          any.
--- Returns:   a row for each lot of records, as hand_out(), with its partition; when there are none, one row without a
---            partition: wait_ms       then there may be some, without one being appended: a lease runs out, or somebody
---            is done with a
---                          partition; NULL: nothing is to be expected.
+-- Arguments: _log_ids, _partitions  parallel arrays;
+--            _timeout_ms  how long to wait for a locked partition if no other has records;
+--            the others   as in hand_out().
+-- Returns:   the rows of hand_out() with their partition. Without records, one row with only wait_ms: the time until a
+--            lease expires or a lock may be free; NULL if only an append can make records available.
 -- Errors:    as hand_out().
 -- Tables:    as hand_out().
 --
--- The caller keeps the queue (lock_queue), and so the logs of its topics. Partitions are tried in any order, so that
--- workers seldom meet at one.
+-- The caller holds lock_queue(), which also keeps the topics' logs from being replaced. Partitions are tried in random
+-- order to reduce contention.
 CREATE OR REPLACE FUNCTION pgcursus.take_records(
   _group_id bigint, _log_ids bigint[], _partitions int[], _holder text, _most bigint, _most_bytes bigint,
   _lease_ms bigint, _from_end boolean, _patience_ms int)
@@ -29,12 +25,12 @@ DECLARE
   _now   timestamptz := clock_timestamp();
   _until timestamptz := _now + _lease_ms * interval '1 millisecond';
   _place record;
-  _busy  int;  -- the place in the arrays of a partition that somebody else has
+  _busy  int;  -- array index of a partition that another worker has locked
   _taken boolean := false;
   _bytes bigint;
   _next  timestamptz := timestamptz 'infinity';
 BEGIN
-  _most_bytes := least(greatest(_most_bytes, 1), 1099511627776);  -- what can be calculated with
+  _most_bytes := least(greatest(_most_bytes, 1), 1099511627776);  -- prevents overflow
   FOR _place IN
     SELECT w.place::int AS place, w.log_id, w.partition, p.next_expiry,
            p.version IS NULL OR p.next_expiry <= _now

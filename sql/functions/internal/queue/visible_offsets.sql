@@ -1,15 +1,10 @@
--- visible_offsets: the next records of a partition that readers of committed records see.
+-- visible_offsets: returns the next offsets in [_from, _end) that are visible at read_committed.
 --
--- Arguments: _log_id, _partition;
---            _from, _end   the first offset, and the one to stop before;
---            _most, _most_bytes  at most so many records, and about so many bytes of keys and payloads; the first
---                                record always comes.
--- Returns:   offsets       those of the records: no markers, nothing aborted or removed, and nothing behind the first
---                          whose transaction is open;
---            next_offset   all below has been looked at;
---            byte_count    about what they have, as their rows do on average.
--- Errors:    none.
--- Tables:    record_batches, partition_states, transaction_states (read). No record is touched.
+-- Arguments: _max_count, _max_bytes  the limits, the second approximate; the first record is always included.
+-- Returns:   offsets      excludes control, aborted and removed records, and stops at an open transaction;
+--            next_offset  where the next scan starts;
+--            byte_count   estimated from each batch's average record size.
+-- Tables:    record_batches, partition_states, transaction_states (read); payloads are not read.
 CREATE OR REPLACE FUNCTION pgcursus.visible_offsets(
   _log_id bigint, _partition int, _from bigint, _end bigint, _most bigint, _most_bytes bigint,
   OUT offsets int8multirange, OUT next_offset bigint, OUT byte_count bigint)
@@ -24,7 +19,7 @@ DECLARE
   _batch  record;
   _room   bigint;
   _first  bigint;
-  _found  bigint;  -- records of the batch that are wanted and visible
+  _found  bigint;  -- visible records of the batch within the range
   _deltas int[];
   _count  bigint := 0::bigint;
 BEGIN
@@ -39,7 +34,7 @@ BEGIN
       FROM record_batches b
       LEFT JOIN transaction_states x USING (transaction_id)
      WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset < _end
-       -- Expired rows stay in their slice until it is truncated.
+       -- Expired rows stay in their storage table until it is truncated.
        AND b.base_offset >= greatest(
              (SELECT p.earliest_offset FROM partition_states p WHERE p.log_id = _log_id AND p.partition = _partition),
              coalesce((SELECT f.base_offset
@@ -82,7 +77,7 @@ BEGIN
     EXIT WHEN _count >= _most;
   END LOOP;
   IF _count = 0 THEN
-    next_offset := greatest(_from, _end);  -- also where rows were removed
+    next_offset := greatest(_from, _end);  -- also skips removed offset ranges
   END IF;
 END
 $$;

@@ -1,17 +1,13 @@
--- delete_subject_versions: takes a subject's schemas out of use, and in a second step out of the database.
+-- delete_subject_versions: soft-deletes or permanently deletes versions of a subject, and returns their numbers.
 --
--- Arguments: _subject;
---            _version       only this one, -1 being the latest; NULL: all;
---            _is_permanent  the second step: schemas that no subject has any more are forgotten with their ids, so
---                           that nobody can read what was written by them;
---            _at_once       both steps.
--- Returns:   the versions that it concerned.
--- Errors:    PC001 subject_not_found {subject}, version_not_found {subject, version}, deleted_already {subject, version},
---            not_deleted_yet {subject, version}, schema_in_use {subject, version}, mode_forbids {subject, mode};
---            `version` is not there where all are meant.
+-- Arguments: _version       -1: the latest; NULL: all;
+--            _is_permanent  also delete schemas that no subject uses any more, which makes their records undecodable;
+--            _at_once       allow a permanent delete without a preceding soft delete.
+-- Errors:    PC001 subject_not_found, version_not_found, deleted_already, not_deleted_yet and schema_in_use, each
+--            {subject, version} (version unless NULL); mode_forbids {subject, mode}.
 -- Tables:    subject_settings, subject_versions, schema_texts, schema_references (written).
 --
--- A subject without versions has no settings of its own either; it keeps the number of its last version.
+-- A subject without versions loses its settings but keeps its last version number.
 CREATE OR REPLACE FUNCTION pgcursus.delete_subject_versions(
   _subject text, _version int, _is_permanent boolean, _at_once boolean)
 RETURNS SETOF int
@@ -20,8 +16,8 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _fields   jsonb;
-  _chosen   int[];  -- those that are there
-  _live     int[];  -- ... and not deleted
+  _chosen   int[];  -- the matching versions
+  _live     int[];  -- those that are not soft-deleted
   _schemas  int[];
 BEGIN
   PERFORM lock_subject(_subject, '{READWRITE,IMPORT}');

@@ -1,10 +1,7 @@
--- find_schema: a version of a subject, by its number or by what it says.
+-- find_schema: looks up a version of a subject by number or by fingerprint.
 --
--- Arguments: _subject;
---            _version       NULL or -1: the latest;
---            _fingerprint   only where the schema has this one; NULL: whatever it has;
---            _with_deleted  also among deleted versions.
--- Returns:   one row; refers_to is an array of {name, subject, version}, NULL when it refers to nothing.
+-- Arguments: _version  NULL or -1: the latest; _fingerprint  NULL: any.
+-- Returns:   one row; refers_to is as in references_of().
 -- Errors:    PC001 subject_not_found {subject}, version_not_found {subject, version}, schema_not_found {subject}.
 -- Tables:    subject_versions, schema_texts, schema_references (read).
 CREATE OR REPLACE FUNCTION pgcursus.find_schema(_subject text, _version int, _fingerprint bytea, _with_deleted boolean)

@@ -1,14 +1,11 @@
--- import_schema: takes a version over from another registry, with the id that records have there.
+-- import_schema: imports a subject version from another registry, keeping its schema ID. It is idempotent.
 --
--- Arguments: _schema_id;
---            _version    its number there; NULL: the next;
---            the others  as register_schema() has them.
--- Returns:   its id, version and guid. One that is there already stays as it is.
--- Errors:    PC001 mode_forbids {subject, mode}: it must be IMPORT; number_taken {subject, schema_id, version}: one of them
---            is another schema's.
+-- Arguments: _version  NULL: the next; the others are as in register_schema().
+-- Errors:    PC001 mode_forbids {subject, mode} unless the mode is IMPORT; number_taken {subject, schema_id, version}
+--            if the ID or version belongs to another schema.
 -- Tables:    subject_settings, schema_texts, schema_references, subject_versions (written).
 --
--- Nothing is compared: what was written there has to be read here.
+-- Compatibility is not checked, because existing records must remain readable.
 CREATE OR REPLACE FUNCTION pgcursus.import_schema(
   _subject text, _schema_id int, _version int, _schema_type text, _schema_text text, _fingerprint bytea,
   _names text[], _subjects text[], _versions int[], OUT schema_id int, OUT version int, OUT guid text)

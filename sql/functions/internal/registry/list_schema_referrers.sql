@@ -1,8 +1,5 @@
--- list_schema_referrers: which schemas refer to a version of a subject.
+-- list_schema_referrers: lists the IDs of the schemas that reference a subject version (-1: the latest).
 --
--- Arguments: _subject; _version  -1: the latest;
---            _with_deleted  also those whose versions are all deleted.
--- Returns:   their ids, in their order.
 -- Errors:    as find_schema().
 -- Tables:    schema_references, subject_versions (read).
 CREATE OR REPLACE FUNCTION pgcursus.list_schema_referrers(_subject text, _version int, _with_deleted boolean)

@@ -1,11 +1,7 @@
--- list_schemas: versions of several subjects, with their schemas.
+-- list_schemas: lists a page of the versions of several subjects, with their schemas.
 --
--- Arguments: _subjects;
---            _with_deleted  deleted versions, too;
---            _only_latest   of each subject only the last of these;
---            _offset, _limit  which part of the list; a negative limit is none.
--- Returns:   them by subject and version, as find_schema() has them: at most 1,000, and about 8 megabytes of text.
--- Errors:    none.
+-- Arguments: _limit  negative: no limit.
+-- Returns:   rows as in find_schema(), by subject and version; at most 1,000 rows and about 8 MiB of schema text.
 -- Tables:    subject_versions, schema_texts, schema_references (read).
 CREATE OR REPLACE FUNCTION pgcursus.list_schemas(
   _subjects text[], _with_deleted boolean, _only_latest boolean, _offset int, _limit int)

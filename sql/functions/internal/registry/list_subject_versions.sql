@@ -1,10 +1,6 @@
--- list_subject_versions: the numbers of a subject's versions.
+-- list_subject_versions: lists the version numbers of a subject in ascending order.
 --
--- Arguments: _subject;
---            _with_deleted  also of deleted ones;
---            _only_deleted  only of these.
--- Returns:   them in their order.
--- Errors:    PC001 subject_not_found {subject}: there is none.
+-- Errors:    PC001 subject_not_found {subject} if none matches.
 -- Tables:    subject_versions (read).
 CREATE OR REPLACE FUNCTION pgcursus.list_subject_versions(_subject text, _with_deleted boolean, _only_deleted boolean)
 RETURNS SETOF int

@@ -1,10 +1,5 @@
--- list_subjects: the names of subjects.
+-- list_subjects: lists the subjects with a prefix, in bytewise order. A subject is deleted if all its versions are.
 --
--- Arguments: _prefix        only those that begin with this;
---            _with_deleted  also those whose versions are all deleted;
---            _only_deleted  only these.
--- Returns:   them in the order of their bytes.
--- Errors:    none.
 -- Tables:    subject_versions (read).
 CREATE OR REPLACE FUNCTION pgcursus.list_subjects(_prefix text, _with_deleted boolean, _only_deleted boolean)
 RETURNS SETOF text

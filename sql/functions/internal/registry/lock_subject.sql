@@ -1,12 +1,10 @@
--- lock_subject: has whoever wants to change schemas wait for the caller, and finds out whether the caller may.
+-- lock_subject: locks the registry for changes and checks that the subject's mode is one of _modes.
 --
--- Arguments: _subject  a row in subject_settings is made for it;
---            _modes    one of which the subject must have.
 -- Returns:   as subject_rules().
 -- Errors:    PC001 mode_forbids {subject, mode}.
 -- Tables:    subject_settings (locked, written).
 --
--- All subjects have one lock: changes are rare, and a schema may refer to those of other subjects.
+-- All subjects share one lock, because changes are rare and schemas may reference other subjects.
 CREATE OR REPLACE FUNCTION pgcursus.lock_subject(
   _subject text, _modes text[], OUT compatibility text, OUT mode text, OUT revision bigint)
 LANGUAGE plpgsql VOLATILE

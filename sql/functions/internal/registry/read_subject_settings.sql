@@ -1,8 +1,5 @@
--- read_subject_settings: what holds for a subject, and what it says itself.
+-- read_subject_settings: returns a subject's effective settings and its own overrides; '' means the global settings.
 --
--- Arguments: _subject  '' for what holds where a subject says nothing.
--- Returns:   compatibility and mode as they hold, and as the subject has them: NULL where it has none of its own.
--- Errors:    none.
 -- Tables:    subject_settings (read).
 CREATE OR REPLACE FUNCTION pgcursus.read_subject_settings(
   _subject text, OUT compatibility text, OUT mode text, OUT own_compatibility text, OUT own_mode text)

@@ -1,8 +1,5 @@
--- references_of: what a schema refers to.
+-- references_of: returns a schema's references as a JSON array of {name, subject, version}; NULL if it has none.
 --
--- Arguments: _schema_id.
--- Returns:   an array of {name, subject, version}; NULL when it refers to nothing.
--- Errors:    none.
 -- Tables:    schema_references (read).
 CREATE OR REPLACE FUNCTION pgcursus.references_of(_schema_id int)
 RETURNS json

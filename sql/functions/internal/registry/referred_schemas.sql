@@ -1,11 +1,9 @@
--- referred_schemas: the texts that it takes to understand a schema, those that others need first.
+-- referred_schemas: resolves schema references transitively and returns the texts, dependencies first.
 --
--- Arguments: _names, _subjects, _versions  what the schema refers to, an array each, all of one length.
--- Returns:   a row for each of these schemas and of those that they refer to, by the name that it is known by there.
 -- Errors:    PC001 reference_not_found {name, subject, version}.
 -- Tables:    schema_texts, schema_references, subject_versions (read).
 --
--- Deleted versions are there, too: records may have been written by them.
+-- Soft-deleted versions are included, because records may have been written with them.
 CREATE OR REPLACE FUNCTION pgcursus.referred_schemas(_names text[], _subjects text[], _versions int[])
 RETURNS TABLE (name text, schema_text text)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
@@ -31,12 +29,12 @@ BEGIN
         FROM needed n
         JOIN schema_references r ON r.schema_id = n.schema_id
         JOIN subject_versions v ON v.subject = r.subject AND v.version = r.version
-    ), chosen AS (  -- texts that differ may have one name; the newest has what the others have
+    ), chosen AS (  -- if several schemas share a name, the newest is used
       SELECT n.name, max(n.schema_id) AS schema_id FROM needed n GROUP BY n.name
     )
     SELECT c.name, t.schema_text
       FROM chosen c
       JOIN schema_texts t USING (schema_id)
-     ORDER BY t.schema_id;  -- a schema refers to older ones only
+     ORDER BY t.schema_id;  -- a schema references only older ones
 END
 $$;

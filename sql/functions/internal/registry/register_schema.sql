@@ -1,13 +1,10 @@
--- register_schema: makes a schema the next version of a subject.
+-- register_schema: registers a schema as the next version of a subject, unless the subject already has it.
 --
--- Arguments: _subject;
---            _revision     what schemas_to_compare() said when the schema was found to fit;
---            _schema_type, _schema_text;
---            _fingerprint  the same for all ways to write this schema, with what it refers to;
---            _names, _subjects, _versions  what it refers to, an array each, all of one length.
--- Returns:   its id, version and guid. A subject that has the schema already gets no new version.
--- Errors:    PC001 subject_changed {subject}: compare again; mode_forbids {subject, mode};
---            reference_not_found {name, subject, version}: it is deleted.
+-- Arguments: _revision     the revision returned by schemas_to_compare() for the compatibility check;
+--            _fingerprint  a hash of the normalized schema and its references;
+--            _names, _subjects, _versions  the references, as parallel arrays.
+-- Errors:    PC001 subject_changed {subject}: repeat the compatibility check; mode_forbids {subject, mode};
+--            reference_not_found {name, subject, version}.
 -- Tables:    subject_settings, schema_texts, schema_references, subject_versions (written).
 CREATE OR REPLACE FUNCTION pgcursus.register_schema(
   _subject text, _revision bigint, _schema_type text, _schema_text text, _fingerprint bytea,
@@ -24,7 +21,7 @@ BEGIN
     FROM subject_versions v
     JOIN schema_texts t USING (schema_id)
    WHERE v.subject = _subject AND NOT v.is_deleted AND t.fingerprint = _fingerprint
-   ORDER BY v.version DESC  -- several have it only where they were imported
+   ORDER BY v.version DESC  -- only imports create duplicates
    LIMIT 1;
   IF FOUND THEN
     RETURN;

@@ -1,11 +1,9 @@
--- schema_id_of: which schema a record was written by, as serialisers note it before the record itself.
+-- schema_id_of: extracts the schema ID from a value in the schema registry's wire format.
 --
--- Arguments: _payload  or a key.
--- Returns:   the id; NULL when there is none.
+-- Arguments: _payload  a record's payload or key.
+-- Returns:   the ID; NULL if the value has no wire-format prefix.
 -- Example:   SELECT r."offset", s.subject, s.version FROM pgcursus.read('orders', 0) r
 --              JOIN pgcursus.schemas s ON s.schema_id = pgcursus.schema_id_of(r.payload);
--- Errors:    none.
--- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus.schema_id_of(_payload bytea)
 RETURNS int
 LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE SECURITY DEFINER

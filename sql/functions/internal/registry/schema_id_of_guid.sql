@@ -1,8 +1,5 @@
--- schema_id_of_guid: the id of a schema that a record names by its guid.
+-- schema_id_of_guid: returns the schema ID for a GUID, the lowest if imported schemas share it, or NULL.
 --
--- Arguments: _guid.
--- Returns:   the id, or the smallest where imported schemas share a guid; NULL when there is none.
--- Errors:    none.
 -- Tables:    schema_texts (read).
 CREATE OR REPLACE FUNCTION pgcursus.schema_id_of_guid(_guid text)
 RETURNS int

@@ -1,8 +1,7 @@
--- schema_of_id: what an id means, and which versions of subjects have it.
+-- schema_of_id: returns a schema by ID, with the subject versions that use it.
 --
--- Arguments: _schema_id;
---            _with_deleted  deleted versions are listed, too. The text is there whatever this says.
--- Returns:   one row. last_schema_id is the greatest id that was ever given.
+-- Arguments: _with_deleted  also list soft-deleted versions; the text is returned in either case.
+-- Returns:   last_schema_id is the highest ID ever assigned.
 -- Errors:    PC001 schema_not_found {schema_id}.
 -- Tables:    schema_texts, schema_references, subject_versions, subject_settings (read).
 CREATE OR REPLACE FUNCTION pgcursus.schema_of_id(_schema_id int, _with_deleted boolean)

@@ -1,11 +1,9 @@
--- schemas_to_compare: the versions of a subject that a new schema has to get along with.
+-- schemas_to_compare: returns the versions against which a new schema's compatibility must be checked.
 --
--- Arguments: _subject;
---            _version  NULL: those that the subject's compatibility names; else this one alone, -1 being the latest;
---            _below    only older versions than this; NULL: all.
--- Returns:   the newest first, up to about a megabyte of them; ask again with _below for the others. One row without a
---            version says that there are none (left). Each row has the subject's compatibility and revision.
---            import_names and import_texts are what a schema refers to, as referred_schemas() has it.
+-- Arguments: _version  NULL: as the subject's compatibility level requires; otherwise only this one (-1: the latest);
+--            _below    only versions below this one, for paging; NULL: from the latest.
+-- Returns:   newest first, about 1 MiB per call; one row without a version if none remains. import_names and
+--            import_texts are the result of referred_schemas().
 -- Errors:    PC001 version_not_found {subject, version}.
 -- Tables:    subject_settings, subject_versions, schema_texts, schema_references (read).
 CREATE OR REPLACE FUNCTION pgcursus.schemas_to_compare(_subject text, _version int, _below int)

@@ -1,10 +1,9 @@
--- set_subject_settings: changes what holds for a subject, or for all that say nothing themselves.
+-- set_subject_settings: changes the compatibility or mode of a subject; '' means the global settings.
 --
--- Arguments: _subject   '' for all;
---            _settings  an object of what to change among compatibility and mode; null: as for all, and for all the
---                       initial BACKWARD and READWRITE.
--- Returns:   what the subject had itself before.
--- Errors:    check_violation for words that are none.
+-- Arguments: _settings  an object with the keys to change; null removes an override, or restores the global defaults
+--              BACKWARD and READWRITE.
+-- Returns:   the subject's previous overrides.
+-- Errors:    check_violation for an invalid value.
 -- Tables:    subject_settings (written).
 CREATE OR REPLACE FUNCTION pgcursus.set_subject_settings(
   _subject text, _settings jsonb, OUT compatibility text, OUT mode text)

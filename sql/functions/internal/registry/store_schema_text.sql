@@ -1,11 +1,8 @@
--- store_schema_text: keeps a schema under an id, unless it is there.
+-- store_schema_text: stores a schema and its references under an ID, unless it exists.
 --
--- Arguments: _schema_id, and the rest as register_schema() has them.
--- Returns:   nothing.
--- Errors:    none; the caller has lock_subject()'s lock.
 -- Tables:    schema_texts, schema_references (written).
 --
--- Its guid is a hash that other registries make likewise: of the text and of what it refers to.
+-- The caller holds lock_subject(). The GUID is an MD5 hash of the text and references, as in other registries.
 CREATE OR REPLACE FUNCTION pgcursus.store_schema_text(
   _schema_id int, _schema_type text, _schema_text text, _fingerprint bytea, _names text[], _subjects text[], _versions int[])
 RETURNS void

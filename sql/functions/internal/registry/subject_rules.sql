@@ -1,8 +1,6 @@
--- subject_rules: what holds for a subject, by its own settings or else by those for all.
+-- subject_rules: returns a subject's effective compatibility and mode; '' means the global settings.
 --
--- Arguments: _subject  '' for all.
--- Returns:   compatibility, mode, and a revision: as long as that is the same, a schema that fitted still does.
--- Errors:    none.
+-- Returns:   also a revision; a compatibility check remains valid while it is unchanged.
 -- Tables:    subject_settings (read).
 CREATE OR REPLACE FUNCTION pgcursus.subject_rules(
   _subject text, OUT compatibility text, OUT mode text, OUT revision bigint)
