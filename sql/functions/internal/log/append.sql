@@ -1,43 +1,38 @@
 -- append: appends one batch of records to a partition.
 --
--- Arguments: _log_id         the log the caller believes to be the topic's;
---            _revision       the topic revision the caller believes in; NULL: any;
+-- Arguments: _log_id         the topic's log, as the caller has cached it;
+--            _revision       the expected topic revision; NULL: any;
 --            _partition, _record_count, _byte_count (payloads and keys);
---            _idempotent     deduplicate: all records are of one producer and epoch, and their
---                            sequences are at least 1;
---            _require_isr    refuse unless enough replicas are in sync (acks=all);
---            _min_insync     the broker's minimum, used where the topic has none of its own;
---            _strict         raise instead of returning a refusal, so that the whole transaction
---                            fails: for one client batch that spans several rows;
---            _whole          the batch is a duplicate as a whole or not at all, and sequences go on with 1 after
---                            2147483648 (whole_batch.sql);
---            _max_timestamp  the greatest of _timestamps when all are there; NULL: work it out;
+--            _idempotent     deduplicate. All records have one producer and epoch, and sequences of at least 1;
+--            _require_isr    reject the batch unless enough replicas are in sync (acks=all);
+--            _min_insync     the broker's min_insync_replicas, used if the topic has none;
+--            _strict         raise instead of returning an error status, for a client batch that spans several rows;
+--            _whole          use Kafka's sequence rules, see whole_batch();
+--            _max_timestamp  the maximum of _timestamps if none is NULL; NULL: compute it;
 --            the rest        the columns of record_batches of the same names.
 -- Returns:   status  0 appended: base_offset, last_offset, appended_count, appended_at; current_value is the
---                      session's log epoch, and expected_value is 1 when the records are above the high watermark;
---                    1 duplicate, nothing appended: last_offset is the original of the last record;
---                    2 stale: the log is not current or the revision differs;
+--                      session's log epoch, and expected_value is 1 if the records are above the high watermark;
+--                    1 duplicate: last_offset is the original offset of the last record;
+--                    2 stale log or revision;
 --                    3 no such partition;
---                    4 too few replicas in sync: current_value, expected_value;
---                    5 stale epoch: current_value is the recorded one;
---                    6 gap: expected_value, current_value is what came;
---                    7 the first sequence of an epoch is not 1: expected_value, current_value;
+--                    4 not enough in-sync replicas: current_value, expected_value;
+--                    5 stale producer epoch: current_value is the stored one;
+--                    6 sequence gap: current_value was received instead of expected_value;
+--                    7 the first sequence of an epoch is not 1: current_value, expected_value;
 --                    8 duplicate whose original offset is no longer known;
---                    9 the commit would wait for a synchronous standby that is missing, says
---                      note_standbys(): try again later (acks=all);
---                   19 another transaction has the partition, and this session does not wait
---                      (lock_partition.sql). Never raised: no row of the partition is appended then.
---            Checks are made in the order 19, 2, 3, 4, 9, then 5 to 8.
--- Errors:    PC002 for any status but 0, 1 and 19 when _strict: MESSAGE = status, DETAIL = JSON
---            {"current", "expected"}; invalid_parameter_value when _payloads has not _record_count
---            elements, or the log or the partition is NULL; as fail_below_log_start() and fail_disk_full().
+--                    9 a synchronous standby is unavailable (acks=all, note_standbys()): retry later;
+--                   19 the partition is locked and this session does not wait (lock_partition()). Never raised.
+--            Checks run in the order 19, 2, 3, 4, 9, then 5 to 8.
+-- Errors:    PC002 for any status but 0, 1 and 19 if _strict: MESSAGE = status, DETAIL = JSON {"current", "expected"};
+--            invalid_parameter_value if _payloads does not have _record_count elements, or the log or partition is
+--            NULL; as fail_below_log_start() and fail_disk_full().
 -- Tables:    topic_definitions, partition_states, producer_states (read), newest_batches (read, written),
 --            record_batches (read), retention_agenda (written after a pause), and as
 --            note_epoch_end() and set_watermark().
 --
--- VOLATILE and at READ COMMITTED every statement has its own snapshot, so what follows the lock
--- sees what its last holder committed. The lock is held until the commit is visible: offsets are
--- dense and become visible in order. Nothing is updated and no row is locked.
+-- At READ COMMITTED each statement of a VOLATILE function takes a new snapshot, so statements after the partition lock
+-- see the commit of its previous holder. The lock is held until the commit is visible, so offsets are dense and become
+-- visible in order. No row is updated or locked.
 CREATE OR REPLACE FUNCTION pgcursus.append(
   _log_id bigint, _revision bigint, _partition int, _record_count int, _byte_count int,
   _idempotent boolean, _require_isr boolean, _min_insync int, _strict boolean,
@@ -71,14 +66,14 @@ DECLARE
   _earliest_offset  bigint;
   _is_stamped       boolean;
   _first_epoch      int;
-  -- Of a broker's session (check_log_epoch.sql); NULL in any other.
+  -- Set by check_log_epoch() on a broker's connection; NULL on any other.
   _log_epoch        CONSTANT int := nullif(current_setting('pgcursus.log_epoch', true), '')::int;
 BEGIN
   IF cardinality(_payloads) IS DISTINCT FROM _record_count OR _record_count < 1 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = format('%s payloads for %s records', cardinality(_payloads), _record_count);
   END IF;
-  -- The usual case of lock_partition() first: each transaction initializes every expression that it reaches.
+  -- The common case of lock_partition(), inlined: each transaction initializes every expression that it reaches.
   IF current_setting('pgcursus.busy_partition', true) = 'none'
      AND pg_try_advisory_xact_lock(partition_lock_key(_log_id, _partition)) THEN
     NULL;
@@ -139,7 +134,7 @@ BEGIN
        LIMIT 1;
     END IF;
     IF _known_epoch IS NULL OR _known_epoch < _producer_epoch THEN
-      -- Without a state that could tell, a whole batch may begin anywhere.
+      -- An unknown Kafka producer may start at any sequence.
       _known_sequence := CASE WHEN _whole AND _known_epoch IS NULL THEN _first_sequence - 1 ELSE 0 END;
     END IF;
 
@@ -168,7 +163,7 @@ BEGIN
         -- The original may be above the high watermark, and this commit waits for the standbys.
         PERFORM set_watermark(_log_id, _partition, _base_offset);
       ELSIF _status = 0 THEN
-        -- What is appended follows what is stored without a gap, so two numbers describe it.
+        -- The appended sequences are consecutive, so the first and last describe them.
         _first_sequence := _known_sequence + 1;
         _last_sequence := _known_sequence + _appended_count;
         _sequences := NULL;

@@ -1,6 +1,6 @@
--- append_time: when a record was appended.
+-- append_time: the time at which a record was appended.
 --
--- Arguments: _appended_at  of its row; _delay  its element of the row's append_delays; NULL: the row has none.
+-- Arguments: _appended_at  of its row; _delay  its element of append_delays, or NULL.
 -- Returns:   the time.
 -- Errors:    none.
 -- Tables:    none.

@@ -1,7 +1,7 @@
--- append_time_at: when the record at an offset was appended, or the last one before it.
+-- append_time_at: the append time of the record at an offset, or of the last record before it.
 --
 -- Arguments: _log_id, _partition, _offset.
--- Returns:   the time; no row when the partition has none that begins there or before.
+-- Returns:   the time; no row if no batch starts at or before the offset.
 -- Errors:    none.
 -- Tables:    record_batches (read).
 CREATE OR REPLACE FUNCTION pgcursus.append_time_at(_log_id bigint, _partition int, _offset bigint)

@@ -1,13 +1,12 @@
--- await_partition: waits until a partition is free and locks it for the session.
+-- await_partition: waits for a partition's lock and acquires it at session level.
 --
 -- Arguments: _log_id, _partition.
--- Returns:   whether it was free at once.
+-- Returns:   true if it did not have to wait.
 -- Errors:    lock_not_available after lock_timeout.
 -- Tables:    none.
 --
--- The node sends what has arrived meanwhile when this has answered; that transaction begins with
--- keep_partition(). Who waits in the line of the lock gets it in turn, however many want it. Should the
--- node be frozen or cut off just then, PostgreSQL ends the session after two seconds, and with it the lock.
+-- The broker then sends its queued appends in a transaction that starts with keep_partition(). The lock queue is fair,
+-- so waiters do not starve. If the broker hangs or is cut off in between, idle_session_timeout releases the lock.
 CREATE OR REPLACE FUNCTION pgcursus.await_partition(_log_id bigint, _partition int)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER

@@ -5,8 +5,8 @@
 -- Errors:    lock_not_available while a synchronous standby is missing; the broker retries until the request's deadline.
 -- Tables:    as force_synchronous_commit().
 --
--- Without the error the commit would wait inside PostgreSQL. It would keep its locks and its session, which reads and
--- appends with acks=1 need.
+-- Without the error the commit would block inside PostgreSQL, holding its locks and a connection that reads and appends
+-- with acks=1 need.
 CREATE OR REPLACE FUNCTION pgcursus.begin_durable_change()
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER

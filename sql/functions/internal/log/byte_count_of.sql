@@ -1,4 +1,4 @@
--- byte_count_of: the bytes of a batch's payloads and keys, as record_batches.byte_count has them.
+-- byte_count_of: the size of a batch's payloads and keys, for record_batches.byte_count.
 --
 -- Arguments: _payloads, _keys (NULL: no keys).
 -- Returns:   the sum of their lengths.

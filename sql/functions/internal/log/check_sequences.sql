@@ -1,16 +1,12 @@
--- check_sequences: walks the sequence numbers of one producer's records against its last one.
+-- check_sequences: checks each record's sequence number against the producer's last one.
 --
--- Arguments: _last_known  the producer's last sequence in this epoch, 0 when it has none yet;
---            _record_count, _first_sequence, _last_sequence, _sequences  as append() has them.
--- Returns:   status      0 some record is new; 1 every record is a duplicate; 6 a gap; 7 the first
---                        of this epoch is not 1;
---            keep        per record, whether it is new;
---            kept_count  how many are;
---            got_value, expected_value  of a gap.
+-- Arguments: _last_known  the producer's last sequence in this epoch, or 0; the rest as append().
+-- Returns:   status  0 at least one record is new; 1 all are duplicates; 6 and 7 as append();
+--            keep  true for each new record; kept_count  their number; got_value, expected_value  for 6 and 7.
 -- Errors:    none.
 -- Tables:    none.
 --
--- The slow path of append(): used only when the numbers are not simply the next ones.
+-- The slow path of append(), used only if the batch does not simply continue the sequence.
 CREATE OR REPLACE FUNCTION pgcursus.check_sequences(
   _last_known bigint, _record_count int, _first_sequence bigint, _last_sequence bigint,
   _sequences bigint[],
@@ -31,7 +27,7 @@ BEGIN
     _sequence := CASE WHEN _sequences IS NOT NULL THEN _sequences[_i]
                       WHEN _consecutive THEN _first_sequence + (_i - 1)
                       ELSE _first_sequence END;
-    -- Differences of what is never negative: sums would overflow at the greatest number.
+    -- Subtract, because adding could overflow.
     IF _sequence - _last = 1 THEN
       status := 0;
       keep[_i] := true;

@@ -1,13 +1,12 @@
--- claim_partition: makes a partition the caller's, of all workers of a group, until its transaction ends.
+-- claim_partition: locks a partition for one worker of a consumer group until the transaction ends.
 --
 -- Arguments: _group_id  an incarnation of a group; _log_id, _partition.
--- Returns:   from_offset  where the group goes on reading;
---            end_offset   where read_committed readers stop; both NULL when another worker has the partition, or when
---            there is nothing to read: then nobody has got it.
+-- Returns:   from_offset  the group's next offset; end_offset  the last stable offset. Both are NULL, and no lock is
+--            held, if another worker has the partition or there is nothing to read.
 -- Errors:    none.
 -- Tables:    offset_commits, partition_states, record_batches, transaction_partitions (read).
 --
--- Only what is read under the lock counts: a worker may have committed just before.
+-- The offsets are read under the lock, because another worker may have just committed.
 CREATE OR REPLACE FUNCTION pgcursus.claim_partition(
   _group_id bigint, _log_id bigint, _partition int, OUT from_offset bigint, OUT end_offset bigint)
 LANGUAGE plpgsql VOLATILE
@@ -30,7 +29,7 @@ BEGIN
   IF from_offset < end_offset THEN
     RETURN;
   END IF;
-  -- The one way to give such a lock back before the transaction ends.
+  -- Rolling back the subtransaction is the only way to release a transaction-level lock early.
   RAISE EXCEPTION USING ERRCODE = 'no_data_found';
 EXCEPTION WHEN no_data_found THEN
   from_offset := NULL;

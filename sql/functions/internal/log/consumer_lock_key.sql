@@ -1,7 +1,7 @@
 -- consumer_lock_key: the advisory lock of the worker that consumes a partition for a group.
 --
 -- Arguments: _group_id  an incarnation of a group; _log_id, _partition.
--- Returns:   a negative key, as group_lock_key(). Nobody waits for it, so it has no place in the order of locks.
+-- Returns:   a negative key, as group_lock_key(). The lock is never waited for, so it is not part of the lock order.
 -- Errors:    none.
 -- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus.consumer_lock_key(_group_id bigint, _log_id bigint, _partition int)

@@ -1,33 +1,32 @@
--- fetch_batches: the batches from an offset on, with the partition's bounds, of one snapshot.
+-- fetch_batches: reads a partition's batches from an offset, together with its bounds, in one snapshot.
 --
--- Arguments: _log_id, _partition;
---            _from_offset  the first offset wanted;
---            _max_records  stop when this many records from _from_offset on are covered; 0: bounds only;
---            _max_bytes    stop before the sum of byte_count passes this; the first batch always comes;
---            _known_stable  the caller has seen this stable_offset, or a greater one: it never falls, so
---                          nothing undecided is looked for below. 0: nothing is known;
---            _committed    only batches below stable_offset, all of whose transactions are decided;
---            _known_epoch  the leader epoch in which the caller got to _from_offset; negative: unknown.
--- Returns:   the batch that holds _from_offset, or else the next one, and what follows, in order; none
---            when _from_offset is below earliest_offset: what is left there does not count any more;
---            every row repeats log_is_current and the partition's bounds. At least one row: with
---            nothing to return its batch columns are NULL. log_is_current is false, and the bounds
---            NULL, when no topic has this log; the bounds alone are NULL when the topic has no such
---            partition. end_offset is the high watermark, and no batch at or above it is returned; log_end_offset may be
---            greater. stable_offset is the first offset of an undecided transaction, at most end_offset.
---            log_epoch is the current one, batch_epoch that of the batch's last record, and known_epoch_end the offset at
---            which _known_epoch ended, or NULL (end_of_epoch.sql). No epoch is below partition_states.first_epoch.
---            transaction_state is open, committed or aborted, and NULL without a transaction; with one producer_epoch is
---            the transaction's. A decision that the synchronous standbys may lack counts as open, since brokers cache it.
+-- Arguments: _log_id, _partition, _from_offset;
+--            _max_records   stop after this many records at or after _from_offset; 0: return only the bounds;
+--            _max_bytes     limit on the sum of byte_count; the first batch is always returned;
+--            _known_stable  a last stable offset that the caller has seen, or 0;
+--            _committed     return only batches below the last stable offset;
+--            _known_epoch   the leader epoch in which the caller reached _from_offset; negative: unknown.
+-- Returns:   the batches in order, from the one that contains or follows _from_offset; none if _from_offset is below
+--              the log start offset. Without batches, one row whose batch columns are NULL.
+--            log_is_current     false if no topic has this log. The bounds are NULL then, or if there is no such
+--              partition;
+--            end_offset         the high watermark, which no returned batch reaches; log_end_offset may be greater;
+--            stable_offset      the last stable offset, at most end_offset;
+--            log_epoch          the current epoch; batch_epoch  that of the batch's last record. Neither is below
+--              partition_states.first_epoch;
+--            known_epoch_end    the offset at which _known_epoch ended, or NULL (end_of_epoch());
+--            transaction_state  open, committed, aborted or NULL. An outcome that the synchronous standbys may lack is
+--              reported as open, because brokers cache it;
+--            producer_epoch     the transaction's, if the batch has one.
 -- Errors:    as check_slice_snapshot().
 -- Tables:    topic_definitions, partition_states, newest_batches, record_batches, transaction_states,
 --            transaction_partitions (read).
 --
--- Entries of the index of unresolved transactions stay behind, dead, for as long as some snapshot is
--- older than their end; _known_stable keeps every read from walking over them.
+-- The index of unresolved transactions keeps dead entries while an old snapshot exists. The last stable offset never
+-- decreases, so _known_stable lets the search skip them.
 --
--- STABLE: every statement sees the caller's snapshot. The first loop touches no array; only rows
--- that are returned are detoasted, and only when they are sent.
+-- STABLE, so every statement uses the caller's snapshot. The first loop reads no array column; only returned rows are
+-- detoasted, as they are sent.
 CREATE OR REPLACE FUNCTION pgcursus.fetch_batches(
   _log_id bigint, _partition int, _from_offset bigint, _max_records bigint, _max_bytes bigint,
   _known_stable bigint DEFAULT 0, _committed boolean DEFAULT false, _known_epoch int DEFAULT -1)
@@ -49,7 +48,7 @@ SET enable_bitmapscan = off
 SET enable_sort = off
 AS $$
 DECLARE
-  _first_base bigint;  -- of the first and the last batch to return
+  _first_base bigint;  -- base offsets of the first and last batch to return
   _last_base  bigint;
   _records    bigint := 0::bigint;
   _bytes      bigint := 0::bigint;
@@ -124,7 +123,7 @@ BEGIN
       EXIT WHEN _last_base IS NOT NULL AND _bytes > _max_bytes;
       IF _last_base IS NULL THEN
         _first_base := _batch.base_offset;
-        -- Of the first batch only what is not before _from_offset counts.
+        -- Records before _from_offset do not count towards the limit.
         _records := least(0, _batch.base_offset - _from_offset);
       END IF;
       _last_base := _batch.base_offset;
@@ -138,7 +137,7 @@ BEGIN
     RETURN NEXT;
     RETURN;
   END IF;
-  -- The same query of the newest slice or of all: who reads near the end pays half of what the others cost.
+  -- Both branches run the same query. Reading only the newest storage table costs half as much.
   IF _is_newest THEN
     RETURN QUERY
     SELECT log_is_current, earliest_offset, end_offset, stable_offset,
@@ -146,8 +145,7 @@ BEGIN
            coalesce(x.producer_epoch, b.producer_epoch), b.first_sequence, b.last_sequence, b.transaction_id,
            CASE WHEN b.transaction_id IS NULL THEN NULL
                 WHEN x.state IN ('committed', 'aborted') AND b.base_offset < _committed_limit THEN x.state
-                -- Also while its end is being prepared, and when it is not there: to show its records is
-                -- the one mistake that cannot be taken back.
+                -- Includes prepared and unknown transactions: exposing records cannot be undone.
                 ELSE 'open'
            END,
            b.offset_deltas, b.payloads, b.keys, b.timestamps, b.sequences, b.producer_ids,
@@ -168,8 +166,6 @@ BEGIN
            coalesce(x.producer_epoch, b.producer_epoch), b.first_sequence, b.last_sequence, b.transaction_id,
            CASE WHEN b.transaction_id IS NULL THEN NULL
                 WHEN x.state IN ('committed', 'aborted') AND b.base_offset < _committed_limit THEN x.state
-                -- Also while its end is being prepared, and when it is not there: to show its records is
-                -- the one mistake that cannot be taken back.
                 ELSE 'open'
            END,
            b.offset_deltas, b.payloads, b.keys, b.timestamps, b.sequences, b.producer_ids,

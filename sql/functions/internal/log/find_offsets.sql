@@ -1,12 +1,12 @@
--- find_offsets: the bounds of partitions, and where in them a time begins.
+-- find_offsets: the bounds of partitions and their offsets for timestamps (Kafka's ListOffsets).
 --
--- Arguments: _log_ids, _partitions  one element each for every question;
---            _times  likewise, Unix milliseconds: the first record that is not older is looked for. NULL: none is;
---                    9223372036854775807: the record with the greatest time.
--- Returns:   a row a question, in their order. Without a partition all columns are NULL but `place`, which counts
---            from 1. found_offset and found_time are NULL when there is no such record. end_offset is the high
---            watermark. leader_epoch is the partition's, and offset_epoch that of found_offset, else of earliest_offset.
---            is_catching_up: the high watermark is below the end of an earlier epoch, so it may once have been higher.
+-- Arguments: _log_ids, _partitions  one element per lookup;
+--            _times  Unix milliseconds: find the first record at or after this time. NULL: no search;
+--              9223372036854775807: find the record with the maximum timestamp.
+-- Returns:   one row per lookup, in order; `place` is its index from 1, and the only value for an unknown partition.
+--            found_offset, found_time  NULL if no record matches; end_offset  the high watermark;
+--            leader_epoch  the partition's; offset_epoch  that of found_offset, else of earliest_offset;
+--            is_catching_up  the high watermark is below the end of an earlier epoch, so it may once have been higher.
 -- Errors:    none.
 -- Tables:    partition_states, record_batches, transaction_partitions (read).
 CREATE OR REPLACE FUNCTION pgcursus.find_offsets(_log_ids bigint[], _partitions int[], _times bigint[])

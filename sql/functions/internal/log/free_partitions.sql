@@ -1,7 +1,7 @@
--- free_partitions: which of some partitions nobody has locked.
+-- free_partitions: reports which of the given partitions are not locked.
 --
 -- Arguments: _log_ids, _partitions  arrays of one length.
--- Returns:   the positions in the arrays, from 1 on, of those that are free now.
+-- Returns:   their array indexes, from 1.
 -- Errors:    none.
 -- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus.free_partitions(_log_ids bigint[], _partitions int[])

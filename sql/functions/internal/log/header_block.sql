@@ -1,10 +1,9 @@
--- header_block: the headers of a record as record_batches keeps them.
+-- header_block: encodes a record's headers in the format of record_batches.headers.
 --
--- Arguments: _headers  an object: of each header its value, a text, which is stored as UTF-8; null; or
---                      {"base64": "..."}, the bytes. Other values are stored as their text.
--- Returns:   the number of headers, then key and value of each, every number a big-endian int32, and the length
---            of null -1; NULL when there is no header.
--- Errors:    invalid_parameter_value when it is no object, or the base64 is none.
+-- Arguments: _headers  an object. A value is null, {"base64": "..."} for bytes, or anything else, stored as UTF-8 text.
+-- Returns:   the header count, then each key and value with its length (-1 for null); all numbers are big-endian int32.
+--            NULL if there are no headers.
+-- Errors:    invalid_parameter_value if _headers is not an object or the base64 is invalid.
 -- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus.header_block(_headers jsonb)
 RETURNS bytea

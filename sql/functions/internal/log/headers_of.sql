@@ -1,9 +1,9 @@
--- headers_of: the headers of a record as an object.
+-- headers_of: decodes a record's headers into a JSON object.
 --
--- Arguments: _block  as header_block() makes it.
--- Returns:   of each header its value: a text when it is one, UTF-8 without NUL; null; else {"base64": "..."}.
---            Of several with the same key the last. A key that is no text is shown in base64. NULL for NULL.
--- Errors:    none: what is cut short ends there.
+-- Arguments: _block  the result of header_block().
+-- Returns:   each value as a string if it is UTF-8 without NUL, else as {"base64": "..."} or null. For a repeated key
+--            the last value wins. A key that is not valid text is shown in base64.
+-- Errors:    none: a truncated block is decoded as far as it goes.
 -- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus.headers_of(_block bytea)
 RETURNS jsonb
@@ -13,7 +13,7 @@ AS $$
 DECLARE
   _at     int := 5;
   _length int;
-  _parts  bytea[] := ARRAY[]::bytea[];  -- keys and values in turn
+  _parts  bytea[] := ARRAY[]::bytea[];  -- alternating keys and values
 BEGIN
   WHILE _at + 3 <= octet_length(_block) LOOP
     _length := ('x' || encode(substr(_block, _at, 4), 'hex'))::bit(32)::int;

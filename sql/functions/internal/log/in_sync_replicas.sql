@@ -1,8 +1,7 @@
--- in_sync_replicas: how many servers have everything this one acknowledges with acks=all.
+-- in_sync_replicas: the number of servers that have every write acknowledged with acks=all.
 --
 -- Arguments: none.
--- Returns:   1 for the primary, plus each synchronous standby that is streaming now. Always 1
---            when the owner lacks pg_read_all_stats: standbys are then not seen.
+-- Returns:   1 for the primary, plus the streaming synchronous standbys, which are visible only with pg_read_all_stats.
 -- Errors:    none.
 -- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus.in_sync_replicas()

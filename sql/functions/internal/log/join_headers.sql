@@ -1,7 +1,7 @@
--- join_headers: the headers of a record with some more behind them.
+-- join_headers: concatenates two header blocks.
 --
--- Arguments: _headers, _more  as header_block() makes them; NULL: none.
--- Returns:   likewise.
+-- Arguments: _headers, _more  results of header_block(), or NULL.
+-- Returns:   the combined block.
 -- Errors:    none.
 -- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus.join_headers(_headers bytea, _more bytea)

@@ -1,12 +1,12 @@
--- json_of: bytes as JSON, if they are some.
+-- json_of: converts bytes to jsonb if they are valid JSON.
 --
 -- Arguments: _bytes.
--- Returns:   the value; NULL when it is no JSON, or none that PostgreSQL can hold.
+-- Returns:   the value; NULL if it is not JSON or jsonb cannot represent it.
 -- Example:   SELECT pgcursus.json_of(payload) ->> 'id' FROM pgcursus.consume('billing', 'orders');
--- Errors:    none: one odd record must not stop whoever reads them all.
+-- Errors:    none, so that one malformed record does not fail the query.
 -- Tables:    none.
 --
--- A subtransaction for each call, which keeps queries that use it, and the view records, to one process.
+-- Each call uses a subtransaction, which disables parallel plans for queries that use it, including the view records.
 CREATE OR REPLACE FUNCTION pgcursus.json_of(_bytes bytea)
 RETURNS jsonb
 LANGUAGE plpgsql IMMUTABLE STRICT SECURITY DEFINER

@@ -1,4 +1,4 @@
--- keep_elements: the elements of an array that a mask of the same length marks true, in order.
+-- keep_elements: filters an array by a boolean mask of the same length.
 --
 -- Arguments: _values, _keep.
 -- Returns:   the shorter array; NULL for NULL.

@@ -1,9 +1,8 @@
--- keep_partition: makes the lock that await_partition() got one of this transaction, so that the commit
--- releases it.
+-- keep_partition: converts the session-level lock of await_partition() into a transaction-level lock.
 --
 -- Arguments: _log_id, _partition;
---            _wait_for_replicas  whether the commit waits for the synchronous standbys: sessions that wait for
---                                partitions append with either durability.
+--            _wait_for_replicas  whether the commit waits for the synchronous standbys. The connections that wait for
+--              locks append with either durability.
 -- Returns:   nothing.
 -- Errors:    none.
 -- Tables:    none.

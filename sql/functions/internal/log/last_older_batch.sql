@@ -1,13 +1,14 @@
--- last_older_batch: the last stored row of a partition, searched in every slice. Only partition_tail() calls it.
+-- last_older_batch: the last stored row of a partition, searched in every storage table. Only partition_tail() calls
+-- it.
 --
 -- Arguments: _log_id, _partition.
--- Returns:   end_offset, peak_timestamp, record_bytes  of that row, as partition_tail() has them; NULL without a row. The
---            row need not be the end of the partition: a later one may have been removed with its slice.
+-- Returns:   end_offset, peak_timestamp, record_bytes  as partition_tail(); NULL without a row. The row need not be the
+--            end of the partition: a later one may have been truncated with its table.
 -- Errors:    on a standby, as check_slice_snapshot().
 -- Tables:    record_batches (read).
 --
--- A function rather than a subquery, so that the older slices are locked and scanned only when the newest slice has no
--- row of the partition.
+-- A function rather than a subquery, so that the older tables are locked and scanned only if the newest has no row of
+-- the partition.
 CREATE OR REPLACE FUNCTION pgcursus.last_older_batch(
   _log_id bigint, _partition int, OUT end_offset bigint, OUT peak_timestamp bigint, OUT record_bytes float8)
 LANGUAGE plpgsql STABLE

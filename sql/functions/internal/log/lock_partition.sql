@@ -1,17 +1,16 @@
 -- lock_partition: locks a partition for an append until the transaction ends.
 --
 -- Arguments: _log_id, _partition.
--- Returns:   true: locked; false: another transaction has it, and this session does not wait; NULL for NULL.
--- Errors:    lock_not_available after the transaction's lock_timeout, where it waits.
+-- Returns:   true: locked; false: another transaction holds the lock and this session does not wait; NULL for NULL.
+-- Errors:    lock_not_available after lock_timeout, in a session that waits.
 -- Tables:    none.
 --
--- Ordinary sessions wait. A node's session appends to many partitions in one transaction, and a wait for one
--- of them would hold up all others. It has set pgcursus.busy_partition to 'none'. Then a partition that is
--- taken is passed by, and is noted there for the rest of the transaction: were it free a moment later, the
--- next record would get in before the one that was passed by. A node appends partition by partition, so one
--- note is enough. It does wait for published records that are being moved (outlast_drain()).
+-- SQL clients wait for the lock. A broker appends to many partitions in one transaction, where one wait would delay
+-- them all, so it sets pgcursus.busy_partition to 'none'. A locked partition is then skipped and recorded in that
+-- setting, so that a later record cannot overtake the skipped one if the lock becomes free. A broker appends partition
+-- by partition, so one value is enough. It does wait briefly for the outbox relay (outlast_drain()).
 --
--- Without SET and of one expression, so that PL/pgSQL evaluates it in place.
+-- A single expression without a SET clause, so that PostgreSQL inlines it.
 CREATE OR REPLACE FUNCTION pgcursus.lock_partition(_log_id bigint, _partition int)
 RETURNS boolean
 LANGUAGE sql VOLATILE

@@ -1,8 +1,7 @@
--- max_timestamp_of: the greatest time of the records of a batch, as record_batches.max_timestamp has it.
+-- max_timestamp_of: the maximum record timestamp of a batch, for record_batches.max_timestamp.
 --
--- Arguments: _timestamps   as record_batches has them;
---            _appended_at  counts for records without a time of their own.
--- Returns:   Unix milliseconds; at least -1, as in Kafka, so that the present can be subtracted without overflow.
+-- Arguments: _timestamps  the column of record_batches; _appended_at  used for records without a timestamp.
+-- Returns:   Unix milliseconds; at least -1, as in Kafka, so that subtracting the current time cannot overflow.
 -- Errors:    none.
 -- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus.max_timestamp_of(_timestamps bigint[], _appended_at timestamptz)

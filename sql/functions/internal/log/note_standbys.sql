@@ -1,15 +1,13 @@
--- note_standbys: notes, for the rest of the transaction, whether its commit would wait for a synchronous
--- standby that is not there.
+-- note_standbys: checks whether this transaction's commit would wait for an unavailable synchronous standby.
 --
 -- Arguments: none.
--- Returns:   nothing; sets pgcursus.standby_is_missing to 'on', for append() to find, when fewer standbys
---            stream than synchronous_standby_names asks for. Never when the owner lacks
---            pg_read_all_stats: standbys are then not seen.
+-- Returns:   nothing. Sets pgcursus.standby_is_missing to 'on' for the transaction if fewer standbys are streaming than
+--            synchronous_standby_names requires. Does nothing if the owner lacks pg_read_all_stats.
 -- Errors:    none.
 -- Tables:    none.
 --
--- One look for a whole group: had each row its own, a producer's second record could follow a first one
--- that was held back.
+-- It runs once per append batch. With a check per row, a producer's second record could be appended after its first was
+-- rejected.
 CREATE OR REPLACE FUNCTION pgcursus.note_standbys()
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -22,7 +20,7 @@ BEGIN
   IF _names = '' OR NOT pg_has_role('pg_read_all_stats', 'USAGE') THEN
     RETURN;
   END IF;
-  -- 'FIRST 2 (a, b, c)', 'ANY 2 (a, b, c)', '2 (a, b, c)'; a plain list asks for one.
+  -- 'FIRST 2 (a, b, c)', 'ANY 2 (a, b, c)', '2 (a, b, c)'; a plain list requires one.
   _needed := coalesce(substring(_names FROM E'^\\s*(?:(?:[Ff][Ii][Rr][Ss][Tt]|[Aa][Nn][Yy])\\s+)?(\\d+)\\s*\\(')::int, 1);
   IF in_sync_replicas() - 1 < _needed THEN
     PERFORM set_config('pgcursus.standby_is_missing', 'on', true);

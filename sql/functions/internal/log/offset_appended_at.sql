@@ -1,11 +1,9 @@
--- offset_appended_at: the first offset that was appended at a time or later.
+-- offset_appended_at: the first offset appended at or after a time, found by binary search. Used by LIST_OFFSETS.
 --
 -- Arguments: _log_id, _partition, _earliest, _end  the partition and its bounds; _time.
 -- Returns:   the offset; _end when nothing was appended since.
 -- Errors:    none.
 -- Tables:    record_batches (read).
---
--- Halves the range, one look at the index each time. Nodes call it for LIST_OFFSETS.
 CREATE OR REPLACE FUNCTION pgcursus.offset_appended_at(
   _log_id bigint, _partition int, _earliest bigint, _end bigint, _time timestamptz)
 RETURNS bigint

@@ -1,19 +1,19 @@
--- offset_at_timestamp: the first record of a partition whose timestamp is not below a given one.
+-- offset_at_timestamp: the offset of a partition's first record with a timestamp at or after the given one.
 --
 -- Arguments: _log_id, _partition; _unix_ms  may have a fraction, or be infinite.
--- Returns:   its offset; NULL when there is none, or no such partition. A record's timestamp is the one that Kafka
---            consumers get: its own, whatever the value, else when it was appended. Transaction markers do not count.
+-- Returns:   the offset; NULL if there is no such record or partition. A record without a timestamp has its append
+--            time. Transaction markers are ignored.
 -- Errors:    none.
 -- Tables:    partition_states, record_batches (read).
 --
--- Times of records need not rise with their offsets, so halving would not find the place. But the last row of
--- each 65536 offsets knows the greatest time among them (peak_timestamp), and one look at the index passes over
--- them all. Rows from before 0020 do not know it: they are looked into.
+-- Timestamps are not ordered by offset, so a binary search is impossible. Instead, the last row of each block of 65536
+-- offsets stores the block's maximum (peak_timestamp), and one index lookup skips the block. A block without that value
+-- is scanned.
 CREATE OR REPLACE FUNCTION pgcursus.offset_at_timestamp(_log_id bigint, _partition int, _unix_ms numeric)
 RETURNS bigint
 LANGUAGE plpgsql STABLE STRICT
 SET search_path = pgcursus, pg_catalog, pg_temp
--- However small the planner believes the table to be.
+-- Use the index even if the statistics say that the table is small.
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$
@@ -36,7 +36,7 @@ BEGIN
        AND b.base_offset >= _from AND b.base_offset < _next
      ORDER BY b.base_offset DESC
      LIMIT 1;
-    -- What was appended within a millisecond may be later than the millisecond says, hence one less.
+    -- Stored maxima are rounded down to the millisecond, hence the - 1.
     IF FOUND AND (_peak >= _ms - 1) IS NOT FALSE THEN
       SELECT b.base_offset + coalesce(b.offset_deltas[r.n], r.n - 1) INTO _found
         FROM record_batches b

@@ -1,12 +1,11 @@
--- offset_of_latest_time: the record of a partition that has the greatest time; of equal ones the first.
+-- offset_of_latest_time: the offset of a partition's first record with the maximum timestamp (KIP-734).
 --
 -- Arguments: _log_id, _partition.
--- Returns:   its offset; NULL when there is no record.
+-- Returns:   the offset; NULL if the partition is empty.
 -- Errors:    none.
 -- Tables:    partition_states, record_batches (read).
 --
--- From the end on: what lies before has mostly been earlier, and peak_timestamp says so of 65536 offsets at a time, see
--- offset_at_timestamp().
+-- Searches backwards, so that peak_timestamp rules out most earlier blocks; see offset_at_timestamp().
 CREATE OR REPLACE FUNCTION pgcursus.offset_of_latest_time(_log_id bigint, _partition int)
 RETURNS bigint
 LANGUAGE plpgsql STABLE

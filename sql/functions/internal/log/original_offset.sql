@@ -1,13 +1,12 @@
--- original_offset: where a record of an idempotent producer was appended the first time.
+-- original_offset: the offset at which an idempotent producer's record was first appended.
 --
 -- Arguments: _log_id, _partition, _producer_id, _producer_epoch, _sequence.
--- Returns:   its offset. Once retention or compaction has removed its row, that of the producer's next record
---            that is still known: what was kept when rows went. NULL when there is none.
+-- Returns:   the offset. If retention or compaction has removed its row, the offset of the producer's next known
+--            record; NULL if there is none.
 -- Errors:    none.
 -- Tables:    record_batches, producer_states (read).
 --
--- An idempotent row is appended without gaps, and keeps its place and its range of sequences when
--- compaction removes records from it.
+-- An idempotent row has consecutive sequences, and keeps its offset and sequence ranges when it is compacted.
 CREATE OR REPLACE FUNCTION pgcursus.original_offset(
   _log_id bigint, _partition int, _producer_id text, _producer_epoch bigint, _sequence bigint)
 RETURNS bigint
@@ -17,7 +16,7 @@ AS $$
 DECLARE
   _batch record;
 BEGIN
-  -- The one row whose sequences can include it: rows of a producer never overlap.
+  -- A producer's rows never overlap, so only this one can contain the sequence.
   SELECT b.base_offset, b.first_sequence INTO _batch
     FROM record_batches b
    WHERE b.log_id = _log_id AND b.partition = _partition AND b.producer_id = _producer_id

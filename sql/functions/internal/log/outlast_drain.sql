@@ -1,19 +1,19 @@
--- outlast_drain: gets a partition that published records are being moved to.
+-- outlast_drain: spins for a partition's lock while the outbox relay is appending.
 --
--- Arguments: _key  of partition_lock_key().
--- Returns:   whether the calling transaction has the partition now.
+-- Arguments: _key  from partition_lock_key().
+-- Returns:   true if the lock was acquired.
 -- Errors:    none.
 -- Tables:    none.
 --
--- Moving takes some milliseconds, and waits for nobody. To stand in line for the partition would take the node longer,
--- so it tries again meanwhile. Nothing else is worth that: an application may keep a partition for minutes.
+-- The relay holds its locks for a few milliseconds and does not block, so retrying is faster than joining the lock
+-- queue. Other holders are not waited for: an application may hold a partition for minutes.
 CREATE OR REPLACE FUNCTION pgcursus.outlast_drain(_key bigint)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
   FOR _attempt IN 1 .. 20 LOOP
-    IF pg_try_advisory_lock_shared(1885823843, 5) THEN  -- nothing is being moved
+    IF pg_try_advisory_lock_shared(1885823843, 5) THEN  -- the relay is not running
       PERFORM pg_advisory_unlock_shared(1885823843, 5);
       RETURN pg_try_advisory_xact_lock(_key);
     END IF;

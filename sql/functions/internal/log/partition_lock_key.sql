@@ -1,9 +1,8 @@
--- partition_lock_key: the advisory lock of whoever appends to a partition.
+-- partition_lock_key: the key of the advisory lock that serializes appends to a partition.
 --
--- Arguments: _log_id, _partition; log 0, which is nobody's, stands for creating and patching topics.
--- Returns:   'pc' in the upper 16 bits, so that it is no number that an application in the same database
---            would choose; then 32 bits of the log and 16 of the partition, so that their order is that of
---            (log, partition), in which several are taken.
+-- Arguments: _log_id, _partition. Log 0 is reserved for the lock that serializes creating and altering topics.
+-- Returns:   'pc' in the upper 16 bits, to avoid the keys of applications, then 32 bits of the log and 16 of the
+--            partition. Keys therefore sort in lock order, by (log, partition).
 -- Errors:    none.
 -- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus.partition_lock_key(_log_id bigint, _partition int)

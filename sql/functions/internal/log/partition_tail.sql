@@ -15,11 +15,12 @@
 -- Errors:    none.
 -- Tables:    partition_states, newest_batches (read), and as last_older_batch() and replication_limit().
 --
--- Slices are truncated in any order, so the last row that still exists may be older than rows that are gone. Every
--- function that removes rows first raises partition_states.end_offset past them, and the end is the greater of the two.
+-- Storage tables are truncated in any order, so the last row that still exists may be older than rows that are gone.
+-- Every function that removes rows first raises partition_states.end_offset past them, and the end is the greater of
+-- the two.
 --
--- PostgreSQL inlines this function into the calling query, which a SET clause would prevent. For a partition that has no
--- row in the newest slice, each use of a column searches the older slices again.
+-- PostgreSQL inlines this function into the calling query, which a SET clause would prevent. For a partition that has
+-- no row in the newest storage table, each use of a column searches the older tables again.
 CREATE OR REPLACE FUNCTION pgcursus.partition_tail(_log_id bigint, _partition int)
 RETURNS TABLE (
   earliest_offset bigint, end_offset bigint, peak_timestamp bigint, appended_at timestamptz, record_bytes float8,

@@ -1,7 +1,7 @@
--- record_time: a record's time, by which records are looked for.
+-- record_time: a record's effective timestamp, as used by searches.
 --
--- Arguments: _unix_ms  what its producer says, milliseconds; NULL: nothing; _appended_at.
--- Returns:   milliseconds: its own, whatever the value; else when it was appended.
+-- Arguments: _unix_ms  the producer's timestamp, or NULL; _appended_at.
+-- Returns:   Unix milliseconds: the producer's timestamp if there is one, else the append time.
 -- Errors:    none.
 -- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus.record_time(_unix_ms bigint, _appended_at timestamptz)

@@ -1,12 +1,12 @@
--- share_group: keeps a group as it is until the caller's transaction ends, or says that somebody is changing it.
+-- share_group: takes a shared lock on a group without waiting, and registers the group if it is new.
 --
--- Arguments: _group, _topic  a valid name and a topic that exists; a group that is not registered is, for the topic.
--- Returns:   false when the caller would have to wait.
+-- Arguments: _group  a valid name; _topic  an existing topic, for which a new group is registered.
+-- Returns:   false if the caller would have to wait.
 -- Errors:    none.
 -- Tables:    group_definitions, topic_definitions (locked; the first written when the group is new).
 --
--- Any number of callers share a group. Who registers it has it alone until its transaction ends, as nobody else can
--- see the group until then. The locks in the order of all others: the topic's row, the group's row, its advisory lock.
+-- Registering takes the lock exclusively, because the group is invisible to other transactions until the commit. Lock
+-- order: the topic's row, the group's row, the group's advisory lock.
 CREATE OR REPLACE FUNCTION pgcursus.share_group(_group text, _topic text)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
@@ -27,7 +27,7 @@ BEGIN
      OR NOT pg_try_advisory_xact_lock(group_lock_key(_group)) THEN
     RETURN false;
   END IF;
-  -- Another may have registered it an instant before the lock was had.
+  -- Another transaction may have registered it just before the lock was acquired.
   IF NOT EXISTS (SELECT FROM group_definitions g WHERE g.name = _group AND g.registered) THEN
     PERFORM store_group(_current, _group, 'topic', _topic, ARRAY[_topic]);
   END IF;

@@ -1,9 +1,9 @@
--- text_of: bytes as text, if they are one.
+-- text_of: converts bytes to text if they are valid UTF-8.
 --
 -- Arguments: _bytes.
--- Returns:   the text; NULL when it is not UTF-8, or has a NUL, which PostgreSQL cannot store.
+-- Returns:   the text; NULL if it is not UTF-8 or contains NUL, which PostgreSQL cannot store.
 -- Example:   SELECT pgcursus.text_of(payload) FROM pgcursus.consume('billing', 'orders');
--- Errors:    none: convert_from() would end the query at the first that is none.
+-- Errors:    none, unlike convert_from(), which fails the query on invalid input.
 -- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus.text_of(_bytes bytea)
 RETURNS text

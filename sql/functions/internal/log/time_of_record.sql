@@ -1,4 +1,4 @@
--- time_of_record: when a record was made, as record_time().
+-- time_of_record: the timestamp of the record at an offset, as record_time() defines it.
 --
 -- Arguments: _log_id, _partition, _offset.
 -- Returns:   Unix milliseconds; NULL when there is no such record.

@@ -1,8 +1,8 @@
--- waiting_partitions: the partitions in which a group has not consumed everything, in the order of their turns.
+-- waiting_partitions: the partitions in which a group has consumer lag, in the order in which to try them.
 --
--- Arguments: _group_id  an incarnation of a group; _log_id; _mine  the partition that the caller has; NULL: none.
--- Returns:   the caller's own first, then the one whose last commit is the longest ago. What they have may prove to
---            be undecided transactions, or in the hands of others.
+-- Arguments: _group_id  an incarnation of a group; _log_id; _mine  the partition that the caller holds, or NULL.
+-- Returns:   _mine first, then by oldest commit. A partition may turn out to be locked or to have only uncommitted
+--            records.
 -- Errors:    none.
 -- Tables:    partition_states, offset_commits, newest_batches, record_batches (read).
 CREATE OR REPLACE FUNCTION pgcursus.waiting_partitions(_group_id bigint, _log_id bigint, _mine int)

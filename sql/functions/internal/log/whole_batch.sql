@@ -1,19 +1,17 @@
--- whole_batch: what a batch is that does not simply go on, and is a duplicate as a whole or not at all.
+-- whole_batch: classifies an out-of-sequence batch by Kafka's rules: only a whole batch can be a duplicate.
 --
--- Arguments: _log_id, _partition, _producer_id, _producer_epoch;
---            _known_sequence  the producer's last sequence in this epoch, 0 when it has none yet;
---            _first_sequence  of the batch, from 1 to 2147483648: clients go on with 1 after that, while what is
---                             stored goes on counting;
---            _record_count.
--- Returns:   status  0: it is the next after all; 1: it is stored already, with its last record at last_offset;
---                    6: a gap, or a batch of which not all is stored; 7: the first of an epoch is not 1;
---            got_value, expected_value  of the last two, as clients count.
+-- Arguments: _log_id, _partition, _producer_id, _producer_epoch, _record_count;
+--            _known_sequence  the producer's last sequence in this epoch, or 0;
+--            _first_sequence  1 to 2147483648. Client sequences wrap around to 1; stored ones do not.
+-- Returns:   status  0 next in sequence after a wraparound; 1 duplicate, ending at last_offset; 6 a gap or a partial
+--              duplicate; 7 the first sequence of an epoch is not 1;
+--            got_value, expected_value  for 6 and 7, as client sequences.
 -- Errors:    none.
 -- Tables:    record_batches, producer_states (read).
 --
--- A number that went round is told from an earlier one by which is nearer. What is lower than the last one
--- counts as stored only when it is found, or is the last of which a state was kept: a producer that is not
--- known may begin anywhere, and what it failed to send before that was never stored.
+-- A sequence counts as earlier or as wrapped, whichever is nearer. An earlier batch is a duplicate only if it is found
+-- in the log or in producer_states: an unknown producer may start at any sequence, so earlier ones may never have been
+-- stored.
 CREATE OR REPLACE FUNCTION pgcursus.whole_batch(
   _log_id bigint, _partition int, _producer_id text, _producer_epoch bigint, _known_sequence bigint,
   _first_sequence bigint, _record_count int,
@@ -23,7 +21,7 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _ahead bigint := (_first_sequence - _known_sequence - 1) & 2147483647;
-  _first bigint := _known_sequence + 1 + _ahead - 2147483648;  -- as it would be stored
+  _first bigint := _known_sequence + 1 + _ahead - 2147483648;  -- as a stored sequence
   _last  bigint := _first + _record_count - 1;
 BEGIN
   IF _ahead = 0 THEN

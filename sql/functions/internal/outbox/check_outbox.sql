@@ -1,4 +1,4 @@
--- check_outbox: refuses what outbox() could not publish.
+-- check_outbox: validates the arguments of outbox().
 --
 -- Arguments: _source, _topic;
 --            _columns  names of columns; NULL and '' are ignored.

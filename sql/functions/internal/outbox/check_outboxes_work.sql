@@ -1,4 +1,4 @@
--- check_outboxes_work: refuses a change to topics or ACLs after which writes to a table with an outbox would fail.
+-- check_outboxes_work: rejects a change to topics or ACLs after which writes to a table with an outbox would fail.
 --
 -- Arguments: _before  the result of working_outboxes() before the change.
 -- Returns:   nothing.

@@ -1,14 +1,14 @@
--- check_staged_records: measures the age of the oldest staged record, and makes sure that the drain will find it.
+-- check_staged_records: measures the age of the oldest outbox record, and makes sure that the relay will find it.
 --
 -- Arguments: none.
--- Returns:   delay_us    microseconds since the oldest committed record was staged; 0 if there is none;
---            was_missed  the drain's position had passed a record and has been reset. This happens when rows are loaded
---                        into staged_records with the transaction ids of another server.
+-- Returns:   delay_us    microseconds since the oldest committed record was published; 0 if there is none;
+--            was_missed  the relay's position had passed a record and has been reset. This happens when rows are loaded
+--              into staged_records with the transaction ids of another server.
 -- Errors:    none.
 -- Tables:    staged_records (read), staging_progress (written if was_missed).
 --
--- It reads the table by id and so does not depend on transaction ids. Unlike the drain, it has to step over every
--- deleted row that an old snapshot still keeps, so the caller limits how often it runs.
+-- It reads the table by id and so does not depend on transaction ids. Unlike the relay, it has to step over every
+-- deleted row that an old snapshot keeps, so the caller limits how often it runs.
 CREATE OR REPLACE FUNCTION pgcursus.check_staged_records(OUT delay_us bigint, OUT was_missed boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp

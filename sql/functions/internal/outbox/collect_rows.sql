@@ -21,7 +21,7 @@ SET IntervalStyle = postgres
 SET extra_float_digits = 1
 SET bytea_output = hex
 SET lc_monetary = 'C'
-SET debug_print_plan = off  -- it would show the rows to whoever asks for it
+SET debug_print_plan = off  -- it would expose the rows to the client
 AS $$
 DECLARE
   _roles   CONSTANT text[] := TG_ARGV[2]::text[];

@@ -1,14 +1,12 @@
--- drain_held_records: waits for one partition that was busy when its published records were to be moved, and moves them.
+-- drain_held_records: waits for one partition that was locked when the relay reached it, and appends its held records.
 --
--- Arguments: _after_log_id, _after_partition  the partition that was waited for last, so that each has its turn;
---                                             0 and 0 at first.
--- Returns:   as drain_staged_records(): a row for the partition, or none when no records are held. With is_held its
---            records are still held.
+-- Arguments: _after_log_id, _after_partition  the partition of the previous call, for round-robin; initially 0, 0.
+-- Returns:   as drain_staged_records(): one row, or none if no records are held. is_held: the records are still held.
 -- Errors:    as may_drain().
 -- Tables:    staged_records, and as move_staged_records() (written).
 --
--- It has no other partition meanwhile, so nobody waits for it. In the line for the lock its turn comes even where nodes
--- append without a pause.
+-- It holds no other partition while it waits, so it blocks no other append. The lock queue is fair, so it gets the lock
+-- even if brokers append continuously.
 CREATE OR REPLACE FUNCTION pgcursus.drain_held_records(_after_log_id bigint, _after_partition int)
 RETURNS SETOF pgcursus.drain_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1

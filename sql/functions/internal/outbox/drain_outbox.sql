@@ -1,8 +1,7 @@
--- drain_outbox: moves all published records into the log, for when no node runs. CALL it by hand, or from cron.
+-- drain_outbox: relays all published records to the log when no broker is running. CALL it by hand or from cron.
 --
 -- Arguments: none.
--- Returns:   nothing. It commits after every step, so that nobody waits for long. While a node runs there is nothing to
---            do for it. It raises a warning for records that it drops or that append() rejects.
+-- Returns:   nothing. It commits after each step to keep locks short, and warns about dropped or rejected records.
 -- Example:   CALL pgcursus.drain_outbox();
 -- Errors:    as drain_staged_records(), and invalid_transaction_termination within a transaction.
 -- Tables:    as drain_staged_records() and drain_held_records().

@@ -1,20 +1,19 @@
--- drain_staged_records: moves published records whose transactions have committed into the log.
+-- drain_staged_records: one step of the outbox relay: moves committed outbox records to the log.
 --
 -- Arguments: none.
--- Returns:   a drain_result for each partition that had records, and one without a partition for duplicates. A result
---            with is_held and without a partition means that nothing can be moved now, as may_drain() decides.
+-- Returns:   a drain_result per partition, and one without a partition for duplicates. is_held without a partition
+--            means that may_drain() returned false.
 -- Errors:    as may_drain().
 -- Tables:    staging_progress (written), staged_records, and as move_staged_records().
 --
--- Exactly once: deleting and appending are one transaction, and one session does it at a time. In order: of all that
--- is committed the lowest numbers go first, and whoever had seen a record published with a greater one. It hardly waits
--- for anybody, so it holds up others no longer than its own work takes, and that is bounded by records, bytes and
--- partitions. Nothing is moved while a synchronous standby is missing, for which the commit would wait.
+-- Exactly once: the delete and the append share a transaction, and one session relays at a time. In order: committed
+-- records move in id order, and a transaction that has seen a record publishes with a greater id. The step hardly waits
+-- for locks and is bounded by records, bytes and partitions, so it delays appends only briefly.
 CREATE OR REPLACE FUNCTION pgcursus.drain_staged_records()
 RETURNS SETOF pgcursus.drain_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
--- The indexes lead to what is new, however small or empty the planner believes the table to be.
+-- Use the indexes even if the statistics say that the table is empty.
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$
@@ -23,7 +22,7 @@ DECLARE
   _max_records    CONSTANT int := 2000;
   _max_bytes      CONSTANT int := 1048576;
   _max_partitions CONSTANT int := 256;  -- each is a lock
-  -- A transaction that has published may do so again, behind what it would note here.
+  -- A transaction that has written may publish again, behind the position that it would save.
   _may_note       CONSTANT boolean := pg_current_xact_id_if_assigned() IS NULL;
   _from           staging_progress;
   _look           record;
@@ -44,7 +43,7 @@ BEGIN
   ELSIF NOT pg_try_advisory_xact_lock(1885823843, 4) THEN
     RETURN;
   END IF;
-  _from := staging_position();  -- as the last holder of the lock has left it
+  _from := staging_position();  -- reread under the lock
   LOOP
     WITH late AS MATERIALIZED (
       SELECT l.* FROM late_records(_from.seen, _from.position) l LIMIT _max_records + 1
@@ -74,7 +73,7 @@ BEGIN
                          AND m.partitions <= _max_partitions AS is_taken
               FROM measured m) m;
     EXIT WHEN NOT _chunk.is_much;
-    -- Much has piled up. From here on it is read in the order of the numbers, beginning with the lowest.
+    -- There is a backlog: switch to reading in id order, from the lowest id.
     SELECT pg_current_snapshot(),
            (SELECT s.id - 1 FROM staged_records s WHERE NOT s.is_held ORDER BY s.id LIMIT 1)
       INTO _from.seen, _from.position;

@@ -1,6 +1,6 @@
--- forget_published_keys: a step of forgetting the idempotency keys of published records.
+-- forget_published_keys: a housekeeping step that deletes expired idempotency keys of published records.
 --
--- Arguments: _ttl_ms  how long they are known.
+-- Arguments: _ttl_ms  how long a key is kept.
 -- Returns:   done  rows removed; more  whether there are more to remove.
 -- Errors:    none.
 -- Tables:    published_keys, published_key_expiry (written).

@@ -1,18 +1,17 @@
--- late_records: what was staged by transactions that have committed since a snapshot.
+-- late_records: the outbox records of transactions that have committed since a snapshot.
 --
--- Arguments: _seen      the snapshot;
---            _position  leaves out what has a greater id.
+-- Arguments: _seen  the snapshot; _position  the greatest id to return.
 -- Returns:   id, log and partition of each record, and its bytes.
 -- Errors:    none.
 -- Tables:    staged_records (read).
 --
--- Touches neither what is older nor what is not committed, so the cost is that of what is new, whatever long
--- transactions and snapshots there are. The calling transaction's own records are among them.
+-- It reads neither older nor uncommitted rows, so long transactions and old snapshots do not add to its cost. The
+-- result includes the calling transaction's own records.
 CREATE OR REPLACE FUNCTION pgcursus.late_records(_seen pg_snapshot, _position bigint)
 RETURNS TABLE (id bigint, log_id bigint, partition int, byte_count int)
 LANGUAGE sql STABLE
 AS $$
-  -- "+ 0", as the index on id could only find what was deleted long ago.
+  -- "+ 0" avoids the index on id, which is full of dead entries in this range.
   SELECT s.id, s.log_id, s.partition, s.byte_count
     FROM pgcursus.staged_records s
    WHERE s.xid >= pg_snapshot_xmax(_seen) AND s.xid < pg_snapshot_xmax(pg_current_snapshot())

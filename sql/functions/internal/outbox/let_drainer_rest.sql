@@ -1,14 +1,13 @@
--- let_drainer_rest: whether the node that moves published records looks by itself, or is told when there are any.
+-- let_drainer_rest: switches the outbox relay between polling and waiting for a notification.
 --
--- Arguments: _rest  true: it would like to be told.
--- Returns:   true when it will be told; false: it must go on looking.
+-- Arguments: _rest  true: the relay wants to stop polling.
+-- Returns:   true if publishers will notify it; false if it must keep polling.
 -- Errors:    none.
 -- Tables:    drainer_rests (written), staged_records (read).
 --
--- Whoever publishes looks at drainer_rests after the insert, and whoever has inserted has a lock on the table until it
--- commits. So with drainer_rests set first, nobody is missed: neither who holds that lock now, nor who has committed
--- before it was looked for. Telling is NOTIFY, which PostgreSQL refuses in transactions that are to be prepared; where
--- there may be any, the node goes on looking.
+-- A publisher reads drainer_rests after its insert, and holds a lock on the table until it commits. This function sets
+-- the flag, then checks for that lock, then for committed records, so it misses no publisher. A transaction that has
+-- run NOTIFY cannot be prepared, so the relay always polls if prepared transactions are enabled.
 CREATE OR REPLACE FUNCTION pgcursus.let_drainer_rest(_rest boolean)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -17,7 +16,7 @@ AS $$
 DECLARE
   _may_rest boolean := _rest AND current_setting('max_prepared_transactions') = '0';
 BEGIN
-  PERFORM set_config('synchronous_commit', 'off', true);  -- setval() would wait for a standby that is missing
+  PERFORM set_config('synchronous_commit', 'off', true);  -- setval() would wait for an unavailable standby
   IF _may_rest THEN
     PERFORM setval('drainer_rests', 1);
     _may_rest := NOT EXISTS (SELECT FROM pg_locks l

@@ -1,8 +1,8 @@
--- may_drain: prepares a transaction that moves published records into the log.
+-- may_drain: prepares the current transaction for relaying outbox records.
 --
 -- Arguments: none.
--- Returns:   false while a synchronous standby is missing: the commit would wait for it, and others for the commit.
--- Errors:    object_not_in_prerequisite_state above READ COMMITTED, where nobody sees what others commit meanwhile.
+-- Returns:   false while a synchronous standby is unavailable: the commit would block while holding partition locks.
+-- Errors:    object_not_in_prerequisite_state above READ COMMITTED, where concurrent commits are invisible.
 -- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus.may_drain()
 RETURNS boolean
@@ -13,7 +13,7 @@ BEGIN
     RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
       MESSAGE = 'published records are moved into the log at READ COMMITTED only';
   END IF;
-  -- Nobody may read what a crash could take back.
+  -- Consumers must not read records that a crash could lose.
   IF current_setting('synchronous_commit') IN ('off', 'local') THEN
     PERFORM set_config('synchronous_commit', 'on', true);
   END IF;

@@ -1,17 +1,15 @@
--- move_staged_records: moves staged records into the log.
+-- move_staged_records: deletes records from the outbox and appends them to the log.
 --
--- Arguments: _ids         of the records;
---            _are_locked  the caller has locked their partitions. Else records stay behind as held where somebody else
---                         has the partition, or earlier ones are held.
--- Returns:   a drain_result for each batch, in the order of partitions and offsets, and one for the duplicates if there
---            were any. `more` is NULL.
+-- Arguments: _ids  of the records;
+--            _are_locked  the caller has locked their partitions. Otherwise records are marked as held if their
+--              partition is locked or already has held records.
+-- Returns:   a drain_result per batch, in partition and offset order, and one for any duplicates. `more` is NULL.
 -- Errors:    none.
 -- Tables:    staged_records, published_keys, outbox_key_states, and as append() (written).
 --
--- Records with an idempotency key that another one had are dropped. So are those of a topic that was truncated or deleted,
--- which would have removed them from the log. Both are counted in the result. Records that append() rejects for any other
--- reason are held. The log gets rows of some 256 KiB, as from the nodes. Making these is most of the work, so it comes
--- before the locks, for which the nodes' appends wait.
+-- Records with a used idempotency key are dropped, as are those of a truncated or deleted topic; the result counts
+-- both. Records that append() rejects for another reason are held. Batches are about 256 KiB, like a broker's. Building
+-- them is most of the work, so it happens before the partitions are locked.
 CREATE OR REPLACE FUNCTION pgcursus.move_staged_records(_ids bigint[], _are_locked boolean DEFAULT true)
 RETURNS SETOF pgcursus.drain_result
 LANGUAGE plpgsql VOLATILE
@@ -22,7 +20,7 @@ DECLARE
   _moved      drain_result;
   _is_held    boolean := false;
   _duplicates int := cardinality(_ids);
-  _patience   int := 5;  -- milliseconds in all, for partitions that a node is appending to
+  _patience   int := 5;  -- total milliseconds to wait for locked partitions
 BEGIN
   FOR _batch IN
     WITH taken AS (
@@ -33,7 +31,7 @@ BEGIN
           ON CONFLICT DO NOTHING
       RETURNING record_id
     )
-    -- The arrays have the order of the subquery, so that there is one sort and not one for each.
+    -- The aggregates use the order of the subquery, which saves a sort for each.
     SELECT t.log_id, t.partition, t.batch = 0 AS is_first, count(*)::int AS record_count,
            min(t.topic) AS topic, min(t.staged_at) AS staged_at,
            array_agg(t.key_state_id) FILTER (WHERE t.key_state_id IS NOT NULL) AS key_state_ids,
@@ -88,7 +86,7 @@ BEGIN
       END IF;
     END IF;
     IF _is_held THEN
-      -- Without their idempotency keys, which they have used.
+      -- Without their idempotency keys, which are now recorded as used.
       INSERT INTO staged_records (xid, log_id, partition, is_held, topic, staged_at, id, byte_count, created_at, key,
                                   payload, event_type, metadata, headers, schema_version, aggregate_version, event_id,
                                   payload_digest) OVERRIDING SYSTEM VALUE

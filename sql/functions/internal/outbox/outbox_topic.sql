@@ -1,9 +1,8 @@
 -- outbox_topic: the topic to which a table's rows are published.
 --
--- Arguments: _source  the table;
---            _topic.
+-- Arguments: _source  the table; _topic.
 -- Returns:   the topic's definition.
--- Errors:    insufficient_privilege when the table's owner may not publish; as publishable_topic() says to him.
+-- Errors:    insufficient_privilege if the table's owner may not publish; as publishable_topic() for that role.
 -- Tables:    topic_definitions (read).
 --
 -- A partition can have another owner than its table. The owner of the table for which outbox() was called counts.

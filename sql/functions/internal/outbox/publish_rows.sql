@@ -6,13 +6,13 @@
 --            the first trigger; and as publish().
 -- Tables:    as stage_row_change().
 --
--- It publishes for the owner of the table, whoever writes the rows.
+-- It publishes with the rights of the table's owner, regardless of the role that writes the rows.
 CREATE OR REPLACE FUNCTION pgcursus.publish_rows()
 RETURNS trigger
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 SET array_nulls = on
-SET debug_print_plan = off  -- it would show the rows to whoever asks for it
+SET debug_print_plan = off  -- it would expose the rows to the client
 AS $$
 DECLARE
   _setting CONSTANT text := format('pgcursus.rows_%s_%s', pg_trigger_depth(), md5(TG_ARGV[0]));
@@ -24,7 +24,7 @@ DECLARE
   _new_key bytea;
   _headers bytea;
 BEGIN
-  -- Anybody can write the setting: it counts only behind the first trigger.
+  -- Any role can write the setting, so trust it only if the first trigger has run.
   IF _changes IS NULL OR NOT EXISTS (
     SELECT
       FROM pg_trigger t

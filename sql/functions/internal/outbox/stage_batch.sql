@@ -1,4 +1,4 @@
--- stage_batch: what publish_batch() does, for bytes.
+-- stage_batch: the implementation of publish_batch() for bytea keys and payloads.
 --
 -- Arguments: as publish_batch(), none with a default.
 -- Returns:   as publish_batch().

@@ -1,9 +1,8 @@
--- stage_outbox_record: stages one record of an outbox.
+-- stage_outbox_record: inserts one record of a table's outbox trigger into the outbox.
 --
--- Arguments: _topic;
+-- Arguments: _topic, _key, _payload, _headers;
 --            _id            an id of staged_records that the caller has reserved; NULL: the next one;
---            _key, _payload, _headers;
---            _key_state_id  the row of outbox_key_states that the drain deletes with the record, or NULL.
+--            _key_state_id  the row of outbox_key_states that the relay deletes with the record, or NULL.
 -- Returns:   the record's id.
 -- Errors:    as check_record_size().
 -- Tables:    staged_records (written).

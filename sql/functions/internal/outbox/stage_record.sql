@@ -1,11 +1,11 @@
--- stage_record: takes a record that shall get into the log when the calling transaction has committed.
+-- stage_record: inserts a record into the outbox. The relay appends it after the transaction has committed.
 --
 -- Arguments: as publish(), with key and payload as bytes.
--- Returns:   the record's number in staged_records.
+-- Returns:   the record's id in staged_records.
 -- Errors:    as publish().
 -- Tables:    topic_definitions, acl_entries, drainer_rests (read), staged_records (written).
 --
--- Applications call it once a record, so it has as few statements as it can: each costs as much as the insert of a row.
+-- Applications call it once per record, and each statement costs as much as the insert, so it has as few as possible.
 CREATE OR REPLACE FUNCTION pgcursus.stage_record(
   _topic text, _key bytea, _payload bytea, _partition int, _event_type text, _metadata text,
   _created_at timestamptz, _headers jsonb, _idempotency_key text)
@@ -21,7 +21,7 @@ DECLARE
   _bytes       int;
   _id          bigint;
 BEGIN
-  -- Most topics are open to everybody. About all others publishable_topic() decides, and says why not.
+  -- Fast path for topics without access control. publishable_topic() checks the others and raises the error.
   SELECT t.log_id, t.partitioner, t.partition_count INTO _log_id, _partitioner, _partitions
     FROM topic_definitions t
    WHERE t.name = _topic AND t.auth_policy = 'open' AND NOT t.aggregate_replay AND NOT EXISTS (SELECT FROM acl_entries);

@@ -1,9 +1,8 @@
--- stage_records: takes many records that shall get into the log when the calling transaction has committed.
+-- stage_records: inserts several records into the outbox.
 --
--- Arguments: _found  the topic's definition;
---            _partition  of all, or NULL: as choose_partition() says;
---            the rest  an element a record, or NULL when no record has any.
--- Returns:   the numbers of the records in staged_records, in the order of the arrays; NULL when there are none.
+-- Arguments: _found  the topic's definition; _partition  for all records; NULL: use choose_partition();
+--            the rest  one element per record, or NULL if no record has a value.
+-- Returns:   the ids in staged_records, in array order; NULL without records.
 -- Errors:    invalid_parameter_value for arrays that differ in length, and as publish().
 -- Tables:    staged_records (written).
 CREATE OR REPLACE FUNCTION pgcursus.stage_records(

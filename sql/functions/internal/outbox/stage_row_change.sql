@@ -1,4 +1,4 @@
--- stage_row_change: stages the change of one key of an outbox, so that the key's last record is the table's row.
+-- stage_row_change: publishes the change of one key, so that the key's last record matches the table's row.
 --
 -- Arguments: _topic; _table  the table or partition; _events  of the outbox; _key  not NULL;
 --            _old  the row version with this key that was removed, or NULL;

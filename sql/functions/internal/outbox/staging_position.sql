@@ -1,13 +1,14 @@
--- staging_position: where draining goes on.
+-- staging_position: the position from which the outbox relay continues.
 --
 -- Arguments: none.
--- Returns:   the last row of staging_progress: what `seen` sees and has an id up to `position` is no longer staged.
+-- Returns:   the last row of staging_progress. Records that are visible in `seen` and have an id up to `position` have
+--            been relayed.
 -- Errors:    none.
 -- Tables:    staging_progress (read).
 --
 -- Transaction ids are comparable only within one history of one cluster, and a clone has the same system identifier as
 -- its original. A stored snapshot is therefore used only if this server took it since it last started. Otherwise the
--- position is 0, and the drain reads every staged record in id order, whatever its transaction id.
+-- position is 0, and the relay reads every outbox record in id order, whatever its transaction id.
 --
 -- The table is written only when records are moved. A session that has polled since then has a newer snapshot.
 CREATE OR REPLACE FUNCTION pgcursus.staging_position()

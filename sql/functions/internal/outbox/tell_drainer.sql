@@ -1,7 +1,7 @@
--- tell_drainer: tells the node that moves published records of the calling transaction.
+-- tell_drainer: notifies the outbox relay when the calling transaction commits, once per transaction.
 --
 -- Arguments: none.
--- Returns:   nothing. The node hears it when the transaction has committed. Once a transaction will do.
+-- Returns:   nothing.
 -- Errors:    none.
 -- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus.tell_drainer()

@@ -28,8 +28,8 @@ BEGIN
                       WHERE n.log_id = p.log_id AND n.partition = p.partition AND n.epoch = _old);
   INSERT INTO log_epochs (epoch) VALUES (_new);
   DELETE FROM log_epoch_marker;
-  -- No session outlives the recovery that empties the table, so a notification is not needed then. It could block all
-  -- brokers: NOTIFY takes a global lock, which another commit keeps while it waits for a standby.
+  -- No session survives the recovery that truncates the table, so no notification is needed then. It could block all
+  -- brokers: NOTIFY takes a global lock, which another commit holds while it waits for a standby.
   IF FOUND THEN
     PERFORM announce('control', 'epoch ' || _new);
   END IF;

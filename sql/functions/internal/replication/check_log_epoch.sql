@@ -1,5 +1,5 @@
--- check_log_epoch: begins a new log epoch if the current one is over. Every session of a broker calls it first, in a
--- transaction of its own, so no broker reads or appends in an epoch that is over.
+-- check_log_epoch: starts a new log epoch if the current one is over. Every broker connection calls it first, in its
+-- own transaction, so no broker reads or appends in an epoch that is over.
 --
 -- Arguments: none.
 -- Returns:   nothing. It stores the log epoch in the setting pgcursus.log_epoch, for append().

@@ -1,10 +1,10 @@
--- find_unreplicated: a housekeeping step that tells the brokers which high watermarks are behind. A broker advances those
--- of its own appends at once. This covers the rest: appends of SQL clients and of brokers that died, and a standby's return.
+-- find_unreplicated: a housekeeping step that notifies the brokers of lagging high watermarks. A broker advances those
+-- of its own appends at once. This covers appends of SQL clients and of crashed brokers, and a standby's return.
 --
 -- Arguments: none.
 -- Returns:   done  the partitions that were reported; more  whether there are others to check.
 -- Errors:    none.
--- Tables:    high_watermarks (read; emptied while there are no synchronous standbys), and as partition_tail().
+-- Tables:    high_watermarks (read; cleared while there are no synchronous standbys), and as partition_tail().
 --
 -- The session remembers the last partition that it checked, so that nothing is written.
 CREATE OR REPLACE FUNCTION pgcursus.find_unreplicated(OUT done bigint, OUT more boolean)

@@ -1,4 +1,4 @@
--- latest_watermark: the row of high_watermarks that counts for a partition.
+-- latest_watermark: a partition's current row in high_watermarks.
 --
 -- Arguments: _log_id, _partition.
 -- Returns:   at most one row.

@@ -1,7 +1,6 @@
--- announce_trimmed: tells the nodes to forget what they have in memory of the beginning of a partition.
+-- announce_trimmed: notifies the brokers to drop a partition's cached records below an offset.
 --
--- Arguments: _log_id, _partition;
---            _offset  something below was removed.
+-- Arguments: _log_id, _partition; _offset  records below it were removed.
 -- Returns:   nothing.
 -- Errors:    none.
 -- Tables:    none.

@@ -1,7 +1,7 @@
--- batch_is_whole: whether a row of record_batches is what append() or compaction leaves.
+-- batch_is_whole: whether a row of record_batches is internally consistent.
 --
--- Arguments: _batch  all of it is read.
--- Returns:   false when columns disagree about how many records there are, how long they are, or where they lie.
+-- Arguments: _batch  the row, which is read completely.
+-- Returns:   false if its columns disagree about the number, size or offsets of the records.
 -- Errors:    data_corrupted when PostgreSQL cannot read it.
 -- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus.batch_is_whole(_batch pgcursus.record_batches)

@@ -1,8 +1,8 @@
--- broken_batches: which rows of a partition are not whole.
+-- broken_batches: finds the corrupt rows in a range of a partition.
 --
--- Arguments: _log_id, _partition; _from, _to  the rows that begin there, or behind, and before _to.
+-- Arguments: _log_id, _partition; _from, _to  the range of base offsets, excluding _to.
 -- Returns:   their base offsets.
--- Errors:    none: what PostgreSQL cannot read is broken. It is found by halves.
+-- Errors:    none: a row that PostgreSQL cannot read counts as corrupt, and is located by bisection.
 -- Tables:    record_batches (read).
 CREATE OR REPLACE FUNCTION pgcursus.broken_batches(_log_id bigint, _partition int, _from bigint, _to bigint)
 RETURNS bigint[]

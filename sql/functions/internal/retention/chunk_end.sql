@@ -1,10 +1,8 @@
--- chunk_end: where a step that works on rows of a partition should stop.
+-- chunk_end: the end of the next chunk of rows that a housekeeping step should process.
 --
--- Arguments: _log_id, _partition;
---            _from, _to  the rows in question: those that begin at or behind _from and before _to;
---            _max_records  that the step should see.
--- Returns:   the offset behind the last row of the step: at most 500 rows, _max_records records and 2 MiB
---            of payload, though at least one row when there is any; NULL when there is none.
+-- Arguments: _log_id, _partition, _max_records; _from, _to  the range of base offsets, excluding _to.
+-- Returns:   the offset after the chunk, which has at least one row and is limited to 500 rows, _max_records records
+--            and 2 MiB; NULL if the range is empty.
 -- Errors:    none.
 -- Tables:    record_batches (read).
 CREATE OR REPLACE FUNCTION pgcursus.chunk_end(

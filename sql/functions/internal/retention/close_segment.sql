@@ -1,6 +1,6 @@
--- close_segment: makes a closed segment of what was measured of the active one, unless that is empty.
+-- close_segment: rolls the measured part of the active segment into a closed segment, unless it is empty.
 --
--- Arguments: _upkeep  the state of the partition.
+-- Arguments: _upkeep  the partition's cleaner state.
 -- Returns:   the state with an empty active segment.
 -- Errors:    none.
 -- Tables:    log_segments (written).

@@ -1,21 +1,21 @@
--- compact_batches: removes from the next rows of a pass what compaction may remove.
+-- compact_batches: compacts the next chunk of rows of a compaction pass.
 --
--- Arguments: _upkeep  the row of lock_upkeep(), with a pass under way;
---            _before  a key that was deleted earlier need not be remembered any more.
--- Returns:   upkeep, changed, for store_upkeep(): without a pass when it has come to its end;
---            done  rows rewritten or removed; records, bytes  that were removed.
+-- Arguments: _upkeep  the cleaner state from lock_upkeep(), with a pass in progress;
+--            _before  tombstones with an earlier deleted_at may be removed.
+-- Returns:   upkeep  the new state, without a pass if it has finished;
+--            done  rows rewritten or deleted; records, bytes  removed.
 -- Errors:    none.
 -- Tables:    record_batches, log_segments, partition_states, latest_keys (written), latest_producers,
 --            transaction_states (read), and as keep_producers().
 --
--- Of the records with a key that index_latest() knows go those that are not the newest of their key, or whose
--- transaction was aborted; newest among the closed segments. The newest of its producer stays.
+-- A record whose key index_latest() has indexed is removed if a closed segment has a later record with that key, or if
+-- its transaction was aborted. Each producer's latest record is kept.
 --
 -- A tombstone is removed when delete.retention.ms has passed since the last older record of its key was removed: a
 -- consumer that has read such a record has that long to reach the tombstone.
 --
--- The partition's last record always stays, so that consumers reach the end offset. A row that keeps some of its records keeps its place,
--- its last offset and the range of its sequences: that is what finds it, and what tells the offset of a duplicate.
+-- The partition's last record is always kept, so that consumers reach the end offset. A partly compacted row keeps its
+-- offset and sequence ranges, which lookups and duplicate detection depend on.
 CREATE OR REPLACE FUNCTION pgcursus.compact_batches(
   _upkeep pgcursus.log_upkeep, _before timestamptz, OUT upkeep pgcursus.log_upkeep, OUT done bigint, OUT records bigint,
   OUT bytes bigint)
@@ -72,7 +72,7 @@ BEGIN
                                         OR x.state IN ('prepare_abort', 'aborted')
                                         OR (k.record_offset = o.record_offset AND k.deleted_at < _before
                                             AND NOT _upkeep.keeps_keys
-                                            AND NOT EXISTS (SELECT  -- an older one that stays
+                                            AND NOT EXISTS (SELECT  -- an older record is kept
                                                               FROM latest_producers a
                                                              WHERE a.log_id = k.log_id AND a.partition = k.partition
                                                                AND a.record_key = k.record_key))), false) AS goes
@@ -118,7 +118,7 @@ BEGIN
     DELETE FROM record_batches b
      WHERE b.log_id = upkeep.log_id AND b.partition = upkeep.partition
        AND b.base_offset = ANY (_emptied);
-    -- The end is no later than it was; but who looks at this row sees that others went (check_snapshot()).
+    -- The end offset does not move, but the update lets check_snapshot() detect the deletion.
     UPDATE partition_states p
        SET end_offset = greatest(p.end_offset, _to)
      WHERE p.log_id = upkeep.log_id AND p.partition = upkeep.partition;

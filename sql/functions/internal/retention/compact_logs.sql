@@ -1,14 +1,12 @@
--- compact_logs: a step of compaction in all topics that want it.
+-- compact_logs: a housekeeping step that compacts all topics with that cleanup policy.
 --
--- Arguments: _dirty_ratio  the share of removable bytes in the closed segments of a partition that makes a
---                          pass through it worthwhile;
---            _segment_bytes, _roll_ms  when a segment closes. A topic's own configs override all three.
--- Returns:   done  rows rewritten or removed; more  whether the pass through the partitions goes on;
---            records, bytes  that were removed.
+-- Arguments: _dirty_ratio  the fraction of removable bytes in a partition's closed segments that triggers a pass;
+--            _segment_bytes, _roll_ms  when a segment rolls. Topic configs override all three.
+-- Returns:   done  rows rewritten or deleted; more  whether the pass continues; records, bytes  removed.
 -- Errors:    none.
 -- Tables:    upkeep_passes (written), topic_definitions (read), and as compact_partition().
 --
--- Nothing is done while a synchronous standby is missing. As careful as retain_logs() is.
+-- It does nothing while a synchronous standby is unavailable. Time limit and locking are as in retain_logs().
 CREATE OR REPLACE FUNCTION pgcursus.compact_logs(
   _dirty_ratio double precision, _segment_bytes bigint, _roll_ms bigint,
   OUT done bigint, OUT more boolean, OUT records bigint, OUT bytes bigint)

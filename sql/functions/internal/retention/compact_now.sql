@@ -1,17 +1,15 @@
--- compact_now: a step of compaction that somebody has asked for, in all topics that want it.
+-- compact_now: one step of a manually requested compaction of all compacted topics.
 --
--- Arguments: _log_id, _partition  where the step before has stopped; 0 and 0 at first;
---            _age_ms  how long ago that was asked for;
---            _segment_bytes, _roll_ms  as compact_logs() has them.
--- Returns:   next_log_id, next_partition  for the next step; more  whether there is one, and null while a synchronous
---            standby is missing: nothing is done then;
---            records, bytes  that were removed; segments  of the partitions that were finished.
+-- Arguments: _log_id, _partition  where the previous step stopped; initially 0, 0;
+--            _age_ms  the age of the request; _segment_bytes, _roll_ms  as compact_logs().
+-- Returns:   next_log_id, next_partition  for the next step;
+--            more  whether there is one; NULL, with nothing done, while a synchronous standby is unavailable;
+--            records, bytes  removed; segments  the number of segments in the finished partitions.
 -- Errors:    none.
 -- Tables:    topic_definitions, log_segments (read), and as compact_partition().
 --
--- Whatever can go does, also of the active segment, which is closed for it. As careful as compact_logs(); but a
--- partition that somebody else works on is tried again in the next step. The dirty ratio is ignored, but
--- min.compaction.lag.ms and delete.retention.ms are not.
+-- It rolls the active segment first and ignores the dirty ratio, but honours min.compaction.lag.ms and
+-- delete.retention.ms. Unlike compact_logs(), it retries a locked partition in the next step.
 CREATE OR REPLACE FUNCTION pgcursus.compact_now(
   _log_id bigint, _partition int, _age_ms bigint, _segment_bytes bigint, _roll_ms bigint,
   OUT next_log_id bigint, OUT next_partition int, OUT more boolean, OUT records bigint, OUT bytes bigint,

@@ -1,17 +1,16 @@
--- compact_partition: the next piece of a partition's compaction.
+-- compact_partition: one step of a partition's compaction.
 --
--- Arguments: _topic, _partition; _dirty_ratio, _segment_bytes, _roll_ms  as compact_logs() has them.
--- Returns:   is_finished  nothing is left to do for now, or somebody else does it;
---            done  rows rewritten or removed; records, bytes  that were removed.
+-- Arguments: _topic, _partition; _dirty_ratio, _segment_bytes, _roll_ms  as compact_logs().
+-- Returns:   is_finished  no work is left for now, or another session has the partition;
+--            done  rows rewritten or deleted; records, bytes  removed.
 -- Errors:    none.
 -- Tables:    partition_states, record_batches, log_upkeep (read, written), transaction_partitions (read), and as the
 --            functions it calls.
 --
--- One thing at a time: segments are closed; then what they hold is indexed; then, if enough of it can go,
--- a pass walks over all of it. Rows that retention has given up are left to it. What an open transaction may still
--- change is not indexed. Segments younger than min.compaction.lag.ms are not indexed either, and a pass ends
--- before them, since the lag may have been raised after they were indexed. Nor are records above the high watermark:
--- a failover may lose them, and consumers would have skipped the records that they replaced.
+-- The phases are: roll segments, index their keys, and run a pass if enough can be removed. Rows below the log start
+-- offset are left to retention. Indexing stops at the last stable offset, and at the high watermark: a failover may
+-- lose later records after consumers have skipped the ones that they replaced. Both indexing and the pass stop at
+-- segments younger than min.compaction.lag.ms, since the lag may have been raised after indexing.
 CREATE OR REPLACE FUNCTION pgcursus.compact_partition(
   _topic pgcursus.topic_definitions, _partition int, _dirty_ratio double precision, _segment_bytes bigint, _roll_ms bigint,
   OUT is_finished boolean, OUT done bigint, OUT records bigint, OUT bytes bigint)
@@ -82,7 +81,7 @@ BEGIN
     done := _step.done;
     records := _step.records;
     bytes := _step.bytes;
-    -- One pass at a time: what it could not remove must not call for another at once.
+    -- Finish after one pass, so that records it could not remove do not trigger another at once.
     is_finished := _upkeep.pass_end IS NULL;
   END IF;
   PERFORM store_upkeep(_upkeep);

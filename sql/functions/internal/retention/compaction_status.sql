@@ -1,7 +1,7 @@
--- compaction_status: what compaction has to look after.
+-- compaction_status: the segment count and size of compacted topics.
 --
 -- Arguments: _topics  names.
--- Returns:   a row for each of them that is compacted; segments with the active ones, bytes as partition_sizes().
+-- Returns:   one row per compacted topic; segment_count includes active segments; byte_count as partition_sizes().
 -- Errors:    none.
 -- Tables:    topic_definitions, log_segments (read), and as partition_sizes().
 CREATE OR REPLACE FUNCTION pgcursus.compaction_status(_topics text[])

@@ -1,14 +1,12 @@
--- cut_batch: removes the first records of a row, which then begins with the others.
+-- cut_batch: removes the leading records of a row and raises its base offset.
 --
--- Arguments: _log_id, _partition, _base_offset  the row;
---            _to  the first offset that stays; the row ends at or behind it.
+-- Arguments: _log_id, _partition, _base_offset  the row; _to  the first offset to keep, at most its last offset.
 -- Returns:   nothing.
 -- Errors:    none.
 -- Tables:    record_batches (written).
 --
--- A partition begins where a row does, so one in which it is to begin has to be cut. Compaction may have left no
--- record to keep: then the row stays as it is, below the beginning. What the row knows of its producer's sequences
--- is kept with keep_producers() before.
+-- The log start offset must be on a row boundary. If compaction has left no record to keep, the row stays unchanged
+-- below the log start offset. The caller saves the producer's state with keep_producers() first.
 CREATE OR REPLACE FUNCTION pgcursus.cut_batch(_log_id bigint, _partition int, _base_offset bigint, _to bigint)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
@@ -35,7 +33,7 @@ BEGIN
          offset_deltas = ARRAY(SELECT d.delta - (_to - _base_offset)::int
                                  FROM unnest(b.offset_deltas) WITH ORDINALITY AS d (delta, n)
                                 ORDER BY d.n),
-         -- The first sequence belongs to the first offset; append() goes by that.
+         -- append() relies on first_sequence corresponding to base_offset.
          first_sequence = CASE WHEN b.idempotent THEN b.first_sequence + _to - _base_offset ELSE b.first_sequence END
    WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset = _base_offset;
 END

@@ -1,9 +1,8 @@
--- forget_latest: takes records that retention is about to remove from what compaction knows.
+-- forget_latest: removes records that retention is about to delete from the compaction index.
 --
--- Arguments: _upkeep  the state of the partition;
---            _from, _to  the rows that go: those that begin at or behind _from and before _to. There is no
---                     row before _from.
--- Returns:   the state, changed, for store_upkeep().
+-- Arguments: _upkeep  the partition's cleaner state;
+--            _from, _to  the range of base offsets to be deleted, excluding _to. No row exists below _from.
+-- Returns:   the new state, for store_upkeep().
 -- Errors:    none.
 -- Tables:    record_batches (read), latest_keys, latest_producers (written).
 CREATE OR REPLACE FUNCTION pgcursus.forget_latest(

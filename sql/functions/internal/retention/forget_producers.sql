@@ -1,13 +1,13 @@
--- forget_producers: a step of forgetting producers that numbered the records of one run only.
+-- forget_producers: a housekeeping step that deletes the state of expired producers with generated ids.
 --
--- Arguments: _ttl_ms  how long they are known after their last record has gone.
--- Returns:   done  rows removed; more  whether the pass through the partitions goes on.
+-- Arguments: _ttl_ms  how long the state is kept after the producer's last record was removed.
+-- Returns:   done  rows deleted; more  whether the pass continues.
 -- Errors:    none.
 -- Tables:    upkeep_passes, producer_states (written).
 --
--- Such ids never come back: "producer " and a number, which brokers give out, and those of pgcursus produce.
--- A name that somebody chose is known for as long as its log: its numbers must go on. A run that still lives and
--- was silent for all that time would have to begin anew.
+-- Generated ids ("producer N" from a broker, and those of pgcursus produce) are never reused. A producer that was idle
+-- for that long must restart its sequence. An id chosen by a client is kept as long as its log, because its sequence
+-- must continue.
 CREATE OR REPLACE FUNCTION pgcursus.forget_producers(_ttl_ms bigint, OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp

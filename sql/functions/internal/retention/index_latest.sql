@@ -1,14 +1,14 @@
--- index_latest: adds the next rows of closed segments to what compaction knows.
+-- index_latest: adds the next chunk of a closed segment to the compaction index.
 --
--- Arguments: _upkeep  the row of lock_upkeep(); indexed_offset lies in a closed segment;
---            _stable  all transactions of the rows before are decided.
--- Returns:   the state, changed, for store_upkeep().
+-- Arguments: _upkeep  the cleaner state from lock_upkeep(), with indexed_offset in a closed segment;
+--            _stable  the last stable offset.
+-- Returns:   the new state, for store_upkeep().
 -- Errors:    none.
 -- Tables:    record_batches, transaction_states (read), latest_keys, latest_producers, log_segments (written).
 --
--- In the order of offsets, so whatever comes is newer than what is there. Records of transactions count like others
--- when they carry sequences: who writes such ones expects it. Those without, and markers, never go and supersede
--- nothing. A producer whose state keep_producers() keeps for as long as it may come back needs no record that stays.
+-- Rows are indexed in offset order, so a new entry always supersedes the existing one. Transactional records are
+-- compacted only if they are idempotent (Kafka's); the others, and markers, are never removed and supersede nothing. A
+-- producer whose state keep_producers() preserves for long enough does not need its latest record kept.
 CREATE OR REPLACE FUNCTION pgcursus.index_latest(_upkeep pgcursus.log_upkeep, _stable bigint)
 RETURNS pgcursus.log_upkeep
 LANGUAGE plpgsql VOLATILE

@@ -1,8 +1,7 @@
--- is_pause: whether a partition has not been written for so long that retention need not watch it.
+-- is_pause: whether a partition has been idle for so long that retention no longer checks it on every pass.
 --
--- Arguments: _appended_at  of its last row; NULL: unknown;
---            _now.
--- Returns:   true when who appends now has to call remind_retention().
+-- Arguments: _appended_at  of its last row, or NULL if unknown; _now.
+-- Returns:   true if an append must call remind_retention().
 -- Errors:    none.
 -- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus.is_pause(_appended_at timestamptz, _now timestamptz)

@@ -1,4 +1,4 @@
--- is_surplus: whether the size limit of a partition removes its oldest segment.
+-- is_surplus: whether a partition's size limit requires deleting its oldest segment.
 --
 -- Arguments: _partition_bytes  including the segment; _segment_bytes;
 --            _size_limit, _size_is_floor  from retention_rules().

@@ -1,13 +1,11 @@
--- keep_producers: keeps what only rows that are about to be deleted know of idempotent producers.
+-- keep_producers: saves the state of idempotent producers whose last row is about to be deleted.
 --
--- Arguments: _log_id, _partition;
---            _bases  the base offsets of these rows.
+-- Arguments: _log_id, _partition; _bases  the base offsets of the rows to be deleted.
 -- Returns:   nothing.
 -- Errors:    none.
 -- Tables:    record_batches (read), producer_states (written).
 --
--- A producer that has a later row keeps its state there. An idempotent row is appended without gaps, so
--- its last record is that of its last sequence.
+-- An idempotent row has consecutive sequences, so last_offset corresponds to last_sequence.
 CREATE OR REPLACE FUNCTION pgcursus.keep_producers(_log_id bigint, _partition int, _bases bigint[])
 RETURNS void
 LANGUAGE sql VOLATILE

@@ -1,14 +1,12 @@
--- keep_records: leaves only some records in a row of record_batches.
+-- keep_records: rewrites a row of record_batches with a subset of its records.
 --
 -- Arguments: _log_id, _partition, _base_offset  the row;
---            _keep  of each record, whether it stays; at least one does;
---            _removed_bytes  of payload and key of the others.
+--            _keep  true for each record to keep, at least one; _removed_bytes  payload and key bytes of the others.
 -- Returns:   nothing.
 -- Errors:    none.
 -- Tables:    record_batches (written).
 --
--- What follows from a record's place while none is missing, its offset and its sequence, is written down
--- from now on.
+-- Offsets and sequences no longer follow from the array index, so they are stored explicitly.
 CREATE OR REPLACE FUNCTION pgcursus.keep_records(
   _log_id bigint, _partition int, _base_offset bigint, _keep boolean[], _removed_bytes bigint)
 RETURNS void

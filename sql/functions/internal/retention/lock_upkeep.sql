@@ -1,9 +1,8 @@
--- lock_upkeep: the upkeep state of a partition, for a step that is going to change it.
+-- lock_upkeep: locks and returns a partition's cleaner state, which tracks retention and compaction.
 --
 -- Arguments: _log_id, _partition.
--- Returns:   upkeep, which begins at the earliest offset when there was none; NULL when somebody else
---            holds it or the partition is gone;
---            earliest  the partition's earliest offset.
+-- Returns:   upkeep  the state, created if necessary; NULL if the partition is locked or does not exist;
+--            earliest  the log start offset.
 -- Errors:    none.
 -- Tables:    partition_states (locked), log_upkeep (read, written).
 CREATE OR REPLACE FUNCTION pgcursus.lock_upkeep(

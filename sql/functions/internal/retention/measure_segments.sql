@@ -1,18 +1,17 @@
--- measure_segments: walks over rows that were appended since the last walk, and closes segments.
+-- measure_segments: accounts for the rows appended since the last call, and rolls segments.
 --
--- Arguments: _topic; _upkeep  the row of lock_upkeep();
---            _segment_bytes  a row that would make a segment larger begins the next one;
---            _roll_ms        a segment whose first row is older is closed, also when nothing follows. Both are
---                            the broker's, used where the topic has no segment.bytes or segment.ms.
--- Returns:   upkeep, changed, for store_upkeep(); is_complete  no row is left to measure.
+-- Arguments: _topic; _upkeep  the cleaner state from lock_upkeep();
+--            _segment_bytes  roll before a row that would exceed this size;
+--            _roll_ms  roll a segment whose first row is older, even without new rows. The topic's segment.bytes and
+--              segment.ms override both.
+-- Returns:   upkeep  the new state, for store_upkeep(); is_complete  all rows have been measured.
 -- Errors:    none.
 -- Tables:    record_batches (read), log_segments (written).
 --
--- Rows become visible in the order of their offsets, so what is seen is a prefix of the log and nobody
--- needs to be kept from appending.
+-- Rows become visible in offset order, so any snapshot shows a prefix of the log and appends need not be blocked.
 --
--- A record timestamp counts up to message.timestamp.after.max.ms ahead of its append. Only Kafka producers are held
--- to that limit, and one wrong timestamp from another client must not block retention.
+-- A record timestamp counts up to message.timestamp.after.max.ms ahead of its append. Only Kafka producers are held to
+-- that limit, and one wrong timestamp from another client must not block retention.
 CREATE OR REPLACE FUNCTION pgcursus.measure_segments(
   _topic pgcursus.topic_definitions, _upkeep pgcursus.log_upkeep, _segment_bytes bigint, _roll_ms bigint,
   OUT upkeep pgcursus.log_upkeep, OUT is_complete boolean)

@@ -1,11 +1,9 @@
--- partition_sizes: how many bytes partitions hold.
+-- partition_sizes: the sizes of partitions, computed as in the view topics.
 --
 -- Arguments: _topics  names; NULL: every topic.
--- Returns:   a row for each partition; byte_count  payloads and keys, as they came.
+-- Returns:   one row per partition; byte_count  uncompressed payloads and keys.
 -- Errors:    none.
 -- Tables:    topic_definitions, partition_states, log_upkeep, record_batches (read).
---
--- As the view topics has it: what housekeeping has measured, and what came since.
 CREATE OR REPLACE FUNCTION pgcursus.partition_sizes(_topics text[])
 RETURNS TABLE (topic text, partition int, byte_count bigint)
 LANGUAGE sql STABLE SECURITY DEFINER

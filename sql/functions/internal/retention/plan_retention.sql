@@ -1,8 +1,8 @@
--- plan_retention: says when retention is to look at a partition again.
+-- plan_retention: reschedules the retention check of a partition.
 --
 -- Arguments: _log_id, _partition;
---            _planned  its times in the agenda that the caller has seen. Others stay: they tell of what came later;
---            _due_at   the one that takes their place; NULL: none.
+--            _planned  the scheduled times that the caller has seen. Entries added since are kept;
+--            _due_at   the time that replaces them; NULL: none.
 -- Returns:   nothing.
 -- Errors:    none.
 -- Tables:    retention_agenda (written).

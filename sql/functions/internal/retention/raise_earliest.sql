@@ -1,13 +1,13 @@
--- raise_earliest: makes a partition begin at a later offset.
+-- raise_earliest: advances a partition's log start offset.
 --
--- Arguments: _upkeep    the row of lock_upkeep(), whose segments below are gone;
---            _earliest  the first offset that is kept, where a row begins or none is.
--- Returns:   the state, changed, for store_upkeep().
+-- Arguments: _upkeep    the cleaner state from lock_upkeep(), with the segments below already removed;
+--            _earliest  the new log start offset, which must not be inside a row.
+-- Returns:   the new state, for store_upkeep().
 -- Errors:    none.
 -- Tables:    partition_states (written).
 --
--- The rows are removed later: nobody reads below the earliest offset. The end goes with it into the partition's row,
--- so that it is known whatever is removed.
+-- The rows below are no longer read and are deleted later. end_offset is raised too, so that it survives their
+-- deletion.
 CREATE OR REPLACE FUNCTION pgcursus.raise_earliest(_upkeep pgcursus.log_upkeep, _earliest bigint)
 RETURNS pgcursus.log_upkeep
 LANGUAGE plpgsql VOLATILE

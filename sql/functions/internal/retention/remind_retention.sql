@@ -1,4 +1,4 @@
--- remind_retention: makes the next pass of retention look at a partition.
+-- remind_retention: schedules a partition for the next retention pass.
 --
 -- Arguments: _log_id, _partition.
 -- Returns:   nothing.

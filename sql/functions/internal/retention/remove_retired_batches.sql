@@ -1,19 +1,16 @@
--- remove_retired_batches: removes the next rows below a partition's earliest offset.
+-- remove_retired_batches: deletes the next chunk of rows below a partition's log start offset.
 --
--- Arguments: _upkeep    the row of lock_upkeep();
---            _earliest  the partition's earliest offset.
--- Returns:   upkeep, changed, for store_upkeep(); done, records, bytes  rows and what was in them;
---            more  whether there are others.
+-- Arguments: _upkeep  the cleaner state from lock_upkeep(); _earliest  the log start offset.
+-- Returns:   upkeep  the new state; done, records, bytes  rows deleted and their contents; more  whether rows remain.
 -- Errors:    none.
 -- Tables:    record_batches, spent_transactions (written), batch_slices (read), and as keep_producers() and
 --            forget_latest().
 --
--- What lies in a slice stays there when slices are emptied as a whole; except in partitions that compaction
--- indexes, as it must hear of each record that goes.
+-- While storage tables rotate, their rows are left for truncation, except in compacted partitions, whose index must be
+-- updated for each removed record.
 --
--- The partition's last row stays, emptied, until another follows: it is where everybody finds the end,
--- and what was deleted stays in the index for as long as some snapshot may see it, so that without that
--- row every look for the end would walk over all of it.
+-- The partition's last row is kept, without records, until another follows. Otherwise every lookup of the log end
+-- offset would scan the dead index entries that an old snapshot keeps.
 CREATE OR REPLACE FUNCTION pgcursus.remove_retired_batches(
   _upkeep pgcursus.log_upkeep, _earliest bigint, OUT upkeep pgcursus.log_upkeep, OUT done bigint,
   OUT records bigint, OUT bytes bigint, OUT more boolean)

@@ -1,20 +1,17 @@
--- retain_logs: a step of delete retention in all topics.
+-- retain_logs: a housekeeping step that applies time and size retention to all topics.
 --
--- Arguments: _hours, _bytes  how long a closed segment is kept and what a partition may have, where the
---                            topic does not say; negative bytes: any;
---            _segment_bytes, _roll_ms  when a segment closes, likewise.
--- Returns:   done  rows removed; more  whether the pass through the partitions goes on;
---            records, bytes  what was in these rows.
+-- Arguments: _hours, _bytes  the retention time and partition size (negative: unlimited);
+--            _segment_bytes, _roll_ms  when a segment rolls. Topic configs override all four.
+-- Returns:   done, records, bytes  rows deleted and their contents; more  whether the pass continues.
 -- Errors:    none.
 -- Tables:    upkeep_passes (written), topic_definitions (read), and as retention_needs(), retain_partition() and
 --            plan_retention().
 --
--- A pass goes through what is due in retention_agenda. It reviews all partitions instead when the broker's limits have
--- changed, and once a day, as the agenda counts on a clock that goes forward.
+-- A pass visits the partitions that are due in retention_agenda. It visits all partitions when the broker's limits have
+-- changed, and once a day in case the clock was set back.
 --
--- A step ends after some milliseconds, at the latest after one chunk of one partition. It takes no lock
--- that an append, a read or a commit of offsets needs, and waits for none: a partition that somebody else
--- sees to comes again in the next pass. Its commit is not waited for: what is lost in a crash is done again.
+-- A step runs for about 20 ms plus at most one chunk. It takes no lock that appends, reads or offset commits need, and
+-- leaves a locked partition to the next pass. It commits asynchronously: work lost in a crash is repeated.
 CREATE OR REPLACE FUNCTION pgcursus.retain_logs(
   _hours bigint, _bytes bigint, _segment_bytes bigint, _roll_ms bigint,
   OUT done bigint, OUT more boolean, OUT records bigint, OUT bytes bigint)
@@ -22,14 +19,14 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
-SET enable_memoize = off  -- no partition comes twice
+SET enable_memoize = off  -- no partition occurs twice
 SET jit = off
 SET plan_cache_mode = force_generic_plan
 AS $$
 DECLARE
   _now       CONSTANT timestamptz := clock_timestamp();
   _limits    CONSTANT bigint[] := ARRAY[_hours, _bytes, _roll_ms];
-  _has_begun boolean := false;  -- however late it is, a step does something
+  _has_begun boolean := false;  -- a step always makes progress
   _pass      upkeep_passes;
   _held      bigint[];
   _places    refcursor;
@@ -53,7 +50,8 @@ BEGIN
      WHERE p.task = 'retention'
     RETURNING p.* INTO _pass;
   END IF;
-  -- An append that the queries below do not see has one of these locks, or comes after _now and knows of the pause.
+  -- An append that the queries below miss either holds one of these locks, or starts after _now and schedules a check
+  -- itself.
   _held := ARRAY(SELECT l.classid::bigint << 32 | l.objid::bigint
                    FROM pg_locks l
                   WHERE l.locktype = 'advisory'
@@ -75,7 +73,7 @@ BEGIN
   LOOP
     FETCH _places INTO _place;
     EXIT WHEN NOT FOUND;
-    CONTINUE WHEN _place.due_at > _place.planned[1];  -- it has had its turn
+    CONTINUE WHEN _place.due_at > _place.planned[1];  -- already visited
     _pass.due_at := _place.due_at;
     _pass.log_id := _place.log_id;
     _pass.partition := _place.partition;

@@ -1,10 +1,8 @@
--- retain_partition: the next piece of a partition's delete retention.
+-- retain_partition: one step of a partition's time and size retention.
 --
--- Arguments: _topic, _partition;
---            _hours, _bytes  the broker's limits, used where the topic has none;
---            _segment_bytes, _roll_ms  as measure_segments() has them.
--- Returns:   is_finished  nothing is left to do for now, or somebody else does it;
---            done, records, bytes  rows removed and what was in them.
+-- Arguments: _topic, _partition; the rest as retain_logs().
+-- Returns:   is_finished  no work is left for now, or another session has the partition;
+--            done, records, bytes  rows deleted and their contents.
 -- Errors:    none.
 -- Tables:    partition_states, record_batches, log_upkeep, log_segments (read, written), and as the
 --            functions it calls.

@@ -1,14 +1,13 @@
--- retention_needs: when retention has something to do in a partition, if nobody appends to it.
+-- retention_needs: when retention next has work in a partition, assuming no further appends.
 --
--- Arguments: _log_id, _partition; _hours, _bytes, _roll_ms  as retain_logs() has them; _now.
--- Returns:   one row: work_at  -infinity: at once; NULL: never;
---            appended_at  of its last row; NULL: it has none, or is no topic's;
---            planned      its times in the agenda.
+-- Arguments: _log_id, _partition; _hours, _bytes, _roll_ms  as retain_logs(); _now.
+-- Returns:   one row: work_at  -infinity: now; NULL: never;
+--            appended_at  of the last row; NULL without a row or topic; planned  its times in retention_agenda.
 -- Errors:    none.
 -- Tables:    partition_states, topic_definitions, record_batches, log_upkeep, log_segments, retention_agenda (read).
 --
--- To begin a query costs many times more than to look at a partition. So it has no settings, and PostgreSQL makes it a
--- part of the caller's query for all of them.
+-- Starting a query costs far more than checking a partition, so this function has no SET clause and PostgreSQL inlines
+-- it.
 CREATE OR REPLACE FUNCTION pgcursus.retention_needs(
   _log_id bigint, _partition int, _hours bigint, _bytes bigint, _roll_ms bigint, _now timestamptz)
 RETURNS TABLE (work_at timestamptz, appended_at timestamptz, planned timestamptz[])

@@ -1,17 +1,14 @@
--- retire_segments: gives up the segments that exceed the topic's retention limits.
+-- retire_segments: advances the log start offset past the segments that exceed the topic's retention limits.
 --
--- Arguments: _topic; _upkeep  the row of lock_upkeep();
---            _earliest   the partition's earliest offset;
---            _hours, _bytes  as retention_rules() has them;
---            _is_measured  measure_segments() has reached the end of the partition.
--- Returns:   upkeep, changed, for store_upkeep(); earliest  the earliest offset from now on;
---            more  there may be other segments to give up.
+-- Arguments: _topic; _upkeep  the cleaner state from lock_upkeep(); _earliest  the log start offset;
+--            _hours, _bytes  as retention_rules(); _is_measured  measure_segments() has reached the log end.
+-- Returns:   upkeep  the new state; earliest  the new log start offset; more  further segments may have expired.
 -- Errors:    none.
 -- Tables:    log_segments (written), transaction_partitions (read), and as partition_tail(), raise_earliest() and
 --            note_clock_step().
 --
--- Oldest first, and never past the last stable offset or the high watermark. Where the limits are topic configs, the active
--- segment is closed when it is due as a whole, and then removed like the others.
+-- It never passes the last stable offset or the high watermark. If the limits are Kafka topic configs, an active
+-- segment that has expired as a whole is rolled and removed too.
 CREATE OR REPLACE FUNCTION pgcursus.retire_segments(
   _topic pgcursus.topic_definitions, _upkeep pgcursus.log_upkeep, _earliest bigint, _hours bigint, _bytes bigint,
   _is_measured boolean, OUT upkeep pgcursus.log_upkeep, OUT earliest bigint, OUT more boolean)

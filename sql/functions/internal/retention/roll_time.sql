@@ -1,6 +1,6 @@
 -- roll_time: when the active segment of a partition is closed because of its age.
 --
--- Arguments: _topic; _upkeep  the state of the partition; _roll_ms  the broker's, used without segment.ms.
+-- Arguments: _topic; _upkeep  the partition's cleaner state; _roll_ms  the broker's, used without segment.ms.
 -- Returns:   the time; NULL when the active segment is empty.
 -- Errors:    none.
 -- Tables:    none.

@@ -1,4 +1,4 @@
--- segment_at: the closed segment that an offset lies in.
+-- segment_at: the closed segment that contains an offset.
 --
 -- Arguments: _log_id, _partition, _offset.
 -- Returns:   its row; NULL when there is none.

@@ -1,7 +1,6 @@
--- store_pass: writes down where the next step of a pass through the partitions begins.
+-- store_pass: saves the position of a housekeeping pass over the partitions.
 --
--- Arguments: _pass  the row of upkeep_passes, changed;
---            _more  the pass goes on there; else the next one begins at the first partition.
+-- Arguments: _pass  the updated row of upkeep_passes; _more  false: restart from the first partition.
 -- Returns:   nothing.
 -- Errors:    none.
 -- Tables:    upkeep_passes (written).

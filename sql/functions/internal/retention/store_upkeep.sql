@@ -1,6 +1,6 @@
--- store_upkeep: writes down how far the upkeep of a partition has come.
+-- store_upkeep: saves a partition's cleaner state.
 --
--- Arguments: _upkeep  the row of lock_upkeep(), changed.
+-- Arguments: _upkeep  the updated result of lock_upkeep().
 -- Returns:   nothing.
 -- Errors:    none.
 -- Tables:    log_upkeep (written).

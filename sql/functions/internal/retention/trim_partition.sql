@@ -1,16 +1,15 @@
--- trim_partition: gives up the beginning of a partition because somebody says so.
+-- trim_partition: advances a partition's log start offset on request (Kafka's DeleteRecords).
 --
--- Arguments: _log_id, _partition;
---            _offset  the first that stays; -1: the next to come, so that nothing does.
--- Returns:   earliest_offset  from now on, which on a full disk may be the start of the row that contains _offset;
---            NULL when there is no such partition;
---            is_beyond  _offset lies behind the end: nothing was done.
+-- Arguments: _log_id, _partition; _offset  the first offset to keep; -1: the log end offset.
+-- Returns:   earliest_offset  the new log start offset, which on a full disk may be the start of the row that contains
+--              _offset; NULL if the partition does not exist;
+--            is_beyond  _offset is beyond the log end offset, and nothing was changed.
 -- Errors:    none.
 -- Tables:    partition_states (locked), topic_definitions, transaction_partitions (read), log_segments, record_batches
 --            (written), and as raise_earliest() and the functions it calls.
 --
--- Never past the last stable offset: who ends a transaction counts on what it has written. A segment that is cut
--- loses so much of its bytes as of its offsets: they only say when retention and compaction have something to do.
+-- It never passes the last stable offset, because ending a transaction relies on its records. A split segment's size is
+-- prorated by offsets, which is accurate enough for scheduling retention and compaction.
 CREATE OR REPLACE FUNCTION pgcursus.trim_partition(
   _log_id bigint, _partition int, _offset bigint, OUT earliest_offset bigint, OUT is_beyond boolean)
 LANGUAGE plpgsql VOLATILE

@@ -1,11 +1,11 @@
--- trim_partitions: gives up the beginnings of partitions because somebody says so.
+-- trim_partitions: calls trim_partition() for several partitions, in lock order.
 --
 -- Arguments: _log_ids, _partitions, _offsets  arrays of one length; see trim_partition().
--- Returns:   a row each; place counts from 1, the others are as trim_partition() says.
+-- Returns:   one row per element; `place` is its index from 1, the rest as trim_partition().
 -- Errors:    none.
 -- Tables:    as trim_partition().
 --
--- At READ COMMITTED: it waits for housekeeping, and must then see what that has done.
+-- Requires READ COMMITTED: it may wait for housekeeping, and must then see its changes.
 CREATE OR REPLACE FUNCTION pgcursus.trim_partitions(_log_ids bigint[], _partitions int[], _offsets bigint[])
 RETURNS TABLE (place int, earliest_offset bigint, is_beyond boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER

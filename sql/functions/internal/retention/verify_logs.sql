@@ -1,15 +1,15 @@
--- verify_logs: reads what is stored of topics, and looks whether it is whole; a step of it.
+-- verify_logs: one step of checking the stored records for corruption.
 --
--- Arguments: _topic, _only  a name, and one partition; null: all;
---            _log_id, _partition, _offset  where the step before has stopped; 0 at first.
--- Returns:   a row for each partition that it has looked at, and none when all is done:
---            next_offset  where to go on there; null: it is done, and so is the topic if is_last;
---            batch_count, byte_count  that were read;
---            broken_offsets, broken_bytes  the rows among them that are not whole, or leave a gap before them.
+-- Arguments: _topic, _only  a topic and a partition; NULL: all;
+--            _log_id, _partition, _offset  where the previous step stopped; initially 0.
+-- Returns:   one row per chunk checked; none when finished:
+--            next_offset  where to continue; NULL: the partition is finished, and so is the topic if is_last;
+--            batch_count, byte_count  the amount read;
+--            broken_offsets, broken_bytes  the rows that are inconsistent or follow a gap.
 -- Errors:    none.
 -- Tables:    topic_definitions, partition_states, log_upkeep, record_batches (read).
 --
--- Where compaction has been, rows may be missing. In one snapshot with what retention has given up.
+-- Gaps are allowed in compacted partitions. The rows and the log start offset are read in one snapshot.
 CREATE OR REPLACE FUNCTION pgcursus.verify_logs(_topic text, _only int, _log_id bigint, _partition int, _offset bigint)
 RETURNS TABLE (
   log_id bigint, partition int, next_offset bigint, topic text, is_last boolean, batch_count bigint, byte_count bigint,

@@ -1,4 +1,4 @@
--- abort_cross_transaction: drops a transaction whose writes wait. One that has ended stays as it is.
+-- abort_cross_transaction: aborts an SRWV cross-topic transaction and discards its writes, unless it has ended.
 --
 -- Arguments: _transaction_id.
 -- Returns:   nothing.

@@ -1,11 +1,9 @@
--- add_cross_write: adds a record to a transaction whose writes wait.
+-- add_cross_write: buffers a record in an SRWV cross-topic transaction.
 --
--- Arguments: _transaction_id;
---            _log_id, _partition  where it is to go;
---            _key, _payload       as record_batches has them;
---            _max_writes, _max_bytes  of one transaction.
--- Returns:   state   as cross_transaction_state(), or full: it takes no more. Only in the state open the record was added;
---            writes  how many there are.
+-- Arguments: _transaction_id, _log_id, _partition, _key, _payload; _max_writes, _max_bytes  limits per transaction.
+-- Returns:   state  as cross_transaction_state(), or full if a limit is reached. The record was added only if it is
+--              open;
+--            writes  the number of buffered records.
 -- Errors:    as cross_transaction_state().
 -- Tables:    cross_writes (read, written), and as cross_transaction_state().
 CREATE OR REPLACE FUNCTION pgcursus.add_cross_write(

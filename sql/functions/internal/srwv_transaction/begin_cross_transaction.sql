@@ -1,8 +1,7 @@
--- begin_cross_transaction: begins a transaction whose writes wait in the database.
+-- begin_cross_transaction: begins an SRWV cross-topic transaction, whose writes are buffered until it commits.
 --
--- Arguments: _producer    what the client calls itself, or NULL;
---            _timeout_ms  until it can be committed no more.
--- Returns:   its id: 32 hexadecimal digits that nobody can guess.
+-- Arguments: _producer  the client's name, or NULL; _timeout_ms  the time within which it must commit.
+-- Returns:   its id: 32 random hexadecimal digits.
 -- Errors:    none.
 -- Tables:    cross_transactions (written).
 CREATE OR REPLACE FUNCTION pgcursus.begin_cross_transaction(_producer text, _timeout_ms bigint)

@@ -1,13 +1,11 @@
--- commit_cross_transaction: appends all writes of a transaction to their partitions, so that they appear together.
+-- commit_cross_transaction: atomically appends the buffered writes of an SRWV cross-topic transaction.
 --
--- Arguments: _transaction_id;
---            _refusal     why its client may not write there; NULL: it may;
---            _min_insync  as append().
--- Returns:   state  committed: numbers of topics and records, and the milliseconds that it took;
---                   refused: nothing was written, for the reason; else as cross_transaction_state();
---            log_ids, partitions, end_offsets  arrays of one length, of the partitions that this call has written to.
---            Who asks again is told the same, but for the arrays, until housekeeping forgets it.
--- Errors:    as cross_transaction_state(), lock_cross_partitions() and move_cross_writes(): it is still open.
+-- Arguments: _transaction_id; _refusal  the broker's authorization error, or NULL; _min_insync  as append().
+-- Returns:   state  committed, with topics, records and duration_ms; refused, with reason; else as
+--              cross_transaction_state();
+--            log_ids, partitions, end_offsets  the partitions that this call appended to.
+--            A retry gets the same result without the arrays, until housekeeping deletes the transaction.
+-- Errors:    as cross_transaction_state(), lock_cross_partitions() and move_cross_writes(); the transaction stays open.
 -- Tables:    cross_transactions, cross_writes (read, written), and as lock_cross_partitions() and move_cross_writes().
 CREATE OR REPLACE FUNCTION pgcursus.commit_cross_transaction(
   _transaction_id text, _refusal text, _min_insync int,

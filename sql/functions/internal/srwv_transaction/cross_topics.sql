@@ -1,7 +1,7 @@
--- cross_topics: where the writes of a transaction are to go, for the node to ask whether its client may write there.
+-- cross_topics: the topics that an SRWV cross-topic transaction writes to, for the broker to authorize.
 --
 -- Arguments: _transaction_id.
--- Returns:   the names of topics; none that was emptied or deleted since.
+-- Returns:   their names, without topics that have since been truncated or deleted.
 -- Errors:    none.
 -- Tables:    cross_writes, topic_definitions (read).
 CREATE OR REPLACE FUNCTION pgcursus.cross_topics(_transaction_id text)

@@ -1,9 +1,9 @@
--- cross_transaction_state: locks a transaction whose writes wait, and tells how it is.
+-- cross_transaction_state: locks an SRWV cross-topic transaction and returns its state.
 --
 -- Arguments: _transaction_id.
--- Returns:   its state; NULL: there is none. An open one past its deadline becomes timed_out, and stays so if the clock is
---            set back.
--- Errors:    lock_not_available when somebody else has it for longer than lock_timeout.
+-- Returns:   the state; NULL if unknown. An open transaction past its deadline is marked timed_out, and stays so if the
+--            clock is set back.
+-- Errors:    lock_not_available after lock_timeout.
 -- Tables:    cross_transactions (read, written).
 CREATE OR REPLACE FUNCTION pgcursus.cross_transaction_state(_transaction_id text)
 RETURNS text

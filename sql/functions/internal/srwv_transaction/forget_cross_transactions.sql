@@ -1,12 +1,13 @@
--- forget_cross_transactions: a step of removing transactions whose time is over, with the writes that still wait.
+-- forget_cross_transactions: a housekeeping step that deletes expired SRWV cross-topic transactions and their writes.
 --
 -- Arguments: none.
 -- Returns:   done  rows removed; more  whether there may be others.
 -- Errors:    none.
 -- Tables:    cross_transactions, cross_writes (read, written).
 --
--- A minute later, so that whoever is a little late hears why. An open one is first marked as timed out, under its lock: a
--- commit that is still running, or that comes after the clock was set back, must not find only some of its writes.
+-- It waits a minute past the deadline, so that a late client gets the timeout error. An open transaction is first
+-- marked as timed out, under its lock: a commit that is still running, or that follows a clock step, must not find only
+-- some of its writes.
 CREATE OR REPLACE FUNCTION pgcursus.forget_cross_transactions(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp

@@ -1,11 +1,11 @@
--- lock_cross_partitions: locks the partitions that the writes of a transaction are to go to.
+-- lock_cross_partitions: locks the partitions of an SRWV cross-topic transaction, in lock order.
 --
 -- Arguments: _transaction_id.
--- Returns:   NULL, or why they cannot be written.
--- Errors:    lock_not_available when somebody has one for longer than lock_timeout.
+-- Returns:   NULL, or the reason why the transaction cannot commit.
+-- Errors:    lock_not_available after lock_timeout.
 -- Tables:    cross_writes, topic_definitions (read).
 --
--- In the one order of everybody. From here on their topics can be neither emptied nor deleted.
+-- The locks also prevent truncation and deletion of the topics.
 CREATE OR REPLACE FUNCTION pgcursus.lock_cross_partitions(_transaction_id text)
 RETURNS text
 LANGUAGE plpgsql VOLATILE

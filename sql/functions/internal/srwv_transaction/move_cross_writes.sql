@@ -1,10 +1,8 @@
--- move_cross_writes: moves the writes of a transaction into the log.
+-- move_cross_writes: moves the buffered writes of an SRWV cross-topic transaction to the log.
 --
--- Arguments: _transaction_id  whose partitions are locked and there;
---            _min_insync      as append().
--- Returns:   a row for each that the log gets, in the order of partitions and offsets: log_id, partition; end_offset, what
---            the partition reaches then; record_count.
--- Errors:    lock_not_available when too few replicas are in sync: try again.
+-- Arguments: _transaction_id  its partitions exist and are locked; _min_insync  as append().
+-- Returns:   one row per appended batch, in partition and offset order.
+-- Errors:    lock_not_available if not enough replicas are in sync: retry.
 -- Tables:    cross_writes, and as append() (written).
 CREATE OR REPLACE FUNCTION pgcursus.move_cross_writes(_transaction_id text, _min_insync int)
 RETURNS TABLE (log_id bigint, partition int, end_offset bigint, record_count int)
@@ -20,7 +18,7 @@ BEGIN
     WITH taken AS (
       DELETE FROM cross_writes w WHERE w.transaction_id = _transaction_id RETURNING w.*
     )
-    -- Rows of some 256 KiB, as from the nodes.
+    -- Batches of about 256 KiB, like a broker's.
     SELECT t.log_id, t.partition, count(*)::int AS record_count, array_agg(t.payload ORDER BY t.number) AS payloads,
            CASE WHEN count(t.key) > 0 THEN array_agg(t.key ORDER BY t.number) END AS keys
       FROM taken t

@@ -1,4 +1,4 @@
--- check_slice_snapshot: rejects a snapshot whose records were in a slice that has since been truncated.
+-- check_slice_snapshot: rejects a snapshot whose records were in a storage table that has since been truncated.
 --
 -- Arguments: none.
 -- Returns:   true.

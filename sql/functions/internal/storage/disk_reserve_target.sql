@@ -1,7 +1,7 @@
 -- disk_reserve_target: the size that disk_reserve should have.
 --
 -- Arguments: none.
--- Returns:   bytes: a sixteenth of the largest slice, rounded down to a power of two, from 2 MiB to 64 MiB.
+-- Returns:   bytes: a sixteenth of the largest storage table, rounded down to a power of two, from 2 MiB to 64 MiB.
 -- Errors:    none.
 -- Tables:    batch_slices (read).
 CREATE OR REPLACE FUNCTION pgcursus.disk_reserve_target()

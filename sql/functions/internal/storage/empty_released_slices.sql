@@ -1,12 +1,12 @@
--- empty_released_slices: truncates the released slices, due or not, if this transaction has locked out the SQL sessions.
+-- empty_released_slices: truncates the released storage tables, due or not, if this transaction holds the guard lock.
 --
--- Arguments: _min_age  skip slices that have waited less than this since the first attempt to truncate them.
+-- Arguments: _min_age  skip tables whose first truncation attempt is more recent than this.
 -- Returns:   nothing.
 -- Errors:    none.
 -- Tables:    batch_slices (read), and as empty_slice().
 --
--- Draining the sessions delays them, so each drain is used for all the work that needs one. Otherwise opening the next
--- slice, which comes first, could take every drain.
+-- Acquiring the guard delays SQL sessions, so each acquisition is used for all the work that needs it. Otherwise
+-- rotation, which comes first, could use every one.
 CREATE OR REPLACE FUNCTION pgcursus.empty_released_slices(_min_age interval)
 RETURNS void
 LANGUAGE plpgsql VOLATILE

@@ -1,15 +1,15 @@
--- empty_slice: truncates a released slice, unless a snapshot may still need it or a transaction has locked it.
+-- empty_slice: truncates a released storage table, unless a snapshot may still need it or a transaction has locked it.
 --
 -- Arguments: _slice  its row of batch_slices, in state released.
 -- Returns:   nothing.
 -- Errors:    none.
--- Tables:    batch_slices (written), the slice (truncated), and as lock_slice_guard().
+-- Tables:    batch_slices (written), the storage table (truncated), and as lock_slice_guard().
 --
--- The first attempt sets released_xid and released_at. A row that was restored from a dump may have values from the
--- future of this server; they are replaced, or the slice would wait until the server had caught up.
+-- The first attempt sets released_xid and released_at. Values restored from a dump may be in this server's future; they
+-- are replaced, or truncation would wait until the server had caught up.
 --
--- TRUNCATE waits for the brokers' running queries, and new ones wait behind it, up to the lock_timeout of
--- recycle_slices(). Then it is tried again later; a pg_dump may hold its locks for hours.
+-- TRUNCATE waits for the brokers' running queries, and blocks new ones, up to the lock_timeout of recycle_slices(). It
+-- is then retried later; pg_dump may hold its locks for hours.
 CREATE OR REPLACE FUNCTION pgcursus.empty_slice(_slice pgcursus.batch_slices)
 RETURNS void
 LANGUAGE plpgsql VOLATILE

@@ -5,10 +5,10 @@
 -- Errors:    none.
 -- Tables:    batch_slices, upkeep_passes (written), and as the functions it calls.
 --
--- A slice can be truncated only after its retained records have moved out, and both need free space. On a full disk
--- this function looks for slices that hold mostly deleted records. If there is one, it releases the reserve; the
--- following calls close the newest slice and start the moves, without the usual delays. When the disk has room again
--- or nothing is left to do, it creates the reserve again.
+-- A storage table can be truncated only after its retained records have moved out, and both need free space. On a full
+-- disk this function searches for tables that hold mostly deleted records. If there is one, it releases the reserve;
+-- the following calls rotate the newest table and start the moves, without the usual delays. When the disk has room
+-- again or nothing is left to do, it recreates the reserve.
 CREATE OR REPLACE FUNCTION pgcursus.free_disk_space()
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE

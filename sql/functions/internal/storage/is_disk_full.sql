@@ -5,7 +5,7 @@
 -- Errors:    none.
 -- Tables:    none.
 --
--- SQL cannot ask the file system, so it writes a temporary file. That changes no catalog and writes no WAL.
+-- SQL cannot query the file system, so it writes a temporary file. That changes no catalog and writes no WAL.
 CREATE OR REPLACE FUNCTION pgcursus.is_disk_full()
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE

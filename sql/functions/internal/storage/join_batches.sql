@@ -1,7 +1,7 @@
--- join_batches: one row that has the records of several.
+-- join_batches: concatenates several rows of record_batches into one.
 --
--- Arguments: _batches  rows that merge_batches() has found fit, in their order.
--- Returns:   the row; a single one as it is.
+-- Arguments: _batches  adjacent rows selected by merge_batches(), in offset order.
+-- Returns:   the combined row; a single row is returned unchanged.
 -- Errors:    none.
 -- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus.join_batches(_batches pgcursus.record_batches[])
@@ -46,7 +46,7 @@ BEGIN
                              THEN ARRAY(SELECT generate_series(b.first_sequence, b.last_sequence))
                              ELSE array_fill(b.first_sequence, ARRAY[b.record_count]) END) AS sequence
             FROM unnest(_batches) b) r;
-  -- One producer whose sequences go on is named once, which is how append() finds its repetitions.
+  -- An idempotent producer stays in the scalar columns, where append() searches for duplicates.
   IF _row.idempotent THEN
     _row.last_sequence := _row.sequences[_row.record_count];
     _row.producer_ids := NULL;

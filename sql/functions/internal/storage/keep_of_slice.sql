@@ -1,12 +1,12 @@
--- keep_of_slice: keeps what only a spent slice knows of producers and transactions, step by step, and releases it.
+-- keep_of_slice: one step of saving the producer and transaction state of an expired storage table, then releasing it.
 --
 -- Arguments: _slice  its row of batch_slices, in state spent.
--- Returns:   done, records, bytes  the rows that were looked at, and what is in them.
+-- Returns:   done, records, bytes  the rows scanned and their contents.
 -- Errors:    none.
--- Tables:    batch_slices, producer_states, spent_transactions (written), partition_states (locked), the slice (read).
+-- Tables:    batch_slices, producer_states, spent_transactions (written), partition_states (locked), the storage table.
 --
--- As keep_producers() does it, but also for producers that have later rows elsewhere: what is kept of these is
--- older, and nobody minds. In the order of pages, since every row is read once.
+-- Unlike keep_producers() it also saves producers that have later rows elsewhere; the older state is harmless. It reads
+-- every row once, so it scans in page order.
 CREATE OR REPLACE FUNCTION pgcursus.keep_of_slice(
   _slice pgcursus.batch_slices, OUT done bigint, OUT records bigint, OUT bytes bigint)
 LANGUAGE plpgsql VOLATILE
@@ -24,7 +24,7 @@ BEGIN
         FROM %I b
        WHERE b.ctid >= $1 AND b.ctid < $2
     ), partitions AS MATERIALIZED (
-      -- Whoever removes the log takes this row first, and then what is written here.
+      -- Log removal deletes this row first, and then the rows written here.
       SELECT p.log_id, p.partition
         FROM partition_states p
        WHERE (p.log_id, p.partition) IN (SELECT r.log_id, r.partition FROM rows r WHERE r.idempotent)

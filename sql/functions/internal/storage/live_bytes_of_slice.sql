@@ -1,10 +1,10 @@
--- live_bytes_of_slice: the space needed to move the retained records out of a slice.
+-- live_bytes_of_slice: the space needed to move the retained records out of a storage table.
 --
 -- Arguments: _slice  its number;
 --            _limit  stop counting above this.
 -- Returns:   bytes, approximately; NULL when they exceed _limit.
 -- Errors:    none.
--- Tables:    the slice (read), and as partitions_of_slice().
+-- Tables:    the storage table (read), and as partitions_of_slice().
 --
 -- Unlike look_at_slice() it counts rows, so it does not depend on retention having measured them.
 CREATE OR REPLACE FUNCTION pgcursus.live_bytes_of_slice(_slice int, _limit bigint)

@@ -1,17 +1,18 @@
--- lock_slice_guard: locks SQL sessions out of the slices until the transaction ends.
+-- lock_slice_guard: locks SQL sessions out of the storage tables until the transaction ends.
 --
 -- Arguments: none.
 -- Returns:   whether the lock on batch_slice_guard was acquired. If not, call it again in a later transaction.
 -- Errors:    none.
 -- Tables:    batch_slice_guard (locked), upkeep_passes (written).
 --
--- SQL sessions keep their locks on the slices until they commit, so overlapping transactions never leave a moment for
--- TRUNCATE or for replacing newest_batches. Waiting for those locks directly would queue the brokers' appends too.
--- Waiting for the guard queues only SQL sessions that are about to use the slices, until the running ones have ended.
+-- SQL sessions keep their locks on the storage tables until they commit, so overlapping transactions never leave a
+-- moment for TRUNCATE or for replacing newest_batches. Waiting for those locks directly would queue the brokers'
+-- appends too. Waiting for the guard queues only SQL sessions that are about to use the tables, until the running ones
+-- have ended.
 --
 -- That is useless while a long transaction holds the guard. So the first attempt is brief and records the holders, and
 -- a later attempt waits only once all of them have ended. A wait that times out is not repeated for a minute. The
--- timeout is below the statement_timeout of the housekeeping session.
+-- timeout is below the statement_timeout of the housekeeping connection.
 CREATE OR REPLACE FUNCTION pgcursus.lock_slice_guard()
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE

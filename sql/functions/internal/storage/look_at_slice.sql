@@ -1,14 +1,14 @@
--- look_at_slice: finds out how much of a closed slice is still needed, and what is to become of it.
+-- look_at_slice: estimates the retained bytes of a closed storage table and decides its next state.
 --
--- Arguments: _slice  its row of batch_slices;
---            _patience  how long retention takes to notice what it may remove.
+-- Arguments: _slice  its row of batch_slices; _patience  the time that retention needs to notice expired records.
 -- Returns:   nothing.
 -- Errors:    none.
 -- Tables:    batch_slices (written), and as partitions_of_slice().
 --
--- What is needed moves out when it is next to nothing. Or when it is less than what that frees, and has been the same for
--- a quarter of the time since the slice was opened: retention is not about to remove it. Or when no slice is empty and the
--- newest has outgrown its share by as much. So little moves that would soon have gone, and less than is written.
+-- Retained records are moved out in three cases: they are negligible; they fill at most half of the table and have not
+-- shrunk for a quarter of its age, so retention is not about to remove them; or no table is empty and the newest
+-- exceeds its share by at least their size. This avoids moving records that would soon expire, and moves less than is
+-- appended.
 CREATE OR REPLACE FUNCTION pgcursus.look_at_slice(_slice pgcursus.batch_slices, _patience interval)
 RETURNS void
 LANGUAGE plpgsql VOLATILE

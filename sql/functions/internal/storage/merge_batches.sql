@@ -1,17 +1,16 @@
--- merge_batches: the same records in fewer rows.
+-- merge_batches: merges small adjacent rows that are being moved out of a storage table.
 --
--- Arguments: _batches  rows of one partition that leave their slice, in their order. The caller has locked the
---                      partition's row in partition_states.
--- Returns:   rows in their place: small neighbours as one of up to 64 KiB, the others as they are.
+-- Arguments: _batches  rows of one partition, in offset order. The caller has locked its row in partition_states.
+-- Returns:   the replacement rows: small neighbours merged up to 64 KiB, the others unchanged.
 -- Errors:    none.
 -- Tables:    topic_definitions, log_upkeep, log_segments, node_registrations (read).
 --
--- A row of one short record takes more room than the record, and longer to read. Those that move are written anyway,
--- so merging them costs no write-ahead log; those that go with their slice are not worth it.
+-- Per-row overhead dominates the size and read time of small rows. Moved rows are rewritten anyway, so merging them
+-- costs no extra WAL.
 --
--- What others know of rows stays true. A row lies in one segment, which retention has measured, and begins in the
--- 65536 offsets that its peak_timestamp speaks of. It has one transaction, and one idempotent producer with sequences
--- that go on. Event streams and compaction pick single records out of rows, so their topics keep small ones.
+-- A merged row keeps the invariants of record_batches: it lies in one measured segment and one peak_timestamp block,
+-- and has at most one idempotent producer, with consecutive sequences. Transactional rows are not merged, nor are those
+-- of event-sourced and compacted topics, which access single records.
 CREATE OR REPLACE FUNCTION pgcursus.merge_batches(_batches pgcursus.record_batches[])
 RETURNS SETOF pgcursus.record_batches
 LANGUAGE plpgsql STABLE STRICT
@@ -26,8 +25,8 @@ DECLARE
   _bytes       int;
   _is_fit      boolean;
   _was_fit     boolean := false;
-  _measured    bigint;    -- NULL: nothing of this partition is merged
-  _borders     bigint[];  -- of segments
+  _measured    bigint;    -- NULL: do not merge in this partition
+  _borders     bigint[];  -- segment boundaries
 BEGIN
   -- Consumers get whole rows, so a row must not span the high watermark.
   SELECT least(u.measured_offset, replication_limit(u.log_id, u.partition, false)),
@@ -44,7 +43,7 @@ BEGIN
      AND NOT EXISTS (SELECT FROM node_registrations n WHERE NOT n.splits_rows AND n.lost_at IS NULL);
 
   FOREACH _next IN ARRAY _batches LOOP
-    -- A slice of an array is not compressed.
+    -- An array slice is uncompressed.
     _bytes := greatest(pg_column_size(_next),
                        _next.byte_count + coalesce(pg_column_size(_next.headers[:]), 0)
                        + coalesce(pg_column_size(_next.metadata[:]), 0) + coalesce(pg_column_size(_next.event_types[:]), 0));
@@ -54,7 +53,7 @@ BEGIN
          _was_fit AND _is_fit AND _run_bytes + _bytes <= _most_bytes
          AND _next.base_offset = _last.last_offset + 1 AND _next.base_offset <> ALL (_borders)
          AND (_next.base_offset >> 16) = (_last.base_offset >> 16)
-         -- Nodes tell batches apart by their times, and clients whether a batch has times of its own.
+         -- Brokers tell batches apart by append time, and clients see whether a batch has timestamps.
          AND _next.appended_at > _last.appended_at AND (_next.timestamps IS NULL) = (_last.timestamps IS NULL)
          AND _next.idempotent = _last.idempotent
          AND (NOT _next.idempotent OR (_next.producer_id, _next.producer_epoch, _next.first_sequence - 1)

@@ -1,14 +1,14 @@
--- move_batches: moves what is needed of a slice to record_batches, step by step.
+-- move_batches: one step of moving the retained rows of a storage table to record_batches.
 --
 -- Arguments: _slice  its row of batch_slices, in state leaving.
 -- Returns:   the number of rows moved.
 -- Errors:    none.
--- Tables:    batch_slices, topic_definitions, partition_states (locked), the slice, record_batches (written), and as
---            partitions_of_slice() and merge_batches().
+-- Tables:    batch_slices, topic_definitions, partition_states (locked), the storage table, record_batches (written),
+--            and as partitions_of_slice() and merge_batches().
 --
--- A record is in one of the two tables in every snapshot. Compaction, and who publishes above READ COMMITTED, hold the
--- partition's row in partition_states: such a partition is passed by, and found by the next look at the slice. The topic
--- keeps its log meanwhile, else a removal of the log that is under way could miss what arrives in record_batches.
+-- Every snapshot sees a record in exactly one of the two tables. Compaction and publishers above READ COMMITTED lock
+-- the partition's row in partition_states; such a partition is skipped until the next look_at_slice(). The topic's row
+-- is locked too, or a concurrent log removal could miss the moved rows.
 CREATE OR REPLACE FUNCTION pgcursus.move_batches(_slice pgcursus.batch_slices)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
@@ -62,7 +62,7 @@ BEGIN
         _moved := coalesce(cardinality(_batches), 0)::bigint;
         _all_moved := _all_moved + _moved;
         IF clock_timestamp() > _deadline THEN
-          -- What is left of this partition comes next.
+          -- The next step resumes this partition.
           PERFORM store_slice(_slice);
           RETURN _all_moved;
         END IF;

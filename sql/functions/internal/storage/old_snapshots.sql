@@ -1,4 +1,5 @@
--- old_snapshots: the sessions, standbys and replication slots whose snapshots may predate the release of a slice.
+-- old_snapshots: the sessions, standbys and replication slots whose snapshots may predate the release of a storage
+-- table.
 --
 -- Arguments: _slice  its row of batch_slices, with released_xid and released_at.
 -- Returns:   a description of each, for the log.

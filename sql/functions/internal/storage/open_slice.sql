@@ -1,15 +1,13 @@
--- open_slice: lets an empty slice take the place of the newest, if that is large enough.
+-- open_slice: rotates to an empty storage table if the newest one is large enough.
 --
--- Arguments: _slice_bytes  as recycle_slices() has it;
---            _force  ignore the share of the newest slice.
--- Returns:   whether another slice is the newest now.
+-- Arguments: _slice_bytes  as recycle_slices(); _force  rotate even if the newest table is below its share.
+-- Returns:   true if it rotated.
 -- Errors:    none.
 -- Tables:    batch_slices (read, written), and as lock_slice_guard() and show_newest_slice().
 --
--- All slices get about the same size, whatever is written and however long it is kept: the newest grows until it
--- has its share of all that there is. Appends that are under way keep the view locked; they are waited for, and
--- other appends wait meanwhile, up to the lock_timeout of recycle_slices(). SQL sessions keep the view locked for
--- longer, so they are drained first.
+-- The newest table grows until it has its share of the total size, so all tables end up about equally large, whatever
+-- the write rate and retention. Replacing the view waits for running appends and blocks new ones, up to the
+-- lock_timeout of recycle_slices(). SQL sessions hold the view for longer, so they are locked out first.
 CREATE OR REPLACE FUNCTION pgcursus.open_slice(_slice_bytes bigint, _force boolean DEFAULT false)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE

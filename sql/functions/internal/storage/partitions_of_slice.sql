@@ -1,12 +1,10 @@
--- partitions_of_slice: the next partitions that have records in a slice, and how much of these is needed.
+-- partitions_of_slice: the next partitions that have rows in a storage table, with their retained size.
 --
--- Arguments: _slice;
---            _log_id, _partition  behind this one.
--- Returns:   up to 500 partitions in their order, with earliest, below which nothing is needed, NULL when no topic has
---            the log; and needed_bytes, about: the parts of its segments that lie here, a tebibyte when these have
---            not been measured yet; 0 when nothing is needed.
+-- Arguments: _slice; _log_id, _partition  start after this partition.
+-- Returns:   up to 500 partitions, in order. earliest  the log start offset; NULL if no topic has the log;
+--            needed_bytes  estimated from the segments; 1 TiB if they are not measured yet; 0 if nothing is retained.
 -- Errors:    none.
--- Tables:    the slice, topic_definitions, partition_states, log_upkeep, log_segments (read).
+-- Tables:    the storage table, topic_definitions, partition_states, log_upkeep, log_segments (read).
 CREATE OR REPLACE FUNCTION pgcursus.partitions_of_slice(_slice int, _log_id bigint, _partition int)
 RETURNS TABLE (log_id bigint, partition int, earliest bigint, needed_bytes bigint)
 LANGUAGE plpgsql VOLATILE ROWS 500

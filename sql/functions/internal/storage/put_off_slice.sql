@@ -1,12 +1,11 @@
--- put_off_slice: leaves a slice that cannot be emptied for later, and says every five minutes who keeps it.
+-- put_off_slice: postpones the truncation of a storage table, and reports the blockers every five minutes.
 --
--- Arguments: _slice  its row of batch_slices, in state released;
---            _pause  until the next try, at least.
+-- Arguments: _slice  its row of batch_slices, in state released; _pause  the minimum delay.
 -- Returns:   nothing.
--- Errors:    a warning, which nodes write to their log: the disk grows meanwhile.
+-- Errors:    a warning, which brokers log, because disk usage grows meanwhile.
 -- Tables:    batch_slices (written).
 --
--- Tries become rarer, up to one a minute: each leaves a version of the row, which the same old snapshot keeps.
+-- Retries back off to one a minute: each leaves a dead row version that the same old snapshot keeps.
 CREATE OR REPLACE FUNCTION pgcursus.put_off_slice(_slice pgcursus.batch_slices, _pause interval)
 RETURNS void
 LANGUAGE plpgsql VOLATILE

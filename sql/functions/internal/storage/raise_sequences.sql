@@ -1,12 +1,12 @@
--- raise_sequences: lifts each sequence of the schema to the greatest number in use.
+-- raise_sequences: advances each sequence of the schema to the greatest value in use.
 --
 -- Arguments: none.
--- Returns:   the names of those that were behind; NULL when none was.
+-- Returns:   the names of the sequences that were behind, or NULL.
 -- Errors:    none.
--- Tables:    every one that has numbers from a sequence (read), and as show_newest_slice().
+-- Tables:    every table with values from a sequence (read), and as show_newest_slice().
 --
--- Logical replication copies rows and leaves sequences where they were. A log or a group that got a number for
--- the second time would find another one's records or offsets.
+-- Logical replication does not copy sequences. A log or group with a reused id would see another one's records or
+-- offsets.
 CREATE OR REPLACE FUNCTION pgcursus.raise_sequences()
 RETURNS text[]
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -35,7 +35,7 @@ BEGIN
   LOOP
     EXECUTE format('SELECT max(%I) FROM %s', _use.attribute, _use.used_by) INTO _used;
     CONTINUE WHEN _used IS NULL OR _used <= pg_sequence_last_value(_use.sequence);
-    -- Two that find it behind must not take back what was drawn between them.
+    -- Serialized, so that a second caller cannot set the sequence back after values were drawn.
     PERFORM pg_advisory_xact_lock(1885823843, 3);
     IF _used > coalesce(pg_sequence_last_value(_use.sequence), 0) THEN
       PERFORM setval(_use.sequence, _used);

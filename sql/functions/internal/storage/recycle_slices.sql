@@ -1,20 +1,17 @@
--- recycle_slices: a step of emptying the slices that nobody needs, and of opening the next one.
+-- recycle_slices: a housekeeping step that rotates the storage tables and truncates expired ones.
 --
--- Arguments: _slice_bytes  the newest slice has at least as much before another takes its place;
---            _retention_ms  between two passes of retention;
---            the rest  as retain_logs() has them.
--- Returns:   done  rows that went with their slice, or were moved out of one; more  whether to go on at once;
---            records, bytes  what was in the rows that went.
+-- Arguments: _slice_bytes  the minimum size of the newest table before rotation;
+--            _retention_ms  the interval between retention passes; the rest as retain_logs().
+-- Returns:   done  rows expired with their table or moved out of it; more  whether to continue at once;
+--            records, bytes  the contents of the expired rows.
 -- Errors:    disk_full, when releasing the disk reserve has not made enough room.
 -- Tables:    upkeep_passes, batch_slices (read, written), and as the functions it calls.
 --
--- The life of a slice: empty, newest, closed. As time passes its records are given up. When few are needed and
--- that has not changed for a while, these are moved to record_batches (leaving). What nobody needs is spent: what
--- only it knows of producers and transactions is kept. Then it is released, and emptied as soon as nobody has a
--- snapshot that is older: emptying a table shows in all of them.
+-- A storage table goes through the states empty, newest and closed. If few of its records are still retained and that
+-- is not changing, they are moved to record_batches (leaving). With none left (spent), its producer and transaction
+-- state is saved. It is then released, and truncated once no older snapshot exists, because TRUNCATE is not MVCC-safe.
 --
--- Retention passes by whenever a slice has been closed, and not only as often as it is told to: however fast
--- records come, there is never much more than is to be kept.
+-- Each rotation also triggers a retention pass, so disk usage stays near the retention limits at any write rate.
 --
 -- A step that fails on a full disk releases the disk reserve and is repeated; see free_disk_space(). A move that is too
 -- large for the reserve is postponed instead.
@@ -40,7 +37,7 @@ BEGIN
   PERFORM set_config('synchronous_commit', 'off', true);
   BEGIN
     IF open_slice(_slice_bytes) THEN
-      -- Appends wait for this transaction, so it truncates only slices that found no drain of their own.
+      -- Appends wait for this transaction, so it truncates only tables that are overdue.
       PERFORM empty_released_slices(interval '10 seconds');
       more := true;
       RETURN;

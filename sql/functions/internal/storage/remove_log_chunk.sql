@@ -1,13 +1,11 @@
--- remove_log_chunk: removes the next rows of a log, and says where to go on.
+-- remove_log_chunk: deletes the next chunk of rows of a removed log.
 --
--- Arguments: _log  the log and how far its removal has come.
--- Returns:   removed  number of rows removed;
---            next     _log with the place to go on from; its stage is NULL when all is gone.
+-- Arguments: _log  the log and the progress of its removal.
+-- Returns:   removed  rows deleted; next  _log with the new progress; its stage is NULL when finished.
 -- Errors:    none.
 -- Tables:    partition_states (written), and as the functions it calls.
 --
--- Rows go in the order of their index from a known place on: what was deleted before stays in the
--- index for as long as some snapshot may see it, and must not be walked over again each time.
+-- Each chunk resumes at a saved index position, so that it does not rescan dead entries that an old snapshot keeps.
 CREATE OR REPLACE FUNCTION pgcursus.remove_log_chunk(
   _log pgcursus.removed_logs, OUT removed bigint, OUT next pgcursus.removed_logs)
 LANGUAGE plpgsql VOLATILE
@@ -46,8 +44,7 @@ BEGIN
     END IF;
 
   ELSE
-    -- First what a step of retention or compaction locks while it works on the partition: whatever it was
-    -- writing is then there, and no other begins.
+    -- Delete the row that retention and compaction lock first. That waits for a running step and prevents new ones.
     DELETE FROM partition_states p WHERE p.log_id = _log.log_id AND p.partition = _log.partition;
     GET DIAGNOSTICS removed = ROW_COUNT;
     IF removed = 0 THEN

@@ -1,15 +1,12 @@
--- remove_old_logs: a step of removing the rows of logs that no topic has any more.
+-- remove_old_logs: a housekeeping step that deletes the rows of logs whose topic was truncated or deleted.
 --
 -- Arguments: none.
--- Returns:   done  rows removed;
---            more  whether there is more to remove.
+-- Returns:   done  rows deleted; more  whether rows remain.
 -- Errors:    none.
--- Tables:    removed_logs (read, written), topic_definitions (read), all tables that have rows by
---            log, batch_slices (written).
+-- Tables:    removed_logs, batch_slices (written), topic_definitions (read), and as remove_log_chunk().
 --
--- A step ends after some milliseconds, at the latest after one chunk that is limited in rows and
--- bytes: nothing that it does may hold up a publish. Its commit is not waited for, as a step that
--- is lost in a crash is simply done again. Whoever keeps house at the same time takes another log.
+-- A step runs for about 20 ms plus at most one chunk, so that it does not delay appends. It commits asynchronously:
+-- work lost in a crash is repeated. A concurrent caller takes another log.
 CREATE OR REPLACE FUNCTION pgcursus.remove_old_logs()
 RETURNS TABLE (done bigint, more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1
@@ -43,7 +40,7 @@ BEGIN
   IF _log.stage IS NULL THEN
     DELETE FROM removed_logs r WHERE r.log_id = _log.log_id;
     more := EXISTS (SELECT FROM removed_logs);
-    -- What is left in the slices may be worth moving now.
+    -- The remaining records of the closed storage tables may now be worth moving.
     UPDATE batch_slices s
        SET (due_at, needed_bytes, needed_since) = (clock_timestamp(), NULL, '-infinity')
      WHERE s.state = 'closed';

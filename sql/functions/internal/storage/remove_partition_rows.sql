@@ -1,7 +1,7 @@
--- remove_partition_rows: removes the next rows that tell of a partition of a removed log.
+-- remove_partition_rows: deletes the next chunk of metadata rows of a removed log's partition.
 --
 -- Arguments: _log_id, _partition.
--- Returns:   number of rows removed, about 500 at most of each kind; 0 when nothing is left.
+-- Returns:   rows deleted, up to about 500 per table; 0 when finished.
 -- Errors:    none.
 -- Tables:    producer_states, latest_keys, latest_producers, log_segments, log_upkeep, queue_positions,
 --            queue_deliveries, nack_retries, stable_floors, retention_agenda (written).

@@ -1,15 +1,13 @@
--- remove_record_batches: removes the next batches of a partition of a removed log.
+-- remove_record_batches: deletes the next chunk of batches of a removed log's partition.
 --
--- Arguments: _log_id, _partition;
---            _from_offset  no batch before it exists.
--- Returns:   removed      number of batches removed: at most 500 and 2 MiB of payload, though at
---                         least one when there is any;
---            next_offset  where to go on.
+-- Arguments: _log_id, _partition; _from_offset  no batch exists below it.
+-- Returns:   removed  batches deleted, limited to 500 and 2 MiB but at least one if any is left;
+--            next_offset  where to continue.
 -- Errors:    none.
 -- Tables:    record_batches, newest_batches, spent_transactions (written).
 --
--- What lies in closed slices goes with them. In the newest one it goes now: on a full disk, deleting a topic shall
--- make room for others.
+-- Rows in closed storage tables are left for truncation. Rows in the newest are deleted now, so that deleting a topic
+-- frees space on a full disk.
 CREATE OR REPLACE FUNCTION pgcursus.remove_record_batches(
   _log_id bigint, _partition int, _from_offset bigint, OUT removed bigint, OUT next_offset bigint)
 LANGUAGE plpgsql VOLATILE

@@ -1,10 +1,8 @@
--- remove_stream_snapshots: removes the next snapshots of a removed log.
+-- remove_stream_snapshots: deletes the next chunk of stream snapshots of a removed log.
 --
--- Arguments: _log_id;
---            _from_key  no snapshot before it exists.
--- Returns:   removed   number of snapshots removed: at most 500 and 2 MiB, though at least one when
---                      there is any;
---            next_key  where to go on.
+-- Arguments: _log_id; _from_key  no snapshot exists below it.
+-- Returns:   removed  snapshots deleted, limited to 500 and 2 MiB but at least one if any is left;
+--            next_key  where to continue.
 -- Errors:    none.
 -- Tables:    stream_snapshots (written).
 CREATE OR REPLACE FUNCTION pgcursus.remove_stream_snapshots(
@@ -13,7 +11,7 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
-  -- A key with a zero byte behind it is the next one that there can be.
+  -- Appending a zero byte gives the next possible key.
   SELECT c.stream_key || E'\\x00'::bytea INTO next_key
     FROM (SELECT s.stream_key, octet_length(s.payload) AS byte_count,
                  sum(octet_length(s.payload)) OVER (ORDER BY s.stream_key) AS bytes

@@ -1,9 +1,7 @@
--- remove_stream_versions: removes the next rows of a removed log's index of event streams.
+-- remove_stream_versions: deletes the next chunk of a removed log's event stream index.
 --
--- Arguments: _log_id;
---            _from_key, _from_version  no row before it exists.
--- Returns:   removed                 number of rows removed, at most 500;
---            next_key, next_version  where to go on.
+-- Arguments: _log_id; _from_key, _from_version  no row exists below this position.
+-- Returns:   removed  rows deleted, at most 500; next_key, next_version  where to continue.
 -- Errors:    none.
 -- Tables:    stream_versions (written).
 CREATE OR REPLACE FUNCTION pgcursus.remove_stream_versions(

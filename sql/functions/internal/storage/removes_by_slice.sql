@@ -1,8 +1,8 @@
--- removes_by_slice: whether records that retention has given up stay until their whole slice goes.
+-- removes_by_slice: whether expired records are left until their storage table is truncated.
 --
 -- Arguments: none.
--- Returns:   true when one is closed, or was within a day. A database that takes in less than a slice a day removes
---            row by row: vacuum gives the room to what comes next.
+-- Returns:   true if a table is closed, or rotation happened within the last day. A database that fills less than one
+--            table a day deletes row by row, and VACUUM reclaims the space.
 -- Errors:    none.
 -- Tables:    batch_slices (read).
 CREATE OR REPLACE FUNCTION pgcursus.removes_by_slice()

@@ -1,13 +1,13 @@
--- show_newest_slice: makes newest_batches the slice that batch_slices calls the newest.
+-- show_newest_slice: points the view newest_batches at the storage table whose state is newest.
 --
 -- Arguments: none.
 -- Returns:   nothing.
 -- Errors:    none.
 -- Tables:    batch_slices (read), newest_batches (replaced).
 --
--- Called also before a node serves, by raise_sequences(): logical replication copies rows, not views. Where the view
--- shows an empty slice, the copy is a pg_dump that saw the view a moment later than the rows. Appends may go there,
--- and open_slice() writes it down.
+-- raise_sequences() also calls it before a broker starts serving, because logical replication does not copy views. A
+-- view that points at an empty table comes from a pg_dump that raced with a rotation. It is left alone: appends may go
+-- there, and open_slice() records the rotation.
 CREATE OR REPLACE FUNCTION pgcursus.show_newest_slice()
 RETURNS void
 LANGUAGE plpgsql VOLATILE

@@ -1,4 +1,4 @@
--- shown_slice: which slice newest_batches is.
+-- shown_slice: the storage table that the view newest_batches points at.
 --
 -- Arguments: none.
 -- Returns:   its number.

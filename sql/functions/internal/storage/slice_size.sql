@@ -1,4 +1,4 @@
--- slice_size: the disk space of a slice, with its indexes and TOAST table.
+-- slice_size: the disk space of a storage table, with its indexes and TOAST table.
 --
 -- Arguments: _slice  its number.
 -- Returns:   bytes.

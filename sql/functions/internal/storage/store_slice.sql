@@ -1,6 +1,6 @@
--- store_slice: writes down what has become of a slice.
+-- store_slice: saves the state of a storage table.
 --
--- Arguments: _slice  its row of batch_slices, changed.
+-- Arguments: _slice  its updated row of batch_slices.
 -- Returns:   nothing.
 -- Errors:    none.
 -- Tables:    batch_slices (written).

@@ -1,7 +1,7 @@
--- surplus_of_newest: by how much the newest slice has outgrown its share because no other is empty.
+-- surplus_of_newest: how far the newest storage table exceeds its share because no table is empty.
 --
 -- Arguments: none.
--- Returns:   bytes on disk; 0 while a slice is empty.
+-- Returns:   bytes on disk; 0 while a table is empty.
 -- Errors:    none.
 -- Tables:    batch_slices (read).
 CREATE OR REPLACE FUNCTION pgcursus.surplus_of_newest()

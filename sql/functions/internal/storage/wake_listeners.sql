@@ -1,13 +1,12 @@
--- wake_listeners: a step of telling SQL sessions of news, those that have called listen() or kv_listen().
+-- wake_listeners: a housekeeping step that notifies the SQL sessions that have called listen() or kv_listen().
 --
 -- Arguments: none.
--- Returns:   done  topics and key-value buckets that were told of; more  always false.
+-- Returns:   done  topics and key-value buckets notified; more  always false.
 -- Errors:    none.
 -- Tables:    pg_locks, topic_definitions, partition_states, record_batches, kv_buckets, kv_entries (read).
 --
--- Never the business of whoever appends: a transaction that notifies holds up all others that do. How far they
--- reached at the last look, the session remembers, so that nothing is written. Another session begins with telling
--- everybody once.
+-- Appends do not notify, because NOTIFY serializes the commits of all transactions that use it. The offsets of the last
+-- check are kept in a session setting to avoid writes, so a new session first notifies every listener once.
 CREATE OR REPLACE FUNCTION pgcursus.wake_listeners(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp

@@ -2,18 +2,15 @@
 --
 -- Arguments: _log_id, _partition, _key;
 --            _expected_last_sequence  the sequence that the last event must have; NULL: any.
--- Returns:   event_count, and first and last sequence, offset and event id of the events up to the
---            first fault; NULL when there is none;
+-- Returns:   event_count, and the first and last sequence, offset and event id, up to the first fault;
 --            is_complete  the events are 1 to n, without gap or conflict;
---            proof_hwm    the offset up to which the log was looked at: its stable end;
---            status       complete, not_found, retention_gap, sequence_gap, identity_conflict or
---                         proof_unavailable;
---            diagnostic   for a person; NULL when complete.
+--            proof_hwm    the last stable offset, up to which the log was checked;
+--            status       complete, not_found, retention_gap, sequence_gap, identity_conflict or proof_unavailable;
+--            diagnostic   a readable explanation; NULL if complete.
 -- Errors:    PC001 stale_log.
 -- Tables:    stream_versions, record_batches, partition_states, transaction_partitions (read).
 --
--- Sequence, event id and digest are those of the records, not of the index that finds them; digests
--- are computed again from the payloads. STABLE: all of one snapshot.
+-- It checks the records themselves rather than the index, and recomputes the digests. STABLE, so it uses one snapshot.
 CREATE OR REPLACE FUNCTION pgcursus.aggregate_proof(
   _log_id bigint, _partition int, _key bytea, _expected_last_sequence bigint)
 RETURNS pgcursus.stream_proof

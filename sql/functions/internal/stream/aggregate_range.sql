@@ -1,12 +1,9 @@
--- aggregate_range: a proof of a key's events and a range of them, of one snapshot.
+-- aggregate_range: aggregate_proof() and a range of the key's events, in one snapshot.
 --
--- Arguments: _log_id, _partition, _key;
---            _from_sequence, _to_sequence  the range wanted; _from_sequence at least 1;
---            _max_records  at most this many events;
---            _max_bytes    of payloads and the rest of the events; a range above it is not returned.
--- Returns:   the columns of aggregate_proof(); range_count and the events sequences, offsets,
---            event_ids, event_types, payloads, one element each, in order: none unless the proof is
---            complete, and none when they are too large.
+-- Arguments: _log_id, _partition, _key; _from_sequence (at least 1), _to_sequence;
+--            _max_records  truncates the range; _max_bytes  a larger range is not returned.
+-- Returns:   the columns of aggregate_proof(), range_count, and arrays with one element per event. There are no events
+--            if the proof is incomplete or the range too large.
 -- Errors:    PC001 stale_log.
 -- Tables:    as aggregate_proof() and read_stream_page().
 CREATE OR REPLACE FUNCTION pgcursus.aggregate_range(

@@ -1,34 +1,29 @@
--- append_events: appends events of several streams to one partition, each under its version check.
+-- append_events: appends events of several streams to one partition, checking each stream's version.
 --
--- Arguments: _log_id, _revision, _partition, _require_isr, _min_insync   as append() has them;
---            _byte_count   payloads and keys;
---            _keys         the streams, each at most once;
---            _versions     the version that each event shall have; 0 or NULL is always a conflict;
---            _payloads, _event_types, _schema_versions, _metadata   the events;
---            _event_ids, _payload_digests, _producer_id, _producer_epoch, _sequence   in a topic with
---                          aggregate_replay, where a call takes one event; else NULL.
--- Returns:   status of the call  0: see the events; 2 to 7 as append(), 8: the producer has used the
---                         sequence for another event: nothing was appended; 19: as append();
---            base_offset, last_offset, appended_count, appended_at  of the events that were appended,
---                         which have consecutive offsets in their order;
+-- Arguments: _log_id, _revision, _partition, _byte_count, _require_isr, _min_insync  as append();
+--            _keys      the streams, each at most once;
+--            _versions  the new version of each stream; 0 or NULL is always a conflict;
+--            _payloads, _event_types, _schema_versions, _metadata  the events;
+--            _event_ids, _payload_digests, _producer_id, _producer_epoch, _sequence  only for a topic with
+--              aggregate_replay, where a call takes one event; else NULL.
+-- Returns:   status  0: see event_statuses; 8: the producer has used the sequence for another event; else as append();
+--            base_offset, last_offset, appended_count, appended_at  of the appended events, which are consecutive;
 --            current_value, expected_value  as append();
---            event_statuses  NULL: every event was appended; else one of each event:
---                         0 appended;
---                         1 a repeat of the event that is there: event_values is its offset;
---                         9 version conflict: event_values is the current version;
---                        10 the stream lives in the partition event_values;
---                        11 another event has this version;
---                        12 another event has this event id;
---                        13 the event that has this version can no longer be read;
---                        14 the stream is reserved by the transaction event_values.
--- Errors:    serialization_failure when another partition's append of the same key was first, which
---            needs a change of the partition count in between: try again; invalid_parameter_value when
---            the arrays do not fit each other, or log or partition is NULL.
+--            event_statuses  NULL if all were appended; else per event:
+--               0 appended;
+--               1 duplicate: event_values is its offset;
+--               9 version conflict: event_values is the current version;
+--              10 the stream is in partition event_values;
+--              11 another event has this version;
+--              12 another event has this event id;
+--              13 the event with this version is no longer retained;
+--              14 the stream is reserved by transaction event_values.
+-- Errors:    serialization_failure if the key was concurrently appended to another partition, after a change of the
+--            partition count: retry; invalid_parameter_value if the array lengths differ, or log or partition is NULL.
 -- Tables:    stream_reservations (read), stream_versions (read, written); as append().
 --
--- A refused event does not keep its neighbours from being appended. The partition's lock is held from
--- before the versions are looked at, so what is found stays true; the primary key of stream_versions
--- decides where that lock cannot: between two partitions.
+-- A rejected event does not affect the others. Versions are checked under the partition lock. Conflicts between two
+-- partitions are caught by the primary key of stream_versions.
 CREATE OR REPLACE FUNCTION pgcursus.append_events(
   _log_id bigint, _revision bigint, _partition int, _byte_count int, _require_isr boolean,
   _min_insync int, _keys bytea[], _versions bigint[], _payloads bytea[], _event_types text[],
@@ -37,7 +32,7 @@ CREATE OR REPLACE FUNCTION pgcursus.append_events(
 RETURNS pgcursus.append_events_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
--- However small the planner believes the table to be when the session plans: a plan outlives that.
+-- The plan is cached, and may have been made while the tables were small.
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_bitmapscan = off
@@ -97,7 +92,7 @@ BEGIN
   END IF;
 
   IF _accepted = 0 THEN
-    -- What a stream holds counts only while its log is the topic's.
+    -- The per-event results are valid only if the log is still the topic's.
     IF NOT EXISTS (SELECT FROM topic_definitions t
                     WHERE t.log_id = _log_id AND t.revision = coalesce(_revision, t.revision)) THEN
       RETURN ROW(2, NULL, NULL, 0, NULL, NULL, NULL, NULL, NULL)::append_events_result;
@@ -123,7 +118,7 @@ BEGIN
     NULL, NULL, NULL, _event_types, _schema_versions, _versions, _metadata, _event_ids,
     _payload_digests);
   IF _result.status <> 0 THEN
-    -- An event that is not the one at its version has no business with a sequence that was used.
+    -- The event is new, so a duplicate sequence is an error.
     _result.status := CASE _result.status WHEN 1 THEN 8 ELSE _result.status END;
     RETURN ROW(_result.status, NULL, NULL, 0, NULL, _result.current_value, _result.expected_value,
                NULL, NULL)::append_events_result;

@@ -1,8 +1,8 @@
--- check_current_log: refuses when a log is no longer any topic's.
+-- check_current_log: raises an error if a log no longer belongs to a topic.
 --
--- Arguments: _log_id  the log the caller believes to be a topic's.
+-- Arguments: _log_id.
 -- Returns:   nothing.
--- Errors:    PC001 stale_log: the node reads the topic's definition again and repeats the call.
+-- Errors:    PC001 stale_log: the broker reloads the topic's definition and retries.
 -- Tables:    topic_definitions (read).
 CREATE OR REPLACE FUNCTION pgcursus.check_current_log(_log_id bigint)
 RETURNS void

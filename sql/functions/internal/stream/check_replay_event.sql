@@ -1,15 +1,14 @@
--- check_replay_event: what becomes of an event of a topic with aggregate_replay.
+-- check_replay_event: checks the version and identity of an event for a topic with aggregate_replay.
 --
 -- Arguments: _log_id, _partition, _key, _version;
 --            _event_id, _payload_digest  the event's identity.
--- Returns:   status and value as the event_statuses and event_values of append_events(): an event that
---            has its version already is a repeat if event id and digest are the same. No other event
---            of the partition that can still be read may have the event id.
+-- Returns:   status, value  as event_statuses and event_values of append_events(). An existing version is a duplicate
+--            if event id and digest match. The event id must be unique among the partition's retained events.
 -- Errors:    none.
 -- Tables:    stream_versions (read, written), record_batches, partition_states (read).
 --
--- An event id is free again once retention has removed its event; it is then taken from the old event,
--- so that the unique index admits the new one.
+-- An event id can be reused once retention has removed its event. It is then cleared from the old row of the unique
+-- index.
 CREATE OR REPLACE FUNCTION pgcursus.check_replay_event(
   _log_id bigint, _partition int, _key bytea, _version bigint, _event_id text,
   _payload_digest text, OUT status int, OUT value bigint)

@@ -1,7 +1,6 @@
--- expand_run: numbers of which only the first is given when the others follow it directly.
+-- expand_run: expands a run of consecutive numbers that is represented by its first.
 --
--- Arguments: _numbers  _count of them, or the first;
---            _count    how many there are.
+-- Arguments: _numbers  all the numbers, or only the first; _count  their number.
 -- Returns:   all of them.
 -- Errors:    none.
 -- Tables:    none.

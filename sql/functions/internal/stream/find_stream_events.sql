@@ -1,13 +1,12 @@
--- find_stream_events: some events of one stream, looked up in the way that suits what lies between them.
+-- find_stream_events: reads a range of a stream's events, choosing the access path by their density in the log.
 --
--- Arguments: as stream_events(); both versions have been appended.
--- Returns:   as stream_events(), but of versions, and of offsets, only the first when the others follow
---            it directly.
+-- Arguments: as stream_events(); both versions must exist.
+-- Returns:   as stream_events(), but consecutive versions or offsets are reduced to the first (expand_run()).
 -- Errors:    none.
 -- Tables:    stream_versions, record_batches (read).
 --
--- As many events as offsets: the stream has this stretch of the log to itself, in a row for each event, since
--- a row holds a stream once (append_events()). The index of versions, half of the work, is then not needed.
+-- A row has at most one event of a stream (append_events()). So if the range has as many events as offsets, each is a
+-- row of its own and the version index, half of the work, is not needed.
 CREATE OR REPLACE FUNCTION pgcursus.find_stream_events(
   _log_id bigint, _partition int, _stream_key bytea, _first_version bigint, _last_version bigint,
   _earliest_offset bigint)
@@ -49,7 +48,7 @@ BEGIN
                AND b.base_offset BETWEEN _first.record_offset AND _last.record_offset
              ORDER BY b.base_offset) e;
   END IF;
-  -- Others lie between, an event is not there, or some of them have a producer and some have none.
+  -- Other streams are interleaved, an event is missing, or only some events have a producer.
   IF _events.event_count IS DISTINCT FROM _count OR cardinality(_events.producer_ids) <> _count THEN
     IF _last.base_offset - _first.base_offset <= 8 * _count THEN
       _events := stream_events_dense(_log_id, _partition, _stream_key, _first_version, _last_version,

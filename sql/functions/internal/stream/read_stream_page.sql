@@ -1,30 +1,23 @@
--- read_stream_page: a snapshot of a stream, when one helps, and the events that follow.
+-- read_stream_page: reads a page of a stream's events, optionally starting from its snapshot.
 --
--- Arguments: _log_id, _key;
---            _from_version  the first version wanted, at least 1;
---            _to_version    the last one wanted; NULL: the current one;
---            _use_snapshot  begin with the snapshot, if it is of _from_version or later;
---            _max_events, _max_bytes  the size of a page; an event counts _event_overhead bytes more
---                           than payload, key, event type and metadata have.
--- Returns:   a row for each 512 events, and one at least. In each the same:
---            head_version (0: unknown key), partition (NULL: unknown key);
---            snapshot_version, snapshot_payload  NULL when there is none or it was not used; the payload
---                           is in the first row only;
---            first_version  after the snapshot;
---            last_version   the last version of this page; first_version - 1 when there is none: no
---                           event is left, or the next one alone is larger than _max_bytes;
---            next_bytes, next_offset   what the event first_version counts in the latter case, and where
---                           it is;
---            and of the events first_version to last_version that are still there, in order:
---            event_count    how many are in this row;
---            versions, offsets  of each, or of the first alone when the others follow it directly;
---            payloads, ...  one element each; NULL: no event has any.
+-- Arguments: _log_id, _key; _from_version  at least 1; _to_version  NULL: the current version;
+--            _use_snapshot  start with the snapshot if its version is at least _from_version;
+--            _max_events, _max_bytes  the page size. An event counts as its payload, key, type and metadata plus
+--              _event_overhead.
+-- Returns:   one row per 512 events, at least one. Every row has:
+--            head_version, partition  0 and NULL for an unknown key;
+--            snapshot_version, snapshot_payload  NULL if no snapshot is used; the payload is in the first row only;
+--            first_version, last_version  the page's range, after the snapshot. It is empty if no event is left or the
+--              next one exceeds _max_bytes;
+--            next_bytes, next_offset  the size and offset of that oversized event;
+--            event_count  the number of retained events in this row;
+--            versions, offsets  per event, or only the first if they are consecutive;
+--            payloads, ...  one element per event; NULL if no event has a value.
 -- Errors:    PC001 stale_log.
 -- Tables:    stream_versions, stream_snapshots, record_batches, partition_states (read).
 --
--- STABLE: everything is of the caller's one snapshot. Open transactions do not matter: an event
--- that is in stream_versions counts. Nothing before first_version is looked at. The rows are small because
--- one with 10,000 events takes nearly twice the time, most of it for fresh memory.
+-- STABLE, so it uses one database snapshot. Events of open transactions are not in stream_versions yet. Rows are kept
+-- small because one with 10,000 events takes nearly twice as long, mostly for allocating memory.
 CREATE OR REPLACE FUNCTION pgcursus.read_stream_page(
   _log_id bigint, _key bytea, _from_version bigint, _to_version bigint, _use_snapshot boolean,
   _max_events bigint, _max_bytes bigint, _event_overhead int)
@@ -37,7 +30,7 @@ RETURNS TABLE (
   event_ids text[], payload_digests text[])
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus, pg_catalog, pg_temp
--- However small the planner believes the tables to be.
+-- Use the indexes even if the statistics say that the tables are small.
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_bitmapscan = off
@@ -69,7 +62,7 @@ BEGIN
      WHERE s.log_id = _log_id AND s.stream_key = _short AND s.version >= _from_version;
     first_version := coalesce(first_version, _from_version);
   END IF;
-  -- Added to what exists: the version asked for may be the greatest number there is.
+  -- Clamp before adding: the requested version may be the maximum bigint.
   _first := least(first_version, head_version);
   _to_version := least(coalesce(_to_version, head_version), head_version, _first + _max_events - 1,
                        _first + _max_bytes / _event_overhead);

@@ -1,14 +1,12 @@
--- save_snapshot: keeps the snapshot of a stream, in place of the one before.
+-- save_snapshot: saves a stream's snapshot, replacing the previous one.
 --
--- Arguments: _log_id, _key;
---            _version  the last event that the snapshot covers;
---            _payload  anything.
+-- Arguments: _log_id, _key, _payload; _version  the last event that the snapshot covers.
 -- Returns:   the stream's partition; NULL for an unknown key (_version is then 0).
 -- Errors:    PC001 stale_log; snapshot_version_exceeds_stream {version, current};
 --            snapshot_outdated {reason} when a later snapshot is stored.
 -- Tables:    stream_versions (read), stream_snapshots (written).
 --
--- The row is compared and replaced in one statement, so of two savers the later version stays.
+-- One statement compares and replaces the row, so the later version wins between concurrent callers.
 CREATE OR REPLACE FUNCTION pgcursus.save_snapshot(
   _log_id bigint, _key bytea, _version bigint, _payload bytea)
 RETURNS int

@@ -1,12 +1,12 @@
--- short_key: a key in a form that fits an index.
+-- short_key: shortens a key so that it fits in an index.
 --
 -- Arguments: _key  an aggregate's key or an event id, of any length.
--- Returns:   the key itself below 1,000 bytes; else 1,000 bytes: its beginning and its SHA-256. A short
---            key is never mistaken for a long one, since the lengths differ.
+-- Returns:   the key itself if below 1,000 bytes; else its prefix and SHA-256, 1,000 bytes in all, so the two forms
+--            cannot collide.
 -- Errors:    none.
 -- Tables:    none.
 --
--- Not declared STRICT, though it is: PostgreSQL would then parse it in every query that calls it.
+-- Not declared STRICT, which would prevent inlining and make PostgreSQL parse the body in every calling query.
 CREATE OR REPLACE FUNCTION pgcursus.short_key(_key bytea)
 RETURNS bytea
 LANGUAGE sql IMMUTABLE PARALLEL SAFE

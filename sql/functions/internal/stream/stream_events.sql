@@ -1,14 +1,10 @@
--- stream_events: some events of one stream, found one by one.
+-- stream_events: reads a range of a sparse stream's events, with one index lookup each.
 --
--- Arguments: _log_id, _partition  where the stream lives;
---            _stream_key          as short_key() makes it;
---            _first_version, _last_version   the events wanted;
---            _earliest_offset     what lies before is gone.
--- Returns:   those that are still there; arrays are NULL when there is none.
+-- Arguments: _log_id, _partition; _stream_key  from short_key(); _first_version, _last_version;
+--            _earliest_offset  the log start offset.
+-- Returns:   the retained events; the arrays are NULL if there are none.
 -- Errors:    none.
 -- Tables:    stream_versions, record_batches (read).
---
--- For a stream whose events lie far apart; stream_events_dense() is for the others.
 CREATE OR REPLACE FUNCTION pgcursus.stream_events(
   _log_id bigint, _partition int, _stream_key bytea, _first_version bigint, _last_version bigint,
   _earliest_offset bigint)

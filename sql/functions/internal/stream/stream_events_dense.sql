@@ -1,13 +1,12 @@
--- stream_events_dense: some events of one stream that make up a good part of their stretch of the log.
+-- stream_events_dense: reads a range of a stream's events that are close together in the log.
 --
--- Arguments: as stream_events(); _first_base, _last_base   the rows of record_batches between which
---            the events lie.
+-- Arguments: as stream_events(); _first_base, _last_base  the base offsets of the first and last event's rows.
 -- Returns:   as stream_events().
 -- Errors:    none.
 -- Tables:    stream_versions, record_batches (read).
 --
--- One walk through index and log side by side: less than half the time of looking each event up. A row
--- holds a stream once (append_events()), so rows in order are versions in order, without a sort.
+-- A merge join of index and log takes less than half the time of a lookup per event. A row has at most one event of a
+-- stream (append_events()), so offset order is version order.
 CREATE OR REPLACE FUNCTION pgcursus.stream_events_dense(
   _log_id bigint, _partition int, _stream_key bytea, _first_version bigint, _last_version bigint,
   _earliest_offset bigint, _first_base bigint, _last_base bigint)

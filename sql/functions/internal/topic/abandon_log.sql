@@ -1,13 +1,13 @@
--- abandon_log: leaves a topic's log to housekeeping, with all that refers to it.
+-- abandon_log: queues a topic's log for removal by housekeeping.
 --
--- Arguments: _topic  the topic, locked and unused; it is about to lose its log.
+-- Arguments: _topic  a locked, unused topic that is being truncated or deleted.
 -- Returns:   nothing.
 -- Errors:    none.
 -- Tables:    removed_logs, log_removals (written), and as retire_groups().
 --
--- Costs the same whatever the log holds. Producer states, event streams and staged offsets are kept
--- by log, so nobody finds them again. The nodes are told twice: to forget the definition, and to let
--- go whoever waits for the log to grow.
+-- The cost does not depend on the log's size. Producer states, event streams and pending transactional offsets are
+-- keyed by log, so they become unreachable. The two notifications make brokers drop the cached definition and complete
+-- delayed fetches.
 CREATE OR REPLACE FUNCTION pgcursus.abandon_log(_topic pgcursus.topic_definitions)
 RETURNS void
 LANGUAGE plpgsql VOLATILE

@@ -1,7 +1,6 @@
--- add_partitions: gives a topic more partitions.
+-- add_partitions: increases a topic's partition count.
 --
--- Arguments: _topic; _partitions  how many there shall be;
---            _is_trial  only finds out whether it could be;
+-- Arguments: _topic; _partitions  the new count; _is_trial  validate only;
 --            _max_partitions_per_topic, _max_partitions  the broker's limits.
 -- Returns:   nothing.
 -- Errors:    PC001 topic_not_found {topic}, topic_refused {topic, reason}, and as create_topic().
@@ -26,7 +25,7 @@ BEGIN
     PERFORM FROM create_topic(_topic, _partitions, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
                               NULL, 1, 'delete', 9223372036854775807, _max_partitions_per_topic, _max_partitions);
     IF _is_trial THEN
-      RAISE EXCEPTION USING ERRCODE = 'PC003';  -- takes everything back
+      RAISE EXCEPTION USING ERRCODE = 'PC003';  -- rolls back the block
     END IF;
   EXCEPTION WHEN SQLSTATE 'PC003' THEN
     NULL;

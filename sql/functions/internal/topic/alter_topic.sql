@@ -2,12 +2,12 @@
 --
 -- Arguments: _topic;
 --            _min_in_sync_replicas  at least 1; NULL: the broker's default.
--- Returns:   the definition as topic_definition() gives it.
+-- Returns:   as topic_definition().
 -- Errors:    PC001 topic_not_found {topic}, invalid_min_in_sync_replicas {value,
 --            replication_factor}.
 -- Tables:    topic_definitions (read, written).
 --
--- The revision rises, and the nodes are told, only when the value changes.
+-- The revision is incremented, and the brokers are notified, only if the value changes.
 CREATE OR REPLACE FUNCTION pgcursus.alter_topic(_topic text, _min_in_sync_replicas bigint)
 RETURNS TABLE (
   topic text, log_id bigint, partition_count int, replication_factor int, idempotent boolean,

@@ -1,12 +1,12 @@
--- check_no_leftovers: refuses a new topic while a deleted one of its name is still referred to.
+-- check_no_leftovers: rejects a new topic if a group still refers to a deleted topic of that name.
 --
 -- Arguments: _topic  the name of a topic that does not exist.
 -- Returns:   nothing.
 -- Errors:    PC001 topic_refused {topic, reason}.
 -- Tables:    group_definitions (read).
 --
--- A deletion leaves no such reference behind; what a restored or repaired database has is not for a
--- new topic to inherit. Transactions name logs, which are never used again.
+-- Deletion leaves no such reference, but a restored or repaired database may have one, which the new topic must not
+-- inherit. Transactions refer to log ids, which are never reused.
 CREATE OR REPLACE FUNCTION pgcursus.check_no_leftovers(_topic text)
 RETURNS void
 LANGUAGE plpgsql STABLE

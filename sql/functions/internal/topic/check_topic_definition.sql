@@ -1,8 +1,7 @@
--- check_topic_definition: the rules of CREATE that relate a request to the topic it would make.
+-- check_topic_definition: validates the definition that a CREATE request would produce.
 --
--- Arguments: _current  the topic as it is; NULL for a new one;
---            _wanted   the topic as it would become;
---            _given_minimum  the request's own min_in_sync_replicas; NULL when absent.
+-- Arguments: _current  the existing definition, or NULL; _wanted  the new one;
+--            _given_minimum  the request's min_in_sync_replicas, or NULL.
 -- Returns:   nothing.
 -- Errors:    PC001, in this order: invalid_min_in_sync_replicas, topic_refused (leftovers,
 --            fewer partitions, an immutable field, a replay topic's partitions), invalid_topic_policy
@@ -49,7 +48,7 @@ BEGIN
                    jsonb_build_object('topic', _wanted.name, 'reason', _reason));
   END IF;
 
-  -- Other protocols set retention_bytes to -1; then it may stay.
+  -- Other protocols can set retention_bytes to -1, so an unchanged negative value is allowed.
   IF _wanted.retention_hours < 0
      OR (_wanted.retention_bytes < 0 AND _wanted.retention_bytes IS DISTINCT FROM _current.retention_bytes) THEN
     PERFORM refuse('invalid_topic_policy', jsonb_build_object('reason', format(

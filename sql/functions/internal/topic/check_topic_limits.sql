@@ -1,9 +1,7 @@
--- check_topic_limits: refuses what would exceed the broker's capacity.
+-- check_topic_limits: rejects a new topic or new partitions that would exceed the broker's limits.
 --
--- Arguments: _topic                     the topic to be created or to grow;
---            _new_topic                 it does not exist yet;
---            _partitions, _added        its partition count afterwards, and how many are new;
---            _max_topics, _max_partitions_per_topic, _max_partitions  the broker's limits.
+-- Arguments: _topic; _new_topic  it does not exist yet; _partitions  its new count, of which _added are new;
+--            _max_topics, _max_partitions_per_topic, _max_partitions  the limits.
 -- Returns:   nothing.
 -- Errors:    PC001 topic_refused {topic, reason}.
 -- Tables:    topic_definitions (read).

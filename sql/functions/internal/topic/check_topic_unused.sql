@@ -1,7 +1,6 @@
--- check_topic_unused: refuses to remove what a topic has while somebody works with it.
+-- check_topic_unused: rejects truncating or deleting a topic that has active members or an unfinished transaction.
 --
--- Arguments: _topic    its name; it and its groups are locked (lock_topic);
---            _log_id   its log, whose partitions are locked (lock_log); NULL: look at groups only.
+-- Arguments: _topic  locked by lock_topic(); _log_id  its log, locked by lock_log(); NULL: check only groups.
 -- Returns:   nothing.
 -- Errors:    PC001 topic_in_use {topic, reason}.
 -- Tables:    as group_in_use() and unfinished_transaction().

@@ -1,19 +1,17 @@
--- create_topic: creates a topic, or patches the fields that were given of an existing one.
+-- create_topic: creates a topic, or updates the given fields of an existing one.
 --
--- Arguments: _topic ... _write_acl  the request, whose fields are valid each by itself; NULL means
---              that the field was absent: keep it, or take the default. _cleanup_policy is
---              canonical; an empty list clears an ACL;
+-- Arguments: _topic ... _write_acl  the request, with each field already validated. NULL keeps the current value or
+--              takes the default. _cleanup_policy is canonical; an empty list clears an ACL;
 --            _default_replication_factor, _default_cleanup_policy  the broker's defaults;
 --            _max_topics, _max_partitions_per_topic, _max_partitions  the broker's limits.
--- Returns:   the definition as topic_definition() gives it.
--- Errors:    PC001 as check_topic_definition() and check_topic_limits(); serialization_failure
---            when, under an isolation level above READ COMMITTED, another session has just
---            created the topic: try again.
+-- Returns:   as topic_definition().
+-- Errors:    PC001 as check_topic_definition() and check_topic_limits(); serialization_failure above READ COMMITTED if
+--            another session has just created the topic: retry.
 -- Tables:    topic_definitions, partition_states (read, written), group_definitions, group_members
 --            (written when partitions are added).
 --
--- Creators wait for one another. A request that changes something raises the revision by one,
--- whatever the number of fields, and tells the nodes; one that changes nothing does neither.
+-- An advisory lock serializes the callers. A request that changes anything increments the revision and notifies the
+-- brokers.
 CREATE OR REPLACE FUNCTION pgcursus.create_topic(
   _topic text, _partitions int, _replication_factor int, _idempotent boolean,
   _event_sourcing boolean, _aggregate_replay boolean, _min_in_sync_replicas bigint,
@@ -52,7 +50,7 @@ BEGIN
   _wanted.idempotent := coalesce(_idempotent, _current.idempotent, false);
   _wanted.event_sourcing := coalesce(_event_sourcing, _current.event_sourcing, false);
   _wanted.aggregate_replay := coalesce(_aggregate_replay, _current.aggregate_replay, false);
-  -- Above the column's range it is above any replication factor, and refused as such below.
+  -- A value beyond int exceeds any replication factor, and is rejected below.
   _wanted.min_in_sync_replicas := coalesce(
     CASE WHEN _min_in_sync_replicas <= 2147483647 THEN _min_in_sync_replicas::int END,
     _current.min_in_sync_replicas);

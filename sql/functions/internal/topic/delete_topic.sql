@@ -1,14 +1,13 @@
--- delete_topic: deletes a topic with everything in it.
+-- delete_topic: deletes a topic and its records.
 --
--- Arguments: _topic;
---            _if_exists  a topic that does not exist is no error.
--- Returns:   whether there was one.
+-- Arguments: _topic; _if_exists  do not fail if it does not exist.
+-- Returns:   whether it existed.
 -- Errors:    PC001 topic_not_found {topic}, topic_in_use {topic, reason};
 --            lock_not_available: try again.
 -- Tables:    topic_definitions (written), and as the functions it calls.
 --
--- Runs at READ COMMITTED (lock_topic). What forbids it without touching publishers is looked at
--- before they are made to wait.
+-- Runs at READ COMMITTED (lock_topic()). Usage is also checked before lock_log(), so that a rejected request does not
+-- block producers.
 CREATE OR REPLACE FUNCTION pgcursus.delete_topic(_topic text, _if_exists boolean)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER

@@ -1,9 +1,9 @@
--- describe_topic: a topic's definition with the bounds of its partitions, all of one snapshot.
+-- describe_topic: a topic's definition and the bounds of its partitions, in one snapshot.
 --
 -- Arguments: _topic      the topic's name;
 --            _partition  only this partition; NULL: all.
--- Returns:   a row a partition, in order. A partition that was asked for and does not exist: one
---            row whose partition columns are NULL. Unknown topic: no row.
+-- Returns:   one row per partition, in order; one row with NULL partition columns if _partition does not exist; no row
+--            for an unknown topic.
 -- Errors:    none.
 -- Tables:    topic_definitions, partition_states, record_batches (read).
 CREATE OR REPLACE FUNCTION pgcursus.describe_topic(_topic text, _partition int DEFAULT NULL)

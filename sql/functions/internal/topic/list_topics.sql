@@ -1,7 +1,7 @@
--- list_topics: every topic, with what a node needs to decide who may see it.
+-- list_topics: all topics, with the columns that a broker needs to authorize listing them.
 --
 -- Arguments: none.
--- Returns:   a row a topic, in bytewise order of names.
+-- Returns:   one row per topic, in bytewise order of names.
 -- Errors:    none.
 -- Tables:    topic_definitions (read).
 CREATE OR REPLACE FUNCTION pgcursus.list_topics()

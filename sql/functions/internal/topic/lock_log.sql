@@ -1,12 +1,11 @@
--- lock_log: keeps everybody from appending to a log until the transaction ends.
+-- lock_log: locks all partitions of a log, in lock order, until the transaction ends.
 --
 -- Arguments: _log_id, _partition_count.
 -- Returns:   nothing.
 -- Errors:    lock_not_available after the transaction's lock_timeout.
 -- Tables:    none.
 --
--- Takes the lock of each partition in their order, in which everybody takes them. Whoever waited for
--- one of them sees, when it gets it, what this transaction has committed.
+-- An append that waited for one of these locks sees this transaction's commit.
 CREATE OR REPLACE FUNCTION pgcursus.lock_log(_log_id bigint, _partition_count int)
 RETURNS void
 LANGUAGE plpgsql VOLATILE

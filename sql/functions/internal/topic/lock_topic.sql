@@ -1,13 +1,12 @@
--- lock_topic: keeps a topic and the groups that consume it as they are, until the transaction ends.
+-- lock_topic: locks a topic and its consumer groups until the transaction ends.
 --
 -- Arguments: _topic.
 -- Returns:   the topic's row; NULL when there is none.
 -- Errors:    lock_not_available after half a second: try again.
 -- Tables:    topic_definitions, group_definitions (locked).
 --
--- For READ COMMITTED: what the caller looks at afterwards has been committed before the locks were
--- had. A wait is short, since others wait for what is held already; also for the locks that the
--- caller takes next.
+-- Requires READ COMMITTED, so that later statements see the commits of earlier lock holders. The short lock_timeout
+-- also applies to the caller's later locks, because other sessions queue behind the ones already held.
 CREATE OR REPLACE FUNCTION pgcursus.lock_topic(_topic text)
 RETURNS pgcursus.topic_definitions
 LANGUAGE plpgsql VOLATILE

@@ -1,10 +1,8 @@
--- make_topic: creates a topic that there is not yet.
+-- make_topic: creates a topic from Kafka-style configs, and fails if it exists.
 --
 -- Arguments: _topic, _partitions, _replication_factor (NULL: the broker's default);
---            _columns, _configs  as set_topic_configs();
---            _is_trial        only finds out whether it could be;
---            the rest         as create_topic().
--- Returns:   the definition as topic_definition() gives it.
+--            _columns, _configs  as set_topic_configs(); _is_trial  validate only; the rest as create_topic().
+-- Returns:   as topic_definition().
 -- Errors:    PC001 topic_exists {topic}, and as create_topic() and set_topic_configs().
 -- Tables:    as create_topic().
 CREATE OR REPLACE FUNCTION pgcursus.make_topic(
@@ -32,7 +30,7 @@ BEGIN
     PERFORM set_topic_configs(_topic, _columns, _configs, _default_cleanup_policy, false, false);
     RETURN QUERY SELECT d.* FROM topic_definition(_topic) d;
     IF _is_trial THEN
-      RAISE EXCEPTION USING ERRCODE = 'PC003';  -- takes everything back but the answer
+      RAISE EXCEPTION USING ERRCODE = 'PC003';  -- rolls back the block but keeps the result
     END IF;
   EXCEPTION WHEN SQLSTATE 'PC003' THEN
     NULL;

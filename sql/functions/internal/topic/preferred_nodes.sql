@@ -1,7 +1,7 @@
--- preferred_nodes: which nodes were elected for the partitions of a topic.
+-- preferred_nodes: the brokers elected as preferred leaders of a topic's partitions.
 --
 -- Arguments: _log_id  the topic's log.
--- Returns:   a name for each partition, '' where none was; NULL when there is no election at all.
+-- Returns:   one name per partition, '' if none was elected; NULL if no partition has one.
 -- Errors:    none.
 -- Tables:    partition_states (read).
 --

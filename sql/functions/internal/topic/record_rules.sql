@@ -1,8 +1,7 @@
--- record_rules: what a topic says of the records that it takes, for nodes.
+-- record_rules: a topic's limits on produced records, for the brokers' cache of topic definitions.
 --
 -- Arguments: _log_id  the topic's log.
--- Returns:   max_batch_bytes, -1 without a limit of its own; max_ahead_ms; 1 for stamps_on_append, else 0;
---            max_behind_ms; max_record_bytes.
+-- Returns:   max_batch_bytes (-1 if unset), max_ahead_ms, stamps_on_append (1 or 0), max_behind_ms, max_record_bytes.
 -- Errors:    none.
 -- Tables:    topic_definitions (read).
 --

@@ -1,28 +1,26 @@
--- set_topic_configs: changes how a topic keeps and takes records, and whatever else clients set for it.
+-- set_topic_configs: changes a topic's configs.
 --
 -- Arguments: _topic;
---            _columns  an object of what to change among
+--            _columns  an object with any of these fields:
 --              cleanup_policy        null: _default_cleanup_policy;
---              retention_ms          null: as the broker says; -1: for ever. Instead of retention_hours;
---              retention_bytes       null: as the broker says; -1: any size; 0: nothing is kept;
---              min_in_sync_replicas  null: as the broker says;
---              max_batch_bytes       null: no limit of its own;
+--              retention_ms          null: broker default; -1: unlimited. Replaces retention_hours;
+--              retention_bytes       null: broker default; -1: unlimited; 0: nothing is kept;
 --              stamps_on_append      null: false;
 --              max_ahead_ms          null: an hour;
---              max_behind_ms, max_record_bytes, max_compaction_lag_ms  null: no limit;
 --              delete_retention_ms   null: a day;
---              segment_ms, segment_bytes, min_cleanable_dirty_ratio  null: as the broker says;
+--              max_batch_bytes, max_behind_ms, max_record_bytes, max_compaction_lag_ms  null: no limit;
+--              min_in_sync_replicas, segment_ms, segment_bytes, min_cleanable_dirty_ratio  null: broker default;
 --              segment_jitter_ms, min_compaction_lag_ms  null: 0;
---            _configs  an object of other configs, texts by their names; null removes one;
+--            _configs  an object of other configs, as strings; null removes one;
 --            _default_cleanup_policy  the broker's;
---            _replace  what is not given goes back to its default, and other configs are removed;
---            _preview  refuse what would be refused, and change nothing.
+--            _replace  reset or remove every config that is not given;
+--            _preview  validate only.
 -- Returns:   nothing.
 -- Errors:    PC001 topic_not_found {topic}, invalid_min_in_sync_replicas {value, replication_factor},
---            invalid_topic_policy {field, reason}: then nothing is changed.
+--            invalid_topic_policy {field, reason}.
 -- Tables:    topic_definitions, topic_configs (read, written).
 --
--- The revision rises by one, and the nodes are told, only when something changes.
+-- The revision is incremented, and the brokers are notified, only if something changes.
 CREATE OR REPLACE FUNCTION pgcursus.set_topic_configs(
   _topic text, _columns jsonb, _configs jsonb, _default_cleanup_policy text, _replace boolean, _preview boolean)
 RETURNS void

@@ -1,11 +1,9 @@
--- store_topic_definition: writes a checked definition, as a new topic or over the existing one.
+-- store_topic_definition: inserts or updates a validated topic definition.
 --
--- Arguments: _wanted  the definition; of a new topic the keys and counters are set here;
---            _is_new  whether the topic exists.
+-- Arguments: _wanted  the definition; a new topic's ids and counters are assigned here; _is_new  insert it.
 -- Returns:   the definition as stored: a new topic has its log, an existing one the next revision.
--- Errors:    serialization_failure when another session created the topic meanwhile (possible
---            only where the caller's snapshot is older than its wait for the creators' lock);
---            as check_outboxes_work().
+-- Errors:    serialization_failure if another session created the topic after the caller's snapshot; as
+--            check_outboxes_work().
 -- Tables:    topic_definitions, retention_agenda (written).
 CREATE OR REPLACE FUNCTION pgcursus.store_topic_definition(
   _wanted pgcursus.topic_definitions, _is_new boolean)

@@ -1,9 +1,9 @@
--- topic_configs: how topics keep and take records, and what else was set for them.
+-- topic_configs: the configs of topics.
 --
 -- Arguments: _topics  names.
--- Returns:   a row for each that exists, in their order: the columns that set_topic_configs() changes, as they are
---            stored, and other configs as an object. retention_hours counts while retention_ms is NULL; 0 is the
---            broker's limit, there and in retention_bytes unless retention_bytes_is_floor.
+-- Returns:   one row per existing topic, in argument order: the stored columns of set_topic_configs(), and other
+--            configs as an object. retention_hours applies if retention_ms is NULL. 0 means the broker default there,
+--            and in retention_bytes unless retention_bytes_is_floor.
 -- Errors:    none.
 -- Tables:    topic_definitions, topic_configs (read).
 CREATE OR REPLACE FUNCTION pgcursus.topic_configs(_topics text[])

@@ -1,7 +1,7 @@
--- topic_of_log: the name of the topic that has a log now.
+-- topic_of_log: the name of the topic that a log currently belongs to.
 --
 -- Arguments: _log_id.
--- Returns:   the name; NULL when the log is no topic's, or not any more.
+-- Returns:   the name, or NULL.
 -- Errors:    none.
 -- Tables:    topic_definitions (read).
 CREATE OR REPLACE FUNCTION pgcursus.topic_of_log(_log_id bigint)

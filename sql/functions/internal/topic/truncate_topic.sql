@@ -1,15 +1,13 @@
--- truncate_topic: empties a topic and keeps its definition.
+-- truncate_topic: removes all records of a topic and keeps its definition.
 --
--- Arguments: _topic;
---            _expected_revision  the revision that the caller knows.
--- Returns:   the definition as topic_definition() gives it.
+-- Arguments: _topic, _expected_revision.
+-- Returns:   as topic_definition().
 -- Errors:    PC001 topic_in_use {topic, reason}, topic_not_found {topic},
 --            topic_revision_conflict {topic, expected, reason}; lock_not_available: try again.
 -- Tables:    topic_definitions, partition_states (read, written), and as the functions it calls.
 --
--- The topic gets a new log, whose partitions start at offset 0, one leader epoch later. Runs at READ
--- COMMITTED (lock_topic). What forbids it without touching publishers is looked at before they are
--- made to wait.
+-- The topic gets a new log, whose partitions start at offset 0 in the next leader epoch. Locking is as in
+-- delete_topic().
 CREATE OR REPLACE FUNCTION pgcursus.truncate_topic(_topic text, _expected_revision numeric)
 RETURNS TABLE (
   topic text, log_id bigint, partition_count int, replication_factor int, idempotent boolean,

@@ -1,8 +1,7 @@
--- unfinished_transaction: the transaction that keeps a log from being removed.
+-- unfinished_transaction: finds a transaction that blocks the removal of a log.
 --
 -- Arguments: _log_id.
--- Returns:   the transactional id of one that is open, or being committed or aborted, and has
---            appended to the log or staged an offset of it; NULL when there is none.
+-- Returns:   the transactional id of an open or prepared transaction with records or offsets in the log, or NULL.
 -- Errors:    none.
 -- Tables:    transaction_states, transaction_partitions, transaction_offsets (read).
 CREATE OR REPLACE FUNCTION pgcursus.unfinished_transaction(_log_id bigint)

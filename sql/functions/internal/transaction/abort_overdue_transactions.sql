@@ -1,14 +1,14 @@
--- abort_overdue_transactions: a step of housekeeping: ends one transaction that nobody ends.
+-- abort_overdue_transactions: a housekeeping step that ends one timed-out or abandoned transaction.
 --
 -- Arguments: _batch  as decide_transaction().
--- Returns:   done  1 when one was ended, or more of it; more  whether there may be another;
---            aborted_id, abort_reason  as force_abort().
+-- Returns:   done  1 if it made progress; more  whether there may be another; aborted_id, abort_reason  as
+--            force_abort().
 -- Errors:    none.
 -- Tables:    transaction_states, transaction_cleanup (read, written), and as decide_transaction().
 --
--- An open transaction past its deadline is aborted; one whose end was decided is driven to it, after a
--- grace, as a node is at it normally. One that cannot be had, as somebody holds it or a partition of it, is left
--- for the next pass, so that it does not hold up the others.
+-- An open transaction past its deadline is aborted. A prepared one is completed after a grace period, in which its
+-- broker normally does so. If a lock is unavailable the transaction is left for the next pass, so that it does not
+-- block the others.
 --
 -- A transaction that began in the future shows that the clock was set back. Its timeout restarts, so that it does not
 -- block read_committed consumers until the clock has caught up.
@@ -28,7 +28,7 @@ BEGIN
   SELECT t.transactional_id, t.transaction_id, t.deadline INTO _overdue
     FROM transaction_states t
    WHERE t.deadline > _from.overdue_after AND t.transaction_id > _from.finished_up_to
-     AND t.state IN ('open', 'prepare_commit', 'prepare_abort')  -- as the index has it
+     AND t.state IN ('open', 'prepare_commit', 'prepare_abort')  -- matches the partial index
      AND CASE WHEN t.state = 'open' THEN t.deadline <= clock_timestamp()
               ELSE t.changed_at NOT BETWEEN clock_timestamp() - interval '10 seconds' AND clock_timestamp() END
    ORDER BY t.deadline
@@ -46,10 +46,10 @@ BEGIN
   END IF;
   more := true;
   BEGIN
-    -- Long enough for a partition that is busy; others wait for what is held already.
+    -- Long enough for a busy partition, but short because appends queue behind the locks already held.
     PERFORM set_config('lock_timeout', '100ms', true);
     PERFORM pg_advisory_xact_lock(transaction_lock_key(_overdue.transactional_id));
-    -- Again, now that nobody else can touch it.
+    -- Reread under the lock.
     SELECT t.* INTO _transaction
       FROM transaction_states t
      WHERE t.transaction_id = _overdue.transaction_id;

@@ -1,21 +1,19 @@
--- append_in_transaction: appends a batch to a partition in the open transaction of a session.
+-- append_in_transaction: appends a batch in the open transaction of a Kafka or SRWV transactional producer.
 --
 -- Arguments: _transactional_id;
---            _may_begin       a transaction, when the session has none that is open;
---            _producer_id     producer_number() of the session's producer, in digits;
---            _producer_epoch  of the session, as producer_session();
---            the rest         as append() has them.
+--            _may_begin  begin a transaction if none is open (KIP-890);
+--            _producer_id, _producer_epoch  as producer_session(), with the id as text;
+--            the rest  as append().
 -- Returns:   as append(), and status
---            10 no such transactional id, or it has another producer;
+--            10 unknown transactional id, or wrong producer id;
 --            11 fenced: current_value is the current epoch;
 --            12 not open: current_value as append_transactional();
---            13 its time has run out, and its owner has not heard of it;
---            20 it is being changed, and this session does not wait (lock_transaction.sql). Never raised.
+--            13 timed out, and the producer has not acknowledged the abort;
+--            20 the transaction is locked and this session does not wait (lock_transaction()). Never raised.
 -- Errors:    as append().
 -- Tables:    producers (read), transaction_states, transaction_partitions (read, written), and as append().
 --
--- For sessions that may have several transactions. The batch is deduplicated by the session's epoch, and so a client may
--- count on from one transaction to the next.
+-- Batches are deduplicated by session_epoch, so a producer's sequences continue from one transaction to the next.
 CREATE OR REPLACE FUNCTION pgcursus.append_in_transaction(
   _transactional_id text, _may_begin boolean,
   _log_id bigint, _revision bigint, _partition int, _record_count int, _byte_count int,

@@ -1,16 +1,14 @@
--- append_markers: appends the markers that end a transaction in some of its partitions.
+-- append_markers: appends a transaction's commit or abort markers to some of its partitions.
 --
--- Arguments: _transaction;
---            _log_ids, _partitions  arrays of one length, in the one order of locks;
---            _commit    else abort;
---            _resolved  the transaction ends with these markers.
--- Returns:   the next offset of each partition; 0 when its log is gone, and with it every record.
+-- Arguments: _transaction; _log_ids, _partitions  arrays of one length, in lock order;
+--            _commit  false: abort; _resolved  these markers complete the transaction.
+-- Returns:   the new end offset of each partition; 0 if its log has been removed.
 -- Errors:    as fail_below_log_start().
 -- Tables:    topic_definitions, partition_states (read), record_batches (read, written),
 --            transaction_partitions, stable_floors, retention_agenda (written).
 --
--- Readers make the control fields from what is stored here: the kind, the producer's epoch, which is
--- the coordinator's too, and the transaction.
+-- Readers build the control record from the stored kind, transaction and producer epoch, which is also the coordinator
+-- epoch.
 CREATE OR REPLACE FUNCTION pgcursus.append_markers(
   _transaction pgcursus.transaction_states, _log_ids bigint[], _partitions int[], _commit boolean,
   _resolved boolean)
@@ -23,16 +21,16 @@ DECLARE
                               _transaction.producer_epoch,
                               CASE WHEN _commit THEN 'commit' ELSE 'abort' END);
   _end_offsets bigint[];
-  _paused      int[];  -- places in the arrays
+  _paused      int[];  -- array indexes
 BEGIN
   FOR _place IN 1 .. cardinality(_log_ids) LOOP
     PERFORM pg_advisory_xact_lock(partition_lock_key(_log_ids[_place], _partitions[_place]));
-    -- One in sixteen will do. By a hash, as clients may write to the partitions in turn.
+    -- One transaction in 16 is enough. Hashed, because clients may write to partitions round-robin.
     IF hashint8(_transaction.transaction_id) & 15 = 0 THEN
       PERFORM raise_stable_floor(_log_ids[_place], _partitions[_place]);
     END IF;
   END LOOP;
-  -- One statement, after all locks: it sees what their last holders have committed.
+  -- One statement after all locks, so that it sees the commits of their previous holders.
   WITH ends AS MATERIALIZED (
     SELECT u.place, u.log_id, u.partition,
            CASE WHEN (SELECT t.log_id FROM topic_definitions t WHERE t.log_id = u.log_id) IS NULL THEN -1

@@ -1,34 +1,31 @@
--- append_transactional: appends one record to a partition in an open transaction, once per request.
+-- append_transactional: idempotently appends one record in an open CRS2 transaction.
 --
--- Arguments: _log_id, _revision, _partition, _min_insync  as append() has them;
+-- Arguments: _log_id, _revision, _partition, _min_insync  as append();
 --            _transactional_id, _producer_id, _producer_epoch  the transaction;
---            _requested_partition  what the client asked for; -1: left to the broker;
---            _client_sequence      the client's number of the request;
---            _payloads ... _metadata  the record, as the columns of record_batches: one element, or
---                                  NULL where it has none. With _aggregate_versions it is an event, and
---                                  that is the version it shall have.
+--            _requested_partition  from the request; -1: chosen by the broker;
+--            _client_sequence      the request's sequence number;
+--            _payloads ... _metadata  the record, as arrays of one element or NULL. With _aggregate_versions it is an
+--              event with that version.
 -- Returns:   as append(), and status
---            10 no such transactional id, or it has expired;
+--             1 duplicate request: current_value is the partition of the original;
+--            10 unknown or expired transactional id;
 --            11 fenced: current_value is the current epoch;
---            12 not open: current_value is 0 never begun, 1 prepare_commit, 2 prepare_abort,
---               3 committed, 4 aborted;
---            13 the deadline has passed: the transaction is to be aborted before anything else;
---            14 a request of this number had other content;
---            15 more records or bytes than a transaction may hold: expected_value is the limit.
---            16 an event whose stream is reserved: another transaction, or this one, has appended to it;
---            17 an event whose stream lives in the partition current_value;
---            18 an event whose version is not the next: current_value is the stream's;
---            20 the transaction is being changed, and this session does not wait (lock_partition.sql).
---            1 (duplicate) when the request has been served before: nothing is appended, current_value
---            is the partition where it is.
--- Errors:    as append(); serialization_failure when the same request is being served in another
---            partition: try again.
+--            12 not open: current_value is 0 never begun, 1 prepare_commit, 2 prepare_abort, 3 committed, 4 aborted;
+--            13 timed out: the transaction must be aborted first;
+--            14 the sequence was used with other content;
+--            15 too many records or bytes in the transaction: expected_value is the limit;
+--            16 the event's stream is reserved by this or another transaction;
+--            17 the event's stream is in partition current_value;
+--            18 version conflict: current_value is the stream's version;
+--            20 the transaction is locked and this session does not wait (lock_partition()).
+-- Errors:    as append(); serialization_failure if the same request is concurrently appended to another partition:
+--            retry.
 -- Tables:    producers, transaction_states, topic_definitions, partition_states (read), record_batches,
 --            transaction_requests, transaction_partitions, stream_reservations (read, written),
 --            stream_versions (read), retention_agenda (written after a pause).
 --
--- The transaction cannot end meanwhile: that takes its advisory lock exclusively, this takes it shared.
--- The stored sequence counts the transaction's records of the partition, under the partition's lock.
+-- It takes the transaction's advisory lock shared, and ending the transaction takes it exclusively. The stored sequence
+-- counts the transaction's records in the partition, under the partition lock.
 CREATE OR REPLACE FUNCTION pgcursus.append_transactional(
   _log_id bigint, _revision bigint, _partition int, _min_insync int, _transactional_id text,
   _producer_id text, _producer_epoch bigint, _requested_partition int, _client_sequence bigint,
@@ -53,16 +50,16 @@ DECLARE
   _other_records bigint := 0::bigint;
   _other_bytes   bigint := 0::bigint;
 BEGIN
-  -- Without a record there is no lock, and no append.
+  -- A NULL key would silently take no lock.
   IF _transactional_id IS NULL OR _log_id IS NULL OR _partition IS NULL OR _bytes IS NULL THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = 'the transaction, log, partition and payload must be given';
   END IF;
-  -- The transaction comes before the partition, as everywhere; a node's session waits for neither.
+  -- Lock order: transaction, then partition. A broker's connection waits for neither.
   IF coalesce(current_setting('pgcursus.busy_partition', true), '') = '' THEN
     PERFORM pg_advisory_xact_lock_shared(transaction_lock_key(_transactional_id));
   ELSIF NOT pg_try_advisory_xact_lock_shared(transaction_lock_key(_transactional_id)) THEN
-    -- As lock_partition() does it: what comes after this record waits too.
+    -- As in lock_partition(): later records for this partition are skipped too.
     PERFORM set_config('pgcursus.busy_partition',
                        partition_lock_key(_log_id, _partition)::text, true);
     RETURN ROW(20, NULL, NULL, 0, NULL, NULL, NULL)::append_result;
@@ -71,8 +68,7 @@ BEGIN
     RETURN ROW(19, NULL, NULL, 0, NULL, NULL, NULL)::append_result;
   END IF;
 
-  -- All that has to be known, in one query: this runs once a record, so it does itself what append()
-  -- does for others.
+  -- This runs once per record, so it reads everything in one query instead of calling append().
   SELECT p.producer_id, p.producer_epoch, t.transaction_id, t.state, t.deadline,
          r.partition AS request_partition, r.record_offset AS request_offset, l.sequence, l.byte_total,
          d.revision, d.partition_count, d.replication_factor,
@@ -128,8 +124,7 @@ BEGIN
   END IF;
   _sequence := coalesce(_known.sequence, 0) + 1;
   _total := coalesce(_known.byte_total, 0) + _bytes;
-  -- Exact for this partition; the others are added up at every sixteenth record only, as that costs a
-  -- look at each.
+  -- The limits are exact for this partition. The others cost a lookup each and are added at every 16th record.
   IF _sequence % 16 = 1 THEN
     SELECT coalesce(sum(r.sequence), 0)::bigint, coalesce(sum(r.byte_total), 0)::bigint
       INTO _other_records, _other_bytes

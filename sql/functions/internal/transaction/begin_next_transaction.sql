@@ -1,10 +1,10 @@
--- begin_next_transaction: the open transaction of a session that may have several; the next one if there is none.
+-- begin_next_transaction: begins a transaction for a Kafka or SRWV producer, unless one is open.
 --
 -- Arguments: _transactional_id, _producer, _epoch  as producer_session();
 --            _batch  as decide_transaction().
--- Returns:   state 'open'; more, while an overdue one is being aborted; or by value, since that must stay, the refusal
---            transaction_timed_out {transactional_id}: the last one has run out of time, and its owner shall hear of it
---            before another begins, by ending it or with a new session.
+-- Returns:   state 'open'; more, while a timed-out transaction is being aborted; or the error transaction_timed_out
+--            {transactional_id}, which is returned rather than raised so that the abort commits. The producer must then
+--            abort or reinitialize before it can begin another transaction.
 -- Errors:    PC001: as producer_session(); transaction_committing {transactional_id}.
 -- Tables:    producers, transaction_states (read, written), and as end_overdue().
 CREATE OR REPLACE FUNCTION pgcursus.begin_next_transaction(

@@ -1,14 +1,13 @@
--- begin_session: begins a session of a transactional id that may have several transactions.
+-- begin_session: starts a new producer epoch for a Kafka or SRWV transactional producer (InitProducerId).
 --
 -- Arguments: _transactional_id;
---            _producer, _epoch  of the client's last session, as producer_session(); NULL: it knows of none;
---            _timeout_ms  from the beginning of each transaction until it is aborted;
---            _max_ids, _batch  as init_producer_id().
+--            _producer, _epoch  the client's current ones, as producer_session(); NULL if it has none;
+--            _timeout_ms  the transaction timeout; _max_ids, _batch  as init_producer_id().
 -- Returns:   as init_producer_id(), with the producer id and epoch that producer_session() takes.
 -- Errors:    as init_producer_id(); PC001 producer_fenced, producer_not_found as producer_session().
 -- Tables:    producers (written), and as init_producer_id().
 --
--- A client that names its last session and does not hear the answer asks again: it gets the same session.
+-- A retry with the same producer id and epoch gets the same result (KIP-360).
 CREATE OR REPLACE FUNCTION pgcursus.begin_session(
   _transactional_id text, _producer bigint, _epoch bigint, _timeout_ms int, _max_ids bigint, _batch int)
 RETURNS pgcursus.transaction_answer

@@ -1,11 +1,9 @@
--- begin_transaction: opens the transaction of a producer session.
+-- begin_transaction: begins a CRS2 transaction. Each producer epoch has at most one.
 --
--- Arguments: _transactional_id, _producer_id, _producer_epoch;
---            _timeout_ms  from now until it is aborted.
+-- Arguments: _transactional_id, _producer_id, _producer_epoch; _timeout_ms  the transaction timeout.
 -- Returns:   state.
--- Errors:    PC001: epoch_not_found {reason} when it was not given out; those of session_transaction();
---            producer_reinitialization_required {transactional_id, epoch} when the session has had its
---            transaction.
+-- Errors:    PC001: epoch_not_found {reason} for a future epoch; those of session_transaction();
+--            producer_reinitialization_required {transactional_id, epoch} if the epoch already has a transaction.
 -- Tables:    producers (read), transaction_states (read, written).
 CREATE OR REPLACE FUNCTION pgcursus.begin_transaction(
   _transactional_id text, _producer_id text, _producer_epoch bigint, _timeout_ms bigint)

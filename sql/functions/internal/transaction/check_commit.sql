@@ -1,12 +1,12 @@
 -- check_commit: whether an open transaction may be committed.
 --
--- Arguments: _transaction; _principal: the client's, NULL for nobody.
--- Returns:   NULL, or why not, beginning with a refusal's word.
+-- Arguments: _transaction; _principal  the client's, or NULL if unauthenticated.
+-- Returns:   NULL, or the reason, which starts with an error code.
 -- Errors:    none.
 -- Tables:    transaction_partitions, transaction_offsets, topic_definitions, acl_entries (read), and as
 --            check_staged_offsets().
 --
--- What entries say of a topic the node knows that took the records or offsets; here only policies are looked at again.
+-- Only topic policies are rechecked. The broker checked the ACL entries when it accepted the records and offsets.
 CREATE OR REPLACE FUNCTION pgcursus.check_commit(
   _transaction pgcursus.transaction_states, _principal text)
 RETURNS text
@@ -28,7 +28,7 @@ BEGIN
                OR (t.auth_policy = 'acl' AND (_principal IS NULL OR NOT t.write_acl && ARRAY[_principal, '*'])))
               AND NOT has_acl_entries(t.name)))
    LIMIT 1;
-  -- Without authentication there is no principal, and the policy of reading is not asked of groups.
+  -- Without authentication the read policy does not apply to groups.
   IF _failure IS NULL AND _principal IS NOT NULL THEN
     SELECT format('topic_access_denied operation=read topic=%s', t.name)
       INTO _failure

@@ -1,11 +1,11 @@
 -- check_reservation: whether an event may be appended to its stream in a transaction.
 --
--- Arguments: _log_id, _partition, _key; _version: that the event shall have.
--- Returns:   status 0 it may; 16, 17, 18 as append_transactional() says, with value.
+-- Arguments: _log_id, _partition, _key; _version  the event's.
+-- Returns:   status  0 if allowed; else 16, 17 or 18 and value, as append_transactional().
 -- Errors:    none.
 -- Tables:    stream_versions, stream_reservations (read).
 --
--- Under the partition's lock, as everything that appends to a stream.
+-- The caller holds the partition lock.
 CREATE OR REPLACE FUNCTION pgcursus.check_reservation(
   _log_id bigint, _partition int, _key bytea, _version bigint, OUT status int, OUT value bigint)
 LANGUAGE plpgsql STABLE

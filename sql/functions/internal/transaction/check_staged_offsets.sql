@@ -1,7 +1,7 @@
--- check_staged_offsets: whether the offsets that a transaction staged may be committed now.
+-- check_staged_offsets: whether a CRS2 transaction's pending offsets may be committed now.
 --
 -- Arguments: _transaction  with a group.
--- Returns:   NULL, or why not, beginning with a refusal's word.
+-- Returns:   NULL, or the reason, which starts with an error code.
 -- Errors:    none.
 -- Tables:    transaction_offsets, topic_definitions (read), and as check_commit_fence().
 --

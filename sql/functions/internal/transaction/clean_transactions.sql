@@ -1,17 +1,18 @@
--- clean_transactions: a step of removing what finished transactions leave behind.
+-- clean_transactions: a housekeeping step that deletes the rows of finished transactions.
 --
 -- Arguments: none.
--- Returns:   done  rows removed; more  whether to go on at once.
+-- Returns:   done  rows deleted; more  whether to continue at once.
 -- Errors:    none.
 -- Tables:    transaction_cleanup, transaction_requests, transaction_offsets, transaction_partitions,
 --            transaction_states, spent_transactions (read, written), producers, partition_states, topic_definitions (read).
 --
--- First what only an unfinished transaction needs: what was accepted, and the staged offsets. It goes in
--- the order of beginning, up to the first that is not finished (raise_finished_floor()). Then transactions none of whose
--- records is stored any more: until then readers need the decision. A transaction also stays while its producer may retry
--- its end: the latest of its id, and the one whose end bumped the epoch (end_session()). Those that may be such are in
--- spent_transactions: what removes a marker, a transaction's last record in a partition, puts them there, and the
--- first part those that have none.
+-- The first phase deletes requests and pending offsets, in id order up to the first unfinished transaction
+-- (raise_finished_floor()).
+--
+-- The second deletes transactions with no retained records; until then readers need the outcome. A transaction is also
+-- kept while its producer may retry EndTxn: the latest of its id, and the one whose end bumped the epoch
+-- (end_session()). Candidates are in spent_transactions, added when a marker is deleted, or by the first phase if they
+-- have no marker.
 --
 -- A transaction stays in the view `transactions` for a minute after it began. Only operators depend on that.
 CREATE OR REPLACE FUNCTION pgcursus.clean_transactions(OUT done bigint, OUT more boolean)

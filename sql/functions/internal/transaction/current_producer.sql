@@ -1,12 +1,12 @@
--- current_producer: the row of a transactional id.
+-- current_producer: the row of producers for a transactional id.
 --
 -- Arguments: _transactional_id.
--- Returns:   the row, also when it has expired; none when the id was never known.
+-- Returns:   the row, even if expired; none for an unknown id.
 -- Errors:    none.
 -- Tables:    producers (read).
 --
--- The row changes with every transaction. It is looked for backwards, so that no old version is met; for the same reason
--- who updates it names its epoch. Without settings, so that PostgreSQL puts the query in place of the call.
+-- The row changes with every transaction. The backward index scan avoids its dead versions, and updates specify the
+-- epoch for the same reason. No SET clause, so that PostgreSQL inlines the query.
 CREATE OR REPLACE FUNCTION pgcursus.current_producer(_transactional_id text)
 RETURNS SETOF pgcursus.producers
 LANGUAGE sql STABLE ROWS 1

@@ -1,28 +1,25 @@
--- decide_transaction: ends an open transaction, or goes on ending a prepared one.
+-- decide_transaction: commits or aborts an open transaction, or continues completing a prepared one.
 --
--- Arguments: _transaction  its row, under the exclusive lock of its id, in state open, or prepare_commit or prepare_abort;
---            _commit       the decision; of a prepared one: the one that was prepared;
---            _batch        markers to write in one database transaction.
--- Returns:   more (to be called again), state, the counts, and the partitions that were touched.
+-- Arguments: _transaction  its row, open or prepared. The caller holds the transactional id's lock exclusively;
+--            _commit  the outcome, which must match a prepared state;
+--            _batch   the maximum number of markers per database transaction.
+-- Returns:   more (call again), state, the counts, and the affected partitions.
 -- Errors:    none of its own.
 -- Tables:    transaction_states, transaction_partitions, record_batches, offset_commits (written),
 --            transaction_requests, transaction_offsets, stream_reservations, topic_definitions,
 --            partition_states (read), and as release_streams().
 --
--- At READ COMMITTED, under the exclusive lock of the transactional id: nothing is being appended to the
--- transaction, and what was is visible. Markers are appended under the locks of the partitions, in their
--- one order. READ COMMITTED is not a concession: the next offset is looked up after the wait for the
--- partition's lock, which a snapshot taken before would not see. What SERIALIZABLE would add is given by
--- locks: the transactional id's, the group's row, the partitions'.
+-- The exclusive lock guarantees that no append to the transaction is running and that all earlier ones are visible. It
+-- requires READ COMMITTED, because each end offset must be read after waiting for the partition lock. The locks on the
+-- transactional id, the group and the partitions provide the isolation instead.
 --
--- With at most _batch partitions all is one database transaction. With more the decision is made durable
--- first (prepare_commit, prepare_abort), markers follow in batches, and the last batch comes with the final
--- state and the release of all partitions, so that readers see all of it or nothing. The offsets go with
--- the decision: nobody can then read the same input again while markers are written, and what was made of
--- it is behind the stable end of its partitions until all of it can be read.
+-- Up to _batch partitions take one database transaction. With more, the outcome is committed first (prepare_commit,
+-- prepare_abort) and markers follow in batches. The last batch sets the final state and resolves all partitions, so
+-- readers see all records or none. Offsets commit with the outcome: the input cannot be consumed again while markers
+-- are written, and the output stays beyond the last stable offset until all of it is readable.
 --
--- Another caller may finish an abort that takes several steps. So the first step sets timed_out, and the session can begin
--- no further transaction until its producer has received the outcome of an abort (end_session_transaction()).
+-- Another caller may finish an abort that takes several steps. So the first step sets timed_out, and the producer can
+-- begin no further transaction until it has received the outcome of an abort (end_session_transaction()).
 CREATE OR REPLACE FUNCTION pgcursus.decide_transaction(
   _transaction pgcursus.transaction_states, _commit boolean, _batch int)
 RETURNS pgcursus.transaction_answer
@@ -51,14 +48,14 @@ BEGIN
   END IF;
 
   IF _commit AND _transaction.state = 'open' AND _transaction.group_id IS NOT NULL THEN
-    -- Offsets only rise: one that an ordinary commit has just passed changes nothing.
+    -- Committed offsets only increase, so one that an ordinary commit has overtaken has no effect.
     INSERT INTO offset_commits (group_id, log_id, partition, next_offset)
     SELECT _transaction.group_id, o.log_id, o.partition, o.next_offset
       FROM transaction_offsets o
      WHERE o.transaction_id = _transaction.transaction_id
         ON CONFLICT DO NOTHING;
   ELSIF _commit AND _transaction.state = 'open' THEN
-    -- Those of stage_positions().
+    -- Offsets from stage_positions().
     FOR _staged IN
       SELECT o.group_id, array_agg(o.log_id) AS log_ids, array_agg(o.partition) AS partitions,
              array_agg(o.next_offset) AS offsets, array_agg(o.leader_epoch) AS leader_epochs,

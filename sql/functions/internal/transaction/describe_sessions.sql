@@ -1,9 +1,9 @@
--- describe_sessions: the present sessions of some transactional ids, with what their transactions have touched.
+-- describe_sessions: describes transactional producers and their current transactions (Kafka's DescribeTransactions).
 --
 -- Arguments: _transactional_ids.
--- Returns:   a row for each that is known, in no order: producer and epoch as producer_session() takes them; state as
---            list_sessions(); timeout_ms of its transactions, NULL: the node's; begun_at of the present transaction, or
---            NULL; topics and partitions, arrays of one length, until it has ended.
+-- Returns:   one row per known id, unordered. producer, epoch, state  as list_sessions(); timeout_ms  NULL: the
+--            broker's default; begun_at  of the current transaction, or NULL; topics, partitions  its unresolved
+--            partitions.
 -- Errors:    none.
 -- Tables:    producers, transaction_states, transaction_partitions, topic_definitions (read).
 CREATE OR REPLACE FUNCTION pgcursus.describe_sessions(_transactional_ids text[])

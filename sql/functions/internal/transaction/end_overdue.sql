@@ -1,8 +1,7 @@
--- end_overdue: aborts a transaction whose deadline has passed, as everything that touches it must first.
+-- end_overdue: aborts a transaction that is past its deadline. Every operation on a transaction calls it first.
 --
--- Arguments: _transaction  its row, under the exclusive lock of its id, or all NULL; _batch: as decide_transaction().
--- Returns:   as force_abort(), or NULL when there was nothing to do. A transaction that is
---            being aborted already is continued.
+-- Arguments: _transaction  its row, or all NULL, under the exclusive lock of its id; _batch  as decide_transaction().
+-- Returns:   as force_abort(); NULL if there was nothing to do. An abort in progress is continued.
 -- Errors:    none of its own.
 -- Tables:    as decide_transaction().
 CREATE OR REPLACE FUNCTION pgcursus.end_overdue(

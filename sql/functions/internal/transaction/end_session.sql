@@ -1,14 +1,13 @@
--- end_session: ends a session with its transaction, and begins the next one.
+-- end_session: ends a transaction and bumps the producer epoch (EndTxn v5, KIP-890).
 --
 -- Arguments: as end_session_transaction().
--- Returns:   the same, with producer_id and producer_epoch of the new session as begin_session() has them. A refusal
---            leaves the session as it is.
+-- Returns:   the same, with the new producer_id and producer_epoch as begin_session(). An error leaves the epoch
+--            unchanged.
 -- Errors:    as end_session_transaction().
 -- Tables:    producers, transaction_states (read, written), and as end_session_transaction().
 --
--- For clients whose every transaction has an epoch of its own, so that nothing late can get into the next one. One that
--- does not hear the answer asks again with the epoch that it knows, and is told the same. If the end takes
--- several commits, the first one fences that epoch for everything but such a retry (KIP-890).
+-- With one epoch per transaction, a delayed request cannot join the next one. A retry with the old epoch gets the same
+-- result. If ending takes several commits, the first fences that epoch for everything but such a retry.
 CREATE OR REPLACE FUNCTION pgcursus.end_session(
   _transactional_id text, _producer bigint, _epoch bigint, _commit boolean, _principal text, _batch int)
 RETURNS pgcursus.transaction_answer

@@ -1,9 +1,9 @@
--- end_session_transaction: commits or aborts the transaction of a session that may have several.
+-- end_session_transaction: commits or aborts a Kafka or SRWV producer's transaction, and keeps its epoch.
 --
 -- Arguments: _transactional_id, _producer, _epoch  as producer_session();
 --            _commit, _principal, _batch  as end_transaction().
--- Returns:   as end_transaction(), and for a commit transaction_timed_out {transactional_id} when it came too late,
---            transaction_not_begun {transactional_id} when there was nothing in this session. The session goes on.
+-- Returns:   as end_transaction(). A commit may also return transaction_timed_out or transaction_not_begun
+--            {transactional_id}.
 -- Errors:    as end_transaction() and producer_session().
 -- Tables:    transaction_states (written), and as end_transaction().
 CREATE OR REPLACE FUNCTION pgcursus.end_session_transaction(
@@ -24,7 +24,7 @@ BEGIN
     RETURN _answer;
   END IF;
   IF NOT _commit THEN
-    -- Its owner has given it up himself.
+    -- The producer has acknowledged the abort.
     UPDATE transaction_states t
        SET timed_out = false
      WHERE t.transactional_id = _transactional_id AND t.producer_epoch = _session.producer_epoch AND t.timed_out;

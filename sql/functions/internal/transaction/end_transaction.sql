@@ -1,12 +1,10 @@
--- end_transaction: commits or aborts the transaction of a producer session.
+-- end_transaction: commits or aborts the transaction of a producer epoch.
 --
--- Arguments: _transactional_id, _producer_id, _producer_epoch; _commit: else abort;
---            _principal  the client's, NULL for nobody: it must still be allowed to write;
---            _batch      as decide_transaction().
--- Returns:   state and counts, the same again when it had this outcome already; more while it takes
---            several calls; the partitions that were touched. Or, by value, since an overdue transaction
---            is aborted first: transaction_aborted, transaction_already_committed {transactional_id},
---            transaction_not_abortable {transactional_id, state}.
+-- Arguments: _transactional_id, _producer_id, _producer_epoch; _commit  false: abort;
+--            _principal  the client's, or NULL; it must still be authorized; _batch  as decide_transaction().
+-- Returns:   as decide_transaction(); a retry gets the same state and counts. These errors are returned rather than
+--            raised, so that the abort of a timed-out transaction commits: transaction_aborted,
+--            transaction_already_committed {transactional_id}, transaction_not_abortable {transactional_id, state}.
 -- Errors:    PC001: producer_not_found {reason}, producer_fenced {...}, commit_refused
 --            {state, reason}.
 -- Tables:    as decide_transaction() and check_commit().

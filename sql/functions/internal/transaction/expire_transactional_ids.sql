@@ -1,12 +1,12 @@
--- expire_transactional_ids: a step of forgetting transactional ids that have rested for long.
+-- expire_transactional_ids: a housekeeping step that expires idle transactional ids.
 --
 -- Arguments: _expiration_ms  since the last change of the id or its transaction.
--- Returns:   done  ids forgotten; more  whether there may be others.
--- Errors:    lock_not_available: somebody uses one of them.
+-- Returns:   done  ids expired; more  whether there may be others.
+-- Errors:    lock_not_available if one of them is in use.
 -- Tables:    producers (read, written), transaction_states (read).
 --
--- Producer id and epoch stay, so that a producer that comes back gets a higher epoch. An id whose
--- transaction is not finished stays known.
+-- The producer id and epoch are kept, so that a returning producer gets a higher epoch. An id with an unfinished
+-- transaction does not expire.
 CREATE OR REPLACE FUNCTION pgcursus.expire_transactional_ids(
   _expiration_ms bigint, OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -27,7 +27,7 @@ BEGIN
            LIMIT _limit) i;
   PERFORM pg_advisory_xact_lock(k.key)
      FROM (SELECT DISTINCT transaction_lock_key(i.id) AS key FROM unnest(_ids) AS i (id) ORDER BY key) k;
-  -- Again, now that nobody else can use them.
+  -- Recheck under the locks.
   UPDATE producers p
      SET expired = true
    WHERE p.transactional_id = ANY (_ids) AND NOT p.expired AND p.changed_at < _before

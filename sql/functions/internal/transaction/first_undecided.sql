@@ -1,12 +1,12 @@
--- first_undecided: where the first transaction of a partition begins that is not decided: its stable offset.
+-- first_undecided: the first offset of a partition's oldest unresolved transaction, which is its last stable offset.
 --
 -- Arguments: _log_id, _partition.
--- Returns:   the offset; no row when all are decided.
+-- Returns:   the offset; no row if all transactions are resolved.
 -- Errors:    none.
 -- Tables:    transaction_partitions, stable_floors (read).
 --
--- Without settings, so that PostgreSQL puts the query in place of the call. The views partitions and group_lag have
--- it written out, since a view calls functions with the rights of its reader.
+-- No SET clause, so that PostgreSQL inlines the query. The views partitions and group_lag repeat it, because a view
+-- calls functions with the rights of its reader.
 CREATE OR REPLACE FUNCTION pgcursus.first_undecided(_log_id bigint, _partition int)
 RETURNS TABLE (first_offset bigint)
 LANGUAGE sql STABLE ROWS 1

@@ -1,4 +1,4 @@
--- force_abort: aborts an open transaction without its producer having asked for it.
+-- force_abort: aborts an open transaction on the broker's initiative.
 --
 -- Arguments: _transaction, _batch  as decide_transaction();
 --            _reason  timeout, or init_producer_id.

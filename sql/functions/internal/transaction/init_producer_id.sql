@@ -1,18 +1,14 @@
--- init_producer_id: begins the next session of a transactional id.
+-- init_producer_id: starts the next producer epoch of a transactional id, and fences the previous producer.
 --
--- Arguments: _transactional_id;
---            _max_ids  transactional ids that may be known at a time;
---            _batch    as decide_transaction();
+-- Arguments: _transactional_id; _max_ids  the limit on unexpired transactional ids; _batch  as decide_transaction();
 --            _max_epoch  the greatest producer_epoch that the client's protocol can carry; NULL: any.
--- Returns:   producer_id, producer_epoch; or more, while a transaction of the last session is being
---            aborted; and the partitions that this has touched.
--- Errors:    PC001: producer_refused {reason}; transaction_committing {transactional_id}: its
---            commit must be asked for again.
+-- Returns:   producer_id, producer_epoch; or more, while the previous transaction is being aborted; the affected
+--            partitions.
+-- Errors:    PC001: producer_refused {reason}; transaction_committing {transactional_id}: the commit must be retried.
 -- Tables:    producers (read, written), and as force_abort().
 --
--- The previous producer is fenced by the first commit, also when aborting its transaction takes several: it can neither
--- add to that transaction nor begin another, even if this call is never repeated. The epoch rises with the last commit. An
--- id that is known again after it has expired goes on counting.
+-- If the abort takes several commits, the first fences the previous producer, even if this call is never repeated, and
+-- the last bumps the epoch. An expired id continues from its old epoch.
 CREATE OR REPLACE FUNCTION pgcursus.init_producer_id(
   _transactional_id text, _max_ids bigint, _batch int, _max_epoch bigint DEFAULT 2147483647)
 RETURNS pgcursus.transaction_answer

@@ -5,7 +5,7 @@
 -- Errors:    none.
 -- Tables:    record_batches (read).
 --
--- Transactional records are rows of their own.
+-- Each record of a CRS2 transaction is a row of its own.
 CREATE OR REPLACE FUNCTION pgcursus.is_same_record(
   _log_id bigint, _partition int, _record_offset bigint, _payload bytea, _key bytea,
   _event_type text, _schema_version bigint, _aggregate_version bigint, _metadata text)

@@ -1,11 +1,11 @@
--- latest_cleanup: the one row of transaction_cleanup, for those who read it often.
+-- latest_cleanup: reads the single row of transaction_cleanup.
 --
 -- Arguments: none.
 -- Returns:   the row.
 -- Errors:    none.
 -- Tables:    transaction_cleanup (read).
 --
--- Backwards, so that it meets no old version. Without settings, so that PostgreSQL puts the query in place of the call.
+-- The backward index scan avoids dead row versions. No SET clause, so that PostgreSQL inlines the query.
 CREATE OR REPLACE FUNCTION pgcursus.latest_cleanup()
 RETURNS SETOF pgcursus.transaction_cleanup
 LANGUAGE sql STABLE ROWS 1

@@ -1,11 +1,9 @@
--- list_sessions: the transactional ids that are known, with the state of their present session.
+-- list_sessions: lists transactional producers (Kafka's ListTransactions).
 --
--- Arguments: each NULL for all:
---            _states          of those that list_sessions() returns;
---            _producers       as producer_number();
---            _least_age_ms    only those whose transaction was begun at least so long ago and has not ended;
---            _pattern         a regular expression that the whole transactional id must match.
--- Returns:   producer and epoch as producer_session() takes them; state as in transaction_states, or empty: nothing was begun in this session.
+-- Arguments: filters, each NULL for all: _states; _producers  as producer_number();
+--            _least_age_ms  the minimum age of an unfinished transaction;
+--            _pattern  a regular expression that the whole transactional id must match.
+-- Returns:   producer, epoch  as producer_session(); state  as in transaction_states, or empty if none has begun.
 -- Errors:    PC001: invalid_pattern {reason}.
 -- Tables:    producers, transaction_states (read).
 CREATE OR REPLACE FUNCTION pgcursus.list_sessions(

@@ -1,7 +1,7 @@
--- list_transactions: transactions that are not finished, the oldest first.
+-- list_transactions: the unfinished transactions, oldest first.
 --
 -- Arguments: _limit.
--- Returns:   a row each, of the view transactions; age_ms is how long ago it was begun.
+-- Returns:   rows of the view transactions, with the age in milliseconds.
 -- Errors:    none.
 -- Tables:    the view transactions.
 CREATE OR REPLACE FUNCTION pgcursus.list_transactions(_limit bigint)

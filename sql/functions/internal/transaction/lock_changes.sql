@@ -1,15 +1,14 @@
--- lock_changes: takes what several changes of transactions lock, for them to share a database transaction.
+-- lock_changes: takes the locks of several transaction operations that will share one database transaction.
 --
--- Arguments: _transactional_ids  of all the calls that follow;
---            _ending             those of them whose calls may end a transaction;
---            _groups             the groups that the calls name.
+-- Arguments: _transactional_ids  of all the operations; _ending  those that may end a transaction;
+--            _groups  the groups that the operations refer to.
 -- Returns:   nothing.
--- Errors:    lock_not_available when somebody holds one for longer than lock_timeout;
---            program_limit_exceeded for more than 256 partitions: the calls have to go one by one.
+-- Errors:    lock_not_available after lock_timeout; program_limit_exceeded for more than 256 partitions: the caller
+--            must run the operations separately.
 -- Tables:    producers, transaction_states, transaction_partitions (read).
 --
--- The functions take their locks again, each in the order that is the same everywhere: transactional
--- ids, groups, partitions. One after another in one database transaction they would break it.
+-- The lock order is transactional ids, groups, partitions (docs/internals/locking.md). Each operation follows it, but
+-- several in one database transaction would not.
 CREATE OR REPLACE FUNCTION pgcursus.lock_changes(
   _transactional_ids text[], _ending text[], _groups text[])
 RETURNS void
@@ -24,7 +23,7 @@ BEGIN
      FROM (SELECT DISTINCT transaction_lock_key(i.id) AS key
              FROM unnest(_transactional_ids) AS i (id)
             ORDER BY key) k;
-  -- Nobody else changes these transactions from here on.
+  -- These transactions can no longer change concurrently.
   SELECT array_agg(DISTINCT group_lock_key(t.group_name)) FILTER (WHERE t.group_name IS NOT NULL),
          array_agg(DISTINCT partition_lock_key(p.log_id, p.partition)
                    ORDER BY partition_lock_key(p.log_id, p.partition))

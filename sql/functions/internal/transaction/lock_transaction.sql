@@ -1,16 +1,14 @@
--- lock_transaction: keeps a transaction from ending until records have been appended to it.
+-- lock_transaction: locks a transaction so that it cannot end while records are appended to it.
 --
--- Arguments: _transactional_id;
---            _log_id, _partition  where the records are to go;
---            _alone               others may not append to it meanwhile either.
--- Returns:   true: locked; false: somebody else is changing it, and this session does not wait.
--- Errors:    lock_not_available after the transaction's lock_timeout, where it waits.
+-- Arguments: _transactional_id; _log_id, _partition  the target of the append; _alone  lock exclusively.
+-- Returns:   true: locked; false: another session holds the lock and this one does not wait.
+-- Errors:    lock_not_available after lock_timeout, in a session that waits.
 -- Tables:    none.
 --
--- A node's session waits for nobody, and passes by whatever follows for the partition too: lock_partition.sql. This lock
--- comes before the partition's, as everywhere.
+-- A broker's connection does not wait, and then skips later appends to the partition too; see lock_partition(). This
+-- lock precedes the partition's in the lock order.
 --
--- Without SET and of one expression, so that PL/pgSQL evaluates it in place.
+-- A single expression without a SET clause, so that PostgreSQL inlines it.
 CREATE OR REPLACE FUNCTION pgcursus.lock_transaction(
   _transactional_id text, _log_id bigint, _partition int, _alone boolean)
 RETURNS boolean

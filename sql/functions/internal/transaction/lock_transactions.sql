@@ -1,13 +1,12 @@
--- lock_transactions: keeps transactions from ending while records are appended to them.
+-- lock_transactions: takes shared locks on several transactions, so that they cannot end during appends.
 --
 -- Arguments: _transactional_ids.
 -- Returns:   nothing.
 -- Errors:    lock_not_available when an end takes longer than lock_timeout.
 -- Tables:    none.
 --
--- For a database transaction that appends to several partitions and waits for locks, as nodes of schema
--- version 13 do: these come before those of any partition, in the order of their keys, as everywhere.
--- Shared: appends do not wait for one another. Later nodes wait for no lock (lock_partition.sql).
+-- For a database transaction that appends to several partitions and waits for locks. These locks precede those of the
+-- partitions, in key order (docs/internals/locking.md).
 CREATE OR REPLACE FUNCTION pgcursus.lock_transactions(_transactional_ids text[])
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER

@@ -1,11 +1,9 @@
--- open_transaction: begins a transaction in the present session of a transactional id.
+-- open_transaction: inserts a new transaction for a transactional producer.
 --
--- Arguments: _transactional_id  whose last transaction has ended, if there was one in this session.
+-- Arguments: _transactional_id  without an unfinished transaction. The caller holds its lock exclusively.
 -- Returns:   the transaction's id.
 -- Errors:    none.
 -- Tables:    producers, transaction_states (written).
---
--- Under the exclusive lock of the transactional id.
 CREATE OR REPLACE FUNCTION pgcursus.open_transaction(_transactional_id text)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
@@ -14,7 +12,7 @@ AS $$
 DECLARE
   _transaction_id bigint;
 BEGIN
-  -- Each transaction has a number of its own.
+  -- producer_epoch identifies the transaction, so each needs a new one.
   UPDATE producers p
      SET producer_epoch = p.producer_epoch + 1, changed_at = clock_timestamp()
    WHERE p.transactional_id = _transactional_id

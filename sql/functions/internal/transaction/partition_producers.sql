@@ -1,12 +1,12 @@
--- partition_producers: who has lately written numbered records to a partition.
+-- partition_producers: the idempotent producers that recently wrote to a partition (Kafka's DescribeProducers).
 --
 -- Arguments: _log_id, _partition.
--- Returns:   producer, its producer_number(); epoch; last_sequence, NULL when the transaction that it belongs to has ended;
---            appended_at; first_offset of its open transaction, or NULL.
+-- Returns:   producer  as producer_number(); epoch; last_sequence  NULL if its transaction has ended; appended_at;
+--            first_offset  of its open transaction, or NULL.
 -- Errors:    none.
 -- Tables:    newest_batches, transaction_partitions (read).
 --
--- Goes from producer to producer in the index, and not from batch to batch.
+-- A loose index scan: it visits each producer rather than each batch.
 CREATE OR REPLACE FUNCTION pgcursus.partition_producers(_log_id bigint, _partition int)
 RETURNS TABLE (producer bigint, epoch bigint, last_sequence bigint, appended_at timestamptz, first_offset bigint)
 LANGUAGE plpgsql STABLE SECURITY DEFINER

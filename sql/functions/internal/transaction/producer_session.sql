@@ -1,13 +1,10 @@
--- producer_session: the session of a transactional id, for a client that knows it by numbers.
+-- producer_session: validates the numeric producer id and epoch of a Kafka or SRWV transactional producer.
 --
--- Arguments: _transactional_id;
---            _producer  producer_number() of its producer in this session;
---            _epoch     session_epoch modulo 32768.
+-- Arguments: _transactional_id  locked by the caller; _producer  as producer_number(); _epoch  session_epoch modulo
+--            32768.
 -- Returns:   the row of producers.
 -- Errors:    PC001: producer_not_found {reason}, producer_fenced {transactional_id, current_epoch, requested_epoch}.
 -- Tables:    producers (read).
---
--- Under the lock of the transactional id.
 CREATE OR REPLACE FUNCTION pgcursus.producer_session(_transactional_id text, _producer bigint, _epoch bigint)
 RETURNS pgcursus.producers
 LANGUAGE plpgsql STABLE

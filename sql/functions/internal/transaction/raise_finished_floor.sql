@@ -35,7 +35,7 @@ BEGIN
   UPDATE transaction_cleanup c
      SET finished_up_to = greatest(c.finished_up_to, _floor), last_seen_id = _seen_id, writers = _writers,
          looked_by = pg_backend_pid(),
-         looked_at = greatest(clock_timestamp(), c.looked_at + interval '1 microsecond')  -- a key that must rise
+         looked_at = greatest(clock_timestamp(), c.looked_at + interval '1 microsecond')  -- the key must increase
    WHERE c.looked_at = _cleanup.looked_at
   RETURNING c.* INTO STRICT _cleanup;
   RETURN _cleanup;

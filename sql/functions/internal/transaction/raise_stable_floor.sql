@@ -1,6 +1,6 @@
--- raise_stable_floor: writes down a partition's stable offset, so that first_undecided() begins there.
+-- raise_stable_floor: records a partition's last stable offset as the starting point for first_undecided().
 --
--- Arguments: _log_id, _partition  the caller has its lock, and so sees every transaction that has appended to it.
+-- Arguments: _log_id, _partition  locked by the caller, which therefore sees every transaction that has appended to it.
 -- Returns:   nothing.
 -- Errors:    none.
 -- Tables:    stable_floors (written), topic_definitions, transaction_partitions (read).
@@ -16,7 +16,7 @@ DECLARE
                       ORDER BY f.stable_offset DESC
                       LIMIT 1);
 BEGIN
-  -- The rows of a log that no topic has may have been removed already.
+  -- Housekeeping may already have deleted the rows of a removed log.
   IF _stable > coalesce(_floor, 0) AND EXISTS (SELECT FROM topic_definitions t WHERE t.log_id = _log_id) THEN
     DELETE FROM stable_floors f WHERE f.log_id = _log_id AND f.partition = _partition AND f.stable_offset = _floor;
     INSERT INTO stable_floors (log_id, partition, stable_offset) VALUES (_log_id, _partition, _stable);

@@ -1,11 +1,11 @@
--- release_streams: gives up a transaction's reservations of streams, with or without the versions.
+-- release_streams: releases a transaction's stream reservations.
 --
--- Arguments: _transaction_id; _commit: its events count from now on.
+-- Arguments: _transaction_id; _commit  also record the reserved versions.
 -- Returns:   nothing.
 -- Errors:    none.
 -- Tables:    stream_reservations, stream_versions (written).
 --
--- A transactional event is a row of record_batches of its own.
+-- Each transactional event is a row of its own in record_batches.
 CREATE OR REPLACE FUNCTION pgcursus.release_streams(_transaction_id bigint, _commit boolean)
 RETURNS void
 LANGUAGE plpgsql VOLATILE

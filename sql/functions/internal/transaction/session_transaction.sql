@@ -1,14 +1,12 @@
--- session_transaction: the transaction of a producer session, which must be its id's current one.
+-- session_transaction: validates a producer id and epoch, and returns the transaction of that epoch.
 --
--- Arguments: _transactional_id, _producer_id, _producer_epoch: what the request says.
--- Returns:   its row; all NULL when none was begun in this session.
--- Errors:    PC001: producer_not_found {reason} when the id was never initialised, or has expired;
---            producer_fenced {transactional_id, current_epoch,
---            requested_epoch} for another producer id or epoch.
+-- Arguments: _transactional_id, _producer_id, _producer_epoch  from the request.
+-- Returns:   its row; all NULL if none has begun.
+-- Errors:    PC001: producer_not_found {reason} for an unknown or expired id; producer_fenced {transactional_id,
+--            current_epoch, requested_epoch} for another producer id or epoch.
 -- Tables:    producers, transaction_states (read).
 --
--- Under the exclusive lock of the transactional id, so that nothing of it changes until the end of the
--- database transaction; there is no other way to change it.
+-- The caller holds the transactional id's lock exclusively, so the row cannot change concurrently.
 CREATE OR REPLACE FUNCTION pgcursus.session_transaction(
   _transactional_id text, _producer_id text, _producer_epoch bigint)
 RETURNS pgcursus.transaction_states

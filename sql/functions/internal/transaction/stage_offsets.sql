@@ -1,18 +1,16 @@
--- stage_offsets: offsets of one topic that become a group's when the transaction commits.
+-- stage_offsets: adds a group's offsets for one topic to a CRS2 transaction.
 --
 -- Arguments: _transactional_id, _producer_id, _producer_epoch;
 --            _group, _topic, _member, _generation  as for an ordinary commit;
 --            _partitions, _offsets  arrays of one length, each partition once;
---            _max_offsets  that one transaction may stage;
---            _batch     as decide_transaction().
--- Returns:   offsets, the number of entries; more while an overdue transaction is being aborted; or by
---            value the refusal offsets_refused {reason}.
+--            _max_offsets  the limit per transaction; _batch  as decide_transaction().
+-- Returns:   offsets  their number; more, while a timed-out transaction is being aborted; or the error offsets_refused
+--            {reason}.
 -- Errors:    PC001: those of check_commit_fence(), offset_refusal() and session_transaction().
 -- Tables:    transaction_states, transaction_offsets (read, written), and as check_commit_fence(),
 --            offset_refusal() and end_overdue().
 --
--- Nothing is promised: the group, the member and the offsets are checked again at the commit, and
--- ordinary commits go on meanwhile.
+-- The group, member and offsets are checked again at commit. Ordinary offset commits are not blocked meanwhile.
 CREATE OR REPLACE FUNCTION pgcursus.stage_offsets(
   _transactional_id text, _producer_id text, _producer_epoch bigint, _group text, _topic text,
   _member text, _generation bigint, _partitions int[], _offsets bigint[], _max_offsets bigint,

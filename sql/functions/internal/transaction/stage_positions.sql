@@ -1,16 +1,15 @@
--- stage_positions: offsets that become a group's when the transaction of a session commits.
+-- stage_positions: adds a group's offsets to a Kafka or SRWV transaction (TxnOffsetCommit).
 --
--- Arguments: _transactional_id, _producer, _epoch  as producer_session();
---            _may_begin  a transaction, when the session has none that is open;
---            _group ... _metadata  as commit_positions();
---            _max_offsets, _batch  as stage_offsets().
--- Returns:   offsets, the number of those staged; more, while an overdue transaction is being aborted; or by value a
---            refusal: those of commit_positions() but for group_rebalancing, transaction_timed_out {transactional_id},
---            and offsets_refused {reason}.
--- Errors:    PC001 as producer_session(); lock_not_available when the group is just being changed: try again.
+-- Arguments: _transactional_id, _producer, _epoch  as producer_session(); _may_begin  begin a transaction if none is
+--              open;
+--            _group ... _metadata  as commit_positions(); _max_offsets, _batch  as stage_offsets().
+-- Returns:   offsets  the number added; more, while a timed-out transaction is being aborted; or an error: those of
+--            commit_positions() except group_rebalancing, transaction_timed_out {transactional_id}, offsets_refused
+--            {reason}.
+-- Errors:    PC001 as producer_session(); lock_not_available while the group is being changed: retry.
 -- Tables:    transaction_states, transaction_offsets (read, written), and as check_positions() and end_overdue().
 --
--- What is not there any more is left out, here and at the commit. Nothing is checked again then.
+-- Partitions that no longer exist are skipped, here and at commit. Nothing else is rechecked at commit.
 CREATE OR REPLACE FUNCTION pgcursus.stage_positions(
   _transactional_id text, _producer bigint, _epoch bigint, _may_begin boolean, _group text, _member text,
   _generation bigint, _force boolean, _log_ids bigint[], _partitions int[], _offsets bigint[], _leader_epochs int[],

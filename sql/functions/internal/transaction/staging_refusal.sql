@@ -1,9 +1,9 @@
--- staging_refusal: whether a transaction may stage these offsets.
+-- staging_refusal: validates offsets that are to be added to a CRS2 transaction.
 --
 -- Arguments: _transaction, _state  its row, and its state now (NULL: never begun);
 --            _group_id, _member, _generation  the scope of the request;
 --            _log_id, _partitions, _offsets, _max_offsets  as stage_offsets().
--- Returns:   NULL, or why not; <id> stands for the transactional id.
+-- Returns:   NULL, or the reason for rejecting them; <id> stands for the transactional id.
 -- Errors:    none.
 -- Tables:    transaction_offsets (read).
 CREATE OR REPLACE FUNCTION pgcursus.staging_refusal(
@@ -18,7 +18,7 @@ BEGIN
   IF _state IS DISTINCT FROM 'open' THEN
     RETURN format('transaction <id> is %s', coalesce(_state, 'aborted'));
   ELSIF _transaction.group_id IS NULL THEN
-    -- Nothing is staged yet.
+    -- The transaction has no offsets yet.
     RETURN CASE WHEN cardinality(_partitions) > _max_offsets
                 THEN format('transaction capacity exceeded: %s offsets', _max_offsets) END;
   ELSIF (_transaction.group_id, _transaction.member_id, _transaction.generation)

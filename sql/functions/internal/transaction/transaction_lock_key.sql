@@ -1,8 +1,7 @@
--- transaction_lock_key: the advisory lock that serialises what concerns one transactional id.
+-- transaction_lock_key: the key of the advisory lock that serializes operations on a transactional id.
 --
 -- Arguments: _transactional_id.
--- Returns:   a negative key; the locks of partitions are positive. Two ids may share one: they then
---            wait for one another, and nothing else.
+-- Returns:   a negative key; partition keys are positive. A hash collision only makes two ids wait for each other.
 -- Errors:    none.
 -- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus.transaction_lock_key(_transactional_id text)

@@ -1,8 +1,8 @@
--- transaction_status: what has become of a transactional id's transaction.
+-- transaction_status: the state of a transactional id's current transaction.
 --
 -- Arguments: _transactional_id; _batch: as decide_transaction().
--- Returns:   state ('aborted' when none was begun in this session) and counts; more, and the partitions
---            that were touched, while an overdue transaction is being aborted.
+-- Returns:   state ('aborted' if none has begun) and counts; more and the affected partitions while a timed-out
+--            transaction is being aborted.
 -- Errors:    PC001: producer_not_found {reason}.
 -- Tables:    producers (read), and as decide_transaction().
 CREATE OR REPLACE FUNCTION pgcursus.transaction_status(_transactional_id text, _batch int)

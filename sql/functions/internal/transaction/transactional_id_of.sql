@@ -1,4 +1,4 @@
--- transactional_id_of: the name of a transaction.
+-- transactional_id_of: the transactional id of a transaction.
 --
 -- Arguments: _transaction_id.
 -- Returns:   its transactional id; NULL when it is not known.
