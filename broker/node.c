@@ -66,8 +66,8 @@
 
 struct node {
   union { /* first */
-    struct parts parts;
-    struct parts; /* node->topics and the like */
+    struct services parts;
+    struct services; /* node->topics and the like */
   };
   char *conninfo; /* outlives a configuration that is replaced */
   struct database database;
@@ -76,7 +76,7 @@ struct node {
   struct db_health health;
   struct configured_groups *configured_groups;
   struct read_pool *reads;
-  struct follow_node following;
+  struct fetcher_services following;
   struct listen *listen;
   struct housekeeping *housekeeping;
   struct outbox *outbox;
@@ -160,7 +160,7 @@ static void node_on_epoch(void *owner, const char *epoch) {
   wake_signal_log(node->wake, 0);
 }
 
-static const struct news node_news[] = {
+static const struct notification_handler node_news[] = {
     {"topic ", node_on_topic}, /* a blank: what it is about follows */
     {"log ", node_on_log},
     {"trimmed ", node_on_trimmed},
@@ -177,10 +177,10 @@ static const struct news node_news[] = {
 
 static void node_on_notify(void *owner, const char *kind, const char *payload) {
   struct node *node = owner;
-  if (strcmp(kind, ANNOUNCE_APPEND) == 0) announce_receive(node->announce, payload);
-  if (strcmp(kind, ANNOUNCE_CONTROL) != 0) return;
-  news_tell(node_news, node, payload);
-  front_ends_tell(&node->front_ends, payload);
+  if (strcmp(kind, NOTIFY_APPEND) == 0) notifier_receive(node->notifier, payload);
+  if (strcmp(kind, NOTIFY_CONTROL) != 0) return;
+  notification_dispatch(node_news, node, payload);
+  front_ends_notify(&node->front_ends, payload);
 }
 
 /* A session with PostgreSQL is lost. When that is a fail-over, records with acks=0 or 1 that this
@@ -277,7 +277,7 @@ static void open_control(struct node *node) {
                       [CONTROL_SNAPSHOT] = config->stream_connections},
       .lock_timeout_ms = config->append_lock_timeout_ms,
   });
-  node->survey = survey_open(node->control, config->metrics_max_series);
+  node->stats = stats_open(node->control, config->metrics_max_series);
   node->topics =
       topics_create(&(struct topics_options){.loop = node->loop, .control = node->control});
   const struct users_options users_options = {.loop = node->loop,
@@ -328,18 +328,18 @@ static void open_log(struct node *node) {
   node->health.on_loss = node_on_session_loss;
   node->health.owner = node;
   node->wake = wake_create();
-  const struct announce_options announce_options = {
+  const struct notifier_options notifier_options = {
       .database = &node->database,
       .wake = node->wake,
       .has_listeners = node_has_listeners,
       .owner = node,
   };
-  node->announce = announce_open(&announce_options);
-  node->watermarks = watermarks_open(&node->database, node->announce);
+  node->notifier = notifier_open(&notifier_options);
+  node->watermarks = watermarks_open(&node->database, node->notifier);
   const struct append_options append_options = {
       .database = &node->database,
       .cache = node->cache,
-      .announce = node->announce,
+      .notifier = node->notifier,
       .watermarks = node->watermarks,
       .topics = node->topics,
       .lanes = config->append_connections,
@@ -352,7 +352,7 @@ static void open_log(struct node *node) {
   node->append = append_open(&append_options);
   const struct outbox_options outbox_options = {
       .database = &node->database,
-      .announce = node->announce,
+      .notifier = node->notifier,
       .interval_ms = config->outbox_poll_interval_ms,
   };
   node->outbox = outbox_open(&outbox_options);
@@ -364,20 +364,20 @@ static void open_log(struct node *node) {
       .poll_interval_ms = config->wait_poll_interval_ms,
   };
   node->reads = read_pool_open(&read_options);
-  node->following = (struct follow_node){.loop = node->loop,
-                                         .reads = node->reads,
-                                         .topics = node->topics,
-                                         .wake = node->wake,
-                                         .budget = node->budget,
-                                         .may_read = node_may_read,
-                                         .owner = node};
-  node->follow = &node->following;
+  node->following = (struct fetcher_services){.loop = node->loop,
+                                              .reads = node->reads,
+                                              .topics = node->topics,
+                                              .wake = node->wake,
+                                              .budget = node->budget,
+                                              .may_read = node_may_read,
+                                              .owner = node};
+  node->fetcher = &node->following;
 }
 
 static void open_buckets(struct node *node) {
-  node->bucket_changes = bucket_changes_open(&node->database, node->announce);
+  node->bucket_changes = bucket_changes_open(&node->database, node->notifier);
   node->bucket_lookups = bucket_lookups_open(&node->database);
-  node->bucket_news = bucket_news_open(node->loop, node->control);
+  node->bucket_watch = bucket_watch_open(node->loop, node->control);
 }
 
 static void open_housekeeping(struct node *node) {
@@ -570,15 +570,15 @@ void node_close(struct node *node) {
   if (node->offset_lookups) offset_lookups_close(node->offset_lookups);
   if (node->outbox) outbox_close(node->outbox);
   if (node->watermarks) watermarks_close(node->watermarks);
-  if (node->announce) announce_close(node->announce);
+  if (node->notifier) notifier_close(node->notifier);
   if (node->nodes) nodes_close(node->nodes);
   if (node->reads) read_pool_close(node->reads);
   if (node->housekeeping) housekeeping_close(node->housekeeping);
   if (node->listen) listen_close(node->listen);
   if (node->heartbeats) heartbeats_close(node->heartbeats);
   if (node->control) control_close(node->control);
-  bucket_news_close(node->bucket_news);
-  survey_close(node->survey);
+  bucket_watch_close(node->bucket_watch);
+  stats_close(node->stats);
   status_close(node->status);
   primary_free(node->database.primary);
   users_close(node->users);

@@ -72,7 +72,7 @@ static void status_refresh_process(struct status *status) {
 
 static void status_write_metrics(void *context, struct buffer *out) {
   struct status *status = context;
-  const struct parts *parts = status->options.parts;
+  const struct services *parts = status->options.parts;
   status_refresh_process(status);
   metric_set(status->connections, listener_connection_count(*status->options.listener));
   metric_set(status->database_ready, db_health_is_ready(status->options.health));
@@ -83,7 +83,7 @@ static void status_write_metrics(void *context, struct buffer *out) {
   metrics_render(out);
   /* The same from every node, so one is enough: sums are right, and PostgreSQL is asked once. */
   if (housekeeping_is_active(*status->options.housekeeping)) {
-    survey_write_metrics(parts->survey, out);
+    stats_write_metrics(parts->stats, out);
   }
 }
 
@@ -177,7 +177,7 @@ static const char *or_default(const char *text, const char *otherwise) {
 
 /* What clients are told: the configured address, or the bound one. An address that means "every
  * interface" is no use to a client, so the host then becomes localhost. */
-void status_choose_names(struct status *status, struct parts *parts) {
+void status_choose_names(struct status *status, struct services *parts) {
   const struct config *config = parts->config;
   const char *bound = listener_address(*status->options.listener);
   const char *colon = strrchr(bound, ':');
@@ -202,7 +202,7 @@ void status_choose_names(struct status *status, struct parts *parts) {
 }
 
 void status_report_ready(struct status *status) {
-  const struct parts *parts = status->options.parts;
+  const struct services *parts = status->options.parts;
   const char *address = listener_address(*status->options.listener);
   char text[200];
   status->phase = STATUS_SERVING;
@@ -218,7 +218,7 @@ void status_report_wait(struct status *status) {
   int64_t now = clock_monotonic_us();
   if (now < status->report_wait_at_us) return;
   status->report_wait_at_us = now + WAIT_REPORT_US;
-  const struct parts *parts = status->options.parts;
+  const struct services *parts = status->options.parts;
   const struct db_health *health = status->options.health;
   if (db_health_is_ready(health)) {
     bool waits_for_users = parts->config->enable_sasl && !users_are_read(parts->users);

@@ -16,7 +16,7 @@ enum status_phase { STATUS_STARTING, STATUS_SERVING, STATUS_STOPPING };
 
 /* What is pointed to may be opened later, but before the loop runs. */
 struct status_options {
-  const struct parts *parts;
+  const struct services *parts;
   const struct db_health *health;
   struct listener *const *listener;
   struct housekeeping *const *housekeeping;
@@ -32,7 +32,7 @@ bool status_open_ports(struct status *status, char **reason) __attribute__((warn
 
 /* Chooses the node's name and the address that clients are told, once the listener is open. Both
  * live as long as the status. */
-void status_choose_names(struct status *status, struct parts *parts);
+void status_choose_names(struct status *status, struct services *parts);
 
 /* Says in the log, and to whoever has started the process, that it is ready. */
 void status_report_ready(struct status *status);

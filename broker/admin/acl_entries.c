@@ -111,7 +111,7 @@ static bool fits_name(const struct acl_filter *filter, const PGresult *rows, int
              : begins_with(filter->parts[ACL_PART_NAME], name);
 }
 
-bool acl_filter_fits(const struct acl_filter *filter, const PGresult *rows, int row) {
+bool acl_filter_matches(const struct acl_filter *filter, const PGresult *rows, int row) {
   for (enum acl_part part = 0; part < ACL_PARTS; part++) {
     if (part != ACL_PART_NAME && !is_like(filter, part, db_get_bytes(rows, row, (int)part))) {
       return false;
@@ -122,7 +122,7 @@ bool acl_filter_fits(const struct acl_filter *filter, const PGresult *rows, int 
 
 void acl_entries_list(struct request *request,
                       void (*on_done)(struct request *, const struct control_result *)) {
-  request_ask(request, &listed_acls, NULL, on_done);
+  request_query(request, &listed_acls, NULL, on_done);
 }
 
 /* ------------------------------------------------------------------ changing */
@@ -142,7 +142,7 @@ const char *acl_change_add(struct acl_change *change, const struct acl_numbers *
     if (!is_known || parts[part].length == 0) {
       return "an entry is about one thing: no part may be any";
     }
-    if (!peers_name_is_valid(parts[part])) return "an entry is made of text";
+    if (!classic_name_is_valid(parts[part])) return "an entry is made of text";
   }
   if (message->principal.length <= 5 || !begins_with(message->principal, slice_text("User:"))) {
     return "a principal begins with User:";
@@ -194,6 +194,6 @@ void acl_change_store(struct acl_change *change, bool removes,
   if (is_empty) {
     change_end(change);
   } else {
-    request_ask(request, removes ? &remove_acls : &add_acls, values, change_on_stored);
+    request_query(request, removes ? &remove_acls : &add_acls, values, change_on_stored);
   }
 }

@@ -1,5 +1,5 @@
-/* The entries of auth/acls.h as administrators list, add and remove them, whatever numbers their
- * protocol has for the words in them. */
+/* Listing, creating and deleting ACL entries (auth/acls.h) for the admin APIs (KIP-140),
+ * independent of each protocol's numeric codes. */
 #ifndef PGCURSUS_ADMIN_ACL_ENTRIES_H
 #define PGCURSUS_ADMIN_ACL_ENTRIES_H
 
@@ -26,13 +26,14 @@ enum acl_part {
   ACL_PARTS
 };
 
-/* A protocol's numbers for words: in a filter one means any, and each list begins at its own. */
+/* A protocol's numeric codes for the enumerated parts: the code for "any" in a filter, and the code
+ * of each enumeration's first value. */
 struct acl_numbers {
   int8_t any;
-  int8_t first[ACL_PARTS]; /* of the parts that are words: the others are texts */
+  int8_t first[ACL_PARTS]; /* enumerated parts only; the others are strings */
 };
 
-/* An entry, or a filter, as a message has it. A text without data is missing. */
+/* An entry or filter as decoded from a request. A slice without data is null. */
 struct acl_message {
   int8_t resource, pattern, operation, permission;
   struct slice name, principal, host;
@@ -40,28 +41,28 @@ struct acl_message {
 
 struct acl_message acl_entry_show(const struct acl_numbers *numbers, const PGresult *rows, int row);
 
-/* ------------------------------------------------------------------ finding */
+/* ---- filtering ---- */
 
-/* What there is no text for fits anything. */
+/* A part without data matches any value. */
 struct acl_filter {
   struct slice parts[ACL_PARTS];
-  bool is_of_resource; /* the name is that of a resource, and fits entries that apply to it */
+  bool is_of_resource; /* pattern type MATCH (KIP-290): entries that apply to the named resource */
   bool ignores_case;
 };
 
-/* False: a number in it is unknown. */
+/* Returns false if the message contains an unknown code. */
 bool acl_filter_read(struct acl_filter *filter, const struct acl_numbers *numbers,
                      const struct acl_message *message) __attribute__((warn_unused_result));
-bool acl_filter_fits(const struct acl_filter *filter, const PGresult *rows, int row);
+bool acl_filter_matches(const struct acl_filter *filter, const PGresult *rows, int row);
 
-/* Reads all entries, those of one resource behind one another. */
+/* Reads all entries, ordered by resource. */
 void acl_entries_list(struct request *request,
                       void (*on_done)(struct request *request,
                                       const struct control_result *result));
 
-/* ------------------------------------------------------------------ changing */
+/* ---- creating and deleting ---- */
 
-/* Entries to add or to remove, in the arena of a request. */
+/* Entries to create or delete, in a request's arena. */
 struct acl_change {
   struct table_wait wait; /* first */
   struct request *request;
@@ -71,14 +72,14 @@ struct acl_change {
 
 struct acl_change *acl_change_begin(struct request *request) __attribute__((returns_nonnull));
 
-/* Adds the entry that a message describes, or says why there can be none such. */
+/* Adds the entry that a message describes. Returns NULL, or an error message if it is invalid. */
 const char *acl_change_add(struct acl_change *change, const struct acl_numbers *numbers,
                            const struct acl_message *message) __attribute__((warn_unused_result));
 /* Adds a row of acl_entries_list(). */
 void acl_change_add_row(struct acl_change *change, const PGresult *rows, int row);
 
-/* Adds the entries to the table, or removes them. `on_done` is called once this node goes by the
- * change, at once when there is none. */
+/* Inserts or deletes the entries. `on_done` is called once this broker enforces the change, or
+ * immediately if there are no entries. */
 void acl_change_store(struct acl_change *change, bool removes,
                       void (*on_done)(struct request *request,
                                       const struct control_result *result));

@@ -1,5 +1,4 @@
-/* This broker's settings as tools ask for them: by Kafka's names where Kafka has such a setting,
- * else by their own. */
+/* Broker settings for DescribeConfigs (KIP-133), under Kafka's names where an equivalent exists. */
 #ifndef PGCURSUS_ADMIN_BROKER_SETTINGS_H
 #define PGCURSUS_ADMIN_BROKER_SETTINGS_H
 
@@ -11,12 +10,12 @@ struct request;
 
 struct broker_setting {
   const char *name;
-  const char *value; /* NULL: it may hold secrets */
+  const char *value; /* NULL: sensitive */
   enum topic_config_type type;
   bool is_default;
 };
 
-/* All of them; how many they are. They live as long as the request. */
+/* Lists all settings in the request's arena and returns their number. */
 unsigned broker_settings_list(struct request *request, struct broker_setting **settings);
 
 /* The value of a config for a topic that does not set it: this broker's setting, or Kafka's

@@ -59,7 +59,7 @@ struct acl_subject {
 };
 
 struct acls {
-  struct table_copy table; /* first */
+  struct table_cache table; /* first */
   struct acls_options options;
   struct acl_subject *names[ACL_RESOURCES]; /* "*" is every name */
   struct acl_subject *beginnings[ACL_RESOURCES];
@@ -134,7 +134,7 @@ static void add_row(struct acls *acls, const PGresult *rows, int row) {
   LL_PREPEND(subject->entries, entry);
 }
 
-static void on_read(struct table_copy *table, const PGresult *rows) {
+static void on_read(struct table_cache *table, const PGresult *rows) {
   struct acls *acls = (struct acls *)table;
   if (rows == NULL) return;
   drop_all(acls);
@@ -167,10 +167,10 @@ static void judge_subject(const struct acl_subject *subject, enum acl_operation 
   }
 }
 
-enum acl_verdict acls_judge(const struct acls *acls, enum acl_resource resource, struct slice name,
-                            enum acl_operation operation, const char *principal,
-                            struct slice address) {
-  if (acls == NULL || (!acls->names[resource] && !acls->beginnings[resource])) return ACL_SILENT;
+enum acl_verdict acls_evaluate(const struct acls *acls, enum acl_resource resource,
+                               struct slice name, enum acl_operation operation,
+                               const char *principal, struct slice address) {
+  if (acls == NULL || (!acls->names[resource] && !acls->beginnings[resource])) return ACL_NO_ENTRY;
   bool is_known = false, allows = false, denies = false;
   const struct acl_subject *subjects[] = {find_subject(acls->names[resource], name),
                                           find_subject(acls->names[resource], slice_text("*"))};
@@ -186,7 +186,7 @@ enum acl_verdict acls_judge(const struct acls *acls, enum acl_resource resource,
     is_known = true;
     judge_subject(subject, operation, principal, address, &allows, &denies);
   }
-  if (!is_known) return ACL_SILENT;
+  if (!is_known) return ACL_NO_ENTRY;
   return allows && !denies ? ACL_ALLOWS : ACL_DENIES;
 }
 
@@ -195,15 +195,15 @@ enum acl_verdict acls_judge(const struct acls *acls, enum acl_resource resource,
 struct acls *acls_open(const struct acls_options *options) {
   struct acls *acls = memory_allocate_zeroed(1, sizeof *acls);
   acls->options = *options;
-  acls->table = (struct table_copy){.loop = options->loop,
-                                    .control = options->control,
-                                    .statement = &acl_entries,
-                                    .on_read = on_read};
+  acls->table = (struct table_cache){.loop = options->loop,
+                                     .control = options->control,
+                                     .statement = &acl_entries,
+                                     .on_read = on_read};
   return acls;
 }
 
 void acls_read(struct acls *acls) {
-  table_copy_read(&acls->table);
+  table_cache_read(&acls->table);
 }
 
 bool acls_are_read(const struct acls *acls) {
@@ -211,15 +211,15 @@ bool acls_are_read(const struct acls *acls) {
 }
 
 void acls_set_listening(struct acls *acls, bool listening) {
-  table_copy_set_listening(&acls->table, listening);
+  table_cache_set_listening(&acls->table, listening);
 }
 
 void acls_wait_until_read(struct acls *acls, struct table_wait *wait) {
-  table_copy_wait(&acls->table, wait);
+  table_cache_wait(&acls->table, wait);
 }
 
 void acls_stop(struct acls *acls) {
-  table_copy_stop(&acls->table);
+  table_cache_stop(&acls->table);
 }
 
 void acls_close(struct acls *acls) {

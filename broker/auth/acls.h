@@ -1,8 +1,8 @@
-/* What acl_entries say: who may, or may not, do what with a resource, beside permissions and the
- * policies of topics. All of it is in memory, as it is asked for every request.
+/* In-memory copy of the acl_entries table. ACLs apply in addition to user permissions and topic
+ * policies, and are evaluated for every request.
  *
- * A resource about which there is no entry is left to permissions and policies. One entry closes it
- * to everybody whom none lets in. */
+ * A resource without entries is governed by permissions and policies alone. Once it has an entry,
+ * only principals with a matching ALLOW entry have access. */
 #ifndef PGCURSUS_AUTH_ACLS_H
 #define PGCURSUS_AUTH_ACLS_H
 
@@ -23,13 +23,13 @@ enum acl_resource {
 };
 
 enum acl_operation {
-  ACL_ALL, /* of an entry: whatever is asked */
+  ACL_ALL, /* in an entry: matches every operation */
   ACL_READ,
   ACL_WRITE,
   ACL_CREATE,
   ACL_DELETE,
   ACL_ALTER,
-  ACL_DESCRIBE, /* whoever is let in by an entry above may do it too */
+  ACL_DESCRIBE, /* implied by an ALLOW of any operation above */
   ACL_CLUSTER_ACTION,
   ACL_DESCRIBE_CONFIGS,
   ACL_ALTER_CONFIGS,
@@ -37,38 +37,38 @@ enum acl_operation {
   ACL_OPERATIONS
 };
 
-/* The words of the table, in the order of the enumerations. */
+/* The names stored in the table, indexed by the enums. */
 extern const char *const acl_resource_words[ACL_RESOURCES];
 extern const char *const acl_operation_words[ACL_OPERATIONS];
 
-enum acl_verdict { ACL_SILENT, ACL_ALLOWS, ACL_DENIES };
+enum acl_verdict { ACL_NO_ENTRY, ACL_ALLOWS, ACL_DENIES };
 
 struct acls_options {
   struct ev_loop *loop;
   struct control *control;
-  void (*on_change)(void *owner); /* they have been read */
+  void (*on_change)(void *owner); /* called after each reload */
   void *owner;
 };
 
 struct acls *acls_open(const struct acls_options *options)
     __attribute__((returns_nonnull, warn_unused_result));
 
-/* Reads the entries (again). */
+/* Loads or reloads the entries. */
 void acls_read(struct acls *acls);
-/* True once they have been read; also without any (NULL). */
+/* True once the entries are loaded, or if `acls` is NULL. */
 bool acls_are_read(const struct acls *acls);
 void acls_set_listening(struct acls *acls, bool listening);
 
-/* See table_copy_wait(). */
+/* See table_cache_wait(). */
 void acls_wait_until_read(struct acls *acls, struct table_wait *wait);
 
-/* What is said of a principal (NULL: nobody) at an address. Without an address, entries for a
- * single one count when they let in. No entries (NULL) say nothing. */
-enum acl_verdict acls_judge(const struct acls *acls, enum acl_resource resource, struct slice name,
-                            enum acl_operation operation, const char *principal,
-                            struct slice address);
+/* Evaluates the entries for a principal (NULL: anonymous) at an address. If the address is empty,
+ * host-specific entries apply only if they allow. Returns ACL_NO_ENTRY if `acls` is NULL. */
+enum acl_verdict acls_evaluate(const struct acls *acls, enum acl_resource resource,
+                               struct slice name, enum acl_operation operation,
+                               const char *principal, struct slice address);
 
-/* acls_stop() before `control` is closed, acls_close() after; NULL is fine. */
+/* Call acls_stop() before closing `control` and acls_close() after. Both accept NULL. */
 void acls_stop(struct acls *acls);
 void acls_close(struct acls *acls);
 

@@ -1,8 +1,8 @@
-/* Which topics groups consume, as this node has read it.
+/* Cache of the topics that each group consumes.
  *
- * A group keeps its topics for as long as each of them keeps its log: deleting or truncating one
- * ends the group. So what stands here holds while every topic named still has the log that is noted
- * with it; whoever uses an entry compares. */
+ * A group's topics never change while their logs exist: deleting or truncating one of them deletes
+ * the group. An entry is therefore valid while each topic still has the recorded log id, which the
+ * caller must check. */
 #ifndef PGCURSUS_AUTH_GROUP_TOPICS_H
 #define PGCURSUS_AUTH_GROUP_TOPICS_H
 
@@ -15,7 +15,7 @@
 struct control_statement;
 struct group_topics;
 
-/* The topics of a group, by its name. */
+/* Returns the topics of the named group. */
 extern const struct control_statement group_topics_statement;
 enum group_topics_column { GROUP_TOPICS_NAME, GROUP_TOPICS_LOG_ID };
 
@@ -27,11 +27,11 @@ struct group_topic {
 struct group_topics *group_topics_create(void) __attribute__((returns_nonnull, warn_unused_result));
 void group_topics_free(struct group_topics *groups);
 
-/* The group's topics; NULL when it is not known. Borrowed until the next change. */
+/* The group's topics, or NULL if not cached. Borrowed until the cache is next modified. */
 const struct group_topic *group_topics_find(const struct group_topics *groups, struct slice group,
                                             size_t *count);
 
-/* Keeps the rows of group_topics_statement. No rows: there is no such group, which is not kept. */
+/* Caches the result of group_topics_statement. An empty result (no such group) is not cached. */
 void group_topics_put(struct group_topics *groups, struct slice group, const PGresult *rows);
 
 #endif

@@ -1,7 +1,6 @@
-/* Logins whose token has to be hashed, which takes some milliseconds each on the one thread that
- * does it. Whoever has cost least goes first: an address before one that has been served more
- * often, and of one address a principal before another. So a flood of guesses delays its own kind
- * only. */
+/* Fair queue for logins that need a password hash, which takes several milliseconds on a single
+ * thread. The least served address goes first, and within an address the least served principal, so
+ * a password-guessing attack delays only its own source. */
 #ifndef PGCURSUS_AUTH_LOGIN_QUEUE_H
 #define PGCURSUS_AUTH_LOGIN_QUEUE_H
 
@@ -9,7 +8,7 @@
 
 struct login_queue;
 
-/* Embedded in the caller's struct; the texts stay valid while it waits. */
+/* Embedded in the caller's struct. The strings must stay valid while it is queued. */
 struct login_ticket {
   struct slice address, principal;
   /* private to auth/login_queue.c */
@@ -17,12 +16,12 @@ struct login_ticket {
 };
 
 struct login_queue *login_queue_create(void) __attribute__((returns_nonnull, warn_unused_result));
-void login_queue_free(struct login_queue *queue); /* must be empty; NULL is fine */
+void login_queue_free(struct login_queue *queue); /* must be empty; accepts NULL */
 
 void login_queue_add(struct login_queue *queue, struct login_ticket *ticket);
 void login_queue_remove(struct login_queue *queue, struct login_ticket *ticket);
 
-/* Takes the one whose turn it is, and counts what it costs; NULL: nobody waits. */
+/* Dequeues the next ticket and charges its address and principal. NULL if the queue is empty. */
 struct login_ticket *login_queue_take(struct login_queue *queue);
 
 #endif

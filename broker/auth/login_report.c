@@ -35,7 +35,7 @@ static void copy(char (*out)[80], struct slice text) {
   (*out)[length] = '\0';
 }
 
-void login_report_refusal(struct login_report *report, struct slice address,
+void login_report_failure(struct login_report *report, struct slice address,
                           struct slice principal) {
   struct failure wanted = {.again = 0}, *failure;
   copy(&wanted.address, address);
@@ -68,7 +68,7 @@ static void log_again(unsigned long count, const char *address, const char *prin
 }
 
 /* Who has gone on is kept, so that the next failure is no first one; who has not is forgotten. */
-void login_report_sum_up(struct login_report *report) {
+void login_report_flush(struct login_report *report) {
   struct failure *failure, *next;
   LL_FOREACH_SAFE(report->failures, failure, next) {
     if (failure->again) {
@@ -88,7 +88,7 @@ void login_report_sum_up(struct login_report *report) {
 static void on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
   (void)loop;
   (void)events;
-  login_report_sum_up(timer->data);
+  login_report_flush(timer->data);
 }
 
 struct login_report *login_report_open(struct ev_loop *loop) {
@@ -101,7 +101,7 @@ struct login_report *login_report_open(struct ev_loop *loop) {
 
 void login_report_close(struct login_report *report) {
   if (report == NULL) return;
-  login_report_sum_up(report);
+  login_report_flush(report);
   ev_timer_stop(report->loop, &report->timer);
   struct failure *failure, *next;
   LL_FOREACH_SAFE(report->failures, failure, next) {

@@ -1,5 +1,5 @@
-/* Says in the log who fails to log in: the first time at once, what follows counted, in one line a
- * minute for each address and principal. */
+/* Rate-limited logging of failed logins: the first failure is logged immediately, later ones are
+ * summarized once a minute per address and principal. */
 #ifndef PGCURSUS_AUTH_LOGIN_REPORT_H
 #define PGCURSUS_AUTH_LOGIN_REPORT_H
 
@@ -11,12 +11,12 @@ struct login_report;
 struct login_report *login_report_open(struct ev_loop *loop)
     __attribute__((returns_nonnull, warn_unused_result));
 
-void login_report_refusal(struct login_report *report, struct slice address,
+void login_report_failure(struct login_report *report, struct slice address,
                           struct slice principal);
 
-/* Writes what has been counted and begins the next minute; the timer does it by itself. */
-void login_report_sum_up(struct login_report *report);
+/* Logs the summaries and starts a new interval. Normally called by the timer. */
+void login_report_flush(struct login_report *report);
 
-void login_report_close(struct login_report *report); /* NULL is fine */
+void login_report_close(struct login_report *report); /* accepts NULL */
 
 #endif

@@ -39,7 +39,7 @@ struct bucket {
 };
 
 struct quotas {
-  struct table_copy table; /* first */
+  struct table_cache table; /* first */
   struct quota *quotas;
   struct bucket *buckets[QUOTA_DIRECTIONS];
   unsigned next_sweep;
@@ -78,7 +78,7 @@ static void drop_quotas(struct quotas *quotas) {
   }
 }
 
-static void on_read(struct table_copy *table, const PGresult *rows) {
+static void on_read(struct table_cache *table, const PGresult *rows) {
   struct quotas *quotas = (struct quotas *)table;
   if (rows == NULL) return;
   drop_quotas(quotas);
@@ -172,14 +172,14 @@ int64_t quotas_charge(struct quotas *quotas, enum quota_direction direction, str
   bucket->filled_at_us = now_us;
   if (bucket->bytes >= 0) return 0;
   double wait_ms = -bucket->bytes / rate * 1e3;
-  if (wait_ms <= QUOTA_MOST_WAIT_MS) return (int64_t)wait_ms + 1;
-  bucket->bytes = -rate * QUOTA_MOST_WAIT_MS / 1e3; /* more is forgiven */
-  return QUOTA_MOST_WAIT_MS;
+  if (wait_ms <= QUOTA_MAX_THROTTLE_MS) return (int64_t)wait_ms + 1;
+  bucket->bytes = -rate * QUOTA_MAX_THROTTLE_MS / 1e3; /* more is forgiven */
+  return QUOTA_MAX_THROTTLE_MS;
 }
 
 /* ------------------------------------------------------------------ views */
 
-void quotas_look(struct quotas *quotas, struct quota_use *use) {
+void quotas_lookup(struct quotas *quotas, struct quota_use *use) {
   int64_t now_us = clock_monotonic_us();
   use->counted_at_us = 0;
   for (int direction = 0; direction < QUOTA_DIRECTIONS; direction++) {
@@ -204,7 +204,7 @@ static void list_key(struct quotas *quotas, struct arena *arena, const char *key
   memcpy(copy, key, length);
   use->principal = slice_text(copy);
   use->client_id = slice_of(copy + use->principal.length + 1, length - use->principal.length - 1);
-  quotas_look(quotas, use);
+  quotas_lookup(quotas, use);
 }
 
 unsigned quotas_list(struct quotas *quotas, struct arena *arena, struct quota_use **uses) {
@@ -234,26 +234,26 @@ unsigned quotas_list(struct quotas *quotas, struct arena *arena, struct quota_us
 
 struct quotas *quotas_open(struct ev_loop *loop, struct control *control) {
   struct quotas *quotas = memory_allocate_zeroed(1, sizeof *quotas);
-  quotas->table = (struct table_copy){
+  quotas->table = (struct table_cache){
       .loop = loop, .control = control, .statement = &client_quotas, .on_read = on_read};
   quotas->next_sweep = BUCKETS_BETWEEN_SWEEPS;
   return quotas;
 }
 
 void quotas_read(struct quotas *quotas) {
-  table_copy_read(&quotas->table);
+  table_cache_read(&quotas->table);
 }
 
 void quotas_wait_until_read(struct quotas *quotas, struct table_wait *wait) {
-  table_copy_wait(&quotas->table, wait);
+  table_cache_wait(&quotas->table, wait);
 }
 
 void quotas_set_listening(struct quotas *quotas, bool listening) {
-  table_copy_set_listening(&quotas->table, listening);
+  table_cache_set_listening(&quotas->table, listening);
 }
 
 void quotas_stop(struct quotas *quotas) {
-  table_copy_stop(&quotas->table);
+  table_cache_stop(&quotas->table);
 }
 
 void quotas_close(struct quotas *quotas) {

@@ -1,5 +1,5 @@
-/* How much clients may send and fetch in a second, and who is over that. Each node counts for
- * itself. What a client has beyond its rate, it waits for afterwards: nothing is refused. */
+/* Produce and fetch byte-rate quotas (KIP-13, KIP-55), enforced per broker. A client that exceeds
+ * its rate is throttled after the request; nothing is rejected. */
 #ifndef PGCURSUS_AUTH_QUOTAS_H
 #define PGCURSUS_AUTH_QUOTAS_H
 
@@ -15,8 +15,8 @@ struct quotas;
 
 enum quota_direction { QUOTA_SENT, QUOTA_FETCHED, QUOTA_DIRECTIONS };
 
-/* Nobody waits longer at a time. */
-#define QUOTA_MOST_WAIT_MS 30000
+/* Upper bound of a single throttle delay. */
+#define QUOTA_MAX_THROTTLE_MS 30000
 
 struct quotas *quotas_open(struct ev_loop *loop, struct control *control)
     __attribute__((returns_nonnull, warn_unused_result));
@@ -24,35 +24,34 @@ struct quotas *quotas_open(struct ev_loop *loop, struct control *control)
 void quotas_read(struct quotas *quotas);
 void quotas_set_listening(struct quotas *quotas, bool listening);
 
-/* Counts bytes; returns for how many milliseconds the client has to wait now. The principal of
- * somebody who has not logged in is its address; an id may be empty. No quotas (NULL) limit nobody.
- */
+/* Charges `bytes` and returns the throttle time in milliseconds. For an unauthenticated client the
+ * principal is its address. `client_id` may be empty. Returns 0 if `quotas` is NULL. */
 int64_t quotas_charge(struct quotas *quotas, enum quota_direction direction, struct slice principal,
                       struct slice client_id, size_t bytes);
 
-/* Who has a quota, by the names of the table client_quotas, and what is left of it. */
+/* A quota entity, named as in the client_quotas table, and its remaining allowance. */
 struct quota_use {
   struct slice principal, client_id;
-  double rates[QUOTA_DIRECTIONS]; /* bytes a second; 0: any number */
-  double left[QUOTA_DIRECTIONS];  /* bytes that may go at once; below 0 it has to wait */
-  int64_t counted_at_us;          /* monotonic; 0: not lately */
+  double rates[QUOTA_DIRECTIONS]; /* bytes per second; 0: unlimited */
+  double left[QUOTA_DIRECTIONS];  /* burst allowance in bytes; negative: throttled */
+  int64_t counted_at_us;          /* monotonic; 0: not charged recently */
 };
 
-/* Fills in the rest for the two names. */
-void quotas_look(struct quotas *quotas, struct quota_use *use);
+/* Fills in `use` for its principal and client id. */
+void quotas_lookup(struct quotas *quotas, struct quota_use *use);
 
-/* All quotas in force, and whoever has just used some of one, in no order; how many they are. They
- * are in the arena. */
+/* Lists all configured quotas and all recently charged entities, unordered, in the arena. Returns
+ * their number. */
 unsigned quotas_list(struct quotas *quotas, struct arena *arena, struct quota_use **uses);
 
-/* See table_copy_wait(). */
+/* See table_cache_wait(). */
 void quotas_wait_until_read(struct quotas *quotas, struct table_wait *wait);
 
-/* quotas_stop() before `control` is closed, quotas_close() after; NULL is fine. */
+/* Call quotas_stop() before closing `control` and quotas_close() after. Both accept NULL. */
 void quotas_stop(struct quotas *quotas);
 void quotas_close(struct quotas *quotas);
 
-/* Sets one, by the names of the table client_quotas. */
+/* Sets a quota in memory. Names are as in the client_quotas table. */
 void quotas_set(struct quotas *quotas, struct slice principal, struct slice client_id,
                 enum quota_direction direction, double bytes_per_second);
 

@@ -1,6 +1,5 @@
-/* SCRAM (RFC 5802 and 7677): a client and a server prove to each other that they know a token, and
- * nobody sends it. Four messages: what the client begins with, the token's salt, the client's proof
- * and the server's. Pure functions over bytes; without channel binding. */
+/* Server side of SCRAM (RFC 5802, RFC 7677, KIP-84), without channel binding. The exchange has four
+ * messages: client-first, server-first, client-final and server-final. Pure functions. */
 #ifndef PGCURSUS_AUTH_SCRAM_H
 #define PGCURSUS_AUTH_SCRAM_H
 
@@ -11,38 +10,37 @@
 #include "base/password_hash.h"
 #include "base/slice.h"
 
-/* Any message; a longer one is malformed. */
+/* Longer messages are rejected as malformed. */
 #define SCRAM_MAX_LENGTH 4096u
 
-/* One login. Zeroed before scram_begin(), and released once that has been called. */
+/* One exchange. Zero it before scram_begin(), and release it afterwards. */
 struct scram {
   enum token_algorithm algorithm;
   struct buffer user;
   /* private */
-  struct buffer header; /* what the client has said of channel binding */
-  struct buffer said;   /* by both: this is signed */
-  struct slice nonce;   /* a view of that */
+  struct buffer header; /* the client's gs2-header */
+  struct buffer said;   /* AuthMessage, which both sides sign */
+  struct slice nonce;   /* points into the AuthMessage */
   uint8_t proof[TOKEN_SHA512_SIZE];
 };
 
-/* Reads the client's first message; afterwards `user` is known. False: it is malformed, or asks for
- * channel binding. */
+/* Parses client-first and sets `user`. False if it is malformed or requires channel binding. */
 bool scram_begin(struct scram *scram, enum token_algorithm algorithm, struct slice message)
     __attribute__((warn_unused_result));
 
-/* Appends the answer. `random` is text without a comma that nobody can guess. */
+/* Appends server-first. `random` is the server nonce: unpredictable, and without commas. */
 void scram_challenge(struct scram *scram, struct slice salt, unsigned iterations,
                      struct slice random, struct buffer *answer);
 
-/* Reads the client's proof. False: it is malformed, or belongs to another login. */
+/* Parses client-final. False if it is malformed or belongs to another exchange. */
 bool scram_take_proof(struct scram *scram, struct slice message)
     __attribute__((warn_unused_result));
 
-/* Whether the client knows the token that has this salted hash (token_hash()). */
+/* Verifies the client's proof against the salted password `hash` (token_hash()). */
 bool scram_is_proved(const struct scram *scram, const uint8_t *hash)
     __attribute__((warn_unused_result));
 
-/* Appends the last message: the server's own proof. */
+/* Appends server-final, which carries the server signature. */
 void scram_prove(const struct scram *scram, const uint8_t *hash, struct buffer *answer);
 
 void scram_release(struct scram *scram);

@@ -70,7 +70,7 @@ struct user {
 };
 
 struct users {
-  struct table_copy table; /* first */
+  struct table_cache table; /* first */
   struct users_options options;
   struct user *configured;
   struct user *stored;
@@ -168,7 +168,8 @@ void users_find_salt(const struct users *users, struct slice principal,
   }
 }
 
-void users_mark(const struct users *users, struct slice principal, uint8_t mark[TOKEN_HASH_SIZE]) {
+void users_fingerprint(const struct users *users, struct slice principal,
+                       uint8_t mark[TOKEN_HASH_SIZE]) {
   const struct user *user = find(users, principal);
   struct slice secret = slice_of(NULL, 0);
   if (user && user->token) {
@@ -305,7 +306,7 @@ static void end_waits(struct users *users) {
   }
 }
 
-static void on_table_read(struct table_copy *table, const PGresult *rows) {
+static void on_table_read(struct table_cache *table, const PGresult *rows) {
   struct users *users = (struct users *)table;
   if (rows) {
     replace_table(users, rows);
@@ -315,11 +316,11 @@ static void on_table_read(struct table_copy *table, const PGresult *rows) {
 }
 
 void users_read_table(struct users *users) {
-  table_copy_read(&users->table);
+  table_cache_read(&users->table);
 }
 
 void users_set_listening(struct users *users, bool listening) {
-  table_copy_set_listening(&users->table, listening);
+  table_cache_set_listening(&users->table, listening);
 }
 
 void users_wait_until_read(struct users *users, struct users_wait *wait) {
@@ -331,7 +332,7 @@ void users_wait_until_read(struct users *users, struct users_wait *wait) {
 }
 
 void users_wait_until_known(struct users *users, struct table_wait *wait) {
-  table_copy_wait(&users->table, wait);
+  table_cache_wait(&users->table, wait);
 }
 
 bool users_are_read(const struct users *users) {
@@ -347,9 +348,9 @@ bool users_must_log_in(const struct users *users) {
 static void finish(struct user_login *login, enum login_outcome outcome) {
   struct users *users = login->users;
   if (outcome == LOGIN_ACCEPTED) metric_add(users->accepted, 1);
-  if (outcome == LOGIN_REFUSED) {
+  if (outcome == LOGIN_REJECTED) {
     metric_add(users->refused, 1);
-    login_report_refusal(users->report, login->address, login->principal);
+    login_report_failure(users->report, login->address, login->principal);
   }
   login->on_done(login, outcome);
 }
@@ -448,7 +449,7 @@ static void hash_done(struct worker_job *job) {
   explicit_bzero(login->computed, sizeof login->computed);
   explicit_bzero(login->digest, sizeof login->digest);
   users->is_hashing = false;
-  finish(login, is_right ? LOGIN_ACCEPTED : LOGIN_REFUSED);
+  finish(login, is_right ? LOGIN_ACCEPTED : LOGIN_REJECTED);
   choose_next(users);
 }
 
@@ -463,7 +464,7 @@ static void choose_next(struct users *users) {
         (struct user_login *)((char *)ticket - offsetof(struct user_login, ticket));
     login->is_waiting = false;
     if (users->table.is_stopped || clock_monotonic_us() > login->deadline_us) {
-      finish(login, LOGIN_LATE);
+      finish(login, LOGIN_TIMED_OUT);
     } else if (!finish_at_once(login)) {
       prepare_hash(users, login, find(users, login->principal));
       login->job = (struct worker_job){.run = run_hash, .done = hash_done};
@@ -478,7 +479,7 @@ void users_login(struct users *users, struct user_login *login) {
   login->users = users;
   login->algorithm = login->proof ? login->proof->algorithm : TOKEN_SHA256;
   if (login->token.length > CONFIG_TOKEN_MAX_LENGTH) {
-    finish(login, LOGIN_REFUSED);
+    finish(login, LOGIN_REJECTED);
     return;
   }
   if (!login->proof) token_digest(digest_key(users), login->token, login->digest);
@@ -493,7 +494,7 @@ void users_cancel_login(struct users *users, struct user_login *login) {
   if (!login->is_waiting) return;
   login->is_waiting = false;
   login_queue_remove(users->queue, &login->ticket);
-  finish(login, LOGIN_LATE);
+  finish(login, LOGIN_TIMED_OUT);
 }
 
 /* ------------------------------------------------------------------ life */
@@ -501,11 +502,11 @@ void users_cancel_login(struct users *users, struct user_login *login) {
 struct users *users_open(const struct users_options *options) {
   struct users *users = memory_allocate_zeroed(1, sizeof *users);
   users->options = *options;
-  users->table = (struct table_copy){.loop = options->loop,
-                                     .control = options->control,
-                                     .statement = &login_users,
-                                     .value = db_number(options->is_enabled),
-                                     .on_read = on_table_read};
+  users->table = (struct table_cache){.loop = options->loop,
+                                      .control = options->control,
+                                      .statement = &login_users,
+                                      .value = db_number(options->is_enabled),
+                                      .on_read = on_table_read};
   users->greatest_iterations = TOKEN_HASH_ITERATIONS;
   users->reported = UINT_MAX;
   token_random(users->digest_key, sizeof users->digest_key);
@@ -522,7 +523,7 @@ struct users *users_open(const struct users_options *options) {
 }
 
 void users_stop(struct users *users) {
-  table_copy_stop(&users->table);
+  table_cache_stop(&users->table);
   choose_next(users);
 }
 

@@ -1,9 +1,12 @@
-/* Who may log in: the users of the configuration and those of the database's table, as one set; and
- * whether clients must. That is a fact of the database, once a node with enable_sasl has started:
- * no other node may then serve everybody as administrator because it lacks the setting.
+/* User authentication. Combines the users of the configuration with those in the database; a
+ * configured user shadows a database user of the same name.
  *
- * A user of the configuration hides one of the same name in the table. The table is read as a
- * whole, again whenever it may have changed, and kept while PostgreSQL is away. */
+ * Whether authentication is required is recorded in the database once any broker starts with
+ * enable_sasl, so that a broker without the setting cannot serve anonymous clients as
+ * administrators.
+ *
+ * The table is reloaded in full whenever it may have changed, and stays in effect while PostgreSQL
+ * is unavailable. */
 #ifndef PGCURSUS_AUTH_USERS_H
 #define PGCURSUS_AUTH_USERS_H
 
@@ -21,9 +24,9 @@ struct users;
 struct users_options {
   struct ev_loop *loop;
   struct control *control;
-  struct worker_pool *workers;    /* where hashes are computed */
+  struct worker_pool *workers;    /* computes password hashes */
   bool is_enabled;                /* enable_sasl */
-  void (*on_change)(void *owner); /* there may be other users, or other permissions */
+  void (*on_change)(void *owner); /* users or permissions may have changed */
   void *owner;
 };
 
@@ -33,8 +36,8 @@ struct users *users_open(const struct users_options *options)
 /* Replaces the users of the configuration; they are copied. */
 void users_set_configured(struct users *users, const struct config_users *configured);
 
-/* Reads the table (again); tried again until it succeeds, and now and then while the node does not
- * hear of changes. */
+/* Loads or reloads the table. Retries until it succeeds, and polls while the broker is not
+ * listening. */
 void users_read_table(struct users *users);
 
 /* True once the table has been read. */
@@ -42,41 +45,41 @@ bool users_are_read(const struct users *users);
 
 void users_set_listening(struct users *users, bool listening);
 
-/* Calls back once the table has been read or could not be; before this returns, when neither is on
- * its way. Embedded in the caller's struct. */
+/* Calls back once the table has been loaded or the load has failed; synchronously if no load is
+ * pending. Embedded in the caller's struct. */
 struct users_wait {
   void (*on_done)(struct users_wait *wait);
   struct users_wait *next; /* private to auth/users.c */
 };
 void users_wait_until_read(struct users *users, struct users_wait *wait);
 
-/* Calls back when changes that were committed before this call are known here, or cannot be read.
- */
+/* Calls back once changes committed before this call are loaded, or the load has failed. */
 void users_wait_until_known(struct users *users, struct table_wait *wait);
 
-/* Whether clients must log in. Only a yes counts before the table has been read. */
+/* Whether clients must authenticate. Before the table is loaded, only true is reliable. */
 bool users_must_log_in(const struct users *users);
 
-/* The permissions (set of enum config_permission) of a principal; false when there is none. */
+/* Looks up a principal's permissions (set of enum config_permission). False if it does not
+ * exist. */
 bool users_find(const struct users *users, struct slice principal, unsigned *permissions)
     __attribute__((warn_unused_result));
 
-/* For whom a principal (NULL: nobody) acts: itself; but a delegation token, whose id is a principal
- * until it expires, for its owner. Rights go by this name. */
+/* The effective user of a principal (NULL: anonymous), which authorization is based on. The id of
+ * an unexpired delegation token (KIP-48) maps to its owner, any other principal to itself. */
 const char *users_acting_for(const struct users *users, const char *principal);
 
 enum login_outcome {
   LOGIN_ACCEPTED,
-  LOGIN_REFUSED,
-  LOGIN_UNKNOWN, /* the table has not been read yet, and the principal may be in it */
-  LOGIN_LATE,    /* its turn did not come in time, or it was cancelled */
+  LOGIN_REJECTED,
+  LOGIN_UNKNOWN,   /* the table is not loaded yet and may contain the principal */
+  LOGIN_TIMED_OUT, /* timed out in the login queue, or cancelled */
 };
 
-/* Changes with the user's token, and is the same on all nodes: for signatures, and never shown. */
-void users_mark(const struct users *users, struct slice principal, uint8_t mark[TOKEN_HASH_SIZE]);
+/* A secret for signatures that changes with the user's password and is the same on all brokers. */
+void users_fingerprint(const struct users *users, struct slice principal,
+                       uint8_t mark[TOKEN_HASH_SIZE]);
 
-/* What a client has to be told before it can prove that it knows a token. There is one for every
- * principal, so that it does not tell whom there is. */
+/* SCRAM salt and iteration count. Unknown principals get one too, to prevent user enumeration. */
 struct user_salt {
   uint8_t bytes[64];
   unsigned length, iterations;
@@ -84,18 +87,18 @@ struct user_salt {
 void users_find_salt(const struct users *users, struct slice principal,
                      enum token_algorithm algorithm, struct user_salt *salt);
 
-/* In place of a token: what the client has shown. */
+/* A SCRAM proof, presented instead of a password. */
 struct user_proof {
   enum token_algorithm algorithm;
-  /* Whether that takes the token which has this salted hash. */
+  /* Verifies the proof against a salted password hash. */
   bool (*is_good)(struct user_proof *proof, const uint8_t *hash);
 };
 
-/* Embedded in the caller's struct; the texts stay valid until `on_done`. */
+/* Embedded in the caller's struct. The strings must stay valid until `on_done`. */
 struct user_login {
   struct slice principal;
   struct slice token;
-  struct user_proof *proof; /* NULL: the token is compared */
+  struct user_proof *proof; /* NULL: compare the password */
   struct slice address;     /* of the client, without its port */
   int64_t deadline_us;      /* monotonic */
   void (*on_done)(struct user_login *login, enum login_outcome outcome);
@@ -105,24 +108,24 @@ struct user_login {
   struct worker_job job;
   struct users *users;
   enum token_algorithm algorithm; /* of the hash that is computed */
-  char *own_token;                /* the user's, whose hash a proof is checked with */
+  char *own_token;                /* the user's password, hashed to verify a proof */
   struct user_salt salt;
   unsigned padding;
   uint8_t expected[TOKEN_HASH_SIZE], computed[TOKEN_SHA512_SIZE], digest[TOKEN_HASH_SIZE];
 };
 
-/* Compares a token, or checks a proof. What is right takes no time once it has been seen; every
- * refusal takes the same time, whether there is such a user or not, after a wait in the login
- * queue. `on_done` is called exactly once, perhaps before this returns. */
+/* Verifies a password or a proof. A password that was verified before is accepted without hashing.
+ * Every failure goes through the login queue and takes the same time, whether or not the user
+ * exists. `on_done` is called exactly once, possibly before this returns. */
 void users_login(struct users *users, struct user_login *login);
 
-/* Nobody waits for the login any more: ends it now, unless it is being decided already. */
+/* Ends the login now, unless its hash is already being computed. */
 void users_cancel_login(struct users *users, struct user_login *login);
 
-/* Reads no more; to be called before `control` is closed. */
+/* Stops reloading. Call it before closing `control`. */
 void users_stop(struct users *users);
 
-/* Logins must be done (the workers stopped) and `control` closed. NULL is fine. */
+/* All logins must be done (workers stopped) and `control` closed. Accepts NULL. */
 void users_close(struct users *users);
 
 #endif

@@ -1,8 +1,8 @@
-/* The registry of nodes as this one sees it, and this node's own place in it.
+/* The broker registry: this broker's registration and its view of the others.
  *
- * A node is registered while a session of its own holds an advisory lock, so one that is killed is
- * gone at once and nothing is written to stay alive. The list is read again every REFRESH (nodes.c)
- * and whenever a node says that it has come or gone. */
+ * A broker is registered while a dedicated connection holds an advisory lock. A killed broker
+ * therefore disappears immediately, and no heartbeat is written. The list is reloaded periodically
+ * and whenever a broker notifies that it has joined or left. */
 #ifndef PGCURSUS_CLUSTER_NODES_H
 #define PGCURSUS_CLUSTER_NODES_H
 
@@ -21,12 +21,11 @@ struct nodes;
 struct nodes_options {
   const struct database *database;
   const char *node_id;
-  const char *address; /* "host:port" that clients are told */
-  unsigned sessions;   /* with PostgreSQL that a node has */
+  const char *address; /* advertised "host:port" */
+  unsigned sessions;   /* PostgreSQL connections per broker */
 };
 
-/* Starts connecting and registers when connected. The session does not count for the node's
- * readiness. */
+/* Connects and registers. The connection does not affect the broker's readiness. */
 struct nodes *nodes_open(const struct nodes_options *options)
     __attribute__((returns_nonnull, warn_unused_result));
 
@@ -35,38 +34,39 @@ struct node_list {
   struct node_entry *entries; /* ordered by id */
 };
 
-/* The registered nodes as last read: a copy, which another thread may look at. */
+/* A copy of the last loaded list, which may be passed to another thread. */
 struct node_list nodes_list(const struct nodes *nodes, struct arena *arena);
 
-/* True once the broker has its number, which Kafka's protocol needs, or has failed to register. */
+/* True once the broker has its numeric Kafka id, or has failed to register. */
 bool nodes_is_settled(const struct nodes *nodes);
 
-/* The number of this node's address; 0 until it is known. */
+/* The numeric id of this broker's advertised address; 0 until it is known. */
 int32_t nodes_own_number(const struct nodes *nodes);
 
-/* Who the cluster is, for ever: a random number, and the same as a text for URLs. */
+/* The permanent, random cluster id (KIP-78), as bytes and as URL-safe text. */
 struct cluster_identity {
   uint8_t bytes[16];
   char text[23];
 };
 const struct cluster_identity *nodes_cluster(const struct nodes *nodes);
 
-/* True when another node is alive, and also when that is not known. */
+/* True if another broker is alive, or if that is unknown. */
 bool nodes_has_others(const struct nodes *nodes);
 
-/* A node has come or gone: reads the list soon. */
+/* Schedules a reload of the list after a broker has joined or left. */
 void nodes_refresh(struct nodes *nodes);
 
-/* Gives up this node's registration, for good: clients are sent elsewhere. */
+/* Deregisters this broker permanently, so that clients are directed to the others. */
 void nodes_leave(struct nodes *nodes);
 
-/* After nodes_leave(): nothing is left to wait for. Also when PostgreSQL cannot be reached: the
- * registration then ends with the session. */
+/* True once nodes_leave() has completed. Also true if PostgreSQL is unreachable, since the
+ * registration ends with the connection. */
 bool nodes_has_left(const struct nodes *nodes);
 
 void nodes_close(struct nodes *nodes);
 
-/* The nodes as they are now, for node_list_read(), whose texts are the rows'. */
+/* Lists the registered brokers. node_list_read() decodes the result; its strings point into the
+ * rows. */
 extern const struct control_statement nodes_registered;
 struct node_list node_list_read(const PGresult *rows, struct arena *arena);
 

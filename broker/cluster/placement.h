@@ -1,6 +1,6 @@
-/* Which node a partition or a group is best served by: rendezvous hashing, so that a node that
- * comes or goes moves only what it takes or had. Advice for locality; every node serves everything.
- * Pure. */
+/* Assigns partitions and groups to brokers by rendezvous hashing, so that a broker joining or
+ * leaving moves only its own share. This only improves locality: any broker can serve any request.
+ * Pure functions. */
 #ifndef PGCURSUS_CLUSTER_PLACEMENT_H
 #define PGCURSUS_CLUSTER_PLACEMENT_H
 
@@ -12,20 +12,20 @@
 
 struct node_entry {
   const char *id;
-  const char *address; /* "host:port" that clients are told */
-  int64_t started_at;  /* microseconds since 1970 */
+  const char *address; /* advertised "host:port" */
+  int64_t started_at;  /* Unix microseconds */
   int64_t last_seen;   /* likewise */
-  int32_t number;      /* of its address, for good: from 1 */
+  int32_t number;      /* permanent id of the address, from 1 */
   bool is_alive;
 };
 
-/* The node for a key among those that are alive, NULL when none is. Depends on the set of living
- * nodes only, so every node comes to the same result. */
+/* Chooses a live broker for a key; NULL if there is none. The result depends only on the set of
+ * live brokers, so all brokers agree on it. */
 const struct node_entry *placement_choose(const struct node_entry *nodes, size_t count,
                                           struct slice key);
 
-/* The same for a partition; `preferred` (may be empty) is the node that was elected, and is taken
- * while it lives. */
+/* Chooses a partition's leader. The elected broker `preferred` (may be empty) wins while it is
+ * alive. */
 const struct node_entry *placement_leader(const struct node_entry *nodes, size_t count,
                                           struct slice topic, int32_t partition,
                                           struct slice preferred);

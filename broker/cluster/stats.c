@@ -34,7 +34,7 @@ static CONTROL_STATEMENT(survey_topics,
                              " cleanup_policy, auth_policy, read_acl, retention_ms, retention_bytes"
                              " FROM pgcursus.survey_topics()",
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-static CONTROL_STATEMENT(survey_server,
+static CONTROL_STATEMENT(stats_server,
                          .sql =
                              "SELECT connections, connections_maximum, database_bytes,"
                              " standby_delay_seconds, slot_bytes FROM pgcursus.survey_server()",
@@ -43,38 +43,38 @@ static CONTROL_STATEMENT(survey_server,
 enum question { GROUPS, TOPICS, SERVER, QUESTIONS };
 
 static const struct control_statement *const statements[QUESTIONS] = {
-    [GROUPS] = &survey_groups, [TOPICS] = &survey_topics, [SERVER] = &survey_server};
+    [GROUPS] = &survey_groups, [TOPICS] = &survey_topics, [SERVER] = &stats_server};
 
-struct survey {
+struct stats {
   struct control_call call; /* first: callbacks get it */
   struct control *control;
-  int64_t most;
+  int64_t limit;
   bool is_asking;
   enum question asked;
   int64_t began_us, rest_until_us;
   int64_t shown_since_us; /* when that of the results began */
-  struct survey_wait *waits;
+  struct stats_wait *waits;
   PGresult *answers[QUESTIONS]; /* so far */
-  struct survey_results results;
+  struct stats_results results;
   PGresult *shown[QUESTIONS]; /* the results' texts are theirs */
   struct arena arena;         /* of the results */
 };
 
 /* ------------------------------------------------------------------ answers */
 
-static void read_groups(struct survey *survey, const PGresult *rows) {
+static void read_groups(struct stats *stats, const PGresult *rows) {
   int count = PQntuples(rows);
-  struct survey_group *groups = arena_allocate(&survey->arena, (size_t)count * sizeof *groups);
+  struct stats_group *groups = arena_allocate(&stats->arena, (size_t)count * sizeof *groups);
   for (int row = 0; row < count; row++) {
-    groups[row] = (struct survey_group){.group = PQgetvalue(rows, row, 0),
-                                        .topic = PQgetvalue(rows, row, 1),
-                                        .partition = db_get_int4(rows, row, 2),
-                                        .lag = db_get_int8(rows, row, 3),
-                                        .waits_seconds = db_get_float8(rows, row, 4)};
+    groups[row] = (struct stats_group){.group = PQgetvalue(rows, row, 0),
+                                       .topic = PQgetvalue(rows, row, 1),
+                                       .partition = db_get_int4(rows, row, 2),
+                                       .lag = db_get_int8(rows, row, 3),
+                                       .waits_seconds = db_get_float8(rows, row, 4)};
   }
-  survey->results.groups = groups;
-  survey->results.group_count = (size_t)count;
-  survey->results.group_total = count ? (size_t)db_get_int8(rows, 0, 5) : 0;
+  stats->results.groups = groups;
+  stats->results.group_count = (size_t)count;
+  stats->results.group_total = count ? (size_t)db_get_int8(rows, 0, 5) : 0;
 }
 
 static double limit_or_nan(const PGresult *rows, int row, int column) {
@@ -83,50 +83,49 @@ static double limit_or_nan(const PGresult *rows, int row, int column) {
 
 /* What was appended to the topic by the time of the survey before. Both are in the order of names.
  * A topic that was not there yet, or was emptied, has begun with nothing. */
-static int64_t appended_before(const struct survey_results *before, size_t *position,
-                               const struct survey_topic *topic) {
+static int64_t appended_before(const struct stats_results *before, size_t *position,
+                               const struct stats_topic *topic) {
   while (*position < before->topic_count &&
          strcmp(before->topics[*position].topic, topic->topic) < 0) {
     ++*position;
   }
   if (*position == before->topic_count) return 0;
-  const struct survey_topic *known = &before->topics[*position];
+  const struct stats_topic *known = &before->topics[*position];
   bool is_same = strcmp(known->topic, topic->topic) == 0 && known->appended <= topic->appended;
   return is_same ? known->appended : 0;
 }
 
-static void read_topics(struct survey *survey, const PGresult *rows,
-                        const struct survey_results *before) {
+static void read_topics(struct stats *stats, const PGresult *rows,
+                        const struct stats_results *before) {
   int count = PQntuples(rows);
   double seconds = (double)(clock_monotonic_us() - before->taken_us) / 1e6;
-  struct survey_topic *topics = arena_allocate(&survey->arena, (size_t)count * sizeof *topics);
+  struct stats_topic *topics = arena_allocate(&stats->arena, (size_t)count * sizeof *topics);
   size_t position = 0;
   for (int row = 0; row < count; row++) {
-    topics[row] = (struct survey_topic){.topic = PQgetvalue(rows, row, 0),
-                                        .partitions = db_get_int4(rows, row, 1),
-                                        .records = db_get_int8(rows, row, 2),
-                                        .bytes = db_get_int8(rows, row, 3),
-                                        .appended = db_get_int8(rows, row, 4),
-                                        .record_bytes = db_get_float8(rows, row, 5),
-                                        .cleanup_policy = PQgetvalue(rows, row, 6),
-                                        .auth_policy = PQgetvalue(rows, row, 7),
-                                        .read_acl = PQgetvalue(rows, row, 8),
-                                        .retention_ms = limit_or_nan(rows, row, 9),
-                                        .retention_bytes = limit_or_nan(rows, row, 10)};
+    topics[row] = (struct stats_topic){.topic = PQgetvalue(rows, row, 0),
+                                       .partitions = db_get_int4(rows, row, 1),
+                                       .records = db_get_int8(rows, row, 2),
+                                       .bytes = db_get_int8(rows, row, 3),
+                                       .appended = db_get_int8(rows, row, 4),
+                                       .record_bytes = db_get_float8(rows, row, 5),
+                                       .cleanup_policy = PQgetvalue(rows, row, 6),
+                                       .auth_policy = PQgetvalue(rows, row, 7),
+                                       .read_acl = PQgetvalue(rows, row, 8),
+                                       .retention_ms = limit_or_nan(rows, row, 9),
+                                       .retention_bytes = limit_or_nan(rows, row, 10)};
     int64_t news = topics[row].appended - appended_before(before, &position, &topics[row]);
     topics[row].records_per_second = before->taken_us ? (double)news / seconds : NAN;
   }
-  survey->results.topics = topics;
-  survey->results.topic_count = (size_t)count;
+  stats->results.topics = topics;
+  stats->results.topic_count = (size_t)count;
 }
 
-static void read_server(struct survey *survey, const PGresult *rows) {
-  survey->results.server =
-      (struct survey_server){.connections = db_get_int4(rows, 0, 0),
-                             .connections_maximum = db_get_int4(rows, 0, 1),
-                             .database_bytes = db_get_int8(rows, 0, 2),
-                             .standby_delay_seconds = db_get_float8(rows, 0, 3),
-                             .slot_bytes = db_get_int8(rows, 0, 4)};
+static void read_server(struct stats *stats, const PGresult *rows) {
+  stats->results.server = (struct stats_server){.connections = db_get_int4(rows, 0, 0),
+                                                .connections_maximum = db_get_int4(rows, 0, 1),
+                                                .database_bytes = db_get_int8(rows, 0, 2),
+                                                .standby_delay_seconds = db_get_float8(rows, 0, 3),
+                                                .slot_bytes = db_get_int8(rows, 0, 4)};
 }
 
 static void drop_answers(PGresult *answers[static QUESTIONS]) {
@@ -137,18 +136,18 @@ static void drop_answers(PGresult *answers[static QUESTIONS]) {
 }
 
 /* The results before are needed until the new ones are there. */
-static void show_answers(struct survey *survey) {
-  struct arena arena = survey->arena;
-  const struct survey_results before = survey->results;
+static void show_answers(struct stats *stats) {
+  struct arena arena = stats->arena;
+  const struct stats_results before = stats->results;
   PGresult *shown[QUESTIONS];
-  memcpy(shown, survey->shown, sizeof shown);
-  memcpy(survey->shown, survey->answers, sizeof survey->shown);
-  memset(survey->answers, 0, sizeof survey->answers);
-  survey->arena = (struct arena){0};
-  read_groups(survey, survey->shown[GROUPS]);
-  read_topics(survey, survey->shown[TOPICS], &before);
-  read_server(survey, survey->shown[SERVER]);
-  survey->results.taken_us = clock_monotonic_us();
+  memcpy(shown, stats->shown, sizeof shown);
+  memcpy(stats->shown, stats->answers, sizeof stats->shown);
+  memset(stats->answers, 0, sizeof stats->answers);
+  stats->arena = (struct arena){0};
+  read_groups(stats, stats->shown[GROUPS]);
+  read_topics(stats, stats->shown[TOPICS], &before);
+  read_server(stats, stats->shown[SERVER]);
+  stats->results.taken_us = clock_monotonic_us();
   drop_answers(shown);
   arena_release(&arena);
 }
@@ -157,84 +156,84 @@ static void show_answers(struct survey *survey) {
 
 static void survey_on_answer(struct control_call *call, const struct control_result *result);
 
-static void ask(struct survey *survey, enum question question) {
-  survey->asked = question;
-  survey->call = (struct control_call){.statement = statements[question],
-                                       .deadline_us = clock_monotonic_us() + TIMEOUT_US,
-                                       .on_done = survey_on_answer,
-                                       .keeps_rows = true};
-  control_submit(survey->control, &survey->call, DB_VALUES(db_number(survey->most)));
+static void ask(struct stats *stats, enum question question) {
+  stats->asked = question;
+  stats->call = (struct control_call){.statement = statements[question],
+                                      .deadline_us = clock_monotonic_us() + TIMEOUT_US,
+                                      .on_done = survey_on_answer,
+                                      .keeps_rows = true};
+  control_submit(stats->control, &stats->call, DB_VALUES(db_number(stats->limit)));
 }
 
-static void begin(struct survey *survey) {
-  survey->is_asking = true;
-  survey->began_us = clock_monotonic_us();
-  ask(survey, GROUPS);
+static void begin(struct stats *stats) {
+  stats->is_asking = true;
+  stats->began_us = clock_monotonic_us();
+  ask(stats, GROUPS);
 }
 
 /* Those who want to see what they have done since it began wait for the next one. */
-static void end_waits(struct survey *survey, bool is_taken) {
-  struct survey_wait *waits = survey->waits, *wait, *next;
-  survey->waits = NULL;
+static void end_waits(struct stats *stats, bool is_taken) {
+  struct stats_wait *waits = stats->waits, *wait, *next;
+  stats->waits = NULL;
   LL_FOREACH_SAFE(waits, wait, next) {
-    if (is_taken && wait->since_us > survey->began_us) {
-      LL_PREPEND(survey->waits, wait);
+    if (is_taken && wait->since_us > stats->began_us) {
+      LL_PREPEND(stats->waits, wait);
     } else {
-      wait->on_done(wait, is_taken ? &survey->results : NULL);
+      wait->on_done(wait, is_taken ? &stats->results : NULL);
     }
   }
-  if (survey->waits && !survey->is_asking) begin(survey);
+  if (stats->waits && !stats->is_asking) begin(stats);
 }
 
-void survey_wait(struct survey *survey, struct survey_wait *wait, int64_t since_us) {
-  const struct survey_results *results = survey_latest(survey, INT64_MAX);
+void stats_wait(struct stats *stats, struct stats_wait *wait, int64_t since_us) {
+  const struct stats_results *results = stats_latest(stats, INT64_MAX);
   wait->since_us = since_us;
-  if (results && survey->shown_since_us >= since_us) {
+  if (results && stats->shown_since_us >= since_us) {
     wait->on_done(wait, results);
     return;
   }
-  LL_PREPEND(survey->waits, wait);
-  if (!survey->is_asking) begin(survey);
+  LL_PREPEND(stats->waits, wait);
+  if (!stats->is_asking) begin(stats);
 }
 
 static void survey_on_answer(struct control_call *call, const struct control_result *result) {
-  struct survey *survey = (struct survey *)call;
+  struct stats *stats = (struct stats *)call;
   bool is_answered = result->status == CONTROL_OK;
-  if (is_answered) survey->answers[survey->asked] = result->rows;
-  if (is_answered && survey->asked + 1 < QUESTIONS) {
-    ask(survey, survey->asked + 1);
+  if (is_answered) stats->answers[stats->asked] = result->rows;
+  if (is_answered && stats->asked + 1 < QUESTIONS) {
+    ask(stats, stats->asked + 1);
     return;
   }
   if (is_answered) {
-    show_answers(survey);
-    survey->shown_since_us = survey->began_us;
+    show_answers(stats);
+    stats->shown_since_us = stats->began_us;
   }
-  drop_answers(survey->answers);
+  drop_answers(stats->answers);
   int64_t now = clock_monotonic_us();
-  survey->rest_until_us = now + (now - survey->began_us) * REST_FACTOR;
-  survey->is_asking = false;
-  end_waits(survey, is_answered);
+  stats->rest_until_us = now + (now - stats->began_us) * REST_FACTOR;
+  stats->is_asking = false;
+  end_waits(stats, is_answered);
 }
 
-const struct survey_results *survey_latest(struct survey *survey, int64_t age_us) {
+const struct stats_results *stats_latest(struct stats *stats, int64_t age_us) {
   int64_t now = clock_monotonic_us();
-  int64_t taken_us = survey->results.taken_us;
+  int64_t taken_us = stats->results.taken_us;
   bool is_old = taken_us == 0 || now - taken_us > age_us;
-  if (is_old && !survey->is_asking && now >= survey->rest_until_us) {
-    begin(survey);
+  if (is_old && !stats->is_asking && now >= stats->rest_until_us) {
+    begin(stats);
   }
-  return taken_us && now - taken_us < USELESS_AGE_US ? &survey->results : NULL;
+  return taken_us && now - taken_us < USELESS_AGE_US ? &stats->results : NULL;
 }
 
 /* ------------------------------------------------------------------ metrics */
 
-static void write_groups(const struct survey_results *results, struct buffer *out) {
+static void write_groups(const struct stats_results *results, struct buffer *out) {
   static const char lag[] = "pgcursus_group_lag_records";
   static const char waits[] = "pgcursus_group_lag_seconds";
   char partition[12];
   metrics_append_gauge(out, lag, "Records that a consumer group has not read yet.");
   for (size_t i = 0; i < results->group_count; i++) {
-    const struct survey_group *row = &results->groups[i];
+    const struct stats_group *row = &results->groups[i];
     snprintf(partition, sizeof partition, "%d", row->partition);
     metrics_append_sample(out, lag, (double)row->lag, "group", row->group, "topic", row->topic,
                           "partition", partition, NULL);
@@ -244,7 +243,7 @@ static void write_groups(const struct survey_results *results, struct buffer *ou
                        "in the partition where it is longest.");
   double longest = 0;
   for (size_t i = 0; i < results->group_count; i++) {
-    const struct survey_group *row = &results->groups[i], *next = row + 1;
+    const struct stats_group *row = &results->groups[i], *next = row + 1;
     if (row->waits_seconds > longest) longest = row->waits_seconds;
     if (i + 1 < results->group_count && strcmp(row->group, next->group) == 0 &&
         strcmp(row->topic, next->topic) == 0) {
@@ -256,19 +255,19 @@ static void write_groups(const struct survey_results *results, struct buffer *ou
 }
 
 static int compare_sizes(const void *a, const void *b) {
-  int64_t size = (*(const struct survey_topic *const *)a)->bytes;
-  int64_t other = (*(const struct survey_topic *const *)b)->bytes;
+  int64_t size = (*(const struct stats_topic *const *)a)->bytes;
+  int64_t other = (*(const struct stats_topic *const *)b)->bytes;
   return (size < other) - (size > other);
 }
 
 /* The largest ones. */
-static void write_topics(const struct survey_results *results, size_t most, struct buffer *out) {
+static void write_topics(const struct stats_results *results, size_t limit, struct buffer *out) {
   static const char records[] = "pgcursus_topic_records", bytes[] = "pgcursus_topic_bytes";
   size_t count = results->topic_count;
-  const struct survey_topic **topics = memory_allocate((count + 1) * sizeof *topics);
+  const struct stats_topic **topics = memory_allocate((count + 1) * sizeof *topics);
   for (size_t i = 0; i < count; i++) topics[i] = &results->topics[i];
   qsort(topics, count, sizeof *topics, compare_sizes);
-  if (count > most) count = most;
+  if (count > limit) count = limit;
   metrics_append_gauge(out, records, "Records that a topic holds, at most.");
   for (size_t i = 0; i < count; i++) {
     metrics_append_sample(out, records, (double)topics[i]->records, "topic", topics[i]->topic,
@@ -286,14 +285,14 @@ static void write_gauge(struct buffer *out, const char *name, double value, cons
   metrics_append_sample(out, name, value, NULL);
 }
 
-void survey_write_metrics(struct survey *survey, struct buffer *out) {
-  const struct survey_results *results = survey_latest(survey, METRICS_AGE_US);
+void stats_write_metrics(struct stats *stats, struct buffer *out) {
+  const struct stats_results *results = stats_latest(stats, METRICS_AGE_US);
   if (results == NULL) return;
-  const struct survey_server *server = &results->server;
+  const struct stats_server *server = &results->server;
   write_groups(results, out);
-  size_t most = (size_t)survey->most;
-  write_topics(results, most, out);
-  size_t topics_left_out = results->topic_count > most ? results->topic_count - most : 0;
+  size_t limit = (size_t)stats->limit;
+  write_topics(results, limit, out);
+  size_t topics_left_out = results->topic_count > limit ? results->topic_count - limit : 0;
   write_gauge(out, "pgcursus_metrics_omitted_series",
               (double)(results->group_total - results->group_count + topics_left_out),
               "Partitions of groups, and topics, beyond metrics_max_series.");
@@ -313,17 +312,17 @@ void survey_write_metrics(struct survey *survey, struct buffer *out) {
 
 /* ------------------------------------------------------------------ life */
 
-struct survey *survey_open(struct control *control, int64_t most) {
-  struct survey *survey = memory_allocate_zeroed(1, sizeof *survey);
-  survey->control = control;
-  survey->most = most;
-  return survey;
+struct stats *stats_open(struct control *control, int64_t limit) {
+  struct stats *stats = memory_allocate_zeroed(1, sizeof *stats);
+  stats->control = control;
+  stats->limit = limit;
+  return stats;
 }
 
-void survey_close(struct survey *survey) {
-  if (survey == NULL) return;
-  drop_answers(survey->answers);
-  drop_answers(survey->shown);
-  arena_release(&survey->arena);
-  free(survey);
+void stats_close(struct stats *stats) {
+  if (stats == NULL) return;
+  drop_answers(stats->answers);
+  drop_answers(stats->shown);
+  arena_release(&stats->arena);
+  free(stats);
 }

@@ -28,7 +28,7 @@ enum peer_column {
 };
 
 static CONTROL_STATEMENT(
-    peer_join,
+    classic_join,
     .sql = "SELECT " PEER_COLUMNS
            " FROM pgcursus.peer_join($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, "
            "$15, $16)",
@@ -36,7 +36,7 @@ static CONTROL_STATEMENT(
               DB_TEXT, DB_TEXT_ARRAY, DB_BYTEA_ARRAY, DB_TEXT_ARRAY, DB_BOOL, DB_BOOL, DB_INT4},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true);
 static CONTROL_STATEMENT(
-    peer_sync,
+    classic_sync,
     .sql = "SELECT " PEER_COLUMNS " FROM pgcursus.peer_sync($1, $2, $3, $4, $5, $6, $7, $8)",
     .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_TEXT, DB_TEXT, DB_TEXT_ARRAY, DB_BYTEA_ARRAY},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true);
@@ -56,17 +56,17 @@ static CONTROL_STATEMENT(peer_leave, .sql = "SELECT pgcursus.peer_leave($1, $2, 
                          .types = {DB_TEXT, DB_TEXT_ARRAY, DB_TEXT_ARRAY},
                          .isolation = CONTROL_READ_COMMITTED, .is_exclusive = true);
 
-CONTROL_STATEMENT(peer_groups,
+CONTROL_STATEMENT(classic_groups_describe,
                   .sql =
                       "SELECT name, state, protocol_type, protocol, member_format, member_id, "
                       "instance_id, client_id, client_host, metadata, assignment, topics, "
                       "partitions, pgcursus.group_generation(name) FROM pgcursus.peer_groups($1) "
                       "ORDER BY name COLLATE \"C\", member_id",
                   .types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-CONTROL_STATEMENT(peer_remove_group, .sql = "SELECT pgcursus.remove_group($1)", .types = {DB_TEXT},
-                  .is_exclusive = true);
+CONTROL_STATEMENT(classic_group_delete, .sql = "SELECT pgcursus.remove_group($1)",
+                  .types = {DB_TEXT}, .is_exclusive = true);
 
-const char *peers_state_name(struct slice state) {
+const char *classic_group_state_name(struct slice state) {
   static const char *const states[][2] = {{"empty", "Empty"},
                                           {"joining", "PreparingRebalance"},
                                           {"syncing", "CompletingRebalance"},
@@ -79,30 +79,31 @@ const char *peers_state_name(struct slice state) {
 
 /* ------------------------------------------------------------------ answers */
 
-static enum peer_status peer_status_of(struct slice word) {
+static enum classic_status peer_status_of(struct slice word) {
   static const struct {
     const char *word;
-    enum peer_status status;
+    enum classic_status status;
   } words[] = {
-      {"done", PEER_DONE},
-      {"id_needed", PEER_ID_NEEDED},
-      {"unknown_group", PEER_UNKNOWN_GROUP},
-      {"unknown_member", PEER_UNKNOWN_MEMBER},
-      {"fenced_instance", PEER_FENCED},
-      {"wrong_generation", PEER_WRONG_GENERATION},
-      {"inconsistent", PEER_INCONSISTENT},
-      {"rebalancing", PEER_REBALANCING},
+      {"done", CLASSIC_OK},
+      {"id_needed", CLASSIC_MEMBER_ID_REQUIRED},
+      {"unknown_group", CLASSIC_UNKNOWN_GROUP},
+      {"unknown_member", CLASSIC_UNKNOWN_MEMBER},
+      {"fenced_instance", CLASSIC_FENCED},
+      {"wrong_generation", CLASSIC_ILLEGAL_GENERATION},
+      {"inconsistent", CLASSIC_INCONSISTENT_PROTOCOL},
+      {"rebalancing", CLASSIC_REBALANCING},
   };
-  if (word.data == NULL) return PEER_DONE;
+  if (word.data == NULL) return CLASSIC_OK;
   for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
     if (slice_equals_text(word, words[i].word)) return words[i].status;
   }
-  return PEER_FAILED;
+  return CLASSIC_FAILED;
 }
 
-enum peer_status peers_failure(const struct control_result *result) {
-  return result->status == CONTROL_FAILED || result->status == CONTROL_REJECTED ? PEER_FAILED
-                                                                                : PEER_UNAVAILABLE;
+enum classic_status classic_status_of_failure(const struct control_result *result) {
+  return result->status == CONTROL_FAILED || result->status == CONTROL_REJECTED
+             ? CLASSIC_FAILED
+             : CLASSIC_UNAVAILABLE;
 }
 
 static struct slice not_null(struct slice text) {
@@ -110,21 +111,21 @@ static struct slice not_null(struct slice text) {
 }
 
 static void peer_list_members(struct request *request, const PGresult *rows,
-                              struct peer_answer *answer) {
+                              struct classic_result *answer) {
   struct cursor members, instances, metadata;
   answer->member_count = db_array_open(&members, db_get_bytes(rows, 0, PEER_MEMBERS));
   db_array_open(&instances, db_get_bytes(rows, 0, PEER_INSTANCES));
   db_array_open(&metadata, db_get_bytes(rows, 0, PEER_METADATA));
   answer->members = arena_allocate(&request->arena, answer->member_count * sizeof *answer->members);
   for (uint32_t i = 0; i < answer->member_count; i++) {
-    answer->members[i] = (struct peer_member){.id = db_array_next(&members),
-                                              .instance = db_array_next(&instances),
-                                              .metadata = db_array_next(&metadata)};
+    answer->members[i] = (struct classic_member){.id = db_array_next(&members),
+                                                 .instance = db_array_next(&instances),
+                                                 .metadata = db_array_next(&metadata)};
   }
 }
 
-static struct peer_answer peer_read_answer(struct request *request, const PGresult *rows) {
-  struct peer_answer answer = {
+static struct classic_result peer_read_answer(struct request *request, const PGresult *rows) {
+  struct classic_result answer = {
       .status = peer_status_of(db_get_bytes(rows, 0, PEER_STATUS)),
       .member_id = not_null(db_get_bytes(rows, 0, PEER_MEMBER_ID)),
       .generation = db_get_int8(rows, 0, PEER_GENERATION),
@@ -150,63 +151,63 @@ static bool peer_must_wait(struct parked *parked, const struct control_result *r
 
 /* ------------------------------------------------------------------ joining */
 
-static void join_end(struct request *request, enum peer_status status) {
-  const struct peer_join *join = request->state;
-  join->on_done(request, &(struct peer_answer){.status = status,
-                                               .member_id = not_null(join->member),
-                                               .assignment = slice_text("")});
+static void join_end(struct request *request, enum classic_status status) {
+  const struct classic_join *join = request->state;
+  join->on_done(request, &(struct classic_result){.status = status,
+                                                  .member_id = not_null(join->member),
+                                                  .assignment = slice_text("")});
 }
 
-static void join_on_left(struct request *request, enum peer_status status,
-                         const enum peer_status *of_members) {
+static void join_on_left(struct request *request, enum classic_status status,
+                         const enum classic_status *of_members) {
   (void)status;
   (void)of_members;
-  join_end(request, PEER_GIVEN_UP);
+  join_end(request, CLASSIC_CANCELLED);
 }
 
 /* A member that never hears of its id would keep the others waiting. */
 static void join_give_up(struct request *request) {
-  const struct peer_join *join = request->state;
-  if (!join->leaves_unheard || join->member.length == 0) {
-    join_end(request, PEER_GIVEN_UP);
+  const struct classic_join *join = request->state;
+  if (!join->leaves_if_disconnected || join->member.length == 0) {
+    join_end(request, CLASSIC_CANCELLED);
     return;
   }
-  struct peer_member *member = arena_allocate_zeroed(&request->arena, sizeof *member);
+  struct classic_member *member = arena_allocate_zeroed(&request->arena, sizeof *member);
   member->id = join->member;
-  peers_leave(request, join->group, member, 1, join_on_left);
+  classic_group_leave(request, join->group, member, 1, join_on_left);
 }
 
 static void join_on_answer(struct request *request, const struct control_result *result) {
-  struct peer_join *join = request->state;
+  struct classic_join *join = request->state;
   if (result->status == CONTROL_OK) {
     join->member = not_null(db_get_bytes(result->rows, 0, PEER_MEMBER_ID));
   }
   if (peer_must_wait((struct parked *)join, result)) return;
   parked_end((struct parked *)join);
-  if (join->is_given_up && join->leaves_unheard) {
+  if (join->is_cancelled && join->leaves_if_disconnected) {
     join_give_up(request);
     return;
   }
   if (result->status != CONTROL_OK) {
-    join_end(request, peers_failure(result));
+    join_end(request, classic_status_of_failure(result));
     return;
   }
-  const struct peer_answer answer = peer_read_answer(request, result->rows);
+  const struct classic_result answer = peer_read_answer(request, result->rows);
   join->on_done(request, &answer);
 }
 
 static void join_ask(struct request *request) {
-  const struct peer_join *join = request->state;
+  const struct classic_join *join = request->state;
   const char *host = arena_format(&request->arena, "/%s", client_peer(request->client));
-  request_ask(
-      request, &peer_join,
+  request_query(
+      request, &classic_join,
       DB_VALUES(db_text(join->group), db_text(not_null(join->member)), db_text(join->new_id),
                 db_text(join->instance), db_text(not_null(join->client_id)),
                 db_text(slice_text(host)), db_number(join->session_ms),
                 db_number(join->rebalance_ms), db_text(slice_text(join->format)),
                 db_text(join->type), db_text(join->names), db_text(join->metadata),
                 db_text(join->topics), db_number(join->needs_id), db_number(join->may_skip),
-                db_number(join->first_wait_ms)),
+                db_number(join->initial_delay_ms)),
       join_on_answer);
 }
 
@@ -221,71 +222,73 @@ static void add_pair(struct db_array *texts, struct db_array *bytes, struct slic
   db_array_add_bytes(bytes, value);
 }
 
-void peer_join_add(struct peer_join *join, struct slice protocol, struct slice metadata) {
+void classic_join_add_protocol(struct classic_join *join, struct slice protocol,
+                               struct slice metadata) {
   add_pair(&join->protocol_names, &join->protocol_metadata, protocol, metadata);
 }
 
-void peers_join(struct request *request, struct peer_join *join) {
-  peer_join_add(join, slice_of(NULL, 0), slice_of(NULL, 0)); /* there may be none */
+void classic_group_join(struct request *request, struct classic_join *join) {
+  classic_join_add_protocol(join, slice_of(NULL, 0), slice_of(NULL, 0)); /* there may be none */
   join->names = db_array_keep(&join->protocol_names, &request->arena);
   join->metadata = db_array_keep(&join->protocol_metadata, &request->arena);
   join->request = request;
-  join->ask = join_ask;
-  join->give_up = join_give_up;
+  join->query = join_ask;
+  join->cancel = join_give_up;
   request->state = join;
   parked_begin((struct parked *)join);
 }
 
 /* ------------------------------------------------------------------ parts */
 
-static void sync_end(struct request *request, enum peer_status status) {
-  const struct peer_sync *sync = request->state;
-  sync->on_done(request, &(struct peer_answer){.status = status, .assignment = slice_text("")});
+static void sync_end(struct request *request, enum classic_status status) {
+  const struct classic_sync *sync = request->state;
+  sync->on_done(request, &(struct classic_result){.status = status, .assignment = slice_text("")});
 }
 
 static void sync_give_up(struct request *request) {
-  sync_end(request, PEER_GIVEN_UP);
+  sync_end(request, CLASSIC_CANCELLED);
 }
 
 static void sync_on_answer(struct request *request, const struct control_result *result) {
-  struct peer_sync *sync = request->state;
+  struct classic_sync *sync = request->state;
   if (peer_must_wait((struct parked *)sync, result)) {
     sync->has_waited = true;
     return;
   }
   parked_end((struct parked *)sync);
   if (result->status != CONTROL_OK) {
-    sync_end(request, peers_failure(result));
+    sync_end(request, classic_status_of_failure(result));
     return;
   }
-  struct peer_answer answer = peer_read_answer(request, result->rows);
-  if (sync->is_lenient && sync->has_waited && answer.status != PEER_DONE) {
-    sync_end(request, PEER_DONE);
+  struct classic_result answer = peer_read_answer(request, result->rows);
+  if (sync->is_lenient && sync->has_waited && answer.status != CLASSIC_OK) {
+    sync_end(request, CLASSIC_OK);
   } else {
     sync->on_done(request, &answer);
   }
 }
 
 static void sync_ask(struct request *request) {
-  const struct peer_sync *sync = request->state;
-  request_ask(request, sync->is_lenient ? &peer_sync_late : &peer_sync,
-              DB_VALUES(db_text(sync->group), db_text(sync->member), db_text(sync->instance),
-                        db_number(sync->generation), db_text(sync->type), db_text(sync->protocol),
-                        db_text(sync->members), db_text(sync->parts)),
-              sync_on_answer);
+  const struct classic_sync *sync = request->state;
+  request_query(request, sync->is_lenient ? &peer_sync_late : &classic_sync,
+                DB_VALUES(db_text(sync->group), db_text(sync->member), db_text(sync->instance),
+                          db_number(sync->generation), db_text(sync->type), db_text(sync->protocol),
+                          db_text(sync->members), db_text(sync->parts)),
+                sync_on_answer);
 }
 
-void peer_sync_add(struct peer_sync *sync, struct slice member, struct slice part) {
+void classic_sync_add_assignment(struct classic_sync *sync, struct slice member,
+                                 struct slice part) {
   add_pair(&sync->part_members, &sync->part_details, member, part);
 }
 
-void peers_sync(struct request *request, struct peer_sync *sync) {
-  peer_sync_add(sync, slice_of(NULL, 0), slice_of(NULL, 0));
+void classic_group_sync(struct request *request, struct classic_sync *sync) {
+  classic_sync_add_assignment(sync, slice_of(NULL, 0), slice_of(NULL, 0));
   sync->members = db_array_keep(&sync->part_members, &request->arena);
   sync->parts = db_array_keep(&sync->part_details, &request->arena);
   sync->request = request;
-  sync->ask = sync_ask;
-  sync->give_up = sync_give_up;
+  sync->query = sync_ask;
+  sync->cancel = sync_give_up;
   request->state = sync;
   parked_begin((struct parked *)sync);
 }
@@ -295,17 +298,17 @@ void peers_sync(struct request *request, struct peer_sync *sync) {
 struct peer_beat {
   uint64_t changes; /* of groups, when PostgreSQL was asked */
   struct slice group, member;
-  void (*on_done)(struct request *request, enum peer_status status);
+  void (*on_done)(struct request *request, enum classic_status status);
 };
 
 static void beat_on_answer(struct request *request, const struct control_result *result) {
   const struct peer_beat *beat = request->state;
   if (result->status != CONTROL_OK) {
-    beat->on_done(request, peers_failure(result));
+    beat->on_done(request, classic_status_of_failure(result));
     return;
   }
-  enum peer_status status = peer_status_of(db_get_bytes(result->rows, 0, 0));
-  if (status == PEER_DONE) {
+  enum classic_status status = peer_status_of(db_get_bytes(result->rows, 0, 0));
+  if (status == CLASSIC_OK) {
     heartbeats_learn(request->front_end->heartbeats, beat->changes, beat->group, beat->member,
                      slice_of(NULL, 0), db_get_int8(result->rows, 0, 1),
                      db_get_int8(result->rows, 0, 2));
@@ -313,21 +316,22 @@ static void beat_on_answer(struct request *request, const struct control_result 
   beat->on_done(request, status);
 }
 
-void peers_beat(struct request *request, struct slice group, struct slice member,
-                struct slice instance, int64_t generation,
-                void (*on_done)(struct request *request, enum peer_status status)) {
+void classic_group_heartbeat(struct request *request, struct slice group, struct slice member,
+                             struct slice instance, int64_t generation,
+                             void (*on_done)(struct request *request, enum classic_status status)) {
   struct heartbeats *heartbeats = request->front_end->heartbeats;
   int64_t current;
-  if (heartbeats_beat(heartbeats, group, member, slice_of(NULL, 0), &generation, &current)) {
-    on_done(request, PEER_DONE);
+  if (heartbeats_accept(heartbeats, group, member, slice_of(NULL, 0), &generation, &current)) {
+    on_done(request, CLASSIC_OK);
     return;
   }
   struct peer_beat *beat = arena_allocate(&request->arena, sizeof *beat);
   *beat = (struct peer_beat){heartbeats_changes(heartbeats), group, member, on_done};
   request->state = beat;
-  request_ask(request, &peer_beat,
-              DB_VALUES(db_text(group), db_text(member), db_text(instance), db_number(generation)),
-              beat_on_answer);
+  request_query(
+      request, &peer_beat,
+      DB_VALUES(db_text(group), db_text(member), db_text(instance), db_number(generation)),
+      beat_on_answer);
 }
 
 /* ------------------------------------------------------------------ leaving */
@@ -335,29 +339,29 @@ void peers_beat(struct request *request, struct slice group, struct slice member
 struct peer_leave {
   void *state; /* what the request had before */
   uint32_t count;
-  void (*on_done)(struct request *request, enum peer_status status,
-                  const enum peer_status *of_members);
+  void (*on_done)(struct request *request, enum classic_status status,
+                  const enum classic_status *of_members);
 };
 
 static void leave_on_answer(struct request *request, const struct control_result *result) {
   const struct peer_leave *leave = request->state;
   request->state = leave->state;
   if (result->status != CONTROL_OK) {
-    leave->on_done(request, peers_failure(result), NULL);
+    leave->on_done(request, classic_status_of_failure(result), NULL);
     return;
   }
-  enum peer_status *statuses =
+  enum classic_status *statuses =
       arena_allocate(&request->arena, (leave->count + 1) * sizeof *statuses);
   struct cursor words;
   db_array_open(&words, db_get_bytes(result->rows, 0, 0));
   for (uint32_t i = 0; i < leave->count; i++) statuses[i] = peer_status_of(db_array_next(&words));
-  leave->on_done(request, PEER_DONE, statuses);
+  leave->on_done(request, CLASSIC_OK, statuses);
 }
 
-void peers_leave(struct request *request, struct slice group, const struct peer_member *members,
-                 uint32_t count,
-                 void (*on_done)(struct request *request, enum peer_status status,
-                                 const enum peer_status *of_members)) {
+void classic_group_leave(struct request *request, struct slice group,
+                         const struct classic_member *members, uint32_t count,
+                         void (*on_done)(struct request *request, enum classic_status status,
+                                         const enum classic_status *of_members)) {
   struct db_array ids = {0}, instances = {0};
   db_array_begin(&ids, DB_TEXT);
   db_array_begin(&instances, DB_TEXT);
@@ -372,22 +376,22 @@ void peers_leave(struct request *request, struct slice group, const struct peer_
   struct peer_leave *leave = arena_allocate(&request->arena, sizeof *leave);
   *leave = (struct peer_leave){.state = request->state, .count = count, .on_done = on_done};
   request->state = leave;
-  request_ask(request, &peer_leave,
-              DB_VALUES(db_text(group), db_text(db_array_keep(&ids, &request->arena)),
-                        db_text(db_array_keep(&instances, &request->arena))),
-              leave_on_answer);
+  request_query(request, &peer_leave,
+                DB_VALUES(db_text(group), db_text(db_array_keep(&ids, &request->arena)),
+                          db_text(db_array_keep(&instances, &request->arena))),
+                leave_on_answer);
 }
 
 /* ------------------------------------------------------------------ names */
 
 #define NAME_LENGTH 1000u
 
-bool peers_name_is_valid(struct slice name) {
+bool classic_name_is_valid(struct slice name) {
   return name.length <= NAME_LENGTH && text_is_utf8(name) &&
          (name.length == 0 || memchr(name.data, 0, name.length) == NULL);
 }
 
-bool peers_new_uuid(struct message_uuid *uuid) {
+bool classic_new_uuid(struct message_uuid *uuid) {
   uint8_t *bytes = uuid->bytes;
   if (getrandom(bytes, sizeof uuid->bytes, 0) != sizeof uuid->bytes) return false;
   bytes[6] = (uint8_t)((bytes[6] & 0x0F) | 0x40);
@@ -395,9 +399,9 @@ bool peers_new_uuid(struct message_uuid *uuid) {
   return true;
 }
 
-struct slice peers_new_id(struct request *request, struct slice name) {
+struct slice classic_new_member_id(struct request *request, struct slice name) {
   struct message_uuid made;
-  if (!peers_new_uuid(&made)) return slice_of(NULL, 0);
+  if (!classic_new_uuid(&made)) return slice_of(NULL, 0);
   char uuid[37], *at = uuid;
   for (unsigned i = 0; i < sizeof made.bytes; i++) {
     if (i == 4 || i == 6 || i == 8 || i == 10) *at++ = '-';

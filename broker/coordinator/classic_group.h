@@ -1,7 +1,7 @@
-/* Members of groups that divide the partitions among themselves. First all of them join; then the
- * one who leads says who gets what, and all fetch their parts. Both steps wait for others, for
- * minutes if need be, and what members tell each other passes through here unread. The rules are in
- * SQL (sql/functions/peer), so members of one group may sit on different nodes. */
+/* Group coordinator for the classic rebalance protocol. All members join (JoinGroup), the leader
+ * computes the assignment, and each member fetches its share (SyncGroup). Either step may wait
+ * minutes for other members. Member metadata and assignments are opaque here. The state machine is
+ * in SQL, so the members of a group may be connected to different brokers. */
 #ifndef PGCURSUS_COORDINATOR_CLASSIC_GROUP_H
 #define PGCURSUS_COORDINATOR_CLASSIC_GROUP_H
 
@@ -16,110 +16,112 @@
 struct control_result;
 struct request;
 
-enum peer_status {
-  PEER_DONE,
-  PEER_ID_NEEDED, /* come again with the id of the answer */
-  PEER_UNKNOWN_GROUP,
-  PEER_UNKNOWN_MEMBER,
-  PEER_FENCED, /* somebody else has taken its name since */
-  PEER_WRONG_GENERATION,
-  PEER_INCONSISTENT, /* it has no protocol in common with the others */
-  PEER_REBALANCING,  /* join again */
-  PEER_GIVEN_UP,     /* the node stops, or the client has gone */
-  PEER_UNAVAILABLE,  /* PostgreSQL cannot be asked now */
-  PEER_FAILED,
+enum classic_status {
+  CLASSIC_OK,
+  CLASSIC_MEMBER_ID_REQUIRED, /* rejoin with the returned member id (KIP-394) */
+  CLASSIC_UNKNOWN_GROUP,
+  CLASSIC_UNKNOWN_MEMBER,
+  CLASSIC_FENCED, /* another member has taken its instance id (KIP-345) */
+  CLASSIC_ILLEGAL_GENERATION,
+  CLASSIC_INCONSISTENT_PROTOCOL, /* no protocol in common with the other members */
+  CLASSIC_REBALANCING,           /* the member must rejoin */
+  CLASSIC_CANCELLED,             /* broker shutdown, or the client disconnected */
+  CLASSIC_UNAVAILABLE,           /* PostgreSQL is unavailable */
+  CLASSIC_FAILED,
 };
 
-struct peer_member {
+struct classic_member {
   struct slice id, instance, metadata;
 };
 
 /* Valid as long as the request. */
-struct peer_answer {
-  enum peer_status status;
+struct classic_result {
+  enum classic_status status;
   struct slice member_id;
   int64_t generation;
   struct slice protocol_type, protocol, leader_id;
   bool skips_assignment;
-  struct peer_member *members; /* only for who leads */
+  struct classic_member *members; /* for the leader only */
   uint32_t member_count;
-  struct slice assignment; /* never without data */
+  struct slice assignment; /* never null */
 };
 
-typedef void peer_done(struct request *request, const struct peer_answer *answer);
+typedef void classic_done(struct request *request, const struct classic_result *answer);
 
-/* The caller fills a zeroed struct in the request's arena, but for the first part. Until the answer
- * the request's `state` is this struct. Texts are valid for PostgreSQL. */
-struct peer_join {
-  struct parked;       /* first; the group is there */
-  struct slice member; /* its id; empty: none yet */
-  struct slice new_id; /* which it gets then */
+/* Allocated zeroed in the request's arena and filled by the caller; of the base struct it sets only
+ * the group. The request's `state` points to it until `on_done`. Strings must be valid PostgreSQL
+ * text. */
+struct classic_join {
+  struct parked;       /* first */
+  struct slice member; /* member id; empty for a new member */
+  struct slice new_id; /* id to assign to a new member */
   struct slice instance, client_id;
   int64_t session_ms, rebalance_ms;
-  const char *format;                /* whose layout its bytes have: groups are not mixed */
-  struct slice type;                 /* what the group is for */
-  struct db_array protocol_names;    /* that it can agree to, best first: peer_join_add() */
-  struct db_array protocol_metadata; /* what it says to the others, for each */
-  struct slice topics;               /* an array of those that it reads, as far as is known */
-  bool needs_id;                     /* a newcomer must come again with its id */
-  bool may_skip;                     /* it understands that it leads and divides nothing */
-  bool leaves_unheard;               /* ... if it cannot be told of its new id */
-  int64_t first_wait_ms;             /* how long an empty group waits for others */
-  peer_done *on_done;
+  const char *format;                /* encoding of the metadata; one per group */
+  struct slice type;                 /* protocol type, such as "consumer" */
+  struct db_array protocol_names;    /* in order of preference */
+  struct db_array protocol_metadata; /* one per protocol */
+  struct slice topics;               /* array of subscribed topics, if known */
+  bool needs_id;                     /* a new member must rejoin with its id (KIP-394) */
+  bool may_skip;                     /* supports SkipAssignment (KIP-814) */
+  bool leaves_if_disconnected;       /* remove it if its new id cannot be delivered */
+  int64_t initial_delay_ms;          /* initial rebalance delay (KIP-134) */
+  classic_done *on_done;
   /* private to classic_group.c */
   struct slice names, metadata;
 };
 
-void peer_join_add(struct peer_join *join, struct slice protocol, struct slice metadata);
-void peers_join(struct request *request, struct peer_join *join);
+void classic_join_add_protocol(struct classic_join *join, struct slice protocol,
+                               struct slice metadata);
+void classic_group_join(struct request *request, struct classic_join *join);
 
-/* Likewise. */
-struct peer_sync {
+/* Allocated and filled like struct classic_join. */
+struct classic_sync {
   struct parked; /* first */
   struct slice member, instance;
   int64_t generation;
-  struct slice type, protocol;                /* without data: not said */
-  struct db_array part_members, part_details; /* from who leads: peer_sync_add() */
-  /* A generation's parts are given out also while the next one is being joined, and who has waited
-   * in vain gets an empty one. */
+  struct slice type, protocol;                /* without data: not specified */
+  struct db_array part_members, part_details; /* the leader's assignments */
+  /* Return a generation's assignments even during the next rebalance, and an empty assignment if
+   * the wait fails. */
   bool is_lenient;
-  peer_done *on_done;
+  classic_done *on_done;
   /* private to classic_group.c */
   struct slice members, parts;
   bool has_waited;
 };
 
-void peer_sync_add(struct peer_sync *sync, struct slice member, struct slice part);
-void peers_sync(struct request *request, struct peer_sync *sync);
+void classic_sync_add_assignment(struct classic_sync *sync, struct slice member, struct slice part);
+void classic_group_sync(struct request *request, struct classic_sync *sync);
 
-/* A member's sign of life, which its node mostly knows how to answer. */
-void peers_beat(struct request *request, struct slice group, struct slice member,
-                struct slice instance, int64_t generation,
-                void (*on_done)(struct request *request, enum peer_status status));
+/* Handles a member's heartbeat, usually without a query. */
+void classic_group_heartbeat(struct request *request, struct slice group, struct slice member,
+                             struct slice instance, int64_t generation,
+                             void (*on_done)(struct request *request, enum classic_status status));
 
-/* Members leave, by their ids or, if these are empty, by their instances. There is a status for
- * each, or none where PostgreSQL could not be asked. */
-void peers_leave(struct request *request, struct slice group, const struct peer_member *members,
-                 uint32_t count,
-                 void (*on_done)(struct request *request, enum peer_status status,
-                                 const enum peer_status *of_members));
+/* Removes members by member id or, where that is empty, by instance id. `of_members` has one status
+ * per member, unless the query failed. */
+void classic_group_leave(struct request *request, struct slice group,
+                         const struct classic_member *members, uint32_t count,
+                         void (*on_done)(struct request *request, enum classic_status status,
+                                         const enum classic_status *of_members));
 
-/* A name that groups, members and protocols may have: at most 1,000 bytes of UTF-8 without NUL. */
-bool peers_name_is_valid(struct slice name);
+/* Validates a group, member or protocol name: at most 1,000 bytes of UTF-8 without NUL. */
+bool classic_name_is_valid(struct slice name);
 
-/* One that nobody else has. False when the system has no random bytes. */
-bool peers_new_uuid(struct message_uuid *uuid) __attribute__((warn_unused_result));
+/* Generates a random UUID. False if the system has no random bytes. */
+bool classic_new_uuid(struct message_uuid *uuid) __attribute__((warn_unused_result));
 
-/* An id that nobody has: the name, so that a person can tell whose it is, and a random number. */
-struct slice peers_new_id(struct request *request, struct slice name);
+/* Generates a unique member id: `name` followed by a random suffix. */
+struct slice classic_new_member_id(struct request *request, struct slice name);
 
-/* What it means that PostgreSQL could not be asked, or refused. */
-enum peer_status peers_failure(const struct control_result *result);
+/* Maps a failed or rejected query to a status. */
+enum classic_status classic_status_of_failure(const struct control_result *result);
 
-/* Groups of every protocol, by name, with their members unless all groups are asked for (see
- * peer_groups.sql); and the removal of one that has none. */
-extern const struct control_statement peer_groups, peer_remove_group;
-enum peer_groups_column {
+/* Describes the named groups of any protocol with their members, or all groups without members.
+ * Deletes an empty group. */
+extern const struct control_statement classic_groups_describe, classic_group_delete;
+enum classic_groups_column {
   VIEW_NAME,
   VIEW_STATE,
   VIEW_PROTOCOL_TYPE,
@@ -136,7 +138,7 @@ enum peer_groups_column {
   VIEW_GENERATION,
 };
 
-/* Its state in the words of Kafka, which others use too: "PreparingRebalance". */
-const char *peers_state_name(struct slice state);
+/* Kafka's name for a group state, such as "PreparingRebalance". */
+const char *classic_group_state_name(struct slice state);
 
 #endif

@@ -1,9 +1,9 @@
-/* Committing consumers' offsets: many connections share one transaction, as publishes do. (Looking
- * them up: coordinator/offset_lookups.h.)
+/* Batches offset commits from many connections into one transaction. For reads, see
+ * coordinator/offset_lookups.h.
  *
- * While a transaction is in flight arriving commits queue; when it returns, all that queued leaves
- * as the next one, a call of pgcursus.commit_offsets() each. A refusal is that call's answer and
- * harms no neighbour. Nothing is reported as committed before PostgreSQL has committed it. */
+ * Commits queue while a transaction is in flight, and are then sent together as the next one, with
+ * one call of commit_offsets() each. A rejected commit does not affect the others. Success is
+ * reported only after PostgreSQL has committed. */
 #ifndef PGCURSUS_COORDINATOR_COMMIT_BATCH_H
 #define PGCURSUS_COORDINATOR_COMMIT_BATCH_H
 
@@ -20,10 +20,10 @@
 struct database;
 struct offset_commits;
 
-/* One request: the offsets of one topic, all or none. A zeroed struct whose first part the caller
- * fills and keeps, with what it points to, until `on_done`: called exactly once, never before
- * offset_commits_submit() has returned. The result has no rows; CONTROL_REJECTED has code and
- * detail as SQL gave them. */
+/* An atomic commit of offsets for one topic. The caller zeroes it, fills the public members, and
+ * keeps it and its data valid until `on_done`, which is called exactly once and never from within
+ * offset_commits_submit(). The result has no rows; a rejection carries the code and detail from
+ * SQL. */
 struct offset_commit {
   struct db_queue_item queued; /* first; private to coordinator/commit_batch.c */
   struct slice group, topic, member;
@@ -33,17 +33,16 @@ struct offset_commit {
   void (*on_done)(struct offset_commit *item, const struct control_result *result);
   /* private to coordinator/commit_batch.c */
   struct db_array partitions, offsets;
-  bool alone;           /* to be sent in a transaction of its own */
-  bool maybe_committed; /* an earlier attempt ended unknown */
+  bool alone;           /* needs a transaction of its own */
+  bool maybe_committed; /* an earlier attempt had an unknown outcome */
   union db_scalar scalars[2];
   struct db_parameter parameters[COMMIT_PARAMETERS];
 };
 
-/* Adds an entry: the next offset to read of a partition. */
+/* Adds a partition and the next offset to consume from it. */
 void offset_commit_add(struct offset_commit *item, int32_t partition, int64_t next_offset);
 
-/* Frees what offset_commit_add() took; offset_commits_submit() does it for items that were
- * submitted. */
+/* Frees the entries of an item that was not submitted. */
 void offset_commit_release(struct offset_commit *item);
 
 struct offset_commits *offset_commits_open(const struct database *database)
@@ -51,7 +50,7 @@ struct offset_commits *offset_commits_open(const struct database *database)
 
 void offset_commits_submit(struct offset_commits *commits, struct offset_commit *item);
 
-/* Fails what is queued, closes the session, frees. */
+/* Fails queued commits, closes the connection and frees the batcher. */
 void offset_commits_close(struct offset_commits *commits);
 
 #endif

@@ -1,5 +1,4 @@
-/* The consumer groups of the configuration (static_consumer_groups): registered when the node
- * starts, or as soon as their topics are there. */
+/* Registers the groups in static_consumer_groups at startup, or as soon as their topics exist. */
 #ifndef PGCURSUS_COORDINATOR_CONFIGURED_GROUPS_H
 #define PGCURSUS_COORDINATOR_CONFIGURED_GROUPS_H
 
@@ -17,13 +16,13 @@ struct configured_groups *configured_groups_open(struct ev_loop *loop, struct co
                                                  const struct config_groups *groups)
     __attribute__((returns_nonnull, warn_unused_result));
 
-/* True once PostgreSQL has accepted or refused each of them. */
+/* True once PostgreSQL has accepted or rejected every group. */
 bool configured_groups_are_settled(const struct configured_groups *configured);
 
-/* A topic has been created or changed; a name of length 0: perhaps any. */
+/* Reports that a topic was created or changed. An empty name means any topic. */
 void configured_groups_note_topic(struct configured_groups *configured, struct slice topic);
 
-/* To be called before `control` is closed, which answers what is in flight. */
+/* Call it before closing `control`, which completes the calls in flight. */
 void configured_groups_stop(struct configured_groups *configured);
 
 void configured_groups_free(struct configured_groups *configured);

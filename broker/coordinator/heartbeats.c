@@ -84,8 +84,8 @@ static void remove_member(struct heartbeats *heartbeats, struct member *member) 
   free_member(member);
 }
 
-bool heartbeats_beat(struct heartbeats *heartbeats, struct slice group, struct slice member,
-                     struct slice topic, const int64_t *claimed, int64_t *generation) {
+bool heartbeats_accept(struct heartbeats *heartbeats, struct slice group, struct slice member,
+                       struct slice topic, const int64_t *claimed, int64_t *generation) {
   if (!heartbeats->is_listening) return false;
   struct member *found = find_member(heartbeats, group, member);
   if (found == NULL || !found->is_confirmed || !slice_equals_text(topic, found->topic))

@@ -1,9 +1,9 @@
-/* Heartbeats of the members of consumer groups that this node serves, written down together once a
+/* Answers group members' heartbeats from memory and writes them to PostgreSQL in one batch per
  * second.
  *
- * A member that PostgreSQL has confirmed is answered from memory while its group does not change:
- * the generation is dropped when a change is announced, and compared by the statement that writes
- * heartbeats down. While the node does not listen, nothing is answered from memory. */
+ * A member that PostgreSQL has confirmed stays cached until its group changes. A change
+ * notification drops the cached generation, and the batch write also compares it. The cache is not
+ * used while the broker is not listening. */
 #ifndef PGCURSUS_COORDINATOR_HEARTBEATS_H
 #define PGCURSUS_COORDINATOR_HEARTBEATS_H
 
@@ -17,34 +17,34 @@ struct heartbeats;
 
 struct heartbeats_options {
   const struct database *database;
-  int64_t session_timeout_ms; /* a member that is silent for longer is forgotten */
+  int64_t session_timeout_ms; /* members silent for longer are evicted */
 };
 
 struct heartbeats *heartbeats_open(const struct heartbeats_options *options)
     __attribute__((returns_nonnull, warn_unused_result));
 void heartbeats_close(struct heartbeats *heartbeats);
 
-/* A member's heartbeat, for a group that it says consumes `topic` (may be empty), in the generation
- * `claimed` (may be NULL). True when it may be answered now, with `*generation` the group's; it is
- * then noted. False: ask PostgreSQL. */
-bool heartbeats_beat(struct heartbeats *heartbeats, struct slice group, struct slice member,
-                     struct slice topic, const int64_t *claimed, int64_t *generation)
+/* Tries to accept a heartbeat from the cache. `topic` (may be empty) and `claimed` (may be NULL)
+ * are the topic and generation that the member states. On success, records the heartbeat and sets
+ * `*generation`. If it returns false, the caller must query PostgreSQL. */
+bool heartbeats_accept(struct heartbeats *heartbeats, struct slice group, struct slice member,
+                       struct slice topic, const int64_t *claimed, int64_t *generation)
     __attribute__((warn_unused_result));
 
-/* Counts what was forgotten: taken before PostgreSQL is asked and given to heartbeats_learn(), so
- * that an answer that a change may have overtaken is not kept. */
+/* The invalidation counter. Read it before the query and pass it to heartbeats_learn(), which
+ * discards results that raced with a change. */
 uint64_t heartbeats_changes(const struct heartbeats *heartbeats);
 
-/* PostgreSQL has confirmed the member, the topic and the generation, and written the heartbeat
- * down. */
+/* Caches a member after PostgreSQL has confirmed its topic and generation and recorded its
+ * heartbeat. */
 void heartbeats_learn(struct heartbeats *heartbeats, uint64_t changes, struct slice group,
                       struct slice member, struct slice topic, int64_t group_id,
                       int64_t generation);
 
-/* The group has changed. Heartbeats that were accepted before are still written down. */
+/* Invalidates a group. Heartbeats that were already accepted are still written. */
 void heartbeats_forget_group(struct heartbeats *heartbeats, struct slice group);
 
-/* Whether changes are announced to this node at the moment. */
+/* Tells the cache whether the broker currently receives change notifications. */
 void heartbeats_set_listening(struct heartbeats *heartbeats, bool listening);
 
 #endif

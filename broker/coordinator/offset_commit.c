@@ -17,22 +17,22 @@ static CONTROL_STATEMENT(commit_positions,
                          .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
 enum { COMMIT_DONE, COMMIT_REFUSED, COMMIT_TRY_AGAIN }; /* what its status says */
 
-static enum peer_status commit_status(struct slice refusal) {
+static enum classic_status commit_status(struct slice refusal) {
   static const struct {
     const char *word;
-    enum peer_status status;
-  } words[] = {{"group_not_found", PEER_UNKNOWN_GROUP},
-               {"member_not_found", PEER_UNKNOWN_MEMBER},
-               {"wrong_generation", PEER_WRONG_GENERATION},
-               {"group_rebalancing", PEER_REBALANCING}};
+    enum classic_status status;
+  } words[] = {{"group_not_found", CLASSIC_UNKNOWN_GROUP},
+               {"member_not_found", CLASSIC_UNKNOWN_MEMBER},
+               {"wrong_generation", CLASSIC_ILLEGAL_GENERATION},
+               {"group_rebalancing", CLASSIC_REBALANCING}};
   for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
     if (slice_equals_text(refusal, words[i].word)) return words[i].status;
   }
-  return PEER_FAILED;
+  return CLASSIC_FAILED;
 }
 
 static void commit_on_done(struct request *request, const struct control_result *result) {
-  struct group_commit *commit = request->state;
+  struct group_offsets *commit = request->state;
   int32_t status = result->status == CONTROL_OK ? db_get_int4(result->rows, 0, 0) : COMMIT_DONE;
   if (status == COMMIT_TRY_AGAIN && clock_monotonic_us() < commit->until_us) {
     parked_wait((struct parked *)commit, RETRY_MS);
@@ -40,17 +40,17 @@ static void commit_on_done(struct request *request, const struct control_result 
   }
   parked_end((struct parked *)commit);
   if (result->status != CONTROL_OK) {
-    commit->on_done(request, peers_failure(result));
+    commit->on_done(request, classic_status_of_failure(result));
   } else if (status == COMMIT_REFUSED) {
     commit->on_done(request, commit_status(db_get_bytes(result->rows, 0, 1)));
   } else {
-    commit->on_done(request, status == COMMIT_DONE ? PEER_DONE : PEER_UNAVAILABLE);
+    commit->on_done(request, status == COMMIT_DONE ? CLASSIC_OK : CLASSIC_UNAVAILABLE);
   }
 }
 
 static void commit_ask(struct request *request) {
-  const struct group_commit *commit = request->state;
-  request_ask(
+  const struct group_offsets *commit = request->state;
+  request_query(
       request, &commit_positions,
       DB_VALUES(db_text(commit->group), commit->member.length ? db_text(commit->member) : DB_NULL,
                 db_number_if(commit->generation >= 0, commit->generation),
@@ -60,12 +60,12 @@ static void commit_ask(struct request *request) {
 }
 
 static void commit_give_up(struct request *request) {
-  ((struct group_commit *)request->state)->on_done(request, PEER_GIVEN_UP);
+  ((struct group_offsets *)request->state)->on_done(request, CLASSIC_CANCELLED);
 }
 
 enum { LOG_IDS, PARTITIONS, OFFSETS, EPOCHS, METADATA };
 
-static void commit_open_columns(struct group_commit *commit) {
+static void commit_open_columns(struct group_offsets *commit) {
   static const Oid types[] = {DB_INT8, DB_INT4, DB_INT8, DB_INT4, DB_TEXT};
   if (commit->columns[LOG_IDS].bytes.length > 0) return;
   for (unsigned i = 0; i < sizeof types / sizeof *types; i++) {
@@ -73,8 +73,8 @@ static void commit_open_columns(struct group_commit *commit) {
   }
 }
 
-void group_commit_add(struct group_commit *commit, int64_t log_id, int32_t partition,
-                      int64_t next_offset, int32_t leader_epoch, struct slice metadata) {
+void group_offsets_add(struct group_offsets *commit, int64_t log_id, int32_t partition,
+                       int64_t next_offset, int32_t leader_epoch, struct slice metadata) {
   commit_open_columns(commit);
   db_array_add_int8(&commit->columns[LOG_IDS], log_id);
   db_array_add_int4(&commit->columns[PARTITIONS], partition);
@@ -92,14 +92,14 @@ void group_commit_add(struct group_commit *commit, int64_t log_id, int32_t parti
 }
 
 /* A member that commits is alive. Where this node does not know it, its next heartbeat says so. */
-static void commit_note_life(const struct request *request, const struct group_commit *commit) {
+static void commit_note_life(const struct request *request, const struct group_offsets *commit) {
   int64_t generation = commit->generation, current;
-  bool is_noted = heartbeats_beat(request->front_end->heartbeats, commit->group, commit->member,
-                                  slice_of(NULL, 0), &generation, &current);
+  bool is_noted = heartbeats_accept(request->front_end->heartbeats, commit->group, commit->member,
+                                    slice_of(NULL, 0), &generation, &current);
   (void)is_noted;
 }
 
-void group_commit_begin(struct request *request, struct group_commit *commit) {
+void group_offsets_commit(struct request *request, struct group_offsets *commit) {
   commit_open_columns(commit); /* there may be nothing to commit */
   commit->log_ids = db_array_keep(&commit->columns[LOG_IDS], &request->arena);
   commit->partitions = db_array_keep(&commit->columns[PARTITIONS], &request->arena);
@@ -109,8 +109,8 @@ void group_commit_begin(struct request *request, struct group_commit *commit) {
   if (commit->member.length) commit_note_life(request, commit);
   commit->until_us = request->deadline_us;
   commit->request = request;
-  if (commit->ask == NULL) commit->ask = commit_ask;
-  commit->give_up = commit_give_up;
+  if (commit->query == NULL) commit->query = commit_ask;
+  commit->cancel = commit_give_up;
   request->state = commit;
   parked_begin((struct parked *)commit);
 }

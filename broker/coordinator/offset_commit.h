@@ -1,5 +1,5 @@
-/* Commits a group's offsets for protocols in which the last commit counts, also a lower one. While
- * the group is just being changed the request waits, and asks again. */
+/* OffsetCommit for protocols in which the last commit wins, even if its offset is lower. While the
+ * group is being modified, the request waits and retries. */
 #ifndef PGCURSUS_COORDINATOR_OFFSET_COMMIT_H
 #define PGCURSUS_COORDINATOR_OFFSET_COMMIT_H
 
@@ -9,27 +9,27 @@
 #include "coordinator/classic_group.h"
 #include "db/array.h"
 
-/* The caller fills a zeroed struct in the request's arena; until the answer the request's `state`
- * is this struct. Of its first part it sets the group and, when the offsets do not become the
- * group's at once, `ask`: that then calls parked_end() and answers by itself. */
-struct group_commit {
+/* Allocated zeroed in the request's arena and filled by the caller. The request's `state` points to
+ * it until `on_done`. In the base struct the caller sets the group and, for a transactional commit,
+ * `query`, which must then call parked_end() and respond itself. */
+struct group_offsets {
   struct parked;       /* first */
-  struct slice member; /* empty: somebody who is none. The group must then have no members */
-  int64_t generation;  /* below 0: is not compared */
-  bool is_forced;      /* nobody asks who commits */
-  void (*on_done)(struct request *request, enum peer_status status);
-  /* Arrays of one length, for PostgreSQL, once the request is asked. */
+  struct slice member; /* empty: not a member, which requires an empty group */
+  int64_t generation;  /* negative: not checked */
+  bool is_forced;      /* skip the membership check */
+  void (*on_done)(struct request *request, enum classic_status status);
+  /* PostgreSQL arrays of equal length, set before `query` is called. */
   struct slice log_ids, partitions, offsets, epochs, metadata;
   /* private to offset_commit.c */
   struct db_array columns[5];
-  int64_t until_us; /* it waits for changes of the group no longer */
+  int64_t until_us; /* deadline for waiting on group changes */
 };
 
-/* The next offset to read of a partition, each once, and what the client keeps beside it: below 0
- * and without data for nothing. */
-void group_commit_add(struct group_commit *commit, int64_t log_id, int32_t partition,
-                      int64_t next_offset, int32_t leader_epoch, struct slice metadata);
+/* Adds a partition (at most once) and its next offset. A negative leader epoch and metadata without
+ * data mean none. */
+void group_offsets_add(struct group_offsets *commit, int64_t log_id, int32_t partition,
+                       int64_t next_offset, int32_t leader_epoch, struct slice metadata);
 
-void group_commit_begin(struct request *request, struct group_commit *commit);
+void group_offsets_commit(struct request *request, struct group_offsets *commit);
 
 #endif

@@ -1,6 +1,5 @@
-/* Looking up where consumer groups stand: one query for all that ask at the same time. Caches
- * nothing, so an offset that was committed, on whatever node, is seen by the next look. (Writing
- * them: coordinator/commit_batch.h.) */
+/* Batches concurrent lookups of committed offsets into one query. Nothing is cached, so a lookup
+ * sees every earlier commit on any broker. For writes, see coordinator/commit_batch.h. */
 #ifndef PGCURSUS_COORDINATOR_OFFSET_LOOKUPS_H
 #define PGCURSUS_COORDINATOR_OFFSET_LOOKUPS_H
 
@@ -14,16 +13,16 @@
 struct database;
 struct offset_lookups;
 
-/* Embedded in the caller's struct, which keeps it and what it points to until `on_done`: called
- * exactly once, never before offset_lookups_submit() has returned. */
+/* Embedded in the caller's struct. It and its data must stay valid until `on_done`, which is called
+ * exactly once and never from within offset_lookups_submit(). */
 struct offset_lookup {
   struct db_queue_item queued; /* first; private to coordinator/offset_lookups.c */
   struct slice group;
   int64_t log_id;
   int32_t partition;
   int64_t deadline_us; /* monotonic */
-  /* CONTROL_OK, UNAVAILABLE, TIMED_OUT or FAILED. `next_offset` is -1 when the group is not
-   * registered or has committed nothing. `reason` is for a person. */
+  /* `status` is CONTROL_OK, UNAVAILABLE, TIMED_OUT or FAILED. `next_offset` is -1 if the group is
+   * not registered or has no committed offset. `reason` is human-readable. */
   void (*on_done)(struct offset_lookup *request, enum control_status status, int64_t next_offset,
                   const char *reason);
 };
@@ -33,7 +32,7 @@ struct offset_lookups *offset_lookups_open(const struct database *database)
 
 void offset_lookups_submit(struct offset_lookups *lookups, struct offset_lookup *request);
 
-/* Fails what is queued, closes the session, frees. */
+/* Fails queued lookups, closes the connection and frees the batcher. */
 void offset_lookups_close(struct offset_lookups *lookups);
 
 #endif

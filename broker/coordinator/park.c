@@ -10,9 +10,9 @@ static void parked_ask(struct parked *parked) {
   struct request *request = parked->request;
   ev_timer_stop(request->front_end->loop, &parked->timer);
   request->deadline_us = clock_monotonic_us() + request->config->client_request_timeout_ms * 1000;
-  parked->is_asking = true;
-  parked->has_news = false;
-  parked->ask(request);
+  parked->is_querying = true;
+  parked->is_notified = false;
+  parked->query(request);
 }
 
 static void parked_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
@@ -23,10 +23,10 @@ static void parked_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
 
 static void parked_on_cancel(struct request *request) {
   struct parked *parked = request->state;
-  parked->is_given_up = true;
-  if (parked->is_asking) return;
+  parked->is_cancelled = true;
+  if (parked->is_querying) return;
   parked_end(parked);
-  parked->give_up(request);
+  parked->cancel(request);
 }
 
 void parked_begin(struct parked *parked) {
@@ -39,14 +39,14 @@ void parked_begin(struct parked *parked) {
 }
 
 void parked_wait(struct parked *parked, int64_t wait_ms) {
-  parked->is_asking = false;
-  if (parked->is_given_up) {
+  parked->is_querying = false;
+  if (parked->is_cancelled) {
     parked_end(parked);
-    parked->give_up(parked->request);
+    parked->cancel(parked->request);
     return;
   }
   /* Not at once for news either: the answer to them must not come before this returns. */
-  ev_timer_set(&parked->timer, parked->has_news ? 0. : (double)wait_ms / 1e3, 0.);
+  ev_timer_set(&parked->timer, parked->is_notified ? 0. : (double)wait_ms / 1e3, 0.);
   ev_timer_start(parked->request->front_end->loop, &parked->timer);
 }
 
@@ -58,11 +58,11 @@ void parked_end(struct parked *parked) {
 }
 
 void parked_wake(struct parked *parked) {
-  parked->has_news = true;
-  if (!parked->is_asking) parked_ask(parked);
+  parked->is_notified = true;
+  if (!parked->is_querying) parked_ask(parked);
 }
 
-void parked_on_news(void *front_end, const char *group) {
+void parked_on_notification(void *front_end, const char *group) {
   struct front_end *own = front_end;
   struct parked *parked, *next;
   DL_FOREACH_SAFE(own->parked, parked, next) {

@@ -1,6 +1,6 @@
-/* Requests that wait for their group: for others to join, for its leader, or for work. They may
- * wait for minutes, longer than any request to PostgreSQL, and on whatever node; so they ask again
- * whenever the group has changed, and now and then. */
+/* Delayed requests that wait on a group: for members to join, for the leader's assignment, or for
+ * records to acquire. The wait can take minutes and can be ended through any broker, so the request
+ * repeats its query on each group notification and on a timer. */
 #ifndef PGCURSUS_COORDINATOR_PARK_H
 #define PGCURSUS_COORDINATOR_PARK_H
 
@@ -15,32 +15,32 @@ struct request;
 struct parked {
   struct request *request;
   struct slice group;
-  /* Asks PostgreSQL how things stand, and then calls parked_wait() or answers. */
-  void (*ask)(struct request *request);
-  /* The node stops, or the client has gone: answers now. */
-  void (*give_up)(struct request *request);
+  /* Queries the group's state, then responds or calls parked_wait(). */
+  void (*query)(struct request *request);
+  /* Responds immediately, on shutdown or client disconnect. */
+  void (*cancel)(struct request *request);
   /* private to park.c */
   ev_timer timer;
-  bool is_asking;
-  bool has_news; /* the group has changed since PostgreSQL was asked */
-  bool is_given_up;
+  bool is_querying;
+  bool is_notified; /* the group changed since the query was sent */
+  bool is_cancelled;
   struct parked *prev, *next;
 };
 
-/* Asks for the first time. Set the first part, and leave the rest zero. The request's `state` is
- * this struct. */
+/* Runs the first query. The private members must be zero. Sets the request's `state` to this
+ * struct. */
 void parked_begin(struct parked *parked);
 
-/* PostgreSQL says that there is nothing to tell yet. */
+/* Waits for a notification, or at most `wait_ms`, before the next query. */
 void parked_wait(struct parked *parked, int64_t wait_ms);
 
-/* Something has happened that it waits for: asks again. */
+/* Repeats the query now. */
 void parked_wake(struct parked *parked);
 
-/* To be called before the request is answered. */
+/* Must be called before responding. */
 void parked_end(struct parked *parked);
 
-/* News of a group, for the table of those who want to hear them. */
-void parked_on_news(void *front_end, const char *group);
+/* The notification_handler for group changes. */
+void parked_on_notification(void *front_end, const char *group);
 
 #endif

@@ -84,14 +84,15 @@ CONTROL_STATEMENT(queue_settings,
 CONTROL_STATEMENT(queue_set, .sql = "SELECT pgcursus.set_queue($1, $2)",
                   .types = {DB_TEXT, DB_BOOL}, .is_repeatable = true, .is_exclusive = true);
 
-void work_beat(struct request *request, const struct work_beat *beat,
-               void (*on_done)(struct request *request, const struct control_result *result)) {
+void share_heartbeat(struct request *request, const struct share_heartbeat *beat,
+                     void (*on_done)(struct request *request,
+                                     const struct control_result *result)) {
   const char *host = arena_format(&request->arena, "%s", client_peer(request->client));
-  request_ask(request, &queue_beat,
-              DB_VALUES(db_text(beat->group), db_text(beat->worker), db_number(beat->epoch),
-                        db_text(beat->topics), db_text(beat->rack_id), db_text(beat->client_id),
-                        db_text(slice_text(host)), db_number(WORK_SESSION_MS)),
-              on_done);
+  request_query(request, &queue_beat,
+                DB_VALUES(db_text(beat->group), db_text(beat->worker), db_number(beat->epoch),
+                          db_text(beat->topics), db_text(beat->rack_id), db_text(beat->client_id),
+                          db_text(slice_text(host)), db_number(SHARE_SESSION_TIMEOUT_MS)),
+                on_done);
 }
 
 /* ------------------------------------------------------------------ waiting */
@@ -100,11 +101,11 @@ static void take_ask(struct request *request);
 
 /* The first worker of the queue that wants records from the same places and is just asking, or just
  * waiting; NULL: there is none. */
-static struct work_take *take_find_alike(const struct work_take *take, bool is_asking) {
+static struct share_acquire *take_find_alike(const struct share_acquire *take, bool is_querying) {
   struct parked *parked;
   DL_FOREACH(take->request->front_end->parked, parked) {
-    struct work_take *other = (struct work_take *)parked;
-    if (parked->ask == take_ask && other != take && parked->is_asking == is_asking &&
+    struct share_acquire *other = (struct share_acquire *)parked;
+    if (parked->query == take_ask && other != take && parked->is_querying == is_querying &&
         slice_equals(other->group, take->group) && slice_equals(other->logs, take->logs) &&
         slice_equals(other->partitions, take->partitions)) {
       return other;
@@ -114,17 +115,17 @@ static struct work_take *take_find_alike(const struct work_take *take, bool is_a
 }
 
 static void take_on_wake(struct wake_waiter *waiter) {
-  struct work_source *source =
-      (struct work_source *)((char *)waiter - offsetof(struct work_source, waiter));
+  struct share_source *source =
+      (struct share_source *)((char *)waiter - offsetof(struct share_source, waiter));
   if (waiter->end_offset < INT64_MAX) source->known_end = waiter->end_offset;
   parked_wake((struct parked *)source->take);
 }
 
 /* Before PostgreSQL is asked, so that nothing slips between. */
-static void take_watch(struct work_take *take) {
+static void take_watch(struct share_acquire *take) {
   struct wake *wake = take->request->front_end->wake;
   for (unsigned i = 0; i < take->source_count && take->wait_ms > 0; i++) {
-    struct work_source *source = &take->sources[i];
+    struct share_source *source = &take->sources[i];
     if (source->waiter.partition) continue;
     source->take = take;
     source->waiter.on_wake = take_on_wake;
@@ -133,45 +134,46 @@ static void take_watch(struct work_take *take) {
   }
 }
 
-static void take_finish(struct work_take *take, const struct control_result *result) {
+static void take_finish(struct share_acquire *take, const struct control_result *result) {
   take->on_done(take->request, result);
 }
 
 /* When it is parked no more. Whoever counted on it is the next to ask. */
-static void take_end_wait(struct work_take *take) {
+static void take_end_wait(struct share_acquire *take) {
   for (unsigned i = 0; i < take->source_count; i++) {
     wake_remove(take->request->front_end->wake, &take->sources[i].waiter);
   }
-  struct work_take *next = take_find_alike(take, false);
+  struct share_acquire *next = take_find_alike(take, false);
   if (next) parked_wake((struct parked *)next);
 }
 
 static void take_give_up(struct request *request) {
-  struct work_take *take = request->state;
+  struct share_acquire *take = request->state;
   take_end_wait(take);
   take_finish(take, &(struct control_result){.status = CONTROL_OK, .code = "", .detail = ""});
 }
 
 /* ------------------------------------------------------------------ reading what it got */
 
-static void take_read(struct work_take *take);
+static void take_read(struct share_acquire *take);
 
 /* Lots whose records were removed meanwhile are left out. */
-static void take_end_reading(struct work_take *take, const struct control_result *result) {
+static void take_end_reading(struct share_acquire *take, const struct control_result *result) {
   unsigned kept = 0;
-  for (unsigned i = 0; i < take->lot_count; i++) {
-    if (take->lots[i].records.records > 0) take->lots[kept++] = take->lots[i];
+  for (unsigned i = 0; i < take->range_count; i++) {
+    if (take->ranges[i].records.records > 0) take->ranges[kept++] = take->ranges[i];
   }
-  take->lot_count = kept;
+  take->range_count = kept;
   take_finish(take, result);
 }
 
 static void take_on_read(struct read_request *read, const struct read_result *result) {
-  struct work_take *take = (struct work_take *)((char *)read - offsetof(struct work_take, read));
+  struct share_acquire *take =
+      (struct share_acquire *)((char *)read - offsetof(struct share_acquire, read));
   static const enum control_status failures[] = {[READ_UNAVAILABLE] = CONTROL_UNAVAILABLE,
                                                  [READ_TIMED_OUT] = CONTROL_TIMED_OUT,
                                                  [READ_FAILED] = CONTROL_FAILED};
-  struct work_lot *lot = &take->lots[take->current];
+  struct share_range *lot = &take->ranges[take->current];
   if (result->status != READ_OK && result->status != READ_STALE) {
     take_finish(take,
                 &(struct control_result){
@@ -194,13 +196,13 @@ static void take_on_read(struct read_request *read, const struct read_result *re
   take_read(take);
 }
 
-static void take_read(struct work_take *take) {
-  if (take->current == take->lot_count) {
+static void take_read(struct share_acquire *take) {
+  if (take->current == take->range_count) {
     take_end_reading(take,
                      &(struct control_result){.status = CONTROL_OK, .code = "", .detail = ""});
     return;
   }
-  const struct work_lot *lot = &take->lots[take->current];
+  const struct share_range *lot = &take->ranges[take->current];
   int64_t offset = take->read.offset > lot->first_offset ? take->read.offset : lot->first_offset;
   take->read = (struct read_request){.log_id = lot->log_id,
                                      .partition = lot->partition,
@@ -211,7 +213,7 @@ static void take_read(struct work_take *take) {
                                      .known_end = lot->last_offset + 1,
                                      .deadline_us = take->request->deadline_us,
                                      .on_done = take_on_read};
-  read_submit(take->request->front_end->follow->reads, &take->read);
+  read_submit(take->request->front_end->fetcher->reads, &take->read);
 }
 
 /* ------------------------------------------------------------------ asking */
@@ -224,7 +226,7 @@ static void take_on_released(struct request *request, const struct control_resul
 
 /* Who has waited may have lost the right to read, by an entry or by a topic's policy. Where that is
  * not known at once the worker goes empty, and its next request tells. */
-static bool take_may_read(const struct work_take *take) {
+static bool take_may_read(const struct share_acquire *take) {
   const struct request *request = take->request;
   for (unsigned i = 0; i < take->source_count && take->has_waited; i++) {
     const struct topic *topic = take->sources[i].topic;
@@ -237,18 +239,18 @@ static bool take_may_read(const struct work_take *take) {
 
 /* The worker has gone while PostgreSQL was asked, or may not have the records: others shall not
  * wait for its leases to end. */
-static void take_give_back(struct work_take *take) {
-  struct work_settlement settlement = {.group = take->group, .worker = take->worker};
+static void take_give_back(struct share_acquire *take) {
+  struct share_acks settlement = {.group = take->group, .worker = take->worker};
   do { /* there is one at least */
-    const struct work_lot *lot = &take->lots[--take->lot_count];
-    work_settlement_add(&settlement, lot->log_id, lot->partition, lot->first_offset,
-                        lot->last_offset, WORK_RELEASED);
-  } while (take->lot_count > 0);
-  work_settle(take->request, &settlement, take_on_released);
+    const struct share_range *lot = &take->ranges[--take->range_count];
+    share_acks_add(&settlement, lot->log_id, lot->partition, lot->first_offset, lot->last_offset,
+                   SHARE_ACK_RELEASE);
+  } while (take->range_count > 0);
+  share_acknowledge(take->request, &settlement, take_on_released);
 }
 
 static void take_on_answer(struct request *request, const struct control_result *result) {
-  struct work_take *take = request->state;
+  struct share_acquire *take = request->state;
   const PGresult *rows = result->rows;
   bool is_early = result->status == CONTROL_REJECTED && take->may_join_late;
   bool is_empty = result->status == CONTROL_OK && db_is_null(rows, 0, TAKE_PARTITION);
@@ -267,15 +269,16 @@ static void take_on_answer(struct request *request, const struct control_result 
     take_finish(take, result);
     return;
   }
-  take->lot_count = (unsigned)PQntuples(rows);
-  take->lots = arena_allocate_zeroed(&request->arena, take->lot_count * sizeof *take->lots);
-  for (unsigned i = 0; i < take->lot_count; i++) {
+  take->range_count = (unsigned)PQntuples(rows);
+  take->ranges = arena_allocate_zeroed(&request->arena, take->range_count * sizeof *take->ranges);
+  for (unsigned i = 0; i < take->range_count; i++) {
     int row = (int)i;
-    take->lots[i] = (struct work_lot){.log_id = db_get_int8(rows, row, TAKE_LOG),
-                                      .partition = db_get_int4(rows, row, TAKE_PARTITION),
-                                      .delivery_count = db_get_int4(rows, row, TAKE_DELIVERY_COUNT),
-                                      .first_offset = db_get_int8(rows, row, TAKE_FIRST),
-                                      .last_offset = db_get_int8(rows, row, TAKE_LAST)};
+    take->ranges[i] =
+        (struct share_range){.log_id = db_get_int8(rows, row, TAKE_LOG),
+                             .partition = db_get_int4(rows, row, TAKE_PARTITION),
+                             .delivery_count = db_get_int4(rows, row, TAKE_DELIVERY_COUNT),
+                             .first_offset = db_get_int8(rows, row, TAKE_FIRST),
+                             .last_offset = db_get_int8(rows, row, TAKE_LAST)};
   }
   if (request->client == NULL || !take_may_read(take)) {
     take_give_back(take);
@@ -286,26 +289,26 @@ static void take_on_answer(struct request *request, const struct control_result 
 
 /* A record wakes all who wait, and one can have it: the others ask when that one had some. */
 static void take_ask(struct request *request) {
-  struct work_take *take = request->state;
+  struct share_acquire *take = request->state;
   int64_t left_ms = (take->until_us - clock_monotonic_us()) / 1000;
   int64_t room = (int64_t)(memory_budget_free(request->front_end->budget) / 4);
   if (room < LEAST_BYTES) room = LEAST_BYTES;
-  if (room > take->most_bytes) room = take->most_bytes;
+  if (room > take->max_bytes) room = take->max_bytes;
   take_watch(take);
   if (left_ms > 0 && take_find_alike(take, true)) {
     take->has_waited = true;
     parked_wait((struct parked *)take, left_ms);
     return;
   }
-  request_ask(
-      request, &queue_take,
-      DB_VALUES(db_text(take->group), db_text(take->worker), db_text(take->logs),
-                db_text(take->partitions), db_number(take->most_records), db_number(room),
-                db_number(WORK_LEASE_MS), db_number(take->from_end), db_number(PATIENCE_MS)),
-      take_on_answer);
+  request_query(request, &queue_take,
+                DB_VALUES(db_text(take->group), db_text(take->worker), db_text(take->logs),
+                          db_text(take->partitions), db_number(take->max_records), db_number(room),
+                          db_number(SHARE_LOCK_DURATION_MS), db_number(take->from_end),
+                          db_number(PATIENCE_MS)),
+                take_on_answer);
 }
 
-void work_take(struct request *request, struct work_take *take) {
+void share_acquire(struct request *request, struct share_acquire *take) {
   struct db_array logs = {0}, partitions = {0};
   db_array_begin(&logs, DB_INT8);
   db_array_begin(&partitions, DB_INT4);
@@ -317,26 +320,26 @@ void work_take(struct request *request, struct work_take *take) {
   take->partitions = db_array_keep(&partitions, &request->arena);
   take->until_us = clock_monotonic_us() + take->wait_ms * 1000;
   take->request = request;
-  take->ask = take_ask;
-  take->give_up = take_give_up;
+  take->query = take_ask;
+  take->cancel = take_give_up;
   request->state = take;
   parked_begin((struct parked *)take);
 }
 
-void work_take_release(struct work_take *take) {
-  for (unsigned i = 0; i < take->lot_count; i++) visible_release(&take->lots[i].records);
-  take->lot_count = 0;
+void share_acquire_release(struct share_acquire *take) {
+  for (unsigned i = 0; i < take->range_count; i++) visible_release(&take->ranges[i].records);
+  take->range_count = 0;
 }
 
 /* ------------------------------------------------------------------ what became of them */
 
-void work_settlement_add(struct work_settlement *settlement, int64_t log_id, int32_t partition,
-                         int64_t first_offset, int64_t last_offset, enum work_outcome outcome) {
-  static const char *const words[WORK_OUTCOMES] = {[WORK_SKIPPED] = "skip",
-                                                   [WORK_ACCEPTED] = "accept",
-                                                   [WORK_RELEASED] = "release",
-                                                   [WORK_REJECTED] = "reject",
-                                                   [WORK_EXTENDED] = "extend"};
+void share_acks_add(struct share_acks *settlement, int64_t log_id, int32_t partition,
+                    int64_t first_offset, int64_t last_offset, enum share_ack_type outcome) {
+  static const char *const words[SHARE_ACK_TYPES] = {[SHARE_ACK_GAP] = "skip",
+                                                     [SHARE_ACK_ACCEPT] = "accept",
+                                                     [SHARE_ACK_RELEASE] = "release",
+                                                     [SHARE_ACK_REJECT] = "reject",
+                                                     [SHARE_ACK_RENEW] = "extend"};
   if (settlement->logs.count == 0) {
     db_array_begin(&settlement->logs, DB_INT8);
     db_array_begin(&settlement->partitions, DB_INT4);
@@ -351,29 +354,31 @@ void work_settlement_add(struct work_settlement *settlement, int64_t log_id, int
   db_array_add_bytes(&settlement->outcomes, slice_text(words[outcome]));
 }
 
-void work_settle(struct request *request, struct work_settlement *settlement,
-                 void (*on_done)(struct request *request, const struct control_result *result)) {
+void share_acknowledge(struct request *request, struct share_acks *settlement,
+                       void (*on_done)(struct request *request,
+                                       const struct control_result *result)) {
   struct arena *arena = &request->arena;
-  request_ask(
-      request, &queue_settle,
-      DB_VALUES(db_text(settlement->group), db_text(settlement->worker),
-                db_text(db_array_keep(&settlement->logs, arena)),
-                db_text(db_array_keep(&settlement->partitions, arena)),
-                db_text(db_array_keep(&settlement->firsts, arena)),
-                db_text(db_array_keep(&settlement->lasts, arena)),
-                db_text(db_array_keep(&settlement->outcomes, arena)), db_number(WORK_LEASE_MS)),
-      on_done);
+  request_query(request, &queue_settle,
+                DB_VALUES(db_text(settlement->group), db_text(settlement->worker),
+                          db_text(db_array_keep(&settlement->logs, arena)),
+                          db_text(db_array_keep(&settlement->partitions, arena)),
+                          db_text(db_array_keep(&settlement->firsts, arena)),
+                          db_text(db_array_keep(&settlement->lasts, arena)),
+                          db_text(db_array_keep(&settlement->outcomes, arena)),
+                          db_number(SHARE_LOCK_DURATION_MS)),
+                on_done);
 }
 
-void work_release(struct request *request, struct slice group, struct slice worker,
-                  struct slice logs, struct slice partitions,
-                  void (*on_done)(struct request *request, const struct control_result *result)) {
-  request_ask(request, &queue_release,
-              DB_VALUES(db_text(group), db_text(worker), db_text(logs), db_text(partitions)),
-              on_done);
+void share_release_all(struct request *request, struct slice group, struct slice worker,
+                       struct slice logs, struct slice partitions,
+                       void (*on_done)(struct request *request,
+                                       const struct control_result *result)) {
+  request_query(request, &queue_release,
+                DB_VALUES(db_text(group), db_text(worker), db_text(logs), db_text(partitions)),
+                on_done);
 }
 
-bool work_was_settled(const PGresult *rows, int64_t log_id, int32_t partition) {
+bool share_was_acknowledged(const PGresult *rows, int64_t log_id, int32_t partition) {
   int first = 0, end = PQntuples(rows); /* in order of both */
   while (first < end) {
     int middle = first + (end - first) / 2;

@@ -1,6 +1,6 @@
-/* Work queues: groups whose records are handed out one by one, to whichever worker asks. The rules
- * are in SQL (sql/functions/queue), so workers may sit on different nodes. PostgreSQL only says
- * which records a worker gets; the records come from where all readers get them. */
+/* Share groups (KIP-932): consumers acquire and acknowledge individual records. The state is kept
+ * in SQL, so consumers may be connected to different brokers. The SQL functions only assign
+ * offsets; the records come through the normal read path. */
 #ifndef PGCURSUS_COORDINATOR_SHARE_GROUP_H
 #define PGCURSUS_COORDINATOR_SHARE_GROUP_H
 
@@ -18,31 +18,34 @@
 struct request;
 struct topic;
 
-/* How long records are a worker's that does not say more, and how long a worker may be silent. */
-#define WORK_LEASE_MS 30000
-#define WORK_BEAT_MS 5000
-#define WORK_SESSION_MS 45000
+/* Default acquisition lock duration, heartbeat interval and session timeout. */
+#define SHARE_LOCK_DURATION_MS 30000
+#define SHARE_HEARTBEAT_INTERVAL_MS 5000
+#define SHARE_SESSION_TIMEOUT_MS 45000
 
-/* ------------------------------------------------------------------ who works, and how far it is
- */
+/* ---- membership and offsets ---- */
 
-#define WORK_LEAVES (-1)
+#define SHARE_LEAVE_EPOCH (-1)
 
-/* A worker joins, says that it is still there, or leaves. The texts are valid for PostgreSQL. */
-struct work_beat {
+/* A heartbeat, which also joins or leaves the group. Strings must be valid PostgreSQL text. */
+struct share_heartbeat {
   struct slice group, worker;
-  int64_t epoch;       /* that it was told last; 0: it joins; WORK_LEAVES */
-  struct slice topics; /* an array of those that it wants records of; without data: as before */
+  int64_t epoch;       /* member epoch; 0 joins, SHARE_LEAVE_EPOCH leaves */
+  struct slice topics; /* array of subscribed topics; without data: unchanged */
   struct slice rack_id, client_id;
 };
 
-/* `on_done` gets a row; see beat_worker.sql. */
-enum work_beat_column { BEAT_STATUS, BEAT_EPOCH, BEAT_TOPICS };
-void work_beat(struct request *request, const struct work_beat *beat,
-               void (*on_done)(struct request *request, const struct control_result *result));
+/* `on_done` gets one row with these columns. */
+enum share_heartbeat_column {
+  SHARE_HEARTBEAT_STATUS,
+  SHARE_HEARTBEAT_EPOCH,
+  SHARE_HEARTBEAT_TOPICS
+};
+void share_heartbeat(struct request *request, const struct share_heartbeat *beat,
+                     void (*on_done)(struct request *request, const struct control_result *result));
 
-/* Queues with their workers, how far they have come, and what is set for them: see the functions in
- * SQL. And how somebody has one go on elsewhere (move_queues.sql) or sets where it begins. */
+/* Describe share groups' members, offsets and settings; alter their start offsets; alter their
+ * settings. */
 extern const struct control_statement queue_workers, queue_offsets, queue_settings, queue_move,
     queue_set;
 enum worker_column {
@@ -64,46 +67,47 @@ enum queue_offset_column {
 };
 enum queue_setting_column { QUEUE_NAME, QUEUE_FROM_END };
 
-/* ------------------------------------------------------------------ taking records */
+/* ---- acquiring records ---- */
 
-/* Where a worker wants records from. */
-struct work_source {
-  const struct topic *topic; /* stays as long as the request */
+/* A partition to acquire records from. */
+struct share_source {
+  const struct topic *topic; /* must outlive the request */
   int32_t partition;
   /* private to share_group.c */
-  struct work_take *take;
+  struct share_acquire *take;
   struct wake_waiter waiter;
   int64_t known_end;
 };
 
-/* Neighbouring records that the worker has from now on. */
-struct work_lot {
+/* A range of consecutive acquired records. */
+struct share_range {
   int64_t log_id;
   int32_t partition;
-  int32_t delivery_count; /* 1: nobody has had them before */
+  int32_t delivery_count; /* 1 on first delivery */
   int64_t first_offset, last_offset;
-  int64_t end_offset;     /* of the partition, as far as was seen */
-  struct visible records; /* holds them, and perhaps some behind the last */
+  int64_t end_offset;     /* of the partition, as last seen */
+  struct visible records; /* may extend beyond last_offset */
 };
 
-/* The caller fills a zeroed struct in the request's arena, but for the first part. Until the answer
- * the request's `state` is this struct. */
-struct work_take {
-  struct parked;       /* first; the group is there */
-  struct slice worker; /* who has joined */
-  struct work_source *sources;
+/* Allocated zeroed in the request's arena and filled by the caller; of the base struct it sets only
+ * the group. The request's `state` points to it until `on_done`. */
+struct share_acquire {
+  struct parked;       /* first */
+  struct slice worker; /* member id */
+  struct share_source *sources;
   unsigned source_count;
-  int64_t most_records;
-  int64_t most_bytes; /* about; one record always comes */
-  int64_t wait_ms;    /* for records to come; 0: not at all */
-  bool from_end;      /* a queue that had nothing of a partition begins there with what comes now */
-  bool may_join_late; /* a worker that has not joined waits, too, before it is refused */
-  /* `result` says whether it went well; then there may be no lots. */
+  int64_t max_records;
+  int64_t max_bytes;  /* soft limit; allows at least one record */
+  int64_t wait_ms;    /* maximum wait for records; 0: none */
+  bool from_end;      /* start at the end of a partition that is new to the group */
+  bool may_join_late; /* an unknown member waits before it is rejected */
+  /* A successful result may have no ranges. */
   void (*on_done)(struct request *request, const struct control_result *result);
 
-  /* In on_done(), until work_take_release(): by log, partition and offset, each with a record. */
-  struct work_lot *lots;
-  unsigned lot_count;
+  /* Valid from on_done() until share_acquire_release(). Sorted by log, partition and offset; none
+   * is empty. */
+  struct share_range *ranges;
+  unsigned range_count;
 
   /* private to share_group.c */
   struct slice logs, partitions;
@@ -113,40 +117,42 @@ struct work_take {
   struct read_request read;
 };
 
-void work_take(struct request *request, struct work_take *take);
-void work_take_release(struct work_take *take);
+void share_acquire(struct request *request, struct share_acquire *take);
+void share_acquire_release(struct share_acquire *take);
 
-/* ------------------------------------------------------------------ what became of them */
+/* ---- acknowledging records ---- */
 
-enum work_outcome {
-  WORK_SKIPPED,  /* there is no record */
-  WORK_ACCEPTED, /* done */
-  WORK_RELEASED, /* for others to try */
-  WORK_REJECTED, /* nobody can do it: to the dead letters */
-  WORK_EXTENDED, /* it takes longer */
-  WORK_OUTCOMES
+enum share_ack_type {
+  SHARE_ACK_GAP,     /* no record at this offset */
+  SHARE_ACK_ACCEPT,  /* processed */
+  SHARE_ACK_RELEASE, /* available for redelivery */
+  SHARE_ACK_REJECT,  /* unprocessable: dead-letter it */
+  SHARE_ACK_RENEW,   /* extend the acquisition lock (KIP-1222) */
+  SHARE_ACK_TYPES
 };
 
-/* A zeroed struct, then each stretch, then work_settle(). */
-struct work_settlement {
+/* Zero the struct, add each range, then call share_acknowledge(). */
+struct share_acks {
   struct slice group, worker;
   struct db_array logs, partitions, firsts, lasts, outcomes;
 };
 
-void work_settlement_add(struct work_settlement *settlement, int64_t log_id, int32_t partition,
-                         int64_t first_offset, int64_t last_offset, enum work_outcome outcome);
+void share_acks_add(struct share_acks *settlement, int64_t log_id, int32_t partition,
+                    int64_t first_offset, int64_t last_offset, enum share_ack_type outcome);
 
-/* `on_done` gets what work_was_settled() reads. The settlement is empty then. */
-void work_settle(struct request *request, struct work_settlement *settlement,
-                 void (*on_done)(struct request *request, const struct control_result *result));
+/* Sends and clears the acknowledgements. Pass the result's rows to share_was_acknowledged(). */
+void share_acknowledge(struct request *request, struct share_acks *settlement,
+                       void (*on_done)(struct request *request,
+                                       const struct control_result *result));
 
-/* Gives back whatever the worker has of some partitions: two arrays. */
-void work_release(struct request *request, struct slice group, struct slice worker,
-                  struct slice logs, struct slice partitions,
-                  void (*on_done)(struct request *request, const struct control_result *result));
+/* Releases all records that the member holds in the given partitions (two parallel arrays). */
+void share_release_all(struct request *request, struct slice group, struct slice worker,
+                       struct slice logs, struct slice partitions,
+                       void (*on_done)(struct request *request,
+                                       const struct control_result *result));
 
-/* False: a record of the partition was not the worker's any more. Then nothing has happened there,
- * and others may have it. */
-bool work_was_settled(const PGresult *rows, int64_t log_id, int32_t partition);
+/* False if the member no longer held one of the partition's records. None of that partition's
+ * acknowledgements were applied then. */
+bool share_was_acknowledged(const PGresult *rows, int64_t log_id, int32_t partition);
 
 #endif

@@ -9,9 +9,9 @@
 #include "server/client.h"
 #include "server/request.h"
 
-void producer_session_begin(struct request *request, const struct producer_session *last,
-                            int64_t timeout_ms, producer_session_done *on_done) {
-  request_ask(
+void txn_producer_init(struct request *request, const struct txn_producer *last, int64_t timeout_ms,
+                       txn_producer_done *on_done) {
+  request_query(
       request, &session_begin,
       DB_VALUES(db_text(last->transactional_id), db_number_if(last->producer != -1, last->producer),
                 db_number_if(last->producer != -1, last->epoch), db_number(timeout_ms),
@@ -19,52 +19,50 @@ void producer_session_begin(struct request *request, const struct producer_sessi
       on_done);
 }
 
-void producer_session_take(const PGresult *rows, int64_t *producer, int64_t *epoch) {
+void txn_producer_read_epoch(const PGresult *rows, int64_t *producer, int64_t *epoch) {
   *producer = strtoll(PQgetvalue(rows, 0, TRANSACTION_PRODUCER_ID), NULL, 10);
   *epoch = db_get_int8(rows, 0, TRANSACTION_PRODUCER_EPOCH);
 }
 
-void producer_session_begin_transaction(struct request *request,
-                                        const struct producer_session *session,
-                                        producer_session_done *on_done) {
-  request_ask(request, &session_begin_transaction,
-              DB_VALUES(db_text(session->transactional_id), db_number(session->producer),
-                        db_number(session->epoch), db_number(TRANSACTION_MARKER_BATCH)),
-              on_done);
+void txn_producer_begin(struct request *request, const struct txn_producer *session,
+                        txn_producer_done *on_done) {
+  request_query(request, &session_begin_transaction,
+                DB_VALUES(db_text(session->transactional_id), db_number(session->producer),
+                          db_number(session->epoch), db_number(TRANSACTION_MARKER_BATCH)),
+                on_done);
 }
 
 /* Clients that are no members may stage what they like, as long as they have the transaction. */
-void producer_session_stage(struct request *request, const struct producer_session *session,
-                            bool may_begin, const struct group_commit *commit,
-                            producer_session_done *on_done) {
+void txn_producer_add_offsets(struct request *request, const struct txn_producer *session,
+                              bool may_begin, const struct group_offsets *commit,
+                              txn_producer_done *on_done) {
   bool is_member = commit->member.length > 0;
-  request_ask(request, &session_stage_positions,
-              DB_VALUES(db_text(session->transactional_id), db_number(session->producer),
-                        db_number(session->epoch), db_number(may_begin), db_text(commit->group),
-                        is_member ? db_text(commit->member) : DB_NULL,
-                        db_number_if(commit->generation >= 0, commit->generation),
-                        db_number(!is_member && commit->generation < 0), db_text(commit->log_ids),
-                        db_text(commit->partitions), db_text(commit->offsets),
-                        db_text(commit->epochs), db_text(commit->metadata),
-                        db_number(TRANSACTION_MAX_OFFSETS), db_number(TRANSACTION_MARKER_BATCH)),
-              on_done);
+  request_query(request, &session_stage_positions,
+                DB_VALUES(db_text(session->transactional_id), db_number(session->producer),
+                          db_number(session->epoch), db_number(may_begin), db_text(commit->group),
+                          is_member ? db_text(commit->member) : DB_NULL,
+                          db_number_if(commit->generation >= 0, commit->generation),
+                          db_number(!is_member && commit->generation < 0), db_text(commit->log_ids),
+                          db_text(commit->partitions), db_text(commit->offsets),
+                          db_text(commit->epochs), db_text(commit->metadata),
+                          db_number(TRANSACTION_MAX_OFFSETS), db_number(TRANSACTION_MARKER_BATCH)),
+                on_done);
 }
 
-void producer_session_end_transaction(struct request *request,
-                                      const struct producer_session *session, bool commit,
-                                      bool ends_session, producer_session_done *on_done) {
+void txn_producer_end(struct request *request, const struct txn_producer *session, bool commit,
+                      bool ends_session, txn_producer_done *on_done) {
   struct slice principal = slice_text(access_user(request));
   if (principal.data) { /* the client may go, or become somebody else */
     principal = slice_of(arena_copy_text(&request->arena, principal), principal.length);
   }
-  request_ask(request, ends_session ? &session_end : &session_end_transaction,
-              DB_VALUES(db_text(session->transactional_id), db_number(session->producer),
-                        db_number(session->epoch), db_number(commit), db_text(principal),
-                        db_number(TRANSACTION_MARKER_BATCH)),
-              on_done);
+  request_query(request, ends_session ? &session_end : &session_end_transaction,
+                DB_VALUES(db_text(session->transactional_id), db_number(session->producer),
+                          db_number(session->epoch), db_number(commit), db_text(principal),
+                          db_number(TRANSACTION_MARKER_BATCH)),
+                on_done);
 }
 
-int64_t producer_new_number(void) {
+int64_t producer_new_id(void) {
   int64_t number;
   return getrandom(&number, sizeof number, 0) == sizeof number ? number & (INT64_MAX >> 1) : -1;
 }
@@ -103,10 +101,10 @@ static const char *translate_state(struct slice word, unsigned from) {
   return NULL;
 }
 
-const char *producer_session_state_name(struct slice state) {
+const char *txn_state_name(struct slice state) {
   return translate_state(state, 0);
 }
 
-const char *producer_session_state_of(struct slice name) {
+const char *txn_state_from_name(struct slice name) {
   return translate_state(name, 1);
 }

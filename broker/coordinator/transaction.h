@@ -1,7 +1,6 @@
-/* Sessions of transactional ids, for protocols whose clients may have several transactions in one,
- * and know it by two numbers. The rules are in SQL (sql/functions/transaction), so any node may be
- * asked. One name is one producer in all protocols: whoever begins a session ends the one before.
- */
+/* Transaction coordinator (KIP-98) for protocols that identify a producer by id and epoch and allow
+ * several transactions per epoch. The state is kept in SQL, so any broker can serve a request.
+ * Transactional ids are shared by all protocols: initializing one fences its previous producer. */
 #ifndef PGCURSUS_COORDINATOR_TRANSACTION_H
 #define PGCURSUS_COORDINATOR_TRANSACTION_H
 
@@ -12,44 +11,43 @@
 #include "base/slice.h"
 #include "db/control.h"
 
-struct group_commit;
+struct group_offsets;
 struct request;
 
-/* Who a client says it is. */
-struct producer_session {
-  struct slice transactional_id; /* valid for PostgreSQL */
-  int64_t producer, epoch;       /* -1, -1: it has had no session */
+/* The producer identity that a client presents. */
+struct txn_producer {
+  struct slice transactional_id; /* valid PostgreSQL text */
+  int64_t producer, epoch;       /* both -1: not initialized yet */
 };
 
-/* A refusal is one of db/error_code.h. */
-typedef void producer_session_done(struct request *request, const struct control_result *result);
+/* Rejections carry a code from db/error_code.h. */
+typedef void txn_producer_done(struct request *request, const struct control_result *result);
 
-/* Begins the next session, whose transactions may last so long each. One that is open is aborted.
- * The answer has its numbers. */
-void producer_session_begin(struct request *request, const struct producer_session *last,
-                            int64_t timeout_ms, producer_session_done *on_done);
-void producer_session_take(const PGresult *rows, int64_t *producer, int64_t *epoch);
+/* InitProducerId: aborts any open transaction, bumps the epoch and sets the transaction timeout.
+ * txn_producer_read_epoch() decodes the result. */
+void txn_producer_init(struct request *request, const struct txn_producer *last, int64_t timeout_ms,
+                       txn_producer_done *on_done);
+void txn_producer_read_epoch(const PGresult *rows, int64_t *producer, int64_t *epoch);
 
 /* Begins a transaction, unless one is open. */
-void producer_session_begin_transaction(struct request *request,
-                                        const struct producer_session *session,
-                                        producer_session_done *on_done);
+void txn_producer_begin(struct request *request, const struct txn_producer *session,
+                        txn_producer_done *on_done);
 
-/* Offsets that become a group's with the transaction; `may_begin` one. */
-void producer_session_stage(struct request *request, const struct producer_session *session,
-                            bool may_begin, const struct group_commit *commit,
-                            producer_session_done *on_done);
+/* TxnOffsetCommit: adds offsets that commit with the transaction. `may_begin` allows it to start
+ * one. */
+void txn_producer_add_offsets(struct request *request, const struct txn_producer *session,
+                              bool may_begin, const struct group_offsets *commit,
+                              txn_producer_done *on_done);
 
-/* Commits or aborts. With `ends_session` the next one follows, whose numbers the answer has. */
-void producer_session_end_transaction(struct request *request,
-                                      const struct producer_session *session, bool commit,
-                                      bool ends_session, producer_session_done *on_done);
+/* EndTxn: commits or aborts. `ends_session` also bumps the epoch (KIP-890) and returns the new
+ * one. */
+void txn_producer_end(struct request *request, const struct txn_producer *session, bool commit,
+                      bool ends_session, txn_producer_done *on_done);
 
-/* A number that no other producer has, for one without a transactional id; -1: there is none now.
- */
-int64_t producer_new_number(void);
+/* Allocates a unique id for an idempotent producer; -1 on failure. */
+int64_t producer_new_id(void);
 
-/* Sessions of every protocol, chosen by what is asked for (sql/functions/transaction). */
+/* ListTransactions and DescribeTransactions (KIP-664), covering all protocols. */
 extern const struct control_statement producer_sessions, producer_session_details;
 enum producer_sessions_column {
   SESSIONS_ID,
@@ -68,9 +66,8 @@ enum producer_session_details_column {
   SESSION_PARTITIONS,
 };
 
-/* A state in the words of Kafka, which others use too: "Ongoing"; and back: NULL for a word that
- * means none. */
-const char *producer_session_state_name(struct slice state);
-const char *producer_session_state_of(struct slice name);
+/* Convert to and from Kafka's state names, such as "Ongoing". An unknown name yields NULL. */
+const char *txn_state_name(struct slice state);
+const char *txn_state_from_name(struct slice name);
 
 #endif

@@ -1,6 +1,5 @@
-/* What keys of key-value buckets have: one query for all that ask at the same time. Caches nothing,
- * so a change that was committed, on whatever node, is seen by the next look. (Changing them:
- * kv/write.h.) */
+/* Batches concurrent key lookups into one query. Nothing is cached, so a lookup sees every earlier
+ * commit on any broker. For writes, see kv/write.h. */
 #ifndef PGCURSUS_KV_READ_H
 #define PGCURSUS_KV_READ_H
 
@@ -14,7 +13,7 @@
 struct bucket_lookups;
 struct database;
 
-/* Longer values would hold up others that share a query with them: they are asked for alone. */
+/* Longer values are fetched separately, so that they do not delay the rest of the batch. */
 #define BUCKET_SHARED_VALUE 65536u
 
 /* Valid during the callback. */
@@ -26,13 +25,13 @@ struct bucket_entry {
   struct slice value; /* without data when it is longer than BUCKET_SHARED_VALUE */
 };
 
-/* Embedded in the caller's struct, which keeps it and what it points to until `on_done`: called
- * exactly once, never before bucket_lookups_submit() has returned. */
+/* Embedded in the caller's struct. It and its data must stay valid until `on_done`, which is called
+ * exactly once and never from within bucket_lookups_submit(). */
 struct bucket_lookup {
   struct db_queue_item queued; /* first; private to kv/read.c */
   struct slice bucket, key;
   int64_t deadline_us; /* monotonic */
-  /* The result has no rows; without CONTROL_OK there is no entry. */
+  /* The result has no rows. `entry` is valid only with CONTROL_OK. */
   void (*on_done)(struct bucket_lookup *lookup, const struct control_result *result,
                   const struct bucket_entry *entry);
 };
@@ -42,7 +41,7 @@ struct bucket_lookups *bucket_lookups_open(const struct database *database)
 
 void bucket_lookups_submit(struct bucket_lookups *lookups, struct bucket_lookup *lookup);
 
-/* Fails what is queued, closes the session, frees. */
+/* Fails queued lookups, closes the connection and frees the batcher. */
 void bucket_lookups_close(struct bucket_lookups *lookups);
 
 #endif

@@ -15,13 +15,13 @@
 
 struct bucket_read {
   struct control_call call; /* first */
-  struct bucket_news *news;
-  unsigned turn;                  /* of the loop, in which it was asked */
-  struct bucket_question *askers; /* one at least: its question is the read's */
+  struct bucket_watch *news;
+  unsigned turn;               /* of the loop, in which it was asked */
+  struct bucket_query *askers; /* one at least: its question is the read's */
   struct bucket_read *prev, *next;
 };
 
-struct bucket_news {
+struct bucket_watch {
   struct ev_loop *loop;
   struct control *control;
   struct bucket_read *reads;
@@ -45,15 +45,15 @@ static struct bucket_rows *bucket_rows_take(PGresult *result) {
   rows->rows = result;
   rows->users = 1;
   for (int i = 0; i < PQntuples(result); i++) {
-    rows->bytes += (size_t)PQgetlength(result, i, NEWS_KEY);
-    rows->bytes += (size_t)PQgetlength(result, i, NEWS_VALUE);
+    rows->bytes += (size_t)PQgetlength(result, i, WATCH_KEY);
+    rows->bytes += (size_t)PQgetlength(result, i, WATCH_VALUE);
   }
   return rows;
 }
 
 static void bucket_news_on_done(struct control_call *call, const struct control_result *result) {
   struct bucket_read *read = (struct bucket_read *)call;
-  struct bucket_question *asker, *next;
+  struct bucket_query *asker, *next;
   struct bucket_rows *rows = result->status == CONTROL_OK ? bucket_rows_take(result->rows) : NULL;
   DL_DELETE(read->news->reads, read);
   LL_FOREACH_SAFE(read->askers, asker, next) {
@@ -64,12 +64,11 @@ static void bucket_news_on_done(struct control_call *call, const struct control_
   free(read);
 }
 
-static bool bucket_question_equals(const struct bucket_question *a,
-                                   const struct bucket_question *b) {
+static bool bucket_question_equals(const struct bucket_query *a, const struct bucket_query *b) {
   return a->bucket_id == b->bucket_id && a->after == b->after && slice_equals(a->key, b->key);
 }
 
-void bucket_news_ask(struct bucket_news *news, struct bucket_question *question) {
+void bucket_watch_query(struct bucket_watch *news, struct bucket_query *question) {
   struct bucket_read *read;
   unsigned turn = ev_iteration(news->loop);
   DL_FOREACH(news->reads, read) {
@@ -95,13 +94,13 @@ void bucket_news_ask(struct bucket_news *news, struct bucket_question *question)
                            db_text(question->key), db_number(ENOUGH_BYTES)));
 }
 
-struct bucket_news *bucket_news_open(struct ev_loop *loop, struct control *control) {
-  struct bucket_news *news = memory_allocate_zeroed(1, sizeof *news);
+struct bucket_watch *bucket_watch_open(struct ev_loop *loop, struct control *control) {
+  struct bucket_watch *news = memory_allocate_zeroed(1, sizeof *news);
   news->loop = loop;
   news->control = control;
   return news;
 }
 
-void bucket_news_close(struct bucket_news *news) {
+void bucket_watch_close(struct bucket_watch *news) {
   free(news);
 }

@@ -1,6 +1,5 @@
-/* What has changed in key-value buckets, for those who watch them: read once for all who are
- * equally far and want to know it at the same time. Keeps nothing: who comes late asks PostgreSQL.
- */
+/* Change feed of key-value buckets. Concurrent watchers at the same revision share one query.
+ * Nothing is cached. */
 #ifndef PGCURSUS_KV_WATCH_H
 #define PGCURSUS_KV_WATCH_H
 
@@ -10,39 +9,45 @@
 #include "base/slice.h"
 #include "db/control.h"
 
-struct bucket_news;
+struct bucket_watch;
 struct ev_loop;
 
-/* Of changes_of_bucket(): changes in the order of their revisions. A row without an operation comes
- * last when nothing else has changed up to its revision. */
-enum bucket_news_column { NEWS_REVISION, NEWS_CREATED_AT, NEWS_OPERATION, NEWS_KEY, NEWS_VALUE };
+/* The bucket's changes in revision order. A final row without an operation means that there are no
+ * further changes up to its revision. */
+enum bucket_watch_column {
+  WATCH_REVISION,
+  WATCH_CREATED_AT,
+  WATCH_OPERATION,
+  WATCH_KEY,
+  WATCH_VALUE
+};
 
-/* Shared by all who asked; nobody changes it. Given back with bucket_rows_release(). */
+/* Immutable and shared by the watchers, each of which calls bucket_rows_release(). */
 struct bucket_rows {
   PGresult *rows;
-  size_t bytes; /* of keys and values, about */
+  size_t bytes; /* of keys and values, approximate */
   unsigned users;
 };
 void bucket_rows_release(struct bucket_rows *rows);
 
-/* Embedded in the caller's struct, which keeps it and what it points to until `on_done`: called
- * exactly once, never before bucket_news_ask() has returned. */
-struct bucket_question {
-  int64_t bucket_id, after; /* a revision */
-  struct slice key;         /* without data: any; else it is not empty */
-  /* The rows are the caller's to release. CONTROL_REJECTED: the bucket is gone; any other failure
-   * may pass. Then there are none (NULL). */
-  void (*on_done)(struct bucket_question *question, enum control_status status,
+/* Embedded in the caller's struct. It and its data must stay valid until `on_done`, which is called
+ * exactly once and never from within bucket_watch_query(). */
+struct bucket_query {
+  int64_t bucket_id, after; /* `after` is a revision */
+  struct slice key;         /* without data: all keys; never empty */
+  /* The caller releases `rows`, which is NULL on failure. A rejection means that the bucket was
+   * deleted; other failures may be transient. */
+  void (*on_done)(struct bucket_query *question, enum control_status status,
                   struct bucket_rows *rows);
-  struct bucket_question *next; /* private to kv/watch.c */
+  struct bucket_query *next; /* private to kv/watch.c */
 };
 
-struct bucket_news *bucket_news_open(struct ev_loop *loop, struct control *control)
+struct bucket_watch *bucket_watch_open(struct ev_loop *loop, struct control *control)
     __attribute__((returns_nonnull, warn_unused_result));
 
-void bucket_news_ask(struct bucket_news *news, struct bucket_question *question);
+void bucket_watch_query(struct bucket_watch *news, struct bucket_query *question);
 
-/* After `control` has been closed. */
-void bucket_news_close(struct bucket_news *news);
+/* `control` must be closed first. */
+void bucket_watch_close(struct bucket_watch *news);
 
 #endif

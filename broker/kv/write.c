@@ -39,7 +39,7 @@ struct waiting_bucket {
 struct bucket_changes {
   struct db_batch batch; /* first: callbacks get it */
   struct db_queue *lane;
-  struct announce *announce;
+  struct notifier *notifier;
   struct waiting_bucket *waiting;
   struct bucket_change *changes[MOST_CHANGES]; /* in flight, by bucket */
   struct bucket_group groups[MOST_CHANGES];
@@ -201,7 +201,7 @@ static void bucket_group_committed(struct bucket_changes *changes, struct bucket
     }
   }
   if (revision > group->first_revision) {
-    announce_end(changes->announce, group->bucket_id, 0, revision);
+    notify_end_offset(changes->notifier, group->bucket_id, 0, revision);
   }
 }
 
@@ -258,11 +258,11 @@ void bucket_changes_submit(struct bucket_changes *changes, struct bucket_change 
 /* ------------------------------------------------------------------ life */
 
 struct bucket_changes *bucket_changes_open(const struct database *database,
-                                           struct announce *announce) {
+                                           struct notifier *notifier) {
   struct bucket_changes *changes = memory_allocate_zeroed(1, sizeof *changes);
   changes->batch.on_result = bucket_changes_on_result;
   changes->batch.on_done = bucket_changes_on_done;
-  changes->announce = announce;
+  changes->notifier = notifier;
   changes->lane = db_queue_open(
       &(struct db_queue_options){.database = database,
                                  .statements = statements,

@@ -1,8 +1,8 @@
-/* Changing keys of key-value buckets: many connections share one transaction, as publishes do.
+/* Batches key-value writes from many connections into one transaction.
  *
- * While a transaction is in flight arriving changes queue; when it returns, all that queued leaves
- * as the next one, a call of pgcursus.change_bucket() for each bucket. Nothing is reported as done
- * before PostgreSQL has committed it. */
+ * Changes queue while a transaction is in flight, and are then sent together as the next one, with
+ * one call of change_bucket() per bucket. Success is reported only after PostgreSQL has
+ * committed. */
 #ifndef PGCURSUS_KV_WRITE_H
 #define PGCURSUS_KV_WRITE_H
 
@@ -13,36 +13,36 @@
 #include "db/control.h"
 #include "db/queue.h"
 
-struct announce;
+struct notifier;
 struct bucket_changes;
 struct database;
 
-/* As change_bucket() has them. */
+/* The values match change_bucket(). */
 enum bucket_operation { BUCKET_PUT, BUCKET_DELETE, BUCKET_PURGE };
 
-/* The caller fills a zeroed struct and keeps it, with what it points to, until `on_done`: called
- * exactly once, never before bucket_changes_submit() has returned. */
+/* The caller zeroes and fills it, and keeps it and its data valid until `on_done`, which is called
+ * exactly once and never from within bucket_changes_submit(). */
 struct bucket_change {
   struct db_queue_item queued; /* first; private to kv/write.c */
-  struct slice bucket;         /* its name: text that PostgreSQL takes */
-  struct slice key, value;     /* a delete and a purge have an empty one */
+  struct slice bucket;         /* name; valid PostgreSQL text */
+  struct slice key, value;     /* the value is empty for delete and purge */
   enum bucket_operation operation;
   int64_t deadline_us; /* monotonic */
-  /* The result has no rows. CONTROL_REJECTED has one of the words of db/error_code.h. */
+  /* The result has no rows. A rejection carries a code from db/error_code.h. */
   void (*on_done)(struct bucket_change *change, const struct control_result *result);
-  int64_t revision, created_us; /* in on_done, when it is CONTROL_OK; Unix microseconds */
+  int64_t revision, created_us; /* set on success; Unix microseconds */
   /* private to kv/write.c */
   unsigned place;
   bool was_busy;
 };
 
 struct bucket_changes *bucket_changes_open(const struct database *database,
-                                           struct announce *announce)
+                                           struct notifier *notifier)
     __attribute__((returns_nonnull, warn_unused_result));
 
 void bucket_changes_submit(struct bucket_changes *changes, struct bucket_change *change);
 
-/* What change_bucket() says, by its columns. */
+/* Result columns of change_bucket(). */
 enum bucket_change_column {
   CHANGE_STATUS,
   CHANGE_BUCKET_ID,
@@ -52,7 +52,7 @@ enum bucket_change_column {
 };
 enum bucket_change_status { CHANGE_DONE, CHANGE_NO_BUCKET, CHANGE_BUSY };
 
-/* Fails what is queued, closes the session, frees. */
+/* Fails queued changes, closes the connection and frees the batcher. */
 void bucket_changes_close(struct bucket_changes *changes);
 
 #endif

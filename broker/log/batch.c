@@ -45,7 +45,7 @@ static bool offsets_are_sound(const struct log_batch *batch) {
   return batch->last_offset - batch->base_offset == (int64_t)batch->record_count - 1;
 }
 
-bool log_batch_is_sound(const struct log_batch *batch) {
+bool log_batch_is_valid(const struct log_batch *batch) {
   if (batch->columns[COLUMN_PAYLOADS].length == 0 || !offsets_are_sound(batch)) return false;
   for (int i = 0; i < COLUMN_COUNT; i++) {
     if (batch->columns[i].length == 0) continue;
@@ -87,7 +87,7 @@ static struct log_batch *copy_sound(const struct log_batch *source) {
 }
 
 struct log_batch *log_batch_copy(const struct log_batch *source) {
-  return log_batch_is_sound(source) ? copy_sound(source) : NULL;
+  return log_batch_is_valid(source) ? copy_sound(source) : NULL;
 }
 
 struct log_batch *log_batch_from_columns(const struct columns *columns, int64_t log_id,
@@ -250,7 +250,7 @@ static struct log_batch *split_next(struct split *split, uint32_t count, int64_t
 
 unsigned log_batch_split(const struct log_batch *row, struct slice delays,
                          struct log_batch **batches) {
-  if (!log_batch_is_sound(row) || !array_is_sound(delays, row->record_count, DB_INT8)) return 0;
+  if (!log_batch_is_valid(row) || !array_is_sound(delays, row->record_count, DB_INT8)) return 0;
   struct split split = {.base_offset = row->base_offset};
   struct cursor cursor;
   unsigned count = 0;

@@ -1,8 +1,8 @@
-/* A batch of records as stored: immutable but for its transaction's decision, reference counted,
- * shared by the tail cache and by readers.
+/* A stored batch of records. It is reference counted, shared by the tail cache and readers, and
+ * immutable except for its transaction's decision.
  *
- * The columns stay in PostgreSQL's binary array format, whether they were read or have just been
- * appended, so nothing is converted twice; a batch_iterator walks them. */
+ * The columns stay in PostgreSQL's binary array format, whether they were read or just appended,
+ * which avoids conversions. A batch_iterator walks them. */
 #ifndef PGCURSUS_LOG_BATCH_H
 #define PGCURSUS_LOG_BATCH_H
 
@@ -17,7 +17,7 @@
 
 enum batch_kind { BATCH_DATA = 0, BATCH_COMMIT_MARKER = 1, BATCH_ABORT_MARKER = 2 };
 
-/* As far as this node knows; once decided it never changes. */
+/* As known to this broker. A decision is final. */
 enum transaction_decision {
   TRANSACTION_UNDECIDED,
   TRANSACTION_DECIDED_COMMIT,
@@ -33,37 +33,36 @@ struct log_batch {
   int64_t last_offset;
   uint32_t record_count;
   enum batch_kind kind;
-  int32_t log_epoch;   /* in which it was appended: Kafka's partition leader epoch */
-  int64_t appended_at; /* microseconds since 1970 */
+  int32_t log_epoch;   /* at append time; Kafka's partition leader epoch */
+  int64_t appended_at; /* Unix microseconds */
   struct slice producer_id;
   int64_t producer_epoch;
   int64_t first_sequence;
   int64_t last_sequence;
-  int64_t transaction_id; /* 0: none, and then the next two say nothing */
+  int64_t transaction_id; /* 0: none, and the next two members are unused */
   struct slice transactional_id;
-  enum transaction_decision decision; /* touched on the loop's thread only */
+  enum transaction_decision decision; /* accessed on the loop thread only */
   struct slice columns[COLUMN_COUNT]; /* whole binary arrays; empty: NULL */
   struct slice offset_deltas;         /* int4 array; empty: dense */
-  struct slice offsets; /* int8 array, when the records lie anywhere; empty: they do not */
-  /* What a front end has made of it for its clients, so that it is made once for all of them: see
+  struct slice offsets;               /* int8 array of arbitrary offsets; usually empty */
+  /* The batch in a protocol's wire format, cached for all its clients. See
    * tail_cache_keep_rendering(). */
-  const void *renderer; /* whose it is; NULL: there is none */
+  const void *renderer; /* identifies the format; NULL: none */
   struct buffer rendering;
 };
 
-/* False when an array is malformed (not one-dimensional, of another type, or not of `record_count`
- * elements) or the offsets contradict each other. */
-bool log_batch_is_sound(const struct log_batch *batch);
+/* False if an array is malformed (wrong dimensions, type or length) or the offsets are
+ * inconsistent. */
+bool log_batch_is_valid(const struct log_batch *batch);
 
-/* Copies `source` (whose slices view foreign memory) into one block with one reference; NULL when
- * it is not sound. */
+/* Deep-copies `source` into one allocation with one reference. NULL if it is not valid. */
 struct log_batch *log_batch_copy(const struct log_batch *source)
     __attribute__((warn_unused_result));
 
-/* Cuts a row that was merged into the batches that were appended, so that nobody else need know of
- * merging: what is cached and what is read later never overlap. `delays` is the row's
- * append_delays; `batches` has room for as many as `row` has records. Returns how many there are,
- * each with one reference; 0 when the row is not sound. */
+/* Splits a merged row into the originally appended batches, so that merging is invisible elsewhere
+ * and cached batches never overlap with ones read later. `delays` is the row's append_delays.
+ * `batches` needs one slot per record. Returns the number of batches, each with one reference, or 0
+ * if the row is not valid. */
 unsigned log_batch_split(const struct log_batch *row, struct slice delays,
                          struct log_batch **batches) __attribute__((warn_unused_result));
 
@@ -80,7 +79,7 @@ static inline bool log_batch_is_undecided(const struct log_batch *batch) {
   return batch->transaction_id != 0 && batch->decision == TRANSACTION_UNDECIDED;
 }
 
-/* Unix milliseconds. A record without a timestamp has the time of appending. */
+/* Unix milliseconds. A record without a timestamp uses the append time. */
 struct log_batch_timestamps {
   int64_t first, min, max;
 };
@@ -94,12 +93,12 @@ struct batch_iterator {
   struct cursor columns[COLUMN_COUNT];
   struct cursor offset_deltas;
   struct cursor offsets;
-  struct log_record blank; /* what every record begins as */
+  struct log_record blank; /* initial value of each record */
 };
 
 void batch_iterator_begin(struct batch_iterator *iterator, const struct log_batch *batch);
 
-/* The next record, viewing the batch; false at the end. */
+/* Returns the next record, which points into the batch. False at the end. */
 bool batch_iterator_next(struct batch_iterator *iterator, struct log_record *record);
 
 #endif

@@ -1,5 +1,5 @@
-/* Records on their way into one row of record_batches: column arrays in PostgreSQL's binary format,
- * built record by record. A column that no record uses stays NULL. */
+/* Builds one row of record_batches, record by record, as column arrays in PostgreSQL's binary
+ * format. A column that no record uses stays NULL. */
 #ifndef PGCURSUS_LOG_COLUMNS_H
 #define PGCURSUS_LOG_COLUMNS_H
 
@@ -10,7 +10,7 @@
 #include "base/buffer.h"
 #include "log/record.h"
 
-/* A row holds about this much payload and key; one larger record is a row of its own. */
+/* Soft limit on a row's payload and key bytes. A larger record gets a row of its own. */
 #define COLUMNS_ROW_BYTES (256u * 1024u)
 #define COLUMNS_ROW_RECORDS 10000u
 
@@ -40,13 +40,12 @@ enum sequence_form { SEQUENCE_RUN, SEQUENCE_CONSTANT, SEQUENCE_ARRAY };
 
 struct columns {
   struct columns *next; /* for the owner's lists */
-  bool
-      idempotent; /* one producer and epoch, sequences >= 1, to be checked against what is stored */
+  bool idempotent;      /* one producer and epoch, sequences >= 1; checked for duplicates */
   uint32_t record_count;
-  size_t byte_count;     /* payload and key bytes */
-  size_t stored_bytes;   /* likewise, and the other texts */
-  int64_t max_timestamp; /* the greatest of COLUMN_TIMESTAMPS, unless `lacks_timestamp` */
-  bool lacks_timestamp;  /* a record has none, so the time of appending counts */
+  size_t byte_count;                  /* payload and key bytes */
+  size_t stored_bytes;                /* including the other variable-length fields */
+  int64_t max_timestamp;              /* maximum of COLUMN_TIMESTAMPS, unless `lacks_timestamp` */
+  bool lacks_timestamp;               /* some record has none and uses the append time */
   struct buffer arrays[COLUMN_COUNT]; /* empty: the column is NULL */
   struct buffer producer_id;          /* of every record, unless COLUMN_PRODUCER_IDS is used */
   int64_t producer_epoch;             /* likewise */
@@ -58,23 +57,23 @@ struct columns {
 struct columns *columns_create(void) __attribute__((returns_nonnull, warn_unused_result));
 void columns_free(struct columns *columns);
 
-/* Removes the timestamps of the records, so that each has the time of its append. */
+/* Removes the record timestamps, so that the append time applies (LogAppendTime). */
 void columns_drop_timestamps(struct columns *columns);
 
 /* Frees a list linked by `next`. */
 void columns_free_list(struct columns *columns);
 
-/* True when a record of that size still belongs into this row. */
+/* True if a record of that size still fits into this row. */
 bool columns_have_room(const struct columns *columns, size_t record_bytes);
 
 /* Adds a record at the end. Every byte is copied. */
 void columns_add(struct columns *columns, const struct log_record *record);
 
-/* Appends all records of `other` (which is left as it is) after those of `columns`. */
+/* Appends copies of all records of `other` to `columns`. */
 void columns_merge(struct columns *columns, const struct columns *other);
 
-/* Completes the array headers; call once, after the last record and before the bytes are used. A
- * record may still be added afterwards if it is called again. */
+/* Completes the array headers. Call it before using the bytes, and again after adding more
+ * records. */
 void columns_finish(struct columns *columns);
 
 /* Bytes of memory held. */

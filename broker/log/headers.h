@@ -1,16 +1,15 @@
-/* The headers of a record, as clients send and get them and as record_batches keeps them: their
- * number, then key and value of each. Every number is a big-endian 32-bit one. The length of a
- * value may be -1: it has none, which is not the same as an empty one. */
+/* Record headers (KIP-82) as stored in record_batches: a count, then a length-prefixed key and
+ * value for each. All integers are 32-bit big-endian. A value length of -1 means null, which
+ * differs from empty. */
 #ifndef PGCURSUS_LOG_HEADERS_H
 #define PGCURSUS_LOG_HEADERS_H
 
 #include "base/buffer.h"
 #include "log/record.h"
 
-/* Appends the record's headers as a JSON object, the one that the column `headers` of the view
- * records shows: texts for values, null, or {"base64": "..."} for bytes that are no text; of equal
- * keys the last. A header that repeats a field of the record is left out, and nothing is appended
- * when no header remains. */
+/* Appends the record's headers as a JSON object, like the `headers` column of the records view.
+ * Values are strings, null, or {"base64": "..."} for binary data. The last of duplicate keys wins.
+ * Headers that repeat a record field are omitted, and nothing is appended if none remains. */
 void headers_to_json(const struct log_record *record, struct buffer *out);
 
 #endif

@@ -16,13 +16,13 @@ int partition_end_compare(const void *left, const void *right) {
   return 0;
 }
 
-size_t announcement_encode(const char *sender, const struct partition_end *ends, size_t count,
-                           char text[ANNOUNCEMENT_SIZE]) {
-  size_t length = (size_t)snprintf(text, ANNOUNCEMENT_SIZE, "%.64s ", sender);
+size_t notification_encode(const char *sender, const struct partition_end *ends, size_t count,
+                           char text[NOTIFICATION_SIZE]) {
+  size_t length = (size_t)snprintf(text, NOTIFICATION_SIZE, "%.64s ", sender);
   size_t i = 0;
-  for (; i < count && length + LONGEST_ITEM < ANNOUNCEMENT_SIZE; i++) {
+  for (; i < count && length + LONGEST_ITEM < NOTIFICATION_SIZE; i++) {
     char *place = text + length;
-    size_t room = ANNOUNCEMENT_SIZE - length;
+    size_t room = NOTIFICATION_SIZE - length;
     if (i > 0 && ends[i].log_id == ends[i - 1].log_id) {
       length += (size_t)snprintf(place, room, ",%d=%lld", ends[i].partition,
                                  (long long)ends[i].end_offset);
@@ -46,7 +46,7 @@ static bool read_number(const char **text, char stop, int64_t maximum, int64_t *
   return true;
 }
 
-bool announcement_decode(const char *text, const char *own_sender,
+bool notification_decode(const char *text, const char *own_sender,
                          void (*visit)(void *context, const struct partition_end *end),
                          void *context) {
   const char *blank = strchr(text, ' ');

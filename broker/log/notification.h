@@ -1,8 +1,8 @@
-/* What a node tells the others after it has appended: partitions and their ends, as the payload of
- * a notification. Pure.
+/* Codec for the notification that a broker sends after appending: partitions and their end offsets.
+ * Pure functions.
  *
- * `SENDER LOG:PARTITION=END,PARTITION=END;LOG:...` in decimal; SENDER is any word, by which a node
- * knows its own. */
+ * The format is `SENDER LOG:PARTITION=END,PARTITION=END;LOG:...` with decimal numbers. SENDER lets
+ * a broker recognize its own notifications. */
 #ifndef PGCURSUS_LOG_NOTIFICATION_H
 #define PGCURSUS_LOG_NOTIFICATION_H
 
@@ -10,8 +10,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* PostgreSQL refuses payloads of 8000 bytes. */
-#define ANNOUNCEMENT_SIZE 8000
+/* A NOTIFY payload must be shorter than 8000 bytes. */
+#define NOTIFICATION_SIZE 8000
 
 struct partition_end {
   int64_t log_id;
@@ -19,17 +19,17 @@ struct partition_end {
   int64_t end_offset;
 };
 
-/* Orders by log and partition, as announcement_encode() wants them. */
+/* Orders by log and partition, as notification_encode() expects. */
 int partition_end_compare(const void *left, const void *right);
 
-/* Writes as many of the ends as fit, with a final NUL, and returns how many: at least one if there
- * is one. `sender` has at most 64 bytes and no blank. */
-size_t announcement_encode(const char *sender, const struct partition_end *ends, size_t count,
-                           char text[ANNOUNCEMENT_SIZE]) __attribute__((warn_unused_result));
+/* Writes as many end offsets as fit, NUL-terminated, and returns their number (at least one if
+ * count > 0). `sender` has at most 64 bytes and no spaces. */
+size_t notification_encode(const char *sender, const struct partition_end *ends, size_t count,
+                           char text[NOTIFICATION_SIZE]) __attribute__((warn_unused_result));
 
-/* Calls `visit` for each end. False when the text is malformed: what came before the fault has been
- * visited. */
-bool announcement_decode(const char *text, const char *own_sender,
+/* Calls `visit` for each end offset. False if the text is malformed; the entries before the error
+ * have been visited. */
+bool notification_decode(const char *text, const char *own_sender,
                          void (*visit)(void *context, const struct partition_end *end),
                          void *context) __attribute__((warn_unused_result));
 

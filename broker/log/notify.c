@@ -52,13 +52,13 @@ struct control_payload {
 };
 
 struct payload {
-  char text[ANNOUNCEMENT_SIZE];
+  char text[NOTIFICATION_SIZE];
   struct db_parameter parameters[2];
 };
 
-struct announce {
+struct notifier {
   struct db_batch batch; /* first */
-  struct announce_options options;
+  struct notifier_options options;
   struct db_connection *connection;
   char sender[20]; /* this session of this node */
   struct pending_end *pending;
@@ -72,40 +72,40 @@ struct announce {
   struct metric_series *sent_total;
 };
 
-static bool can_send(const struct announce *announce) {
-  return db_connection_can_send(announce->connection) &&
-         announce->options.has_listeners(announce->options.owner);
+static bool can_send(const struct notifier *notifier) {
+  return db_connection_can_send(notifier->connection) &&
+         notifier->options.has_listeners(notifier->options.owner);
 }
 
 /* ------------------------------------------------------------------ sending */
 
-static void add_payload(struct announce *announce, unsigned index, const char *kind) {
-  struct payload *payload = &announce->payloads[index];
+static void add_payload(struct notifier *notifier, unsigned index, const char *kind) {
+  struct payload *payload = &notifier->payloads[index];
   payload->parameters[0] = db_bytes(slice_text(kind));
   payload->parameters[1] = db_bytes(slice_text(payload->text));
-  announce->calls[index] = (struct db_call){.statement = 0, .parameters = payload->parameters};
+  notifier->calls[index] = (struct db_call){.statement = 0, .parameters = payload->parameters};
 }
 
-static unsigned take_control(struct announce *announce) {
+static unsigned take_control(struct notifier *notifier) {
   unsigned count = 0;
-  while (announce->control && count < MAX_PAYLOADS / 2) {
-    struct control_payload *first = announce->control;
-    LL_DELETE(announce->control, first);
-    announce->control_count--;
-    snprintf(announce->payloads[count].text, ANNOUNCEMENT_SIZE, "%s", first->text);
+  while (notifier->control && count < MAX_PAYLOADS / 2) {
+    struct control_payload *first = notifier->control;
+    LL_DELETE(notifier->control, first);
+    notifier->control_count--;
+    snprintf(notifier->payloads[count].text, NOTIFICATION_SIZE, "%s", first->text);
     free(first->text);
     free(first);
-    add_payload(announce, count++, ANNOUNCE_CONTROL);
+    add_payload(notifier, count++, NOTIFY_CONTROL);
   }
   return count;
 }
 
-static struct partition_end *list_pending(const struct announce *announce, size_t *count) {
-  *count = HASH_COUNT(announce->pending);
+static struct partition_end *list_pending(const struct notifier *notifier, size_t *count) {
+  *count = HASH_COUNT(notifier->pending);
   if (*count == 0) return NULL;
   struct partition_end *ends = memory_allocate(*count * sizeof *ends);
   struct partition_end *end = ends;
-  for (struct pending_end *p = announce->pending; p; p = p->hh.next) {
+  for (struct pending_end *p = notifier->pending; p; p = p->hh.next) {
     *end++ = (struct partition_end){.log_id = p->key.log_id,
                                     .partition = (int32_t)p->key.partition,
                                     .end_offset = p->end_offset};
@@ -114,69 +114,69 @@ static struct partition_end *list_pending(const struct announce *announce, size_
   return ends;
 }
 
-static void announce_forget_end(struct announce *announce, const struct partition_end *end) {
+static void announce_forget_end(struct notifier *notifier, const struct partition_end *end) {
   struct end_key key = {.log_id = end->log_id, .partition = end->partition};
   struct pending_end *found;
-  HASH_FIND(hh, announce->pending, &key, sizeof key, found);
+  HASH_FIND(hh, notifier->pending, &key, sizeof key, found);
   if (found == NULL) return;
-  HASH_DEL(announce->pending, found);
+  HASH_DEL(notifier->pending, found);
   free(found);
 }
 
-static unsigned take_ends(struct announce *announce, unsigned used) {
+static unsigned take_ends(struct notifier *notifier, unsigned used) {
   size_t count, done = 0;
-  struct partition_end *ends = list_pending(announce, &count);
+  struct partition_end *ends = list_pending(notifier, &count);
   while (done < count && used < MAX_PAYLOADS) {
-    size_t taken = announcement_encode(announce->sender, ends + done, count - done,
-                                       announce->payloads[used].text);
-    for (size_t i = 0; i < taken; i++) announce_forget_end(announce, &ends[done + i]);
+    size_t taken = notification_encode(notifier->sender, ends + done, count - done,
+                                       notifier->payloads[used].text);
+    for (size_t i = 0; i < taken; i++) announce_forget_end(notifier, &ends[done + i]);
     done += taken;
-    add_payload(announce, used++, ANNOUNCE_APPEND);
+    add_payload(notifier, used++, NOTIFY_APPEND);
   }
   free(ends);
   return used;
 }
 
-static void announce_send_payloads(struct announce *announce) {
-  unsigned count = take_ends(announce, take_control(announce));
+static void announce_send_payloads(struct notifier *notifier) {
+  unsigned count = take_ends(notifier, take_control(notifier));
   if (count == 0) return;
-  announce->sent_at_us = clock_monotonic_us();
-  metric_add(announce->sent_total, count);
-  db_connection_send(announce->connection, &announce->batch, announce->calls, count);
+  notifier->sent_at_us = clock_monotonic_us();
+  metric_add(notifier->sent_total, count);
+  db_connection_send(notifier->connection, &notifier->batch, notifier->calls, count);
 }
 
-static void drop_pending(struct announce *announce) {
+static void drop_pending(struct notifier *notifier) {
   struct pending_end *pending, *next;
-  HASH_ITER(hh, announce->pending, pending, next) {
-    HASH_DEL(announce->pending, pending);
+  HASH_ITER(hh, notifier->pending, pending, next) {
+    HASH_DEL(notifier->pending, pending);
     free(pending);
   }
-  while (announce->control) {
-    struct control_payload *first = announce->control;
-    LL_DELETE(announce->control, first);
+  while (notifier->control) {
+    struct control_payload *first = notifier->control;
+    LL_DELETE(notifier->control, first);
     free(first->text);
     free(first);
   }
-  announce->control_count = 0;
+  notifier->control_count = 0;
 }
 
-static bool has_pending(const struct announce *announce) {
-  return announce->pending || announce->control;
+static bool has_pending(const struct notifier *notifier) {
+  return notifier->pending || notifier->control;
 }
 
 /* Sends at once after a pause, else when INTERVAL_US have passed and the last answer is there. */
-static void announce_proceed(struct announce *announce) {
-  if (!has_pending(announce) || db_connection_in_flight(announce->connection) > 0) return;
-  if (!can_send(announce)) {
-    drop_pending(announce);
+static void announce_proceed(struct notifier *notifier) {
+  if (!has_pending(notifier) || db_connection_in_flight(notifier->connection) > 0) return;
+  if (!can_send(notifier)) {
+    drop_pending(notifier);
     return;
   }
-  int64_t wait_us = announce->sent_at_us + INTERVAL_US - clock_monotonic_us();
+  int64_t wait_us = notifier->sent_at_us + INTERVAL_US - clock_monotonic_us();
   if (wait_us <= 0) {
-    announce_send_payloads(announce);
-  } else if (!ev_is_active(&announce->timer)) {
-    ev_timer_set(&announce->timer, (double)wait_us / 1e6, 0.);
-    ev_timer_start(announce->options.database->loop, &announce->timer);
+    announce_send_payloads(notifier);
+  } else if (!ev_is_active(&notifier->timer)) {
+    ev_timer_set(&notifier->timer, (double)wait_us / 1e6, 0.);
+    ev_timer_start(notifier->options.database->loop, &notifier->timer);
   }
 }
 
@@ -192,32 +192,32 @@ static void announce_on_timer(struct ev_loop *loop, ev_timer *timer, int events)
 
 static void announce_on_done(struct db_batch *batch, enum db_outcome outcome,
                              const struct db_failure *failure) {
-  struct announce *announce = (struct announce *)batch;
+  struct notifier *notifier = (struct notifier *)batch;
   (void)outcome;
   (void)failure;
-  announce_proceed(announce);
+  announce_proceed(notifier);
 }
 
 /* ------------------------------------------------------------------ what is announced */
 
-void announce_end(struct announce *announce, int64_t log_id, int32_t partition,
-                  int64_t end_offset) {
-  wake_signal(announce->options.wake, log_id, partition, end_offset);
-  if (!can_send(announce)) return;
+void notify_end_offset(struct notifier *notifier, int64_t log_id, int32_t partition,
+                       int64_t end_offset) {
+  wake_signal(notifier->options.wake, log_id, partition, end_offset);
+  if (!can_send(notifier)) return;
   struct end_key key = {.log_id = log_id, .partition = partition};
   struct pending_end *pending;
-  HASH_FIND(hh, announce->pending, &key, sizeof key, pending);
+  HASH_FIND(hh, notifier->pending, &key, sizeof key, pending);
   if (pending == NULL) {
     pending = memory_allocate_zeroed(1, sizeof *pending);
     pending->key = key;
-    HASH_ADD(hh, announce->pending, key, sizeof pending->key, pending);
+    HASH_ADD(hh, notifier->pending, key, sizeof pending->key, pending);
   }
   if (pending->end_offset < end_offset) pending->end_offset = end_offset;
-  deferred_schedule(&announce->turn);
+  deferred_schedule(&notifier->turn);
 }
 
-void announce_ends(struct announce *announce, struct slice log_ids, struct slice partitions,
-                   struct slice end_offsets, int64_t at_least) {
+void notify_end_offsets(struct notifier *notifier, struct slice log_ids, struct slice partitions,
+                        struct slice end_offsets, int64_t at_least) {
   struct cursor logs, numbers, ends;
   uint32_t count = db_array_open(&logs, log_ids);
   if (db_array_open(&numbers, partitions) != count || db_array_open(&ends, end_offsets) != count) {
@@ -227,61 +227,61 @@ void announce_ends(struct announce *announce, struct slice log_ids, struct slice
     int64_t log_id = db_array_next_int8(&logs);
     int32_t partition = db_array_next_int4(&numbers);
     int64_t end = db_array_next_int8(&ends);
-    announce_end(announce, log_id, partition, end > at_least ? end : at_least);
+    notify_end_offset(notifier, log_id, partition, end > at_least ? end : at_least);
   }
 }
 
-bool announce_control(struct announce *announce, const char *text) {
-  if (!can_send(announce) || announce->control_count >= MAX_CONTROL ||
-      strlen(text) >= ANNOUNCEMENT_SIZE) {
+bool notify_control(struct notifier *notifier, const char *text) {
+  if (!can_send(notifier) || notifier->control_count >= MAX_CONTROL ||
+      strlen(text) >= NOTIFICATION_SIZE) {
     return false;
   }
   struct control_payload *payload = memory_allocate_zeroed(1, sizeof *payload);
   payload->text = memory_copy_text(text);
-  LL_APPEND(announce->control, payload);
-  announce->control_count++;
-  deferred_schedule(&announce->turn);
+  LL_APPEND(notifier->control, payload);
+  notifier->control_count++;
+  deferred_schedule(&notifier->turn);
   return true;
 }
 
-const char *announce_sender(const struct announce *announce) {
-  return announce->sender;
+const char *notifier_sender(const struct notifier *notifier) {
+  return notifier->sender;
 }
 
 static void wake_end(void *context, const struct partition_end *end) {
-  struct announce *announce = context;
-  wake_signal(announce->options.wake, end->log_id, end->partition, end->end_offset);
+  struct notifier *notifier = context;
+  wake_signal(notifier->options.wake, end->log_id, end->partition, end->end_offset);
 }
 
-void announce_receive(struct announce *announce, const char *payload) {
-  if (!announcement_decode(payload, announce->sender, wake_end, announce)) {
-    report_event(REPORT_DEBUG, "a notification is malformed", "kind", ANNOUNCE_APPEND, NULL);
+void notifier_receive(struct notifier *notifier, const char *payload) {
+  if (!notification_decode(payload, notifier->sender, wake_end, notifier)) {
+    report_event(REPORT_DEBUG, "a notification is malformed", "kind", NOTIFY_APPEND, NULL);
   }
 }
 
 /* ------------------------------------------------------------------ life */
 
-static void choose_sender(struct announce *announce) {
+static void choose_sender(struct notifier *notifier) {
   uint64_t number;
   if (getrandom(&number, sizeof number, 0) != sizeof number) {
     number = (uint64_t)clock_monotonic_us();
   }
-  snprintf(announce->sender, sizeof announce->sender, "%llx", (unsigned long long)number);
+  snprintf(notifier->sender, sizeof notifier->sender, "%llx", (unsigned long long)number);
 }
 
-struct announce *announce_open(const struct announce_options *options) {
-  struct announce *announce = memory_allocate_zeroed(1, sizeof *announce);
-  announce->options = *options;
-  announce->batch.on_done = announce_on_done;
-  announce->payloads = memory_allocate_zeroed(MAX_PAYLOADS, sizeof *announce->payloads);
-  announce->sent_total = metric_with(
+struct notifier *notifier_open(const struct notifier_options *options) {
+  struct notifier *notifier = memory_allocate_zeroed(1, sizeof *notifier);
+  notifier->options = *options;
+  notifier->batch.on_done = announce_on_done;
+  notifier->payloads = memory_allocate_zeroed(MAX_PAYLOADS, sizeof *notifier->payloads);
+  notifier->sent_total = metric_with(
       metric_counter("pgcursus_notifications_sent_total",
                      "Notifications sent to other nodes about appended records.", NULL, NULL),
       NULL, NULL);
-  choose_sender(announce);
-  deferred_init(&announce->turn, options->database->loop, announce_on_turn_end, announce);
-  ev_timer_init(&announce->timer, announce_on_timer, 0., 0.);
-  announce->timer.data = announce;
+  choose_sender(notifier);
+  deferred_init(&notifier->turn, options->database->loop, announce_on_turn_end, notifier);
+  ev_timer_init(&notifier->timer, announce_on_timer, 0., 0.);
+  notifier->timer.data = notifier;
   const struct db_connection_options connection_options = {
       .database = options->database,
       .setup = setup,
@@ -289,16 +289,16 @@ struct announce *announce_open(const struct announce_options *options) {
       .statement_count = 1,
       .answer_limit_ms = ANSWER_LIMIT_MS,
   };
-  announce->connection = db_connection_open(&connection_options);
-  return announce;
+  notifier->connection = db_connection_open(&connection_options);
+  return notifier;
 }
 
-void announce_close(struct announce *announce) {
-  deferred_stop(&announce->turn);
-  ev_timer_stop(announce->options.database->loop, &announce->timer);
-  drop_pending(announce);
+void notifier_close(struct notifier *notifier) {
+  deferred_stop(&notifier->turn);
+  ev_timer_stop(notifier->options.database->loop, &notifier->timer);
+  drop_pending(notifier);
 
-  db_connection_close(announce->connection);
-  free(announce->payloads);
-  free(announce);
+  db_connection_close(notifier->connection);
+  free(notifier->payloads);
+  free(notifier);
 }

@@ -1,9 +1,8 @@
-/* Tells other nodes how far partitions reach, so that their waiting readers wake.
+/* Notifies other brokers of new end offsets, so that they wake their delayed fetches.
  *
- * On a connection of its own, after the commit, everything of the last few milliseconds in one
- * notification: NOTIFY takes a lock of the whole cluster until its commit, which an append must
- * never wait for. An announcement may be lost; the others look for themselves every
- * wait_poll_interval_ms. */
+ * NOTIFY holds a cluster-wide lock until commit, which an append must never wait for. Notifications
+ * are therefore sent after the append has committed, on a dedicated connection, coalesced over a
+ * few milliseconds. They may be lost: brokers also poll every wait_poll_interval_ms. */
 #ifndef PGCURSUS_LOG_NOTIFY_H
 #define PGCURSUS_LOG_NOTIFY_H
 
@@ -13,44 +12,44 @@
 #include "base/slice.h"
 
 struct database;
-struct announce;
+struct notifier;
 struct wake;
 
-/* The kinds of notifications; every node listens to both. Only the database's functions know on
- * which channels (sql/functions/cluster). */
-#define ANNOUNCE_APPEND "append"
-#define ANNOUNCE_CONTROL "control"
+/* Notification kinds. Every broker listens to both. Only the SQL functions know the channel
+ * names. */
+#define NOTIFY_APPEND "append"
+#define NOTIFY_CONTROL "control"
 
-struct announce_options {
+struct notifier_options {
   const struct database *database;
   struct wake *wake;
-  /* Whether anybody listens; nothing is sent while it says no. */
+  /* Nothing is sent while this returns false. */
   bool (*has_listeners)(void *owner);
   void *owner;
 };
 
-/* Starts connecting. The session does not count for the node's readiness. */
-struct announce *announce_open(const struct announce_options *options)
+/* Starts connecting. The connection does not affect the broker's readiness. */
+struct notifier *notifier_open(const struct notifier_options *options)
     __attribute__((returns_nonnull, warn_unused_result));
 
-/* The partition reaches `end_offset` now, committed: wakes who waits here, and tells the other
- * nodes soon. */
-void announce_end(struct announce *announce, int64_t log_id, int32_t partition, int64_t end_offset);
+/* Reports a committed end offset: wakes local waiters and schedules a notification. */
+void notify_end_offset(struct notifier *notifier, int64_t log_id, int32_t partition,
+                       int64_t end_offset);
 
-/* The same for many partitions: arrays of PostgreSQL. Each reaches `at_least` so far. */
-void announce_ends(struct announce *announce, struct slice log_ids, struct slice partitions,
-                   struct slice end_offsets, int64_t at_least);
+/* Likewise for parallel PostgreSQL arrays. End offsets are raised to `at_least`. */
+void notify_end_offsets(struct notifier *notifier, struct slice log_ids, struct slice partitions,
+                        struct slice end_offsets, int64_t at_least);
 
-/* Sends a payload of less than 8000 bytes of the control kind. False when it was not: nobody
- * listens, or PostgreSQL cannot be reached. */
-bool announce_control(struct announce *announce, const char *payload);
+/* Sends a control notification of less than 8000 bytes. False if there are no listeners or
+ * PostgreSQL is unreachable. */
+bool notify_control(struct notifier *notifier, const char *payload);
 
-/* A word that is this node's while it runs. */
-const char *announce_sender(const struct announce *announce);
+/* The sender id of this process. */
+const char *notifier_sender(const struct notifier *notifier);
 
-/* A payload of the append kind: wakes who waits here for what it names. */
-void announce_receive(struct announce *announce, const char *payload);
+/* Handles an append notification by waking the local waiters of its partitions. */
+void notifier_receive(struct notifier *notifier, const char *payload);
 
-void announce_close(struct announce *announce);
+void notifier_close(struct notifier *notifier);
 
 #endif

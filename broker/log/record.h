@@ -1,4 +1,4 @@
-/* A record as the core sees it, whichever protocol it came by. */
+/* The protocol-independent representation of a record. */
 #ifndef PGCURSUS_LOG_RECORD_H
 #define PGCURSUS_LOG_RECORD_H
 
@@ -7,9 +7,9 @@
 
 #include "base/slice.h"
 
-/* Slices view memory that somebody else keeps. Payload and key are absent when `data` is NULL, and
- * otherwise may be empty. For everything else an empty slice, or 0, means absent. Texts
- * (producer_id, event_type, metadata) are UTF-8 without NUL. */
+/* The slices are borrowed. Payload and key are null if `data` is NULL, and may otherwise be empty.
+ * For all other fields, empty or 0 means absent. Text fields (producer_id, event_type, metadata)
+ * are UTF-8 without NUL. */
 struct log_record {
   int64_t offset; /* set when read */
   struct slice payload;
@@ -28,8 +28,8 @@ struct log_record {
   struct slice headers; /* a whole block of at least one header: see log/headers.h */
 };
 
-/* What a record takes in its row besides fixed-size values; the producer id not counted, which rows
- * of one producer hold once. */
+/* The variable-length bytes of a record, excluding the producer id, which is usually stored once
+ * per row. */
 static inline size_t log_record_bytes(const struct log_record *record) {
   return record->payload.length + record->key.length + record->event_type.length +
          record->metadata.length + record->event_id.length + record->payload_digest.length +

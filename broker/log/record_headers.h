@@ -9,8 +9,8 @@
 #include "base/cursor.h"
 #include "log/record.h"
 
-/* The next header of a block, whose first four bytes have been read; a value without bytes has
- * `data` NULL. False: the block is cut short. */
+/* Reads the next header of a block, after the 4-byte count. A null value has `data` NULL. False if
+ * the block is truncated. */
 bool record_header_next(struct cursor *block, struct slice *key, struct slice *value);
 
 /* Sets the field of `record` that a cursus-* header names, if the value is valid for that field.

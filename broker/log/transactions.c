@@ -83,27 +83,28 @@ void transaction_report_abort(const PGresult *rows) {
 }
 
 bool transaction_take_step(struct control_call *call, struct control_result *result,
-                           struct announce *announce) {
+                           struct notifier *notifier) {
   const PGresult *rows = result->rows;
   if (result->status != CONTROL_OK || call->statement->lock != &lock_changes) return false;
   transaction_report_abort(rows);
   /* When it took several database transactions their ends were known before the last one released
    * them, so readers look whatever they know. */
-  announce_ends(announce, db_get_bytes(rows, 0, TRANSACTION_LOG_IDS),
-                db_get_bytes(rows, 0, TRANSACTION_PARTITIONS),
-                db_get_bytes(rows, 0, TRANSACTION_END_OFFSETS), call->runs_alone ? INT64_MAX : 0);
+  notify_end_offsets(notifier, db_get_bytes(rows, 0, TRANSACTION_LOG_IDS),
+                     db_get_bytes(rows, 0, TRANSACTION_PARTITIONS),
+                     db_get_bytes(rows, 0, TRANSACTION_END_OFFSETS),
+                     call->runs_alone ? INT64_MAX : 0);
   if (db_get_bool(rows, 0, TRANSACTION_MORE)) {
     call->maybe_done = !call->statement->is_read_only; /* what was decided stays */
     call->runs_alone = true;                           /* it is too large to share anything */
     return true;
   }
-  if (db_is_null(rows, 0, TRANSACTION_REFUSAL)) return false;
+  if (db_is_null(rows, 0, TRANSACTION_ERROR)) return false;
   /* The end of a transaction is refused with the state that it has for good. What offsets are
    * refused with is about the repetition only. */
   bool is_unknown = call->maybe_done && (call->statement == &transaction_stage_offsets ||
                                          call->statement == &session_stage_positions);
   result->status = is_unknown ? CONTROL_UNKNOWN : CONTROL_REJECTED;
-  result->code = PQgetvalue(rows, 0, TRANSACTION_REFUSAL);
-  result->detail = PQgetvalue(rows, 0, TRANSACTION_REFUSAL_FIELDS);
+  result->code = PQgetvalue(rows, 0, TRANSACTION_ERROR);
+  result->detail = PQgetvalue(rows, 0, TRANSACTION_ERROR_FIELDS);
   return false;
 }

@@ -1,5 +1,5 @@
-/* The SQL functions of transactions (sql/functions/transaction), which say what they lock, return
- * the same columns, and do a large piece of work in steps. */
+/* Statements for the SQL transaction functions. They all return the same columns and split large
+ * work into steps. Each function documents its locks. */
 #ifndef PGCURSUS_LOG_TRANSACTIONS_H
 #define PGCURSUS_LOG_TRANSACTIONS_H
 
@@ -7,25 +7,25 @@
 
 #include "db/control.h"
 
-struct announce;
+struct notifier;
 
-/* Markers that one database transaction writes at most: what the functions call _batch. */
+/* Maximum markers written per database transaction (the functions' _batch argument). */
 #define TRANSACTION_MARKER_BATCH 200
 
-/* Transactional ids that may be known at a time, and offsets that one transaction stages. */
+/* Maximum number of transactional ids, and of offsets in one transaction. */
 #define TRANSACTION_MAX_IDS 100000
 #define TRANSACTION_MAX_OFFSETS 10000
 
 extern const struct control_statement transaction_init_producer, transaction_begin,
     transaction_stage_offsets, transaction_end, transaction_status;
 
-/* Of sessions that may have several transactions. */
+/* For producers that may run several transactions per epoch (coordinator/transaction.h). */
 extern const struct control_statement session_begin, session_begin_transaction,
     session_stage_positions, session_end_transaction, session_end;
 
 enum transaction_column {
-  TRANSACTION_REFUSAL,
-  TRANSACTION_REFUSAL_FIELDS,
+  TRANSACTION_ERROR,
+  TRANSACTION_ERROR_FIELDS,
   TRANSACTION_MORE,
   TRANSACTION_PRODUCER_ID,
   TRANSACTION_PRODUCER_EPOCH,
@@ -38,11 +38,11 @@ enum transaction_column {
   TRANSACTION_END_OFFSETS,
 };
 
-/* Takes the answer to any statement. Wakes who waits for what a transaction has held back, and
- * makes a refusal that came by value one like all others. True when there is more to do: the call
- * is to be submitted once more. */
+/* Post-processes the result of any statement. For a transaction function, wakes the consumers that
+ * the transaction blocked and converts an error returned in columns into a normal rejection.
+ * Returns true if the call must be resubmitted for another step. */
 bool transaction_take_step(struct control_call *call, struct control_result *result,
-                           struct announce *announce);
+                           struct notifier *notifier);
 
 /* Logs and counts the abort that a committed call reports in the columns aborted_id and
  * abort_reason of its first row, if there is one (force_abort.sql). */

@@ -48,7 +48,7 @@ struct reported {
 struct watermarks {
   struct db_batch batch; /* first */
   const struct database *database;
-  struct announce *announce;
+  struct notifier *notifier;
   struct db_connection *connection; /* NULL until the first report */
   struct reported *reported;
   struct db_array log_ids, partitions; /* of the round in progress */
@@ -109,8 +109,9 @@ static void watermarks_on_done(struct db_batch *batch, enum db_outcome outcome,
   const struct buffer *replicated = watermarks->replicated;
   (void)failure;
   if (outcome == DB_COMMITTED && watermarks->call.statement == STATEMENT_ADVANCE) {
-    announce_ends(watermarks->announce, buffer_slice(&replicated[LOG_IDS]),
-                  buffer_slice(&replicated[PARTITIONS]), buffer_slice(&replicated[END_OFFSETS]), 0);
+    notify_end_offsets(watermarks->notifier, buffer_slice(&replicated[LOG_IDS]),
+                       buffer_slice(&replicated[PARTITIONS]),
+                       buffer_slice(&replicated[END_OFFSETS]), 0);
   } else if (outcome == DB_COMMITTED && replicated[LOG_IDS].length > 0 &&
              db_connection_can_send(watermarks->connection)) {
     for (int i = 0; i < ARRAY_COUNT; i++) {
@@ -152,10 +153,10 @@ void watermarks_advance(struct watermarks *watermarks, int64_t log_id, int32_t p
   watermarks->connection = db_connection_open(&options);
 }
 
-struct watermarks *watermarks_open(const struct database *database, struct announce *announce) {
+struct watermarks *watermarks_open(const struct database *database, struct notifier *notifier) {
   struct watermarks *watermarks = memory_allocate_zeroed(1, sizeof *watermarks);
   watermarks->database = database;
-  watermarks->announce = announce;
+  watermarks->notifier = notifier;
   watermarks->batch.on_result = watermarks_on_result;
   watermarks->batch.on_done = watermarks_on_done;
   ev_timer_init(&watermarks->pause, watermarks_on_pause_end, 0., 0.);

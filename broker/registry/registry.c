@@ -253,16 +253,16 @@ static void registry_store(struct request *request) {
   struct db_value names = db_text(refers_to.names), subjects = db_text(refers_to.subjects),
                   versions = db_text(refers_to.versions);
   if (draft->schema_id) {
-    request_ask(request, &import_schema,
-                DB_VALUES(db_text(draft->subject), db_number(draft->schema_id),
-                          db_number_if(draft->version != 0, draft->version), type, text,
-                          fingerprint, names, subjects, versions),
-                registry_on_registered);
+    request_query(request, &import_schema,
+                  DB_VALUES(db_text(draft->subject), db_number(draft->schema_id),
+                            db_number_if(draft->version != 0, draft->version), type, text,
+                            fingerprint, names, subjects, versions),
+                  registry_on_registered);
   } else {
-    request_ask(request, &register_schema,
-                DB_VALUES(db_text(draft->subject), db_number(draft->revision), type, text,
-                          fingerprint, names, subjects, versions),
-                registry_on_registered);
+    request_query(request, &register_schema,
+                  DB_VALUES(db_text(draft->subject), db_number(draft->revision), type, text,
+                            fingerprint, names, subjects, versions),
+                  registry_on_registered);
   }
 }
 
@@ -358,10 +358,10 @@ static void registry_on_earlier(struct request *request, const struct control_re
 
 static void registry_compare_below(struct request *request, struct db_value version) {
   const struct registry_draft *draft = request->state;
-  request_ask(request, &schemas_to_compare,
-              DB_VALUES(db_text(draft->subject), db_number_if(draft->version != 0, draft->version),
-                        version),
-              registry_on_earlier);
+  request_query(request, &schemas_to_compare,
+                DB_VALUES(db_text(draft->subject),
+                          db_number_if(draft->version != 0, draft->version), version),
+                registry_on_earlier);
 }
 
 static void registry_begin_to_compare(struct request *request) {
@@ -389,11 +389,11 @@ static void registry_on_found(struct request *request, const struct control_resu
 
 static void registry_look_for_same(struct request *request) {
   const struct registry_draft *draft = request->state;
-  request_ask(request, draft->is_new ? &find_registered_schema : &find_schema,
-              DB_VALUES(db_text(draft->subject), DB_NULL,
-                        db_text(slice_of(draft->fingerprint, sizeof draft->fingerprint)),
-                        db_number(draft->with_deleted)),
-              registry_on_found);
+  request_query(request, draft->is_new ? &find_registered_schema : &find_schema,
+                DB_VALUES(db_text(draft->subject), DB_NULL,
+                          db_text(slice_of(draft->fingerprint, sizeof draft->fingerprint)),
+                          db_number(draft->with_deleted)),
+                registry_on_found);
 }
 
 /* ------------------------------------------------------------------ understanding */
@@ -494,10 +494,10 @@ static void registry_begin(struct request *request, struct registry_draft *draft
     registry_parse(request);
   } else {
     const struct reference_arrays refers_to = registry_encode_references(request);
-    request_ask(request, &referred_schemas,
-                DB_VALUES(db_text(refers_to.names), db_text(refers_to.subjects),
-                          db_text(refers_to.versions)),
-                registry_on_imports);
+    request_query(request, &referred_schemas,
+                  DB_VALUES(db_text(refers_to.names), db_text(refers_to.subjects),
+                            db_text(refers_to.versions)),
+                  registry_on_imports);
   }
 }
 

@@ -96,11 +96,11 @@ static void access_on_login(struct user_login *user_login, enum login_outcome ou
                            arena_copy_text(&request->arena, login->login.principal));
       access_answer(request, login->on_done, ACCESS_GRANTED);
       break;
-    case LOGIN_REFUSED:
-      access_answer(request, login->on_done, ACCESS_LOGIN_REFUSED);
+    case LOGIN_REJECTED:
+      access_answer(request, login->on_done, ACCESS_LOGIN_FAILED);
       break;
-    case LOGIN_LATE:
-      access_answer(request, login->on_done, ACCESS_LOGIN_LATE);
+    case LOGIN_TIMED_OUT:
+      access_answer(request, login->on_done, ACCESS_LOGIN_TIMED_OUT);
       break;
     case LOGIN_UNKNOWN:
       access_answer_undecided(request, login->on_done, CONTROL_UNAVAILABLE,
@@ -134,7 +134,7 @@ static void access_begin_login(struct request *request, struct slice principal, 
     return;
   }
   if (!users_must_log_in(users)) {
-    access_answer(request, on_done, ACCESS_LOGIN_REFUSED);
+    access_answer(request, on_done, ACCESS_LOGIN_FAILED);
     return;
   }
   const char *peer = arena_copy_text(&request->arena, slice_text(client_peer(request->client)));
@@ -188,18 +188,18 @@ bool access_has(const struct request *request, unsigned permissions) {
 }
 
 /* Administrators are above the entries, which they write; but not above a topic's policy. */
-static enum acl_verdict access_judge(const struct parts *parts, const char *principal,
+static enum acl_verdict access_judge(const struct services *services, const char *principal,
                                      const char *peer, enum acl_resource resource,
                                      struct slice name, enum acl_operation operation) {
-  if (!users_must_log_in(parts->users) ||
-      access_permits(parts->users, principal, CONFIG_PERMISSION_ADMIN)) {
-    return ACL_SILENT;
+  if (!users_must_log_in(services->users) ||
+      access_permits(services->users, principal, CONFIG_PERMISSION_ADMIN)) {
+    return ACL_NO_ENTRY;
   }
-  principal = users_acting_for(parts->users, principal);
+  principal = users_acting_for(services->users, principal);
   const char *port = peer ? strrchr(peer, ':') : NULL;
   struct slice address = slice_of(port ? peer : NULL, port ? (size_t)(port - peer) : 0);
   if (port && *peer == '[') address = slice_of(peer + 1, address.length - 2);
-  return acls_judge(parts->acls, resource, name, operation, principal, address);
+  return acls_evaluate(services->acls, resource, name, operation, principal, address);
 }
 
 static const char *access_peer(const struct request *request) {
@@ -209,30 +209,31 @@ static const char *access_peer(const struct request *request) {
 bool access_allows(const struct request *request, enum topic_operation operation,
                    const struct topic *topic) {
   const char *principal = access_user(request);
-  enum acl_verdict verdict = access_judge((const struct parts *)request->front_end, principal,
+  enum acl_verdict verdict = access_judge((const struct services *)request->front_end, principal,
                                           access_peer(request), ACL_TOPIC, slice_text(topic->name),
                                           operation == TOPIC_READ_ACCESS ? ACL_READ : ACL_WRITE);
-  return verdict == ACL_SILENT ? topic_allows(topic, operation, principal) : verdict == ACL_ALLOWS;
+  return verdict == ACL_NO_ENTRY ? topic_allows(topic, operation, principal)
+                                 : verdict == ACL_ALLOWS;
 }
 
-bool access_may_read(const struct parts *parts, const char *principal, const char *peer,
+bool access_may_read(const struct services *services, const char *principal, const char *peer,
                      const struct topic *topic) {
-  principal = users_acting_for(parts->users, principal);
+  principal = users_acting_for(services->users, principal);
   enum acl_verdict verdict =
-      access_judge(parts, principal, peer, ACL_TOPIC, slice_text(topic->name), ACL_READ);
-  return verdict == ACL_SILENT ? topic_allows(topic, TOPIC_READ_ACCESS, principal)
-                               : verdict == ACL_ALLOWS;
+      access_judge(services, principal, peer, ACL_TOPIC, slice_text(topic->name), ACL_READ);
+  return verdict == ACL_NO_ENTRY ? topic_allows(topic, TOPIC_READ_ACCESS, principal)
+                                 : verdict == ACL_ALLOWS;
 }
 
 bool access_allows_use(const struct request *request, enum acl_resource resource, struct slice name,
                        enum acl_operation operation) {
-  return access_judge((const struct parts *)request->front_end, access_principal(request),
+  return access_judge((const struct services *)request->front_end, access_principal(request),
                       access_peer(request), resource, name, operation) != ACL_DENIES;
 }
 
 bool access_allows_client(const struct client *client, enum acl_resource resource,
                           struct slice name, enum acl_operation operation) {
-  return access_judge((const struct parts *)client->front_end, client->principal,
+  return access_judge((const struct services *)client->front_end, client->principal,
                       client_peer(client), resource, name, operation) != ACL_DENIES;
 }
 
@@ -240,7 +241,7 @@ bool access_allows_client(const struct client *client, enum acl_resource resourc
 static bool access_may_see(const struct request *request, const struct topic *topic) {
   return access_may(request, USE_READ, topic) || access_may(request, USE_WRITE, topic) ||
          (access_has(request, CONFIG_PERMISSION_TOPIC_READ) &&
-          access_judge((const struct parts *)request->front_end, access_principal(request),
+          access_judge((const struct services *)request->front_end, access_principal(request),
                        access_peer(request), ACL_TOPIC, slice_text(topic->name),
                        ACL_DESCRIBE) == ACL_ALLOWS);
 }
@@ -272,7 +273,7 @@ static struct access_result access_check_user(const struct request *request,
                                               const struct access_claim *claim) {
   const char *principal = access_principal(request);
   unsigned granted;
-  if (principal == NULL) return (struct access_result){.outcome = ACCESS_NOBODY};
+  if (principal == NULL) return (struct access_result){.outcome = ACCESS_UNAUTHENTICATED};
   if (!users_find(request->front_end->users, slice_text(principal), &granted)) {
     return (struct access_result){.outcome = ACCESS_UNKNOWN_USER};
   }
@@ -389,10 +390,10 @@ static void access_look_at_topics(struct access_look *look) {
     return;
   }
   if (claim->concerns_consumed && !look->is_listed) {
-    request_ask(request, &group_topics_statement, DB_VALUES(db_text(claim->group)),
-                access_on_group_listed);
+    request_query(request, &group_topics_statement, DB_VALUES(db_text(claim->group)),
+                  access_on_group_listed);
   } else if (claim->matches) {
-    request_ask(request, &topic_list, NULL, access_on_topics_listed);
+    request_query(request, &topic_list, NULL, access_on_topics_listed);
   } else {
     access_end_look(look, &(struct access_result){.outcome = ACCESS_GRANTED});
   }

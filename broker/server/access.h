@@ -1,9 +1,9 @@
-/* Who a client is, what it may do, and which topics it may do it with, whatever the protocol: that
- * finds out what a request concerns and says in its own words why it is refused.
+/* Protocol-independent authentication and authorization. The protocol determines the resources of a
+ * request and formats the error.
  *
- * What is cached is enough for a permission. A refusal must not rest on it, since another node may
- * just have changed the definition: it is made after PostgreSQL has been asked. Who goes on for
- * long asks again when users or topics change. */
+ * Cached definitions suffice to grant access. Access is denied only after querying PostgreSQL,
+ * because another broker may just have changed the definition. Long-running requests are rechecked
+ * when users or topics change. */
 #ifndef PGCURSUS_SERVER_ACCESS_H
 #define PGCURSUS_SERVER_ACCESS_H
 
@@ -18,39 +18,40 @@
 
 struct client;
 struct front_end;
-struct parts;
+struct services;
 struct request;
 struct user_proof;
 struct users;
 
-/* What a request needs. Zero fields ask for nothing; the texts stay valid until the answer. */
+/* The access that a request needs. Zero fields need nothing. The strings must stay valid until
+ * `on_done`. */
 struct access_claim {
-  unsigned permissions; /* set of enum config_permission; with none nothing else is looked at */
-  bool is_any;          /* one of them is enough */
-  /* Whoever handles a group's members and offsets decides what its readers get, which takes the
-   * right to read. */
+  unsigned permissions; /* set of enum config_permission; 0 skips all checks */
+  bool is_any;          /* any one of them suffices */
+  /* Managing a group's members or offsets controls what its consumers receive, so it needs read
+   * access. */
   enum topic_operation operation;
-  const struct slice *topics; /* valid names; there may be no such topic */
+  const struct slice *topics; /* valid names; the topics need not exist */
   size_t topic_count;
   struct slice group;
-  bool concerns_consumed; /* and all topics that the group consumes */
+  bool concerns_consumed; /* also check all topics that the group consumes */
   struct slice transactional_id;
-  /* And every topic whose name matches. */
+  /* Also check every topic whose name matches. */
   struct slice pattern;
   bool (*matches)(struct slice pattern, struct slice topic);
 };
 
 enum access_outcome {
   ACCESS_GRANTED,
-  ACCESS_LOGIN_REFUSED,    /* the token is wrong, or nobody can log in here */
-  ACCESS_LOGIN_LATE,       /* its turn did not come before the request's deadline */
-  ACCESS_NOBODY,           /* the client must log in first */
-  ACCESS_UNKNOWN_USER,     /* there is no such user any more */
+  ACCESS_LOGIN_FAILED,     /* wrong password, or authentication is disabled */
+  ACCESS_LOGIN_TIMED_OUT,  /* the deadline passed in the login queue */
+  ACCESS_UNAUTHENTICATED,  /* the client must authenticate first */
+  ACCESS_UNKNOWN_USER,     /* the user was deleted */
   ACCESS_NOT_PERMITTED,    /* `permission` is missing */
   ACCESS_TOPIC_DENIED,     /* by the policy of `topic` */
-  ACCESS_GROUP_DENIED,     /* ... of a topic that the group consumes, which is not named */
-  ACCESS_SELECTION_DENIED, /* ... of a topic that matches, likewise */
-  ACCESS_UNDECIDED,        /* PostgreSQL could not be asked: `status` and `reason` */
+  ACCESS_GROUP_DENIED,     /* by the policy of an undisclosed topic of the group */
+  ACCESS_SELECTION_DENIED, /* by the policy of an undisclosed matching topic */
+  ACCESS_UNDECIDED,        /* the query failed: see `status` and `reason` */
 };
 
 /* Valid during the callback. */
@@ -64,55 +65,54 @@ struct access_result {
 
 typedef void access_done(struct request *request, const struct access_result *result);
 
-/* Compares a principal's token. When it is right the client acts as that principal from then on.
- * `on_done` is called once, perhaps before this returns. */
+/* Verifies a password and, on success, sets the client's principal. `on_done` is called once,
+ * possibly before this returns. */
 void access_login(struct request *request, struct slice principal, struct slice token,
                   access_done *on_done);
 
-/* The same for a client that has shown that it knows the token (auth/users.h). */
+/* Likewise for a SCRAM proof (auth/users.h). */
 void access_prove(struct request *request, struct slice principal, struct user_proof *proof,
                   access_done *on_done);
 
-/* Whether this node knows who may do what: until then nothing must be served. */
+/* True once users and ACLs are loaded. No request may be served before that. */
 bool access_is_known(const struct front_end *front_end);
 
-/* Checks a claim: who, which permissions, which topics. `on_done` is called once, before this
- * returns when all is known. The request's `state` is then what it was. */
+/* Checks a claim: authentication, permissions, then topics. `on_done` is called once, synchronously
+ * if no query is needed, with the request's `state` restored. */
 void access_check(struct request *request, const struct access_claim *claim, access_done *on_done);
 
-/* Whether a principal (NULL: nobody) may do what takes these permissions, as far as the users say
- * now. */
+/* Whether a principal (NULL: anonymous) currently has these permissions. */
 bool access_permits(const struct users *users, const char *principal, unsigned permissions);
 
-/* The user for whom a request's client acts; NULL: nobody. */
+/* The effective user of a request's client; NULL if anonymous. */
 const char *access_user(const struct request *request);
 
-/* What somebody wants of a topic. */
+/* The kind of access to a topic. */
 enum topic_use {
-  USE_SEE, /* that it exists: whoever may read or write */
+  USE_SEE, /* describe; implied by read or write access */
   USE_READ,
   USE_WRITE,
-  USE_CHANGE, /* its definition, or delete it */
+  USE_CHANGE, /* alter or delete */
 };
 
-/* The same for a request's client: the permissions alone, and with the policy of a topic. */
+/* Check a request's client for permissions only, or for permissions and the topic's policy. */
 bool access_has(const struct request *request, unsigned permissions);
 bool access_may(const struct request *request, enum topic_use use, const struct topic *topic);
 
-/* Whether a request's client may read or write a topic, or do something with whatever else has a
- * name: the entries about it decide (auth/acls.h), and for a topic without any its policy. What
- * takes a permission takes that too. */
+/* Whether a request's client may use a topic or another named resource. ACL entries decide
+ * (auth/acls.h); for a topic without entries, its policy does. Permissions must be checked
+ * separately. */
 bool access_allows(const struct request *request, enum topic_operation operation,
                    const struct topic *topic);
 bool access_allows_use(const struct request *request, enum acl_resource resource, struct slice name,
                        enum acl_operation operation);
 
-/* The same for a client that has no request in progress. */
+/* Likewise for a client without a request in progress. */
 bool access_allows_client(const struct client *client, enum acl_resource resource,
                           struct slice name, enum acl_operation operation);
 
-/* access_allows() where there is no request. */
-bool access_may_read(const struct parts *parts, const char *principal, const char *peer,
+/* Like access_allows() for reading, outside a request. */
+bool access_may_read(const struct services *services, const char *principal, const char *peer,
                      const struct topic *topic);
 
 #endif

@@ -52,7 +52,7 @@ static void client_end(struct client *client, const char *reason) {
   connection_close_after_output(client->connection, CLOSE_GRACE_MS, reason);
 }
 
-void client_cut_off(struct client *client, const char *reason) {
+void client_disconnect(struct client *client, const char *reason) {
   report_event(REPORT_INFO, "closing a connection", "peer", client_peer(client), "reason", reason,
                NULL);
   if (connection_output_pending(client->connection) > 0) {
@@ -79,7 +79,7 @@ static void client_stop_watching(struct client *client) {
   connection_set_deadline(client->connection, 0);
 }
 
-void client_greeted(struct client *client) {
+void client_handshake_done(struct client *client) {
   client->state = CLIENT_OPEN;
   client_watch_input(client, false);
 }
@@ -87,12 +87,12 @@ void client_greeted(struct client *client) {
 static void client_on_deadline(struct connection *connection, void *owner) {
   struct client *client = owner;
   (void)connection;
-  if (client->state == CLIENT_GREETING) {
-    client_cut_off(client, "the handshake took too long");
+  if (client->state == CLIENT_HANDSHAKE) {
+    client_disconnect(client, "the handshake took too long");
   } else if (client->is_receiving) {
-    client_cut_off(client, "a frame took too long to arrive");
+    client_disconnect(client, "a frame took too long to arrive");
   } else {
-    client_cut_off(client, "idle for too long");
+    client_disconnect(client, "idle for too long");
   }
 }
 
@@ -102,13 +102,13 @@ static void client_on_deadline(struct connection *connection, void *owner) {
 static bool client_answer(struct client *client, struct request *request) {
   const char *refusal = request->cut_off;
   bool closes = request->closes_client;
-  struct buffer answer = request->answer;
-  request->answer = (struct buffer){0};
+  struct buffer answer = request->output;
+  request->output = (struct buffer){0};
   DL_DELETE(client->requests, request);
   client->request_count--;
   request_free(request);
   if (refusal) {
-    client_cut_off(client, refusal);
+    client_disconnect(client, refusal);
   } else {
     if (answer.length) connection_write(client->connection, &answer);
     if (closes) client_end(client, "the client said so");
@@ -149,7 +149,7 @@ static unsigned client_count_working(const struct client *client) {
 
 static bool client_may_overlap(const struct client *client, unsigned working) {
   const struct request *last = client->requests->prev;
-  return last->order != REQUEST_ALONE && last->is_placed && working < MAX_OVERLAPPING &&
+  return last->order != REQUEST_ALONE && last->is_enqueued && working < MAX_OVERLAPPING &&
          client->request_count < MAX_OVERLAPPING + MAX_WAITING;
 }
 
@@ -168,14 +168,14 @@ static enum client_step client_step(struct client *client) {
   if (is_beside && !client_may_overlap(client, working)) return STEP_WAITS_FOR_ANSWER;
   struct next_request *next = &client->expected;
   *next = (struct next_request){0};
-  protocol->look(client, next);
+  protocol->peek(client, next);
   bool is_large = next->is_known && next->memory > MAX_OVERLAPPING_BYTES;
-  if ((is_busy && (next->refusal || is_large || next->begins_last)) ||
+  if ((is_busy && (next->error || is_large || next->begins_last)) ||
       (is_beside && next->is_known && next->order == REQUEST_ALONE)) {
     return STEP_WAITS_FOR_ANSWER;
   }
-  if (next->refusal) {
-    client_cut_off(client, next->refusal);
+  if (next->error) {
+    client_disconnect(client, next->error);
     return STEP_OVER;
   }
   size_t there = connection_input(connection).length;
@@ -223,7 +223,7 @@ static void client_process(struct client *client) {
   }
 }
 
-void client_go_on(struct client *client) {
+void client_resume(struct client *client) {
   if (!client->is_processing) client_process(client);
 }
 
@@ -271,8 +271,8 @@ static void client_on_release(struct ev_loop *loop, ev_timer *timer, int events)
   if (client->state == CLIENT_OPEN) client_process(client);
 }
 
-int32_t client_meter(struct client *client, enum quota_direction direction, struct slice client_id,
-                     size_t bytes) {
+int32_t client_charge_quota(struct client *client, enum quota_direction direction,
+                            struct slice client_id, size_t bytes) {
   struct front_end *front_end = client->front_end;
   const char *peer = client_peer(client), *port = strrchr(peer, ':');
   struct slice principal = client->principal
@@ -322,7 +322,7 @@ void client_take_over(struct request *request, struct client_push *push, int64_t
 }
 
 void client_write(struct client *client, struct buffer *bytes) {
-  client_meter(client, QUOTA_FETCHED, slice_of(NULL, 0), bytes->length);
+  client_charge_quota(client, QUOTA_FETCHED, slice_of(NULL, 0), bytes->length);
   connection_write(client->connection, bytes);
   connection_request_drained(client->connection);
 }
@@ -356,7 +356,7 @@ static void client_on_end_of_input(struct connection *connection, void *owner) {
   struct client *client = owner;
   (void)connection;
   client->has_ended = true;
-  if (client->state == CLIENT_GREETING) {
+  if (client->state == CLIENT_HANDSHAKE) {
     connection_close(connection, "end of input in the handshake");
   } else if (client->state == CLIENT_PUSHED) {
     connection_close(connection, "end of input");
@@ -434,7 +434,7 @@ void client_stop(struct client *client) {
   }
 }
 
-void client_check_rights(struct client *client) {
+void client_check_permissions(struct client *client) {
   const struct users *users = client->front_end->users;
   unsigned permissions;
   if (client->principal && users_must_log_in(users) &&

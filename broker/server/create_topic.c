@@ -15,7 +15,7 @@ void create_topic(struct request *request, struct slice name, int32_t partitions
                   int32_t replication_factor, struct slice columns, struct slice configs,
                   bool is_trial, void (*on_done)(struct request *, const struct control_result *)) {
   const struct config *config = request->config;
-  request_ask(
+  request_query(
       request, &make_topic,
       DB_VALUES(db_text(name), db_number(partitions > 0 ? partitions : config->default_partitions),
                 db_number_if(replication_factor > 0, replication_factor), db_text(columns),

@@ -9,38 +9,42 @@
 #include "log/transactions.h"
 #include "server/client.h"
 
-void news_tell(const struct news *news, void *owner, const char *text) {
-  for (; news && news->word; news++) {
-    size_t length = strlen(news->word);
-    if (strncmp(text, news->word, length) == 0) news->on_news(owner, text + length);
+void notification_dispatch(const struct notification_handler *notifications, void *owner,
+                           const char *text) {
+  for (; notifications && notifications->word; notifications++) {
+    size_t length = strlen(notifications->word);
+    if (strncmp(text, notifications->word, length) == 0)
+      notifications->on_notification(owner, text + length);
   }
 }
 
 void front_ends_open(struct front_ends *front_ends, const struct protocol *const protocols[],
-                     const struct parts *parts) {
+                     const struct services *services) {
   transaction_register_metrics();
   unsigned count = 0;
   while (protocols[count]) count++;
-  front_ends->doors = memory_allocate_zeroed(count + 1, sizeof *front_ends->doors);
+  front_ends->signatures = memory_allocate_zeroed(count + 1, sizeof *front_ends->signatures);
   for (unsigned i = 0; i < count; i++) {
     const struct protocol *protocol = protocols[i];
     struct front_end *front_end = memory_allocate_zeroed(1, protocol->front_end_size);
-    *(struct parts *)front_end = *parts;
+    *(struct services *)front_end = *services;
     front_end->protocol = protocol;
     LL_APPEND(front_ends->first, front_end);
-    struct sniff_protocol *door = &front_ends->doors[i];
-    *door = (struct sniff_protocol){
-        .accept = client_accept, .context = front_end, .longest_first = protocol->longest_first};
+    struct sniff_protocol *door = &front_ends->signatures[i];
+    *door = (struct sniff_protocol){.accept = client_accept,
+                                    .context = front_end,
+                                    .max_first_length = protocol->max_first_length};
     memcpy(door->magic, protocol->magic, sizeof door->magic);
   }
-  front_ends->sniff = (struct sniff){.protocols = front_ends->doors,
-                                     .handshake_timeout_ms = parts->config->handshake_timeout_ms};
+  front_ends->sniff =
+      (struct sniff){.protocols = front_ends->signatures,
+                     .handshake_timeout_ms = services->config->handshake_timeout_ms};
 }
 
 void front_ends_close(struct front_ends *front_ends) {
   struct front_end *front_end, *next;
   LL_FOREACH_SAFE(front_ends->first, front_end, next) free(front_end);
-  free(front_ends->doors);
+  free(front_ends->signatures);
 }
 
 void front_ends_set_config(struct front_ends *front_ends, struct config *config) {
@@ -48,10 +52,10 @@ void front_ends_set_config(struct front_ends *front_ends, struct config *config)
   LL_FOREACH(front_ends->first, front_end) front_end->config = config;
 }
 
-void front_ends_tell(struct front_ends *front_ends, const char *text) {
+void front_ends_notify(struct front_ends *front_ends, const char *text) {
   struct front_end *front_end;
   LL_FOREACH(front_ends->first, front_end) {
-    news_tell(front_end->protocol->news, front_end, text);
+    notification_dispatch(front_end->protocol->notifications, front_end, text);
   }
 }
 
@@ -59,7 +63,7 @@ void front_ends_check_users(struct front_ends *front_ends) {
   struct front_end *front_end;
   LL_FOREACH(front_ends->first, front_end) {
     struct client *client, *next;
-    DL_FOREACH_SAFE(front_end->clients, client, next) client_check_rights(client);
+    DL_FOREACH_SAFE(front_end->clients, client, next) client_check_permissions(client);
   }
 }
 

@@ -1,10 +1,8 @@
-/* A front end: a protocol as one node speaks it. What a protocol has to say about itself is its
- * `struct protocol`; what its clients share is its `struct front_end`, which begins with the parts
- * of the node that a protocol may use.
+/* A front end is one broker's instance of a protocol. `struct protocol` describes the protocol.
+ * `struct front_end` holds the state that its clients share, starting with the broker's services.
  *
- * A protocol's own structs begin with those declared in front/ (C with anonymous members, see the
- * Makefile): its front end with `struct front_end`, its sessions with `struct client`, its requests
- * with `struct request`. */
+ * A protocol extends the structs in server/ through anonymous first members (-fms-extensions):
+ * `struct front_end`, `struct client` and `struct request`. */
 #ifndef PGCURSUS_SERVER_FRONT_END_H
 #define PGCURSUS_SERVER_FRONT_END_H
 
@@ -16,16 +14,16 @@
 #include "server/sniff.h"
 
 struct acls;
-struct announce;
+struct notifier;
 struct append;
 struct bucket_changes;
 struct bucket_lookups;
-struct bucket_news;
+struct bucket_watch;
 struct client;
 struct connection;
 struct control;
 struct ev_loop;
-struct follow_node;
+struct fetcher_services;
 struct group_topics;
 struct heartbeats;
 struct memory_budget;
@@ -35,32 +33,32 @@ struct offset_lookups;
 struct parked;
 struct quotas;
 struct request;
-struct survey;
+struct stats;
 struct tail_cache;
 struct topics;
 struct users;
 struct wake;
 struct worker_pool;
 
-/* Of a node, for its front ends. */
-struct parts {
+/* The broker's services, as available to front ends. */
+struct services {
   struct ev_loop *loop;
-  struct config *config; /* the one in force; replaced on reload */
+  struct config *config; /* current; replaced on reload */
   struct acls *acls;
-  struct announce *announce;
+  struct notifier *notifier;
   struct append *append;
-  struct bucket_changes *bucket_changes; /* writes what key-value buckets have */
-  struct bucket_lookups *bucket_lookups; /* ... and reads it */
-  struct bucket_news *bucket_news;       /* ... and what has changed */
+  struct bucket_changes *bucket_changes;
+  struct bucket_lookups *bucket_lookups;
+  struct bucket_watch *bucket_watch;
   struct control *control;
   struct group_topics *group_topics;
   struct heartbeats *heartbeats;
   struct nodes *nodes;
-  struct offset_commits *offset_commits; /* writes where groups stand */
-  struct offset_lookups *offset_lookups; /* ... and reads it */
-  const struct follow_node *follow;
+  struct offset_commits *offset_commits;
+  struct offset_lookups *offset_lookups;
+  const struct fetcher_services *fetcher;
   struct quotas *quotas;
-  struct survey *survey;
+  struct stats *stats;
   struct tail_cache *cache;
   struct topics *topics;
   struct users *users;
@@ -68,96 +66,96 @@ struct parts {
   struct worker_pool *workers;
   struct worker_pool *schema_workers; /* for parsing and comparing schemas */
   struct memory_budget *budget;
-  const char *advertised; /* "host:port" told to clients */
+  const char *advertised; /* "host:port" */
   const char *node_id;
 };
 
 struct front_end {
-  struct parts; /* first */
+  struct services; /* first */
   const struct protocol *protocol;
-  /* Requests in progress, also of clients that have gone. A protocol counts here what else must
-   * have ended before the node may stop. */
+  /* Requests in progress, including those of disconnected clients. A protocol also counts other
+   * work here that must finish before shutdown. */
   unsigned unfinished;
-  /* private to front/ */
+  /* private to server/ */
   struct client *clients;
-  struct parked *parked; /* requests that wait for their group, see park.h */
+  struct parked *parked; /* see coordinator/park.h */
   bool is_draining;
   struct front_end *next;
 };
 
 /* How requests of one client share its connection. */
 enum request_order {
-  REQUEST_ALONE,    /* begins when those before it are answered; the next one waits for it */
-  REQUEST_IN_ORDER, /* in progress beside its like; answers leave in the order of the requests */
-  REQUEST_AS_READY, /* likewise; each answer leaves when it is there */
+  REQUEST_ALONE,    /* runs with no other request in progress */
+  REQUEST_IN_ORDER, /* pipelined with its kind; responses are sent in request order */
+  REQUEST_AS_READY, /* pipelined with its kind; responses are sent when ready */
 };
 
-/* The next request of a client, as far as its first bytes tell. */
+/* A client's next request, as far as its first bytes describe it. */
 struct next_request {
-  const char *refusal; /* static text: this is no request, and nothing can be that follows */
-  size_t length;       /* unread bytes that it takes to know it or, once it is known, to begin it */
-  size_t memory;       /* bytes that it will hold, about */
+  const char *error; /* static text; the input is invalid and the connection must close */
+  size_t length;     /* input bytes needed to identify it or, if `is_known`, to start it */
+  size_t memory;     /* estimated bytes that it will hold */
   enum request_order order;
-  bool begins_last; /* when those before it are answered, but for such as only wait */
+  bool begins_last; /* starts after all earlier requests have finished or are waiting */
   bool is_known;
 };
 
-/* What a node announces, or PostgreSQL in its name: a word, and the rest of the text. A table of
- * these ends with a row without a word. */
-struct news {
+/* Handles the control notifications whose payload starts with `word`. A table of handlers ends with
+ * a NULL word. */
+struct notification_handler {
   const char *word;
-  void (*on_news)(void *owner, const char *rest);
+  void (*on_notification)(void *owner, const char *rest);
 };
 
-/* Those without a comment that says so may not be NULL. */
+/* Members are required unless stated otherwise. */
 struct protocol {
-  /* A connection's first bytes: these, or the length of the first request, up to a limit. */
+  /* A connection starts with this magic, or with a request length of at most max_first_length. */
   char magic[SNIFF_LENGTH + 1];
-  uint32_t longest_first;
+  uint32_t max_first_length;
   size_t front_end_size, client_size;
 
-  /* For the front end. May be NULL. */
-  const struct news *news;
+  /* Handlers, called with the front end as owner. May be NULL. */
+  const struct notification_handler *notifications;
 
-  /* Looks at the unread input. It may take what it has understood, a header perhaps, and keep that
-   * until the request begins: then a large body lies alone and is handed over without a copy. */
-  void (*look)(struct client *client, struct next_request *next);
-  /* The request that was last looked at is there: takes it off the input and begins it
-   * (server/request.h), or answers at once (server/client.h). */
+  /* Inspects the unread input. It may consume a header and keep it until begin(), so that a large
+   * body is alone in the buffer and can be moved without copying. */
+  void (*peek)(struct client *client, struct next_request *next);
+  /* Consumes the request that peek() described, and starts it (server/request.h) or responds
+   * directly (server/client.h). */
   void (*begin)(struct client *client);
-  /* Frees what the protocol holds beside the struct. May be NULL. */
+  /* Free the protocol's own members. May be NULL. */
   void (*free_client)(struct client *client);
   void (*free_request)(struct request *request);
 };
 
-/* Of one node. Zeroed until it is open. */
+/* All front ends of a broker. Zeroed until opened. */
 struct front_ends {
   struct sniff sniff; /* the context of sniff_accept(), for the listener */
   struct front_end *first;
-  struct sniff_protocol *doors; /* one for each */
+  struct sniff_protocol *signatures; /* one per front end */
 };
 
-/* One for each protocol; their list ends with NULL. */
+/* Opens a front end for each protocol in the NULL-terminated list. */
 void front_ends_open(struct front_ends *front_ends, const struct protocol *const protocols[],
-                     const struct parts *parts);
+                     const struct services *services);
 /* Every connection must be closed. */
 void front_ends_close(struct front_ends *front_ends);
 
 void front_ends_set_config(struct front_ends *front_ends, struct config *config);
 
-/* Tells those whose table has the word that `text` begins with. */
-void news_tell(const struct news *news, void *owner, const char *text);
-void front_ends_tell(struct front_ends *front_ends, const char *text);
+/* Calls the handlers for the first word of `text`. */
+void notification_dispatch(const struct notification_handler *notifications, void *owner,
+                           const char *text);
+void front_ends_notify(struct front_ends *front_ends, const char *text);
 
-/* Users have changed: ends the waits of those who may not do any more what they wait for. Their
- * next requests are refused. */
+/* After users have changed, cancels the waits and pushes that are no longer permitted. */
 void front_ends_check_users(struct front_ends *front_ends);
 
-/* Lets requests in progress finish, ends waits, and closes each connection as soon as it has
- * nothing left to answer. */
+/* Lets running requests finish, cancels waits, and closes each connection once it has no pending
+ * response. */
 void front_ends_drain(struct front_ends *front_ends);
 
-/* True when nothing is in progress and nobody is connected. */
+/* True if there are no requests in progress and no connections. */
 bool front_ends_are_idle(const struct front_ends *front_ends);
 
 #endif

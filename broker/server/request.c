@@ -15,8 +15,8 @@
 #include "net/listener.h"
 #include "server/client.h"
 
-struct request *request_begin_apart(struct client *client, struct memory_account *account,
-                                    size_t size) {
+struct request *request_begin_detached(struct client *client, struct memory_account *account,
+                                       size_t size) {
   struct front_end *front_end = client->front_end;
   struct request *request = memory_allocate_zeroed(1, size);
   request->client = client;
@@ -32,7 +32,7 @@ struct request *request_begin_apart(struct client *client, struct memory_account
 
 struct request *request_begin(struct client *client, size_t size) {
   struct request *request =
-      request_begin_apart(client, connection_account(client->connection), size);
+      request_begin_detached(client, connection_account(client->connection), size);
   request->order = client->expected.order;
   DL_APPEND(client->requests, request);
   client->request_count++;
@@ -48,7 +48,7 @@ void request_take_input(struct request *request, size_t length, struct buffer *b
 
 void request_wait(struct request *request, void (*on_cancel)(struct request *request)) {
   request->on_cancel = on_cancel;
-  if (request->client && request->order == REQUEST_AS_READY) client_go_on(request->client);
+  if (request->client && request->order == REQUEST_AS_READY) client_resume(request->client);
 }
 
 void request_set_charge(struct request *request, size_t bytes) {
@@ -62,47 +62,47 @@ void request_set_charge(struct request *request, size_t bytes) {
 
 /* ------------------------------------------------------------------ PostgreSQL */
 
-struct question {
+struct query {
   struct control_call call; /* first */
   struct request *request;
   void (*on_done)(struct request *request, const struct control_result *result);
   PGresult *rows;
-  struct question *next; /* utlist */
+  struct query *next; /* utlist */
 };
 
 static void request_on_answer(struct control_call *call, const struct control_result *given) {
-  struct question *question = (struct question *)call;
-  struct request *request = question->request;
+  struct query *query = (struct query *)call;
+  struct request *request = query->request;
   struct control_result result = *given;
-  PQclear(question->rows);
-  question->rows = result.rows;
-  if (transaction_take_step(call, &result, request->front_end->announce)) {
+  PQclear(query->rows);
+  query->rows = result.rows;
+  if (transaction_take_step(call, &result, request->front_end->notifier)) {
     control_submit(request->front_end->control, call, NULL);
   } else {
-    question->on_done(request, &result);
+    query->on_done(request, &result);
   }
 }
 
-void request_ask(struct request *request, const struct control_statement *statement,
-                 const struct db_value *values,
-                 void (*on_done)(struct request *request, const struct control_result *result)) {
-  struct question *question = arena_allocate_zeroed(&request->arena, sizeof *question);
-  question->call = (struct control_call){.statement = statement,
-                                         .deadline_us = request->deadline_us,
-                                         .on_done = request_on_answer,
-                                         .keeps_rows = true};
-  question->request = request;
-  question->on_done = on_done;
-  LL_PREPEND(request->questions, question);
-  control_submit(request->front_end->control, &question->call, values);
+void request_query(struct request *request, const struct control_statement *statement,
+                   const struct db_value *values,
+                   void (*on_done)(struct request *request, const struct control_result *result)) {
+  struct query *query = arena_allocate_zeroed(&request->arena, sizeof *query);
+  query->call = (struct control_call){.statement = statement,
+                                      .deadline_us = request->deadline_us,
+                                      .on_done = request_on_answer,
+                                      .keeps_rows = true};
+  query->request = request;
+  query->on_done = on_done;
+  LL_PREPEND(request->queries, query);
+  control_submit(request->front_end->control, &query->call, values);
 }
 
 void request_drop_rows(struct request *request, const PGresult *rows) {
-  struct question *question;
-  LL_FOREACH(request->questions, question) {
-    if (question->rows != rows) continue;
-    PQclear(question->rows);
-    question->rows = NULL;
+  struct query *query;
+  LL_FOREACH(request->queries, query) {
+    if (query->rows != rows) continue;
+    PQclear(query->rows);
+    query->rows = NULL;
   }
 }
 
@@ -110,11 +110,11 @@ void request_drop_rows(struct request *request, const PGresult *rows) {
 
 void request_free(struct request *request) {
   struct front_end *front_end = request->front_end;
-  struct question *question;
+  struct query *query;
   front_end->protocol->free_request(request);
-  LL_FOREACH(request->questions, question) PQclear(question->rows);
+  LL_FOREACH(request->queries, query) PQclear(query->rows);
   request_set_charge(request, 0);
-  buffer_release(&request->answer);
+  buffer_release(&request->output);
   arena_release(&request->arena);
   memory_account_end_request(request->account);
   config_free(request->config);
@@ -146,20 +146,23 @@ void request_count(const struct request *request, struct request_kind *kind) {
                  (double)(clock_monotonic_us() - request->started_us - request->waited_us) / 1e6);
 }
 
-int32_t request_meter(struct request *request, enum quota_direction direction, size_t bytes) {
+int32_t request_charge_quota(struct request *request, enum quota_direction direction,
+                             size_t bytes) {
   request->is_metered = true;
-  return request->client ? client_meter(request->client, direction, request->client_id, bytes) : 0;
+  return request->client
+             ? client_charge_quota(request->client, direction, request->client_id, bytes)
+             : 0;
 }
 
 void request_finish(struct request *request) {
   if (!request->is_metered && (request->permissions & CONFIG_PERMISSION_TOPIC_WRITE)) {
-    request_meter(request, QUOTA_SENT, request->received);
+    request_charge_quota(request, QUOTA_SENT, request->received);
   } else if (!request->is_metered && (request->permissions & CONFIG_PERMISSION_TOPIC_READ)) {
-    request_meter(request, QUOTA_FETCHED, request->answer.length);
+    request_charge_quota(request, QUOTA_FETCHED, request->output.length);
   }
   request->is_finished = true;
   if (request->client) {
-    client_go_on(request->client);
+    client_resume(request->client);
   } else {
     request_free(request);
   }

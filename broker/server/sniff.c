@@ -74,8 +74,8 @@ static void sniff_refuse(struct connection *connection, const uint8_t *first) {
 static bool sniff_fits(const struct sniff_protocol *protocol, const uint8_t *first) {
   uint32_t length;
   memcpy(&length, first, sizeof length);
-  return protocol->longest_first ? be32toh(length) <= protocol->longest_first
-                                 : memcmp(first, protocol->magic, SNIFF_LENGTH) == 0;
+  return protocol->max_first_length ? be32toh(length) <= protocol->max_first_length
+                                    : memcmp(first, protocol->magic, SNIFF_LENGTH) == 0;
 }
 
 static void sniff_on_input(struct connection *connection, void *owner) {
@@ -85,7 +85,7 @@ static void sniff_on_input(struct connection *connection, void *owner) {
   for (const struct sniff_protocol *protocol = sniff->protocols; protocol->accept; protocol++) {
     if (!sniff_fits(protocol, input.data)) continue;
     /* Clients from before CRS2 begin with a length too. After theirs comes a letter. */
-    if (protocol->longest_first && memcmp(input.data, nothing, SNIFF_LENGTH) != 0) {
+    if (protocol->max_first_length && memcmp(input.data, nothing, SNIFF_LENGTH) != 0) {
       connection_want_input(connection, SNIFF_LENGTH + 1);
       if (input.length == SNIFF_LENGTH) return;
       if (input.data[SNIFF_LENGTH] >= 'A') continue;

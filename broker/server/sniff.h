@@ -1,9 +1,8 @@
-/* Tells protocols apart: waits for the first four bytes of a connection (inside TLS, if there is
- * TLS), or one more when they are a length, and hands it to the protocol that they belong to.
- * Nothing is consumed.
+/* Protocol detection. Peeks at the first four bytes of a connection (after TLS), or five if they
+ * are a length, and hands the connection to the matching protocol. No input is consumed.
  *
- * Who speaks none of them is refused at once, with an answer in his own protocol where that is a
- * known one, and with a line that says what it looks like. */
+ * Other connections are rejected immediately. If their protocol is recognized, it is logged and the
+ * error is sent in that protocol. */
 #ifndef PGCURSUS_SERVER_SNIFF_H
 #define PGCURSUS_SERVER_SNIFF_H
 
@@ -15,11 +14,10 @@ enum { SNIFF_LENGTH = 4 };
 
 struct sniff_protocol {
   char magic[SNIFF_LENGTH + 1];
-  /* In place of a magic: a connection begins with the length of its first request, which is at most
-   * this. */
-  uint32_t longest_first;
-  /* Must attach its handler. The connection's deadline stays that of the handshake until the
-   * protocol sets another one. */
+  /* Alternative to a magic: the connection starts with a request length of at most this. */
+  uint32_t max_first_length;
+  /* Must attach its handler. The handshake deadline stays in effect until the protocol sets
+   * another. */
   void (*accept)(struct connection *connection, void *context);
   void *context;
 };

@@ -32,7 +32,7 @@ void topic_set_begin(struct topic_set *set, struct request *request,
   set->errors = errors;
   set->use = use;
   set->count = count > 0 ? (unsigned)count : 0;
-  set->error_while_away = errors->away;
+  set->error_if_unavailable = errors->unavailable;
   set->items = arena_allocate_zeroed(&request->arena, set->count * sizeof *set->items);
   for (unsigned i = 0; i < set->count; i++) set->items[i].set = set;
 }
@@ -57,7 +57,7 @@ static bool topic_set_is_unknown(const struct topic_set_item *item) {
 static void topic_set_on_barrier(struct control_call *call, const struct control_result *result) {
   struct topic_set *set = ((struct topic_set_barrier *)call)->set;
   for (unsigned i = 0; i < set->count && result->status != CONTROL_OK; i++) {
-    if (topic_set_is_unknown(&set->items[i])) set->items[i].error = set->error_while_away;
+    if (topic_set_is_unknown(&set->items[i])) set->items[i].error = set->error_if_unavailable;
   }
   set->on_done(set->request);
 }
@@ -93,7 +93,7 @@ static struct topic_set_item *topic_set_take_loaded(struct topic_load *load,
       (struct topic_set_item *)((char *)load - offsetof(struct topic_set_item, load));
   const struct topic_set_errors *errors = item->set->errors;
   if (status != CONTROL_OK) {
-    item->error = item->set->error_while_away;
+    item->error = item->set->error_if_unavailable;
   } else if (topic) {
     topic_set_take(item, topic);
   } else {
@@ -114,7 +114,7 @@ static bool topic_set_take_cached(struct topic_set_item *item, int64_t log_id) {
   struct topics *topics = request->front_end->topics;
   struct topic *topic =
       item->id ? topics_find_log(topics, log_id) : topics_find(topics, item->name);
-  if (topic == NULL || topic->partition_count < item->least_partitions ||
+  if (topic == NULL || topic->partition_count < item->min_partitions ||
       !access_may(request, item->set->use, topic)) {
     return false;
   }
@@ -130,7 +130,7 @@ static void topic_set_look(struct topic_set_item *item) {
   if (item->id && log_id == 0) {
     item->error = set->errors->unknown_id;
   } else if (!item->id && !topic_name_is_valid(item->name)) {
-    item->error = set->errors->impossible;
+    item->error = set->errors->invalid_name;
   } else {
     set->pending++;
     item->load = (struct topic_load){.deadline_us = set->request->deadline_us,
@@ -195,7 +195,7 @@ static void topic_set_on_made(struct request *request, const struct control_resu
     return;
   } else {
     item->error = result->status == CONTROL_REJECTED ? set->errors->of_creation(request, result)
-                                                     : set->error_while_away;
+                                                     : set->error_if_unavailable;
   }
   topic_set_create_next(set);
 }

@@ -22,9 +22,9 @@ CONTROL_STATEMENT(partition_trim,
                   .types = {DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY},
                   .isolation = CONTROL_READ_COMMITTED);
 
-void partition_questions_encode(const struct partition_question *questions, size_t count,
-                                struct arena *arena,
-                                struct db_value values[static PARTITION_QUESTION_VALUES]) {
+void partition_queries_encode(const struct partition_query *questions, size_t count,
+                              struct arena *arena,
+                              struct db_value values[static PARTITION_QUERY_VALUES]) {
   struct db_array log_ids = {0}, partitions = {0}, numbers = {0};
   db_array_begin(&log_ids, DB_INT8);
   db_array_begin(&partitions, DB_INT4);

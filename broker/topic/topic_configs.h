@@ -19,12 +19,12 @@ enum topic_config_type {
   TOPIC_CONFIG_LIST,
 };
 
-/* The configs that topics have: a row for each, in order of the names of the topics, and one
- * without a config for a topic that has none. And a change: see set_topic_configs.sql. */
+/* topic_configs_read returns one row per config, ordered by topic, and a row with a NULL config for
+ * a topic that has none. For topic_configs_set, see set_topic_configs.sql. */
 extern const struct control_statement topic_configs_read, topic_configs_set;
 enum topic_configs_column { SETTING_TOPIC, SETTING_NAME, SETTING_VALUE };
 
-/* A config that makes a promise about records is either enforced or rejected. */
+/* A config that affects record semantics is either enforced or rejected. */
 enum topic_config_effect {
   TOPIC_CONFIG_ENFORCED = 1, /* stored in a column of the topic, and acted on */
   TOPIC_CONFIG_DEFAULT_ONLY, /* any value but the default is rejected */
@@ -45,7 +45,7 @@ struct topic_config {
 extern const struct topic_config topic_configs[];
 extern const unsigned topic_config_count;
 
-/* NULL: there is none of this name. */
+/* NULL if the name is unknown. */
 const struct topic_config *topic_config_find(struct slice name);
 
 /* Validates a value for a config. Returns NULL if it is accepted, else an error message in `arena`
@@ -53,16 +53,16 @@ const struct topic_config *topic_config_find(struct slice name);
 const char *topic_config_check(const struct topic_config *config, struct slice value,
                                struct arena *arena);
 
-/* Adds a config to the JSON objects that set_topic_configs() takes, columns and others. A value
- * without data is null, the default. */
+/* Adds a config to one of the two JSON objects that set_topic_configs() takes. A value without data
+ * becomes null, which restores the default. */
 void topic_config_append(const struct topic_config *config, struct slice value,
                          struct buffer *columns, struct buffer *others);
 
-/* The object whose members are in the buffer, which is released. */
+/* Wraps the members in a JSON object in the arena, and releases the buffer. */
 struct slice topic_config_end(struct buffer *members, struct arena *arena);
 
-/* A list without the items of another one or, unless `removes`, with them at its end if they are
- * not there. */
+/* APPEND and SUBTRACT for list configs (KIP-339): adds the missing `items` at the end, or removes
+ * them. */
 struct slice topic_config_edit_list(struct slice list, struct slice items, bool removes,
                                     struct arena *arena);
 

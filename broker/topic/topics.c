@@ -120,8 +120,9 @@ struct topic *topic_from_row(const PGresult *rows, int row) {
   topic->max_record_bytes = (int32_t)db_array_next_int8(&rules);
   buffer_append_slice(&topic->preferred, db_get_bytes(rows, row, TOPIC_PREFERRED_NODES));
   buffer_append_slice(&topic->leader_epochs, db_get_bytes(rows, row, TOPIC_LEADER_EPOCHS));
-  topic->places_by_murmur2 = strcmp(topic->partitioner, "murmur2") == 0;
-  topic->places_by_key = topic->places_by_murmur2 || strcmp(topic->partitioner, "hash_key") == 0;
+  topic->partitions_by_murmur2 = strcmp(topic->partitioner, "murmur2") == 0;
+  topic->partitions_by_key =
+      topic->partitions_by_murmur2 || strcmp(topic->partitioner, "hash_key") == 0;
   return topic;
 }
 

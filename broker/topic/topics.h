@@ -1,7 +1,7 @@
-/* Topic definitions as this node knows them.
+/* Cache of topic definitions.
  *
- * A cached definition is advice: the append function refuses a stale one, a reader finds the log
- * gone. It is dropped on a notification; while the node does not listen, it is trusted for a
+ * A stale definition is safe: the append function rejects it, and a reader finds its log gone.
+ * Entries are invalidated by notifications. While the broker is not listening, they expire after a
  * second. */
 #ifndef PGCURSUS_TOPIC_TOPICS_H
 #define PGCURSUS_TOPIC_TOPICS_H
@@ -17,9 +17,7 @@
 struct ev_loop;
 struct topics;
 
-/* Topics in SQL (sql/functions/topic). All but the last three return the columns of enum
- * topic_column.
- */
+/* Topic statements. All but the last three return the columns of enum topic_column. */
 extern const struct control_statement topic_create, topic_alter, topic_truncate, topic_describe,
     topic_list, topic_delete, topic_add_partitions;
 
@@ -31,8 +29,8 @@ extern const struct control_statement topic_create, topic_alter, topic_truncate,
   TOPIC_BASE_COLUMNS                                                  \
   "pgcursus.record_rules(log_id), pgcursus.preferred_nodes(log_id), " \
   "pgcursus.leader_epochs(log_id)"
-/* Without the arrays, which would be repeated for every partition. Such a topic must not be cached.
- */
+/* Omits the arrays, which would be repeated for every partition. Such a topic must not be
+ * cached. */
 #define TOPIC_DESCRIBE_COLUMNS                                               \
   TOPIC_BASE_COLUMNS                                                         \
   "NULL, NULL, NULL, partition, leader_epoch, earliest_offset, end_offset, " \
@@ -59,7 +57,7 @@ enum topic_column {
   TOPIC_RULES, /* see record_rules.sql */
   TOPIC_PREFERRED_NODES,
   TOPIC_LEADER_EPOCHS,
-  TOPIC_PARTITION, /* topic_describe has these too, and a row a partition; no row: no topic */
+  TOPIC_PARTITION, /* from here: topic_describe only, one row per partition */
   TOPIC_LEADER_EPOCH,
   TOPIC_EARLIEST_OFFSET,
   TOPIC_END_OFFSET,
@@ -98,33 +96,33 @@ struct topic {
   char *write_acl;
   int64_t revision;
   int64_t lifecycle_epoch;
-  int32_t max_batch_bytes;  /* what one request may bring for a partition; -1: unset */
-  int32_t max_record_bytes; /* of one record of a compressed batch, after decompression */
-  int64_t max_behind_ms;   /* a record's timestamp may be this much older than the broker's clock */
-  int64_t max_ahead_ms;    /* a record's own time may be so far ahead of ours */
-  bool stamps_on_append;   /* ... and does not count at all */
-  struct buffer preferred; /* an array of text, see preferred_nodes.sql; empty: none */
+  int32_t max_batch_bytes;     /* per partition and request; -1: unset */
+  int32_t max_record_bytes;    /* of one record of a compressed batch, after decompression */
+  int64_t max_behind_ms;       /* maximum age of a record timestamp */
+  int64_t max_ahead_ms;        /* maximum lead of a record timestamp */
+  bool stamps_on_append;       /* LogAppendTime (KIP-32) */
+  struct buffer preferred;     /* text array, see preferred_nodes.sql; empty: none */
   struct buffer leader_epochs; /* an int4 array, by partition */
-  bool places_by_key;          /* partitioner hash_key or murmur2 */
-  bool places_by_murmur2;      /* the latter */
+  bool partitions_by_key;      /* partitioner hash_key or murmur2 */
+  bool partitions_by_murmur2;
 };
 
-/* Reads a row that has the columns of enum topic_column. One reference, the caller's. */
+/* Decodes a row with the columns of enum topic_column. The caller owns one reference. */
 struct topic *topic_from_row(const PGresult *rows, int row)
     __attribute__((returns_nonnull, warn_unused_result));
-/* The few columns of enum topic_list_column; everything else is empty. */
+/* Decodes a row with the columns of enum topic_list_column. The other members are empty. */
 struct topic *topic_from_list_row(const PGresult *rows, int row)
     __attribute__((returns_nonnull, warn_unused_result));
 struct topic *topic_retain(struct topic *topic);
 void topic_release(struct topic *topic);
 
-/* The node that was elected for a partition; empty: none was. */
+/* The elected leader of a partition; empty if there is none. */
 struct slice topic_preferred_node(const struct topic *topic, int32_t partition);
 
 /* The partition's leader epoch (KIP-101); 0 for a partition that the topic does not have. */
 int32_t topic_leader_epoch(const struct topic *topic, int32_t partition);
 
-/* May `principal` (NULL: nobody) read or write under this policy? */
+/* Whether the policy lets `principal` (NULL: anonymous) read or write. */
 bool topic_policy_allows(const char *auth_policy, const char *acl, enum topic_operation operation,
                          const char *principal);
 bool topic_allows(const struct topic *topic, enum topic_operation operation, const char *principal);
@@ -141,20 +139,19 @@ struct topics *topics_create(const struct topics_options *options)
     __attribute__((returns_nonnull, warn_unused_result));
 void topics_free(struct topics *topics);
 
-/* The cached definition when it can be trusted, else NULL. Borrowed until the next turn of the
- * loop. */
+/* The cached definition, or NULL if it is missing or expired. Borrowed until the next loop
+ * iteration. */
 struct topic *topics_find(struct topics *topics, struct slice name);
 
-/* The same by the number of its log. */
+/* Likewise by log id. */
 struct topic *topics_find_log(struct topics *topics, int64_t log_id);
 
-/* Reads a definition from the database: as it is now or later, never as it was before the call. All
- * who ask for one topic share the question, so that a change of which a thousand readers hear costs
- * one or two.
+/* Loads a definition that is at least as recent as the call. Concurrent loads of one topic share a
+ * query, so a change that wakes a thousand readers costs one or two queries.
  *
- * Embedded in the caller's struct, which keeps it and the name until `on_done`: called exactly
- * once, never before topics_load() has returned. `topic` is borrowed, and NULL when `status` is
- * CONTROL_OK and there is none. */
+ * Embedded in the caller's struct. It and the name must stay valid until `on_done`, which is called
+ * exactly once and never from within topics_load(). `topic` is borrowed; NULL with CONTROL_OK means
+ * that it does not exist. */
 struct topic_load {
   int64_t deadline_us; /* monotonic */
   void (*on_done)(struct topic_load *load, enum control_status status, struct topic *topic,
@@ -164,17 +161,16 @@ struct topic_load {
 void topics_load(struct topics *topics, struct topic_load *load, struct slice name);
 void topics_load_log(struct topics *topics, struct topic_load *load, int64_t log_id);
 
-/* The next partition in turn for a topic; counts from 0 since this node first met it. */
+/* The topic's next round-robin partition on this broker, starting at 0. */
 int32_t topics_next_partition(struct topics *topics, const struct topic *topic);
 
-/* Puts a definition that was just read into the cache. */
+/* Caches a freshly loaded definition. */
 void topics_put(struct topics *topics, struct topic *topic);
-/* Returns the log that the topic had when it was last read, also if it is forgotten already; 0 when
- * that is not known. */
+/* Invalidates a topic. Returns its last known log id, even if it was already invalidated, or 0. */
 int64_t topics_forget(struct topics *topics, struct slice name);
 void topics_forget_all(struct topics *topics);
 
-/* Whether changes are announced to this node at the moment. */
+/* Tells the cache whether the broker currently receives change notifications. */
 void topics_set_listening(struct topics *topics, bool listening);
 
 #endif

@@ -27,12 +27,12 @@ static void toy_look(struct client *client, struct next_request *next) {
   const uint8_t *end = input.length ? memchr(input.data, '\n', input.length) : NULL;
   next->is_known = end != NULL;
   next->length = end ? (size_t)(end - input.data) + 1 : input.length + 1;
-  if (next->length > TOY_MAX_LINE) next->refusal = "the line is too long";
+  if (next->length > TOY_MAX_LINE) next->error = "the line is too long";
 }
 
 static void toy_answer(struct request *request, const char *text) {
   static struct request_kind kind = {.name = "TOY"};
-  buffer_append_format(&request->answer, "%s\n", text);
+  buffer_append_format(&request->output, "%s\n", text);
   request_count(request, &kind);
   request_finish(request);
 }
@@ -59,7 +59,7 @@ static void toy_on_list(struct request *request, const struct control_result *re
 
 static void toy_on_access(struct request *request, const struct access_result *result) {
   if (result->outcome == ACCESS_GRANTED) {
-    request_ask(request, &topic_list, NULL, toy_on_list);
+    request_query(request, &topic_list, NULL, toy_on_list);
   } else {
     toy_on_login(request, result);
   }
@@ -72,7 +72,7 @@ static void toy_begin(struct client *client) {
   char *line = arena_copy_text(&toy->arena, slice_of(toy->line.data, client->expected.length - 1)),
        *rest = line;
   const char *word = strsep(&rest, " "), *principal = strsep(&rest, " ");
-  if (client->state == CLIENT_GREETING) client_greeted(client);
+  if (client->state == CLIENT_HANDSHAKE) client_handshake_done(client);
   if (strcmp(word, "LOGIN") == 0 && rest) {
     access_login(request, slice_text(principal), slice_text(rest), toy_on_login);
   } else if (strcmp(word, "LIST") == 0) {
@@ -92,7 +92,7 @@ const struct protocol toy_protocol = {
     .magic = "TOY1",
     .front_end_size = sizeof(struct front_end),
     .client_size = sizeof(struct client),
-    .look = toy_look,
+    .peek = toy_look,
     .begin = toy_begin,
     .free_request = toy_free_request,
 };

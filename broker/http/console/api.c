@@ -174,7 +174,7 @@ static void run_route(struct api_call *call) {
   if (call->route->handle) {
     call->route->handle(call);
   } else {
-    request_ask(&call->request, call->route->statement, call->values, answer_rows);
+    request_query(&call->request, call->route->statement, call->values, answer_rows);
   }
 }
 
@@ -216,7 +216,7 @@ static void on_checked(struct request *request, const struct access_result *resu
         run_route(call);
       }
       break;
-    case ACCESS_NOBODY:
+    case ACCESS_UNAUTHENTICATED:
     case ACCESS_UNKNOWN_USER:
       api_refuse(call, MHD_HTTP_UNAUTHORIZED, "login_required", "Authentication required.");
       break;
@@ -398,7 +398,7 @@ static bool read_body(struct api_call *call) {
 void api_handle(struct console *console, const struct api *api, struct exchange *exchange) {
   struct client client = {.front_end = &console->front_end, .peer = exchange->peer};
   struct api_call *call =
-      (struct api_call *)request_begin_apart(&client, console->account, sizeof *call);
+      (struct api_call *)request_begin_detached(&client, console->account, sizeof *call);
   call->actor = client;
   call->client = &call->actor;
   call->console = console;

@@ -60,41 +60,41 @@ static void append_database(const struct api_call *call, struct buffer *out) {
 }
 
 /* Rows of the same group are adjacent. */
-static size_t count_groups(const struct survey_results *survey) {
+static size_t count_groups(const struct stats_results *stats) {
   size_t count = 0;
-  for (size_t i = 0; i < survey->group_count; i++) {
-    count += i == 0 || strcmp(survey->groups[i].group, survey->groups[i - 1].group) != 0;
+  for (size_t i = 0; i < stats->group_count; i++) {
+    count += i == 0 || strcmp(stats->groups[i].group, stats->groups[i - 1].group) != 0;
   }
   return count;
 }
 
-static void append_totals(struct buffer *out, const struct survey_results *survey) {
-  if (survey == NULL) {
+static void append_totals(struct buffer *out, const struct stats_results *stats) {
+  if (stats == NULL) {
     buffer_append_text(out, "\"totals\":null,");
     return;
   }
   int64_t partitions = 0, records = 0, bytes = 0;
-  for (size_t i = 0; i < survey->topic_count; i++) {
-    partitions += survey->topics[i].partitions;
-    records += survey->topics[i].records;
-    bytes += survey->topics[i].bytes;
+  for (size_t i = 0; i < stats->topic_count; i++) {
+    partitions += stats->topics[i].partitions;
+    records += stats->topics[i].records;
+    bytes += stats->topics[i].bytes;
   }
   buffer_append_format(
       out,
       "\"totals\":{\"topics\":%zu,\"partitions\":%lld,\"records\":%lld,\"bytes\":%lld,"
       "\"groups\":%zu,\"database_bytes\":%lld,\"connections\":%d,\"connections_maximum\":%d,"
       "\"seconds_old\":%.1f},",
-      survey->topic_count, (long long)partitions, (long long)records, (long long)bytes,
-      count_groups(survey), (long long)survey->server.database_bytes, survey->server.connections,
-      survey->server.connections_maximum, (double)(clock_monotonic_us() - survey->taken_us) / 1e6);
+      stats->topic_count, (long long)partitions, (long long)records, (long long)bytes,
+      count_groups(stats), (long long)stats->server.database_bytes, stats->server.connections,
+      stats->server.connections_maximum, (double)(clock_monotonic_us() - stats->taken_us) / 1e6);
 }
 
 /* A top-N list in descending order. */
 struct top {
   struct top_row {
     double size;
-    const struct survey_topic *topic;
-    const struct survey_group *group;
+    const struct stats_topic *topic;
+    const struct stats_group *group;
     double waits_seconds;
   } rows[LIST_LENGTH];
   unsigned count;
@@ -108,14 +108,14 @@ static void top_add(struct top *top, struct top_row row) {
   if (place < LIST_LENGTH) top->rows[place] = row;
 }
 
-static void append_largest(struct buffer *out, const struct survey_results *survey) {
+static void append_largest(struct buffer *out, const struct stats_results *stats) {
   struct top top = {.count = 0};
-  for (size_t i = 0; i < survey->topic_count; i++) {
-    top_add(&top, (struct top_row){(double)survey->topics[i].bytes, &survey->topics[i], NULL, 0});
+  for (size_t i = 0; i < stats->topic_count; i++) {
+    top_add(&top, (struct top_row){(double)stats->topics[i].bytes, &stats->topics[i], NULL, 0});
   }
   buffer_append_text(out, "\"largest\":[");
   for (unsigned i = 0; i < top.count; i++) {
-    const struct survey_topic *topic = top.rows[i].topic;
+    const struct stats_topic *topic = top.rows[i].topic;
     buffer_append_format(out, "%s{\"topic\":", i ? "," : "");
     text_append_json_string(out, slice_text(topic->topic));
     buffer_append_format(out, ",\"records\":%lld,\"bytes\":%lld,\"records_per_second\":",
@@ -127,14 +127,14 @@ static void append_largest(struct buffer *out, const struct survey_results *surv
 }
 
 /* Sums lag per group and topic. Their rows are adjacent. */
-static void append_behind(struct buffer *out, const struct survey_results *survey) {
+static void append_behind(struct buffer *out, const struct stats_results *stats) {
   struct top top = {.count = 0};
-  for (size_t i = 0; i < survey->group_count;) {
-    const struct survey_group *first = &survey->groups[i], *row = first;
+  for (size_t i = 0; i < stats->group_count;) {
+    const struct stats_group *first = &stats->groups[i], *row = first;
     double lag = 0, waits = 0;
-    for (; i < survey->group_count && strcmp(row->group, first->group) == 0 &&
+    for (; i < stats->group_count && strcmp(row->group, first->group) == 0 &&
            strcmp(row->topic, first->topic) == 0;
-         row = &survey->groups[++i]) {
+         row = &stats->groups[++i]) {
       lag += (double)row->lag;
       if (row->waits_seconds > waits) waits = row->waits_seconds;
     }
@@ -142,7 +142,7 @@ static void append_behind(struct buffer *out, const struct survey_results *surve
   }
   buffer_append_text(out, "\"behind\":[");
   for (unsigned i = 0; i < top.count; i++) {
-    const struct survey_group *group = top.rows[i].group;
+    const struct stats_group *group = top.rows[i].group;
     buffer_append_format(out, "%s{\"group\":", i ? "," : "");
     text_append_json_string(out, slice_text(group->group));
     buffer_append_text(out, ",\"topic\":");
@@ -159,11 +159,11 @@ static void answer_overview(struct api_call *call) {
   buffer_append_u8(body, '{');
   append_nodes(call, body);
   append_database(call, body);
-  const struct survey_results *survey = survey_latest(call->front_end->survey, INT64_MAX);
-  append_totals(body, survey);
-  if (survey && api_sees_all(call)) {
-    append_largest(body, survey);
-    append_behind(body, survey);
+  const struct stats_results *stats = stats_latest(call->front_end->stats, INT64_MAX);
+  append_totals(body, stats);
+  if (stats && api_sees_all(call)) {
+    append_largest(body, stats);
+    append_behind(body, stats);
   }
   buffer_append_text(body, "\"warnings\":");
   if (api_sees_all(call)) {
@@ -199,7 +199,7 @@ void api_show_overview(struct api_call *call) {
   if (is_old && !console->is_asking_server && db_health_is_ready(console->options.health)) {
     console->is_asking_server = true;
     call->deadline_us = call->started_us + SERVER_PATIENCE_US;
-    request_ask(&call->request, &show_server, NULL, on_server);
+    request_query(&call->request, &show_server, NULL, on_server);
   } else {
     answer_overview(call);
   }

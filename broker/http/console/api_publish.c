@@ -42,27 +42,27 @@ static enum produce_verdict check_topic(struct produce *produce, const struct to
   int64_t partition = wanted.length ? api_number(call, "partition") : -1;
   bool is_allowed = access_allows(&call->request, TOPIC_WRITE_ACCESS, topic);
   if ((!is_allowed || partition >= topic->partition_count) && !produce->is_fresh) {
-    return PRODUCE_DOUBTFUL;
+    return PRODUCE_RELOAD_TOPIC;
   }
   if (!is_allowed) {
     api_refuse(call, MHD_HTTP_FORBIDDEN, "topic_access_denied",
                "The access policy of topic \"%s\" denies write access.", topic->name);
-    return PRODUCE_REFUSED;
+    return PRODUCE_REJECTED;
   }
   if (topic->aggregate_replay) {
     api_refuse(call, MHD_HTTP_BAD_REQUEST, "topic_refused",
                "Topic \"%s\" accepts only stream events.", topic->name);
-    return PRODUCE_REFUSED;
+    return PRODUCE_REJECTED;
   }
   if (partition >= topic->partition_count) {
     api_refuse(call, MHD_HTTP_NOT_FOUND, "partition_not_found", "Partition %lld does not exist.",
                (long long)partition);
-    return PRODUCE_REFUSED;
+    return PRODUCE_REJECTED;
   }
   uint32_t count = (uint32_t)topic->partition_count;
-  if (partition < 0 && topic->places_by_key && key.length) {
+  if (partition < 0 && topic->partitions_by_key && key.length) {
     partition =
-        (int64_t)((topic->places_by_murmur2 ? hash_murmur2(key) : hash_fnv1a64(key)) % count);
+        (int64_t)((topic->partitions_by_murmur2 ? hash_murmur2(key) : hash_fnv1a64(key)) % count);
   } else if (partition < 0) {
     partition = topics_next_partition(produce->topics, topic);
   }

@@ -32,13 +32,13 @@ static CONTROL_STATEMENT(show_groups, .sql = "SELECT * FROM pgcursus.show_groups
 /* ------------------------------------------------------------------ topic list */
 
 struct listed {
-  const struct survey_topic *topic;
+  const struct stats_topic *topic;
   int64_t lag; /* maximum over its groups */
   unsigned readers;
 };
 
 struct topic_list {
-  struct survey_wait wait; /* first */
+  struct stats_wait wait; /* first */
   struct api_call *call;
   struct listed *rows;
   size_t count, from, to; /* the page is [from, to) */
@@ -50,7 +50,7 @@ static bool contains(const char *name, struct slice search) {
   return search.length == 0 || strcasestr(name, (const char *)search.data);
 }
 
-static bool may_see(const struct api_call *call, const struct survey_topic *topic) {
+static bool may_see(const struct api_call *call, const struct stats_topic *topic) {
   const struct topic definition = {.name = (char *)topic->topic,
                                    .auth_policy = (char *)topic->auth_policy,
                                    .read_acl = (char *)topic->read_acl};
@@ -58,11 +58,11 @@ static bool may_see(const struct api_call *call, const struct survey_topic *topi
 }
 
 /* Keeps the order of the stats, which are sorted by name. */
-static void choose_topics(struct topic_list *list, const struct survey_results *results) {
+static void choose_topics(struct topic_list *list, const struct stats_results *results) {
   struct api_call *call = list->call;
   list->rows = arena_allocate(&call->arena, (results->topic_count + 1) * sizeof *list->rows);
   for (size_t i = 0; i < results->topic_count; i++) {
-    const struct survey_topic *topic = &results->topics[i];
+    const struct stats_topic *topic = &results->topics[i];
     if (!may_see(call, topic) || !contains(topic->topic, api_text(call, "search"))) continue;
     list->rows[list->count++] = (struct listed){.topic = topic};
   }
@@ -73,9 +73,9 @@ static int compare_names(const void *a, const void *b) {
 }
 
 /* Rows of the same group and topic are adjacent. */
-static void add_readers(struct topic_list *list, const struct survey_results *results) {
+static void add_readers(struct topic_list *list, const struct stats_results *results) {
   for (size_t i = 0; i < results->group_count;) {
-    const struct survey_group *first = &results->groups[i];
+    const struct stats_group *first = &results->groups[i];
     int64_t lag = 0;
     for (; i < results->group_count && strcmp(results->groups[i].group, first->group) == 0 &&
            strcmp(results->groups[i].topic, first->topic) == 0;
@@ -83,8 +83,8 @@ static void add_readers(struct topic_list *list, const struct survey_results *re
       lag += results->groups[i].lag;
     }
     struct listed *row =
-        bsearch(&(struct listed){.topic = &(struct survey_topic){.topic = first->topic}},
-                list->rows, list->count, sizeof *list->rows, compare_names);
+        bsearch(&(struct listed){.topic = &(struct stats_topic){.topic = first->topic}}, list->rows,
+                list->count, sizeof *list->rows, compare_names);
     if (row == NULL) continue;
     row->readers++;
     if (lag > row->lag) row->lag = lag;
@@ -129,7 +129,7 @@ static void append_time(struct buffer *out, const char *name, const PGresult *ag
 }
 
 static void append_topic(struct buffer *out, const struct listed *row, const PGresult *ages) {
-  const struct survey_topic *topic = row->topic;
+  const struct stats_topic *topic = row->topic;
   int age = 0;
   while (age < PQntuples(ages) && !slice_equals_text(db_get_bytes(ages, age, 0), topic->topic))
     age++;
@@ -171,7 +171,7 @@ static void answer_list(struct request *request, const struct control_result *re
 static void keep_texts(struct topic_list *list) {
   struct arena *arena = &list->call->arena;
   for (size_t i = list->from; i < list->to; i++) {
-    struct survey_topic *copy = arena_allocate(arena, sizeof *copy);
+    struct stats_topic *copy = arena_allocate(arena, sizeof *copy);
     *copy = *list->rows[i].topic;
     copy->topic = arena_copy_text(arena, slice_text(copy->topic));
     copy->cleanup_policy = arena_copy_text(arena, slice_text(copy->cleanup_policy));
@@ -184,7 +184,7 @@ static void refuse_without_survey(struct api_call *call) {
              "PostgreSQL is unavailable.");
 }
 
-static void on_survey(struct survey_wait *wait, const struct survey_results *results) {
+static void on_survey(struct stats_wait *wait, const struct stats_results *results) {
   struct topic_list *list = (struct topic_list *)wait;
   struct api_call *call = list->call;
   if (results == NULL) {
@@ -206,7 +206,7 @@ static void on_survey(struct survey_wait *wait, const struct survey_results *res
   }
   const char *copy = arena_copy_text(&call->arena, buffer_slice(&names));
   buffer_release(&names);
-  request_ask(&call->request, &topic_ages, DB_VALUES(db_text(slice_text(copy))), answer_list);
+  request_query(&call->request, &topic_ages, DB_VALUES(db_text(slice_text(copy))), answer_list);
 }
 
 void api_list_topics(struct api_call *call) {
@@ -215,7 +215,7 @@ void api_list_topics(struct api_call *call) {
   list->wait.on_done = on_survey;
   call->state = list;
   history_watch(call->console->history);
-  survey_wait(call->front_end->survey, &list->wait, call->console->changed_us);
+  stats_wait(call->front_end->stats, &list->wait, call->console->changed_us);
 }
 
 /* ------------------------------------------------------------------ groups */
@@ -243,13 +243,13 @@ static void on_groups(struct request *request, const struct control_result *resu
 }
 
 static void ask_for_groups(struct api_call *call, struct db_value hidden) {
-  request_ask(
+  request_query(
       &call->request, &show_groups,
       DB_VALUES(hidden, db_text(api_text(call, "search")), db_number(api_number(call, "limit"))),
       on_groups);
 }
 
-static void on_survey_for_groups(struct survey_wait *wait, const struct survey_results *results) {
+static void on_survey_for_groups(struct stats_wait *wait, const struct stats_results *results) {
   struct api_call *call = ((struct topic_list *)wait)->call;
   struct buffer hidden = {0};
   if (results == NULL) {
@@ -274,7 +274,7 @@ void api_list_groups(struct api_call *call) {
   struct topic_list *list = arena_allocate_zeroed(&call->arena, sizeof *list);
   list->call = call;
   list->wait.on_done = on_survey_for_groups;
-  survey_wait(call->front_end->survey, &list->wait, call->console->changed_us);
+  stats_wait(call->front_end->stats, &list->wait, call->console->changed_us);
 }
 
 /* ------------------------------------------------------------------ changes */
@@ -295,7 +295,7 @@ static void save(struct api_call *call, bool is_new) {
   const struct config *config = call->config;
   if (call->body) json_object_object_del(call->body, "topic");
   struct slice settings = slice_text(call->body ? json_object_to_json_string(call->body) : "{}");
-  request_ask(
+  request_query(
       &call->request, &save_topic,
       DB_VALUES(db_text(api_text(call, "topic")), db_number(is_new), db_text(settings),
                 db_number(config->default_replication_factor),
@@ -316,6 +316,6 @@ void api_change_topic(struct api_call *call) {
 }
 
 void api_delete_topic(struct api_call *call) {
-  request_ask(&call->request, &topic_delete,
-              DB_VALUES(db_text(api_text(call, "topic")), db_number(false)), on_topic_changed);
+  request_query(&call->request, &topic_delete,
+                DB_VALUES(db_text(api_text(call, "topic")), db_number(false)), on_topic_changed);
 }

@@ -138,7 +138,7 @@ static void serve_registry(struct console *console, struct exchange *exchange) {
 }
 
 void console_handle(struct console *console, struct exchange *exchange) {
-  struct parts *parts = (struct parts *)&console->front_end;
+  struct services *parts = (struct services *)&console->front_end;
   *parts = *console->options.parts; /* the configuration may have been reloaded */
   const char *path = exchange->path;
   if (parts->config->enable_schema_registry && api_has(&registry_api, path)) {

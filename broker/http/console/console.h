@@ -8,11 +8,11 @@ struct console;
 struct db_health;
 struct exchange;
 struct listener;
-struct parts;
+struct services;
 
 /* The referenced objects may be initialized later, but before the event loop starts. */
 struct console_options {
-  const struct parts *parts;
+  const struct services *parts;
   const struct db_health *health;
   struct listener *const *listener;
 };

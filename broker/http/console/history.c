@@ -44,7 +44,7 @@ struct track {
 };
 
 struct history {
-  const struct parts *parts;
+  const struct services *parts;
   ev_timer timer;
   int64_t watched_us;
   int64_t taken_us; /* stats time of the last point */
@@ -61,7 +61,7 @@ static bool is_watched(const struct history *history) {
 
 /* ------------------------------------------------------------------ points */
 
-static struct track *find_track(struct history *history, const struct survey_group *row) {
+static struct track *find_track(struct history *history, const struct stats_group *row) {
   char number[12];
   struct buffer key = {0};
   int digits = snprintf(number, sizeof number, "%d", row->partition);
@@ -93,7 +93,7 @@ static void free_track(struct history *history, struct track *track) {
 
 /* The stats include only the partitions with the highest lag. Others are recorded as unknown, and
  * dropped once they have no point left in the ring. */
-static void add_lags(struct history *history, const struct survey_results *results) {
+static void add_lags(struct history *history, const struct stats_results *results) {
   uint64_t place = history->count % POINTS;
   for (size_t i = 0; i < results->group_count; i++) {
     struct track *track = find_track(history, &results->groups[i]);
@@ -108,14 +108,14 @@ static void add_lags(struct history *history, const struct survey_results *resul
   }
 }
 
-static void add_point(struct history *history, const struct survey_results *results) {
+static void add_point(struct history *history, const struct stats_results *results) {
   static const char *const counters[] = {"pgcursus_records_delivered_total",
                                          "pgcursus_bytes_delivered_total"};
   uint64_t place = history->count % POINTS;
   double seconds = (double)(results->taken_us - history->taken_us) / 1e6;
   double records = 0, bytes = 0, lag = 0;
   for (size_t i = 0; i < results->topic_count; i++) {
-    const struct survey_topic *topic = &results->topics[i];
+    const struct stats_topic *topic = &results->topics[i];
     records += topic->records_per_second;
     bytes += topic->records_per_second * topic->record_bytes;
   }
@@ -138,8 +138,8 @@ static void add_point(struct history *history, const struct survey_results *resu
 
 /* Requests fresh stats if they are stale, and adds a point if they have changed. */
 static void look(struct history *history) {
-  const struct survey_results *results =
-      survey_latest(history->parts->survey, is_watched(history) ? WATCHED_AGE_US : IDLE_AGE_US);
+  const struct stats_results *results =
+      stats_latest(history->parts->stats, is_watched(history) ? WATCHED_AGE_US : IDLE_AGE_US);
   if (results && results->taken_us != history->taken_us) add_point(history, results);
 }
 

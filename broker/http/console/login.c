@@ -46,7 +46,7 @@ static char *make_cookie(struct api_call *call, const char *principal, long long
   buffer_append_format(&out, "%llx.", until);
   append_hex(&out, slice_text(principal));
   size_t length = out.length;
-  users_mark(call->front_end->users, slice_text(principal), mark);
+  users_fingerprint(call->front_end->users, slice_text(principal), mark);
   buffer_append(&out, mark, sizeof mark);
   token_digest(key, buffer_slice(&out), signature);
   buffer_cut(&out, length);
@@ -105,7 +105,7 @@ static void with_key(struct api_call *call, void (*proceed)(struct api_call *cal
   if (call->console->has_session_key) {
     proceed(call);
   } else {
-    request_ask(&call->request, &session_key, NULL, on_key);
+    request_query(&call->request, &session_key, NULL, on_key);
   }
 }
 
@@ -121,7 +121,7 @@ static void on_login(struct request *request, const struct access_result *result
       api_refuse_outcome(
           call, &(struct control_result){.status = result->status, .code = result->reason});
       break;
-    case ACCESS_LOGIN_LATE:
+    case ACCESS_LOGIN_TIMED_OUT:
       api_refuse(call, MHD_HTTP_SERVICE_UNAVAILABLE, "busy",
                  "Too many concurrent logins. Try again.");
       break;

@@ -23,9 +23,9 @@
 
 struct situation {
   const struct console *console;
-  const struct parts *parts;
-  const struct survey_results *survey; /* NULL: not available */
-  char detail[400];                    /* replaces {} in the message */
+  const struct services *parts;
+  const struct stats_results *stats; /* NULL: not available */
+  char detail[400];                  /* replaces {} in the message */
 };
 
 static void find(struct situation *situation, const char *format, ...)
@@ -66,9 +66,9 @@ static bool outbox_waits(struct situation *at) {
 }
 
 static bool group_is_behind(struct situation *at) {
-  const struct survey_group *worst = NULL;
-  for (size_t i = 0; at->survey && i < at->survey->group_count; i++) {
-    const struct survey_group *row = &at->survey->groups[i];
+  const struct stats_group *worst = NULL;
+  for (size_t i = 0; at->stats && i < at->stats->group_count; i++) {
+    const struct stats_group *row = &at->stats->groups[i];
     if (!worst || row->waits_seconds > worst->waits_seconds) worst = row;
   }
   if (!worst || worst->waits_seconds < 600) return false;
@@ -85,20 +85,20 @@ static bool connections_run_out(struct situation *at) {
 }
 
 static bool sessions_run_out(struct situation *at) {
-  if (at->survey == NULL) return false;
-  const struct survey_server *server = &at->survey->server;
+  if (at->stats == NULL) return false;
+  const struct stats_server *server = &at->stats->server;
   find(at, "%d of %d", server->connections, server->connections_maximum);
   return server->connections > 0.9 * server->connections_maximum;
 }
 
 static bool standby_is_late(struct situation *at) {
-  if (at->survey) find(at, "%.0f", at->survey->server.standby_delay_seconds);
-  return at->survey && at->survey->server.standby_delay_seconds > 30;
+  if (at->stats) find(at, "%.0f", at->stats->server.standby_delay_seconds);
+  return at->stats && at->stats->server.standby_delay_seconds > 30;
 }
 
 static bool slot_keeps_much(struct situation *at) {
-  if (at->survey) find(at, "%.1f GiB", (double)at->survey->server.slot_bytes / (1 << 30));
-  return at->survey && at->survey->server.slot_bytes > 5LL << 30;
+  if (at->stats) find(at, "%.1f GiB", (double)at->stats->server.slot_bytes / (1 << 30));
+  return at->stats && at->stats->server.slot_bytes > 5LL << 30;
 }
 
 static bool memory_is_short(struct situation *at) {
@@ -165,9 +165,9 @@ static const struct {
 };
 
 void warnings_append(const struct console *console, struct buffer *out) {
-  const struct parts *parts = (const struct parts *)&console->front_end;
+  const struct services *parts = (const struct services *)&console->front_end;
   struct situation at = {
-      .console = console, .parts = parts, .survey = survey_latest(parts->survey, INT64_MAX)};
+      .console = console, .parts = parts, .stats = stats_latest(parts->stats, INT64_MAX)};
   const char *separator = "";
   buffer_append_u8(out, '[');
   for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {

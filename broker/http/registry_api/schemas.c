@@ -243,7 +243,7 @@ static void ask_for_subjects(struct api_call *call,
   if (prefix.length >= 3 && memcmp(prefix.data, ":*:", 3) == 0) {
     prefix = slice_of(prefix.data + 3, prefix.length - 3);
   }
-  request_ask(
+  request_query(
       &call->request, &list_subjects,
       DB_VALUES(db_text(prefix.data ? prefix : slice_text("")),
                 db_number(api_number(call, "deleted")), db_number(api_number(call, "deletedOnly"))),
@@ -280,7 +280,7 @@ static void on_subjects_to_show(struct request *request, const struct control_re
     struct slice subject = db_get_bytes(result->rows, row, 0);
     if (registry_allows(request, subject, ACL_DESCRIBE)) db_array_add_bytes(&subjects, subject);
   }
-  request_ask(
+  request_query(
       request, &list_schemas,
       DB_VALUES(db_text(db_array_keep(&subjects, &call->arena)),
                 db_number(api_number(call, "deleted")), db_number(api_number(call, "latestOnly")),
@@ -294,20 +294,21 @@ void schemas_show_schemas(struct api_call *call) {
 
 void schemas_show_versions(struct api_call *call) {
   if (!schemas_check_subject(call, ACL_DESCRIBE)) return;
-  request_ask(&call->request, &list_subject_versions,
-              DB_VALUES(db_text(api_text(call, "subject")), db_number(api_number(call, "deleted")),
-                        db_number(api_number(call, "deletedOnly"))),
-              answer_numbers);
+  request_query(
+      &call->request, &list_subject_versions,
+      DB_VALUES(db_text(api_text(call, "subject")), db_number(api_number(call, "deleted")),
+                db_number(api_number(call, "deletedOnly"))),
+      answer_numbers);
 }
 
 static void ask_for_version(struct api_call *call,
                             void (*on_done)(struct request *, const struct control_result *)) {
   int32_t version;
   if (!schemas_check_subject(call, ACL_DESCRIBE) || !read_version(call, &version)) return;
-  request_ask(&call->request, &find_schema,
-              DB_VALUES(db_text(api_text(call, "subject")), db_number(version), DB_NULL,
-                        db_number(api_number(call, "deleted"))),
-              on_done);
+  request_query(&call->request, &find_schema,
+                DB_VALUES(db_text(api_text(call, "subject")), db_number(version), DB_NULL,
+                          db_number(api_number(call, "deleted"))),
+                on_done);
 }
 
 static void on_version(struct request *request, const struct control_result *result) {
@@ -331,18 +332,18 @@ void schemas_show_version_text(struct api_call *call) {
 void schemas_show_referrers(struct api_call *call) {
   int32_t version;
   if (!schemas_check_subject(call, ACL_DESCRIBE) || !read_version(call, &version)) return;
-  request_ask(&call->request, &list_schema_referrers,
-              DB_VALUES(db_text(api_text(call, "subject")), db_number(version),
-                        db_number(api_number(call, "deleted"))),
-              answer_numbers);
+  request_query(&call->request, &list_schema_referrers,
+                DB_VALUES(db_text(api_text(call, "subject")), db_number(version),
+                          db_number(api_number(call, "deleted"))),
+                answer_numbers);
 }
 
 static void ask_to_delete(struct api_call *call, struct db_value version,
                           void (*on_done)(struct request *, const struct control_result *)) {
-  request_ask(&call->request, &delete_subject_versions,
-              DB_VALUES(db_text(api_text(call, "subject")), version,
-                        db_number(api_number(call, "permanent")), db_number(false)),
-              on_done);
+  request_query(&call->request, &delete_subject_versions,
+                DB_VALUES(db_text(api_text(call, "subject")), version,
+                          db_number(api_number(call, "permanent")), db_number(false)),
+                on_done);
 }
 
 static void on_subject_deleted(struct request *request, const struct control_result *result) {
@@ -484,8 +485,8 @@ static bool holders_next(struct request *request, struct holders *holders) {
 
 static void ask_for_id(struct api_call *call, bool with_deleted,
                        void (*on_done)(struct request *, const struct control_result *)) {
-  request_ask(&call->request, &schema_of_id,
-              DB_VALUES(db_number(api_number(call, "id")), db_number(with_deleted)), on_done);
+  request_query(&call->request, &schema_of_id,
+                DB_VALUES(db_number(api_number(call, "id")), db_number(with_deleted)), on_done);
 }
 
 /* Sends an error and returns NULL unless the client may describe one of the schema's subjects. */
@@ -521,7 +522,8 @@ void schemas_show_schema(struct api_call *call) {
 
 static void ask_for_guid(struct api_call *call,
                          void (*on_done)(struct request *, const struct control_result *)) {
-  request_ask(&call->request, &schema_of_guid, DB_VALUES(db_text(api_text(call, "guid"))), on_done);
+  request_query(&call->request, &schema_of_guid, DB_VALUES(db_text(api_text(call, "guid"))),
+                on_done);
 }
 
 void schemas_show_schema_of_guid(struct api_call *call) {

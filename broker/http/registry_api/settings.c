@@ -73,8 +73,8 @@ static void on_setting(struct request *request, const struct control_result *res
 
 void schemas_show_setting(struct api_call *call) {
   if (!check_subject_or_all(call, ACL_DESCRIBE)) return;
-  request_ask(&call->request, &read_subject_settings, DB_VALUES(db_text(subject_or_all(call))),
-              on_setting);
+  request_query(&call->request, &read_subject_settings, DB_VALUES(db_text(subject_or_all(call))),
+                on_setting);
 }
 
 /* ------------------------------------------------------------------ changes */
@@ -85,8 +85,8 @@ static void change_setting(struct api_call *call, const char *word,
   const char *quote = word ? "\"" : "";
   const char *change = arena_format(&call->arena, "{\"%s\":%s%s%s}", setting_of(call)->name, quote,
                                     word ? word : "null", quote);
-  request_ask(&call->request, &set_subject_settings,
-              DB_VALUES(db_text(subject_or_all(call)), db_text(slice_text(change))), on_done);
+  request_query(&call->request, &set_subject_settings,
+                DB_VALUES(db_text(subject_or_all(call)), db_text(slice_text(change))), on_done);
 }
 
 static void on_set(struct request *request, const struct control_result *result) {

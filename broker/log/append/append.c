@@ -24,14 +24,14 @@
 
 /* ------------------------------------------------------------------ queues and answers */
 
-struct append_lane *append_home(struct append *append, const struct order_key *key) {
+struct append_connection *append_home(struct append *append, const struct order_key *key) {
   /* Neighbouring partitions of one topic go to different lanes. */
   uint64_t number = key->topic_hash + (uint64_t)key->partition;
   unsigned first = key->wait_for_replicas ? append->options.lanes : 0;
   return &append->lanes[first + number % append->options.lanes];
 }
 
-void append_put_back(struct append *append, struct append_item *item) {
+void append_requeue(struct append *append, struct append_item *item) {
   const struct order_key key = order_key_of(item);
   order_put(&append->order, &append_home(append, &key)->queues, &key, item);
 }
@@ -55,8 +55,8 @@ static bool append_is_certain(enum append_status status) {
   }
 }
 
-void append_answer(struct append *append, struct append_item *item,
-                   const struct append_result *result) {
+void append_complete(struct append *append, struct append_item *item,
+                     const struct append_result *result) {
   struct append_result known = *result;
   if (item->maybe_appended && !append_is_certain(known.status)) {
     known.status = APPEND_UNKNOWN;
@@ -66,9 +66,9 @@ void append_answer(struct append *append, struct append_item *item,
   item->on_done(item, &known);
 }
 
-void append_answer_failure(struct append *append, struct append_item *item,
-                           enum append_status status, const char *reason) {
-  append_answer(append, item, &(struct append_result){.status = status, .reason = reason});
+void append_complete_failed(struct append *append, struct append_item *item,
+                            enum append_status status, const char *reason) {
+  append_complete(append, item, &(struct append_result){.status = status, .reason = reason});
 }
 
 /* The items are detached first: who is told may submit again. */
@@ -76,15 +76,16 @@ void append_fail_queue(struct append *append, struct order_queue *queue, enum ap
                        const char *reason) {
   struct append_item *item = queue->head;
   queue->head = queue->last = NULL;
-  order_settle(&append->order, queue);
+  order_free_if_empty(&append->order, queue);
   while (item != NULL) {
     struct append_item *next = item->next;
-    append_answer_failure(append, item, status, reason);
+    append_complete_failed(append, item, status, reason);
     item = next;
   }
 }
 
-static void fail_lane(struct append_lane *lane, enum append_status status, const char *reason) {
+static void fail_lane(struct append_connection *lane, enum append_status status,
+                      const char *reason) {
   unsigned count = 0;
   struct order_queue *queue, *next;
   DL_COUNT(lane->queues.head, queue, count);
@@ -116,14 +117,15 @@ static bool has_room(const struct room *room, const struct append_item *item) {
 /* Takes items from the front of a queue as long as they fit. Those that were checked against
  * different definitions never leave together: the earlier one might be refused as stale, and the
  * later one stored. True: the group is complete. */
-static bool take_items(struct append_lane *lane, struct order_queue *queue, struct room *room) {
-  struct append_group *group = &lane->group;
+static bool take_items(struct append_connection *lane, struct order_queue *queue,
+                       struct room *room) {
+  struct append_batch *group = &lane->group;
   const struct append_item *first = queue->head;
   bool is_first = true;
   for (const struct append_item *item = first; item != NULL; item = queue->head) {
     if (item->log_id != first->log_id || item->revision != first->revision) return false;
     if (group->item_count > 0 && !has_room(room, item)) return false;
-    append_group_add(group, order_take(queue));
+    append_batch_add(group, order_take(queue));
     if (leaves_alone(item)) return true;
     unsigned locks = (is_first ? 1u : 0u) + (append_item_is_undecided(item) ? 1u : 0u);
     room->bytes -= item->bytes < room->bytes ? item->bytes : room->bytes;
@@ -145,7 +147,7 @@ static void look_again_after(struct append *append, int64_t rest_us) {
   ev_timer_start(loop, timer);
 }
 
-void append_choose_group(struct append_lane *lane) {
+void append_fill_batch(struct append_connection *lane) {
   const struct append_options *options = &lane->append->options;
   struct room room = {.bytes = options->group_max_bytes,
                       .items = options->group_max_items,
@@ -166,7 +168,7 @@ void append_choose_group(struct append_lane *lane) {
     }
     const struct append_item *first = queue->head;
     if (first == NULL) { /* nothing has come since the last group */
-      order_settle(&lane->append->order, queue);
+      order_free_if_empty(&lane->append->order, queue);
       continue;
     }
     is_complete = take_items(lane, queue, &room);
@@ -187,7 +189,7 @@ static bool take_share(const struct order_queue *queue, struct room *room) {
 }
 
 /* Takes from the room what the lane has to send; false when that is too much. */
-static bool take_shares(const struct append_lane *lane, struct room *room) {
+static bool take_shares(const struct append_connection *lane, struct room *room) {
   const struct order_queue *queue;
   DL_FOREACH(lane->queues.head, queue) {
     if (queue->not_before_us || !take_share(queue, room)) return false;
@@ -195,7 +197,7 @@ static bool take_shares(const struct append_lane *lane, struct room *room) {
   return true;
 }
 
-static void move_queues(struct append_lane *from, struct append_lane *to) {
+static void move_queues(struct append_connection *from, struct append_connection *to) {
   while (from->queues.head) order_move(from->queues.head, &to->queues);
 }
 
@@ -203,20 +205,20 @@ static void move_queues(struct append_lane *from, struct append_lane *to) {
  * costs PostgreSQL less than a commit. A lane that sends for others has their queues until its
  * transaction has ended, so nothing of a partition is in two at once. True: the lane has given its
  * own to one that is busy. */
-static bool share_transaction(struct append_lane *lane) {
+static bool share_transaction(struct append_connection *lane) {
   struct append *append = lane->append;
   struct room room = {.bytes = SHARED_BYTES, .locks = SHARED_PARTITIONS};
   lane->is_shared = !lane->waits_for_replicas && take_shares(lane, &room);
   if (!lane->is_shared) return false;
   for (unsigned i = 0; append->pending >= SHARED_ITEMS && i < append->options.lanes; i++) {
-    struct append_lane *other = &append->lanes[i];
+    struct append_connection *other = &append->lanes[i];
     struct room left = room;
     if (!other->in_flight || !other->is_shared || !take_shares(other, &left)) continue;
     move_queues(lane, other);
     return true;
   }
   for (unsigned i = 0; i < append->options.lanes; i++) {
-    struct append_lane *other = &append->lanes[i];
+    struct append_connection *other = &append->lanes[i];
     if (other == lane || other->in_flight || other->not_before_us) continue;
     if (!take_shares(other, &room)) break;
     move_queues(other, lane);
@@ -224,17 +226,17 @@ static bool share_transaction(struct append_lane *lane) {
   return false;
 }
 
-static void return_queues(struct append_lane *lane) {
+static void return_queues(struct append_connection *lane) {
   struct order_queue *queue, *next;
   DL_FOREACH_SAFE(lane->queues.head, queue, next) {
-    struct append_lane *home = append_home(lane->append, &queue->key);
+    struct append_connection *home = append_home(lane->append, &queue->key);
     if (home == lane) continue;
     order_move(queue, &home->queues);
     deferred_schedule(&lane->append->turn);
   }
 }
 
-static void append_send_group(struct append_lane *lane) {
+static void append_send_group(struct append_connection *lane) {
   if (lane->in_flight) return;
   lane->queues.keeps_empty = false;
   return_queues(lane);
@@ -247,11 +249,11 @@ static void append_send_group(struct append_lane *lane) {
     return;
   }
   if (share_transaction(lane)) return;
-  append_choose_group(lane);
-  struct append_group *group = &lane->group;
+  append_fill_batch(lane);
+  struct append_batch *group = &lane->group;
   if (group->item_count == 0) return;
   lane->not_before_us = 0;
-  append_group_encode(group, NULL, lane->waits_for_replicas,
+  append_batch_encode(group, NULL, lane->waits_for_replicas,
                       lane->append->options.min_insync_replicas);
   lane->in_flight = true;
   lane->queues.keeps_empty = true; /* what comes next for these partitions waits here */
@@ -272,10 +274,10 @@ static void append_expire_item(void *owner, struct append_item *item,
                                const struct order_list *list) {
   struct append *append = owner;
   if (append_busy_has(append->busy, list)) {
-    append_answer_failure(append, item, APPEND_UNAVAILABLE,
-                          "another transaction holds the partition for too long");
+    append_complete_failed(append, item, APPEND_UNAVAILABLE,
+                           "another transaction holds the partition for too long");
   } else {
-    append_answer_failure(append, item, APPEND_TIMED_OUT, "the request's time ran out");
+    append_complete_failed(append, item, APPEND_TIMED_OUT, "the request's time ran out");
   }
 }
 
@@ -295,7 +297,7 @@ void append_submit(struct append *append, struct append_item *item) {
   item->renewals = 0;
   item->met = APPEND_OK;
   item->maybe_appended = false;
-  append_put_back(append, item);
+  append_requeue(append, item);
   append->pending++;
   deferred_schedule(&append->turn);
 }
@@ -317,7 +319,7 @@ bool append_waits_for_standby(const struct append *append) {
 
 static void append_on_lane_state(struct db_connection *connection, void *owner, bool ready,
                                  const char *reason) {
-  struct append_lane *lane = owner;
+  struct append_connection *lane = owner;
   (void)connection;
   (void)ready;
   (void)reason;
@@ -361,22 +363,23 @@ static void prepare_setup(struct append *append) {
     snprintf(append->lock_timeout[i], sizeof append->lock_timeout[i], "SET lock_timeout = %lld",
              (long long)timeouts[i]);
   }
-  for (unsigned kind = 0; kind < LANE_KINDS; kind++) {
+  for (unsigned kind = 0; kind < APPEND_CONNECTION_KINDS; kind++) {
     const char **setup = append->setup[kind];
-    *setup++ = append->lock_timeout[kind == LANE_WAITING];
+    *setup++ = append->lock_timeout[kind == APPEND_CONNECTION_LOCK_WAIT];
     *setup++ =
         "SET pgcursus.busy_partition = 'none'"; /* sql/functions/internal/log/lock_partition.sql */
     /* The others keep the session's default; keep_partition() lowers it for a group. */
-    *setup++ = kind == LANE_LOCAL ? "SET synchronous_commit = local" : NULL;
+    *setup++ = kind == APPEND_CONNECTION_LOCAL ? "SET synchronous_commit = local" : NULL;
   }
 }
 
-void append_open_lane(struct append *append, struct append_lane *lane, enum lane_kind kind) {
+void append_open_connection(struct append *append, struct append_connection *lane,
+                            enum append_connection_kind kind) {
   const struct append_options *options = &append->options;
   lane->append = append;
-  lane->waits_for_replicas = kind == LANE_REPLICATED;
-  lane->batch.on_result = append_on_group_result;
-  lane->batch.on_done = append_on_group_done;
+  lane->waits_for_replicas = kind == APPEND_CONNECTION_REPLICATED;
+  lane->batch.on_result = append_on_batch_result;
+  lane->batch.on_done = append_on_batch_done;
   const struct db_connection_options connection_options = {
       .database = options->database,
       .setup = append->setup[kind],
@@ -401,7 +404,9 @@ struct append *append_open(const struct append_options *options) {
   append->lanes = memory_allocate_zeroed(append->lane_count, sizeof *append->lanes);
   for (unsigned i = 0; i < append->lane_count; i++) {
     append->lanes[i].go_on = append_send_group;
-    append_open_lane(append, &append->lanes[i], i < options->lanes ? LANE_LOCAL : LANE_REPLICATED);
+    append_open_connection(
+        append, &append->lanes[i],
+        i < options->lanes ? APPEND_CONNECTION_LOCAL : APPEND_CONNECTION_REPLICATED);
   }
   append->busy = append_busy_open(append);
   return append;
@@ -423,7 +428,7 @@ void append_close(struct append *append) {
   HASH_ITER(hh, append->order.queues, queue, next) {
     append_fail_queue(append, queue, APPEND_UNAVAILABLE, "the node is stopping");
   }
-  for (unsigned i = 0; i < append->lane_count; i++) append_group_release(&append->lanes[i].group);
+  for (unsigned i = 0; i < append->lane_count; i++) append_batch_release(&append->lanes[i].group);
   free(append->lanes);
   free(append);
 }

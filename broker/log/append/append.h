@@ -1,23 +1,22 @@
-/* Appending records: group commit over a few lanes.
+/* The append path: group commit over a small number of PostgreSQL connections.
  *
- * A partition always belongs to the same pair of lanes: one for what waits for standbys, one for
- * what does not, so that a standby that is gone stops nobody else. While a lane's transaction is in
- * flight arriving items queue; when it returns, all that queued leaves as one group, one
- * transaction. Plain items of one partition are merged into one row. Nothing is reported as
- * appended before PostgreSQL has committed it.
+ * Each partition maps to a fixed pair of connections, one for appends that wait for standbys and
+ * one for those that do not, so a missing standby blocks only the former. Items queue while a
+ * connection's transaction is in flight and are then sent together as one batch in one transaction.
+ * Plain items of one partition are merged into one row. Success is reported only after PostgreSQL
+ * has committed.
  *
- * The promise about order: what is submitted for one partition is stored in the order in which
- * append_submit() was called. A caller may therefore submit many items of one client without
- * waiting for answers. An item that has to wait, because the topic's definition has changed, an
- * application's transaction has locked the partition, a standby is missing, or a transaction has
- * to be repeated, makes the later items of its partition wait too, and nobody else. An item that is
- * refused lets those behind it go on.
+ * Ordering guarantee: the items of a partition are stored in the order of the append_submit()
+ * calls, so callers may pipeline. An item that has to wait (changed topic, partition locked by an
+ * application's transaction, missing standby, transaction retry) delays only the later items of its
+ * partition. A rejected item does not block them.
  *
- * Three limits. Items with and without wait_for_replicas have no order between them: who needs it
- * waits for the answer before changing from one to the other. An item that moves to another
- * partition, since the topic was given more partitions, takes the place there that its submission
- * gives it among those that are still waiting. And what was submitted again after its answer counts
- * as new. */
+ * There are three exceptions:
+ * - Items with and without wait_for_replicas are not ordered against each other. A caller that
+ *   needs this must wait for the result before switching.
+ * - An item that is repartitioned because the topic gained partitions is ordered only against the
+ *   items still queued for its new partition.
+ * - An item that is resubmitted after its result counts as new. */
 #ifndef PGCURSUS_LOG_APPEND_APPEND_H
 #define PGCURSUS_LOG_APPEND_APPEND_H
 
@@ -29,7 +28,7 @@
 #include "log/columns.h"
 
 struct database;
-struct announce;
+struct notifier;
 struct watermarks;
 struct append;
 struct tail_cache;
@@ -38,36 +37,36 @@ struct topics;
 
 enum append_status {
   APPEND_OK,
-  APPEND_DUPLICATE,            /* every record was there already; last_offset is the original one */
-  APPEND_STALE,                /* the topic has changed; only to items without `on_renew` */
-  APPEND_NO_PARTITION,         /* no such partition */
+  APPEND_DUPLICATE, /* all records already stored; last_offset is the original one */
+  APPEND_STALE,     /* the topic changed and the item has no `on_renew` */
+  APPEND_NO_PARTITION,
   APPEND_TOO_FEW_REPLICAS,     /* current, expected */
   APPEND_STALE_EPOCH,          /* current is the recorded epoch */
-  APPEND_SEQUENCE_GAP,         /* expected, current = what came */
-  APPEND_WRONG_FIRST_SEQUENCE, /* expected, current = what came */
+  APPEND_SEQUENCE_GAP,         /* expected; current is the received sequence */
+  APPEND_WRONG_FIRST_SEQUENCE, /* likewise */
   APPEND_ORIGINAL_UNKNOWN,     /* a duplicate whose offset is no longer known */
-  APPEND_HELD_BACK,            /* inside only: a synchronous standby is missing, so it waits */
-  APPEND_BUSY,                 /* inside only: another transaction has locked the partition */
-  APPEND_ENDING,               /* inside only: the item's transaction is being changed */
-  APPEND_NO_TRANSACTION,       /* the transactional id is not initialised */
+  APPEND_HELD_BACK,            /* internal: waiting for a synchronous standby */
+  APPEND_BUSY,                 /* internal: another transaction has locked the partition */
+  APPEND_ENDING,               /* internal: the item's transaction is being modified */
+  APPEND_NO_TRANSACTION,       /* the transactional id is not initialized */
   APPEND_FENCED,               /* current is the transactional id's epoch */
   APPEND_NOT_OPEN,             /* current is an enum append_transaction_state */
   APPEND_OVERDUE,              /* the transaction must be aborted first */
-  APPEND_CONFLICTING,          /* a request of this number had other content */
-  APPEND_OVER_CAPACITY,        /* expected is the limit of records or bytes */
-  APPEND_RESERVED,             /* event: of the stream; current is the transaction, 0: in one */
+  APPEND_CONFLICTING,          /* the same request sequence had different content */
+  APPEND_OVER_CAPACITY,        /* expected is the record or byte limit */
+  APPEND_RESERVED,             /* event: stream reserved by transaction `current` (0: open) */
   APPEND_VERSION_CONFLICT,     /* event: current is the stream's version */
-  APPEND_OTHER_PARTITION,      /* inside only: the event's stream lives in partition `current` */
-  APPEND_VERSION_TAKEN,        /* event with an identity: another one has its version */
-  APPEND_EVENT_ID_TAKEN,       /* ... has its event id */
-  APPEND_ORIGINAL_GONE,        /* ... has its version and can no longer be read */
-  APPEND_UNAVAILABLE,          /* surely not appended; worth trying again */
-  APPEND_UNKNOWN,              /* the connection was lost: it may have been appended */
-  APPEND_TIMED_OUT,            /* surely not appended: the deadline passed in the queue */
-  APPEND_FAILED,               /* PostgreSQL refused it; trying again will not help */
+  APPEND_OTHER_PARTITION,      /* internal: the event's stream is in partition `current` */
+  APPEND_VERSION_TAKEN,        /* identified event: another event has its version */
+  APPEND_EVENT_ID_TAKEN,       /* identified event: another event has its id */
+  APPEND_ORIGINAL_GONE,        /* identified event: the event at its version was removed */
+  APPEND_UNAVAILABLE,          /* not appended; retriable */
+  APPEND_UNKNOWN,              /* connection lost; may have been appended */
+  APPEND_TIMED_OUT,            /* not appended; the deadline passed in the queue */
+  APPEND_FAILED,               /* rejected by PostgreSQL; not retriable */
 };
 
-/* Why a transaction takes no record. */
+/* The states in which a transaction accepts no records. */
 enum append_transaction_state {
   TRANSACTION_NOT_BEGUN,
   TRANSACTION_PREPARE_COMMIT,
@@ -79,70 +78,69 @@ enum append_transaction_state {
 struct append_result {
   enum append_status status;
   int64_t last_offset;
-  int64_t appended_at; /* microseconds since 1970; 0: not now */
-  int32_t partition;   /* where it is: for a duplicate that the broker placed, maybe another one */
+  int64_t appended_at; /* Unix microseconds; 0: not appended by this attempt */
+  int32_t partition;   /* may differ for a duplicate that the broker partitioned */
   int64_t current;
   int64_t expected;
-  const char *reason; /* for a person; never NULL; valid during the callback */
+  const char *reason; /* human-readable; never NULL; valid during the callback */
 };
 
-/* The transaction that an item's one record belongs to; its producer is the record's. */
+/* The transaction of a single-record item. The producer is taken from the record. */
 struct append_transaction {
   struct slice transactional_id;
-  int32_t requested_partition; /* -1: the broker chose it */
-  int64_t client_sequence;     /* names the request: sending it twice appends it once */
+  int32_t requested_partition; /* -1: chosen by the broker */
+  int64_t client_sequence;     /* deduplicates retries of the request */
 };
 
-/* One publish. The caller fills the first part and keeps the struct and the rows until `on_done`,
- * called exactly once, never before append_submit() has returned; it may then submit the same item
- * again. */
+/* One append. The caller fills the public members and keeps the struct and the rows valid until
+ * `on_done`, which is called exactly once and never from within append_submit(). The item may then
+ * be resubmitted. */
 struct append_item {
-  struct slice topic; /* its name; stays valid as the rows do */
+  struct slice topic; /* name; same lifetime as the rows */
   int64_t log_id;
-  int64_t revision; /* of the topic definition that the caller checked against */
+  int64_t revision; /* of the topic definition that the caller validated against */
   int32_t partition;
-  bool may_repeat;        /* sending it twice appends it once: idempotent rows, identified events */
+  bool may_repeat;        /* safe to retry: idempotent rows or identified events */
   bool wait_for_replicas; /* acks=all */
-  /* Idempotent rows are duplicates all together or not at all, and their sequences begin anew with
+  /* Kafka's idempotence rules (KIP-98): the rows are deduplicated as a whole, and sequences wrap to
    * 1 after 2147483648. */
   bool is_whole;
   int64_t deadline_us;  /* monotonic */
-  struct columns *rows; /* linked by `next`; several rows are appended all or none */
+  struct columns *rows; /* linked by `next`; appended atomically */
   unsigned row_count;
   size_t bytes;                                 /* memory of the rows */
   const struct append_transaction *transaction; /* NULL: none; else one row of one record */
-  /* Not empty: the transactional id of a session that may have several transactions, one after
-   * another. The rows belong to the open one; their producer id and epoch are those by which
-   * clients know the session (sql/functions/internal/transaction/append_in_transaction.sql). */
+  /* If not empty, the transactional id of a producer that may run several transactions per epoch.
+   * The rows join its open transaction and carry the client-visible producer id and epoch
+   * (append_in_transaction.sql). */
   struct slice session;
-  bool may_begin; /* a transaction, when the session has had none */
-  /* Not empty: an event. Its one row has one record with this key and the version that it shall
-   * have (sql/functions/internal/stream/append_events.sql), and with an event id when the log knows
-   * identities. */
+  bool may_begin; /* may start the epoch's first transaction */
+  /* If not empty, the item is an event: one record with this key, its intended version and, if the
+   * log tracks identities, an event id (append_events.sql). */
   struct slice stream_key;
   void (*on_done)(struct append_item *item, const struct append_result *result);
-  /* The topic has changed since the item was checked. Checks it again, sets log_id, revision and
-   * partition, and returns true; or returns false when the item has been refused, which ends it:
-   * `on_done` is not called then. `topic` is borrowed; NULL: there is none any more. */
+  /* Called when the topic changed after validation. Revalidates the item, sets log_id, revision and
+   * partition, and returns true. Returning false means that the callback has rejected the item, and
+   * `on_done` is not called. `topic` is borrowed, and NULL if it was deleted. */
   bool (*on_renew)(struct append_item *item, const struct topic *topic);
-  /* private to log/append*.c and log/append/order.c */
+  /* private to log/append/ */
   struct append_item *next;
-  uint64_t arrival;       /* counts submissions: the order between items of one partition */
-  bool alone;             /* to be sent in a group of its own */
-  unsigned conflicts;     /* attempts that met another transaction */
+  uint64_t arrival;       /* submission number; orders a partition's items */
+  bool alone;             /* needs a batch of its own */
+  unsigned conflicts;     /* attempts that conflicted with another transaction */
   unsigned renewals;      /* attempts that found the topic changed */
-  enum append_status met; /* why it goes again */
-  bool maybe_appended;    /* an earlier attempt ended unknown */
+  enum append_status met; /* reason for the retry */
+  bool maybe_appended;    /* an earlier attempt had an unknown outcome */
 };
 
 struct append_options {
   const struct database *database;
   struct tail_cache *cache;
-  struct announce *announce;
+  struct notifier *notifier;
   struct watermarks *watermarks;
   struct topics *topics;
-  unsigned lanes;            /* of each kind */
-  unsigned waiting_sessions; /* for partitions that somebody else has locked; at least 2 */
+  unsigned lanes;            /* connections of each kind */
+  unsigned waiting_sessions; /* connections that wait for partition locks; at least 2 */
   size_t group_max_bytes;
   unsigned group_max_items;
   int min_insync_replicas; /* the broker's default */
@@ -154,18 +152,18 @@ struct append *append_open(const struct append_options *options)
 
 void append_submit(struct append *append, struct append_item *item);
 
-/* Items queued or in flight. */
+/* The number of items queued or in flight. */
 unsigned append_pending(const struct append *append);
 
-/* True while publishes with acks=all are held back since a synchronous standby is missing. */
+/* True while acks=all appends are blocked by a missing synchronous standby. */
 bool append_waits_for_standby(const struct append *append);
 
-/* Reports a log epoch that began while the sessions were open, as after_restore() does. They know
- * only the epoch in which they connected. */
+/* Reports a log epoch that began after the connections were opened, for example through
+ * after_restore(). A connection knows only the epoch in which it connected. */
 void append_set_log_epoch(struct append *append, int32_t log_epoch);
 
-/* Fails what is queued, closes the lanes, frees. Nothing may be in flight that the caller still
- * wants. */
+/* Fails queued items, closes the connections and frees everything. Items in flight are
+ * abandoned. */
 void append_close(struct append *append);
 
 #endif

@@ -70,7 +70,7 @@ static int compare_items(const void *a, const void *b) {
   return (*left)->arrival < (*right)->arrival ? -1 : (*left)->arrival > (*right)->arrival;
 }
 
-void append_group_add(struct append_group *group, struct append_item *item) {
+void append_batch_add(struct append_batch *group, struct append_item *item) {
   if (group->item_count == group->item_capacity) {
     group->item_capacity = group->item_capacity ? group->item_capacity * 2 : 64;
     group->items = memory_resize(group->items, group->item_capacity * sizeof *group->items);
@@ -78,7 +78,7 @@ void append_group_add(struct append_group *group, struct append_item *item) {
   group->items[group->item_count++] = item;
 }
 
-static struct append_row *add_row(struct append_group *group, struct columns *columns,
+static struct append_row *add_row(struct append_batch *group, struct columns *columns,
                                   unsigned first_item, unsigned item_count) {
   if (group->row_count == group->row_capacity) {
     group->row_capacity = group->row_capacity ? group->row_capacity * 2 : 64;
@@ -109,7 +109,7 @@ static bool may_merge(struct append_item *const *row, unsigned count,
 }
 
 /* Adds the row for items[start] and those that merge with it; returns the index after the last. */
-static unsigned add_merged_row(struct append_group *group, unsigned start) {
+static unsigned add_merged_row(struct append_batch *group, unsigned start) {
   struct append_item *first = group->items[start];
   size_t bytes = first->rows->stored_bytes;
   unsigned records = first->rows->record_count;
@@ -132,7 +132,7 @@ static unsigned add_merged_row(struct append_group *group, unsigned start) {
   return end;
 }
 
-static void build_rows(struct append_group *group) {
+static void build_rows(struct append_batch *group) {
   for (unsigned i = 0; i < group->item_count;) {
     struct append_item *item = group->items[i];
     if (item->row_count == 1) {
@@ -206,7 +206,7 @@ static void encode_transactional_row(struct append_row *row, const struct append
   *p++ = array_parameter(columns, COLUMN_METADATA);
 }
 
-static void add_lock_call(struct append_group *group, const struct append_lock *lock,
+static void add_lock_call(struct append_batch *group, const struct append_lock *lock,
                           bool wait_for_replicas) {
   group->lock_parameters[0] = db_int8(&group->lock_scalars[0], lock->log_id);
   group->lock_parameters[1] = db_int4(&group->lock_scalars[1], lock->partition);
@@ -232,7 +232,7 @@ static struct db_call row_call(struct append_row *row, const struct append_item 
       .parameters = row->parameters};
 }
 
-void append_group_encode(struct append_group *group, const struct append_lock *lock,
+void append_batch_encode(struct append_batch *group, const struct append_lock *lock,
                          bool wait_for_replicas, int min_insync_replicas) {
   if (group->item_count > 1) {
     qsort(group->items, group->item_count, sizeof *group->items, compare_items);
@@ -253,7 +253,7 @@ void append_group_encode(struct append_group *group, const struct append_lock *l
   }
 }
 
-void append_group_take_result(struct append_group *group, unsigned call, const PGresult *result) {
+void append_batch_read_result(struct append_batch *group, unsigned call, const PGresult *result) {
   if (call < group->first_row_call) {
     if (group->calls[call].statement == STATEMENT_NOTE_STANDBYS) {
       group->standby_is_missing = !db_get_bool(result, 0, 0);
@@ -272,20 +272,20 @@ void append_group_take_result(struct append_group *group, unsigned call, const P
   row->current = db_get_int8(result, 0, 5);
   row->expected = db_get_int8(result, 0, 6);
   if (append_item_is_event(group->items[row->first_item])) {
-    row->answered = append_event_take_answers(row, result);
+    row->answered = append_event_read_results(row, result);
   }
 }
 
-void append_group_reset(struct append_group *group) {
+void append_batch_reset(struct append_batch *group) {
   for (unsigned i = 0; i < group->row_count; i++) {
     if (group->rows[i].owns_columns) columns_free(group->rows[i].columns);
-    free(group->rows[i].event_answers);
+    free(group->rows[i].event_results);
   }
   group->item_count = group->row_count = group->call_count = 0;
 }
 
-void append_group_release(struct append_group *group) {
-  append_group_reset(group);
+void append_batch_release(struct append_batch *group) {
+  append_batch_reset(group);
   free(group->items);
   free(group->rows);
   free(group->calls);

@@ -1,5 +1,5 @@
-/* One group of appends on its way to PostgreSQL: sorted, merged and encoded. Private to
- * log/append*.c. */
+/* An append batch: the items of one transaction, sorted, merged and encoded. Private to
+ * log/append/. */
 #ifndef PGCURSUS_LOG_APPEND_APPEND_BATCH_H
 #define PGCURSUS_LOG_APPEND_APPEND_BATCH_H
 
@@ -19,7 +19,7 @@ enum append_statement {
   STATEMENT_APPEND_TRANSACTIONAL,
   STATEMENT_APPEND_IN_TRANSACTION,
   STATEMENT_APPEND_EVENTS,
-  /* of sessions that wait for partitions */
+  /* for connections that wait for partition locks */
   STATEMENT_AWAIT_PARTITION,
   STATEMENT_KEEP_PARTITION,
   STATEMENT_RELEASE_PARTITIONS,
@@ -28,8 +28,8 @@ enum append_statement {
 };
 extern const struct db_statement append_statements[APPEND_STATEMENT_COUNT];
 
-/* What append_events() said of one event. */
-struct event_answer {
+/* The result of append_events() for one event. */
+struct event_result {
   int status;
   int64_t value;
 };
@@ -37,12 +37,12 @@ struct event_answer {
 /* One row to insert: one call of the append function, for one item or for several merged ones. */
 struct append_row {
   struct columns *columns;
-  bool owns_columns;   /* merged for this group */
-  unsigned first_item; /* index into the group's items */
+  bool owns_columns;   /* merged for this batch */
+  unsigned first_item; /* index into the batch's items */
   unsigned item_count; /* 0 for the second and later rows of an item */
   union db_scalar scalars[15];
   struct db_parameter parameters[APPEND_PARAMETERS];
-  /* the function's answer */
+  /* result of the call */
   bool answered;
   int status;
   int64_t base_offset;
@@ -51,45 +51,43 @@ struct append_row {
   int64_t appended_at;
   int64_t current;
   int64_t expected;
-  struct event_answer *event_answers; /* one an item; NULL: the row's status is that of each */
+  struct event_result *event_results; /* one per item; NULL: `status` applies to all */
 };
 
-/* A partition that a session has locked before it sends a group. */
+/* A partition that the connection locked before sending the batch. */
 struct append_lock {
   int64_t log_id;
   int32_t partition;
 };
 
-struct append_group {
+struct append_batch {
   struct append_item **items;
   unsigned item_count;
   unsigned item_capacity;
   struct append_row *rows;
   unsigned row_count;
   unsigned row_capacity;
-  /* First what the rows need: the session's lock and a look at the standbys, if need be; then a
-   * call a row. */
+  /* The optional lock and standby-check calls, followed by one call per row. */
   struct db_call *calls;
   unsigned call_count;
   unsigned first_row_call;
-  bool standby_is_missing; /* so the commit of a group with acks=all has not waited for it */
+  bool standby_is_missing; /* so an acks=all commit did not wait for it */
   struct db_parameter lock_parameters[3];
   union db_scalar lock_scalars[3];
 };
 
-/* Sorts the items, merges what may be merged and encodes the calls. `wait_for_replicas`: the commit
- * will wait for the synchronous standbys, so it has to be known whether they are there. `lock`:
- * what the session has locked, which the commit releases; without it (NULL) the group must hold at
- * least one item. */
-void append_group_encode(struct append_group *group, const struct append_lock *lock,
+/* Sorts and merges the items and encodes the calls. With `wait_for_replicas` the commit waits for
+ * the synchronous standbys, so the batch also checks that they are connected. `lock` is the
+ * session-level lock to release at commit; if it is NULL, the batch must not be empty. */
+void append_batch_encode(struct append_batch *group, const struct append_lock *lock,
                          bool wait_for_replicas, int min_insync_replicas);
 
-/* Reads the answer of call `call`. */
-void append_group_take_result(struct append_group *group, unsigned call, const PGresult *result);
+/* Decodes the result of call number `call`. */
+void append_batch_read_result(struct append_batch *group, unsigned call, const PGresult *result);
 
-void append_group_add(struct append_group *group, struct append_item *item);
+void append_batch_add(struct append_batch *group, struct append_item *item);
 
-/* Its records are not to be read before a transaction has ended. */
+/* True if the item's records stay undecided until a transaction ends. */
 static inline bool append_item_is_undecided(const struct append_item *item) {
   return item->transaction || item->session.length > 0;
 }
@@ -100,22 +98,22 @@ static inline bool append_item_is_event(const struct append_item *item) {
   return item->stream_key.length > 0;
 }
 
-/* May an event share a row with these `count`, which have `bytes` together? */
+/* Whether an event can be merged into a row of `count` events that total `bytes`. */
 bool append_event_may_merge(struct append_item *const *row, unsigned count,
                             const struct append_item *item, size_t bytes);
 
 void append_event_encode(struct append_row *row, const struct append_item *item,
                          int min_insync_replicas);
 
-/* Reads what append_events() returns beyond append(). False: it makes no sense. */
-bool append_event_take_answers(struct append_row *row, const PGresult *result)
+/* Decodes the per-event columns of append_events(). False if they are malformed. */
+bool append_event_read_results(struct append_row *row, const PGresult *result)
     __attribute__((warn_unused_result));
 
-/* What one of them means; an event that was appended still needs its offset. */
-struct append_result append_event_result(const struct event_answer *event);
+/* Converts an event's result. The caller still has to set the offset of an appended event. */
+struct append_result append_event_result(const struct event_result *event);
 
-/* Forgets items and rows; keeps the memory for the next group. */
-void append_group_reset(struct append_group *group);
-void append_group_release(struct append_group *group);
+/* Clears the items and rows, and keeps the memory for the next batch. */
+void append_batch_reset(struct append_batch *group);
+void append_batch_release(struct append_batch *group);
 
 #endif

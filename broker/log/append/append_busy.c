@@ -27,7 +27,7 @@
 #define JUST_NOW_US 100000 /* how long a partition counts as one that has just become busy */
 
 struct waiter {
-  struct append_lane lane; /* first */
+  struct append_connection lane; /* first */
   struct append_busy *busy;
   struct db_batch wait;
   struct db_call wait_call;
@@ -41,7 +41,7 @@ struct waiter {
 
 /* The session that looks. */
 struct scout {
-  struct append_lane lane; /* first; sends no groups */
+  struct append_connection lane; /* first; sends no groups */
   struct append_busy *busy;
   ev_timer timer;
   struct db_call call;
@@ -74,7 +74,7 @@ static bool is_just_busy(const struct order_queue *queue, int64_t now_us) {
 static void send_home(struct append *append, struct order_queue *queue) {
   queue->busy_since_us = 0;
   order_move(queue, &append_home(append, &queue->key)->queues);
-  if (!order_settle(&append->order, queue)) deferred_schedule(&append->turn);
+  if (!order_free_if_empty(&append->order, queue)) deferred_schedule(&append->turn);
 }
 
 /* ------------------------------------------------------------------ waiting for one partition */
@@ -102,7 +102,7 @@ static void give_back(struct waiter *waiter) {
 }
 
 /* Nothing is in flight: takes the next partition. */
-static void waiter_go_on(struct append_lane *lane) {
+static void waiter_go_on(struct append_connection *lane) {
   struct waiter *waiter = (struct waiter *)lane;
   struct append_busy *busy = waiter->busy;
   if (lane->append->closing || waiter->is_waiting) return;
@@ -151,11 +151,11 @@ static void take_along(struct waiter *waiter) {
 /* The partition is this session's: what has arrived for it leaves now. When nothing is left, the
  * transaction only releases the lock. */
 static void send_group(struct waiter *waiter) {
-  struct append_lane *lane = &waiter->lane;
+  struct append_connection *lane = &waiter->lane;
   lane->waits_for_replicas = lane->queues.head->key.wait_for_replicas;
   take_along(waiter);
-  append_choose_group(lane);
-  append_group_encode(&lane->group, &waiter->lock, lane->waits_for_replicas,
+  append_fill_batch(lane);
+  append_batch_encode(&lane->group, &waiter->lock, lane->waits_for_replicas,
                       lane->append->options.min_insync_replicas);
   lane->in_flight = true;
   db_connection_send(lane->connection, &lane->batch, lane->group.calls, lane->group.call_count);
@@ -201,7 +201,7 @@ static void append_busy_on_group_done(struct db_batch *batch, enum db_outcome ou
                                       const struct db_failure *failure) {
   struct waiter *waiter = (struct waiter *)batch;
   waiter->may_hold_lock = outcome == DB_REFUSED;
-  append_on_group_done(batch, outcome, failure);
+  append_on_batch_done(batch, outcome, failure);
 }
 
 /* ------------------------------------------------------------------ looking at all the others */
@@ -271,7 +271,7 @@ static void append_busy_on_look_done(struct db_batch *batch, enum db_outcome out
   scout->lane.in_flight = false;
 }
 
-static void scout_go_on(struct append_lane *lane) {
+static void scout_go_on(struct append_connection *lane) {
   (void)lane; /* the timer does */
 }
 
@@ -299,7 +299,7 @@ struct append_busy *append_busy_open(struct append *append) {
   scout->lane.go_on = scout_go_on;
   ev_timer_init(&scout->timer, append_busy_on_timer, 0., FIRST_LOOKS);
   scout->timer.data = scout;
-  append_open_lane(append, &scout->lane, LANE_WAITING);
+  append_open_connection(append, &scout->lane, APPEND_CONNECTION_LOCK_WAIT);
   scout->lane.batch.on_result = append_busy_on_look_result;
   scout->lane.batch.on_done = append_busy_on_look_done;
   busy->waiter_count = append->options.waiting_sessions - 1;
@@ -311,7 +311,7 @@ struct append_busy *append_busy_open(struct append *append) {
     waiter->wait.on_done = append_busy_on_wait_done;
     waiter->lane.go_on = waiter_go_on;
     waiter->lane.queues.keeps_empty = true;
-    append_open_lane(append, &waiter->lane, LANE_WAITING);
+    append_open_connection(append, &waiter->lane, APPEND_CONNECTION_LOCK_WAIT);
     waiter->lane.batch.on_done = append_busy_on_group_done;
   }
   return busy;
@@ -325,9 +325,9 @@ void append_busy_close(struct append_busy *busy) {
     db_connection_close(busy->waiters[i].lane.connection);
   }
   for (unsigned i = 0; i < busy->waiter_count; i++) {
-    struct append_lane *lane = &busy->waiters[i].lane;
+    struct append_connection *lane = &busy->waiters[i].lane;
     if (lane->queues.head) send_home(append, lane->queues.head);
-    append_group_release(&lane->group);
+    append_batch_release(&lane->group);
   }
   while (busy->line.head) send_home(append, busy->line.head);
   db_array_release(&busy->scout.log_ids);

@@ -73,21 +73,21 @@ void append_event_encode(struct append_row *row, const struct append_item *item,
 
 enum { COLUMN_EVENT_STATUSES = 7, COLUMN_EVENT_VALUES = 8 };
 
-bool append_event_take_answers(struct append_row *row, const PGresult *result) {
+bool append_event_read_results(struct append_row *row, const PGresult *result) {
   if (db_is_null(result, 0, COLUMN_EVENT_STATUSES)) return true;
   struct cursor statuses, values;
   if (db_array_open(&statuses, db_get_bytes(result, 0, COLUMN_EVENT_STATUSES)) != row->item_count ||
       db_array_open(&values, db_get_bytes(result, 0, COLUMN_EVENT_VALUES)) != row->item_count) {
     return false;
   }
-  row->event_answers = memory_allocate_zeroed(row->item_count, sizeof *row->event_answers);
+  row->event_results = memory_allocate_zeroed(row->item_count, sizeof *row->event_results);
   for (unsigned i = 0; i < row->item_count; i++) {
-    row->event_answers[i].status = db_array_next_int4(&statuses);
-    row->event_answers[i].value = db_array_next_int8(&values);
+    row->event_results[i].status = db_array_next_int4(&statuses);
+    row->event_results[i].value = db_array_next_int8(&values);
   }
   if (cursor_is_finished(&statuses) && cursor_is_finished(&values)) return true;
-  free(row->event_answers);
-  row->event_answers = NULL;
+  free(row->event_results);
+  row->event_results = NULL;
   return false;
 }
 
@@ -114,7 +114,7 @@ static enum append_status status_of_event(int status) {
   }
 }
 
-struct append_result append_event_result(const struct event_answer *event) {
+struct append_result append_event_result(const struct event_result *event) {
   return (struct append_result){.status = status_of_event(event->status),
                                 .last_offset = event->value,
                                 .current = event->value,

@@ -49,7 +49,7 @@ static enum append_status status_of_answer(int status) {
 /* In front of what has come meanwhile. From the last to the first, so that each finds its place at
  * once. */
 static void put_back(struct append *append, struct append_item **items, unsigned count) {
-  for (unsigned i = count; i-- > 0;) append_put_back(append, items[i]);
+  for (unsigned i = count; i-- > 0;) append_requeue(append, items[i]);
 }
 
 static void pause_lane(struct append *append, const struct append_item *item) {
@@ -125,7 +125,7 @@ static void send_again(struct append *append, struct append_item **items, unsign
 
 /* ------------------------------------------------------------------ a committed group */
 
-static void publish_row(struct append_lane *lane, const struct append_row *row,
+static void publish_row(struct append_connection *lane, const struct append_row *row,
                         const struct append_item *item) {
   struct append *append = lane->append;
   if (row->status != 0 || row->appended_count == 0) return;
@@ -148,7 +148,7 @@ static void publish_row(struct append_lane *lane, const struct append_row *row,
     tail_cache_insert(append->options.cache, batch, row->base_offset);
     log_batch_release(batch);
   }
-  announce_end(append->options.announce, item->log_id, item->partition, row->last_offset + 1);
+  notify_end_offset(append->options.notifier, item->log_id, item->partition, row->last_offset + 1);
 }
 
 /* What the rows of an item say together. Its last offset is that of the last record that was
@@ -173,7 +173,7 @@ static struct append_result result_of_rows(const struct append_row *rows, unsign
 /* Answers the items of a row, or of the several rows of one item. Who goes again instead is moved
  * to the front of the group's items, of which `again` are there already; returns how many are then.
  * The records of a shared row, and the events that were appended, have consecutive offsets. */
-static unsigned answer_items(struct append_lane *lane, const struct append_row *rows,
+static unsigned answer_items(struct append_connection *lane, const struct append_row *rows,
                              unsigned row_count, unsigned again) {
   struct append_item **items = lane->group.items;
   const struct append_result shared = result_of_rows(rows, row_count);
@@ -181,7 +181,7 @@ static unsigned answer_items(struct append_lane *lane, const struct append_row *
   for (unsigned i = 0; i < rows->item_count; i++) {
     struct append_item *item = items[rows->first_item + i];
     struct append_result result = shared;
-    if (rows->event_answers) result = append_event_result(&rows->event_answers[i]);
+    if (rows->event_results) result = append_event_result(&rows->event_results[i]);
     if (lane->group.standby_is_missing && needs_standby(result.status)) {
       result.status = APPEND_HELD_BACK;
     }
@@ -190,24 +190,24 @@ static unsigned answer_items(struct append_lane *lane, const struct append_row *
       items[again++] = item;
       continue;
     }
-    if (result.status == APPEND_OK && (rows->item_count > 1 || rows->event_answers)) {
+    if (result.status == APPEND_OK && (rows->item_count > 1 || rows->event_results)) {
       offset += item->rows->record_count;
       result.last_offset = offset - 1;
     }
     bool is_elsewhere = result.status == APPEND_DUPLICATE && item->transaction;
     result.partition = is_elsewhere ? (int32_t)result.current : item->partition;
     if (result.status == APPEND_ENDING) {
-      append_answer_failure(lane->append, item, APPEND_UNAVAILABLE,
-                            "the transaction is being changed for too long");
+      append_complete_failed(lane->append, item, APPEND_UNAVAILABLE,
+                             "the transaction is being changed for too long");
     } else {
-      append_answer(lane->append, item, &result);
+      append_complete(lane->append, item, &result);
     }
   }
   return again;
 }
 
-static void group_committed(struct append_lane *lane) {
-  struct append_group *group = &lane->group;
+static void group_committed(struct append_connection *lane) {
+  struct append_batch *group = &lane->group;
   struct append *append = lane->append;
   unsigned records = 0, again = 0;
   for (unsigned i = 0; i < group->row_count; i++) {
@@ -258,20 +258,20 @@ static void answer_refused(struct append *append, struct append_item *item,
                            const struct db_failure *failure) {
   struct append_result result;
   if (parse_strict_refusal(failure, &result)) {
-    append_answer(append, item, &result);
+    append_complete(append, item, &result);
     return;
   }
   report_event(REPORT_WARN, "PostgreSQL refused an append", "sqlstate", failure->sqlstate, "reason",
                failure->message, NULL);
-  append_answer_failure(append, item,
-                        db_fault_may_pass(failure->fault) ? APPEND_UNAVAILABLE : APPEND_FAILED,
-                        failure->message);
+  append_complete_failed(append, item,
+                         db_fault_may_pass(failure->fault) ? APPEND_UNAVAILABLE : APPEND_FAILED,
+                         failure->message);
 }
 
 /* The transaction is rolled back, so nobody's records are there. The items of the row that failed
  * are answered (or tried one by one when several share it); their neighbours go again. */
-static void group_refused(struct append_lane *lane, const struct db_failure *failure) {
-  struct append_group *group = &lane->group;
+static void group_refused(struct append_connection *lane, const struct db_failure *failure) {
+  struct append_batch *group = &lane->group;
   struct append *append = lane->append;
   struct append_item **items = group->items;
   unsigned count = group->item_count;
@@ -320,8 +320,8 @@ static void group_refused(struct append_lane *lane, const struct db_failure *fai
 
 /* The connection is gone and so is the answer. What carries sequences is sent again, the append
  * function will tell; the rest must be told that nobody knows. */
-static void group_unknown(struct append_lane *lane, const struct db_failure *failure) {
-  struct append_group *group = &lane->group;
+static void group_unknown(struct append_connection *lane, const struct db_failure *failure) {
+  struct append_batch *group = &lane->group;
   unsigned kept = 0;
   for (unsigned i = 0; i < group->item_count; i++) {
     struct append_item *item = group->items[i];
@@ -329,7 +329,7 @@ static void group_unknown(struct append_lane *lane, const struct db_failure *fai
     if (item->may_repeat && !lane->append->closing && clock_monotonic_us() < item->deadline_us) {
       group->items[kept++] = item;
     } else {
-      append_answer_failure(lane->append, item, APPEND_UNKNOWN, failure->message);
+      append_complete_failed(lane->append, item, APPEND_UNKNOWN, failure->message);
     }
   }
   metric_add(lane->append->retries_total, kept);
@@ -338,14 +338,14 @@ static void group_unknown(struct append_lane *lane, const struct db_failure *fai
 
 /* ------------------------------------------------------------------ callbacks */
 
-void append_on_group_result(struct db_batch *batch, unsigned call, const PGresult *result) {
-  struct append_lane *lane = (struct append_lane *)batch;
-  append_group_take_result(&lane->group, call, result);
+void append_on_batch_result(struct db_batch *batch, unsigned call, const PGresult *result) {
+  struct append_connection *lane = (struct append_connection *)batch;
+  append_batch_read_result(&lane->group, call, result);
 }
 
-void append_on_group_done(struct db_batch *batch, enum db_outcome outcome,
+void append_on_batch_done(struct db_batch *batch, enum db_outcome outcome,
                           const struct db_failure *failure) {
-  struct append_lane *lane = (struct append_lane *)batch;
+  struct append_connection *lane = (struct append_connection *)batch;
   switch (outcome) {
     case DB_COMMITTED:
       group_committed(lane);
@@ -357,7 +357,7 @@ void append_on_group_done(struct db_batch *batch, enum db_outcome outcome,
       group_unknown(lane, failure);
       break;
   }
-  append_group_reset(&lane->group);
+  append_batch_reset(&lane->group);
   lane->in_flight = false;
   lane->go_on(lane);
 }

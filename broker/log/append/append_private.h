@@ -1,4 +1,4 @@
-/* What the parts of appending share. Private to log/append*.c. */
+/* Declarations shared by the files in log/append/. */
 #ifndef PGCURSUS_LOG_APPEND_APPEND_PRIVATE_H
 #define PGCURSUS_LOG_APPEND_APPEND_PRIVATE_H
 
@@ -13,39 +13,44 @@
 struct append_busy;
 struct renewal;
 
-enum lane_kind { LANE_LOCAL, LANE_REPLICATED, LANE_WAITING, LANE_KINDS };
+enum append_connection_kind {
+  APPEND_CONNECTION_LOCAL,
+  APPEND_CONNECTION_REPLICATED,
+  APPEND_CONNECTION_LOCK_WAIT,
+  APPEND_CONNECTION_KINDS
+};
 
-/* A PostgreSQL session that sends groups, and the queues that it sends from. */
-struct append_lane {
+/* A PostgreSQL connection that sends batches, and the queues that feed it. */
+struct append_connection {
   struct db_batch batch; /* first: callbacks get it */
   struct append *append;
   struct db_connection *connection;
   bool in_flight;
-  bool is_shared;          /* its transaction is a small one: others may join the next */
+  bool is_shared;          /* the transaction is small, so the next may wait for more items */
   bool waits_for_replicas; /* acks=all; the others are durable on the primary only */
-  int64_t not_before_us;   /* 0, or when to try again what concerns all that it sends */
+  int64_t not_before_us;   /* retry time for the whole connection; 0: none */
   struct order_list queues;
-  struct append_group group;
-  /* What it does when it has nothing in flight. */
-  void (*go_on)(struct append_lane *lane);
+  struct append_batch group;
+  /* Called when nothing is in flight. */
+  void (*go_on)(struct append_connection *lane);
 };
 
 struct append {
   struct append_options options;
   struct order order;
-  struct append_lane *lanes; /* the plain ones, then as many that wait for replicas */
+  struct append_connection *lanes; /* the local ones, then as many replicated ones */
   unsigned lane_count;
   struct append_busy *busy;
-  struct renewal *renewals; /* utlist: topics that are being read again */
+  struct renewal *renewals; /* utlist: topics being reloaded */
   unsigned pending;
   uint64_t arrivals;
-  struct deferred turn; /* groups what arrived in this turn of the loop */
+  struct deferred turn; /* batches the items of one loop iteration */
   ev_timer sweep_timer;
-  int32_t log_epoch; /* of append_set_log_epoch() */
+  int32_t log_epoch; /* from append_set_log_epoch() */
   bool standby_is_missing;
   bool closing;
-  char lock_timeout[2][48];         /* of lanes, and of those that wait */
-  const char *setup[LANE_KINDS][4]; /* SQL for a new session */
+  char lock_timeout[2][48];                      /* for normal and lock-wait connections */
+  const char *setup[APPEND_CONNECTION_KINDS][4]; /* SQL run on connect */
   struct metric_series *group_records;
   struct metric_series *group_items;
   struct metric_series *records_total, *bytes_total;
@@ -54,31 +59,31 @@ struct append {
 
 /* ---- append.c ---- */
 
-/* Opens the session of a lane, which is local to the primary, waits for replicas, or waits for
- * partitions. */
-void append_open_lane(struct append *append, struct append_lane *lane, enum lane_kind kind);
+/* Opens an append connection of the given kind. */
+void append_open_connection(struct append *append, struct append_connection *lane,
+                            enum append_connection_kind kind);
 
-/* The lane that a queue belongs to while nothing is the matter. */
-struct append_lane *append_home(struct append *append, const struct order_key *key);
+/* The connection that normally serves a queue. */
+struct append_connection *append_home(struct append *append, const struct order_key *key);
 
-/* Puts an item back to its place. */
-void append_put_back(struct append *append, struct append_item *item);
+/* Returns an item to its position in its queue. */
+void append_requeue(struct append *append, struct append_item *item);
 
-/* Moves what may leave together from the lane's queues to its group. */
-void append_choose_group(struct append_lane *lane);
+/* Moves the items that can be sent together from the connection's queues to its batch. */
+void append_fill_batch(struct append_connection *lane);
 
-void append_answer(struct append *append, struct append_item *item,
-                   const struct append_result *result);
-/* The same for a failure; after an attempt whose outcome is unknown it is APPEND_UNKNOWN. */
-void append_answer_failure(struct append *append, struct append_item *item,
-                           enum append_status status, const char *reason);
+void append_complete(struct append *append, struct append_item *item,
+                     const struct append_result *result);
+/* Fails an item. The status becomes APPEND_UNKNOWN if an earlier attempt may have committed. */
+void append_complete_failed(struct append *append, struct append_item *item,
+                            enum append_status status, const char *reason);
 void append_fail_queue(struct append *append, struct order_queue *queue, enum append_status status,
                        const char *reason);
 
-/* ---- append_outcome.c: callbacks of a lane's batch ---- */
+/* ---- append_outcome.c: db_batch callbacks ---- */
 
-void append_on_group_result(struct db_batch *batch, unsigned call, const PGresult *result);
-void append_on_group_done(struct db_batch *batch, enum db_outcome outcome,
+void append_on_batch_result(struct db_batch *batch, unsigned call, const PGresult *result);
+void append_on_batch_done(struct db_batch *batch, enum db_outcome outcome,
                           const struct db_failure *failure);
 
 /* ---- append_busy.c: partitions that another transaction has locked ---- */
@@ -87,15 +92,15 @@ struct append_busy *append_busy_open(struct append *append)
     __attribute__((returns_nonnull, warn_unused_result));
 void append_busy_close(struct append_busy *busy);
 
-/* Takes over a queue until its partition is free. */
+/* Takes over a queue until its partition is unlocked. */
 void append_busy_add(struct append_busy *busy, struct order_queue *queue);
 
-/* Is a queue on this list waiting for its partition? */
+/* Whether the queues on this list are waiting for a partition lock. */
 bool append_busy_has(const struct append_busy *busy, const struct order_list *list);
 
 /* ---- append_renew.c: topics that have changed ---- */
 
-/* Takes over a queue until the topic's definition has been read. */
+/* Takes over a queue until its topic has been reloaded. */
 void append_renew(struct append *append, struct order_queue *queue);
 void append_renew_close(struct append *append);
 

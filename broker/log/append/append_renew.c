@@ -48,9 +48,9 @@ static void renew_queue(struct append *append, struct order_queue *queue,
       item->revision = topic->revision;
     }
     if (item->maybe_appended && !is_current(item, topic)) {
-      append_answer_failure(append, item, APPEND_UNKNOWN, "the topic was emptied or deleted");
+      append_complete_failed(append, item, APPEND_UNKNOWN, "the topic was emptied or deleted");
     } else if (item->renewals == MAX_RENEWALS) {
-      append_answer_failure(append, item, APPEND_UNAVAILABLE, "the topic keeps changing");
+      append_complete_failed(append, item, APPEND_UNAVAILABLE, "the topic keeps changing");
     } else if (is_current(item, topic) || item->on_renew == NULL || item->on_renew(item, topic)) {
       item->next = passed;
       passed = item;
@@ -62,7 +62,7 @@ static void renew_queue(struct append *append, struct order_queue *queue,
   while (passed != NULL) {
     item = passed;
     passed = item->next;
-    append_put_back(append, item);
+    append_requeue(append, item);
   }
 }
 
@@ -80,7 +80,7 @@ static void on_loaded(struct topic_load *load, enum control_status status, struc
         append_fail_queue(append, queue, APPEND_UNAVAILABLE, reason);
       }
       order_move(queue, &append_home(append, &queue->key)->queues);
-      order_settle(&append->order, queue);
+      order_free_if_empty(&append->order, queue);
     }
     deferred_schedule(&append->turn);
   }
@@ -113,7 +113,7 @@ void append_renew_close(struct append *append) {
     while (renewal->queues.head) {
       struct order_queue *queue = renewal->queues.head;
       order_move(queue, &append_home(append, &queue->key)->queues);
-      order_settle(&append->order, queue);
+      order_free_if_empty(&append->order, queue);
     }
   }
 }

@@ -62,7 +62,7 @@ void order_move(struct order_queue *queue, struct order_list *list) {
   DL_APPEND(list->head, queue);
 }
 
-bool order_settle(struct order *order, struct order_queue *queue) {
+bool order_free_if_empty(struct order *order, struct order_queue *queue) {
   if (queue->head || queue->list->keeps_empty) return false;
   DL_DELETE(queue->list->head, queue);
   HASH_DEL(order->queues, queue);
@@ -98,7 +98,7 @@ void order_sweep(struct order *order, int64_t now_us,
       }
       expired[count++] = (struct expired){item, queue->list};
     }
-    order_settle(order, queue);
+    order_free_if_empty(order, queue);
   }
   for (unsigned i = 0; i < count; i++) expire(owner, expired[i].item, expired[i].list);
   free(expired);

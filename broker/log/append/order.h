@@ -1,11 +1,11 @@
-/* The order in which records are stored.
+/* Per-partition append queues, which preserve record order.
  *
- * What is submitted for one partition with one kind of durability forms a queue, in the order of
- * submission. An item leaves its queue only from the front, and one that has to be sent again goes
- * back to its place. So whatever keeps an item waiting keeps its partition waiting, and no other.
+ * There is one FIFO queue per partition and durability level. Items leave only from the front, and
+ * a retried item returns to its original position. A blocked item therefore blocks its own
+ * partition and no other.
  *
- * A queue is always on one list, which says who has it: a lane that sends from it, the line of
- * partitions that somebody else has locked, or those whose topic is being read again. */
+ * A queue is always on exactly one list, which identifies its owner: an append connection, the wait
+ * list for locked partitions, or a topic reload. */
 #ifndef PGCURSUS_LOG_APPEND_ORDER_H
 #define PGCURSUS_LOG_APPEND_ORDER_H
 
@@ -15,9 +15,8 @@
 
 #include "log/append/append.h"
 
-/* By the topic's name, not its log: a topic that is truncated gets a new log, and what was sent
- * before that must not be passed by what is sent after it. Topics whose hashes are equal would
- * share queues, which does no harm. */
+/* Keyed by topic name, not log id: truncation gives a topic a new log, and later items must not
+ * overtake those submitted before it. A hash collision only makes two topics share queues. */
 struct order_key {
   uint64_t topic_hash;
   int32_t partition;
@@ -26,7 +25,7 @@ struct order_key {
 
 struct order_list {
   struct order_queue *head; /* utlist */
-  bool keeps_empty;         /* whoever has the list takes its queues off itself */
+  bool keeps_empty;         /* the owner removes empty queues itself */
 };
 
 struct order_queue {
@@ -35,8 +34,8 @@ struct order_queue {
   struct append_item *last;
   struct order_list *list;
   struct order_queue *prev, *next; /* on the list */
-  int64_t not_before_us;           /* 0: nothing speaks against sending */
-  int64_t busy_since_us;           /* while it is in the line of busy partitions */
+  int64_t not_before_us;           /* retry time; 0: ready to send */
+  int64_t busy_since_us;           /* while it waits for a partition lock */
   UT_hash_handle hh;
 };
 
@@ -48,21 +47,21 @@ struct order_key order_key_of(const struct append_item *item);
 
 struct order_queue *order_find(struct order *order, const struct order_key *key);
 
-/* Puts an item of this key where its arrival says, which is the end for a new one and the front for
- * one that was just taken. A queue that does not exist yet begins on the list `home`. */
+/* Inserts an item in `arrival` order: a new item goes last, a retried one first. A new queue starts
+ * on the list `home`. */
 void order_put(struct order *order, struct order_list *home, const struct order_key *key,
                struct append_item *item);
 
-/* Takes the first item. The queue stays, even when it is empty: see order_settle(). */
+/* Removes the first item. An empty queue remains until order_free_if_empty(). */
 struct append_item *order_take(struct order_queue *queue);
 
 /* Moves a queue to the end of a list. */
 void order_move(struct order_queue *queue, struct order_list *list);
 
-/* Frees the queue when it is empty and nobody keeps it. True: it is gone. */
-bool order_settle(struct order *order, struct order_queue *queue);
+/* Frees the queue if it is empty, unless its list has `keeps_empty`. True if it was freed. */
+bool order_free_if_empty(struct order *order, struct order_queue *queue);
 
-/* Takes out every item whose deadline has passed; `expire` gets each with the list that had it. */
+/* Removes every item whose deadline has passed, and calls `expire` with the item and its list. */
 void order_sweep(struct order *order, int64_t now_us,
                  void (*expire)(void *owner, struct append_item *item,
                                 const struct order_list *list),

@@ -297,7 +297,7 @@ static void outbox_note_records(struct outbox *outbox, int64_t now) {
   outbox_report_drops(outbox);
   for (unsigned i = 0; i < outbox->end_count; i++) {
     const struct partition_end *end = &outbox->ends[i];
-    announce_end(outbox->options.announce, end->log_id, end->partition, end->end_offset);
+    notify_end_offset(outbox->options.notifier, end->log_id, end->partition, end->end_offset);
   }
   if (outbox->found_any) outbox->record_us = now;
   if (was_look) {

@@ -47,7 +47,7 @@ static void produce_load_topic(struct produce *produce);
 
 static void produce_build_and_append(struct produce *produce, const struct topic *topic) {
   enum produce_verdict verdict = produce_check_topic(produce, topic);
-  if (verdict == PRODUCE_DOUBTFUL) produce_load_topic(produce);
+  if (verdict == PRODUCE_RELOAD_TOPIC) produce_load_topic(produce);
   if (verdict != PRODUCE_PASSED) return;
   produce->drops_timestamps = topic->stamps_on_append;
   produce->job.run = produce_build_rows;

@@ -1,6 +1,6 @@
-/* Appending to a topic by its name: finds the definition, lets a protocol check it, has the rows
- * built, and appends them; all of it again when the topic has changed meanwhile. Which checks there
- * are, and what a refusal looks like, is the protocol's. */
+/* Produces to a topic by name: looks up the topic, has the protocol validate the request and build
+ * the rows, and appends them. Validation is repeated if the topic changes meanwhile. The protocol
+ * defines the checks and the error responses. */
 #ifndef PGCURSUS_LOG_APPEND_PRODUCE_H
 #define PGCURSUS_LOG_APPEND_PRODUCE_H
 
@@ -11,27 +11,28 @@
 
 enum produce_verdict {
   PRODUCE_PASSED,
-  PRODUCE_REFUSED,  /* the protocol has answered, which is the end */
-  PRODUCE_DOUBTFUL, /* a cached definition says no, which must not be the last word: it is read */
+  PRODUCE_REJECTED,     /* the protocol has sent the error response */
+  PRODUCE_RELOAD_TOPIC, /* failed against a cached definition: reload it and check again */
 };
 
-/* The caller sets the first part and, in the item, what log/append/append.h asks for but for log,
- * revision and rows. It keeps the struct until the item's `on_done` or a refusal. */
+/* The caller sets the public members and fills the item as described in log/append/append.h, except
+ * for log, revision and rows. The struct must stay valid until the item's `on_done` or a
+ * rejection. */
 struct produce {
   struct append_item item; /* first */
   struct topics *topics;
   struct append *append;
   struct worker_pool *workers;
-  bool is_large; /* a worker builds the rows */
-  /* Checks the topic and chooses the item's partition. */
+  bool is_large; /* build the rows on a worker thread */
+  /* Validates the request against the topic and chooses the item's partition. */
   enum produce_verdict (*check)(struct produce *produce, const struct topic *topic);
-  /* Makes the item's rows, once; perhaps on a worker thread. */
+  /* Builds the item's rows. Called once, possibly on a worker thread. */
   void (*build)(struct produce *produce);
-  /* The rows are built and about to be appended. False: refused, since they could not be. */
+  /* Called after build(). Returns false if building failed and the request was rejected. */
   bool (*on_built)(struct produce *produce);
-  /* There is no such topic (CONTROL_OK), or it could not be read. */
+  /* The topic does not exist (CONTROL_OK) or could not be loaded. */
   void (*on_no_topic)(struct produce *produce, enum control_status status, const char *reason);
-  bool is_fresh; /* the definition was read for this item */
+  bool is_fresh; /* the definition was loaded for this item */
   /* private to log/append/produce.c */
   bool drops_timestamps; /* message.timestamp.type is LogAppendTime */
   struct topic_load load;
@@ -40,7 +41,7 @@ struct produce {
 
 void produce_submit(struct produce *produce);
 
-/* Why it was not appended, for a person who reads a client's log. */
+/* The error message for a failed append. */
 const char *produce_describe(const struct append_result *result);
 
 #endif

@@ -22,65 +22,65 @@
 /* Asked for in place of an offset that is not known yet: beyond the end of any log. */
 #define BEYOND_ALL (INT64_MAX - 1)
 
-static void follow_go_on(struct follow *follow);
+static void follow_go_on(struct fetcher *fetcher);
 
 /* ------------------------------------------------------------------ memory */
 
 /* What was gathered, and what a read on its way may bring, counts as taken until it is delivered:
  * else all who read at once would be given the same free memory. */
-static void follow_promise(struct follow *follow, size_t bytes) {
-  follow->node->budget->promised += bytes - follow->promised;
-  follow->promised = bytes;
+static void follow_promise(struct fetcher *fetcher, size_t bytes) {
+  fetcher->node->budget->promised += bytes - fetcher->promised;
+  fetcher->promised = bytes;
 }
 
-static size_t follow_room(const struct follow *follow) {
-  size_t room = follow->max_bytes - follow->bytes;
-  size_t share = memory_budget_free(follow->node->budget) / 4;
+static size_t follow_room(const struct fetcher *fetcher) {
+  size_t room = fetcher->max_bytes - fetcher->bytes;
+  size_t share = memory_budget_free(fetcher->node->budget) / 4;
   if (share < MIN_ROOM_BYTES) share = MIN_ROOM_BYTES;
   return room < share ? room : share;
 }
 
-static bool follow_is_full(const struct follow *follow) {
-  return follow->records >= follow->max_records || follow->bytes >= follow->max_bytes ||
-         (follow->records > 0 && memory_budget_free(follow->node->budget) == 0);
+static bool follow_is_full(const struct fetcher *fetcher) {
+  return fetcher->records >= fetcher->max_records || fetcher->bytes >= fetcher->max_bytes ||
+         (fetcher->records > 0 && memory_budget_free(fetcher->node->budget) == 0);
 }
 
 /* ------------------------------------------------------------------ waiting */
 
-static void follow_deliver(struct follow *follow) {
-  follow->state = FOLLOW_IDLE;
-  ev_timer_stop(follow->node->loop, &follow->timer);
-  follow_promise(follow, 0);
-  follow->on_ready(follow);
+static void follow_deliver(struct fetcher *fetcher) {
+  fetcher->state = FETCHER_IDLE;
+  ev_timer_stop(fetcher->node->loop, &fetcher->timer);
+  follow_promise(fetcher, 0);
+  fetcher->on_ready(fetcher);
 }
 
-static void follow_wait(struct follow *follow, int64_t until_us) {
+static void follow_wait(struct fetcher *fetcher, int64_t until_us) {
   int64_t now = clock_monotonic_us();
-  if (follow->waits_since_us == 0) follow->waits_since_us = now;
-  follow->state = FOLLOW_WAITING;
-  ev_timer_stop(follow->node->loop, &follow->timer);
-  if (until_us == FOLLOW_FOR_EVER) return;
+  if (fetcher->waits_since_us == 0) fetcher->waits_since_us = now;
+  fetcher->state = FETCHER_WAITING;
+  ev_timer_stop(fetcher->node->loop, &fetcher->timer);
+  if (until_us == FETCHER_FOREVER) return;
   int64_t left_us = until_us - now;
-  ev_timer_set(&follow->timer, left_us > 0 ? (double)left_us / 1e6 : 0., 0.);
-  ev_timer_start(follow->node->loop, &follow->timer);
+  ev_timer_set(&fetcher->timer, left_us > 0 ? (double)left_us / 1e6 : 0., 0.);
+  ev_timer_start(fetcher->node->loop, &fetcher->timer);
 }
 
 static void follow_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
-  struct follow *follow = timer->data;
+  struct fetcher *fetcher = timer->data;
   (void)loop;
   (void)events;
-  if (follow->state != FOLLOW_WAITING) return;
-  follow->current = 0;
-  follow_go_on(follow);
+  if (fetcher->state != FETCHER_WAITING) return;
+  fetcher->current = 0;
+  follow_go_on(fetcher);
 }
 
-static void follow_watch(struct follow_source *source);
+static void follow_watch(struct fetcher_source *source);
 
 /* A wake-up is noted whatever the follower is doing; only one that waits goes on at once. */
 static void follow_on_wake(struct wake_waiter *waiter) {
-  struct follow_source *source =
-      (struct follow_source *)((char *)waiter - offsetof(struct follow_source, waiter));
-  struct follow *follow = source->follow;
+  struct fetcher_source *source =
+      (struct fetcher_source *)((char *)waiter - offsetof(struct fetcher_source, waiter));
+  struct fetcher *fetcher = source->fetcher;
   source->has_news = true;
   if (waiter->end_offset == INT64_MAX) {
     source->must_ask = true;
@@ -88,57 +88,57 @@ static void follow_on_wake(struct wake_waiter *waiter) {
     source->known_end = waiter->end_offset;
   }
   follow_watch(source);
-  if (follow->state != FOLLOW_WAITING) return;
-  follow->current = 0;
-  follow_go_on(follow);
+  if (fetcher->state != FETCHER_WAITING) return;
+  fetcher->current = 0;
+  follow_go_on(fetcher);
 }
 
 /* What is known already is no news, even when the reader may not see it yet: the end of a
  * transaction is a record of its own. */
-static void follow_watch(struct follow_source *source) {
-  struct follow *follow = source->follow;
-  if (follow->until_us == 0) return;
+static void follow_watch(struct fetcher_source *source) {
+  struct fetcher *fetcher = source->fetcher;
+  if (fetcher->until_us == 0) return;
   source->waiter.offset =
       source->known_end > source->next_offset ? source->known_end : source->next_offset;
   if (source->waiter.partition) return;
   source->waiter.on_wake = follow_on_wake;
-  wake_add(follow->node->wake, &source->waiter, source->topic->log_id, source->partition);
+  wake_add(fetcher->node->wake, &source->waiter, source->topic->log_id, source->partition);
 }
 
 /* ------------------------------------------------------------------ reading */
 
 /* Until when PostgreSQL may be asked. */
-static int64_t follow_deadline(const struct follow *follow) {
-  bool is_for_ever = follow->until_us == FOLLOW_FOR_EVER;
-  return is_for_ever ? clock_monotonic_us() + RETRY_DEADLINE_US : follow->deadline_us;
+static int64_t follow_deadline(const struct fetcher *fetcher) {
+  bool is_for_ever = fetcher->until_us == FETCHER_FOREVER;
+  return is_for_ever ? clock_monotonic_us() + RETRY_DEADLINE_US : fetcher->deadline_us;
 }
 
 /* Ends the gathering for all sources that are still to be read. */
-static void follow_fail(struct follow *follow, enum follow_status status, const char *reason) {
-  struct follow_source *current = &follow->sources[follow->current];
+static void follow_fail(struct fetcher *fetcher, enum fetcher_status status, const char *reason) {
+  struct fetcher_source *current = &fetcher->sources[fetcher->current];
   current->is_behind = current->must_ask = true;
-  if (follow->until_us == FOLLOW_FOR_EVER && !follow->is_hurried && status != FOLLOW_FAILED) {
-    follow_wait(follow, clock_monotonic_us() + RETRY_US);
+  if (fetcher->until_us == FETCHER_FOREVER && !fetcher->is_hurried && status != FETCHER_FAILED) {
+    follow_wait(fetcher, clock_monotonic_us() + RETRY_US);
     return;
   }
   /* A wait that outlives the deadline is no error: there was nothing. */
-  bool is_over = status == FOLLOW_TIMED_OUT && follow->until_us != 0;
-  for (unsigned i = 0; i < follow->source_count && !is_over; i++) {
-    struct follow_source *source = &follow->sources[i];
-    if (source->is_behind && source->status == FOLLOW_OK) source->status = status;
+  bool is_over = status == FETCHER_TIMED_OUT && fetcher->until_us != 0;
+  for (unsigned i = 0; i < fetcher->source_count && !is_over; i++) {
+    struct fetcher_source *source = &fetcher->sources[i];
+    if (source->is_behind && source->status == FETCHER_OK) source->status = status;
   }
-  follow->reason = reason;
-  follow_deliver(follow);
+  fetcher->reason = reason;
+  follow_deliver(fetcher);
 }
 
-static void follow_refuse(struct follow *follow, enum follow_status status) {
-  follow->sources[follow->current].status = status;
-  follow_go_on(follow);
+static void follow_refuse(struct fetcher *fetcher, enum fetcher_status status) {
+  fetcher->sources[fetcher->current].status = status;
+  follow_go_on(fetcher);
 }
 
 /* Takes what PostgreSQL says of the log. False when the read is of no use: its offset is out of
  * range, or the source begins elsewhere and must be read from there. */
-static bool follow_take_bounds(struct follow *follow, struct follow_source *source,
+static bool follow_take_bounds(struct fetcher *fetcher, struct fetcher_source *source,
                                const struct read_result *result) {
   source->earliest_offset = result->earliest_offset;
   source->end_offset = result->end_offset;
@@ -148,13 +148,14 @@ static bool follow_take_bounds(struct follow *follow, struct follow_source *sour
   if (!source->has_news) source->known_end = result->end_offset;
   bool is_below = source->next_offset < result->earliest_offset;
   if (!source->is_placed) {
-    if (source->offset == FOLLOW_FROM_LATEST) source->offset = result->end_offset;
-  } else if (follow->from_earliest && is_below) {
+    if (source->offset == FETCHER_FROM_LATEST) source->offset = result->end_offset;
+  } else if (fetcher->from_earliest && is_below) {
     source->offset = result->earliest_offset;
-  } else if (is_below || (!follow->waits_beyond && follow->read.offset > result->log_end_offset)) {
+  } else if (is_below ||
+             (!fetcher->waits_beyond && fetcher->read.offset > result->log_end_offset)) {
     /* Beyond the end is a reader that remembers another log, from before a restore say. It is the
      * end as the read found it: a commit may have moved the source since. */
-    source->status = FOLLOW_OUT_OF_RANGE;
+    source->status = FETCHER_OUT_OF_RANGE;
     return false;
   } else {
     return true;
@@ -166,7 +167,7 @@ static bool follow_take_bounds(struct follow *follow, struct follow_source *sour
 
 /* Applies the source's epoch rule to a read. False when the read must be discarded: the source has
  * failed, or has to be read again. */
-static bool follow_check_epoch(struct follow_source *source, const struct read_result *result) {
+static bool follow_check_epoch(struct fetcher_source *source, const struct read_result *result) {
   int32_t epoch = result->bounds_known ? result->log_epoch : 0;
   int64_t reached =
       source->next_offset; /* in the source's epoch; the cache may hold lost batches */
@@ -177,13 +178,13 @@ static bool follow_check_epoch(struct follow_source *source, const struct read_r
   }
   if (source->epoch_rule == EPOCH_IGNORE || epoch <= source->leader_epoch) return true;
   if (source->epoch_rule == EPOCH_FENCE) {
-    source->status = FOLLOW_FENCED;
+    source->status = FETCHER_FENCED;
     return false;
   }
   if (result->bounds_known) {
     bool is_lost = source->next_offset > result->known_epoch_end;
     if (is_lost && source->epoch_rule == EPOCH_VALIDATE) {
-      source->status = FOLLOW_TRUNCATED;
+      source->status = FETCHER_TRUNCATED;
       source->earliest_offset = result->earliest_offset;
       source->end_offset = result->known_epoch_end;
       return false;
@@ -198,20 +199,20 @@ static bool follow_check_epoch(struct follow_source *source, const struct read_r
   return false;
 }
 
-static void follow_take_batches(struct follow *follow, struct follow_source *source,
+static void follow_take_batches(struct fetcher *fetcher, struct fetcher_source *source,
                                 const struct read_result *result) {
   for (unsigned i = 0; i < result->batch_count; i++) {
     struct log_batch *batch = result->batches[i];
     if (batch->last_offset < source->next_offset) continue;
     const struct visible before = source->visible;
-    visible_add(&source->visible, batch, source->next_offset, follow->only_committed);
-    follow->records += source->visible.records - before.records;
-    follow->bytes += source->visible.bytes - before.bytes;
+    visible_add(&source->visible, batch, source->next_offset, fetcher->only_committed);
+    fetcher->records += source->visible.records - before.records;
+    fetcher->bytes += source->visible.bytes - before.bytes;
     source->next_offset = batch->last_offset + 1;
   }
-  int64_t end = follow->read.known_end;
+  int64_t end = fetcher->read.known_end;
   if (result->bounds_known) {
-    bool is_held = follow->below_stable && result->stable_offset < result->end_offset;
+    bool is_held = fetcher->below_stable && result->stable_offset < result->end_offset;
     end = is_held ? result->stable_offset : result->end_offset;
     /* Nothing is stored from here to the end: those offsets were removed. */
     if (result->batch_count == 0 && source->next_offset < end) source->next_offset = end;
@@ -222,189 +223,189 @@ static void follow_take_batches(struct follow *follow, struct follow_source *sou
 }
 
 static void follow_on_read(struct read_request *read, const struct read_result *result) {
-  struct follow *follow = (struct follow *)((char *)read - offsetof(struct follow, read));
-  struct follow_source *source = &follow->sources[follow->current];
-  static const enum follow_status failures[] = {[READ_UNAVAILABLE] = FOLLOW_UNAVAILABLE,
-                                                [READ_TIMED_OUT] = FOLLOW_TIMED_OUT,
-                                                [READ_FAILED] = FOLLOW_FAILED};
+  struct fetcher *fetcher = (struct fetcher *)((char *)read - offsetof(struct fetcher, read));
+  struct fetcher_source *source = &fetcher->sources[fetcher->current];
+  static const enum fetcher_status failures[] = {[READ_UNAVAILABLE] = FETCHER_UNAVAILABLE,
+                                                 [READ_TIMED_OUT] = FETCHER_TIMED_OUT,
+                                                 [READ_FAILED] = FETCHER_FAILED};
   if (result->status == READ_STALE) {
-    topics_forget(follow->node->topics, slice_text(source->topic->name));
-    follow_refuse(follow, FOLLOW_GONE);
+    topics_forget(fetcher->node->topics, slice_text(source->topic->name));
+    follow_refuse(fetcher, FETCHER_TOPIC_GONE);
     return;
   }
   if (result->status != READ_OK) {
-    follow_fail(follow, failures[result->status], result->reason);
+    follow_fail(fetcher, failures[result->status], result->reason);
     return;
   }
   source->was_read = true;
   if (source->offset > source->next_offset) source->next_offset = source->offset;
   if (follow_check_epoch(source, result) &&
-      (!result->bounds_known || follow_take_bounds(follow, source, result))) {
+      (!result->bounds_known || follow_take_bounds(fetcher, source, result))) {
     if (!result->bounds_known || source->next_offset <= result->log_end_offset)
       source->was_inside = true;
-    follow_take_batches(follow, source, result);
+    follow_take_batches(fetcher, source, result);
   }
   follow_watch(source); /* for what is newer than this read */
   /* A source is read on while there was nothing to see, or its reader would stand before aborted
    * records for ever. */
-  if (follow->records > 0 || !source->is_behind) follow->current++;
-  if (follow->is_hurried) {
-    follow_deliver(follow);
+  if (fetcher->records > 0 || !source->is_behind) fetcher->current++;
+  if (fetcher->is_hurried) {
+    follow_deliver(fetcher);
   } else {
-    follow_go_on(follow);
+    follow_go_on(fetcher);
   }
 }
 
-static void follow_read(struct follow *follow) {
-  struct follow_source *source = &follow->sources[follow->current];
+static void follow_read(struct fetcher *fetcher) {
+  struct fetcher_source *source = &fetcher->sources[fetcher->current];
   if (source->offset > source->next_offset) source->next_offset = source->offset;
-  size_t room = follow_room(follow);
+  size_t room = follow_room(fetcher);
   if (source->max_bytes && source->max_bytes < room) room = source->max_bytes;
-  follow_promise(follow, follow->bytes + room);
-  follow->read = (struct read_request){
+  follow_promise(fetcher, fetcher->bytes + room);
+  fetcher->read = (struct read_request){
       .log_id = source->topic->log_id,
       .partition = source->partition,
       .offset = source->is_placed ? source->next_offset : BEYOND_ALL,
-      .max_records = follow->max_records - follow->records,
+      .max_records = fetcher->max_records - fetcher->records,
       .max_bytes = (int64_t)room,
-      .committed = follow->below_stable,
+      .committed = fetcher->below_stable,
       .known_end = source->known_end,
-      .needs_bounds = follow->needs_bounds || source->must_ask || !source->is_placed,
+      .needs_bounds = fetcher->needs_bounds || source->must_ask || !source->is_placed,
       .known_epoch = source->epoch_rule >= EPOCH_VALIDATE ? source->leader_epoch : 0,
-      .deadline_us = follow_deadline(follow),
+      .deadline_us = follow_deadline(fetcher),
       .on_done = follow_on_read,
   };
   source->is_behind = source->has_news = source->must_ask = false;
-  follow->state = FOLLOW_READING;
-  read_submit(follow->node->reads, &follow->read);
+  fetcher->state = FETCHER_READING;
+  read_submit(fetcher->node->reads, &fetcher->read);
 }
 
 /* ------------------------------------------------------------------ rights */
 
-static bool follow_may_read(const struct follow *follow, const struct topic *topic) {
-  const struct topic *followed = follow->sources[follow->current].topic;
+static bool follow_may_read(const struct fetcher *fetcher, const struct topic *topic) {
+  const struct topic *followed = fetcher->sources[fetcher->current].topic;
   return topic && topic->log_id == followed->log_id &&
-         follow->node->may_read(follow->node->owner, follow->principal, follow->peer, topic);
+         fetcher->node->may_read(fetcher->node->owner, fetcher->principal, fetcher->peer, topic);
 }
 
 static void follow_on_look(struct topic_load *look, enum control_status status, struct topic *topic,
                            const char *reason) {
-  struct follow *follow = (struct follow *)((char *)look - offsetof(struct follow, look));
+  struct fetcher *fetcher = (struct fetcher *)((char *)look - offsetof(struct fetcher, look));
   if (status != CONTROL_OK) {
-    follow_fail(follow, status == CONTROL_TIMED_OUT ? FOLLOW_TIMED_OUT : FOLLOW_UNAVAILABLE,
+    follow_fail(fetcher, status == CONTROL_TIMED_OUT ? FETCHER_TIMED_OUT : FETCHER_UNAVAILABLE,
                 reason);
-  } else if (follow_may_read(follow, topic)) {
-    follow_read(follow);
-  } else if (topic && topic->log_id == follow->sources[follow->current].topic->log_id) {
-    follow_refuse(follow, FOLLOW_DENIED);
+  } else if (follow_may_read(fetcher, topic)) {
+    follow_read(fetcher);
+  } else if (topic && topic->log_id == fetcher->sources[fetcher->current].topic->log_id) {
+    follow_refuse(fetcher, FETCHER_DENIED);
   } else {
-    follow_refuse(follow, FOLLOW_GONE);
+    follow_refuse(fetcher, FETCHER_TOPIC_GONE);
   }
 }
 
 /* Who may read when a follower begins may lose that later, so each read looks first. What is cached
  * is enough to go on, but not to refuse. */
-static void follow_look(struct follow *follow) {
-  struct follow_source *source = &follow->sources[follow->current];
-  struct topics *topics = follow->node->topics;
+static void follow_look(struct fetcher *fetcher) {
+  struct fetcher_source *source = &fetcher->sources[fetcher->current];
+  struct topics *topics = fetcher->node->topics;
   struct slice name = slice_text(source->topic->name);
   /* The caller has just looked; but who follows for ever may have been held up since. */
-  bool was_seen = !source->was_read && follow->until_us != FOLLOW_FOR_EVER;
+  bool was_seen = !source->was_read && fetcher->until_us != FETCHER_FOREVER;
   follow_watch(source); /* before the read: nothing slips between */
-  if (was_seen || follow_may_read(follow, topics_find(topics, name))) {
-    follow_read(follow);
+  if (was_seen || follow_may_read(fetcher, topics_find(topics, name))) {
+    follow_read(fetcher);
     return;
   }
-  follow->state = FOLLOW_LOOKING;
-  follow->look =
-      (struct topic_load){.deadline_us = follow_deadline(follow), .on_done = follow_on_look};
-  topics_load(topics, &follow->look, name);
+  fetcher->state = FETCHER_LOADING_TOPIC;
+  fetcher->look =
+      (struct topic_load){.deadline_us = follow_deadline(fetcher), .on_done = follow_on_look};
+  topics_load(topics, &fetcher->look, name);
 }
 
 /* ------------------------------------------------------------------ gathering */
 
 /* Finds the source in turn, from `current` on. News that come when the time is over are left to the
  * next gathering; else there might be no end. */
-static bool follow_find_source(struct follow *follow, bool is_over) {
-  for (; follow->current < follow->source_count; follow->current++) {
-    const struct follow_source *source = &follow->sources[follow->current];
+static bool follow_find_source(struct fetcher *fetcher, bool is_over) {
+  for (; fetcher->current < fetcher->source_count; fetcher->current++) {
+    const struct fetcher_source *source = &fetcher->sources[fetcher->current];
     bool has_more = source->is_behind || (source->has_news && !is_over);
-    if (has_more && source->status == FOLLOW_OK) return true;
+    if (has_more && source->status == FETCHER_OK) return true;
   }
   return false;
 }
 
-static bool follow_has_failed(const struct follow *follow) {
-  for (unsigned i = 0; i < follow->source_count; i++) {
-    if (follow->sources[i].status != FOLLOW_OK) return true;
+static bool follow_has_failed(const struct fetcher *fetcher) {
+  for (unsigned i = 0; i < fetcher->source_count; i++) {
+    if (fetcher->sources[i].status != FETCHER_OK) return true;
   }
   return false;
 }
 
 /* Reads the next source; at the end of a round delivers, begins another round, or waits. */
-static void follow_go_on(struct follow *follow) {
-  follow_promise(follow, follow->bytes);
-  if (follow->waits_since_us) {
-    follow->waited_us += clock_monotonic_us() - follow->waits_since_us;
-    follow->waits_since_us = 0;
+static void follow_go_on(struct fetcher *fetcher) {
+  follow_promise(fetcher, fetcher->bytes);
+  if (fetcher->waits_since_us) {
+    fetcher->waited_us += clock_monotonic_us() - fetcher->waits_since_us;
+    fetcher->waits_since_us = 0;
   }
-  bool is_over = follow->is_hurried || clock_monotonic_us() >= follow->until_us;
-  bool is_full = follow_is_full(follow);
-  if (!is_full && follow_find_source(follow, is_over)) {
-    follow_look(follow);
+  bool is_over = fetcher->is_hurried || clock_monotonic_us() >= fetcher->until_us;
+  bool is_full = follow_is_full(fetcher);
+  if (!is_full && follow_find_source(fetcher, is_over)) {
+    follow_look(fetcher);
     return;
   }
-  bool is_enough = follow->records > 0 && follow->bytes >= follow->min_bytes;
-  if (is_full || is_enough || follow_has_failed(follow)) {
-    follow_deliver(follow);
+  bool is_enough = fetcher->records > 0 && fetcher->bytes >= fetcher->min_bytes;
+  if (is_full || is_enough || follow_has_failed(fetcher)) {
+    follow_deliver(fetcher);
     return;
   }
-  follow->current = 0;
-  if (follow_find_source(follow, is_over)) {
-    follow_look(follow);
+  fetcher->current = 0;
+  if (follow_find_source(fetcher, is_over)) {
+    follow_look(fetcher);
   } else if (is_over) {
-    follow_deliver(follow);
+    follow_deliver(fetcher);
   } else {
-    follow_wait(follow, follow->until_us);
+    follow_wait(fetcher, fetcher->until_us);
   }
 }
 
 /* A notification arrives after the producer's acknowledgement. So a gathering that does not wait
  * cannot rely on notifications, and checks where every partition ends. */
-void follow_next(struct follow *follow) {
-  follow->waited_us = 0;
-  for (unsigned i = 0; i < follow->source_count; i++) {
-    struct follow_source *source = &follow->sources[i];
-    if (follow->until_us == 0) source->known_end = 0;
-    if (follow->until_us == 0 || source->has_news || source->waiter.partition == NULL) {
+void fetcher_next(struct fetcher *fetcher) {
+  fetcher->waited_us = 0;
+  for (unsigned i = 0; i < fetcher->source_count; i++) {
+    struct fetcher_source *source = &fetcher->sources[i];
+    if (fetcher->until_us == 0) source->known_end = 0;
+    if (fetcher->until_us == 0 || source->has_news || source->waiter.partition == NULL) {
       source->is_behind = true;
     }
   }
-  follow->current = 0;
-  if (follow_find_source(follow, false)) {
-    follow_go_on(follow);
+  fetcher->current = 0;
+  if (follow_find_source(fetcher, false)) {
+    follow_go_on(fetcher);
   } else { /* the answer must not come before this returns, also when there is no time to wait */
-    follow_wait(follow, follow->is_hurried ? 0 : follow->until_us);
+    follow_wait(fetcher, fetcher->is_hurried ? 0 : fetcher->until_us);
   }
 }
 
-void follow_begin(struct follow *follow, const char *principal, const char *peer) {
-  follow->principal = principal ? memory_copy_text(principal) : NULL;
-  follow->peer = memory_copy_text(peer);
-  ev_timer_init(&follow->timer, follow_on_timer, 0., 0.);
-  follow->timer.data = follow;
-  for (unsigned i = 0; i < follow->source_count; i++) {
-    struct follow_source *source = &follow->sources[i];
-    source->follow = follow;
+void fetcher_begin(struct fetcher *fetcher, const char *principal, const char *peer) {
+  fetcher->principal = principal ? memory_copy_text(principal) : NULL;
+  fetcher->peer = memory_copy_text(peer);
+  ev_timer_init(&fetcher->timer, follow_on_timer, 0., 0.);
+  fetcher->timer.data = fetcher;
+  for (unsigned i = 0; i < fetcher->source_count; i++) {
+    struct fetcher_source *source = &fetcher->sources[i];
+    source->fetcher = fetcher;
     source->next_offset = source->offset;
-    source->is_placed = source->offset != FOLLOW_FROM_LATEST;
+    source->is_placed = source->offset != FETCHER_FROM_LATEST;
     source->is_behind = true;
   }
-  follow_next(follow);
+  fetcher_next(fetcher);
 }
 
 /* Where compaction left holes the last batch counts by the share of its offsets. */
-void follow_count(const struct visible *visible, int64_t end_offset) {
+void fetcher_count_delivered(const struct visible *visible, int64_t end_offset) {
   static struct metric_series *records_total, *bytes_total;
   if (records_total == NULL) {
     records_total =
@@ -429,10 +430,11 @@ void follow_count(const struct visible *visible, int64_t end_offset) {
   }
 }
 
-void follow_settle(struct follow *follow, struct follow_place rest) {
-  for (unsigned i = 0; i < follow->source_count; i++) {
-    struct follow_source *source = &follow->sources[i];
-    if (i <= rest.source) follow_count(&source->visible, i < rest.source ? INT64_MAX : rest.offset);
+void fetcher_advance(struct fetcher *fetcher, struct fetcher_position rest) {
+  for (unsigned i = 0; i < fetcher->source_count; i++) {
+    struct fetcher_source *source = &fetcher->sources[i];
+    if (i <= rest.source)
+      fetcher_count_delivered(&source->visible, i < rest.source ? INT64_MAX : rest.offset);
     if (i >= rest.source && source->visible.part_count > 0) {
       source->next_offset = i == rest.source ? rest.offset : source->visible.parts[0].from_offset;
       source->is_behind = true;
@@ -440,25 +442,25 @@ void follow_settle(struct follow *follow, struct follow_place rest) {
     if (source->offset < source->next_offset) source->offset = source->next_offset;
     visible_release(&source->visible);
   }
-  follow->records = 0;
-  follow->bytes = 0;
+  fetcher->records = 0;
+  fetcher->bytes = 0;
 }
 
-void follow_hurry(struct follow *follow) {
-  follow->is_hurried = true;
-  if (follow->state == FOLLOW_WAITING) follow_wait(follow, 0);
+void fetcher_stop_waiting(struct fetcher *fetcher) {
+  fetcher->is_hurried = true;
+  if (fetcher->state == FETCHER_WAITING) follow_wait(fetcher, 0);
 }
 
-void follow_end(struct follow *follow) {
-  for (unsigned i = 0; i < follow->source_count; i++) {
-    wake_remove(follow->node->wake, &follow->sources[i].waiter);
-    visible_release(&follow->sources[i].visible);
-    topic_release(follow->sources[i].topic);
+void fetcher_end(struct fetcher *fetcher) {
+  for (unsigned i = 0; i < fetcher->source_count; i++) {
+    wake_remove(fetcher->node->wake, &fetcher->sources[i].waiter);
+    visible_release(&fetcher->sources[i].visible);
+    topic_release(fetcher->sources[i].topic);
   }
-  follow->source_count = 0;
-  follow->records = 0;
-  follow->bytes = 0;
-  free(follow->principal);
-  free(follow->peer);
-  follow->principal = follow->peer = NULL;
+  fetcher->source_count = 0;
+  fetcher->records = 0;
+  fetcher->bytes = 0;
+  free(fetcher->principal);
+  free(fetcher->peer);
+  fetcher->principal = fetcher->peer = NULL;
 }

@@ -1,9 +1,9 @@
-/* Follows partitions: reads them from given offsets on, gathers what the reader may see, and waits
- * for more while there is too little.
+/* The fetcher reads partitions from given offsets, collects the records visible to the consumer,
+ * and waits if there are too few (a delayed fetch).
  *
- * A follower works in gatherings. Each ends with one call of `on_ready`; then nothing is read until
- * follow_next(). So who answers once asks once, and who sends for ever asks again when what was
- * gathered has left: a slow client holds one gathering in memory and stops nobody. */
+ * Each fetch ends with one call of `on_ready`, and nothing more is read until fetcher_next().
+ * Request-response protocols fetch once. Streaming protocols call fetcher_next() after the previous
+ * result has been sent, so a slow client holds one result in memory and blocks no other client. */
 #ifndef PGCURSUS_LOG_READ_FETCHER_H
 #define PGCURSUS_LOG_READ_FETCHER_H
 
@@ -19,144 +19,146 @@
 
 struct memory_budget;
 
-/* What the followers of a node stand on. */
-struct follow_node {
+/* The services that a broker's fetchers share. */
+struct fetcher_services {
   struct ev_loop *loop;
   struct read_pool *reads;
   struct topics *topics;
   struct wake *wake;
   struct memory_budget *budget;
-  /* Whether a principal (NULL: nobody) who comes from `peer` may read a topic. */
+  /* Whether a principal (NULL: anonymous) at address `peer` may read a topic. */
   bool (*may_read)(void *owner, const char *principal, const char *peer, const struct topic *topic);
   void *owner;
 };
 
-enum follow_status {
-  FOLLOW_OK,
-  FOLLOW_OUT_OF_RANGE, /* the offset lies below the earliest, or beyond the end */
-  FOLLOW_FENCED,       /* the partition has a later leader epoch than source->leader_epoch */
-  FOLLOW_TRUNCATED,    /* records below the offset were lost; source->end_offset says from where */
-  FOLLOW_GONE,         /* the topic was deleted, or has another log */
-  FOLLOW_DENIED,       /* the reader may not read it any more */
-  FOLLOW_UNAVAILABLE,  /* PostgreSQL cannot be asked now; worth trying again */
-  FOLLOW_TIMED_OUT,    /* the deadline passed before PostgreSQL was asked */
-  FOLLOW_FAILED,       /* follow->reason */
+enum fetcher_status {
+  FETCHER_OK,
+  FETCHER_OUT_OF_RANGE, /* below the log start offset or beyond the end */
+  FETCHER_FENCED,       /* the leader epoch is newer than source->leader_epoch */
+  FETCHER_TRUNCATED,    /* records below the offset were lost, from source->end_offset on */
+  FETCHER_TOPIC_GONE,   /* the topic was deleted, or has a new log */
+  FETCHER_DENIED,       /* read access was revoked */
+  FETCHER_UNAVAILABLE,  /* PostgreSQL is unavailable; retriable */
+  FETCHER_TIMED_OUT,    /* the deadline passed before the query was sent */
+  FETCHER_FAILED,       /* see fetcher->reason */
 };
 
-#define FOLLOW_FROM_LATEST (-1)
+#define FETCHER_FROM_LATEST (-1)
 
 /* What a source does when a crash, failover or restore has begun a new leader epoch (KIP-320). */
-enum follow_epoch_rule {
-  EPOCH_IGNORE,   /* reads on: the client has named no epoch */
-  EPOCH_FENCE,    /* fails with FOLLOW_FENCED: the client validates its offset itself */
-  EPOCH_VALIDATE, /* fails with FOLLOW_TRUNCATED if the old epoch ended below its offset */
+enum fetcher_epoch_rule {
+  EPOCH_IGNORE,   /* continues: the client specified no epoch */
+  EPOCH_FENCE,    /* fails with FETCHER_FENCED: the client validates its offset itself */
+  EPOCH_VALIDATE, /* fails with FETCHER_TRUNCATED if the old epoch ended below its offset */
   EPOCH_REWIND,   /* in that case continues where the old epoch ended */
 };
 
-/* A partition. */
-struct follow_source {
-  /* Set before follow_begin(): */
-  struct topic *topic; /* a reference, which follow_end() gives back */
+/* One partition of a fetch. */
+struct fetcher_source {
+  /* Set before fetcher_begin(): */
+  struct topic *topic; /* a reference, released by fetcher_end() */
   int32_t partition;
-  /* The next record to deliver, or FOLLOW_FROM_LATEST: the end as it is found. May be raised at any
-   * time; the follower raises it over what the reader may not see. */
+  /* The next offset to deliver, or FETCHER_FROM_LATEST for the current end. The caller may raise it
+   * at any time, and the fetcher advances it past invisible records. */
   int64_t offset;
-  size_t max_bytes; /* of stored batches, in a gathering; the first one always comes. 0: any */
-  enum follow_epoch_rule epoch_rule;
-  int32_t leader_epoch; /* in which `offset` is valid; the follower raises it */
+  size_t max_bytes; /* stored bytes per fetch, exceeded by a first batch; 0: unlimited */
+  enum fetcher_epoch_rule epoch_rule;
+  int32_t leader_epoch; /* in which `offset` is valid; raised by the fetcher */
 
   /* Valid in on_ready(): */
-  enum follow_status status;
+  enum fetcher_status status;
   struct visible visible;
-  int64_t next_offset; /* behind what was gathered */
-  bool was_read;       /* ... at least once */
-  /* As PostgreSQL told them last. 0, when the cache had all that was wanted each time. */
+  int64_t next_offset; /* after the fetched records */
+  bool was_read;       /* at least one read has completed */
+  /* As last reported by PostgreSQL; 0 if every read was served from the cache. */
   int64_t earliest_offset, end_offset, stable_offset;
 
   /* private to log/read/fetcher.c */
-  struct follow *follow;
+  struct fetcher *fetcher;
   struct wake_waiter waiter;
-  int64_t known_end; /* the log reaches at least this far; 0: not known */
-  bool is_placed;    /* the end was found where it is to begin */
-  bool was_inside;   /* a read has found its offset within the log */
-  bool is_behind;    /* the log goes on where the last read ended, as far as that knew */
-  bool has_news;     /* something was announced since */
-  bool must_ask;     /* PostgreSQL, since the log itself may have changed */
+  int64_t known_end; /* lower bound of the end offset; 0: unknown */
+  bool is_placed;    /* FETCHER_FROM_LATEST has been resolved */
+  bool was_inside;   /* a read found the offset in range */
+  bool is_behind;    /* the last read stopped before the end of the log */
+  bool has_news;     /* woken since the last read */
+  bool must_ask;     /* bypass the cache: the log itself may have changed */
 };
 
-#define FOLLOW_FOR_EVER INT64_MAX
+#define FETCHER_FOREVER INT64_MAX
 
-/* Set the first part and leave the rest zero. The struct and its sources stay where they are until
- * follow_end(). */
-struct follow {
-  const struct follow_node *node;
-  struct follow_source *sources;
+/* Set the public members and zero the rest. The struct and its sources must not move until
+ * fetcher_end(). */
+struct fetcher {
+  const struct fetcher_services *node;
+  struct fetcher_source *sources;
   unsigned source_count;
-  bool below_stable;   /* reads only what is decided: up to the first open transaction */
-  bool only_committed; /* gathers no markers, and nothing of aborted transactions */
-  bool from_earliest;  /* an offset below the earliest means that one */
-  bool waits_beyond;   /* ... and one beyond the end is waited for */
-  bool needs_bounds;   /* sources must tell earliest, end and stable offset as they are now */
-  /* A gathering is full with so many records, or so many bytes of stored batches; the last batch
-   * may go beyond. It is smaller while memory is short, but has one batch at least. */
+  bool below_stable;   /* read only up to the last stable offset */
+  bool only_committed; /* skip markers and aborted records */
+  bool from_earliest;  /* raise an offset below the log start offset to it */
+  bool waits_beyond;   /* wait for an offset beyond the end instead of failing */
+  bool needs_bounds;   /* report current start, end and last stable offsets */
+  /* Limits per fetch, which the last batch may exceed. Bytes are those of stored batches. Under
+   * memory pressure a fetch is smaller, but has at least one batch. */
   int64_t max_records;
   size_t max_bytes;
-  size_t min_bytes;    /* it waits for so many, and for one record */
-  int64_t until_us;    /* how long it waits, monotonic; 0: not at all; or FOLLOW_FOR_EVER */
-  int64_t deadline_us; /* of reading. Who follows for ever has none, and tries again */
-  /* Never called before follow_begin() or follow_next() has returned. A source that has failed ends
-   * the gathering without a wait; others may have records all the same. */
-  void (*on_ready)(struct follow *follow);
+  size_t min_bytes;    /* wait for this many bytes, and at least one record */
+  int64_t until_us;    /* end of the wait, monotonic; 0: no wait; or FETCHER_FOREVER */
+  int64_t deadline_us; /* for reads; with FETCHER_FOREVER they are retried instead */
+  /* Never called from within fetcher_begin() or fetcher_next(). A failed source ends the fetch
+   * without waiting; the other sources may still have records. */
+  void (*on_ready)(struct fetcher *fetcher);
 
-  int64_t records; /* gathered, of all sources */
+  int64_t records; /* fetched from all sources */
   size_t bytes;
-  int64_t waited_us;  /* for more to come */
-  const char *reason; /* in on_ready(): why something failed, for a person */
+  int64_t waited_us;  /* time spent waiting for records */
+  const char *reason; /* in on_ready(): human-readable cause of a failure */
 
   /* private to log/read/fetcher.c */
   char *principal, *peer;
-  enum follow_state { FOLLOW_IDLE, FOLLOW_LOOKING, FOLLOW_READING, FOLLOW_WAITING } state;
-  unsigned current; /* source */
-  size_t promised;  /* of the memory budget */
+  enum fetcher_state {
+    FETCHER_IDLE,
+    FETCHER_LOADING_TOPIC,
+    FETCHER_READING,
+    FETCHER_WAITING
+  } state;
+  unsigned current; /* index into sources */
+  size_t promised;  /* bytes reserved in the memory budget */
   bool is_hurried;
-  int64_t waits_since_us; /* 0: it does not wait */
+  int64_t waits_since_us; /* 0: not waiting */
   ev_timer timer;
   struct topic_load look;
   struct read_request read;
 };
 
-/* The log reaches at least this far, as far as the follower knows. */
-static inline int64_t follow_end_of(const struct follow_source *source) {
+/* The best known lower bound of the partition's end offset. */
+static inline int64_t fetcher_known_end(const struct fetcher_source *source) {
   int64_t end = source->end_offset > source->known_end ? source->end_offset : source->known_end;
   return end > source->next_offset ? end : source->next_offset;
 }
 
-/* Begins the first gathering. The caller has seen that `principal` (NULL: nobody), whose address is
- * `peer`, may read the topics; before each further read the follower looks by itself. Both are
- * copied. */
-void follow_begin(struct follow *follow, const char *principal, const char *peer);
+/* Starts the first fetch. The caller has authorized `principal` (NULL: anonymous) at address `peer`
+ * for the topics; the fetcher rechecks before each later read. Both strings are copied. */
+void fetcher_begin(struct fetcher *fetcher, const char *principal, const char *peer);
 
-/* A record among those gathered; a source of source_count is the end. */
-struct follow_place {
+/* A record's position in a fetch result. source == source_count denotes the end. */
+struct fetcher_position {
   unsigned source;
   int64_t offset;
 };
 
-/* Says what became of a gathering, and gives its batches back: everything before `rest` was
- * delivered, and nothing from there on. */
-void follow_settle(struct follow *follow, struct follow_place rest);
+/* Marks everything before `rest` as delivered, and releases the result's batches. */
+void fetcher_advance(struct fetcher *fetcher, struct fetcher_position rest);
 
-/* Counts records as delivered to consumers, up to an offset: for who reads without a follower. */
-void follow_count(const struct visible *visible, int64_t end_offset);
+/* Counts records below `end_offset` as delivered, for callers that read without a fetcher. */
+void fetcher_count_delivered(const struct visible *visible, int64_t end_offset);
 
-/* Begins the next gathering, where the last one was settled. No source may have failed. */
-void follow_next(struct follow *follow);
+/* Starts the next fetch where fetcher_advance() left off. No source may have failed. */
+void fetcher_next(struct fetcher *fetcher);
 
-/* The gathering ends with the read that is on its way, or now. */
-void follow_hurry(struct follow *follow);
+/* Ends the fetch now, or after the read in flight. */
+void fetcher_stop_waiting(struct fetcher *fetcher);
 
-/* Gives everything back. Must not be called while a gathering is in progress; harmless before
- * follow_begin(). */
-void follow_end(struct follow *follow);
+/* Releases all resources. Must not be called during a fetch; harmless before fetcher_begin(). */
+void fetcher_end(struct fetcher *fetcher);
 
 #endif

@@ -46,7 +46,7 @@ struct query {
   union db_scalar scalars[FETCH_PARAMETERS];
   struct db_parameter parameters[FETCH_PARAMETERS];
   struct db_call call;
-  struct fetch_answer answer;
+  struct fetch_rows answer;
   UT_hash_handle hh;
 };
 
@@ -252,7 +252,7 @@ static void read_serve_request(struct read_pool *pool, struct read_request *requ
 }
 
 static void free_query(struct query *query) {
-  fetch_answer_release(&query->answer);
+  fetch_rows_release(&query->answer);
   free(query);
 }
 
@@ -283,7 +283,7 @@ static void read_on_query_result(struct db_batch *batch, unsigned call, const PG
 }
 
 static void answer_reader(struct read_pool *pool, struct read_request *request,
-                          const struct fetch_answer *answer) {
+                          const struct fetch_rows *answer) {
   unsigned before = request->batch_count;
   for (unsigned i = 0; i < answer->batch_count; i++) take_batch(request, answer->batches[i]);
   bool progressed = request->batch_count > before;

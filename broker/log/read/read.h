@@ -1,8 +1,8 @@
-/* Reading records: from the tail cache where it has all that was asked for, else by queries that
- * readers of the same range share.
+/* Reads records from the tail cache or, on a miss, with queries that readers of the same range
+ * share.
  *
- * A query is only shared by readers that came before it was sent: one that comes later may know of
- * records that it would not see. */
+ * A reader can join a query only before it is sent, because a later reader may know of records that
+ * the query's snapshot does not contain. */
 #ifndef PGCURSUS_LOG_READ_READ_H
 #define PGCURSUS_LOG_READ_READ_H
 
@@ -19,40 +19,40 @@ struct wake;
 
 enum read_status {
   READ_OK,
-  READ_STALE,       /* the log is no longer the topic's */
-  READ_UNAVAILABLE, /* PostgreSQL cannot be asked now; worth trying again */
-  READ_TIMED_OUT,   /* the deadline passed before PostgreSQL was asked */
-  READ_FAILED,      /* reason */
+  READ_STALE,       /* the log no longer belongs to the topic */
+  READ_UNAVAILABLE, /* PostgreSQL is unavailable; retriable */
+  READ_TIMED_OUT,   /* the deadline passed before the query was sent */
+  READ_FAILED,      /* see `reason` */
 };
 
 /* Valid during the callback; batches the caller wants to keep must be retained. */
 struct read_result {
   enum read_status status;
-  bool bounds_known; /* false when the cache had everything: the offset is then inside the log */
+  bool bounds_known; /* false on a full cache hit, which implies that the offset is in range */
   int64_t earliest_offset;
   int64_t end_offset;         /* the high watermark */
-  int64_t stable_offset;      /* nothing at or above is decided yet */
+  int64_t stable_offset;      /* the last stable offset */
   int64_t log_end_offset;     /* the next offset to be assigned */
   int32_t log_epoch;          /* the current one */
   int64_t known_epoch_end;    /* where the request's known_epoch ended; INT64_MAX: it has not */
-  struct log_batch **batches; /* in order; the first may begin below the offset asked for */
+  struct log_batch **batches; /* in order; the first may start below the requested offset */
   unsigned batch_count;
   const char *reason; /* never NULL */
 };
 
-/* The caller fills the first part and keeps the struct until `on_done`, called exactly once, never
- * before read_submit() has returned. */
+/* The caller fills the public members and keeps the struct valid until `on_done`, which is called
+ * exactly once and never from within read_submit(). */
 struct read_request {
   int64_t log_id;
   int32_t partition;
   int64_t offset;
   int64_t max_records;
-  int64_t max_bytes; /* of payload and key; the first batch always comes */
-  bool committed;    /* read_committed: only batches below the stable offset, all of them decided */
-  /* The log is known to reach at least this far (an earlier answer or a wake-up said so): when the
-   * cache has everything up to here, that is the answer. 0: not known. */
+  int64_t max_bytes; /* payload and key bytes; the first batch is always returned */
+  bool committed;    /* read_committed: only batches below the last stable offset */
+  /* A lower bound of the end offset, from an earlier result or a wake-up; 0: unknown. If the cache
+   * covers everything up to it, no query is sent. */
   int64_t known_end;
-  /* The answer must carry the bounds: PostgreSQL is asked. */
+  /* The result must include the bounds, which forces a query. */
   bool needs_bounds;
   int32_t known_epoch; /* the leader epoch whose end the bounds report */
   int64_t deadline_us;
@@ -71,7 +71,7 @@ struct read_options {
   struct tail_cache *cache;
   struct wake *wake;
   unsigned connections;
-  int64_t poll_interval_ms; /* how often waited-for partitions are looked at, whoever appended */
+  int64_t poll_interval_ms; /* for partitions with waiters, in case a notification is lost */
 };
 
 struct read_pool *read_pool_open(const struct read_options *options)

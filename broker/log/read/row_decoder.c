@@ -98,7 +98,7 @@ static unsigned read_batches(const PGresult *result, int row, int64_t log_id, in
 }
 
 void fetch_read_result(const PGresult *result, int64_t log_id, int32_t partition,
-                       struct fetch_answer *answer) {
+                       struct fetch_rows *answer) {
   int rows = PQntuples(result);
   answer->malformed = rows == 0;
   if (rows == 0) return;
@@ -123,7 +123,7 @@ void fetch_read_result(const PGresult *result, int64_t log_id, int32_t partition
   }
 }
 
-void fetch_answer_release(struct fetch_answer *answer) {
+void fetch_rows_release(struct fetch_rows *answer) {
   for (unsigned i = 0; i < answer->batch_count; i++) log_batch_release(answer->batches[i]);
   free(answer->batches);
   answer->batches = NULL;

@@ -1,4 +1,4 @@
-/* The read statements and how their rows become batches. Private to log/read/read.c. */
+/* The read statements, and decoding of their rows into batches. Private to log/read/read.c. */
 #ifndef PGCURSUS_LOG_READ_ROW_DECODER_H
 #define PGCURSUS_LOG_READ_ROW_DECODER_H
 
@@ -13,7 +13,7 @@ extern const struct db_statement read_statements[READ_STATEMENT_COUNT];
 
 #define FETCH_PARAMETERS 8
 
-struct fetch_answer {
+struct fetch_rows {
   bool log_is_current;
   int64_t earliest_offset;
   int64_t end_offset;
@@ -22,13 +22,13 @@ struct fetch_answer {
   int32_t log_epoch;
   struct log_batch **batches; /* owned: release each, then free the array */
   unsigned batch_count;
-  bool malformed; /* a row could not be understood */
+  bool malformed; /* a row could not be decoded */
 };
 
-/* Copies what a result of STATEMENT_FETCH holds. */
+/* Decodes a result of STATEMENT_FETCH, copying the data. */
 void fetch_read_result(const PGresult *result, int64_t log_id, int32_t partition,
-                       struct fetch_answer *answer);
+                       struct fetch_rows *answer);
 
-void fetch_answer_release(struct fetch_answer *answer);
+void fetch_rows_release(struct fetch_rows *answer);
 
 #endif

@@ -81,7 +81,7 @@ static bool read_events(const PGresult *result, int row, struct stream_page *pag
   } else {
     batch->offsets = offsets;
   }
-  return log_batch_is_sound(batch);
+  return log_batch_is_valid(batch);
 }
 
 bool stream_page_read(const PGresult *result, struct arena *arena, struct stream_page *page) {

@@ -1,4 +1,4 @@
-/* What pgcursus.read_stream_page() returns: a snapshot and events of one stream. */
+/* Decodes the result of read_stream_page(): a snapshot and events of one stream. */
 #ifndef PGCURSUS_LOG_READ_STREAM_PAGE_H
 #define PGCURSUS_LOG_READ_STREAM_PAGE_H
 
@@ -11,15 +11,15 @@
 
 struct control_statement;
 
-/* The page, by log, key, first and last version (may be NULL), whether to begin at a snapshot, the
- * most events and bytes, and the bytes that are counted for an event beside its own. */
+/* Parameters: log, key, first version, last version (may be NULL), whether to start at a snapshot,
+ * maximum events, maximum bytes, and the overhead in bytes counted per event. */
 extern const struct control_statement stream_page_statement;
 
-/* Some events of a page. The key of all is the stream's. Without COLUMN_AGGREGATE_VERSIONS they
- * have the versions from first_version on. */
+/* A run of events, all with the stream's key. Without COLUMN_AGGREGATE_VERSIONS their versions
+ * count up from first_version. */
 struct stream_row {
   int64_t first_version;
-  struct log_batch events; /* views the result */
+  struct log_batch events; /* points into the result */
 };
 
 struct stream_page {
@@ -30,15 +30,15 @@ struct stream_page {
   struct slice snapshot_payload;
   int64_t first_version;
   int64_t last_version; /* first_version - 1: no event */
-  int64_t next_bytes;   /* size of the event first_version when it alone is too large; else 0 */
+  int64_t next_bytes;   /* size of event first_version if it alone exceeds the limit; else 0 */
   int64_t next_offset;  /* its offset */
   uint32_t event_count;
   size_t size;             /* bytes of all events */
-  struct stream_row *rows; /* those that have events, in order */
+  struct stream_row *rows; /* non-empty rows, in order */
   unsigned row_count;
 };
 
-/* Reads a result, which the page then views. False when it makes no sense. */
+/* Decodes a result, which the page points into. False if it is malformed. */
 bool stream_page_read(const PGresult *result, struct arena *arena, struct stream_page *page)
     __attribute__((warn_unused_result));
 
@@ -52,7 +52,7 @@ struct stream_page_iterator {
 
 void stream_page_begin(struct stream_page_iterator *iterator, const struct stream_page *page);
 
-/* The next event, viewing the page; false at the end. */
+/* Returns the next event, which points into the page. False at the end. */
 bool stream_page_next(struct stream_page_iterator *iterator, struct log_record *record);
 
 #endif

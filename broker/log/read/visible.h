@@ -1,4 +1,4 @@
-/* The records of stored batches that a reader may see, gathered for one answer. */
+/* The records of stored batches that are visible to a consumer, collected for one response. */
 #ifndef PGCURSUS_LOG_READ_VISIBLE_H
 #define PGCURSUS_LOG_READ_VISIBLE_H
 
@@ -10,10 +10,10 @@
 
 struct visible_part {
   struct log_batch *batch; /* retained */
-  int64_t from_offset;     /* what is before was not asked for */
+  int64_t from_offset;     /* earlier records were not requested */
 };
 
-/* A zeroed struct is empty. Whoever sends whole batches takes the parts as they are. */
+/* A zeroed struct is empty. Protocols that send whole batches use the parts directly. */
 struct visible {
   struct visible_part *parts; /* in order of offset */
   unsigned part_count, part_capacity;
@@ -21,8 +21,8 @@ struct visible {
   size_t bytes; /* of the batches held */
 };
 
-/* Adds a batch from an offset on, when there is a record to see in it. `only_committed` leaves out
- * markers, and records of transactions that were not committed. */
+/* Adds a batch from an offset on, if it has a visible record there. `only_committed` skips markers
+ * and uncommitted transactional records. */
 void visible_add(struct visible *visible, struct log_batch *batch, int64_t from_offset,
                  bool only_committed);
 

@@ -50,7 +50,7 @@ static void aggregate_submit(struct aggregate *aggregate, const struct topic *to
   if (needs_replay(aggregate)) *next++ = db_number(aggregate->partition);
   *next++ = db_text(aggregate->call->arguments.key);
   if (aggregate->set_values && !aggregate->set_values(aggregate, next)) return;
-  request_ask(&aggregate->call->request, aggregate->statement, values, aggregate_on_answer);
+  request_query(&aggregate->call->request, aggregate->statement, values, aggregate_on_answer);
 }
 
 /* ------------------------------------------------------------------ the topic */

@@ -27,13 +27,13 @@ static void auth_fail_topic(struct call *call, struct slice topic, struct slice 
 static void auth_fail(struct call *call, const struct access_result *result) {
   struct slice none = slice_of(NULL, 0);
   switch (result->outcome) {
-    case ACCESS_LOGIN_REFUSED:
+    case ACCESS_LOGIN_FAILED:
       call_fail(call, "authentication_failed", FIELD_TEXT("mechanism", "PLAIN"));
       break;
-    case ACCESS_LOGIN_LATE:
+    case ACCESS_LOGIN_TIMED_OUT:
       call_fail(call, "request_timeout", FIELD_TEXT("outcome", "not_accepted"));
       break;
-    case ACCESS_NOBODY:
+    case ACCESS_UNAUTHENTICATED:
       call_fail_command(call, "authentication_required");
       break;
     case ACCESS_UNKNOWN_USER:

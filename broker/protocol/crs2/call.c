@@ -50,7 +50,7 @@ void call_ask_with(struct call *call, const struct control_statement *statement,
                    void (*answer)(struct call *call, const PGresult *rows),
                    const struct db_value *values) {
   call->answer_rows = answer;
-  request_ask(&call->request, statement, values, call_on_answer);
+  request_query(&call->request, statement, values, call_on_answer);
 }
 
 /* ------------------------------------------------------------------ answering */
@@ -78,16 +78,16 @@ static void finish(struct call *call) {
 static void encode_small(struct call *call, enum frame_status status, struct slice payload) {
   if (call->wants_no_answer || call->session == NULL) return;
   struct frame_header header = answer_header(call, status);
-  call->cut_off = frame_encode(&call->answer, &header, payload);
+  call->cut_off = frame_encode(&call->output, &header, payload);
 }
 
 static void build_frames(struct call *call) {
   struct frame_header header = answer_header(call, FRAME_OK);
   header.kind = call->frame_kind;
   for (call->frame_index = 0; call->frame_index < call->frame_count; call->frame_index++) {
-    size_t start = frame_begin(&call->answer);
-    call->build(call, &call->answer);
-    call->cut_off = frame_finish(&call->answer, start, &header);
+    size_t start = frame_begin(&call->output);
+    call->build(call, &call->output);
+    call->cut_off = frame_finish(&call->output, start, &header);
     if (call->cut_off) return;
   }
 }

@@ -110,7 +110,7 @@ void call_ask_with(struct call *call, const struct control_statement *statement,
                    void (*answer)(struct call *call, const PGresult *rows),
                    const struct db_value *values);
 
-/* What becomes of the answer, for who gives request_ask() a callback of its own. */
+/* What becomes of the answer, for who gives request_query() a callback of its own. */
 void call_on_answer(struct request *request, const struct control_result *result);
 
 /* The value of a request field; an absent one is the empty slice. */

@@ -53,13 +53,13 @@ static enum produce_verdict check_append(struct publish *publish, const struct t
   publish->is_idempotent = topic->aggregate_replay;
   if (publish->produce.item.rows == NULL) {
     unsigned turns = AFTER_TOPIC | (topic->aggregate_replay ? AFTER_REPLAY_TOPIC : 0);
-    if (!command_check_rest(call, turns)) return PRODUCE_REFUSED;
+    if (!command_check_rest(call, turns)) return PRODUCE_REJECTED;
     publish->producer_id = publish_keep(call, call->arguments.producer_id);
     call->arguments.event_id = publish_keep(call, call->arguments.event_id);
-    if (!publish_take_record(publish)) return PRODUCE_REFUSED;
+    if (!publish_take_record(publish)) return PRODUCE_REJECTED;
   } else if (topic->aggregate_replay != (publish->record.event_id.length > 0)) {
     call_fail_control_status(call, CONTROL_UNAVAILABLE, "the topic has just been created anew");
-    return PRODUCE_REFUSED;
+    return PRODUCE_REJECTED;
   }
   place_by_key(publish, topic);
   return PRODUCE_PASSED;
@@ -76,7 +76,7 @@ static enum produce_verdict check_in_transaction(struct publish *publish,
   if (verdict != PRODUCE_PASSED) return verdict;
   if (publish->produce.item.rows == NULL &&
       (!command_check_rest(publish->call, AFTER_TOPIC) || !publish_take_record(publish))) {
-    return PRODUCE_REFUSED;
+    return PRODUCE_REJECTED;
   }
   place_by_key(publish, topic);
   return PRODUCE_PASSED;

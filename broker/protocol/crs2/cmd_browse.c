@@ -19,9 +19,9 @@ static void browse_build_frame(struct call *call, struct buffer *out) {
     buffer_append_slice(out, buffer_slice(&browse->batch));
     return;
   }
-  const struct follow_source *source = &reading->follow.sources[0];
-  struct follow_place rest =
-      consume_answer_build(&reading->follow, call->arguments.topic,
+  const struct fetcher_source *source = &reading->fetcher.sources[0];
+  struct fetcher_position rest =
+      consume_answer_build(&reading->fetcher, call->arguments.topic,
                            (int32_t)call->arguments.partition, browse->end_offset, &browse->batch);
   int64_t next_offset = rest.source == 0 ? rest.offset : source->next_offset;
   bool has_more = next_offset < source->stable_offset && next_offset < browse->end_offset;
@@ -37,16 +37,16 @@ static void browse_on_built(struct call *call) {
   buffer_release(&browse->batch);
 }
 
-static void browse_on_ready(struct follow *follow) {
-  struct reading *reading = reading_of(follow);
+static void browse_on_ready(struct fetcher *fetcher) {
+  struct reading *reading = reading_of(fetcher);
   if (!reading_is_done(reading)) return;
   reading_charge(reading, 2);
-  call_reply_stream_frames(reading->call, 2, follow->bytes, browse_build_frame, browse_on_built);
+  call_reply_stream_frames(reading->call, 2, fetcher->bytes, browse_build_frame, browse_on_built);
 }
 
 static void browse_on_found(struct reading *reading) {
-  follow_begin(&reading->follow, session_principal(reading->call->session),
-               client_peer(reading->call->client));
+  fetcher_begin(&reading->fetcher, session_principal(reading->call->session),
+                client_peer(reading->call->client));
 }
 
 void handle_browse_messages(struct call *call) {
@@ -56,9 +56,9 @@ void handle_browse_messages(struct call *call) {
   bool has_end = (uint64_t)given->to < INT64_MAX; /* nothing lies beyond a bigint */
   browse->end_offset = has_end ? given->to + 1 : INT64_MAX;
   reading->is_fresh = true; /* whoever browses is a person, who may just have changed the topic */
-  reading->follow.max_bytes = (size_t)given->max_bytes;
-  reading->follow.from_earliest = true;
-  reading->follow.needs_bounds = true;
-  reading->follow.on_ready = browse_on_ready;
+  reading->fetcher.max_bytes = (size_t)given->max_bytes;
+  reading->fetcher.from_earliest = true;
+  reading->fetcher.needs_bounds = true;
+  reading->fetcher.on_ready = browse_on_ready;
   reading_find(reading);
 }

@@ -16,7 +16,7 @@
 
 struct consume {
   struct reading reading; /* first */
-  struct follow_place rest;
+  struct fetcher_position rest;
   bool is_built;
 };
 
@@ -26,7 +26,7 @@ static struct position_key position_key(const struct reading *reading, unsigned 
   const struct arguments *given = &reading->call->arguments;
   return (struct position_key){.group = reading->group,
                                .member = given->member,
-                               .topic = slice_text(reading->follow.sources[source].topic->name),
+                               .topic = slice_text(reading->fetcher.sources[source].topic->name),
                                .generation = given->generation,
                                .partition = (int32_t)given->partition};
 }
@@ -35,9 +35,9 @@ static struct position_key position_key(const struct reading *reading, unsigned 
 static void begin_behind_positions(struct reading *reading) {
   if (reading->call->session == NULL) return;
   const struct positions *positions = session_positions(reading->call->session);
-  for (unsigned i = 0; i < reading->follow.source_count; i++) {
+  for (unsigned i = 0; i < reading->fetcher.source_count; i++) {
     struct reading_start *start = &reading->starts[i];
-    struct follow_source *source = &reading->follow.sources[i];
+    struct fetcher_source *source = &reading->fetcher.sources[i];
     source->epoch_rule = EPOCH_VALIDATE;
     source->leader_epoch = topic_leader_epoch(source->topic, source->partition);
     if (start->committed < 0) continue;
@@ -53,8 +53,8 @@ static void begin_behind_positions(struct reading *reading) {
 
 /* Where the next CONSUME of this consumer goes on. */
 static void remember_positions(struct reading *reading) {
-  for (unsigned i = 0; i < reading->follow.source_count; i++) {
-    const struct follow_source *source = &reading->follow.sources[i];
+  for (unsigned i = 0; i < reading->fetcher.source_count; i++) {
+    const struct fetcher_source *source = &reading->fetcher.sources[i];
     const struct position_key key = position_key(reading, i);
     if (!source->was_read) continue;
     positions_put(session_positions(reading->call->session), &key, source->next_offset,
@@ -64,9 +64,9 @@ static void remember_positions(struct reading *reading) {
 
 /* A position beyond records that were lost goes back to the first of them. The request fails. */
 static void rewind_lost_positions(struct reading *reading) {
-  for (unsigned i = 0; i < reading->follow.source_count && reading->call->session; i++) {
-    const struct follow_source *source = &reading->follow.sources[i];
-    if (source->status != FOLLOW_TRUNCATED) continue;
+  for (unsigned i = 0; i < reading->fetcher.source_count && reading->call->session; i++) {
+    const struct fetcher_source *source = &reading->fetcher.sources[i];
+    if (source->status != FETCHER_TRUNCATED) continue;
     const struct position_key key = position_key(reading, i);
     positions_put(session_positions(reading->call->session), &key, source->end_offset,
                   source->leader_epoch);
@@ -78,35 +78,35 @@ static void rewind_lost_positions(struct reading *reading) {
 static void consume_build_answer(struct call *call, struct buffer *out) {
   struct consume *consume = call->state;
   struct reading *reading = &consume->reading;
-  consume->rest = consume_answer_build(&reading->follow, call->arguments.topic,
+  consume->rest = consume_answer_build(&reading->fetcher, call->arguments.topic,
                                        (int32_t)call->arguments.partition, INT64_MAX, out);
   consume->is_built = true;
 }
 
 static void consume_on_built(struct call *call) {
   struct consume *consume = call->state;
-  follow_settle(&consume->reading.follow, consume->rest);
+  fetcher_advance(&consume->reading.fetcher, consume->rest);
   if (call->session && consume->is_built) remember_positions(&consume->reading);
 }
 
-static void consume_on_ready(struct follow *follow) {
-  struct reading *reading = reading_of(follow);
+static void consume_on_ready(struct fetcher *fetcher) {
+  struct reading *reading = reading_of(fetcher);
   rewind_lost_positions(reading);
   if (!reading_is_done(reading)) return;
   reading_charge(reading, 1);
-  call_reply_built(reading->call, follow->bytes, consume_build_answer, consume_on_built);
+  call_reply_built(reading->call, fetcher->bytes, consume_build_answer, consume_on_built);
 }
 
 /* The client has gone, or the node stops: no more waiting. */
 static void consume_on_cancel(struct request *request) {
   struct consume *consume = request->state;
-  follow_hurry(&consume->reading.follow);
+  fetcher_stop_waiting(&consume->reading.fetcher);
 }
 
 static void consume_on_found(struct reading *reading) {
   begin_behind_positions(reading);
-  follow_begin(&reading->follow, session_principal(reading->call->session),
-               client_peer(reading->call->client));
+  fetcher_begin(&reading->fetcher, session_principal(reading->call->session),
+                client_peer(reading->call->client));
 }
 
 /* ------------------------------------------------------------------ the request */
@@ -126,10 +126,10 @@ void handle_consume(struct call *call) {
   }
   if (given->wait_ms) {
     int64_t until_us = clock_monotonic_us() + given->wait_ms * 1000;
-    reading->follow.until_us = until_us < call->deadline_us ? until_us : call->deadline_us;
+    reading->fetcher.until_us = until_us < call->deadline_us ? until_us : call->deadline_us;
   }
-  reading->follow.max_bytes = FRAME_SAFE_PAYLOAD;
-  reading->follow.on_ready = consume_on_ready;
+  reading->fetcher.max_bytes = FRAME_SAFE_PAYLOAD;
+  reading->fetcher.on_ready = consume_on_ready;
   call->on_cancel = consume_on_cancel;
   reading_find(reading);
 }

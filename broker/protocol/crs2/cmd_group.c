@@ -199,7 +199,7 @@ void handle_heartbeat(struct call *call) {
   struct heartbeats *heartbeats = call->crs2->heartbeats;
   int64_t current;
   const int64_t *claimed = given->generation >= 0 ? &given->generation : NULL;
-  if (heartbeats_beat(heartbeats, given->group, given->member, given->topic, claimed, &current)) {
+  if (heartbeats_accept(heartbeats, given->group, given->member, given->topic, claimed, &current)) {
     reply_heartbeat(call, current);
     return;
   }

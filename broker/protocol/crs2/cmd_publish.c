@@ -108,7 +108,7 @@ enum produce_verdict publish_fail_partition(struct publish *publish, int64_t par
 enum produce_verdict publish_check_transaction_fields(struct publish *publish) {
   if (!publish->has_transaction_fields) return PRODUCE_PASSED;
   call_fail(publish->call, "transaction_metadata_forbidden", FIELD_TEXT("command", "PUBLISH"));
-  return PRODUCE_REFUSED;
+  return PRODUCE_REJECTED;
 }
 
 /* ------------------------------------------------------------------ the append */
@@ -142,7 +142,7 @@ static bool publish_on_built(struct produce *produce) {
   }
   call_set_charge(call, payload_memory(call) + call->arena.allocated + call->batch_arena.allocated +
                             produce->item.bytes);
-  call->is_placed = true; /* appends to a partition keep the order they are submitted in */
+  call->is_enqueued = true; /* appends to a partition keep the order they are submitted in */
   return true;
 }
 
@@ -220,7 +220,7 @@ static int32_t choose_partition(const struct publish *publish, const struct topi
   const struct append_item *item = &publish->produce.item;
   int64_t wanted = publish->call->arguments.partition;
   if (wanted >= 0) return (int32_t)wanted;
-  if (topic->places_by_key && publish->record.key.length) {
+  if (topic->partitions_by_key && publish->record.key.length) {
     return publish_place_by_key(publish, topic);
   }
   /* Checked again since the topic has changed: its turn stands. */
@@ -235,7 +235,7 @@ static enum produce_verdict check_record(struct publish *publish, const struct t
   if (verdict != PRODUCE_PASSED) return verdict;
   if (given->internal_txn_publish) {
     call_fail_command(publish->call, "internal_txn_publish_forbidden");
-    return PRODUCE_REFUSED;
+    return PRODUCE_REJECTED;
   }
   verdict = publish_check_write_access(publish, topic);
   if (verdict == PRODUCE_PASSED) verdict = publish_check_idempotent_acks(publish);

@@ -35,7 +35,7 @@ static enum produce_verdict batch_check_topic(struct publish *publish, const str
   }
   if (batch->record_count == 0) {
     call_fail_command(publish->call, "empty_messages");
-    return PRODUCE_REFUSED;
+    return PRODUCE_REJECTED;
   }
   verdict = publish_check_idempotent_acks(publish);
   if (verdict != PRODUCE_PASSED) return verdict;

@@ -20,7 +20,7 @@ static void topic_change(struct call *call, const struct control_statement *stat
                          void (*answer)(struct call *call, const PGresult *rows),
                          const struct db_value *values) {
   call->answer_rows = answer;
-  request_ask(&call->request, statement, values, topic_on_changed);
+  request_query(&call->request, statement, values, topic_on_changed);
 }
 
 /* ------------------------------------------------------------------ CREATE */

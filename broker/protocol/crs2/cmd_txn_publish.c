@@ -53,7 +53,7 @@ bool txn_publish_answer(struct publish *publish, const struct append_result *res
 static int32_t choose_partition(const struct publish *publish, const struct topic *topic) {
   const struct append_transaction *transaction = &publish->transaction;
   if (transaction->requested_partition >= 0) return transaction->requested_partition;
-  if (topic->places_by_key && publish->record.key.length) {
+  if (topic->partitions_by_key && publish->record.key.length) {
     return publish_place_by_key(publish, topic);
   }
   uint64_t turn = (uint64_t)transaction->client_sequence - 1 + (uint64_t)publish->producer_epoch +

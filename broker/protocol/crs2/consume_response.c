@@ -65,13 +65,13 @@ struct record consume_answer_convert(const struct log_record *record) {
 
 /* Adds the records of a source. Returns the offset of the first that the batch has no room for, or
  * -1. */
-static int64_t add_source(struct batch_writer *writer, const struct follow *follow,
+static int64_t add_source(struct batch_writer *writer, const struct fetcher *fetcher,
                           const struct visible *visible, int64_t end_offset, struct buffer *json) {
   struct visible_iterator iterator;
   struct log_record record;
   visible_iterator_begin(&iterator, visible);
   while (visible_iterator_next(&iterator, &record)) {
-    if (writer->count >= follow->max_records || record.offset >= end_offset) return record.offset;
+    if (writer->count >= fetcher->max_records || record.offset >= end_offset) return record.offset;
     const struct batch_writer saved = *writer;
     size_t length = writer->out->length;
     struct record wire = consume_answer_convert(&record);
@@ -81,26 +81,26 @@ static int64_t add_source(struct batch_writer *writer, const struct follow *foll
     if (batch->transaction_id) add_transaction(batch, &wire, control);
     if (batch_writer_add(writer, &wire) != NULL) return record.offset;
     size_t size = writer->out->length - writer->start;
-    if (writer->count > 1 && size > follow->max_bytes) {
+    if (writer->count > 1 && size > fetcher->max_bytes) {
       writer->out->length = length; /* it goes first in the next answer */
       *writer = saved;
       return record.offset;
     }
-    if (size > follow->max_bytes) return record.offset + 1;
+    if (size > fetcher->max_bytes) return record.offset + 1;
   }
   return -1;
 }
 
-struct follow_place consume_answer_build(const struct follow *follow, struct slice topic,
-                                         int32_t partition, int64_t end_offset,
-                                         struct buffer *out) {
+struct fetcher_position consume_answer_build(const struct fetcher *fetcher, struct slice topic,
+                                             int32_t partition, int64_t end_offset,
+                                             struct buffer *out) {
   struct batch_writer writer;
   batch_writer_begin(&writer, out, topic, partition);
-  struct follow_place rest = {.offset = -1};
+  struct fetcher_position rest = {.offset = -1};
   struct buffer json = {0};
-  for (; rest.source < follow->source_count; rest.source++) {
-    const struct visible *visible = &follow->sources[rest.source].visible;
-    rest.offset = add_source(&writer, follow, visible, end_offset, &json);
+  for (; rest.source < fetcher->source_count; rest.source++) {
+    const struct visible *visible = &fetcher->sources[rest.source].visible;
+    rest.offset = add_source(&writer, fetcher, visible, end_offset, &json);
     if (rest.offset >= 0) break;
   }
   batch_writer_finish(&writer);

@@ -14,7 +14,8 @@ struct record consume_answer_convert(const struct log_record *record);
 /* Appends the batch of what was gathered below `end_offset`: at most max_records and max_bytes of
  * the follower, but at least one record if there is any. Returns the first record that did not go
  * in. Changes nothing of the follower, so it may run on a worker thread. */
-struct follow_place consume_answer_build(const struct follow *follow, struct slice topic,
-                                         int32_t partition, int64_t end_offset, struct buffer *out);
+struct fetcher_position consume_answer_build(const struct fetcher *fetcher, struct slice topic,
+                                             int32_t partition, int64_t end_offset,
+                                             struct buffer *out);
 
 #endif

@@ -52,7 +52,7 @@ bool publish_take_record(struct publish *publish) __attribute__((warn_unused_res
 /* Where the topic's partitioner puts the key. */
 static inline int32_t publish_place_by_key(const struct publish *publish,
                                            const struct topic *topic) {
-  uint64_t hash = topic->places_by_murmur2 ? publish->key_murmur2 : publish->key_hash;
+  uint64_t hash = topic->partitions_by_murmur2 ? publish->key_murmur2 : publish->key_hash;
   return (int32_t)(hash % (uint64_t)topic->partition_count);
 }
 
@@ -71,12 +71,12 @@ bool publish_fits_frame(const struct log_record *record);
 extern const char publish_too_large[]; /* the reason, with broker_error, when it does not */
 
 /* Refuses, or has the definition read first when it was a cached one. */
-#define PUBLISH_REFUSE(publish, ...)                           \
-  do {                                                         \
-    if (!(publish)->produce.is_fresh) return PRODUCE_DOUBTFUL; \
-    (publish)->call->is_refused = true;                        \
-    call_fail((publish)->call, __VA_ARGS__);                   \
-    return PRODUCE_REFUSED;                                    \
+#define PUBLISH_REFUSE(publish, ...)                               \
+  do {                                                             \
+    if (!(publish)->produce.is_fresh) return PRODUCE_RELOAD_TOPIC; \
+    (publish)->call->is_refused = true;                            \
+    call_fail((publish)->call, __VA_ARGS__);                       \
+    return PRODUCE_REJECTED;                                       \
   } while (0)
 
 /* Checks that several make, each in its own order. */

@@ -63,11 +63,11 @@ struct push {
   enum push_step step;
   int64_t begun_at_us;
 
-  struct follow follow;
-  struct follow_source source;
+  struct fetcher fetcher;
+  struct fetcher_source source;
   struct worker_job job;
   struct buffer frame;
-  struct follow_place rest; /* what did not go into the frame */
+  struct fetcher_position rest; /* what did not go into the frame */
   const char *encode_refusal;
 
   struct ev_timer timer;
@@ -81,7 +81,7 @@ struct push {
 static void push_free_when_idle(struct push *push) {
   if (push->client || push->step == STEP_FOLLOWING || push->step == STEP_BUILDING) return;
   push->crs2->unfinished--;
-  follow_end(&push->follow);
+  fetcher_end(&push->fetcher);
   buffer_release(&push->frame);
   free(push->group);
   free(push);
@@ -90,7 +90,7 @@ static void push_free_when_idle(struct push *push) {
 /* Takes the push out of everything that could call it, but for what is in progress. */
 static void push_detach(struct push *push) {
   push->client = NULL;
-  follow_hurry(&push->follow);
+  fetcher_stop_waiting(&push->fetcher);
   ev_timer_stop(push->crs2->loop, &push->timer);
   DL_DELETE(push->crs2->pushes, push);
   push->crs2->open_push_count--;
@@ -105,12 +105,12 @@ static const char *push_encode(const struct push *push, enum frame_status status
 
 /* Sends the close frame and lets go of the connection. */
 static void push_close(struct push *push, const char *reason) {
-  const struct follow_source *source = &push->source;
+  const struct fetcher_source *source = &push->source;
   struct client *client = push->client;
   struct buffer text = {0}, frame = {0};
   buffer_append_format(&text, "STREAM_CONTROL type=CLOSE reason=%s offset=%lld", reason,
                        source->offset < 0 ? 0 : (long long)source->offset);
-  if (source->status == FOLLOW_OUT_OF_RANGE || source->status == FOLLOW_TRUNCATED) {
+  if (source->status == FETCHER_OUT_OF_RANGE || source->status == FETCHER_TRUNCATED) {
     buffer_append_format(&text, " requested=%lld earliest=%lld latest=%lld",
                          (long long)source->offset, (long long)source->earliest_offset,
                          (long long)source->end_offset);
@@ -150,7 +150,7 @@ static void push_send_frame(struct push *push, struct buffer *frame) {
 
 static void push_limit_frame(struct push *push) {
   bool is_tight = push->crs2->budget->used > push->crs2->budget->limit / 2;
-  push->follow.max_bytes = is_tight ? FRAME_BYTES_WHEN_TIGHT : FRAME_BYTES;
+  push->fetcher.max_bytes = is_tight ? FRAME_BYTES_WHEN_TIGHT : FRAME_BYTES;
 }
 
 static void push_on_drained(struct push *push) {
@@ -158,7 +158,7 @@ static void push_on_drained(struct push *push) {
   if (push->step != STEP_WRITING) return; /* a keep-alive has left */
   push->step = STEP_FOLLOWING;
   push_limit_frame(push);
-  follow_next(&push->follow);
+  fetcher_next(&push->fetcher);
 }
 
 static struct push *push_of_job(struct worker_job *job) {
@@ -171,7 +171,7 @@ static void push_build_frame(struct worker_job *job) {
   struct frame_header header = push->header;
   header.status = FRAME_OK;
   size_t start = frame_begin(&push->frame);
-  push->rest = consume_answer_build(&push->follow, slice_text(push->source.topic->name),
+  push->rest = consume_answer_build(&push->fetcher, slice_text(push->source.topic->name),
                                     push->source.partition, INT64_MAX, &push->frame);
   push->encode_refusal = frame_finish(&push->frame, start, &header);
 }
@@ -184,7 +184,7 @@ static void push_on_built(struct worker_job *job) {
   } else if (push->encode_refusal) {
     push_fail(push, push->encode_refusal);
   } else {
-    follow_settle(&push->follow, push->rest);
+    fetcher_advance(&push->fetcher, push->rest);
     push_send_frame(push, &push->frame);
   }
 }
@@ -193,7 +193,7 @@ static void push_start_building(struct push *push) {
   push->step = STEP_BUILDING;
   push->job.run = push_build_frame;
   push->job.done = push_on_built;
-  if (push->follow.bytes > LARGE_FRAME_BYTES) {
+  if (push->fetcher.bytes > LARGE_FRAME_BYTES) {
     worker_pool_submit(push->crs2->workers, &push->job);
     return;
   }
@@ -201,29 +201,29 @@ static void push_start_building(struct push *push) {
   push_on_built(&push->job);
 }
 
-static void push_on_ready(struct follow *follow) {
-  struct push *push = (struct push *)((char *)follow - offsetof(struct push, follow));
+static void push_on_ready(struct fetcher *fetcher) {
+  struct push *push = (struct push *)((char *)fetcher - offsetof(struct push, fetcher));
   push->step = STEP_WRITING; /* whatever it will be */
   if (push->client == NULL) {
     push_free_when_idle(push);
     return;
   }
   switch (push->source.status) {
-    case FOLLOW_OK:
+    case FETCHER_OK:
       push_start_building(push);
       break;
-    case FOLLOW_OUT_OF_RANGE:
-    case FOLLOW_TRUNCATED:
+    case FETCHER_OUT_OF_RANGE:
+    case FETCHER_TRUNCATED:
       push_close(push, "offset_out_of_range");
       break;
-    case FOLLOW_GONE:
+    case FETCHER_TOPIC_GONE:
       push_close(push, "removed");
       break;
-    case FOLLOW_DENIED:
+    case FETCHER_DENIED:
       push_close_denied(push);
       break;
     default:
-      push_fail(push, follow->reason);
+      push_fail(push, fetcher->reason);
   }
 }
 
@@ -232,7 +232,7 @@ static void push_start_following(struct push *push) {
   push_limit_frame(push);
   push->source.epoch_rule = EPOCH_VALIDATE;
   push->source.leader_epoch = topic_leader_epoch(push->source.topic, push->source.partition);
-  follow_begin(&push->follow, push->client->principal, client_peer(push->client));
+  fetcher_begin(&push->fetcher, push->client->principal, client_peer(push->client));
 }
 
 static void push_on_event(struct client_push *client_push, enum push_event event) {
@@ -312,10 +312,10 @@ static void push_announce(struct push *push) {
   push->serial = ++last_serial;
   struct buffer text = {0};
   buffer_append_format(&text, PUSH_ANNOUNCEMENT "%s %llu %d %s %s",
-                       announce_sender(push->crs2->announce), (unsigned long long)push->serial,
+                       notifier_sender(push->crs2->notifier), (unsigned long long)push->serial,
                        push->source.partition, push->source.topic->name, push->group);
   buffer_append_u8(&text, 0);
-  bool is_heard = announce_control(push->crs2->announce, (const char *)text.data);
+  bool is_heard = notify_control(push->crs2->notifier, (const char *)text.data);
   buffer_release(&text);
   if (!is_heard) push_start_following(push);
 }
@@ -327,7 +327,7 @@ void push_hear(void *front_end, const char *text) {
   for (unsigned i = 0; i < WORDS; i++) {
     if (!text_take_item(&rest, ' ', &words[i])) return;
   }
-  bool is_own = slice_equals_text(words[SENDER], announce_sender(crs2->announce));
+  bool is_own = slice_equals_text(words[SENDER], notifier_sender(crs2->notifier));
   uint64_t serial = strtoull((const char *)words[SERIAL].data, NULL, 10);
   long partition = strtol((const char *)words[PARTITION].data, NULL, 10);
   struct push *push, *next;
@@ -345,7 +345,7 @@ void push_hear(void *front_end, const char *text) {
 static void push_begin(struct reading *reading) {
   struct call *call = reading->call;
   struct crs2 *crs2 = call->crs2;
-  const struct follow_source *found = &reading->follow.sources[0];
+  const struct fetcher_source *found = &reading->fetcher.sources[0];
   struct push *push, *next;
   DL_FOREACH_SAFE(crs2->pushes, push, next) {
     if (push_is_of(push, call->arguments.topic, found->partition, reading->group)) {
@@ -364,14 +364,14 @@ static void push_begin(struct reading *reading) {
   push->group = memory_copy_text(arena_copy_text(&call->arena, reading->group));
   push->source = *found;
   topic_retain(found->topic);
-  push->follow = (struct follow){.node = crs2->follow,
-                                 .sources = &push->source,
-                                 .source_count = 1,
-                                 .below_stable = reading->follow.below_stable,
-                                 .only_committed = reading->follow.only_committed,
-                                 .max_records = reading->follow.max_records,
-                                 .until_us = FOLLOW_FOR_EVER,
-                                 .on_ready = push_on_ready};
+  push->fetcher = (struct fetcher){.node = crs2->fetcher,
+                                   .sources = &push->source,
+                                   .source_count = 1,
+                                   .below_stable = reading->fetcher.below_stable,
+                                   .only_committed = reading->fetcher.only_committed,
+                                   .max_records = reading->fetcher.max_records,
+                                   .until_us = FETCHER_FOREVER,
+                                   .on_ready = push_on_ready};
   push->begun_at_us = push->sent_at_us = push->progress_at_us = clock_monotonic_us();
   ev_timer_init(&push->timer, push_on_timer, 0., 0.);
   push->timer.data = push;
@@ -389,14 +389,14 @@ static void push_begin(struct reading *reading) {
 static void push_on_found(struct reading *reading) {
   struct call *call = reading->call;
   const struct arguments *given = &call->arguments;
-  struct follow_source *source = &reading->follow.sources[0];
+  struct fetcher_source *source = &reading->fetcher.sources[0];
   if (call->crs2->open_push_count >= call->crs2->config->max_stream_connections) {
     call_fail(call, "command_failed", FIELD_TEXT("reason", "max_stream_connections is reached"));
   } else if (call->session == NULL) {
     call_fail_plain(call, "request_cancelled"); /* nobody is left to hear it */
   } else {
     bool has_start = reading->starts[0].committed >= 0 || call_field(call, "offset").length;
-    if (!has_start && given->offset_reset.length) source->offset = FOLLOW_FROM_LATEST;
+    if (!has_start && given->offset_reset.length) source->offset = FETCHER_FROM_LATEST;
     push_begin(reading);
   }
 }
@@ -413,7 +413,7 @@ void push_note_commit(struct crs2 *crs2, struct slice group, int64_t log_id, int
                       int64_t next_offset) {
   struct push *push;
   DL_FOREACH(crs2->pushes, push) {
-    struct follow_source *source = &push->source;
+    struct fetcher_source *source = &push->source;
     if (source->topic->log_id != log_id || source->partition != partition) continue;
     if (source->offset < next_offset && slice_equals_text(group, push->group)) {
       source->offset = next_offset;

@@ -17,7 +17,7 @@
 
 static void reading_release(struct call *call) {
   struct reading *reading = call->state;
-  follow_end(&reading->follow);
+  fetcher_end(&reading->fetcher);
 }
 
 void *reading_create(struct call *call, size_t size, void (*on_found)(struct reading *reading)) {
@@ -25,18 +25,18 @@ void *reading_create(struct call *call, size_t size, void (*on_found)(struct rea
   reading->call = call;
   reading->on_found = on_found;
   reading->request_bytes = call->charged;
-  reading->follow.node = call->crs2->follow;
-  reading->follow.deadline_us = call->deadline_us;
-  reading->follow.below_stable = reading->follow.only_committed =
+  reading->fetcher.node = call->crs2->fetcher;
+  reading->fetcher.deadline_us = call->deadline_us;
+  reading->fetcher.below_stable = reading->fetcher.only_committed =
       !slice_equals_text(call->arguments.isolation, "read_uncommitted");
-  reading->follow.max_records = call->arguments.max_records;
+  reading->fetcher.max_records = call->arguments.max_records;
   call->state = reading;
   call->on_free = reading_release;
   return reading;
 }
 
 void reading_charge(struct reading *reading, size_t copies) {
-  call_set_charge(reading->call, reading->request_bytes + (1 + copies) * reading->follow.bytes);
+  call_set_charge(reading->call, reading->request_bytes + (1 + copies) * reading->fetcher.bytes);
 }
 
 /* ------------------------------------------------------------------ refusals */
@@ -62,7 +62,7 @@ static void reading_fail_unavailable(struct call *call, bool is_late, bool is_fi
 }
 
 static void reading_look_again(struct reading *reading) {
-  follow_end(&reading->follow);
+  fetcher_end(&reading->fetcher);
   if (++reading->rounds > MAX_ROUNDS) {
     reading_fail_unavailable(reading->call, false, false, "the topic keeps changing");
   } else {
@@ -71,26 +71,26 @@ static void reading_look_again(struct reading *reading) {
 }
 
 bool reading_is_done(struct reading *reading) {
-  struct follow *follow = &reading->follow;
+  struct fetcher *fetcher = &reading->fetcher;
   struct call *call = reading->call;
   unsigned i = 0;
-  call->waited_us += follow->waited_us;
-  while (i < follow->source_count && follow->sources[i].status == FOLLOW_OK) i++;
-  if (i == follow->source_count) return true;
-  const struct follow_source *source = &follow->sources[i];
-  if (source->status == FOLLOW_GONE) {
+  call->waited_us += fetcher->waited_us;
+  while (i < fetcher->source_count && fetcher->sources[i].status == FETCHER_OK) i++;
+  if (i == fetcher->source_count) return true;
+  const struct fetcher_source *source = &fetcher->sources[i];
+  if (source->status == FETCHER_TOPIC_GONE) {
     reading_look_again(reading);
-  } else if (source->status == FOLLOW_DENIED) {
+  } else if (source->status == FETCHER_DENIED) {
     reading_fail_denied(reading);
-  } else if (source->status == FOLLOW_OUT_OF_RANGE || source->status == FOLLOW_TRUNCATED) {
+  } else if (source->status == FETCHER_OUT_OF_RANGE || source->status == FETCHER_TRUNCATED) {
     unsigned long long requested = reading->starts[i].requested;
     call_fail(call, "OFFSET_OUT_OF_RANGE",
               FIELD_TEXT("requested", arena_format(&call->arena, "%llu", requested)),
               FIELD_NUMBER(call, "earliest", source->earliest_offset),
               FIELD_NUMBER(call, "latest", source->end_offset));
   } else {
-    reading_fail_unavailable(call, source->status == FOLLOW_TIMED_OUT,
-                             source->status == FOLLOW_FAILED, follow->reason);
+    reading_fail_unavailable(call, source->status == FETCHER_TIMED_OUT,
+                             source->status == FETCHER_FAILED, fetcher->reason);
   }
   return false;
 }
@@ -109,7 +109,7 @@ static void reading_on_committed(struct offset_lookup *request, enum control_sta
   }
   start->committed = next_offset < INT64_MAX ? next_offset : INT64_MAX - 1;
   if (next_offset >= 0) {
-    reading->follow.sources[start - reading->starts].offset = start->committed;
+    reading->fetcher.sources[start - reading->starts].offset = start->committed;
     start->requested = (uint64_t)start->committed;
   }
   if (--reading->starts_pending > 0) return;
@@ -123,7 +123,7 @@ static void reading_on_committed(struct offset_lookup *request, enum control_sta
 
 static void reading_find_starts(struct reading *reading) {
   struct call *call = reading->call;
-  unsigned count = reading->follow.source_count;
+  unsigned count = reading->fetcher.source_count;
   reading->starts = arena_allocate_zeroed(&call->arena, count * sizeof *reading->starts);
   for (unsigned i = 0; i < count; i++) {
     reading->starts[i].requested = (uint64_t)call->arguments.offset;
@@ -137,7 +137,7 @@ static void reading_find_starts(struct reading *reading) {
     struct reading_start *start = &reading->starts[i];
     start->reading = reading;
     start->request = (struct offset_lookup){.group = reading->group,
-                                            .log_id = reading->follow.sources[i].topic->log_id,
+                                            .log_id = reading->fetcher.sources[i].topic->log_id,
                                             .partition = (int32_t)call->arguments.partition,
                                             .deadline_us = call->deadline_us,
                                             .on_done = reading_on_committed};
@@ -159,17 +159,17 @@ static bool allows(const struct reading *reading, const struct topic *topic) {
 /* Takes the topics in order and makes checks 13 and 14 for each. */
 static void reading_take_topics(struct reading *reading, struct topic **topics, unsigned count) {
   struct call *call = reading->call;
-  struct follow *follow = &reading->follow;
+  struct fetcher *fetcher = &reading->fetcher;
   int64_t partition = call->arguments.partition;
   /* Nothing lies beyond a bigint, so such an offset is one beyond the end. */
   uint64_t offset = (uint64_t)call->arguments.offset;
   if (offset >= INT64_MAX) offset = INT64_MAX - 1;
-  follow->sources = arena_allocate_zeroed(&call->arena, count * sizeof *follow->sources);
+  fetcher->sources = arena_allocate_zeroed(&call->arena, count * sizeof *fetcher->sources);
   for (unsigned i = 0; i < count; i++) {
-    follow->sources[i] = (struct follow_source){.topic = topic_retain(topics[i]),
-                                                .partition = (int32_t)partition,
-                                                .offset = (int64_t)offset};
-    follow->source_count++;
+    fetcher->sources[i] = (struct fetcher_source){.topic = topic_retain(topics[i]),
+                                                  .partition = (int32_t)partition,
+                                                  .offset = (int64_t)offset};
+    fetcher->source_count++;
     if (!has_partition(reading, topics[i])) {
       call_fail(call, "partition_not_found", FIELD_NUMBER(call, "partition", partition));
       return;

@@ -33,7 +33,7 @@ struct reading {
   void (*on_found)(struct reading *reading);
 
   struct reading_start *starts; /* one a source */
-  struct follow follow;
+  struct fetcher fetcher;
 
   /* private to protocol/crs2/reading.c */
   size_t request_bytes; /* of the memory budget, for the request itself */
@@ -53,8 +53,8 @@ void *reading_create(struct call *call, size_t size, void (*on_found)(struct rea
 /* Calls `on_found`, or fails the call. */
 void reading_find(struct reading *reading);
 
-static inline struct reading *reading_of(struct follow *follow) {
-  return (struct reading *)((char *)follow - offsetof(struct reading, follow));
+static inline struct reading *reading_of(struct fetcher *fetcher) {
+  return (struct reading *)((char *)fetcher - offsetof(struct reading, fetcher));
 }
 
 /* In the follower's on_ready(): whether it has succeeded. Else the call was failed, or the topics

@@ -42,11 +42,11 @@ static void session_look_at_handshake(struct session *session, struct next_reque
   next->length = FRAME_HEADER_SIZE;
   if (input.length < FRAME_HEADER_SIZE) return;
   struct frame_header *header = &session->header;
-  next->refusal = frame_decode_header(input.data, COMPRESSION_NONE, NUMBERING_STANDARD, header);
-  if (next->refusal) return;
-  if (header->kind != FRAME_NEGOTIATION_REQUEST) next->refusal = "no negotiation request";
+  next->error = frame_decode_header(input.data, COMPRESSION_NONE, NUMBERING_STANDARD, header);
+  if (next->error) return;
+  if (header->kind != FRAME_NEGOTIATION_REQUEST) next->error = "no negotiation request";
   if (header->encoded_length > HANDSHAKE_MAX_PAYLOAD) {
-    next->refusal = "the negotiation request is too long";
+    next->error = "the negotiation request is too long";
   }
   next->length += header->encoded_length;
   next->is_known = true;
@@ -83,11 +83,11 @@ static void session_take_handshake(struct session *session) {
   struct buffer answer = {0};
   const char *reason = session_negotiate(session, slice_of(encoded, length), &answer);
   if (reason) {
-    client_cut_off((struct client *)session, reason);
+    client_disconnect((struct client *)session, reason);
   } else {
     connection_consume(session->connection, FRAME_HEADER_SIZE + length);
     connection_write(session->connection, &answer);
-    client_greeted((struct client *)session);
+    client_handshake_done((struct client *)session);
   }
   buffer_release(&answer);
 }
@@ -99,7 +99,7 @@ static void session_take_handshake(struct session *session) {
 static void session_look(struct client *client, struct next_request *next) {
   struct session *session = (struct session *)client;
   struct frame_header *header = &session->header;
-  if (session->state == CLIENT_GREETING) {
+  if (session->state == CLIENT_HANDSHAKE) {
     session_look_at_handshake(session, next);
     return;
   }
@@ -107,13 +107,12 @@ static void session_look(struct client *client, struct next_request *next) {
     struct slice input = connection_input(session->connection);
     next->length = FRAME_HEADER_SIZE;
     if (input.length < FRAME_HEADER_SIZE) return;
-    next->refusal =
-        frame_decode_header(input.data, session->compression, session->numbering, header);
-    if (next->refusal == NULL && header->kind != FRAME_REQUEST) next->refusal = "not a request";
-    if (next->refusal) return;
+    next->error = frame_decode_header(input.data, session->compression, session->numbering, header);
+    if (next->error == NULL && header->kind != FRAME_REQUEST) next->error = "not a request";
+    if (next->error) return;
     session->command = command_find(command_from_wire(session->numbering, header->command));
     if (session->command == NULL) {
-      next->refusal = "not a command";
+      next->error = "not a command";
       return;
     }
     connection_consume(session->connection, FRAME_HEADER_SIZE);
@@ -170,7 +169,7 @@ static void session_on_read(struct worker_job *job) {
 
 static void session_begin(struct client *client) {
   struct session *session = (struct session *)client;
-  if (session->state == CLIENT_GREETING) {
+  if (session->state == CLIENT_HANDSHAKE) {
     session_take_handshake(session);
     return;
   }
@@ -193,14 +192,15 @@ static void session_begin(struct client *client) {
 
 /* ------------------------------------------------------------------ the protocol */
 
-static const struct news crs2_news[] = {{PUSH_ANNOUNCEMENT, push_hear}, {NULL, NULL}};
+static const struct notification_handler crs2_news[] = {{PUSH_ANNOUNCEMENT, push_hear},
+                                                        {NULL, NULL}};
 
 const struct protocol crs2_protocol = {
     .magic = "CRS2",
     .front_end_size = sizeof(struct crs2),
     .client_size = sizeof(struct session),
-    .news = crs2_news,
-    .look = session_look,
+    .notifications = crs2_news,
+    .peek = session_look,
     .begin = session_begin,
     .free_client = session_free,
     .free_request = call_free_request,

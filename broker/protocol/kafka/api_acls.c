@@ -75,7 +75,7 @@ static void describe_acls_on_rows(struct request *base, const struct control_res
   response->resources.count = 0;
   struct describe_acls_response_resources *resource = NULL;
   for (int row = 0; row < count; row++) {
-    if (!acl_filter_fits(filter, rows, row)) continue;
+    if (!acl_filter_matches(filter, rows, row)) continue;
     const struct acl_message shown = acl_entry_show(&acl_numbers, rows, row);
     if (last < 0 || !is_same_resource(rows, last, row)) {
       resource = &response->resources.items[response->resources.count++];
@@ -175,12 +175,12 @@ static void delete_acls_list(struct kafka_call *call, const PGresult *rows,
                              const struct acl_filter *filter, struct acl_change *change,
                              struct delete_acls_response_filter_results *answer) {
   int count = PQntuples(rows), fitting = 0;
-  for (int row = 0; row < count; row++) fitting += acl_filter_fits(filter, rows, row);
+  for (int row = 0; row < count; row++) fitting += acl_filter_matches(filter, rows, row);
   KAFKA_ARRAY(call, answer->matching_acls, delete_acls_response_filter_results_matching_acls,
               fitting);
   answer->matching_acls.count = 0;
   for (int row = 0; row < count; row++) {
-    if (!acl_filter_fits(filter, rows, row)) continue;
+    if (!acl_filter_matches(filter, rows, row)) continue;
     const struct acl_message shown = acl_entry_show(&acl_numbers, rows, row);
     answer->matching_acls.items[answer->matching_acls.count++] =
         (struct delete_acls_response_filter_results_matching_acls){

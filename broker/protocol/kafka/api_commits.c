@@ -28,7 +28,7 @@ static enum kafka_error commits_check_group(const struct kafka_call *call, struc
 /* ------------------------------------------------------------------ OffsetCommit */
 
 struct commit_call {
-  struct group_commit; /* first */
+  struct group_offsets; /* first */
   /* Not NULL: they are the group's only when this transaction commits. */
   const struct txn_offset_commit_request *staged;
   struct topic_set set;
@@ -73,9 +73,9 @@ static void commit_answer(struct kafka_call *call, enum kafka_error error) {
   kafka_answer(call);
 }
 
-static void commit_on_done(struct request *request, enum peer_status status) {
+static void commit_on_done(struct request *request, enum classic_status status) {
   struct kafka_call *call = (struct kafka_call *)request;
-  if (status == PEER_UNKNOWN_GROUP) {
+  if (status == CLASSIC_UNKNOWN_GROUP) {
     commit_answer(call, call->version >= 9 ? KAFKA_GROUP_ID_NOT_FOUND : KAFKA_ILLEGAL_GENERATION);
   } else {
     commit_answer(call, kafka_group_error(status));
@@ -92,10 +92,10 @@ static void commit_stage(struct request *base) {
   struct kafka_call *call = (struct kafka_call *)base;
   const struct commit_call *commit = call->state;
   const struct txn_offset_commit_request *request = commit->staged;
-  const struct producer_session session = {request->transactional_id, request->producer_id,
-                                           request->producer_epoch};
-  producer_session_stage(base, &session, call->version >= BEGINS_TRANSACTIONS,
-                         (const struct group_commit *)commit, commit_on_staged);
+  const struct txn_producer session = {request->transactional_id, request->producer_id,
+                                       request->producer_epoch};
+  txn_producer_add_offsets(base, &session, call->version >= BEGINS_TRANSACTIONS,
+                           (const struct group_offsets *)commit, commit_on_staged);
 }
 
 static enum kafka_error commit_add(struct commit_call *commit, const struct topic_set_item *topic,
@@ -106,8 +106,8 @@ static enum kafka_error commit_add(struct commit_call *commit, const struct topi
   }
   if (row->committed_metadata.length > MOST_METADATA) return KAFKA_OFFSET_METADATA_TOO_LARGE;
   if (!kafka_text_is_storable(row->committed_metadata)) return KAFKA_INVALID_REQUEST;
-  group_commit_add((struct group_commit *)commit, topic->topic->log_id, row->partition_index,
-                   row->committed_offset, row->committed_leader_epoch, row->committed_metadata);
+  group_offsets_add((struct group_offsets *)commit, topic->topic->log_id, row->partition_index,
+                    row->committed_offset, row->committed_leader_epoch, row->committed_metadata);
   return KAFKA_NONE;
 }
 
@@ -124,7 +124,7 @@ static void commit_on_topics(struct request *base) {
       response->topics.items[t].partitions.items[p].error_code = (int16_t)error;
     }
   }
-  group_commit_begin(&call->request, (struct group_commit *)commit);
+  group_offsets_commit(&call->request, (struct group_offsets *)commit);
 }
 
 static void commit_begin(struct kafka_call *call, bool by_id,
@@ -139,10 +139,10 @@ static void commit_begin(struct kafka_call *call, bool by_id,
   commit->generation = request->generation_id_or_member_epoch;
   commit->on_done = commit_on_done;
   commit->staged = staged;
-  if (staged) commit->ask = commit_stage;
+  if (staged) commit->query = commit_stage;
   kafka_topics_begin(&commit->set, call, USE_READ, request->topics.count);
   commit->set.on_done = commit_on_topics;
-  commit->set.error_while_away = KAFKA_COORDINATOR_NOT_AVAILABLE;
+  commit->set.error_if_unavailable = KAFKA_COORDINATOR_NOT_AVAILABLE;
   KAFKA_ARRAY(call, response->topics, offset_commit_response_topics, request->topics.count);
   for (int32_t t = 0; t < request->topics.count; t++) {
     const struct offset_commit_request_topics *topic = &request->topics.items[t];
@@ -320,7 +320,7 @@ static void fetch_offsets_look_at_all(struct kafka_call *call, const PGresult *r
   fetch->rows = rows;
   kafka_topics_begin(&fetch->set, call, USE_READ, count);
   fetch->set.on_done = fetch_offsets_take_all;
-  fetch->set.error_while_away = KAFKA_COORDINATOR_NOT_AVAILABLE;
+  fetch->set.error_if_unavailable = KAFKA_COORDINATOR_NOT_AVAILABLE;
   for (int row = 0, place = 0; place < count; place++) {
     fetch->set.items[place].name = db_get_bytes(rows, row, POSITION_TOPIC);
     row = fetch_offsets_skip_topic(rows, row);
@@ -420,10 +420,10 @@ static void fetch_offsets_on_topics(struct request *base) {
   }
   struct slice logs = db_array_keep(&log_ids, &call->arena);
   struct slice numbers = db_array_keep(&partitions, &call->arena);
-  request_ask(&call->request, &committed_positions,
-              DB_VALUES(db_text(wanted->group_id), is_all ? DB_NULL : db_text(logs),
-                        is_all ? DB_NULL : db_text(numbers)),
-              fetch_offsets_on_rows);
+  request_query(&call->request, &committed_positions,
+                DB_VALUES(db_text(wanted->group_id), is_all ? DB_NULL : db_text(logs),
+                          is_all ? DB_NULL : db_text(numbers)),
+                fetch_offsets_on_rows);
 }
 
 static void fetch_offsets_answer_old(struct kafka_call *call,
@@ -465,7 +465,7 @@ static void fetch_offsets_next(struct kafka_call *call) {
     if (answer->error_code) continue;
     kafka_topics_begin(&fetch->set, call, USE_READ, wanted->topics.count);
     fetch->set.on_done = fetch_offsets_on_topics;
-    fetch->set.error_while_away = KAFKA_COORDINATOR_NOT_AVAILABLE;
+    fetch->set.error_if_unavailable = KAFKA_COORDINATOR_NOT_AVAILABLE;
     for (int32_t t = 0; t < wanted->topics.count; t++) {
       fetch->set.items[t].name = wanted->topics.items[t].name;
       if (call->version >= NAMES_BY_ID) {

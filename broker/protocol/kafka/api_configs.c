@@ -243,7 +243,7 @@ static void describe_on_topics(struct request *base, const struct control_result
   bool has_groups = names.count > 0;
   struct slice groups = db_array_keep(&names, &call->arena);
   if (has_groups) {
-    request_ask(base, &queue_settings, DB_VALUES(db_text(groups)), describe_on_groups);
+    request_query(base, &queue_settings, DB_VALUES(db_text(groups)), describe_on_groups);
   } else {
     describe_on_groups(base, settings);
   }
@@ -260,8 +260,8 @@ void kafka_handle_describe_configs(struct kafka_call *call) {
       db_array_add_bytes(&names, resource->resource_name);
     }
   }
-  request_ask(&call->request, &topic_configs_read,
-              DB_VALUES(db_text(db_array_keep(&names, &call->arena))), describe_on_topics);
+  request_query(&call->request, &topic_configs_read,
+                DB_VALUES(db_text(db_array_keep(&names, &call->arena))), describe_on_topics);
 }
 
 /* ------------------------------------------------------------------ altering */
@@ -414,10 +414,10 @@ static bool alter_begin_group(struct kafka_call *call,
   if (alter->request->validate_only || (resource->configs.count == 0 && !alter->replaces)) {
     return false;
   }
-  request_ask(&call->request, &queue_set,
-              DB_VALUES(db_text(resource->resource_name),
-                        db_number_if(start.data != NULL, slice_equals_text(start, LATEST))),
-              alter_on_group_done);
+  request_query(&call->request, &queue_set,
+                DB_VALUES(db_text(resource->resource_name),
+                          db_number_if(start.data != NULL, slice_equals_text(start, LATEST))),
+                alter_on_group_done);
   return true;
 }
 
@@ -445,7 +445,7 @@ static bool alter_begin(struct kafka_call *call, int32_t place) {
     row->error_message = slice_text(reason);
     return false;
   }
-  request_ask(
+  request_query(
       &call->request, &topic_configs_set,
       DB_VALUES(db_text(resource->resource_name), db_text(column_object), db_text(other_object),
                 db_text(slice_text(call->config->log_cleanup_policy)), db_number(alter->replaces),
@@ -503,7 +503,8 @@ void kafka_handle_incremental_alter_configs(struct kafka_call *call) {
   bool needs_settings = edited.count > 0;
   struct slice names = db_array_keep(&edited, &call->arena);
   if (needs_settings) {
-    request_ask(&call->request, &topic_configs_read, DB_VALUES(db_text(names)), alter_on_settings);
+    request_query(&call->request, &topic_configs_read, DB_VALUES(db_text(names)),
+                  alter_on_settings);
   } else {
     changes_go_on(&call->request);
   }

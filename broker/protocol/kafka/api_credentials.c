@@ -83,9 +83,9 @@ void kafka_handle_describe_user_scram_credentials(struct kafka_call *call) {
     }
   }
   struct slice wanted = db_array_keep(&names, &call->arena);
-  request_ask(&call->request, &user_credentials,
-              DB_VALUES(request->users.count <= 0 ? DB_NULL : db_text(wanted)),
-              credentials_on_rows);
+  request_query(&call->request, &user_credentials,
+                DB_VALUES(request->users.count <= 0 ? DB_NULL : db_text(wanted)),
+                credentials_on_rows);
 }
 
 /* ------------------------------------------------------------------ AlterUserScramCredentials */
@@ -143,10 +143,10 @@ static bool credential_begin(struct kafka_call *call, int32_t place) {
     credential_answer(call, place, KAFKA_UNACCEPTABLE_CREDENTIAL,
                       "4096 to 2000000 iterations and a salt of 16 to 64 bytes are needed");
   } else {
-    request_ask(&call->request, &set_credential,
-                DB_VALUES(db_text(wanted->name), db_number(is_sha512), db_text(wanted->salt),
-                          db_number(wanted->iterations), db_text(wanted->salted_password)),
-                credential_on_set);
+    request_query(&call->request, &set_credential,
+                  DB_VALUES(db_text(wanted->name), db_number(is_sha512), db_text(wanted->salt),
+                            db_number(wanted->iterations), db_text(wanted->salted_password)),
+                  credential_on_set);
     return true;
   }
   return false;

@@ -29,9 +29,9 @@
 #define KNOWS_STORAGE_ERROR 6
 
 struct kafka_following {
-  struct follow; /* first */
+  struct fetcher; /* first */
   struct kafka_call *call;
-  struct follow_source *places;
+  struct fetcher_source *places;
   unsigned place_count;
 };
 
@@ -56,7 +56,7 @@ struct fetch_call {
 
 static void following_free(struct kafka_following *following) {
   if (following == NULL) return;
-  follow_end((struct follow *)following);
+  fetcher_end((struct fetcher *)following);
   free(following->places);
   free(following);
 }
@@ -77,21 +77,21 @@ static void fetch_free(struct kafka_call *call) {
 
 /* ------------------------------------------------------------------ the answer */
 
-static enum kafka_error fetch_error(const struct kafka_call *call, enum follow_status status) {
+static enum kafka_error fetch_error(const struct kafka_call *call, enum fetcher_status status) {
   switch (status) {
-    case FOLLOW_OK:
-    case FOLLOW_TIMED_OUT:
+    case FETCHER_OK:
+    case FETCHER_TIMED_OUT:
       return KAFKA_NONE; /* there was nothing to read in time */
-    case FOLLOW_FENCED:
+    case FETCHER_FENCED:
       return KAFKA_FENCED_LEADER_EPOCH;
-    case FOLLOW_OUT_OF_RANGE:
+    case FETCHER_OUT_OF_RANGE:
       return KAFKA_OFFSET_OUT_OF_RANGE;
-    case FOLLOW_GONE:
+    case FETCHER_TOPIC_GONE:
       return call->version >= NAMES_BY_ID ? KAFKA_UNKNOWN_TOPIC_ID
                                           : KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
-    case FOLLOW_DENIED:
+    case FETCHER_DENIED:
       return KAFKA_TOPIC_AUTHORIZATION_FAILED;
-    case FOLLOW_UNAVAILABLE:
+    case FETCHER_UNAVAILABLE:
       return call->version < KNOWS_STORAGE_ERROR ? KAFKA_NOT_LEADER_OR_FOLLOWER
                                                  : KAFKA_STORAGE_ERROR;
     default:
@@ -138,11 +138,11 @@ static int64_t greater(int64_t a, int64_t b) {
 }
 
 /* `pieces` are the batches of the source. */
-static void fetch_fill(struct kafka_call *call, const struct follow_source *source,
+static void fetch_fill(struct kafka_call *call, const struct fetcher_source *source,
                        const struct slice *pieces,
                        struct fetch_response_responses_partitions *row) {
   const struct fetch_request *request = call->body;
-  if (source->status == FOLLOW_TRUNCATED) { /* KIP-595 */
+  if (source->status == FETCHER_TRUNCATED) { /* KIP-595 */
     fetch_fail(row, KAFKA_NONE);
     row->diverging_epoch.epoch = source->leader_epoch;
     row->diverging_epoch.end_offset = source->end_offset;
@@ -157,7 +157,7 @@ static void fetch_fill(struct kafka_call *call, const struct follow_source *sour
   /* Where the partition was not read, since others had filled the answer, the end is not known; one
    * record more than the client has keeps it from taking this for the end. */
   int64_t least = source->next_offset + !source->was_read;
-  row->high_watermark = greater(follow_end_of(source), least);
+  row->high_watermark = greater(fetcher_known_end(source), least);
   row->last_stable_offset = source->end_offset ? greater(source->stable_offset, source->next_offset)
                                                : row->high_watermark;
   row->log_start_offset = source->end_offset ? source->earliest_offset : -1;
@@ -175,18 +175,18 @@ static void fetch_keep(struct kafka_call *call, struct kafka_following *followin
   bool is_good =
       client != NULL && following->until_us != 0 && !((struct fetch_call *)call->state)->is_hurried;
   for (unsigned i = 0; i < following->place_count; i++) {
-    if (following->places[i].status != FOLLOW_OK) is_good = false;
+    if (following->places[i].status != FETCHER_OK) is_good = false;
   }
   if (is_good) {
-    follow_settle((struct follow *)following,
-                  (struct follow_place){.source = following->place_count});
+    fetcher_advance((struct fetcher *)following,
+                    (struct fetcher_position){.source = following->place_count});
     client->following = following;
   } else {
     following_free(following);
   }
 }
 
-static void fetch_answer(struct kafka_call *call) {
+static void fetch_rows(struct kafka_call *call) {
   struct fetch_call *fetch = call->state;
   struct fetch_response *response = call->response;
   struct kafka_following *following = fetch->following;
@@ -197,8 +197,8 @@ static void fetch_answer(struct kafka_call *call) {
     fetch_fill(call, &following->places[i], pieces, fetch->rows[i]);
     pieces += following->places[i].visible.part_count;
   }
-  response->throttle_time_ms = request_meter(&call->request, QUOTA_FETCHED, bytes);
-  buffer_reserve(&call->answer, bytes + BYTES_BESIDE);
+  response->throttle_time_ms = request_charge_quota(&call->request, QUOTA_FETCHED, bytes);
+  buffer_reserve(&call->output, bytes + BYTES_BESIDE);
   fetch_keep(call, following);
   kafka_answer(call);
 }
@@ -248,18 +248,18 @@ static void fetch_on_encoded(struct worker_job *job) {
     if (item->bytes.length == 0) continue;
     tail_cache_keep_rendering(call->front_end->cache, item->batch, &kafka_protocol, &item->bytes);
   }
-  fetch_answer(call);
+  fetch_rows(call);
 }
 
-static void fetch_on_ready(struct follow *follow) {
-  struct kafka_call *call = ((struct kafka_following *)follow)->call;
+static void fetch_on_ready(struct fetcher *fetcher) {
+  struct kafka_call *call = ((struct kafka_following *)fetcher)->call;
   call->on_cancel = NULL;
-  call->waited_us = follow->waited_us;
+  call->waited_us = fetcher->waited_us;
   call->job.run = fetch_encode;
   call->job.done = fetch_on_encoded;
   if (fetch_gather(call) > LARGE_BYTES) {
     /* Others must not count on the memory of what is gathered and of the answer. */
-    request_set_charge(&call->request, call->charged + 2 * follow->bytes);
+    request_set_charge(&call->request, call->charged + 2 * fetcher->bytes);
     worker_pool_submit(call->front_end->workers, &call->job);
   } else {
     fetch_encode(&call->job);
@@ -270,20 +270,20 @@ static void fetch_on_ready(struct follow *follow) {
 static void fetch_on_cancel(struct request *request) {
   struct fetch_call *fetch = ((struct kafka_call *)request)->state;
   fetch->is_hurried = true;
-  follow_hurry((struct follow *)fetch->following);
+  fetcher_stop_waiting((struct fetcher *)fetch->following);
 }
 
 /* ------------------------------------------------------------------ following */
 
 /* One that can go on from where the client says it is. */
 static bool following_fits(const struct kafka_following *following,
-                           const struct follow_source *wanted, unsigned count, bool below_stable) {
+                           const struct fetcher_source *wanted, unsigned count, bool below_stable) {
   if (following == NULL || following->place_count != count ||
       following->below_stable != below_stable) {
     return false;
   }
   for (unsigned i = 0; i < count; i++) {
-    const struct follow_source *place = &following->places[i];
+    const struct fetcher_source *place = &following->places[i];
     if (place->topic->log_id != wanted[i].topic->log_id ||
         place->partition != wanted[i].partition || place->next_offset != wanted[i].offset ||
         place->epoch_rule != wanted[i].epoch_rule ||
@@ -295,7 +295,7 @@ static bool following_fits(const struct kafka_following *following,
 }
 
 static struct kafka_following *following_begin(struct kafka_call *call,
-                                               const struct follow_source *wanted, unsigned count,
+                                               const struct fetcher_source *wanted, unsigned count,
                                                bool below_stable) {
   struct kafka_following *following = memory_allocate_zeroed(1, sizeof *following);
   following->places = memory_allocate_zeroed(count, sizeof *following->places);
@@ -304,7 +304,7 @@ static struct kafka_following *following_begin(struct kafka_call *call,
     following->places[i] = wanted[i];
     topic_retain(wanted[i].topic);
   }
-  following->node = call->front_end->follow;
+  following->node = call->front_end->fetcher;
   following->sources = following->places;
   following->source_count = count;
   following->below_stable = below_stable;
@@ -314,7 +314,7 @@ static struct kafka_following *following_begin(struct kafka_call *call,
 }
 
 /* Follows the partitions that can be read. An error elsewhere is answered without a wait. */
-static void fetch_follow(struct kafka_call *call, const struct follow_source *wanted,
+static void fetch_follow(struct kafka_call *call, const struct fetcher_source *wanted,
                          unsigned count, bool may_wait) {
   const struct fetch_request *request = call->body;
   struct kafka_client *client = (struct kafka_client *)call->client;
@@ -341,9 +341,9 @@ static void fetch_follow(struct kafka_call *call, const struct follow_source *wa
   following->until_us = until_us;
   call->on_cancel = fetch_on_cancel;
   if (goes_on) {
-    follow_next((struct follow *)following);
+    fetcher_next((struct fetcher *)following);
   } else {
-    follow_begin((struct follow *)following, client->principal, client_peer(call->client));
+    fetcher_begin((struct fetcher *)following, client->principal, client_peer(call->client));
   }
 }
 
@@ -365,9 +365,9 @@ static enum kafka_error fetch_check(const struct kafka_call *call,
   return error == KAFKA_NONE && wanted->fetch_offset < 0 ? KAFKA_OFFSET_OUT_OF_RANGE : error;
 }
 
-static struct follow_source fetch_source(struct topic *topic,
-                                         const struct fetch_request_topics_partitions *wanted) {
-  struct follow_source source = {
+static struct fetcher_source fetch_source(struct topic *topic,
+                                          const struct fetch_request_topics_partitions *wanted) {
+  struct fetcher_source source = {
       .topic = topic,
       .partition = wanted->partition,
       .offset = wanted->fetch_offset,
@@ -411,7 +411,7 @@ static void fetch_on_topics(struct request *base) {
   for (int32_t t = 0; t < request->topics.count; t++) {
     most += (unsigned)request->topics.items[t].partitions.count;
   }
-  struct follow_source *wanted = arena_allocate_zeroed(&call->arena, most * sizeof *wanted);
+  struct fetcher_source *wanted = arena_allocate_zeroed(&call->arena, most * sizeof *wanted);
   fetch->rows = arena_allocate(&call->arena, most * sizeof *fetch->rows);
   bool may_wait = true;
   for (int32_t t = 0; t < request->topics.count; t++) {
@@ -462,7 +462,7 @@ void kafka_handle_fetch(struct kafka_call *call) {
   call->on_free = fetch_free;
   kafka_topics_begin(&fetch->set, call, USE_READ, request->topics.count);
   fetch->set.on_done = fetch_on_topics;
-  fetch->set.error_while_away = fetch_error(call, FOLLOW_UNAVAILABLE);
+  fetch->set.error_if_unavailable = fetch_error(call, FETCHER_UNAVAILABLE);
   KAFKA_ARRAY(call, response->responses, fetch_response_responses, request->topics.count);
   for (int32_t t = 0; t < request->topics.count; t++) {
     const struct fetch_request_topics *topic = &request->topics.items[t];
@@ -471,8 +471,8 @@ void kafka_handle_fetch(struct kafka_call *call) {
     if (call->version >= NAMES_BY_ID) item->id = &topic->topic_id;
     for (int32_t p = 0; p < topic->partitions.count; p++) {
       int32_t partition = topic->partitions.items[p].partition;
-      if (partition >= item->least_partitions && partition < INT32_MAX) {
-        item->least_partitions = partition + 1;
+      if (partition >= item->min_partitions && partition < INT32_MAX) {
+        item->min_partitions = partition + 1;
       }
     }
   }

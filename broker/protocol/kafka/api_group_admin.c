@@ -44,7 +44,8 @@ static void remove_on_checked(struct request *request, const struct access_resul
   struct changes *changes = call->state;
   struct delete_groups_response_results *row = &response->results.items[changes->next];
   if (result->outcome == ACCESS_GRANTED) {
-    request_ask(request, &peer_remove_group, DB_VALUES(db_text(row->group_id)), remove_on_done);
+    request_query(request, &classic_group_delete, DB_VALUES(db_text(row->group_id)),
+                  remove_on_done);
     return;
   }
   changes->next++;
@@ -191,17 +192,17 @@ static void forget_on_members(struct request *base, const struct control_result 
   if (is_empty) {
     kafka_answer(call);
   } else {
-    request_ask(&call->request, &remove_offsets,
-                DB_VALUES(db_text(request->group_id), db_text(logs), db_text(numbers)),
-                forget_on_done);
+    request_query(&call->request, &remove_offsets,
+                  DB_VALUES(db_text(request->group_id), db_text(logs), db_text(numbers)),
+                  forget_on_done);
   }
 }
 
 static void forget_on_topics(struct request *base) {
   struct kafka_call *call = (struct kafka_call *)base;
   const struct offset_delete_request *request = call->body;
-  request_ask(&call->request, &group_subscriptions, DB_VALUES(db_text(request->group_id)),
-              forget_on_members);
+  request_query(&call->request, &group_subscriptions, DB_VALUES(db_text(request->group_id)),
+                forget_on_members);
 }
 
 void kafka_handle_offset_delete(struct kafka_call *call) {
@@ -217,7 +218,7 @@ void kafka_handle_offset_delete(struct kafka_call *call) {
   }
   kafka_topics_begin(set, call, USE_READ, request->topics.count);
   set->on_done = forget_on_topics;
-  set->error_while_away = KAFKA_COORDINATOR_NOT_AVAILABLE;
+  set->error_if_unavailable = KAFKA_COORDINATOR_NOT_AVAILABLE;
   KAFKA_ARRAY(call, response->topics, offset_delete_response_topics, request->topics.count);
   for (int32_t t = 0; t < request->topics.count; t++) {
     const struct offset_delete_request_topics *topic = &request->topics.items[t];

@@ -35,7 +35,7 @@ static void list_on_rows(struct request *base, const struct control_result *resu
   int32_t count = 0;
   KAFKA_ARRAY(call, response->groups, list_groups_response_groups, rows);
   for (int row = 0; row < rows; row++) {
-    const char *state = peers_state_name(db_get_bytes(result->rows, row, VIEW_STATE));
+    const char *state = classic_group_state_name(db_get_bytes(result->rows, row, VIEW_STATE));
     struct slice protocol_type = db_get_bytes(result->rows, row, VIEW_PROTOCOL_TYPE);
     /* What a group of Kafka's members is for they say themselves. */
     bool is_queue =
@@ -64,7 +64,7 @@ void kafka_handle_list_groups(struct kafka_call *call) {
     kafka_answer(call);
     return;
   }
-  request_ask(&call->request, &peer_groups, DB_VALUES(DB_NULL), list_on_rows);
+  request_query(&call->request, &classic_groups_describe, DB_VALUES(DB_NULL), list_on_rows);
 }
 
 /* ------------------------------------------------------------------ DescribeGroups */
@@ -129,7 +129,7 @@ static void describe_group(struct kafka_call *call, const PGresult *rows,
     }
     return;
   }
-  const char *state = peers_state_name(db_get_bytes(rows, found.first, VIEW_STATE));
+  const char *state = classic_group_state_name(db_get_bytes(rows, found.first, VIEW_STATE));
   bool is_stable = strcmp(state, "Stable") == 0;
   group->group_state = slice_text(state);
   group->protocol_type = db_get_bytes(rows, found.first, VIEW_PROTOCOL_TYPE);
@@ -178,6 +178,6 @@ void kafka_handle_describe_groups(struct kafka_call *call) {
       db_array_add_bytes(&names, group->group_id);
     }
   }
-  request_ask(&call->request, &peer_groups, DB_VALUES(db_text(db_array_keep(&names, &call->arena))),
-              describe_on_rows);
+  request_query(&call->request, &classic_groups_describe,
+                DB_VALUES(db_text(db_array_keep(&names, &call->arena))), describe_on_rows);
 }

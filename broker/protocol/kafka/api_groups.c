@@ -6,34 +6,34 @@
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/rights.h"
 
-enum kafka_error kafka_group_error(enum peer_status status) {
+enum kafka_error kafka_group_error(enum classic_status status) {
   switch (status) {
-    case PEER_DONE:
+    case CLASSIC_OK:
       return KAFKA_NONE;
-    case PEER_ID_NEEDED:
+    case CLASSIC_MEMBER_ID_REQUIRED:
       return KAFKA_MEMBER_ID_REQUIRED;
-    case PEER_UNKNOWN_GROUP:
-    case PEER_UNKNOWN_MEMBER:
+    case CLASSIC_UNKNOWN_GROUP:
+    case CLASSIC_UNKNOWN_MEMBER:
       return KAFKA_UNKNOWN_MEMBER_ID;
-    case PEER_FENCED:
+    case CLASSIC_FENCED:
       return KAFKA_FENCED_INSTANCE_ID;
-    case PEER_WRONG_GENERATION:
+    case CLASSIC_ILLEGAL_GENERATION:
       return KAFKA_ILLEGAL_GENERATION;
-    case PEER_INCONSISTENT:
+    case CLASSIC_INCONSISTENT_PROTOCOL:
       return KAFKA_INCONSISTENT_GROUP_PROTOCOL;
-    case PEER_REBALANCING:
+    case CLASSIC_REBALANCING:
       return KAFKA_REBALANCE_IN_PROGRESS;
-    case PEER_GIVEN_UP:
-    case PEER_UNAVAILABLE:
+    case CLASSIC_CANCELLED:
+    case CLASSIC_UNAVAILABLE:
       return KAFKA_COORDINATOR_NOT_AVAILABLE;
-    case PEER_FAILED:
+    case CLASSIC_FAILED:
       break;
   }
   return KAFKA_UNKNOWN_SERVER_ERROR;
 }
 
 enum kafka_error kafka_group_failure(const struct control_result *result) {
-  return kafka_group_error(peers_failure(result));
+  return kafka_group_error(classic_status_of_failure(result));
 }
 
 /* The checks that every request of a group begins with. */
@@ -61,10 +61,10 @@ static void join_refuse(struct kafka_call *call, enum kafka_error error, struct 
   kafka_answer(call);
 }
 
-static void join_on_done(struct request *request, const struct peer_answer *answer) {
+static void join_on_done(struct request *request, const struct classic_result *answer) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct join_group_response *response = call->response;
-  if (answer->status != PEER_DONE) {
+  if (answer->status != CLASSIC_OK) {
     join_refuse(call, kafka_group_error(answer->status), answer->member_id);
     return;
   }
@@ -84,7 +84,7 @@ static void join_on_done(struct request *request, const struct peer_answer *answ
 }
 
 /* What consumers read is told to those who look at groups; others have layouts of their own. */
-static void join_note_topics(struct kafka_call *call, struct peer_join *join,
+static void join_note_topics(struct kafka_call *call, struct classic_join *join,
                              struct slice metadata) {
   struct consumer_protocol_subscription subscription;
   const struct message_layout *layout = &consumer_protocol_subscription_layout;
@@ -127,11 +127,11 @@ void kafka_handle_join_group(struct kafka_call *call) {
     return;
   }
   bool has_instance = request->group_instance_id.data != NULL;
-  struct peer_join *join = arena_allocate_zeroed(&call->arena, sizeof *join);
+  struct classic_join *join = arena_allocate_zeroed(&call->arena, sizeof *join);
   join->group = request->group_id;
   join->member = request->member_id;
-  join->new_id =
-      peers_new_id(&call->request, has_instance ? request->group_instance_id : call->client_id);
+  join->new_id = classic_new_member_id(&call->request,
+                                       has_instance ? request->group_instance_id : call->client_id);
   join->instance = request->group_instance_id;
   join->client_id = call->client_id;
   join->session_ms = request->session_timeout_ms;
@@ -141,15 +141,16 @@ void kafka_handle_join_group(struct kafka_call *call) {
   join->type = request->protocol_type;
   join->needs_id = call->version >= 4;
   join->may_skip = call->version >= 9;
-  join->first_wait_ms = call->config->group_initial_rebalance_delay_ms;
+  join->initial_delay_ms = call->config->group_initial_rebalance_delay_ms;
   join->on_done = join_on_done;
   for (int32_t i = 0; i < request->protocols.count; i++) {
-    peer_join_add(join, request->protocols.items[i].name, request->protocols.items[i].metadata);
+    classic_join_add_protocol(join, request->protocols.items[i].name,
+                              request->protocols.items[i].metadata);
   }
   if (request->protocols.count > 0 && slice_equals_text(request->protocol_type, "consumer")) {
     join_note_topics(call, join, request->protocols.items[0].metadata);
   }
-  peers_join(&call->request, join);
+  classic_group_join(&call->request, join);
 }
 
 /* ------------------------------------------------------------------ SyncGroup */
@@ -161,10 +162,10 @@ static void sync_refuse(struct kafka_call *call, enum kafka_error error) {
   kafka_answer(call);
 }
 
-static void sync_on_done(struct request *request, const struct peer_answer *answer) {
+static void sync_on_done(struct request *request, const struct classic_result *answer) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct sync_group_response *response = call->response;
-  if (answer->status != PEER_DONE) {
+  if (answer->status != CLASSIC_OK) {
     sync_refuse(call, kafka_group_error(answer->status));
     return;
   }
@@ -186,7 +187,7 @@ void kafka_handle_sync_group(struct kafka_call *call) {
     sync_refuse(call, error);
     return;
   }
-  struct peer_sync *sync = arena_allocate_zeroed(&call->arena, sizeof *sync);
+  struct classic_sync *sync = arena_allocate_zeroed(&call->arena, sizeof *sync);
   sync->group = request->group_id;
   sync->member = request->member_id;
   sync->instance = request->group_instance_id;
@@ -197,9 +198,10 @@ void kafka_handle_sync_group(struct kafka_call *call) {
   for (int32_t i = 0; i < request->assignments.count; i++) {
     const struct sync_group_request_assignments *row = &request->assignments.items[i];
     /* Nobody has another id. */
-    if (kafka_text_is_valid(row->member_id)) peer_sync_add(sync, row->member_id, row->assignment);
+    if (kafka_text_is_valid(row->member_id))
+      classic_sync_add_assignment(sync, row->member_id, row->assignment);
   }
-  peers_sync(&call->request, sync);
+  classic_group_sync(&call->request, sync);
 }
 
 /* ------------------------------------------------------------------ Heartbeat */
@@ -210,7 +212,7 @@ static void beat_answer(struct kafka_call *call, enum kafka_error error) {
   kafka_answer(call);
 }
 
-static void beat_on_done(struct request *request, enum peer_status status) {
+static void beat_on_done(struct request *request, enum classic_status status) {
   beat_answer((struct kafka_call *)request, kafka_group_error(status));
 }
 
@@ -221,22 +223,22 @@ void kafka_handle_heartbeat(struct kafka_call *call) {
   if (error) {
     beat_answer(call, error);
   } else {
-    peers_beat(&call->request, request->group_id, request->member_id, request->group_instance_id,
-               request->generation_id, beat_on_done);
+    classic_group_heartbeat(&call->request, request->group_id, request->member_id,
+                            request->group_instance_id, request->generation_id, beat_on_done);
   }
 }
 
 /* ------------------------------------------------------------------ LeaveGroup */
 
 /* Until version 2 there is one member, and its error is the request's. */
-static void leave_on_done(struct request *base, enum peer_status status,
-                          const enum peer_status *of_members) {
+static void leave_on_done(struct request *base, enum classic_status status,
+                          const enum classic_status *of_members) {
   struct kafka_call *call = (struct kafka_call *)base;
   const struct leave_group_request *request = call->body;
   struct leave_group_response *response = call->response;
-  if (status == PEER_DONE && call->version < 3) status = of_members[0];
+  if (status == CLASSIC_OK && call->version < 3) status = of_members[0];
   response->error_code = (int16_t)kafka_group_error(status);
-  if (status == PEER_DONE && call->version >= 3) {
+  if (status == CLASSIC_OK && call->version >= 3) {
     KAFKA_ARRAY(call, response->members, leave_group_response_members, request->members.count);
     for (int32_t i = 0; i < request->members.count; i++) {
       response->members.items[i].member_id = request->members.items[i].member_id;
@@ -253,7 +255,8 @@ void kafka_handle_leave_group(struct kafka_call *call) {
   enum kafka_error error =
       group_check(call, request->group_id, request->member_id, slice_of(NULL, 0));
   uint32_t count = call->version < 3 ? 1 : (uint32_t)request->members.count;
-  struct peer_member *members = arena_allocate_zeroed(&call->arena, (count + 1) * sizeof *members);
+  struct classic_member *members =
+      arena_allocate_zeroed(&call->arena, (count + 1) * sizeof *members);
   members[0].id = request->member_id;
   for (int32_t i = 0; i < request->members.count && error == KAFKA_NONE; i++) {
     members[i].id = request->members.items[i].member_id;
@@ -264,6 +267,6 @@ void kafka_handle_leave_group(struct kafka_call *call) {
     response->error_code = (int16_t)error;
     kafka_answer(call);
   } else {
-    peers_leave(&call->request, request->group_id, members, count, leave_on_done);
+    classic_group_leave(&call->request, request->group_id, members, count, leave_on_done);
   }
 }

@@ -79,8 +79,8 @@ static void trim_on_topics(struct request *base) {
   if (trim->count == 0) {
     kafka_answer(call);
   } else {
-    request_ask(&call->request, &partition_trim,
-                DB_VALUES(db_text(log_ids), db_text(partitions), db_text(offsets)), trim_on_done);
+    request_query(&call->request, &partition_trim,
+                  DB_VALUES(db_text(log_ids), db_text(partitions), db_text(offsets)), trim_on_done);
   }
 }
 
@@ -95,7 +95,7 @@ void kafka_handle_delete_records(struct kafka_call *call) {
   db_array_begin(&trim->offsets, DB_INT8);
   kafka_topics_begin(&trim->set, call, USE_CHANGE, request->topics.count);
   trim->set.on_done = trim_on_topics;
-  trim->set.error_while_away = KAFKA_REQUEST_TIMED_OUT;
+  trim->set.error_if_unavailable = KAFKA_REQUEST_TIMED_OUT;
   unsigned most = 0;
   KAFKA_ARRAY(call, response->topics, delete_records_response_topics, request->topics.count);
   for (int32_t t = 0; t < request->topics.count; t++) {
@@ -201,6 +201,6 @@ void kafka_handle_describe_log_dirs(struct kafka_call *call) {
     if (topic_name_is_valid(name)) db_array_add_bytes(&names, name);
   }
   struct slice wanted = db_array_keep(&names, &call->arena);
-  request_ask(&call->request, &partition_sizes,
-              DB_VALUES(request->topics.count < 0 ? DB_NULL : db_text(wanted)), sizes_on_rows);
+  request_query(&call->request, &partition_sizes,
+                DB_VALUES(request->topics.count < 0 ? DB_NULL : db_text(wanted)), sizes_on_rows);
 }

@@ -128,7 +128,7 @@ void kafka_handle_metadata(struct kafka_call *call) {
   metadata->set.on_done = metadata_on_found;
   if (count < 0 || (count == 0 && call->version < ALL_TOPICS_ARE_NULL)) {
     metadata->names_all = true;
-    request_ask(&call->request, &topic_list, NULL, metadata_on_list);
+    request_query(&call->request, &topic_list, NULL, metadata_on_list);
     return;
   }
   kafka_topics_begin(&metadata->set, call, USE_SEE, count);

@@ -52,7 +52,7 @@ static struct offsets_call *offsets_begin(struct kafka_call *call, int32_t topic
   kafka_topics_begin(&offsets->set, call, USE_READ, topics);
   offsets->set.on_done = on_topics;
   offsets->since = since;
-  offsets->set.error_while_away = offsets_error_while_away(call);
+  offsets->set.error_if_unavailable = offsets_error_while_away(call);
   db_array_begin(&offsets->log_ids, DB_INT8);
   db_array_begin(&offsets->partitions, DB_INT4);
   db_array_begin(&offsets->times, DB_INT8);
@@ -82,8 +82,8 @@ static void offsets_ask(struct kafka_call *call, const struct control_statement 
     kafka_answer(call);
     return;
   }
-  request_ask(&call->request, statement,
-              DB_VALUES(db_text(log_ids), db_text(partitions), db_text(times)), on_found);
+  request_query(&call->request, statement,
+                DB_VALUES(db_text(log_ids), db_text(partitions), db_text(times)), on_found);
 }
 
 /* What a failure means for a partition. */

@@ -71,7 +71,7 @@ static void produce_settle(struct produce_call *produce) {
   if (request->acks != 0) {
     struct produce_response *response = produce->call->response;
     response->throttle_time_ms =
-        request_meter(&produce->call->request, QUOTA_SENT, produce->call->received);
+        request_charge_quota(&produce->call->request, QUOTA_SENT, produce->call->received);
     kafka_answer(produce->call);
   } else if (produce->has_failed) {
     /* Nothing is answered to acks=0, and this is how the client learns to look again. */
@@ -110,7 +110,7 @@ static void produce_fail(struct produced *part, enum kafka_error error, const ch
 
 /* Once no part can be overtaken any more, the connection's next request may begin. */
 static void produce_place(struct produce_call *produce) {
-  if (--produce->unplaced == 0) produce->call->is_placed = true;
+  if (--produce->unplaced == 0) produce->call->is_enqueued = true;
 }
 
 /* The part ends before it was appended. */
@@ -195,14 +195,14 @@ static enum produce_verdict produce_check(struct produce *produce, const struct 
   part->latest_time =
       topic->max_ahead_ms < INT64_MAX - now_ms ? now_ms + topic->max_ahead_ms : INT64_MAX;
   if (error == KAFKA_NONE) return PRODUCE_PASSED;
-  if (!part->is_fresh) return PRODUCE_DOUBTFUL;
+  if (!part->is_fresh) return PRODUCE_RELOAD_TOPIC;
   if (part->item.rows) { /* it has been placed, and the topic has changed since */
     produce_fail(part, error, reason);
     produce_settle(part->of);
   } else {
     produce_refuse(part, error, reason);
   }
-  return PRODUCE_REFUSED;
+  return PRODUCE_REJECTED;
 }
 
 static void produce_on_no_topic(struct produce *produce, enum control_status status,
@@ -438,7 +438,7 @@ void kafka_handle_produce(struct kafka_call *call) {
   int32_t count = request->topic_data.count;
   kafka_topics_begin(&produce->set, call, USE_WRITE, count);
   produce->set.on_done = produce_on_topics;
-  produce->set.error_while_away = produce_error(call, APPEND_UNAVAILABLE);
+  produce->set.error_if_unavailable = produce_error(call, APPEND_UNAVAILABLE);
   KAFKA_ARRAY(call, response->responses, produce_response_responses, count);
   for (int32_t t = 0; t < count; t++) {
     const struct produce_request_topic_data *topic = &request->topic_data.items[t];

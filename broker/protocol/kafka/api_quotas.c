@@ -113,7 +113,7 @@ static void quotas_on_rows(struct request *base, const struct control_result *re
 void kafka_handle_describe_client_quotas(struct kafka_call *call) {
   struct describe_client_quotas_response *response = call->response;
   if (kafka_permits(call, CONFIG_PERMISSION_ADMIN)) {
-    request_ask(&call->request, &listed_quotas, NULL, quotas_on_rows);
+    request_query(&call->request, &listed_quotas, NULL, quotas_on_rows);
     return;
   }
   response->error_code = KAFKA_CLUSTER_AUTHORIZATION_FAILED;
@@ -200,9 +200,10 @@ static bool quota_begin(struct kafka_call *call, int32_t place) {
   buffer_release(&rates);
   if (reason) quota_refuse(row, KAFKA_INVALID_REQUEST, reason);
   if (reason || request->validate_only) return false;
-  request_ask(&call->request, &set_client_quota,
-              DB_VALUES(db_text(names[PART_USER]), db_text(names[PART_CLIENT_ID]), db_text(object)),
-              quota_on_set);
+  request_query(
+      &call->request, &set_client_quota,
+      DB_VALUES(db_text(names[PART_USER]), db_text(names[PART_CLIENT_ID]), db_text(object)),
+      quota_on_set);
   return true;
 }
 

@@ -90,7 +90,7 @@ static void sasl_answer(struct kafka_call *call, struct slice message) {
     kafka_answer(call);
     return;
   }
-  buffer_append_string(&call->answer, message);
+  buffer_append_string(&call->output, message);
   kafka_finish_silently(call);
 }
 
@@ -113,7 +113,7 @@ static void sasl_on_decided(struct request *request, const struct access_result 
   if (result->outcome == ACCESS_GRANTED) {
     call->login->step = LOGIN_IS_DONE;
     sasl_answer(call, buffer_slice(&call->login->answer));
-  } else if (result->outcome == ACCESS_LOGIN_REFUSED) {
+  } else if (result->outcome == ACCESS_LOGIN_FAILED) {
     sasl_refuse(call);
   } else {
     /* Clients give up for good after a refusal, and come again after this. */

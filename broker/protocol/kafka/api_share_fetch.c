@@ -40,13 +40,13 @@ struct share_part {
   const share_partition *settled; /* what the client says of those that it has; NULL: nothing */
   const struct topic *topic;      /* where there is no error */
   enum kafka_error error, settle_error;
-  const struct work_lot *lots; /* what the client gets */
-  unsigned lot_count;
+  const struct share_range *ranges; /* what the client gets */
+  unsigned range_count;
   struct buffer records; /* the same, as it is sent */
 };
 
 struct share_call {
-  struct work_take; /* first */
+  struct share_acquire; /* first */
   int32_t epoch;
   bool may_renew;
   struct share_part *parts; /* in order, none twice */
@@ -58,7 +58,7 @@ struct share_call {
 static void share_free(struct kafka_call *call) {
   struct share_call *share = call->state;
   for (unsigned i = 0; i < share->part_count; i++) buffer_release(&share->parts[i].records);
-  work_take_release((struct work_take *)share);
+  share_acquire_release((struct share_acquire *)share);
   topic_set_release(&share->set);
 }
 
@@ -88,21 +88,21 @@ static bool settle_is_possible(const struct share_call *share, const share_parti
 }
 
 /* Neighbours of one type go together. */
-static void settle_add(struct work_settlement *settlement, const struct share_part *part,
+static void settle_add(struct share_acks *settlement, const struct share_part *part,
                        const share_stretch *stretch) {
-  static const enum work_outcome outcomes[] = {[TYPE_GAP] = WORK_SKIPPED,
-                                               [TYPE_ACCEPT] = WORK_ACCEPTED,
-                                               [TYPE_RELEASE] = WORK_RELEASED,
-                                               [TYPE_REJECT] = WORK_REJECTED,
-                                               [TYPE_RENEW] = WORK_EXTENDED};
+  static const enum share_ack_type outcomes[] = {[TYPE_GAP] = SHARE_ACK_GAP,
+                                                 [TYPE_ACCEPT] = SHARE_ACK_ACCEPT,
+                                                 [TYPE_RELEASE] = SHARE_ACK_RELEASE,
+                                                 [TYPE_REJECT] = SHARE_ACK_REJECT,
+                                                 [TYPE_RENEW] = SHARE_ACK_RENEW};
   const int8_t *types = stretch->acknowledge_types.items;
   int32_t count = stretch->acknowledge_types.count;
   int64_t first = stretch->first_offset;
   for (int32_t i = 0; i < count; i++) {
     if (i + 1 < count && types[i + 1] == types[i]) continue;
     int64_t last = i + 1 < count ? stretch->first_offset + i : stretch->last_offset;
-    work_settlement_add(settlement, part->topic->log_id, part->partition, first, last,
-                        outcomes[types[i]]);
+    share_acks_add(settlement, part->topic->log_id, part->partition, first, last,
+                   outcomes[types[i]]);
     first = last + 1;
   }
 }
@@ -125,8 +125,8 @@ static void share_release(struct kafka_call *call) {
     db_array_add_int4(&partitions, share->parts[i].partition);
   }
   struct slice all_logs = db_array_keep(&logs, &call->arena);
-  work_release(&call->request, share->group, share->worker, all_logs,
-               db_array_keep(&partitions, &call->arena), share_on_released);
+  share_release_all(&call->request, share->group, share->worker, all_logs,
+                    db_array_keep(&partitions, &call->arena), share_on_released);
 }
 
 static void share_on_settled(struct request *request, const struct control_result *result) {
@@ -137,7 +137,7 @@ static void share_on_settled(struct request *request, const struct control_resul
     if (part->settled == NULL || part->settle_error) continue;
     if (result->status != CONTROL_OK) {
       part->settle_error = kafka_group_failure(result);
-    } else if (!work_was_settled(result->rows, part->topic->log_id, part->partition)) {
+    } else if (!share_was_acknowledged(result->rows, part->topic->log_id, part->partition)) {
       part->settle_error = KAFKA_INVALID_RECORD_STATE;
     }
   }
@@ -151,7 +151,7 @@ static void share_on_settled(struct request *request, const struct control_resul
 static void share_on_topics(struct request *request) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct share_call *share = call->state;
-  struct work_settlement settlement = {.group = share->group, .worker = share->worker};
+  struct share_acks settlement = {.group = share->group, .worker = share->worker};
   const struct topic_set_item *topic = share->set.items; /* of each id, in the order of the parts */
   for (unsigned i = 0; i < share->part_count; i++) {
     struct share_part *part = &share->parts[i];
@@ -172,7 +172,7 @@ static void share_on_topics(struct request *request) {
   if (settlement.logs.count == 0) {
     share_on_settled(request, NULL);
   } else {
-    work_settle(request, &settlement, share_on_settled);
+    share_acknowledge(request, &settlement, share_on_settled);
   }
 }
 
@@ -225,7 +225,7 @@ static void share_find_topics(struct kafka_call *call) {
     if (count == 0 || memcmp(ids[count - 1], id, sizeof *id) != 0) ids[count++] = id;
   }
   kafka_topics_begin(&share->set, call, USE_READ, count);
-  share->set.error_while_away = KAFKA_STORAGE_ERROR;
+  share->set.error_if_unavailable = KAFKA_STORAGE_ERROR;
   share->set.on_done = share_on_topics;
   for (int32_t i = 0; i < count; i++) share->set.items[i].id = ids[i];
   topic_set_find(&share->set);
@@ -257,7 +257,7 @@ static void share_keep_told(struct share_call *share) {
   unsigned count = 0;
   for (unsigned i = 0; i < share->part_count; i++) {
     const struct share_part *part = &share->parts[i];
-    if (part->settled || part->lot_count > 0 || (part->is_read && part->error)) {
+    if (part->settled || part->range_count > 0 || (part->is_read && part->error)) {
       share->parts[count++] = *part;
     }
   }
@@ -282,7 +282,7 @@ static void acknowledge_answer(struct kafka_call *call) {
   struct share_call *share = call->state;
   for (unsigned i = 0; i < share->part_count; i++) share->parts[i].is_read = false;
   share_keep_told(share);
-  response->acquisition_lock_timeout_ms = WORK_LEASE_MS;
+  response->acquisition_lock_timeout_ms = SHARE_LOCK_DURATION_MS;
   KAFKA_ARRAY(call, response->responses, share_acknowledge_response_responses, share->part_count);
   response->responses.count = 0;
   for (unsigned first = 0, count; first < share->part_count; first += count) {
@@ -336,20 +336,20 @@ static void fetch_fill(struct kafka_call *call, const struct share_part *part,
   row->acknowledge_error_code = (int16_t)part->settle_error;
   row->records = (struct message_pieces){records, 1};
   KAFKA_ARRAY(call, row->acquired_records,
-              share_fetch_response_responses_partitions_acquired_records, part->lot_count);
-  for (unsigned i = 0; i < part->lot_count; i++) {
-    row->acquired_records.items[i].first_offset = part->lots[i].first_offset;
-    row->acquired_records.items[i].last_offset = part->lots[i].last_offset;
-    row->acquired_records.items[i].delivery_count = (int16_t)part->lots[i].delivery_count;
+              share_fetch_response_responses_partitions_acquired_records, part->range_count);
+  for (unsigned i = 0; i < part->range_count; i++) {
+    row->acquired_records.items[i].first_offset = part->ranges[i].first_offset;
+    row->acquired_records.items[i].last_offset = part->ranges[i].last_offset;
+    row->acquired_records.items[i].delivery_count = (int16_t)part->ranges[i].delivery_count;
   }
 }
 
-static void fetch_answer(struct kafka_call *call) {
+static void fetch_rows(struct kafka_call *call) {
   struct share_fetch_response *response = call->response;
   struct share_call *share = call->state;
   size_t bytes = 0;
   share_keep_told(share);
-  response->acquisition_lock_timeout_ms = WORK_LEASE_MS;
+  response->acquisition_lock_timeout_ms = SHARE_LOCK_DURATION_MS;
   KAFKA_ARRAY(call, response->responses, share_fetch_response_responses, share->part_count);
   response->responses.count = 0;
   for (unsigned first = 0, count; first < share->part_count; first += count) {
@@ -363,7 +363,7 @@ static void fetch_answer(struct kafka_call *call) {
       bytes += share->parts[first + i].records.length;
     }
   }
-  response->throttle_time_ms = request_meter(&call->request, QUOTA_FETCHED, bytes);
+  response->throttle_time_ms = request_charge_quota(&call->request, QUOTA_FETCHED, bytes);
   kafka_answer(call);
 }
 
@@ -373,8 +373,8 @@ static void fetch_encode(struct worker_job *job) {
   const struct share_call *share = request_of_job(job)->state;
   for (unsigned i = 0; i < share->part_count; i++) {
     struct share_part *part = &share->parts[i];
-    for (unsigned l = 0; l < part->lot_count; l++) {
-      const struct work_lot *lot = &part->lots[l];
+    for (unsigned l = 0; l < part->range_count; l++) {
+      const struct share_range *lot = &part->ranges[l];
       for (unsigned k = 0; k < lot->records.part_count; k++) {
         record_batch_encode_some(lot->records.parts[k].batch, lot->first_offset, lot->last_offset,
                                  &part->records);
@@ -384,7 +384,7 @@ static void fetch_encode(struct worker_job *job) {
 }
 
 static void fetch_on_encoded(struct worker_job *job) {
-  fetch_answer((struct kafka_call *)request_of_job(job));
+  fetch_rows((struct kafka_call *)request_of_job(job));
 }
 
 static void fetch_fail(struct share_call *share, const struct control_result *result) {
@@ -404,17 +404,17 @@ static void fetch_on_taken(struct request *request, const struct control_result 
   size_t bytes = 0;
   if (result->status != CONTROL_OK) {
     fetch_fail(share, result);
-    fetch_answer(call);
+    fetch_rows(call);
     return;
   }
-  for (unsigned i = 0; i < share->lot_count; i++) {
-    const struct work_lot *lot = &share->lots[i];
+  for (unsigned i = 0; i < share->range_count; i++) {
+    const struct share_range *lot = &share->ranges[i];
     const struct share_place place = {.topic_id = brokers_topic_id(request, lot->log_id),
                                       .partition = lot->partition};
     struct share_part *part =
         bsearch(&place, share->parts, share->part_count, sizeof *share->parts, share_place_compare);
-    if (part->lot_count++ == 0) part->lots = lot;
-    follow_count(&lot->records, lot->last_offset + 1);
+    if (part->range_count++ == 0) part->ranges = lot;
+    fetcher_count_delivered(&lot->records, lot->last_offset + 1);
     bytes += lot->records.bytes;
   }
   call->job.run = fetch_encode;
@@ -433,7 +433,7 @@ static void fetch_take(struct kafka_call *call) {
   const struct share_fetch_request *request = call->body;
   struct share_call *share = call->state;
   if (request->max_records <= 0 || share->epoch == SHARE_SESSION_ENDS || call->client == NULL) {
-    fetch_answer(call);
+    fetch_rows(call);
     return;
   }
   share->sources = arena_allocate_zeroed(&call->arena, share->part_count * sizeof *share->sources);
@@ -441,10 +441,10 @@ static void fetch_take(struct kafka_call *call) {
     const struct share_part *part = &share->parts[i];
     if (!part->is_read || part->error) continue;
     share->sources[share->source_count++] =
-        (struct work_source){.topic = part->topic, .partition = part->partition};
+        (struct share_source){.topic = part->topic, .partition = part->partition};
   }
-  share->most_records = request->max_records < MOST_RECORDS ? request->max_records : MOST_RECORDS;
-  share->most_bytes =
+  share->max_records = request->max_records < MOST_RECORDS ? request->max_records : MOST_RECORDS;
+  share->max_bytes =
       request->max_bytes > 0 && request->max_bytes < MOST_BYTES ? request->max_bytes : MOST_BYTES;
   share->wait_ms = request->max_wait_ms < call->config->client_request_timeout_ms
                        ? request->max_wait_ms
@@ -452,7 +452,7 @@ static void fetch_take(struct kafka_call *call) {
   share->from_end = true;
   share->may_join_late = true; /* it learns by its next heartbeat that it has to */
   share->on_done = fetch_on_taken;
-  work_take(&call->request, (struct work_take *)share);
+  share_acquire(&call->request, (struct share_acquire *)share);
 }
 
 /* Which partitions the request adds to its session, and which it takes away. */

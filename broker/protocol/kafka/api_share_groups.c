@@ -11,7 +11,7 @@
 
 struct share_group_call {
   struct topic_set set;
-  struct work_beat beat;
+  struct share_heartbeat beat;
   const PGresult *rows; /* the members that are described */
 };
 
@@ -108,15 +108,15 @@ static void beat_on_answer(struct request *request, const struct control_result 
     beat_answer(call, kafka_group_failure(result), result->code);
     return;
   }
-  struct slice status = db_get_bytes(result->rows, 0, BEAT_STATUS);
+  struct slice status = db_get_bytes(result->rows, 0, SHARE_HEARTBEAT_STATUS);
   if (status.length > 0) {
     beat_answer(call, beat_error(status), arena_copy_text(&call->arena, status));
     return;
   }
-  response->member_epoch = (int32_t)db_get_int8(result->rows, 0, BEAT_EPOCH);
-  response->heartbeat_interval_ms = WORK_BEAT_MS;
+  response->member_epoch = (int32_t)db_get_int8(result->rows, 0, SHARE_HEARTBEAT_EPOCH);
+  response->heartbeat_interval_ms = SHARE_HEARTBEAT_INTERVAL_MS;
   struct cursor cursor;
-  uint32_t count = db_array_open(&cursor, db_get_bytes(result->rows, 0, BEAT_TOPICS));
+  uint32_t count = db_array_open(&cursor, db_get_bytes(result->rows, 0, SHARE_HEARTBEAT_TOPICS));
   topic_set_release(&own->set); /* of those that it has named, perhaps twice */
   kafka_topics_begin(&own->set, call, USE_READ, (int32_t)count);
   own->set.on_done = beat_on_topics;
@@ -131,8 +131,8 @@ static void left_on_answer(struct request *request, const struct control_result 
     beat_answer(call, kafka_group_failure(result), result->code);
     return;
   }
-  struct slice status = db_get_bytes(result->rows, 0, BEAT_STATUS);
-  response->member_epoch = WORK_LEAVES;
+  struct slice status = db_get_bytes(result->rows, 0, SHARE_HEARTBEAT_STATUS);
+  response->member_epoch = SHARE_LEAVE_EPOCH;
   beat_answer(call, beat_error(status), arena_copy_text(&call->arena, status));
 }
 
@@ -140,7 +140,7 @@ static void left_on_answer(struct request *request, const struct control_result 
 static void beat_on_named(struct request *request) {
   struct kafka_call *call = (struct kafka_call *)request;
   if (beat_may_read(call)) {
-    work_beat(request, &((struct share_group_call *)call->state)->beat, beat_on_answer);
+    share_heartbeat(request, &((struct share_group_call *)call->state)->beat, beat_on_answer);
   }
 }
 
@@ -165,7 +165,7 @@ static enum kafka_error beat_check(const struct kafka_call *call) {
   enum kafka_error error = kafka_check_share_member(call, request->group_id, request->member_id);
   if (error) return error;
   if (!kafka_text_is_valid(request->rack_id) || !kafka_text_is_valid(call->client_id) ||
-      request->member_epoch < WORK_LEAVES || (request->member_epoch == 0 && count < 0) ||
+      request->member_epoch < SHARE_LEAVE_EPOCH || (request->member_epoch == 0 && count < 0) ||
       count > call->config->max_topics) {
     return KAFKA_INVALID_REQUEST;
   }
@@ -181,20 +181,20 @@ void kafka_handle_share_group_heartbeat(struct kafka_call *call) {
   struct share_group_call *own = share_group_begin(call);
   enum kafka_error error = beat_check(call);
   response->member_id = request->member_id;
-  own->beat =
-      (struct work_beat){.group = request->group_id,
-                         .worker = request->member_id,
-                         .epoch = request->member_epoch,
-                         .rack_id = request->rack_id,
-                         .client_id = call->client_id.data ? call->client_id : slice_text("")};
+  own->beat = (struct share_heartbeat){
+      .group = request->group_id,
+      .worker = request->member_id,
+      .epoch = request->member_epoch,
+      .rack_id = request->rack_id,
+      .client_id = call->client_id.data ? call->client_id : slice_text("")};
   if (error) {
     beat_answer(call, error, "a name or an epoch that cannot be, or no right to use the group");
-  } else if (request->member_epoch == WORK_LEAVES) {
-    work_beat(&call->request, &own->beat, left_on_answer);
+  } else if (request->member_epoch == SHARE_LEAVE_EPOCH) {
+    share_heartbeat(&call->request, &own->beat, left_on_answer);
   } else if (request->subscribed_topic_names.count >= 0) {
     beat_for_topics(call);
   } else {
-    work_beat(&call->request, &own->beat, beat_on_answer);
+    share_heartbeat(&call->request, &own->beat, beat_on_answer);
   }
 }
 
@@ -316,6 +316,6 @@ void kafka_handle_share_group_describe(struct kafka_call *call) {
       db_array_add_bytes(&names, group->group_id);
     }
   }
-  request_ask(&call->request, &queue_workers,
-              DB_VALUES(db_text(db_array_keep(&names, &call->arena))), describe_on_rows);
+  request_query(&call->request, &queue_workers,
+                DB_VALUES(db_text(db_array_keep(&names, &call->arena))), describe_on_rows);
 }

@@ -135,7 +135,7 @@ static void describe_on_checked(struct request *base, const struct access_result
   struct changes *groups = call->state;
   offsets_group *group = &response->groups.items[groups->next];
   if (result->outcome == ACCESS_GRANTED) {
-    request_ask(base, &queue_offsets, DB_VALUES(db_text(group->group_id)), describe_on_rows);
+    request_query(base, &queue_offsets, DB_VALUES(db_text(group->group_id)), describe_on_rows);
     return;
   }
   groups->next++;
@@ -201,7 +201,7 @@ static struct topic_set *offsets_begin_topics(struct kafka_call *call, int32_t c
   call->on_free = offsets_free;
   kafka_topics_begin(set, call, USE_READ, count);
   set->on_done = on_done;
-  set->error_while_away = KAFKA_COORDINATOR_NOT_AVAILABLE;
+  set->error_if_unavailable = KAFKA_COORDINATOR_NOT_AVAILABLE;
   return set;
 }
 
@@ -257,10 +257,10 @@ static void alter_on_topics(struct request *base) {
   }
   struct slice all_topics = db_array_keep(&topics, &call->arena);
   struct slice all_partitions = db_array_keep(&partitions, &call->arena);
-  request_ask(base, &queue_move,
-              DB_VALUES(db_text(request->group_id), db_text(all_topics), db_text(all_partitions),
-                        db_text(db_array_keep(&offsets, &call->arena))),
-              alter_on_done);
+  request_query(base, &queue_move,
+                DB_VALUES(db_text(request->group_id), db_text(all_topics), db_text(all_partitions),
+                          db_text(db_array_keep(&offsets, &call->arena))),
+                alter_on_done);
 }
 
 void kafka_handle_alter_share_group_offsets(struct kafka_call *call) {
@@ -319,10 +319,10 @@ static void delete_on_topics(struct request *base) {
     topic->topic_id = brokers_topic_id(base, item->topic->log_id);
     db_array_add_bytes(&topics, item->name);
   }
-  request_ask(base, &queue_move,
-              DB_VALUES(db_text(request->group_id), db_text(db_array_keep(&topics, &call->arena)),
-                        DB_NULL, DB_NULL),
-              delete_on_done);
+  request_query(base, &queue_move,
+                DB_VALUES(db_text(request->group_id), db_text(db_array_keep(&topics, &call->arena)),
+                          DB_NULL, DB_NULL),
+                delete_on_done);
 }
 
 void kafka_handle_delete_share_group_offsets(struct kafka_call *call) {

@@ -202,8 +202,8 @@ static bool delete_begin(struct kafka_call *call, int32_t place) {
   row->error_code = (int16_t)item->error;
   if (item->error) return false;
   if (!item->id) row->topic_id = brokers_topic_id(&call->request, item->topic->log_id);
-  request_ask(&call->request, &topic_delete, DB_VALUES(db_text(item->name), db_number(false)),
-              delete_on_done);
+  request_query(&call->request, &topic_delete, DB_VALUES(db_text(item->name), db_number(false)),
+                delete_on_done);
   return true;
 }
 
@@ -222,7 +222,7 @@ void kafka_handle_delete_topics(struct kafka_call *call) {
   KAFKA_ARRAY(call, response->responses, delete_topics_response_responses, count);
   kafka_topics_begin(&changes->set, call, USE_CHANGE, count);
   changes->set.on_done = changes_go_on;
-  changes->set.error_while_away = KAFKA_REQUEST_TIMED_OUT;
+  changes->set.error_if_unavailable = KAFKA_REQUEST_TIMED_OUT;
   static const struct message_uuid none;
   for (int32_t i = 0; i < count; i++) {
     struct topic_set_item *item = &changes->set.items[i];
@@ -258,7 +258,7 @@ static bool partitions_begin(struct kafka_call *call, int32_t place) {
     row->error_code = KAFKA_INVALID_TOPIC;
   }
   if (row->error_code) return false;
-  request_ask(
+  request_query(
       &call->request, &topic_add_partitions,
       DB_VALUES(db_text(topic->name), db_number(topic->count), db_number(request->validate_only),
                 db_number(call->config->max_partitions_per_topic),

@@ -35,7 +35,7 @@ static void list_on_rows(struct request *base, const struct control_result *resu
     answer->transactional_id = id;
     answer->producer_id = db_get_int8(result->rows, row, SESSIONS_PRODUCER);
     answer->transaction_state =
-        slice_text(producer_session_state_name(db_get_bytes(result->rows, row, SESSIONS_STATE)));
+        slice_text(txn_state_name(db_get_bytes(result->rows, row, SESSIONS_STATE)));
   }
   kafka_answer(call);
 }
@@ -51,7 +51,7 @@ static struct slice list_states(struct kafka_call *call) {
       arena_allocate(&call->arena, (size_t)count * sizeof(struct slice));
   for (int32_t i = 0; i < count; i++) {
     struct slice filter = request->state_filters.items[i];
-    const char *state = producer_session_state_of(filter);
+    const char *state = txn_state_from_name(filter);
     if (state) {
       db_array_add_bytes(&states, slice_text(state));
     } else {
@@ -84,7 +84,7 @@ void kafka_handle_list_transactions(struct kafka_call *call) {
     kafka_answer(call);
     return;
   }
-  request_ask(
+  request_query(
       &call->request, &producer_sessions,
       DB_VALUES(request->state_filters.count > 0 ? db_text(list_states(call)) : DB_NULL,
                 request->producer_id_filters.count > 0 ? db_text(list_producers(call)) : DB_NULL,
@@ -124,8 +124,7 @@ static void describe_places(struct kafka_call *call, const PGresult *rows, int r
 
 static void describe_fill(struct kafka_call *call, const PGresult *rows, int row,
                           struct describe_transactions_response_transaction_states *answer) {
-  answer->transaction_state =
-      slice_text(producer_session_state_name(db_get_bytes(rows, row, SESSION_STATE)));
+  answer->transaction_state = slice_text(txn_state_name(db_get_bytes(rows, row, SESSION_STATE)));
   answer->transaction_timeout_ms = PQgetisnull(rows, row, SESSION_TIMEOUT_MS)
                                        ? (int32_t)call->config->transaction_timeout_ms
                                        : db_get_int4(rows, row, SESSION_TIMEOUT_MS);
@@ -176,8 +175,8 @@ void kafka_handle_describe_transactions(struct kafka_call *call) {
     }
   }
   struct slice asked = db_array_keep(&ids, &call->arena);
-  request_ask(&call->request, &producer_session_details, DB_VALUES(db_text(asked)),
-              describe_on_rows);
+  request_query(&call->request, &producer_session_details, DB_VALUES(db_text(asked)),
+                describe_on_rows);
 }
 
 /* ------------------------------------------------------------------ DescribeProducers */
@@ -268,8 +267,8 @@ static void producers_on_topics(struct request *base) {
   }
   struct slice logs = db_array_keep(&log_ids, &call->arena);
   struct slice numbers = db_array_keep(&partitions, &call->arena);
-  request_ask(&call->request, &partition_producers, DB_VALUES(db_text(logs), db_text(numbers)),
-              producers_on_rows);
+  request_query(&call->request, &partition_producers, DB_VALUES(db_text(logs), db_text(numbers)),
+                producers_on_rows);
 }
 
 void kafka_handle_describe_producers(struct kafka_call *call) {

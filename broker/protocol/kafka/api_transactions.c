@@ -83,7 +83,7 @@ static void init_number(struct kafka_call *call) {
     init_answer(call, KAFKA_CLUSTER_AUTHORIZATION_FAILED, -1, -1);
     return;
   }
-  int64_t number = producer_new_number();
+  int64_t number = producer_new_id();
   init_answer(call, number < 0 ? KAFKA_UNKNOWN_SERVER_ERROR : KAFKA_NONE, number, 0);
 }
 
@@ -91,7 +91,7 @@ static void init_on_begun(struct request *base, const struct control_result *res
   struct kafka_call *call = (struct kafka_call *)base;
   enum kafka_error error = kafka_transaction_error(call, result);
   int64_t producer = -1, epoch = -1;
-  if (error == KAFKA_NONE) producer_session_take(result->rows, &producer, &epoch);
+  if (error == KAFKA_NONE) txn_producer_read_epoch(result->rows, &producer, &epoch);
   init_answer(call, error, producer, epoch);
 }
 
@@ -115,9 +115,9 @@ void kafka_handle_init_producer_id(struct kafka_call *call) {
     init_answer(call, error, -1, -1);
     return;
   }
-  const struct producer_session last = {request->transactional_id, request->producer_id,
-                                        request->producer_epoch};
-  producer_session_begin(&call->request, &last, request->transaction_timeout_ms, init_on_begun);
+  const struct txn_producer last = {request->transactional_id, request->producer_id,
+                                    request->producer_epoch};
+  txn_producer_init(&call->request, &last, request->transaction_timeout_ms, init_on_begun);
 }
 
 /* ------------------------------------------------------------------ AddPartitionsToTxn */
@@ -169,10 +169,10 @@ static void add_partitions_on_topics(struct request *base) {
     add_partitions_answer(call, KAFKA_OPERATION_NOT_ATTEMPTED);
     return;
   }
-  const struct producer_session session = {request->v3_and_below_transactional_id,
-                                           request->v3_and_below_producer_id,
-                                           request->v3_and_below_producer_epoch};
-  producer_session_begin_transaction(&call->request, &session, add_partitions_on_begun);
+  const struct txn_producer session = {request->v3_and_below_transactional_id,
+                                       request->v3_and_below_producer_id,
+                                       request->v3_and_below_producer_epoch};
+  txn_producer_begin(&call->request, &session, add_partitions_on_begun);
 }
 
 static void add_partitions_free(struct kafka_call *call) {
@@ -188,7 +188,7 @@ void kafka_handle_add_partitions_to_txn(struct kafka_call *call) {
   call->on_free = add_partitions_free;
   kafka_topics_begin(set, call, USE_WRITE, count);
   set->on_done = add_partitions_on_topics;
-  set->error_while_away = KAFKA_COORDINATOR_NOT_AVAILABLE;
+  set->error_if_unavailable = KAFKA_COORDINATOR_NOT_AVAILABLE;
   KAFKA_ARRAY(call, response->results_by_topic_v3_and_below,
               add_partitions_to_txn_response_results_by_topic_v3_and_below, count);
   for (int32_t t = 0; t < count; t++) {
@@ -235,9 +235,9 @@ void kafka_handle_add_offsets_to_txn(struct kafka_call *call) {
     add_offsets_answer(call, error);
     return;
   }
-  const struct producer_session session = {request->transactional_id, request->producer_id,
-                                           request->producer_epoch};
-  producer_session_begin_transaction(&call->request, &session, add_offsets_on_begun);
+  const struct txn_producer session = {request->transactional_id, request->producer_id,
+                                       request->producer_epoch};
+  txn_producer_begin(&call->request, &session, add_offsets_on_begun);
 }
 
 /* ------------------------------------------------------------------ EndTxn */
@@ -254,7 +254,7 @@ static void end_on_done(struct request *base, const struct control_result *resul
   enum kafka_error error = kafka_transaction_error(call, result);
   if (error == KAFKA_NONE && call->version >= ENDS_SESSIONS) {
     int64_t epoch;
-    producer_session_take(result->rows, &response->producer_id, &epoch);
+    txn_producer_read_epoch(result->rows, &response->producer_id, &epoch);
     response->producer_epoch = (int16_t)epoch;
   }
   end_answer(call, error);
@@ -267,8 +267,8 @@ void kafka_handle_end_txn(struct kafka_call *call) {
     end_answer(call, error);
     return;
   }
-  const struct producer_session session = {request->transactional_id, request->producer_id,
-                                           request->producer_epoch};
-  producer_session_end_transaction(&call->request, &session, request->committed,
-                                   call->version >= ENDS_SESSIONS, end_on_done);
+  const struct txn_producer session = {request->transactional_id, request->producer_id,
+                                       request->producer_epoch};
+  txn_producer_end(&call->request, &session, request->committed, call->version >= ENDS_SESSIONS,
+                   end_on_done);
 }

@@ -8,7 +8,7 @@
 
 struct kafka_call;
 
-enum kafka_error kafka_group_error(enum peer_status status);
+enum kafka_error kafka_group_error(enum classic_status status);
 
 /* Whether the client may use a share group, and there can be such a group and member. */
 enum kafka_error kafka_check_share_member(const struct kafka_call *call, struct slice group,

@@ -82,14 +82,14 @@ static void kafka_look(struct client *base, struct next_request *next) {
     struct slice input = connection_input(client->connection);
     bool is_bare = kafka_login_is_bare(client);
     next->length = is_bare ? 4 : FIRST_BYTES;
-    next->refusal = is_bare ? NULL : kafka_check_length(input);
-    if (next->refusal == NULL && input.length < next->length) return;
-    if (next->refusal == NULL) {
-      next->refusal = is_bare ? kafka_look_at_message(client) : kafka_look_at_header(client);
+    next->error = is_bare ? NULL : kafka_check_length(input);
+    if (next->error == NULL && input.length < next->length) return;
+    if (next->error == NULL) {
+      next->error = is_bare ? kafka_look_at_message(client) : kafka_look_at_header(client);
     }
-    if (next->refusal) {
+    if (next->error) {
       report_event(REPORT_INFO, "a Kafka client is refused", "peer", client_peer(base), "reason",
-                   next->refusal, "api", client->api ? client->api->name : NULL, NULL);
+                   next->error, "api", client->api ? client->api->name : NULL, NULL);
       return;
     }
     connection_consume(client->connection, next->length);
@@ -146,7 +146,7 @@ static void kafka_begin(struct client *base) {
   call->api = client->api;
   call->version = client->api_version;
   client->api = NULL;
-  if (client->state == CLIENT_GREETING) client_greeted(base);
+  if (client->state == CLIENT_HANDSHAKE) client_handshake_done(base);
   request_take_input(&call->request, client->length, &call->bytes);
   call->is_bare = kafka_login_is_bare(client);
   const char *refusal = NULL;
@@ -204,7 +204,7 @@ static const char *kafka_outcome(enum kafka_error error) {
 
 void kafka_answer(struct kafka_call *call) {
   const struct message_layout *layout = call->api->response;
-  struct buffer *out = &call->answer;
+  struct buffer *out = &call->output;
   int version = kafka_api_has_version(call->api, call->version) ? call->version : 0;
   buffer_append_u32(out, 0); /* the length, set below */
   buffer_append_u32(out, (uint32_t)call->correlation_id);
@@ -252,14 +252,15 @@ static void kafka_free_client(struct client *client) {
   kafka_login_end((struct kafka_client *)client);
 }
 
-static const struct news kafka_news[] = {{"group ", parked_on_news}, {NULL, NULL}};
+static const struct notification_handler kafka_news[] = {{"group ", parked_on_notification},
+                                                         {NULL, NULL}};
 
 const struct protocol kafka_protocol = {
-    .longest_first = MOST_LENGTH,
+    .max_first_length = MOST_LENGTH,
     .front_end_size = sizeof(struct front_end),
     .client_size = sizeof(struct kafka_client),
-    .news = kafka_news,
-    .look = kafka_look,
+    .notifications = kafka_news,
+    .peek = kafka_look,
     .begin = kafka_begin,
     .free_client = kafka_free_client,
     .free_request = kafka_free_request,

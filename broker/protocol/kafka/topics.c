@@ -38,11 +38,11 @@ static int kafka_creation_error(struct request *request, const struct control_re
 
 void kafka_topics_begin(struct topic_set *set, struct kafka_call *call, enum topic_use use,
                         int32_t count) {
-  static const struct topic_set_errors errors = {.impossible = KAFKA_INVALID_TOPIC,
+  static const struct topic_set_errors errors = {.invalid_name = KAFKA_INVALID_TOPIC,
                                                  .unknown = KAFKA_UNKNOWN_TOPIC_OR_PARTITION,
                                                  .unknown_id = KAFKA_UNKNOWN_TOPIC_ID,
                                                  .denied = KAFKA_TOPIC_AUTHORIZATION_FAILED,
-                                                 .away = KAFKA_LEADER_NOT_AVAILABLE,
+                                                 .unavailable = KAFKA_LEADER_NOT_AVAILABLE,
                                                  .of_creation = kafka_creation_error};
   topic_set_begin(set, &call->request, &errors, use, count);
 }

@@ -1,6 +1,6 @@
 #include "protocol/srwv/fetch_result.h"
 
-struct srwv_gathered srwv_append_gathered(const struct follow_source *source, size_t max_bytes,
+struct srwv_gathered srwv_append_gathered(const struct fetcher_source *source, size_t max_bytes,
                                           void (*append)(const struct log_record *record,
                                                          int64_t appended_ms, struct buffer *out),
                                           struct buffer *out) {
@@ -25,7 +25,7 @@ struct srwv_gathered srwv_append_gathered(const struct follow_source *source, si
   return gathered;
 }
 
-int64_t srwv_high_watermark(const struct follow_source *source) {
+int64_t srwv_high_watermark(const struct fetcher_source *source) {
   int64_t end = source->end_offset > source->known_end ? source->end_offset : source->known_end;
   /* An open transaction held something back when PostgreSQL was asked last. */
   if (source->stable_offset < source->end_offset) end = source->stable_offset;

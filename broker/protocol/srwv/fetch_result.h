@@ -17,12 +17,12 @@ struct srwv_gathered {
 
 /* Appends the number of a source's records, and the records: as many as fit into `max_bytes`, but
  * one at least. */
-struct srwv_gathered srwv_append_gathered(const struct follow_source *source, size_t max_bytes,
+struct srwv_gathered srwv_append_gathered(const struct fetcher_source *source, size_t max_bytes,
                                           void (*append)(const struct log_record *record,
                                                          int64_t appended_ms, struct buffer *out),
                                           struct buffer *out);
 
 /* The end as a reader of decided records may see it. */
-int64_t srwv_high_watermark(const struct follow_source *source);
+int64_t srwv_high_watermark(const struct fetcher_source *source);
 
 #endif

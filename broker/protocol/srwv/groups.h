@@ -22,9 +22,9 @@ void srwv_check_view(struct srwv_call *call, struct slice group, access_done *on
 bool srwv_view_is_refused(struct srwv_call *call, const struct access_result *result)
     __attribute__((warn_unused_result));
 
-enum srwv_error srwv_error_of_peer(enum peer_status status);
+enum srwv_error srwv_error_of_peer(enum classic_status status);
 
 /* Answers with what became of a member's request, and nothing else. */
-void srwv_answer_peer(struct srwv_call *call, enum peer_status status);
+void srwv_answer_peer(struct srwv_call *call, enum classic_status status);
 
 #endif

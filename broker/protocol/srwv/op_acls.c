@@ -25,7 +25,7 @@ static void acls_list(struct srwv_call *call, const struct control_result *resul
   SRWV_ARRAY(call, response->acls, describe_acls_response_acls, count);
   response->acls.count = 0;
   for (int row = 0; row < count; row++) {
-    if (!acl_filter_fits(filter, result->rows, row)) continue;
+    if (!acl_filter_matches(filter, result->rows, row)) continue;
     const struct acl_message shown = acl_entry_show(&acl_numbers, result->rows, row);
     response->acls.items[response->acls.count++] =
         (struct srwv_describe_acls_response_acls){.resource_type = shown.resource,

@@ -12,7 +12,7 @@ void srwv_configs_add(struct srwv_call *call, struct srwv_configs *configs, stru
   if (name.length == 0 || configs->error) return;
   if (value.data == NULL) value = slice_text("");
   const struct topic_config *known = topic_config_find(name);
-  bool is_text = peers_name_is_valid(name) && text_is_utf8(value) &&
+  bool is_text = classic_name_is_valid(name) && text_is_utf8(value) &&
                  (value.length == 0 || memchr(value.data, 0, value.length) == NULL);
   if (!is_text) {
     configs->error =
@@ -67,7 +67,7 @@ static void alter_on_topic(struct srwv_call *call, struct topic *topic) {
                      request->configs.items[i].value);
   }
   if (!srwv_configs_end(call, &configs)) return;
-  request_ask(
+  request_query(
       &call->request, &topic_configs_set,
       DB_VALUES(db_text(slice_text(topic->name)), db_text(configs.columns), db_text(configs.others),
                 db_text(slice_text(call->config->log_cleanup_policy)), db_number(false),
@@ -104,8 +104,8 @@ static void describe_on_topic(struct srwv_call *call, struct topic *topic) {
   struct db_array names = {0};
   db_array_begin(&names, DB_TEXT);
   db_array_add_bytes(&names, slice_text(topic->name));
-  request_ask(&call->request, &topic_configs_read,
-              DB_VALUES(db_text(db_array_keep(&names, &call->arena))), describe_on_rows);
+  request_query(&call->request, &topic_configs_read,
+                DB_VALUES(db_text(db_array_keep(&names, &call->arena))), describe_on_rows);
 }
 
 void srwv_handle_describe_config(struct srwv_call *call) {

@@ -19,10 +19,10 @@ static void authenticate_on_done(struct request *request, const struct access_re
       response->principal = asked->principal;
       srwv_answer(call);
       break;
-    case ACCESS_LOGIN_REFUSED:
+    case ACCESS_LOGIN_FAILED:
       srwv_fail(call, SRWV_AUTHENTICATION_FAILED, "the login is refused");
       break;
-    case ACCESS_LOGIN_LATE:
+    case ACCESS_LOGIN_TIMED_OUT:
       srwv_fail(call, SRWV_TIMEOUT, "too many are logging in");
       break;
     default:

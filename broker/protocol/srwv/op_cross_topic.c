@@ -86,10 +86,10 @@ void srwv_handle_cross_topic_txn_begin(struct srwv_call *call) {
   const struct srwv_cross_topic_txn_begin_request *request = call->body;
   int64_t timeout_s = request->timeout_seconds > 0 ? request->timeout_seconds : DEFAULT_TIMEOUT_S;
   if (timeout_s > MOST_TIMEOUT_S) timeout_s = MOST_TIMEOUT_S;
-  if (peers_name_is_valid(request->producer_id)) {
-    request_ask(&call->request, &cross_begin,
-                DB_VALUES(db_text(request->producer_id), db_number(timeout_s * 1000)),
-                begin_on_done);
+  if (classic_name_is_valid(request->producer_id)) {
+    request_query(&call->request, &cross_begin,
+                  DB_VALUES(db_text(request->producer_id), db_number(timeout_s * 1000)),
+                  begin_on_done);
   } else {
     srwv_fail(call, SRWV_INVALID_REQUEST, "the producer's name is too long, or no text");
   }
@@ -119,13 +119,13 @@ static void write_on_topic(struct srwv_call *call, struct topic *topic) {
     srwv_fail(call, error, "%s", reason);
     return;
   }
-  request_ask(
+  request_query(
       &call->request, &cross_write,
       DB_VALUES(db_text(request->transaction_id), db_number(topic->log_id),
                 db_number(request->partition), db_text(request->key), db_text(request->value),
                 db_number(MOST_WRITES), db_number(SRWV_MAX_PAYLOAD)),
       write_on_done);
-  call->is_placed = true;
+  call->is_enqueued = true;
 }
 
 void srwv_handle_cross_topic_txn_add_write(struct srwv_call *call) {
@@ -179,9 +179,9 @@ static void commit_on_done(struct request *request, const struct control_result 
     commit_fail(call, error, commit_describe(error));
     return;
   }
-  announce_ends(call->front_end->announce, db_get_bytes(rows, 0, COMMIT_LOG_IDS),
-                db_get_bytes(rows, 0, COMMIT_PARTITIONS), db_get_bytes(rows, 0, COMMIT_END_OFFSETS),
-                0);
+  notify_end_offsets(call->front_end->notifier, db_get_bytes(rows, 0, COMMIT_LOG_IDS),
+                     db_get_bytes(rows, 0, COMMIT_PARTITIONS),
+                     db_get_bytes(rows, 0, COMMIT_END_OFFSETS), 0);
   response->topics_written = db_get_int4(rows, 0, COMMIT_TOPICS);
   response->messages_written = db_get_int4(rows, 0, COMMIT_RECORDS);
   response->duration_ms = db_get_int8(rows, 0, COMMIT_DURATION_MS);
@@ -196,7 +196,7 @@ static void commit_on_topics(struct request *base) {
   const char *refusal = NULL;
   for (unsigned i = 0; i < call->topics.count; i++) {
     const struct topic_set_item *topic = &call->topics.items[i];
-    if (topic->error == call->topics.error_while_away) {
+    if (topic->error == call->topics.error_if_unavailable) {
       commit_fail(call, (enum srwv_error)topic->error, "the topics cannot be looked for now");
       return;
     }
@@ -205,10 +205,10 @@ static void commit_on_topics(struct request *base) {
                              SLICE_PRINT(topic->name));
     }
   }
-  request_ask(base, &cross_commit,
-              DB_VALUES(db_text(request->transaction_id), db_text(slice_text(refusal)),
-                        db_number(call->config->min_insync_replicas)),
-              commit_on_done);
+  request_query(base, &cross_commit,
+                DB_VALUES(db_text(request->transaction_id), db_text(slice_text(refusal)),
+                          db_number(call->config->min_insync_replicas)),
+                commit_on_done);
 }
 
 static void commit_on_names(struct request *request, const struct control_result *result) {
@@ -228,8 +228,8 @@ static void commit_on_names(struct request *request, const struct control_result
 void srwv_handle_cross_topic_txn_commit(struct srwv_call *call) {
   const struct srwv_cross_topic_txn_commit_request *request = call->body;
   if (cross_id_is_possible(request->transaction_id)) {
-    request_ask(&call->request, &cross_topics, DB_VALUES(db_text(request->transaction_id)),
-                commit_on_names);
+    request_query(&call->request, &cross_topics, DB_VALUES(db_text(request->transaction_id)),
+                  commit_on_names);
   } else {
     commit_fail(call, SRWV_CROSS_TOPIC_TXN_NOT_FOUND,
                 commit_describe(SRWV_CROSS_TOPIC_TXN_NOT_FOUND));
@@ -251,8 +251,8 @@ static void abort_on_done(struct request *request, const struct control_result *
 void srwv_handle_cross_topic_txn_abort(struct srwv_call *call) {
   const struct srwv_cross_topic_txn_abort_request *request = call->body;
   if (cross_id_is_possible(request->transaction_id)) {
-    request_ask(&call->request, &cross_abort, DB_VALUES(db_text(request->transaction_id)),
-                abort_on_done);
+    request_query(&call->request, &cross_abort, DB_VALUES(db_text(request->transaction_id)),
+                  abort_on_done);
   } else {
     srwv_answer(call);
   }

@@ -21,17 +21,17 @@
 #define MOST_FOLLOWERS 64u
 
 struct srwv_follower {
-  struct follow; /* first */
-  struct follow_source source;
+  struct fetcher; /* first */
+  struct fetcher_source source;
   struct srwv_call *call;
-  int64_t from_offset;      /* nothing can be seen from here to where the source stands */
-  int64_t end;              /* of the partition, when the answer began */
-  struct follow_place rest; /* what did not go into the answer */
+  int64_t from_offset;          /* nothing can be seen from here to where the source stands */
+  int64_t end;                  /* of the partition, when the answer began */
+  struct fetcher_position rest; /* what did not go into the answer */
   struct srwv_follower *prev, *next;
 };
 
 static void follower_free(struct srwv_follower *follower) {
-  follow_end((struct follow *)follower);
+  fetcher_end((struct fetcher *)follower);
   free(follower);
 }
 
@@ -46,7 +46,7 @@ static void follower_keep(struct srwv_follower *follower) {
   struct srwv_client *client = srwv_client_of(follower->call);
   unsigned count;
   struct srwv_follower *kept;
-  if (client == NULL || follower->source.status != FOLLOW_OK || follower->until_us == 0 ||
+  if (client == NULL || follower->source.status != FETCHER_OK || follower->until_us == 0 ||
       follower->is_hurried) {
     follower_free(follower);
     return;
@@ -65,7 +65,7 @@ static struct srwv_follower *follower_take(struct srwv_client *client, const str
                                            int32_t partition, int64_t offset) {
   struct srwv_follower *follower;
   DL_FOREACH(client->followers, follower) {
-    const struct follow_source *source = &follower->source;
+    const struct fetcher_source *source = &follower->source;
     if (source->topic->log_id == topic->log_id && source->partition == partition) break;
   }
   if (follower == NULL) return NULL;
@@ -80,16 +80,16 @@ static struct srwv_follower *follower_take(struct srwv_client *client, const str
 static void fetch_fail(struct srwv_call *call, const struct srwv_follower *follower) {
   const char *name = follower->source.topic->name;
   switch (follower->source.status) {
-    case FOLLOW_GONE:
+    case FETCHER_TOPIC_GONE:
       srwv_fail(call, SRWV_TOPIC_NOT_FOUND, "topic %s is gone", name);
       break;
-    case FOLLOW_DENIED:
+    case FETCHER_DENIED:
       srwv_fail(call, SRWV_AUTHORIZATION_FAILED, "the client may not read topic %s any more", name);
       break;
-    case FOLLOW_TIMED_OUT:
+    case FETCHER_TIMED_OUT:
       srwv_fail(call, SRWV_TIMEOUT, "topic %s could not be read in time", name);
       break;
-    case FOLLOW_UNAVAILABLE:
+    case FETCHER_UNAVAILABLE:
       call->outcome = "availability";
       srwv_fail(call, SRWV_UNKNOWN_ERROR, "topic %s cannot be read now", name);
       break;
@@ -103,7 +103,7 @@ static void fetch_fail(struct srwv_call *call, const struct srwv_follower *follo
 static void fetch_build(struct srwv_call *call, struct buffer *out) {
   const struct srwv_fetch_request *request = call->body;
   struct srwv_follower *follower = call->state;
-  const struct follow_source *source = &follower->source;
+  const struct fetcher_source *source = &follower->source;
   int64_t end = follower->end;
   if (source->visible.records == 0 && end > request->offset) end = request->offset;
   buffer_reserve(out, source->visible.bytes); /* about what it takes, so that nothing is moved */
@@ -111,22 +111,23 @@ static void fetch_build(struct srwv_call *call, struct buffer *out) {
   const struct srwv_gathered gathered =
       srwv_append_gathered(source, follower->max_bytes, srwv_record_append, out);
   if (gathered.count > 0) follower->from_offset = gathered.last_offset + 1;
-  follower->rest = gathered.rest_offset < 0 ? (struct follow_place){.source = 1}
-                                            : (struct follow_place){.offset = gathered.rest_offset};
+  follower->rest = gathered.rest_offset < 0
+                       ? (struct fetcher_position){.source = 1}
+                       : (struct fetcher_position){.offset = gathered.rest_offset};
 }
 
 static void fetch_free(struct srwv_call *call) {
   struct srwv_follower *follower = call->state;
-  follow_settle((struct follow *)follower, follower->rest);
+  fetcher_advance((struct fetcher *)follower, follower->rest);
   follower_keep(follower);
 }
 
-static void fetch_on_ready(struct follow *follow) {
-  struct srwv_follower *follower = (struct srwv_follower *)follow;
+static void fetch_on_ready(struct fetcher *fetcher) {
+  struct srwv_follower *follower = (struct srwv_follower *)fetcher;
   struct srwv_call *call = follower->call;
   call->on_cancel = NULL;
   follower->end = srwv_high_watermark(&follower->source);
-  if (follower->source.status == FOLLOW_OK) {
+  if (follower->source.status == FETCHER_OK) {
     srwv_answer_built(call, follower->bytes, fetch_build);
   } else {
     fetch_fail(call, follower);
@@ -136,15 +137,15 @@ static void fetch_on_ready(struct follow *follow) {
 /* ------------------------------------------------------------------ the request */
 
 static void fetch_on_cancel(struct request *request) {
-  follow_hurry(((struct srwv_call *)request)->state);
+  fetcher_stop_waiting(((struct srwv_call *)request)->state);
 }
 
 static struct srwv_follower *follower_begin(struct srwv_call *call, struct topic *topic) {
   const struct srwv_fetch_request *request = call->body;
   struct srwv_follower *follower = memory_allocate_zeroed(1, sizeof *follower);
-  follower->source = (struct follow_source){
+  follower->source = (struct fetcher_source){
       .topic = topic_retain(topic), .partition = request->partition, .offset = request->offset};
-  follower->node = call->front_end->follow;
+  follower->node = call->front_end->fetcher;
   follower->sources = &follower->source;
   follower->source_count = 1;
   follower->below_stable = follower->only_committed = true;
@@ -180,13 +181,13 @@ static void fetch_on_topic(struct srwv_call *call, struct topic *topic) {
   follower->until_us = wait_us ? clock_monotonic_us() + wait_us : 0;
   call->deadline_us += wait_us;
   follower->deadline_us = call->deadline_us;
-  follower->rest = (struct follow_place){.offset = request->offset};
+  follower->rest = (struct fetcher_position){.offset = request->offset};
   call->state = follower;
   call->on_free = fetch_free;
   if (goes_on) {
-    follow_next((struct follow *)follower);
+    fetcher_next((struct fetcher *)follower);
   } else {
-    follow_begin((struct follow *)follower, client->principal, client_peer(call->client));
+    fetcher_begin((struct fetcher *)follower, client->principal, client_peer(call->client));
   }
   request_wait(&call->request, fetch_on_cancel);
 }

@@ -73,13 +73,13 @@ static void list_on_rows(struct request *request, const struct control_result *r
         &response->groups.items[response->groups.count++];
     row->group_id = name;
     row->protocol_type = db_get_bytes(result->rows, i, VIEW_PROTOCOL_TYPE);
-    row->state = slice_text(peers_state_name(db_get_bytes(result->rows, i, VIEW_STATE)));
+    row->state = slice_text(classic_group_state_name(db_get_bytes(result->rows, i, VIEW_STATE)));
   }
   srwv_answer(call);
 }
 
 void srwv_handle_list_groups(struct srwv_call *call) {
-  request_ask(&call->request, &peer_groups, DB_VALUES(DB_NULL), list_on_rows);
+  request_query(&call->request, &classic_groups_describe, DB_VALUES(DB_NULL), list_on_rows);
 }
 
 /* ------------------------------------------------------------------ DescribeGroup */
@@ -99,7 +99,7 @@ static void describe_on_rows(struct request *request, const struct control_resul
     return;
   }
   response->group_id = db_get_bytes(rows, 0, VIEW_NAME);
-  response->state = slice_text(peers_state_name(db_get_bytes(rows, 0, VIEW_STATE)));
+  response->state = slice_text(classic_group_state_name(db_get_bytes(rows, 0, VIEW_STATE)));
   response->protocol_type = db_get_bytes(rows, 0, VIEW_PROTOCOL_TYPE);
   response->protocol_name = db_get_bytes(rows, 0, VIEW_PROTOCOL);
   response->generation_id = (int32_t)db_get_int8(rows, 0, VIEW_GENERATION);
@@ -121,8 +121,8 @@ static void describe_on_checked(struct request *base, const struct access_result
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_describe_group_request *request = call->body;
   if (srwv_view_is_refused(call, result)) return;
-  request_ask(base, &peer_groups, DB_VALUES(db_text(array_of_one(call, request->group_id))),
-              describe_on_rows);
+  request_query(base, &classic_groups_describe,
+                DB_VALUES(db_text(array_of_one(call, request->group_id))), describe_on_rows);
 }
 
 void srwv_handle_describe_group(struct srwv_call *call) {
@@ -145,7 +145,7 @@ static void delete_on_checked(struct request *base, const struct access_result *
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_delete_group_request *request = call->body;
   if (srwv_view_is_refused(call, result)) return;
-  request_ask(base, &peer_remove_group, DB_VALUES(db_text(request->group_id)), delete_on_done);
+  request_query(base, &classic_group_delete, DB_VALUES(db_text(request->group_id)), delete_on_done);
 }
 
 void srwv_handle_delete_group(struct srwv_call *call) {
@@ -197,7 +197,7 @@ static void lag_on_rows(struct request *base, const struct control_result *resul
     srwv_fail(call, SRWV_GROUP_NOT_FOUND, "there is no such group");
     return;
   }
-  response->state = slice_text(peers_state_name(db_get_bytes(rows, 0, POSITION_STATE)));
+  response->state = slice_text(classic_group_state_name(db_get_bytes(rows, 0, POSITION_STATE)));
   response->member_count = db_get_int4(rows, 0, POSITION_MEMBERS);
   if (PQgetisnull(rows, 0, POSITION_TOPIC)) count = 0;
   response->partition_count = count;
@@ -216,8 +216,8 @@ static void lag_on_checked(struct request *base, const struct access_result *res
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_get_group_lag_request *request = call->body;
   if (srwv_view_is_refused(call, result)) return;
-  request_ask(base, &group_positions, DB_VALUES(db_text(array_of_one(call, request->group_id))),
-              lag_on_rows);
+  request_query(base, &group_positions, DB_VALUES(db_text(array_of_one(call, request->group_id))),
+                lag_on_rows);
 }
 
 void srwv_handle_get_group_lag(struct srwv_call *call) {
@@ -253,7 +253,7 @@ static void summary_on_rows(struct request *request, const struct control_result
     struct srwv_get_lag_summary_response_groups *group =
         &response->groups.items[response->groups.count++];
     group->group_id = db_get_bytes(rows, row, POSITION_GROUP);
-    group->state = slice_text(peers_state_name(db_get_bytes(rows, row, POSITION_STATE)));
+    group->state = slice_text(classic_group_state_name(db_get_bytes(rows, row, POSITION_STATE)));
     group->member_count = db_get_int4(rows, row, POSITION_MEMBERS);
     for (; row < count && slice_equals(db_get_bytes(rows, row, POSITION_GROUP), group->group_id);
          row++) {
@@ -271,5 +271,5 @@ static void summary_on_rows(struct request *request, const struct control_result
 }
 
 void srwv_handle_get_lag_summary(struct srwv_call *call) {
-  request_ask(&call->request, &group_positions, DB_VALUES(DB_NULL), summary_on_rows);
+  request_query(&call->request, &group_positions, DB_VALUES(DB_NULL), summary_on_rows);
 }

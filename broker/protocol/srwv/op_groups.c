@@ -11,32 +11,32 @@
 #define LEAST_SESSION_MS 1000
 #define MOST_SESSION_MS 1800000
 
-enum srwv_error srwv_error_of_peer(enum peer_status status) {
+enum srwv_error srwv_error_of_peer(enum classic_status status) {
   switch (status) {
-    case PEER_DONE:
+    case CLASSIC_OK:
       return SRWV_NONE;
-    case PEER_UNKNOWN_GROUP:
+    case CLASSIC_UNKNOWN_GROUP:
       return SRWV_GROUP_NOT_FOUND;
-    case PEER_UNKNOWN_MEMBER:
-    case PEER_FENCED:
-    case PEER_ID_NEEDED:
+    case CLASSIC_UNKNOWN_MEMBER:
+    case CLASSIC_FENCED:
+    case CLASSIC_MEMBER_ID_REQUIRED:
       return SRWV_UNKNOWN_MEMBER_ID;
-    case PEER_WRONG_GENERATION:
+    case CLASSIC_ILLEGAL_GENERATION:
       return SRWV_ILLEGAL_GENERATION;
-    case PEER_INCONSISTENT:
+    case CLASSIC_INCONSISTENT_PROTOCOL:
       return SRWV_INCONSISTENT_GROUP_PROTOCOL;
-    case PEER_REBALANCING:
+    case CLASSIC_REBALANCING:
       return SRWV_REBALANCE_IN_PROGRESS;
-    case PEER_GIVEN_UP:
-    case PEER_UNAVAILABLE:
+    case CLASSIC_CANCELLED:
+    case CLASSIC_UNAVAILABLE:
       return SRWV_COORDINATOR_NOT_AVAILABLE;
-    case PEER_FAILED:
+    case CLASSIC_FAILED:
       break;
   }
   return SRWV_UNKNOWN_ERROR;
 }
 
-void srwv_answer_peer(struct srwv_call *call, enum peer_status status) {
+void srwv_answer_peer(struct srwv_call *call, enum classic_status status) {
   enum srwv_error error = srwv_error_of_peer(status);
   if (error) {
     srwv_fail(call, error, "the group refuses it");
@@ -46,7 +46,7 @@ void srwv_answer_peer(struct srwv_call *call, enum peer_status status) {
 }
 
 bool srwv_check_group(struct srwv_call *call, struct slice group, struct slice member) {
-  if (group.length == 0 || !peers_name_is_valid(group) || !peers_name_is_valid(member)) {
+  if (group.length == 0 || !classic_name_is_valid(group) || !classic_name_is_valid(member)) {
     srwv_fail(call, SRWV_INVALID_REQUEST, "no group, or no member, can have this name");
     return false;
   }
@@ -57,11 +57,11 @@ bool srwv_check_group(struct srwv_call *call, struct slice group, struct slice m
 
 /* ------------------------------------------------------------------ JoinGroup */
 
-static void join_on_done(struct request *request, const struct peer_answer *answer) {
+static void join_on_done(struct request *request, const struct classic_result *answer) {
   struct srwv_call *call = (struct srwv_call *)request;
   struct srwv_join_group_response *response = call->response;
   response->error_code = (uint16_t)srwv_error_of_peer(answer->status);
-  if (answer->status == PEER_DONE) {
+  if (answer->status == CLASSIC_OK) {
     response->generation_id = (int32_t)answer->generation;
     response->protocol_name = answer->protocol;
     response->leader_id = answer->leader_id;
@@ -101,11 +101,11 @@ static struct slice join_topics(struct srwv_call *call, struct slice metadata) {
 static bool join_check(struct srwv_call *call) {
   const struct srwv_join_group_request *request = call->body;
   if (!srwv_check_group(call, request->group_id, request->member_id)) return false;
-  bool is_valid = peers_name_is_valid(request->client_id) &&
-                  peers_name_is_valid(request->group_instance_id) &&
-                  peers_name_is_valid(request->protocol_type);
+  bool is_valid = classic_name_is_valid(request->client_id) &&
+                  classic_name_is_valid(request->group_instance_id) &&
+                  classic_name_is_valid(request->protocol_type);
   for (int32_t i = 0; i < request->protocols.count; i++) {
-    is_valid = is_valid && peers_name_is_valid(request->protocols.items[i].name);
+    is_valid = is_valid && classic_name_is_valid(request->protocols.items[i].name);
   }
   if (!is_valid) srwv_fail(call, SRWV_INVALID_REQUEST, "a name is too long, or no text");
   return is_valid;
@@ -117,9 +117,10 @@ void srwv_handle_join_group(struct srwv_call *call) {
   const struct srwv_join_group_request *request = call->body;
   if (!join_check(call)) return;
   bool is_new = request->member_id.length == 0;
-  struct peer_join *join = arena_allocate_zeroed(&call->arena, sizeof *join);
+  struct classic_join *join = arena_allocate_zeroed(&call->arena, sizeof *join);
   join->group = request->group_id;
-  join->new_id = is_new ? peers_new_id(&call->request, request->client_id) : request->member_id;
+  join->new_id =
+      is_new ? classic_new_member_id(&call->request, request->client_id) : request->member_id;
   if (request->group_instance_id.length) join->instance = request->group_instance_id;
   join->client_id = request->client_id;
   join->session_ms = join_session_ms(request->session_timeout_ms);
@@ -127,20 +128,21 @@ void srwv_handle_join_group(struct srwv_call *call) {
       request->rebalance_timeout_ms > 0 ? request->rebalance_timeout_ms : join->session_ms;
   join->format = SRWV_MEMBER_FORMAT;
   join->type = request->protocol_type.length ? request->protocol_type : slice_text("consumer");
-  join->leaves_unheard = is_new;
+  join->leaves_if_disconnected = is_new;
   join->on_done = join_on_done;
   for (int32_t i = 0; i < request->protocols.count; i++) {
-    peer_join_add(join, request->protocols.items[i].name, request->protocols.items[i].metadata);
+    classic_join_add_protocol(join, request->protocols.items[i].name,
+                              request->protocols.items[i].metadata);
   }
   if (request->protocols.count > 0 && slice_equals_text(join->type, "consumer")) {
     join->topics = join_topics(call, request->protocols.items[0].metadata);
   }
-  peers_join(&call->request, join);
+  classic_group_join(&call->request, join);
 }
 
 /* ------------------------------------------------------------------ SyncGroup */
 
-static void sync_on_done(struct request *request, const struct peer_answer *answer) {
+static void sync_on_done(struct request *request, const struct classic_result *answer) {
   struct srwv_call *call = (struct srwv_call *)request;
   struct srwv_sync_group_response *response = call->response;
   response->assignment = answer->assignment;
@@ -150,7 +152,7 @@ static void sync_on_done(struct request *request, const struct peer_answer *answ
 void srwv_handle_sync_group(struct srwv_call *call) {
   const struct srwv_sync_group_request *request = call->body;
   if (!srwv_check_group(call, request->group_id, request->member_id)) return;
-  struct peer_sync *sync = arena_allocate_zeroed(&call->arena, sizeof *sync);
+  struct classic_sync *sync = arena_allocate_zeroed(&call->arena, sizeof *sync);
   sync->group = request->group_id;
   sync->member = request->member_id.data ? request->member_id : slice_text("");
   sync->generation = request->generation_id;
@@ -158,31 +160,31 @@ void srwv_handle_sync_group(struct srwv_call *call) {
   sync->on_done = sync_on_done;
   for (int32_t i = 0; i < request->assignments.count; i++) {
     struct slice member = request->assignments.items[i].member_id;
-    if (peers_name_is_valid(member)) {
-      peer_sync_add(sync, member, request->assignments.items[i].assignment);
+    if (classic_name_is_valid(member)) {
+      classic_sync_add_assignment(sync, member, request->assignments.items[i].assignment);
     }
   }
-  peers_sync(&call->request, sync);
+  classic_group_sync(&call->request, sync);
 }
 
 /* ------------------------------------------------------------------ LeaveGroup and Heartbeat */
 
 /* Who was no member has left, too. */
-static void leave_on_done(struct request *request, enum peer_status status,
-                          const enum peer_status *of_members) {
-  bool is_unknown = status == PEER_DONE && of_members[0] == PEER_UNKNOWN_GROUP;
-  srwv_answer_peer((struct srwv_call *)request, is_unknown ? PEER_UNKNOWN_GROUP : status);
+static void leave_on_done(struct request *request, enum classic_status status,
+                          const enum classic_status *of_members) {
+  bool is_unknown = status == CLASSIC_OK && of_members[0] == CLASSIC_UNKNOWN_GROUP;
+  srwv_answer_peer((struct srwv_call *)request, is_unknown ? CLASSIC_UNKNOWN_GROUP : status);
 }
 
 void srwv_handle_leave_group(struct srwv_call *call) {
   const struct srwv_leave_group_request *request = call->body;
   if (!srwv_check_group(call, request->group_id, request->member_id)) return;
-  struct peer_member *member = arena_allocate_zeroed(&call->arena, sizeof *member);
+  struct classic_member *member = arena_allocate_zeroed(&call->arena, sizeof *member);
   member->id = request->member_id;
-  peers_leave(&call->request, request->group_id, member, 1, leave_on_done);
+  classic_group_leave(&call->request, request->group_id, member, 1, leave_on_done);
 }
 
-static void heartbeat_on_done(struct request *request, enum peer_status status) {
+static void heartbeat_on_done(struct request *request, enum classic_status status) {
   srwv_answer_peer((struct srwv_call *)request, status);
 }
 
@@ -190,6 +192,6 @@ void srwv_handle_heartbeat(struct srwv_call *call) {
   const struct srwv_heartbeat_request *request = call->body;
   if (!srwv_check_group(call, request->group_id, request->member_id)) return;
   struct slice member = request->member_id.data ? request->member_id : slice_text("");
-  peers_beat(&call->request, request->group_id, member, slice_of(NULL, 0), request->generation_id,
-             heartbeat_on_done);
+  classic_group_heartbeat(&call->request, request->group_id, member, slice_of(NULL, 0),
+                          request->generation_id, heartbeat_on_done);
 }

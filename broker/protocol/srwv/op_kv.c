@@ -74,16 +74,16 @@ void srwv_handle_kv_create_bucket(struct srwv_call *call) {
   }
   int64_t ttl_ms = request->ttl_ms < LONGEST_TTL_MS ? request->ttl_ms : 0;
   response->name = request->name;
-  request_ask(&call->request, &create_bucket,
-              DB_VALUES(db_text(request->name), db_number(request->max_history),
-                        db_number(request->max_value_bytes), db_number_if(ttl_ms > 0, ttl_ms)),
-              kv_on_changed);
+  request_query(&call->request, &create_bucket,
+                DB_VALUES(db_text(request->name), db_number(request->max_history),
+                          db_number(request->max_value_bytes), db_number_if(ttl_ms > 0, ttl_ms)),
+                kv_on_changed);
 }
 
 void srwv_handle_kv_delete_bucket(struct srwv_call *call) {
   const struct srwv_kv_delete_bucket_request *request = call->body;
   if (srwv_is_text(request->name)) {
-    request_ask(&call->request, &delete_bucket, DB_VALUES(db_text(request->name)), kv_on_changed);
+    request_query(&call->request, &delete_bucket, DB_VALUES(db_text(request->name)), kv_on_changed);
   } else {
     srwv_fail(call, SRWV_INVALID_REQUEST, "a bucket's name is a text, and not empty");
   }
@@ -108,7 +108,7 @@ static void list_buckets_on_done(struct request *request, const struct control_r
 }
 
 void srwv_handle_kv_list_buckets(struct srwv_call *call) {
-  request_ask(&call->request, &list_buckets, NULL, list_buckets_on_done);
+  request_query(&call->request, &list_buckets, NULL, list_buckets_on_done);
 }
 
 /* ------------------------------------------------------------------ KvGet */
@@ -166,8 +166,8 @@ static void kv_get_on_done(struct bucket_lookup *lookup, const struct control_re
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
   } else if (entry->length > BUCKET_SHARED_VALUE) {
-    request_ask(&call->request, &find_long_entry,
-                DB_VALUES(db_text(lookup->bucket), db_text(lookup->key)), kv_get_on_long_entry);
+    request_query(&call->request, &find_long_entry,
+                  DB_VALUES(db_text(lookup->bucket), db_text(lookup->key)), kv_get_on_long_entry);
   } else {
     kv_get_answer(call, entry);
   }
@@ -242,8 +242,8 @@ static void kv_put_on_done(struct request *request, const struct control_result 
   } else {
     change->revision = db_get_int8(result->rows, 0, CHANGE_FIRST_REVISION);
     change->created_us = db_get_int8(result->rows, 0, CHANGE_CREATED_AT) + DB_EPOCH_US;
-    announce_end(call->front_end->announce, db_get_int8(result->rows, 0, CHANGE_BUCKET_ID), 0,
-                 change->revision + 1);
+    notify_end_offset(call->front_end->notifier, db_get_int8(result->rows, 0, CHANGE_BUCKET_ID), 0,
+                      change->revision + 1);
     kv_change_answer(call, change);
   }
 }
@@ -253,9 +253,9 @@ static void kv_put_long(struct ev_loop *loop, ev_timer *timer, int events) {
   const struct bucket_change *change = &put->change;
   (void)loop;
   (void)events;
-  request_ask(&put->call->request, &put_long_value,
-              DB_VALUES(db_text(change->bucket), db_text(change->key), db_text(change->value)),
-              kv_put_on_done);
+  request_query(&put->call->request, &put_long_value,
+                DB_VALUES(db_text(change->bucket), db_text(change->key), db_text(change->value)),
+                kv_put_on_done);
 }
 
 static void kv_change_begin(struct srwv_call *call, struct slice bucket, struct slice key,
@@ -276,7 +276,7 @@ static void kv_change_begin(struct srwv_call *call, struct slice bucket, struct 
     kv_put_long(call->front_end->loop, &change->timer, 0);
   } else {
     bucket_changes_submit(call->front_end->bucket_changes, &change->change);
-    call->is_placed = true;
+    call->is_enqueued = true;
   }
 }
 
@@ -339,8 +339,9 @@ static void list_keys_on_done(struct request *request, const struct control_resu
 void srwv_handle_kv_list_keys(struct srwv_call *call) {
   const struct srwv_kv_list_keys_request *request = call->body;
   if (!srwv_kv_check(call, request->bucket, slice_of(NULL, 0), ACL_READ)) return;
-  request_ask(&call->request, &list_keys,
-              DB_VALUES(db_text(request->bucket), db_number(SRWV_MAX_PAYLOAD)), list_keys_on_done);
+  request_query(&call->request, &list_keys,
+                DB_VALUES(db_text(request->bucket), db_number(SRWV_MAX_PAYLOAD)),
+                list_keys_on_done);
 }
 
 static void kv_history_on_done(struct request *base, const struct control_result *result) {
@@ -365,7 +366,7 @@ static void kv_history_on_done(struct request *base, const struct control_result
 void srwv_handle_kv_history(struct srwv_call *call) {
   const struct srwv_kv_history_request *request = call->body;
   if (!srwv_kv_check(call, request->bucket, request->key, ACL_READ)) return;
-  request_ask(
+  request_query(
       &call->request, &entries_of_key,
       DB_VALUES(db_text(request->bucket), db_text(request->key), db_number(SRWV_MAX_PAYLOAD)),
       kv_history_on_done);

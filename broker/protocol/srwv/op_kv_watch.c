@@ -40,7 +40,7 @@ struct srwv_watch {
   char *bucket, *resource; /* its name, and that for ACLs */
   char *key;               /* NULL: any */
   enum watch_step step;
-  struct bucket_question question;
+  struct bucket_query question;
   struct wake_waiter waiter; /* registered before it reads, until it has something to send */
   bool has_news;             /* have come while it read */
   struct ev_timer timer;
@@ -120,7 +120,7 @@ static void watch_read(struct srwv_watch *watch) {
     watch->step = WATCH_READS;
     watch->has_news = false;
     watch_listen(watch);
-    bucket_news_ask(watch->front_end->bucket_news, &watch->question);
+    bucket_watch_query(watch->front_end->bucket_watch, &watch->question);
   }
 }
 
@@ -129,15 +129,15 @@ static void watch_build(struct worker_job *job) {
   struct srwv_watch *watch = (struct srwv_watch *)((char *)job - offsetof(struct srwv_watch, job));
   const PGresult *rows = watch->rows->rows;
   for (int i = 0; i < PQntuples(rows); i++) {
-    if (db_is_null(rows, i, NEWS_OPERATION)) continue;
+    if (db_is_null(rows, i, WATCH_OPERATION)) continue;
     const struct srwv_kv_watch_event event = {
         .watch_id = watch->id,
         .bucket = slice_text(watch->bucket),
-        .key = db_get_bytes(rows, i, NEWS_KEY),
-        .value = db_get_bytes(rows, i, NEWS_VALUE),
-        .revision = db_get_int8(rows, i, NEWS_REVISION),
-        .created_ticks = srwv_ticks(db_get_int8(rows, i, NEWS_CREATED_AT) + DB_EPOCH_US),
-        .operation = (int8_t)db_get_int2(rows, i, NEWS_OPERATION)};
+        .key = db_get_bytes(rows, i, WATCH_KEY),
+        .value = db_get_bytes(rows, i, WATCH_VALUE),
+        .revision = db_get_int8(rows, i, WATCH_REVISION),
+        .created_ticks = srwv_ticks(db_get_int8(rows, i, WATCH_CREATED_AT) + DB_EPOCH_US),
+        .operation = (int8_t)db_get_int2(rows, i, WATCH_OPERATION)};
     size_t start = srwv_frame_begin(&watch->frames);
     message_encode(&srwv_kv_watch_event_layout, 0, &event, &watch->frames);
     srwv_frame_finish(
@@ -159,7 +159,7 @@ static void watch_on_built(struct worker_job *job) {
   }
 }
 
-static void watch_on_news(struct bucket_question *question, enum control_status status,
+static void watch_on_news(struct bucket_query *question, enum control_status status,
                           struct bucket_rows *rows) {
   struct srwv_watch *watch =
       (struct srwv_watch *)((char *)question - offsetof(struct srwv_watch, question));
@@ -178,8 +178,8 @@ static void watch_on_news(struct bucket_question *question, enum control_status 
     watch_rest(watch, PAUSE_SECONDS);
     return;
   }
-  watch->question.after = db_get_int8(rows->rows, count - 1, NEWS_REVISION);
-  if (count == 1 && db_is_null(rows->rows, 0, NEWS_OPERATION)) {
+  watch->question.after = db_get_int8(rows->rows, count - 1, WATCH_REVISION);
+  if (count == 1 && db_is_null(rows->rows, 0, WATCH_OPERATION)) {
     bucket_rows_release(rows);
     watch->rows = NULL;
     watch->step = WATCH_WAITS;
@@ -242,10 +242,10 @@ static void watch_begin(struct srwv_call *call, int64_t bucket_id, int64_t revis
   watch->bucket = memory_copy_slice(request->bucket);
   watch->resource = memory_format("_kv_%.*s", SLICE_PRINT(request->bucket));
   if (request->key.data) watch->key = memory_copy_slice(request->key);
-  watch->question = (struct bucket_question){.bucket_id = bucket_id,
-                                             .after = revision,
-                                             .key = slice_text(watch->key),
-                                             .on_done = watch_on_news};
+  watch->question = (struct bucket_query){.bucket_id = bucket_id,
+                                          .after = revision,
+                                          .key = slice_text(watch->key),
+                                          .on_done = watch_on_news};
   watch->waiter.on_wake = watch_on_wake;
   ev_timer_init(&watch->timer, watch_on_timer, 0., 0.);
   watch->timer.data = watch;
@@ -287,5 +287,5 @@ static void watch_on_start(struct request *request, const struct control_result 
 void srwv_handle_kv_watch(struct srwv_call *call) {
   const struct srwv_kv_watch_request *request = call->body;
   if (!srwv_kv_check(call, request->bucket, request->key, ACL_READ)) return;
-  request_ask(&call->request, &watch_start, DB_VALUES(db_text(request->bucket)), watch_on_start);
+  request_query(&call->request, &watch_start, DB_VALUES(db_text(request->bucket)), watch_on_start);
 }

@@ -75,12 +75,12 @@ static void compact_on_step(struct request *request, const struct control_result
 }
 
 static void compact_ask(struct srwv_call *call, int64_t log_id, int32_t partition) {
-  request_ask(&call->request, &compact_now,
-              DB_VALUES(db_number(log_id), db_number(partition),
-                        db_number((clock_monotonic_us() - call->started_us) / 1000),
-                        db_number(call->config->log_segment_bytes),
-                        db_number(call->config->log_segment_roll_ms)),
-              compact_on_step);
+  request_query(&call->request, &compact_now,
+                DB_VALUES(db_number(log_id), db_number(partition),
+                          db_number((clock_monotonic_us() - call->started_us) / 1000),
+                          db_number(call->config->log_segment_bytes),
+                          db_number(call->config->log_segment_roll_ms)),
+                compact_on_step);
 }
 
 void srwv_handle_trigger_log_compaction(struct srwv_call *call) {
@@ -117,8 +117,8 @@ static void status_on_topics(struct request *request) {
     const struct topic_set_item *item = &call->topics.items[i];
     if (item->error == SRWV_NONE) db_array_add_bytes(&names, item->name);
   }
-  request_ask(request, &compaction_status, DB_VALUES(db_text(db_array_keep(&names, &call->arena))),
-              status_on_rows);
+  request_query(request, &compaction_status,
+                DB_VALUES(db_text(db_array_keep(&names, &call->arena))), status_on_rows);
 }
 
 void srwv_handle_get_compaction_status(struct srwv_call *call) {
@@ -229,11 +229,11 @@ static void verify_on_step(struct request *base, const struct control_result *re
 
 static void verify_ask(struct srwv_call *call, int64_t log_id, int32_t partition, int64_t offset) {
   const struct srwv_verify_log_integrity_request *request = call->body;
-  request_ask(&call->request, &verify_logs,
-              DB_VALUES(request->topic.length ? db_text(request->topic) : DB_NULL,
-                        db_number_if(request->partition >= 0, request->partition),
-                        db_number(log_id), db_number(partition), db_number(offset)),
-              verify_on_step);
+  request_query(&call->request, &verify_logs,
+                DB_VALUES(request->topic.length ? db_text(request->topic) : DB_NULL,
+                          db_number_if(request->partition >= 0, request->partition),
+                          db_number(log_id), db_number(partition), db_number(offset)),
+                verify_on_step);
 }
 
 static void verify_begin(struct srwv_call *call, struct topic *topic) {

@@ -50,11 +50,11 @@ static void nack_on_done(struct request *base, const struct control_result *resu
 
 static void nack_on_topic(struct srwv_call *call, struct topic *topic) {
   const struct srwv_nack_request *request = call->body;
-  request_ask(&call->request, &nack_record,
-              DB_VALUES(db_number(topic->log_id), db_number(request->partition),
-                        db_number(request->offset), db_number(call->config->nack_max_retries),
-                        db_text(slice_text(SUFFIX)), db_text(nack_header(call))),
-              nack_on_done);
+  request_query(&call->request, &nack_record,
+                DB_VALUES(db_number(topic->log_id), db_number(request->partition),
+                          db_number(request->offset), db_number(call->config->nack_max_retries),
+                          db_text(slice_text(SUFFIX)), db_text(nack_header(call))),
+                nack_on_done);
 }
 
 void srwv_handle_nack(struct srwv_call *call) {

@@ -69,15 +69,15 @@ void srwv_handle_obj_create_store(struct srwv_call *call) {
     return;
   }
   response->store = request->store;
-  request_ask(&call->request, &create_object_store, DB_VALUES(db_text(request->store)),
-              object_on_done);
+  request_query(&call->request, &create_object_store, DB_VALUES(db_text(request->store)),
+                object_on_done);
 }
 
 void srwv_handle_obj_delete_object(struct srwv_call *call) {
   const struct srwv_obj_delete_object_request *request = call->body;
   if (!object_check(call, request->store, request->name, ACL_WRITE)) return;
-  request_ask(&call->request, &delete_object,
-              DB_VALUES(db_text(request->name), db_text(request->store)), object_on_done);
+  request_query(&call->request, &delete_object,
+                DB_VALUES(db_text(request->name), db_text(request->store)), object_on_done);
 }
 
 /* ------------------------------------------------------------------ ObjPutObject */
@@ -136,15 +136,15 @@ static void object_put_go_on(struct srwv_call *call) {
   const struct object_put *put = call->state;
   size_t left = request->data.length - put->position;
   if (left == 0) {
-    request_ask(&call->request, &finish_object,
-                DB_VALUES(db_text(request->name), db_number(put->object_id),
-                          db_number((int64_t)put->position)),
-                object_put_on_finished);
+    request_query(&call->request, &finish_object,
+                  DB_VALUES(db_text(request->name), db_number(put->object_id),
+                            db_number((int64_t)put->position)),
+                  object_put_on_finished);
     return;
   }
   struct slice piece =
       slice_of(request->data.data + put->position, left < PIECE_BYTES ? left : PIECE_BYTES);
-  request_ask(
+  request_query(
       &call->request, &append_to_object,
       DB_VALUES(db_number(put->object_id), db_number((int64_t)put->position), db_text(piece)),
       object_put_on_piece);
@@ -171,12 +171,12 @@ void srwv_handle_obj_put_object(struct srwv_call *call) {
     srwv_fail(call, SRWV_MESSAGE_TOO_LARGE, "no answer could have an object of %zu bytes",
               request->data.length);
   } else if (request->data.length <= PIECE_BYTES) {
-    request_ask(&call->request, &put_object,
-                DB_VALUES(db_text(request->name), db_text(request->store),
-                          db_text(request->content_type), db_text(request->data)),
-                object_put_on_finished);
+    request_query(&call->request, &put_object,
+                  DB_VALUES(db_text(request->name), db_text(request->store),
+                            db_text(request->content_type), db_text(request->data)),
+                  object_put_on_finished);
   } else {
-    request_ask(
+    request_query(
         &call->request, &begin_object,
         DB_VALUES(db_text(request->store), db_text(request->name), db_text(request->content_type)),
         object_put_on_begun);
@@ -212,8 +212,8 @@ static void object_on_info(struct request *base, const struct control_result *re
 void srwv_handle_obj_get_object_info(struct srwv_call *call) {
   const struct srwv_obj_get_object_info_request *request = call->body;
   if (!object_check(call, request->store, request->name, ACL_READ)) return;
-  request_ask(&call->request, &find_object,
-              DB_VALUES(db_text(request->store), db_text(request->name)), object_on_info);
+  request_query(&call->request, &find_object,
+                DB_VALUES(db_text(request->store), db_text(request->name)), object_on_info);
 }
 
 /* ------------------------------------------------------------------ ObjGetObject */
@@ -282,7 +282,7 @@ static void object_get_read(struct srwv_call *call) {
     srwv_answer_large(call, (size_t)response->size);
     return;
   }
-  request_ask(
+  request_query(
       &call->request, &read_object,
       DB_VALUES(db_number(get->object_id), db_number(get->position), db_number(PIECE_CHUNKS)),
       object_get_on_piece);
@@ -350,8 +350,8 @@ static void object_get_begin(struct srwv_call *call) {
               SLICE_PRINT(request->name));
     return;
   }
-  request_ask(&call->request, &find_object,
-              DB_VALUES(db_text(request->store), db_text(request->name)), object_get_on_found);
+  request_query(&call->request, &find_object,
+                DB_VALUES(db_text(request->store), db_text(request->name)), object_get_on_found);
 }
 
 void srwv_handle_obj_get_object(struct srwv_call *call) {
@@ -399,6 +399,6 @@ static void list_objects_on_done(struct request *request, const struct control_r
 void srwv_handle_obj_list_objects(struct srwv_call *call) {
   const struct srwv_obj_list_objects_request *request = call->body;
   if (!object_check(call, request->store, slice_text("any"), ACL_READ)) return;
-  request_ask(&call->request, &list_objects, DB_VALUES(db_text(request->store)),
-              list_objects_on_done);
+  request_query(&call->request, &list_objects, DB_VALUES(db_text(request->store)),
+                list_objects_on_done);
 }

@@ -10,7 +10,7 @@
 
 /* ------------------------------------------------------------------ CommitOffset */
 
-static void commit_on_done(struct request *request, enum peer_status status) {
+static void commit_on_done(struct request *request, enum classic_status status) {
   srwv_answer_peer((struct srwv_call *)request, status);
 }
 
@@ -18,15 +18,15 @@ static void commit_on_done(struct request *request, enum peer_status status) {
 static void commit_on_topic(struct srwv_call *call, struct topic *topic) {
   const struct srwv_commit_offset_request *request = call->body;
   bool is_member = request->generation_id > 0;
-  struct group_commit *commit = arena_allocate_zeroed(&call->arena, sizeof *commit);
+  struct group_offsets *commit = arena_allocate_zeroed(&call->arena, sizeof *commit);
   commit->group = request->group_id;
   commit->member = is_member ? request->member_id : slice_of(NULL, 0);
   commit->generation = is_member ? request->generation_id : -1;
   commit->is_forced = !is_member;
   commit->on_done = commit_on_done;
-  group_commit_add(commit, topic->log_id, request->partition, request->offset, -1,
-                   slice_of(NULL, 0));
-  group_commit_begin(&call->request, commit);
+  group_offsets_add(commit, topic->log_id, request->partition, request->offset, -1,
+                    slice_of(NULL, 0));
+  group_offsets_commit(&call->request, commit);
 }
 
 void srwv_handle_commit_offset(struct srwv_call *call) {
@@ -127,10 +127,10 @@ static void list_offsets_on_topic(struct srwv_call *call, struct topic *topic) {
   }
   /* INT64_MAX finds the greatest time, so list_offsets_on_bounds() compares the result. */
   int64_t time = request->timestamp < 0 ? NO_NUMBER : request->timestamp;
-  struct db_value values[PARTITION_QUESTION_VALUES];
-  partition_questions_encode(&(struct partition_question){topic->log_id, request->partition, time},
-                             1, &call->arena, values);
-  request_ask(&call->request, &partition_bounds, values, list_offsets_on_bounds);
+  struct db_value values[PARTITION_QUERY_VALUES];
+  partition_queries_encode(&(struct partition_query){topic->log_id, request->partition, time}, 1,
+                           &call->arena, values);
+  request_query(&call->request, &partition_bounds, values, list_offsets_on_bounds);
 }
 
 void srwv_handle_list_offsets(struct srwv_call *call) {

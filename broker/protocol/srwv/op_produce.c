@@ -114,9 +114,9 @@ static enum produce_verdict produce_check(struct produce *produce, const struct 
   enum srwv_error error =
       srwv_check_append(call, topic, request->partition, request->records.length, &reason);
   if (error == SRWV_NONE) return PRODUCE_PASSED;
-  if (!produce->is_fresh) return PRODUCE_DOUBTFUL;
+  if (!produce->is_fresh) return PRODUCE_RELOAD_TOPIC;
   produce_fail(call, error, reason);
-  return PRODUCE_REFUSED;
+  return PRODUCE_REJECTED;
 }
 
 static void produce_on_no_topic(struct produce *produce, enum control_status status,
@@ -162,7 +162,7 @@ static bool produce_on_built(struct produce *produce) {
     return false;
   }
   request_set_charge(&call->request, call->charged + produced->item.bytes);
-  call->is_placed = true;
+  call->is_enqueued = true;
   return true;
 }
 

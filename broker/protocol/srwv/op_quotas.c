@@ -40,7 +40,7 @@ static void config_on_row(struct request *request, const struct control_result *
 }
 
 void srwv_handle_get_quota_config(struct srwv_call *call) {
-  request_ask(&call->request, &quota_config, NULL, config_on_row);
+  request_query(&call->request, &quota_config, NULL, config_on_row);
 }
 
 /* ------------------------------------------------------------------ SetQuotaConfig */
@@ -83,9 +83,9 @@ void srwv_handle_set_quota_config(struct srwv_call *call) {
       &call->arena, "{%s%s%s}", sets_sent ? config_member(call, "producer_byte_rate", sent) : "",
       sets_sent && sets_fetched ? "," : "",
       sets_fetched ? config_member(call, "consumer_byte_rate", fetched) : "");
-  request_ask(&call->request, &set_quota_config,
-              DB_VALUES(db_number_if(enabled >= 0, enabled), db_text(slice_text(rates))),
-              config_on_set);
+  request_query(&call->request, &set_quota_config,
+                DB_VALUES(db_number_if(enabled >= 0, enabled), db_text(slice_text(rates))),
+                config_on_set);
 }
 
 /* ------------------------------------------------------------------ clients */
@@ -141,7 +141,7 @@ void srwv_handle_describe_client_quotas(struct srwv_call *call) {
     struct slice name = clients.client_ids.items[i];
     struct quota_use use = {.client_id = name};
     if (!text_take_item(&use.client_id, '/', &use.principal)) use.principal = name;
-    quotas_look(call->front_end->quotas, &use);
+    quotas_lookup(call->front_end->quotas, &use);
     int64_t idle_us = monotonic_us - use.counted_at_us;
     response->clients.items[i] = (struct srwv_describe_client_quotas_response_clients){
         .client_id = name,

@@ -80,7 +80,7 @@ static void list_on_rows(struct request *request, const struct control_result *r
 
 void srwv_handle_list_subjects(struct srwv_call *call) {
   const struct srwv_list_subjects_request *request = call->body;
-  request_ask(
+  request_query(
       &call->request, &list_subjects,
       DB_VALUES(db_text(slice_text("")), db_number(request->include_deleted), db_number(false)),
       list_on_rows);
@@ -105,7 +105,7 @@ static void versions_on_rows(struct request *request, const struct control_resul
 void srwv_handle_get_subject_versions(struct srwv_call *call) {
   const struct srwv_get_subject_versions_request *request = call->body;
   if (!schema_check(call, request->subject, ACL_DESCRIBE)) return;
-  request_ask(
+  request_query(
       &call->request, &list_subject_versions,
       DB_VALUES(db_text(request->subject), db_number(request->include_deleted), db_number(false)),
       versions_on_rows);
@@ -195,8 +195,8 @@ static void by_id_on_row(struct request *request, const struct control_result *r
 
 void srwv_handle_get_schema_by_id(struct srwv_call *call) {
   const struct srwv_get_schema_by_id_request *request = call->body;
-  request_ask(&call->request, &schema_of_id,
-              DB_VALUES(db_number(request->schema_id), db_number(true)), by_id_on_row);
+  request_query(&call->request, &schema_of_id,
+                DB_VALUES(db_number(request->schema_id), db_number(true)), by_id_on_row);
 }
 
 static void by_version_on_row(struct request *request, const struct control_result *result) {
@@ -215,7 +215,7 @@ static void by_version_on_row(struct request *request, const struct control_resu
 void srwv_handle_get_schema_by_version(struct srwv_call *call) {
   const struct srwv_get_schema_by_version_request *request = call->body;
   if (!schema_check(call, request->subject, ACL_DESCRIBE)) return;
-  request_ask(
+  request_query(
       &call->request, &find_schema,
       DB_VALUES(db_text(request->subject), db_number(request->version), DB_NULL, db_number(false)),
       by_version_on_row);
@@ -228,9 +228,9 @@ static void schema_delete(struct srwv_call *call, struct slice subject, struct d
                           bool is_permanent,
                           void (*on_done)(struct request *, const struct control_result *)) {
   if (!schema_check(call, subject, ACL_DELETE)) return;
-  request_ask(&call->request, &delete_subject_versions,
-              DB_VALUES(db_text(subject), version, db_number(is_permanent), db_number(true)),
-              on_done);
+  request_query(&call->request, &delete_subject_versions,
+                DB_VALUES(db_text(subject), version, db_number(is_permanent), db_number(true)),
+                on_done);
 }
 
 static void delete_subject_on_done(struct request *request, const struct control_result *result) {
@@ -316,7 +316,7 @@ void srwv_handle_get_compatibility_config(struct srwv_call *call) {
   const struct srwv_get_compatibility_config_request *request = call->body;
   struct slice subject = request->subject.length ? request->subject : slice_text("");
   if (subject.length && !schema_check(call, subject, ACL_DESCRIBE)) return;
-  request_ask(&call->request, &read_subject_settings, DB_VALUES(db_text(subject)), config_on_row);
+  request_query(&call->request, &read_subject_settings, DB_VALUES(db_text(subject)), config_on_row);
 }
 
 static void set_config_on_done(struct request *request, const struct control_result *result) {
@@ -338,8 +338,8 @@ void srwv_handle_set_compatibility_config(struct srwv_call *call) {
   }
   response->compatibility = compatibility_for_client(call, slice_text(word));
   const char *settings = arena_format(&call->arena, "{\"compatibility\": \"%s\"}", word);
-  request_ask(&call->request, &set_subject_settings,
-              DB_VALUES(db_text(subject), db_text(slice_text(settings))), set_config_on_done);
+  request_query(&call->request, &set_subject_settings,
+                DB_VALUES(db_text(subject), db_text(slice_text(settings))), set_config_on_done);
 }
 
 void srwv_handle_get_schema_types(struct srwv_call *call) {

@@ -32,19 +32,19 @@ struct share_part {
   enum srwv_error error;
   const share_stretch *stretches;
   int32_t stretch_count;
-  const struct work_lot *lots; /* the first that the member gets of it; NULL: none */
+  const struct share_range *ranges; /* the first that the member gets of it; NULL: none */
 };
 
 struct share_work {
-  struct work_take; /* first */
+  struct share_acquire; /* first */
   struct share_part *parts;
   unsigned part_count;
 };
 
 /* ------------------------------------------------------------------ what became of records */
 
-static const enum work_outcome share_outcomes[] = {WORK_SKIPPED, WORK_ACCEPTED, WORK_RELEASED,
-                                                   WORK_REJECTED, WORK_EXTENDED};
+static const enum share_ack_type share_outcomes[] = {
+    SHARE_ACK_GAP, SHARE_ACK_ACCEPT, SHARE_ACK_RELEASE, SHARE_ACK_REJECT, SHARE_ACK_RENEW};
 
 static bool share_is_possible(const share_stretch *stretch) {
   if (stretch->first_offset < 0 || stretch->last_offset < stretch->first_offset ||
@@ -59,7 +59,7 @@ static bool share_is_possible(const share_stretch *stretch) {
 }
 
 /* A type an offset, of which the last goes for all that follow. */
-static void share_add_stretch(struct work_settlement *settlement, const struct share_part *part,
+static void share_add_stretch(struct share_acks *settlement, const struct share_part *part,
                               const share_stretch *stretch) {
   const uint8_t *types = stretch->types.data;
   int64_t first = stretch->first_offset;
@@ -68,8 +68,8 @@ static void share_add_stretch(struct work_settlement *settlement, const struct s
     if (!is_last && types[i + 1] == types[i]) continue;
     int64_t last = stretch->first_offset + (int64_t)i;
     if (is_last || last > stretch->last_offset) last = stretch->last_offset;
-    work_settlement_add(settlement, part->topic->log_id, part->partition, first, last,
-                        share_outcomes[types[i]]);
+    share_acks_add(settlement, part->topic->log_id, part->partition, first, last,
+                   share_outcomes[types[i]]);
     first = last + 1;
   }
 }
@@ -79,7 +79,7 @@ static void share_settle(struct srwv_call *call, struct share_work *work, struct
                          struct slice member,
                          void (*then)(struct request *request,
                                       const struct control_result *result)) {
-  struct work_settlement settlement = {.group = group, .worker = member};
+  struct share_acks settlement = {.group = group, .worker = member};
   size_t types = 0;
   for (unsigned i = 0; i < work->part_count; i++) {
     struct share_part *part = &work->parts[i];
@@ -96,7 +96,7 @@ static void share_settle(struct srwv_call *call, struct share_work *work, struct
   if (settlement.logs.count == 0) {
     then(&call->request, NULL);
   } else {
-    work_settle(&call->request, &settlement, then);
+    share_acknowledge(&call->request, &settlement, then);
   }
 }
 
@@ -110,7 +110,7 @@ static bool share_take_settled(struct srwv_call *call, const struct control_resu
   for (unsigned i = 0; i < work->part_count && result; i++) {
     struct share_part *part = &work->parts[i];
     if (part->error || part->stretch_count <= 0) continue;
-    if (!work_was_settled(result->rows, part->topic->log_id, part->partition)) {
+    if (!share_was_acknowledged(result->rows, part->topic->log_id, part->partition)) {
       part->error = SRWV_ILLEGAL_GENERATION;
     }
   }
@@ -187,26 +187,26 @@ void srwv_handle_share_acknowledge(struct srwv_call *call) {
 
 /* ------------------------------------------------------------------ ShareFetch */
 
-static bool fetch_is_of(const struct work_lot *lot, int64_t log_id, int32_t partition) {
+static bool fetch_is_of(const struct share_range *lot, int64_t log_id, int32_t partition) {
   return lot->log_id == log_id && lot->partition == partition;
 }
 
 /* Shows each partition its lots. One that the request names several times gets them once. */
 static void fetch_deal(const struct share_work *work) {
-  for (unsigned i = 0; i < work->lot_count; i++) {
-    const struct work_lot *lot = &work->lots[i];
+  for (unsigned i = 0; i < work->range_count; i++) {
+    const struct share_range *lot = &work->ranges[i];
     if (i > 0 && fetch_is_of(lot, lot[-1].log_id, lot[-1].partition)) continue;
     struct share_part *part = work->parts;
     while (part->error || !fetch_is_of(lot, part->topic->log_id, part->partition)) part++;
-    part->lots = lot;
+    part->ranges = lot;
   }
 }
 
-static void fetch_append(struct srwv_call *call, const struct work_lot *first,
-                         const struct work_lot *end,
+static void fetch_append(struct srwv_call *call, const struct share_range *first,
+                         const struct share_range *end,
                          struct srwv_share_fetch_response_topics_partitions *row,
                          struct buffer *records) {
-  const struct work_lot *lot = first;
+  const struct share_range *lot = first;
   while (lot < end && fetch_is_of(lot, first->log_id, first->partition)) lot++;
   SRWV_ARRAY(call, row->acquired, share_fetch_response_topics_partitions_acquired, lot - first);
   for (int32_t i = 0; i < row->acquired.count; i++) {
@@ -241,8 +241,8 @@ static void fetch_build(struct srwv_call *call, struct buffer *out) {
       row->partition = part->partition;
       row->error_code = (int16_t)part->error;
       row->high_watermark = NOT_KNOWN;
-      if (part->lots == NULL) continue;
-      fetch_append(call, part->lots, work->lots + work->lot_count, row,
+      if (part->ranges == NULL) continue;
+      fetch_append(call, part->ranges, work->ranges + work->range_count, row,
                    &records[part - work->parts]);
     }
   }
@@ -251,7 +251,7 @@ static void fetch_build(struct srwv_call *call, struct buffer *out) {
 }
 
 static void fetch_free(struct srwv_call *call) {
-  work_take_release(call->state);
+  share_acquire_release(call->state);
 }
 
 static void fetch_on_taken(struct request *base, const struct control_result *result) {
@@ -262,9 +262,9 @@ static void fetch_on_taken(struct request *base, const struct control_result *re
     return;
   }
   size_t bytes = 0;
-  for (unsigned i = 0; i < work->lot_count; i++) {
-    const struct work_lot *lot = &work->lots[i];
-    follow_count(&lot->records, lot->last_offset + 1);
+  for (unsigned i = 0; i < work->range_count; i++) {
+    const struct share_range *lot = &work->ranges[i];
+    fetcher_count_delivered(&lot->records, lot->last_offset + 1);
     bytes += lot->records.bytes;
   }
   fetch_deal(work);
@@ -281,20 +281,20 @@ static void fetch_on_settled(struct request *base, const struct control_result *
     const struct share_part *part = &work->parts[i];
     if (part->error) continue;
     work->sources[work->source_count++] =
-        (struct work_source){.topic = part->topic, .partition = part->partition};
+        (struct share_source){.topic = part->topic, .partition = part->partition};
   }
   bool has_errors = work->source_count < work->part_count;
   work->group = request->group_id;
   work->worker = request->member_id;
-  work->most_records = MOST_RECORDS;
-  work->most_bytes = request->max_bytes <= 0           ? DEFAULT_BYTES
-                     : request->max_bytes > MOST_BYTES ? MOST_BYTES
-                                                       : request->max_bytes;
+  work->max_records = MOST_RECORDS;
+  work->max_bytes = request->max_bytes <= 0           ? DEFAULT_BYTES
+                    : request->max_bytes > MOST_BYTES ? MOST_BYTES
+                                                      : request->max_bytes;
   /* What went wrong is told at once. */
   work->wait_ms = request->max_wait_ms > 0 && !has_errors ? request->max_wait_ms : 0;
   work->on_done = fetch_on_taken;
   call->on_free = fetch_free;
-  work_take(&call->request, (struct work_take *)work);
+  share_acquire(&call->request, (struct share_acquire *)work);
 }
 
 static void fetch_on_topics(struct request *base) {

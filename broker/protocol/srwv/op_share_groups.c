@@ -69,15 +69,15 @@ static void beat_on_answer(struct request *request, const struct control_result 
     beat_answer(call, srwv_error_of(call, result, &text));
     return;
   }
-  enum srwv_error error = beat_error(db_get_bytes(result->rows, 0, BEAT_STATUS));
+  enum srwv_error error = beat_error(db_get_bytes(result->rows, 0, SHARE_HEARTBEAT_STATUS));
   if (error) {
     beat_answer(call, error);
     return;
   }
-  response->member_epoch = (int32_t)db_get_int8(result->rows, 0, BEAT_EPOCH);
-  response->heartbeat_interval_ms = WORK_BEAT_MS;
+  response->member_epoch = (int32_t)db_get_int8(result->rows, 0, SHARE_HEARTBEAT_EPOCH);
+  response->heartbeat_interval_ms = SHARE_HEARTBEAT_INTERVAL_MS;
   struct cursor cursor;
-  uint32_t count = db_array_open(&cursor, db_get_bytes(result->rows, 0, BEAT_TOPICS));
+  uint32_t count = db_array_open(&cursor, db_get_bytes(result->rows, 0, SHARE_HEARTBEAT_TOPICS));
   topic_set_release(&call->topics); /* of those that were named, perhaps twice */
   srwv_begin_topics(call, USE_READ, (int32_t)count);
   for (uint32_t i = 0; i < count; i++) call->topics.items[i].name = db_array_next(&cursor);
@@ -103,23 +103,24 @@ static void beat_ask(struct request *base) {
   struct slice topics = db_array_keep(&names, &call->arena);
   response->member_id = request->member_id;
   if (request->member_epoch == 0 && request->member_id.length == 0) {
-    response->member_id = peers_new_id(&call->request, slice_text("worker"));
+    response->member_id = classic_new_member_id(&call->request, slice_text("worker"));
   }
-  work_beat(&call->request,
-            &(struct work_beat){.group = request->group_id,
+  share_heartbeat(
+      &call->request,
+      &(struct share_heartbeat){.group = request->group_id,
                                 .worker = response->member_id,
                                 .epoch = request->member_epoch,
                                 .topics = request->topics.count >= 0 ? topics : slice_of(NULL, 0),
                                 .rack_id = request->rack_id,
                                 .client_id = slice_text("")},
-            beat_on_answer);
+      beat_on_answer);
 }
 
 void srwv_handle_share_group_heartbeat(struct srwv_call *call) {
   const struct srwv_share_group_heartbeat_request *request = call->body;
   if (!srwv_check_group(call, request->group_id, request->member_id)) return;
   bool is_possible =
-      peers_name_is_valid(request->rack_id) && request->topics.count <= call->config->max_topics;
+      classic_name_is_valid(request->rack_id) && request->topics.count <= call->config->max_topics;
   for (int32_t i = 0; i < request->topics.count && is_possible; i++) {
     is_possible = srwv_name_is_possible(request->topics.items[i]);
   }
@@ -147,23 +148,25 @@ static void leave_on_answer(struct request *request, const struct control_result
     srwv_fail_with(call, result);
     return;
   }
-  response->error_code = (uint16_t)beat_error(db_get_bytes(result->rows, 0, BEAT_STATUS));
+  response->error_code =
+      (uint16_t)beat_error(db_get_bytes(result->rows, 0, SHARE_HEARTBEAT_STATUS));
   srwv_answer(call);
 }
 
 void srwv_handle_share_group_leave(struct srwv_call *call) {
   const struct srwv_share_group_leave_request *request = call->body;
   if (!srwv_check_group(call, request->group_id, request->member_id)) return;
-  work_beat(&call->request,
-            &(struct work_beat){
-                .group = request->group_id, .worker = request->member_id, .epoch = WORK_LEAVES},
-            leave_on_answer);
+  share_heartbeat(
+      &call->request,
+      &(struct share_heartbeat){
+          .group = request->group_id, .worker = request->member_id, .epoch = SHARE_LEAVE_EPOCH},
+      leave_on_answer);
 }
 
 /* ------------------------------------------------------------------ ShareGroupDescribe */
 
 static bool describe_may_see(struct srwv_call *call, struct slice group) {
-  return group.length > 0 && peers_name_is_valid(group) &&
+  return group.length > 0 && classic_name_is_valid(group) &&
          access_allows_use(&call->request, ACL_GROUP, group, ACL_DESCRIBE);
 }
 
@@ -249,6 +252,6 @@ void srwv_handle_share_group_describe(struct srwv_call *call) {
       db_array_add_bytes(&names, request->group_ids.items[i]);
     }
   }
-  request_ask(&call->request, &queue_workers,
-              DB_VALUES(db_text(db_array_keep(&names, &call->arena))), describe_on_rows);
+  request_query(&call->request, &queue_workers,
+                DB_VALUES(db_text(db_array_keep(&names, &call->arena))), describe_on_rows);
 }

@@ -112,7 +112,7 @@ static void describe_on_checked(struct request *base, const struct access_result
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_describe_share_group_offsets_request *request = call->body;
   if (srwv_view_is_refused(call, result)) return;
-  request_ask(base, &queue_offsets, DB_VALUES(db_text(request->group_id)), describe_on_rows);
+  request_query(base, &queue_offsets, DB_VALUES(db_text(request->group_id)), describe_on_rows);
 }
 
 void srwv_handle_describe_share_group_offsets(struct srwv_call *call) {
@@ -166,11 +166,11 @@ static void alter_on_topics(struct request *base) {
       db_array_add_int8(&offsets, asked->partitions.items[j].start_offset);
     }
   }
-  request_ask(base, &queue_move,
-              DB_VALUES(db_text(request->group_id), db_text(db_array_keep(&topics, &call->arena)),
-                        db_text(db_array_keep(&partitions, &call->arena)),
-                        db_text(db_array_keep(&offsets, &call->arena))),
-              alter_on_done);
+  request_query(base, &queue_move,
+                DB_VALUES(db_text(request->group_id), db_text(db_array_keep(&topics, &call->arena)),
+                          db_text(db_array_keep(&partitions, &call->arena)),
+                          db_text(db_array_keep(&offsets, &call->arena))),
+                alter_on_done);
 }
 
 /* The queue may get topics that it has not had. */
@@ -223,10 +223,10 @@ static void delete_on_checked(struct request *base, const struct access_result *
     bool is_possible = srwv_name_is_possible(request->topics.items[i]);
     db_array_add_bytes(&topics, is_possible ? request->topics.items[i] : slice_text(""));
   }
-  request_ask(base, &queue_move,
-              DB_VALUES(db_text(request->group_id), db_text(db_array_keep(&topics, &call->arena)),
-                        DB_NULL, DB_NULL),
-              delete_on_done);
+  request_query(base, &queue_move,
+                DB_VALUES(db_text(request->group_id), db_text(db_array_keep(&topics, &call->arena)),
+                          DB_NULL, DB_NULL),
+                delete_on_done);
 }
 
 void srwv_handle_delete_share_group_offsets(struct srwv_call *call) {

@@ -42,8 +42,8 @@ struct srwv_subscription {
   enum subscription_step step;
   int64_t credit; /* bytes */
   int64_t pushed; /* of the frames that are being built */
-  struct follow follow;
-  struct follow_source *sources;
+  struct fetcher fetcher;
+  struct fetcher_source *sources;
   int64_t *starts; /* where they began */
   int64_t *ends;   /* of their partitions, when the frames were begun */
   struct srwv_again *again;
@@ -51,7 +51,7 @@ struct srwv_subscription {
   struct worker_job job;
   struct buffer frames;
   bool compresses;
-  struct follow_place rest; /* what did not go into the frames */
+  struct fetcher_position rest; /* what did not go into the frames */
 };
 
 /* A record that is pushed once more, see srwv_push_again(). */
@@ -83,7 +83,7 @@ static void subscription_free_when_idle(struct srwv_subscription *subscription) 
     return;
   }
   subscription->front_end->unfinished--;
-  follow_end(&subscription->follow);
+  fetcher_end(&subscription->fetcher);
   buffer_release(&subscription->frames);
   free(subscription->sources);
   free(subscription->starts);
@@ -108,7 +108,7 @@ static void subscription_end(struct srwv_subscription *subscription, bool is_clo
   DL_DELETE2(client->subscriptions, subscription, previous, following);
   subscription->client = NULL;
   ev_timer_stop(subscription->front_end->loop, &subscription->timer);
-  follow_hurry(&subscription->follow);
+  fetcher_stop_waiting(&subscription->fetcher);
   if (!is_closed) client_remove_push((struct client *)client, (struct client_push *)subscription);
   subscription_free_when_idle(subscription);
 }
@@ -117,7 +117,7 @@ static void subscription_end(struct srwv_subscription *subscription, bool is_clo
 
 static void subscription_append_frame(struct srwv_subscription *subscription, unsigned place,
                                       size_t room) {
-  const struct follow_source *source = &subscription->sources[place];
+  const struct fetcher_source *source = &subscription->sources[place];
   struct buffer *out = &subscription->frames;
   const struct srwv_stream_record head = {.subscription_id = slice_text(subscription->id),
                                           .partition = source->partition,
@@ -135,7 +135,7 @@ static void subscription_append_frame(struct srwv_subscription *subscription, un
                     subscription->compresses);
   subscription->pushed += (int64_t)(out->length - start - SRWV_RESPONSE_HEADER_SIZE);
   if (gathered.rest_offset >= 0) {
-    subscription->rest = (struct follow_place){.source = place, .offset = gathered.rest_offset};
+    subscription->rest = (struct fetcher_position){.source = place, .offset = gathered.rest_offset};
   }
 }
 
@@ -143,17 +143,17 @@ static void subscription_append_frame(struct srwv_subscription *subscription, un
 static void subscription_build(struct worker_job *job) {
   struct srwv_subscription *subscription =
       (struct srwv_subscription *)((char *)job - offsetof(struct srwv_subscription, job));
-  unsigned count = subscription->follow.source_count;
-  size_t most = subscription->follow.max_bytes;
-  subscription->rest = (struct follow_place){.source = count};
+  unsigned count = subscription->fetcher.source_count;
+  size_t most = subscription->fetcher.max_bytes;
+  subscription->rest = (struct fetcher_position){.source = count};
   subscription->pushed = 0;
   for (unsigned i = 0; i < count && subscription->rest.source == count; i++) {
-    const struct follow_source *source = &subscription->sources[i];
+    const struct fetcher_source *source = &subscription->sources[i];
     size_t taken = subscription->frames.length;
     if (source->visible.records == 0) continue;
     if (taken >= most) {
       subscription->rest =
-          (struct follow_place){.source = i, .offset = source->visible.parts[0].from_offset};
+          (struct fetcher_position){.source = i, .offset = source->visible.parts[0].from_offset};
     } else {
       subscription_append_frame(subscription, i, most - taken);
     }
@@ -166,7 +166,7 @@ static void subscription_go_on(struct srwv_subscription *subscription) {
     return;
   }
   subscription->step = SUBSCRIPTION_FOLLOWS;
-  follow_next(&subscription->follow);
+  fetcher_next(&subscription->fetcher);
 }
 
 static void subscription_on_built(struct worker_job *job) {
@@ -178,21 +178,21 @@ static void subscription_on_built(struct worker_job *job) {
     return;
   }
   subscription->credit -= subscription->pushed;
-  follow_settle(&subscription->follow, subscription->rest);
+  fetcher_advance(&subscription->fetcher, subscription->rest);
   client_write((struct client *)subscription->client, &subscription->frames);
 }
 
-static void subscription_on_ready(struct follow *follow) {
+static void subscription_on_ready(struct fetcher *fetcher) {
   struct srwv_subscription *subscription =
-      (struct srwv_subscription *)((char *)follow - offsetof(struct srwv_subscription, follow));
+      (struct srwv_subscription *)((char *)fetcher - offsetof(struct srwv_subscription, fetcher));
   subscription->step = SUBSCRIPTION_WRITES; /* whatever it will be */
   if (subscription->client == NULL) {
     subscription_free_when_idle(subscription);
     return;
   }
-  for (unsigned i = 0; i < follow->source_count; i++) {
+  for (unsigned i = 0; i < fetcher->source_count; i++) {
     subscription->ends[i] = srwv_high_watermark(&subscription->sources[i]);
-    if (subscription->sources[i].status == FOLLOW_OK) continue;
+    if (subscription->sources[i].status == FETCHER_OK) continue;
     subscription_end(subscription, false);
     return;
   }
@@ -200,7 +200,7 @@ static void subscription_on_ready(struct follow *follow) {
   subscription->compresses = srwv_compresses((struct client *)subscription->client);
   subscription->job.run = subscription_build;
   subscription->job.done = subscription_on_built;
-  if (follow->bytes > SRWV_LARGE_BYTES) {
+  if (fetcher->bytes > SRWV_LARGE_BYTES) {
     worker_pool_submit(subscription->front_end->workers, &subscription->job);
     return;
   }
@@ -221,8 +221,8 @@ static void subscription_on_event(struct client_push *push, enum push_event even
 
 static void again_write(struct srwv_again *again, struct log_batch *batch) {
   struct srwv_subscription *subscription = again->subscription;
-  const struct follow_source *source = &subscription->sources[again->place];
-  struct follow_source alone = {.partition = source->partition};
+  const struct fetcher_source *source = &subscription->sources[again->place];
+  struct fetcher_source alone = {.partition = source->partition};
   visible_add(&alone.visible, batch, again->offset, true);
   if (alone.visible.records > 0) {
     const struct srwv_stream_record head = {.subscription_id = slice_text(subscription->id),
@@ -267,7 +267,7 @@ static void again_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
     ev_timer_start(loop, timer);
     return;
   }
-  const struct follow_source *source = &again->subscription->sources[again->place];
+  const struct fetcher_source *source = &again->subscription->sources[again->place];
   again->is_read = true;
   again->read = (struct read_request){.log_id = source->topic->log_id,
                                       .partition = source->partition,
@@ -278,15 +278,15 @@ static void again_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
                                       .known_end = again->offset + 1,
                                       .deadline_us = clock_monotonic_us() + AGAIN_DEADLINE_US,
                                       .on_done = again_on_read};
-  read_submit(again->front_end->follow->reads, &again->read);
+  read_submit(again->front_end->fetcher->reads, &again->read);
 }
 
 /* The place of the source that has brought a record; one behind the last when none has. */
 static unsigned subscription_source_of(const struct srwv_subscription *subscription, int64_t log_id,
                                        int32_t partition, int64_t offset) {
   unsigned place = 0;
-  for (; place < subscription->follow.source_count; place++) {
-    const struct follow_source *source = &subscription->sources[place];
+  for (; place < subscription->fetcher.source_count; place++) {
+    const struct fetcher_source *source = &subscription->sources[place];
     if (source->topic->log_id == log_id && source->partition == partition &&
         offset >= subscription->starts[place] && offset < source->offset) {
       break;
@@ -301,7 +301,7 @@ void srwv_push_again(struct srwv_client *client, int64_t log_id, int32_t partiti
   DL_FOREACH2(client->subscriptions, subscription, following) {
     unsigned place = subscription_source_of(subscription, log_id, partition, offset), count;
     const struct srwv_again *each;
-    if (place == subscription->follow.source_count) continue;
+    if (place == subscription->fetcher.source_count) continue;
     DL_COUNT(subscription->again, each, count);
     if (count == MOST_AGAIN) return;
     struct srwv_again *again = memory_allocate_zeroed(1, sizeof *again);
@@ -325,11 +325,11 @@ static void subscription_on_timer(struct ev_loop *loop, ev_timer *timer, int eve
   (void)loop;
   (void)events;
   subscription->step = SUBSCRIPTION_FOLLOWS;
-  follow_begin(&subscription->follow, subscription->client->principal,
-               client_peer((struct client *)subscription->client));
+  fetcher_begin(&subscription->fetcher, subscription->client->principal,
+                client_peer((struct client *)subscription->client));
 }
 
-static void subscription_begin(struct srwv_call *call, const struct follow_source *sources,
+static void subscription_begin(struct srwv_call *call, const struct fetcher_source *sources,
                                unsigned count) {
   const struct srwv_subscribe_request *request = call->body;
   struct srwv_subscription *subscription = memory_allocate_zeroed(1, sizeof *subscription);
@@ -347,20 +347,20 @@ static void subscription_begin(struct srwv_call *call, const struct follow_sourc
     topic_retain(sources[i].topic);
   }
   int32_t most = request->max_bytes_per_push;
-  subscription->follow = (struct follow){.node = call->front_end->follow,
-                                         .sources = subscription->sources,
-                                         .source_count = count,
-                                         .below_stable = true,
-                                         .only_committed = true,
-                                         .from_earliest = true,
-                                         .waits_beyond = true,
-                                         .max_records = INT64_MAX,
-                                         .max_bytes = (size_t)(most <= 0           ? DEFAULT_BYTES
-                                                               : most > MOST_BYTES ? MOST_BYTES
-                                                                                   : most),
-                                         .until_us = FOLLOW_FOR_EVER,
-                                         .on_ready = subscription_on_ready};
-  subscription->credit = (int64_t)subscription->follow.max_bytes;
+  subscription->fetcher = (struct fetcher){.node = call->front_end->fetcher,
+                                           .sources = subscription->sources,
+                                           .source_count = count,
+                                           .below_stable = true,
+                                           .only_committed = true,
+                                           .from_earliest = true,
+                                           .waits_beyond = true,
+                                           .max_records = INT64_MAX,
+                                           .max_bytes = (size_t)(most <= 0           ? DEFAULT_BYTES
+                                                                 : most > MOST_BYTES ? MOST_BYTES
+                                                                                     : most),
+                                           .until_us = FETCHER_FOREVER,
+                                           .on_ready = subscription_on_ready};
+  subscription->credit = (int64_t)subscription->fetcher.max_bytes;
   ev_timer_init(&subscription->timer, subscription_on_timer, FIRST_PUSH_SECONDS, 0.);
   subscription->timer.data = subscription;
   ev_timer_start(call->front_end->loop, &subscription->timer);
@@ -399,7 +399,7 @@ static void subscribe_on_bounds(struct request *base, const struct control_resul
   struct srwv_call *call = (struct srwv_call *)base;
   struct srwv_subscribe_response *response = call->response;
   const struct srwv_subscribe_request *request = call->body;
-  struct follow_source *sources = call->state;
+  struct fetcher_source *sources = call->state;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
     return;
@@ -411,7 +411,7 @@ static void subscribe_on_bounds(struct request *base, const struct control_resul
   response->partitions.items =
       arena_allocate(&call->arena, (size_t)count * sizeof *response->partitions.items);
   for (int i = 0; i < count; i++) {
-    struct follow_source *source = &sources[i];
+    struct fetcher_source *source = &sources[i];
     if (PQgetisnull(result->rows, i, BOUNDS_END)) {
       srwv_fail(call, SRWV_TOPIC_NOT_FOUND, "topic %s is gone", source->topic->name);
       return;
@@ -431,22 +431,22 @@ static void subscribe_on_topic(struct srwv_call *call, struct topic *topic) {
   const struct srwv_subscribe_request *request = call->body;
   bool is_all = request->partitions.count <= 0;
   int32_t count = is_all ? topic->partition_count : request->partitions.count;
-  struct follow_source *sources =
+  struct fetcher_source *sources =
       arena_allocate_zeroed(&call->arena, (size_t)count * sizeof *sources);
-  struct partition_question *questions =
+  struct partition_query *questions =
       arena_allocate(&call->arena, (size_t)count * sizeof *questions);
-  struct db_value values[PARTITION_QUESTION_VALUES];
+  struct db_value values[PARTITION_QUERY_VALUES];
   bool is_valid = count <= topic->partition_count;
   for (int32_t i = 0; i < count; i++) {
     int32_t partition = is_all ? i : request->partitions.items[i].partition;
     int64_t offset = is_all ? START_LATEST : request->partitions.items[i].start_offset;
     is_valid = is_valid && partition >= 0 && partition < topic->partition_count;
-    sources[i] = (struct follow_source){.topic = topic,
-                                        .partition = partition,
-                                        .offset = offset,
-                                        .epoch_rule = EPOCH_REWIND,
-                                        .leader_epoch = topic_leader_epoch(topic, partition)};
-    questions[i] = (struct partition_question){topic->log_id, partition, NO_NUMBER};
+    sources[i] = (struct fetcher_source){.topic = topic,
+                                         .partition = partition,
+                                         .offset = offset,
+                                         .epoch_rule = EPOCH_REWIND,
+                                         .leader_epoch = topic_leader_epoch(topic, partition)};
+    questions[i] = (struct partition_query){topic->log_id, partition, NO_NUMBER};
   }
   if (!is_valid) {
     srwv_fail(call, SRWV_PARTITION_NOT_FOUND, "topic %s has %d partitions", topic->name,
@@ -454,8 +454,8 @@ static void subscribe_on_topic(struct srwv_call *call, struct topic *topic) {
     return;
   }
   call->state = sources;
-  partition_questions_encode(questions, (size_t)count, &call->arena, values);
-  request_ask(&call->request, &partition_bounds, values, subscribe_on_bounds);
+  partition_queries_encode(questions, (size_t)count, &call->arena, values);
+  request_query(&call->request, &partition_bounds, values, subscribe_on_bounds);
 }
 
 void srwv_handle_subscribe(struct srwv_call *call) {

@@ -61,7 +61,7 @@ void srwv_handle_get_telemetry_subscriptions(struct srwv_call *call) {
   static const struct message_uuid none;
   response->client_instance_id = request->client_instance_id;
   bool has_id = memcmp(&request->client_instance_id, &none, sizeof none) != 0;
-  if (!has_id && !peers_new_uuid(&response->client_instance_id)) {
+  if (!has_id && !classic_new_uuid(&response->client_instance_id)) {
     subscriptions_fail(call, SRWV_UNKNOWN_ERROR);
     return;
   }
@@ -82,7 +82,7 @@ struct push {
 
 static void push_answer(struct srwv_call *call, enum srwv_error error) {
   struct srwv_push_telemetry_response *response = call->response;
-  response->throttle_time_ms = request_meter(&call->request, QUOTA_SENT, call->received);
+  response->throttle_time_ms = request_charge_quota(&call->request, QUOTA_SENT, call->received);
   response->error_code = (int16_t)error;
   call->error = error;
   srwv_answer(call);
@@ -95,9 +95,9 @@ static enum produce_verdict push_check(struct produce *produce, const struct top
   struct slice id = slice_of(request->client_instance_id.bytes, sizeof(struct message_uuid));
   produce->item.partition = (int32_t)(hash_fnv1a64(id) % (uint32_t)topic->partition_count);
   if (!topic->aggregate_replay) return PRODUCE_PASSED;
-  if (!produce->is_fresh) return PRODUCE_DOUBTFUL;
+  if (!produce->is_fresh) return PRODUCE_RELOAD_TOPIC;
   push_answer(call, SRWV_INVALID_REQUEST);
-  return PRODUCE_REFUSED;
+  return PRODUCE_REJECTED;
 }
 
 static void push_add_header(struct buffer *headers, const char *name, int number) {

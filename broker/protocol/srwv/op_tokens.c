@@ -88,7 +88,7 @@ static bool create_read_renewers(struct srwv_call *call, struct slice *renewers)
   for (int32_t i = 0; i < request->renewers.count; i++) {
     struct slice name = request->renewers.items[i].name;
     are_users = are_users && slice_equals_text(request->renewers.items[i].type, KIND_OF_USER) &&
-                name.length > 0 && peers_name_is_valid(name);
+                name.length > 0 && classic_name_is_valid(name);
     if (are_users) db_array_add_bytes(&names, name);
   }
   *renewers = db_array_keep(&names, &call->arena);
@@ -119,12 +119,13 @@ void srwv_handle_create_delegation_token(struct srwv_call *call) {
   response->owner_type = response->requester_type = slice_text(KIND_OF_USER);
   response->owner_name = owner;
   response->requester_name = requester;
-  response->token_id = peers_new_id(&call->request, slice_text("token"));
+  response->token_id = classic_new_member_id(&call->request, slice_text("token"));
   response->hmac = slice_of(hmac, HMAC_SIZE);
-  request_ask(&call->request, &create_delegation_token,
-              DB_VALUES(db_text(response->token_id), db_text(response->hmac), db_text(owner),
-                        db_text(requester), db_text(renewers), db_number(request->max_lifetime_ms)),
-              create_on_row);
+  request_query(
+      &call->request, &create_delegation_token,
+      DB_VALUES(db_text(response->token_id), db_text(response->hmac), db_text(owner),
+                db_text(requester), db_text(renewers), db_number(request->max_lifetime_ms)),
+      create_on_row);
 }
 
 /* ------------------------------------------------------------------ renewing and expiring */
@@ -145,9 +146,9 @@ static void change_on_row(struct request *request, const struct control_result *
 static void change_ask(struct srwv_call *call, int64_t period_ms) {
   const struct srwv_renew_delegation_token_request *request = call->body;
   if (!tokens_are_open(call)) return;
-  request_ask(&call->request, &change_delegation_token,
-              DB_VALUES(db_text(request->hmac), tokens_asker(call), db_number(period_ms)),
-              change_on_row);
+  request_query(&call->request, &change_delegation_token,
+                DB_VALUES(db_text(request->hmac), tokens_asker(call), db_number(period_ms)),
+                change_on_row);
 }
 
 void srwv_handle_renew_delegation_token(struct srwv_call *call) {
@@ -199,10 +200,11 @@ void srwv_handle_describe_delegation_tokens(struct srwv_call *call) {
   db_array_begin(&names, DB_TEXT);
   for (int32_t i = 0; i < request->owners.count; i++) {
     struct slice name = request->owners.items[i].name;
-    if (peers_name_is_valid(name)) db_array_add_bytes(&names, name);
+    if (classic_name_is_valid(name)) db_array_add_bytes(&names, name);
   }
   struct slice owners = db_array_keep(&names, &call->arena);
-  request_ask(&call->request, &list_delegation_tokens,
-              DB_VALUES(tokens_asker(call), request->owners.count < 0 ? DB_NULL : db_text(owners)),
-              describe_on_rows);
+  request_query(
+      &call->request, &list_delegation_tokens,
+      DB_VALUES(tokens_asker(call), request->owners.count < 0 ? DB_NULL : db_text(owners)),
+      describe_on_rows);
 }

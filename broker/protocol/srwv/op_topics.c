@@ -51,8 +51,8 @@ static void delete_on_done(struct request *request, const struct control_result 
 }
 
 static void delete_on_topic(struct srwv_call *call, struct topic *topic) {
-  request_ask(&call->request, &topic_delete,
-              DB_VALUES(db_text(slice_text(topic->name)), db_number(false)), delete_on_done);
+  request_query(&call->request, &topic_delete,
+                DB_VALUES(db_text(slice_text(topic->name)), db_number(false)), delete_on_done);
 }
 
 void srwv_handle_delete_topic(struct srwv_call *call) {
@@ -116,13 +116,13 @@ static void describe_on_bounds(struct request *request, const struct control_res
 
 static void describe_on_topic(struct srwv_call *call, struct topic *topic) {
   size_t count = (size_t)topic->partition_count;
-  struct partition_question *questions = arena_allocate(&call->arena, count * sizeof *questions);
-  struct db_value values[PARTITION_QUESTION_VALUES];
+  struct partition_query *questions = arena_allocate(&call->arena, count * sizeof *questions);
+  struct db_value values[PARTITION_QUERY_VALUES];
   for (size_t i = 0; i < count; i++) {
-    questions[i] = (struct partition_question){topic->log_id, (int32_t)i, NO_NUMBER};
+    questions[i] = (struct partition_query){topic->log_id, (int32_t)i, NO_NUMBER};
   }
-  partition_questions_encode(questions, count, &call->arena, values);
-  request_ask(&call->request, &partition_bounds, values, describe_on_bounds);
+  partition_queries_encode(questions, count, &call->arena, values);
+  request_query(&call->request, &partition_bounds, values, describe_on_bounds);
 }
 
 void srwv_handle_describe_topic(struct srwv_call *call) {
@@ -134,11 +134,11 @@ void srwv_handle_describe_topic(struct srwv_call *call) {
 
 static void partitions_on_topic(struct srwv_call *call, struct topic *topic) {
   const struct srwv_create_partitions_request *request = call->body;
-  request_ask(&call->request, &topic_add_partitions,
-              DB_VALUES(db_text(slice_text(topic->name)), db_number(request->total_partitions),
-                        db_number(false), db_number(call->config->max_partitions_per_topic),
-                        db_number(call->config->max_partitions)),
-              delete_on_done);
+  request_query(&call->request, &topic_add_partitions,
+                DB_VALUES(db_text(slice_text(topic->name)), db_number(request->total_partitions),
+                          db_number(false), db_number(call->config->max_partitions_per_topic),
+                          db_number(call->config->max_partitions)),
+                delete_on_done);
 }
 
 void srwv_handle_create_partitions(struct srwv_call *call) {
@@ -172,11 +172,10 @@ static void trim_on_done(struct request *base, const struct control_result *resu
 static void trim_ask(struct srwv_call *call, int64_t before_offset) {
   const struct srwv_delete_records_request *request = call->body;
   int64_t log_id = call->topics.items->topic->log_id;
-  struct db_value values[PARTITION_QUESTION_VALUES];
-  partition_questions_encode(
-      &(struct partition_question){log_id, request->partition, before_offset}, 1, &call->arena,
-      values);
-  request_ask(&call->request, &partition_trim, values, trim_on_done);
+  struct db_value values[PARTITION_QUERY_VALUES];
+  partition_queries_encode(&(struct partition_query){log_id, request->partition, before_offset}, 1,
+                           &call->arena, values);
+  request_query(&call->request, &partition_trim, values, trim_on_done);
 }
 
 static void trim_on_topic(struct srwv_call *call, struct topic *topic) {

@@ -6,7 +6,7 @@
 #include "protocol/srwv/srwv.h"
 
 static struct slice view_state(const PGresult *rows, int row, int column) {
-  return slice_text(producer_session_state_name(db_get_bytes(rows, row, column)));
+  return slice_text(txn_state_name(db_get_bytes(rows, row, column)));
 }
 
 static void list_on_rows(struct request *base, const struct control_result *result) {
@@ -33,8 +33,8 @@ static void list_on_rows(struct request *base, const struct control_result *resu
 }
 
 void srwv_handle_list_transactions(struct srwv_call *call) {
-  request_ask(&call->request, &producer_sessions, DB_VALUES(DB_NULL, DB_NULL, DB_NULL, DB_NULL),
-              list_on_rows);
+  request_query(&call->request, &producer_sessions, DB_VALUES(DB_NULL, DB_NULL, DB_NULL, DB_NULL),
+                list_on_rows);
 }
 
 /* One that is named several times shows its partitions once: there may be many. */
@@ -94,9 +94,9 @@ void srwv_handle_describe_transactions(struct srwv_call *call) {
   db_array_begin(&ids, DB_TEXT);
   for (int32_t i = 0; i < request->transactional_ids.count; i++) {
     struct slice id = request->transactional_ids.items[i];
-    if (peers_name_is_valid(id)) db_array_add_bytes(&ids, id); /* else nobody has it */
+    if (classic_name_is_valid(id)) db_array_add_bytes(&ids, id); /* else nobody has it */
   }
   struct slice asked = db_array_keep(&ids, &call->arena);
-  request_ask(&call->request, &producer_session_details, DB_VALUES(db_text(asked)),
-              describe_on_rows);
+  request_query(&call->request, &producer_session_details, DB_VALUES(db_text(asked)),
+                describe_on_rows);
 }

@@ -22,7 +22,7 @@
 /* Why a client may not use a transactional id. */
 static enum srwv_error txn_look(const struct srwv_call *call, struct slice id) {
   if (id.length == 0) return SRWV_INVALID_TXN_STATE;
-  if (!peers_name_is_valid(id)) return SRWV_INVALID_REQUEST;
+  if (!classic_name_is_valid(id)) return SRWV_INVALID_REQUEST;
   return srwv_may_use_transaction(call, id) ? SRWV_NONE : SRWV_AUTHORIZATION_FAILED;
 }
 
@@ -52,7 +52,7 @@ static bool binding_is_to(const struct srwv_binding *binding, struct slice id) {
 }
 
 static bool binding_has_session(const struct srwv_binding *binding,
-                                const struct producer_session *session) {
+                                const struct txn_producer *session) {
   return binding_is_to(binding, session->transactional_id) &&
          binding->session.producer == session->producer && binding->session.epoch == session->epoch;
 }
@@ -63,7 +63,7 @@ static bool binding_is_open_for_another(const struct srwv_call *call, struct sli
   return binding->is_open && !binding_is_to(binding, id);
 }
 
-void srwv_bind(struct srwv_client *client, const struct producer_session *session) {
+void srwv_bind(struct srwv_client *client, const struct txn_producer *session) {
   struct srwv_binding *binding = &client->binding;
   struct slice old_id = binding->session.transactional_id, id = session->transactional_id;
   if (old_id.length == 0 && id.length == 0) return;
@@ -78,7 +78,7 @@ void srwv_bind(struct srwv_client *client, const struct producer_session *sessio
 /* Binds the connection to a transaction that AddPartitionsToTxn or AddOffsetsToTxn has begun.
  * Returns the request's error. */
 static enum srwv_error binding_take_begun(struct srwv_call *call,
-                                          const struct producer_session *session,
+                                          const struct txn_producer *session,
                                           const struct control_result *result) {
   enum srwv_error error = txn_error(call, result);
   if (error || call->client == NULL) return error;
@@ -91,10 +91,10 @@ static enum srwv_error binding_take_begun(struct srwv_call *call,
 
 /* Applies an EndTxn to the binding, whatever its outcome will be. False: the client may believe
  * that records belong to this transaction which were sent outside it. */
-static bool binding_end(struct srwv_client *client, const struct producer_session *session) {
+static bool binding_end(struct srwv_client *client, const struct txn_producer *session) {
   struct srwv_binding *binding = &client->binding;
   if (binding_has_session(binding, session)) {
-    srwv_bind(client, &(struct producer_session){0});
+    srwv_bind(client, &(struct txn_producer){0});
   } else if (binding->follows_another && binding->has_sent) {
     return false;
   }
@@ -106,7 +106,7 @@ static bool binding_end(struct srwv_client *client, const struct producer_sessio
 
 /* ------------------------------------------------------------------ InitProducerId */
 
-static void init_answer(struct srwv_call *call, const struct producer_session *session) {
+static void init_answer(struct srwv_call *call, const struct txn_producer *session) {
   struct srwv_init_producer_id_response *response = call->response;
   if (call->client) srwv_bind(srwv_client_of(call), session);
   response->producer_id = session->producer;
@@ -118,19 +118,19 @@ static void init_answer(struct srwv_call *call, const struct producer_session *s
 static void init_on_begun(struct request *base, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_init_producer_id_request *request = call->body;
-  struct producer_session session = {.transactional_id = request->transactional_id};
+  struct txn_producer session = {.transactional_id = request->transactional_id};
   enum srwv_error error = txn_error(call, result);
   if (error) {
     txn_answer(call, error == SRWV_UNKNOWN_PRODUCER_ID ? SRWV_INVALID_PRODUCER_EPOCH : error);
     return;
   }
-  producer_session_take(result->rows, &session.producer, &session.epoch);
+  txn_producer_read_epoch(result->rows, &session.producer, &session.epoch);
   init_answer(call, &session);
 }
 
 /* Without a transactional id a producer needs nothing but a number. */
 static void init_number(struct srwv_call *call) {
-  const struct producer_session session = {.producer = producer_new_number()};
+  const struct txn_producer session = {.producer = producer_new_id()};
   if (!access_has(&call->request, CONFIG_PERMISSION_TOPIC_WRITE)) {
     txn_answer(call, SRWV_AUTHORIZATION_FAILED);
   } else if (session.producer < 0) {
@@ -142,12 +142,12 @@ static void init_number(struct srwv_call *call) {
 
 static void init_begin(struct srwv_call *call) {
   const struct srwv_init_producer_id_request *request = call->body;
-  const struct producer_session last = {request->transactional_id, request->producer_id,
-                                        request->producer_epoch};
+  const struct txn_producer last = {request->transactional_id, request->producer_id,
+                                    request->producer_epoch};
   int64_t timeout_ms = request->timeout_ms, most_ms = call->config->transaction_max_timeout_ms;
   if (timeout_ms <= 0) timeout_ms = call->config->transaction_timeout_ms;
-  producer_session_begin(&call->request, &last, timeout_ms < most_ms ? timeout_ms : most_ms,
-                         init_on_begun);
+  txn_producer_init(&call->request, &last, timeout_ms < most_ms ? timeout_ms : most_ms,
+                    init_on_begun);
 }
 
 static void init_on_bound_session(struct request *base, const struct control_result *result) {
@@ -171,8 +171,8 @@ static void init_check_bound_session(struct srwv_call *call) {
   db_array_begin(&ids, DB_TEXT);
   db_array_add_bytes(&ids, call->session.transactional_id);
   struct slice asked = db_array_keep(&ids, &call->arena);
-  request_ask(&call->request, &producer_session_details, DB_VALUES(db_text(asked)),
-              init_on_bound_session);
+  request_query(&call->request, &producer_session_details, DB_VALUES(db_text(asked)),
+                init_on_bound_session);
 }
 
 void srwv_handle_init_producer_id(struct srwv_call *call) {
@@ -259,8 +259,8 @@ static void txn_check_partitions(struct srwv_call *call) {
 static void add_partitions_on_begun(struct request *base, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_add_partitions_to_txn_request *request = call->body;
-  const struct producer_session session = {request->transactional_id, request->producer_id,
-                                           request->producer_epoch};
+  const struct txn_producer session = {request->transactional_id, request->producer_id,
+                                       request->producer_epoch};
   txn_answer_partitions(call, binding_take_begun(call, &session, result));
 }
 
@@ -268,10 +268,10 @@ static void add_partitions_on_begun(struct request *base, const struct control_r
 static void add_partitions_begin(struct request *base) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_add_partitions_to_txn_request *request = call->body;
-  const struct producer_session session = {request->transactional_id, request->producer_id,
-                                           request->producer_epoch};
+  const struct txn_producer session = {request->transactional_id, request->producer_id,
+                                       request->producer_epoch};
   txn_check_partitions(call);
-  producer_session_begin_transaction(base, &session, add_partitions_on_begun);
+  txn_producer_begin(base, &session, add_partitions_on_begun);
 }
 
 /* What Produce would make is made here. */
@@ -298,21 +298,21 @@ void srwv_handle_add_partitions_to_txn(struct srwv_call *call) {
 static void add_offsets_on_begun(struct request *base, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_add_offsets_to_txn_request *request = call->body;
-  const struct producer_session session = {request->transactional_id, request->producer_id,
-                                           request->producer_epoch};
+  const struct txn_producer session = {request->transactional_id, request->producer_id,
+                                       request->producer_epoch};
   txn_answer(call, binding_take_begun(call, &session, result));
 }
 
 void srwv_handle_add_offsets_to_txn(struct srwv_call *call) {
   const struct srwv_add_offsets_to_txn_request *request = call->body;
-  const struct producer_session session = {request->transactional_id, request->producer_id,
-                                           request->producer_epoch};
+  const struct txn_producer session = {request->transactional_id, request->producer_id,
+                                       request->producer_epoch};
   if (!srwv_check_group(call, request->group_id, slice_of(NULL, 0))) return;
   enum srwv_error error = txn_look(call, session.transactional_id);
   if (error) {
     txn_answer(call, error);
   } else {
-    producer_session_begin_transaction(&call->request, &session, add_offsets_on_begun);
+    txn_producer_begin(&call->request, &session, add_offsets_on_begun);
   }
 }
 
@@ -321,8 +321,8 @@ void srwv_handle_add_offsets_to_txn(struct srwv_call *call) {
 /* The connection's binding, if it is to the session that the request names; else NULL. */
 static struct srwv_binding *stage_binding(const struct srwv_call *call) {
   const struct srwv_txn_offset_commit_request *request = call->body;
-  const struct producer_session session = {request->transactional_id, request->producer_id,
-                                           request->producer_epoch};
+  const struct txn_producer session = {request->transactional_id, request->producer_id,
+                                       request->producer_epoch};
   if (call->client == NULL) return NULL;
   struct srwv_binding *binding = &srwv_client_of(call)->binding;
   return binding_has_session(binding, &session) ? binding : NULL;
@@ -339,30 +339,31 @@ static void stage_on_done(struct request *request, const struct control_result *
 static void stage_ask(struct request *base) {
   const struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_txn_offset_commit_request *request = call->body;
-  const struct producer_session session = {request->transactional_id, request->producer_id,
-                                           request->producer_epoch};
+  const struct txn_producer session = {request->transactional_id, request->producer_id,
+                                       request->producer_epoch};
   const struct srwv_binding *binding = stage_binding(call);
-  producer_session_stage(base, &session, !binding || !binding->is_open, base->state, stage_on_done);
+  txn_producer_add_offsets(base, &session, !binding || !binding->is_open, base->state,
+                           stage_on_done);
 }
 
-static void stage_on_given_up(struct request *request, enum peer_status status) {
+static void stage_on_given_up(struct request *request, enum classic_status status) {
   txn_answer_partitions((struct srwv_call *)request, srwv_error_of_peer(status));
 }
 
 static enum srwv_error stage_look(
     const struct srwv_txn_offset_commit_request_topics_partitions *row) {
   if (row->offset < 0) return SRWV_INVALID_OFFSET;
-  return peers_name_is_valid(row->metadata) ? SRWV_NONE : SRWV_INVALID_REQUEST;
+  return classic_name_is_valid(row->metadata) ? SRWV_NONE : SRWV_INVALID_REQUEST;
 }
 
 static void stage_on_topics(struct request *base) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_txn_offset_commit_request *request = call->body;
   txn_partitions *response = call->response;
-  struct group_commit *commit = arena_allocate_zeroed(&call->arena, sizeof *commit);
+  struct group_offsets *commit = arena_allocate_zeroed(&call->arena, sizeof *commit);
   commit->group = request->group_id;
   commit->generation = -1;
-  commit->ask = stage_ask;
+  commit->query = stage_ask;
   commit->on_done = stage_on_given_up;
   txn_check_partitions(call);
   for (int32_t t = 0; t < request->topics.count; t++) {
@@ -372,11 +373,11 @@ static void stage_on_topics(struct request *base) {
       uint16_t *error = &response->topics.items[t].partitions.items[p].error_code;
       if (*error == SRWV_NONE) *error = (uint16_t)stage_look(row);
       if (*error) continue;
-      group_commit_add(commit, call->topics.items[t].topic->log_id, row->partition, row->offset, -1,
-                       row->metadata);
+      group_offsets_add(commit, call->topics.items[t].topic->log_id, row->partition, row->offset,
+                        -1, row->metadata);
     }
   }
-  group_commit_begin(base, commit);
+  group_offsets_commit(base, commit);
 }
 
 void srwv_handle_txn_offset_commit(struct srwv_call *call) {
@@ -406,8 +407,8 @@ static void end_on_done(struct request *base, const struct control_result *resul
 
 void srwv_handle_end_txn(struct srwv_call *call) {
   const struct srwv_end_txn_request *request = call->body;
-  const struct producer_session session = {request->transactional_id, request->producer_id,
-                                           request->producer_epoch};
+  const struct txn_producer session = {request->transactional_id, request->producer_id,
+                                       request->producer_epoch};
   enum srwv_error error = txn_look(call, session.transactional_id);
   if (error == SRWV_NONE && call->client && !binding_end(srwv_client_of(call), &session)) {
     error = SRWV_INVALID_TXN_STATE;
@@ -415,6 +416,6 @@ void srwv_handle_end_txn(struct srwv_call *call) {
   if (error) {
     txn_answer(call, error);
   } else {
-    producer_session_end_transaction(&call->request, &session, request->commit, false, end_on_done);
+    txn_producer_end(&call->request, &session, request->commit, false, end_on_done);
   }
 }

@@ -34,7 +34,7 @@ static void srwv_take_prelude(struct client *client) {
         .streaming = 1};
     srwv_write(client, &(struct srwv_response_header){.opcode = SRWV_OPCODE_HANDSHAKE},
                &srwv_handshake_layout, &handshake);
-    client_greeted(client);
+    client_handshake_done(client);
     return;
   }
   char text[64];
@@ -44,7 +44,7 @@ static void srwv_take_prelude(struct client *client) {
       client,
       &(struct srwv_response_header){.opcode = SRWV_OPCODE_ERROR, .error = SRWV_INVALID_REQUEST},
       &srwv_error_response_layout, &(struct srwv_error_response){.message = slice_text(text)});
-  client_cut_off(client, "another version of the protocol");
+  client_disconnect(client, "another version of the protocol");
 }
 
 /* ------------------------------------------------------------------ requests in */
@@ -53,14 +53,14 @@ static void srwv_take_prelude(struct client *client) {
 static void srwv_look(struct client *client, struct next_request *next) {
   struct slice input = connection_input(client->connection);
   struct srwv_request_header header;
-  if (client->state == CLIENT_GREETING) {
+  if (client->state == CLIENT_HANDSHAKE) {
     *next = (struct next_request){.length = SRWV_PRELUDE_SIZE, .is_known = true};
     return;
   }
   next->length = SRWV_REQUEST_HEADER_SIZE;
   if (input.length < next->length) return;
   if (!srwv_frame_read_header(input.data, &header)) {
-    next->refusal = "a frame of an impossible length";
+    next->error = "a frame of an impossible length";
     return;
   }
   size_t plain = header.payload_length;
@@ -117,7 +117,7 @@ static void srwv_on_access(struct request *request, const struct access_result *
     case ACCESS_GRANTED:
       srwv_handle(call);
       break;
-    case ACCESS_NOBODY:
+    case ACCESS_UNAUTHENTICATED:
       srwv_fail(call, SRWV_AUTHENTICATION_FAILED, "log in first");
       break;
     case ACCESS_UNKNOWN_USER:
@@ -137,7 +137,7 @@ static void srwv_dispatch(struct srwv_call *call) {
     srwv_fail(call, SRWV_INVALID_REQUEST, "opcode %04X is not served", call->header.opcode);
     return;
   }
-  call->is_placed = !call->opcode->keeps_order;
+  call->is_enqueued = !call->opcode->keeps_order;
   call->response = message_allocate(&call->arena, call->opcode->response, 1);
   if (call->opcode->access == SRWV_FOR_ALL) {
     srwv_handle(call);
@@ -183,7 +183,7 @@ static void srwv_take_session(struct srwv_call *call) {
 }
 
 static void srwv_begin(struct client *client) {
-  if (client->state == CLIENT_GREETING) {
+  if (client->state == CLIENT_HANDSHAKE) {
     srwv_take_prelude(client);
     return;
   }
@@ -245,16 +245,16 @@ static void srwv_build_error(struct srwv_call *call, struct buffer *out) {
 
 static void srwv_run_build(struct worker_job *job) {
   struct srwv_call *call = srwv_call_of_job(job);
-  size_t start = srwv_frame_begin(&call->answer), payload = call->answer.length;
-  call->build(call, &call->answer);
-  if (call->answer.length - payload > SRWV_MAX_PAYLOAD) {
-    buffer_cut(&call->answer, payload);
+  size_t start = srwv_frame_begin(&call->output), payload = call->output.length;
+  call->build(call, &call->output);
+  if (call->output.length - payload > SRWV_MAX_PAYLOAD) {
+    buffer_cut(&call->output, payload);
     call->error = SRWV_MESSAGE_TOO_LARGE;
     call->error_text = "the answer would be larger than a frame";
     call->answer_opcode = SRWV_OPCODE_ERROR;
-    srwv_build_error(call, &call->answer);
+    srwv_build_error(call, &call->output);
   }
-  srwv_frame_finish(&call->answer, start,
+  srwv_frame_finish(&call->output, start,
                     &(struct srwv_response_header){.request_id = call->header.request_id,
                                                    .opcode = call->answer_opcode,
                                                    .error = call->error},
@@ -343,17 +343,18 @@ static void srwv_free_request(struct request *request) {
 
 static void srwv_free_client(struct client *client) {
   srwv_end_followers((struct srwv_client *)client);
-  srwv_bind((struct srwv_client *)client, &(struct producer_session){0});
+  srwv_bind((struct srwv_client *)client, &(struct txn_producer){0});
 }
 
-static const struct news srwv_news[] = {{"group ", parked_on_news}, {NULL, NULL}};
+static const struct notification_handler srwv_news[] = {{"group ", parked_on_notification},
+                                                        {NULL, NULL}};
 
 const struct protocol srwv_protocol = {
     .magic = "SRWV",
     .front_end_size = sizeof(struct front_end),
     .client_size = sizeof(struct srwv_client),
-    .news = srwv_news,
-    .look = srwv_look,
+    .notifications = srwv_news,
+    .peek = srwv_look,
     .begin = srwv_begin,
     .free_client = srwv_free_client,
     .free_request = srwv_free_request,

@@ -51,10 +51,10 @@ const struct srwv_opcode *srwv_find_opcode(uint16_t number);
 
 /* The transactional id that a connection's records belong to; see op_transactions.c. */
 struct srwv_binding {
-  struct producer_session session; /* without an id: the connection is not bound */
-  bool is_open;                    /* the session's transaction has begun */
-  bool follows_another;            /* an earlier binding was ended by EndTxn, or replaced */
-  bool has_sent;                   /* there was a Produce since this struct was last reset */
+  struct txn_producer session; /* without an id: the connection is not bound */
+  bool is_open;                /* the session's transaction has begun */
+  bool follows_another;        /* an earlier binding was ended by EndTxn, or replaced */
+  bool has_sent;               /* there was a Produce since this struct was last reset */
 };
 
 struct srwv_client {
@@ -78,7 +78,7 @@ struct srwv_call {
   const void *body;           /* as the opcode's request layout says */
   void *response;             /* likewise; fields that nobody sets are 0 or empty */
   enum srwv_error error;
-  struct producer_session session; /* of what it produces; none: without an id */
+  struct txn_producer session; /* of what it produces; none: without an id */
   bool may_begin;          /* that session's transaction had not begun when the request arrived */
   struct topic_set topics; /* found for it */
   bool needs_partition;    /* this one */
@@ -150,7 +150,7 @@ enum srwv_error srwv_check_append(const struct srwv_call *call, const struct top
 /* op_transactions.c */
 
 /* From now on what the client produces belongs to this session, or to none: without an id. */
-void srwv_bind(struct srwv_client *client, const struct producer_session *session);
+void srwv_bind(struct srwv_client *client, const struct txn_producer *session);
 
 bool srwv_may_use_transaction(const struct srwv_call *call, struct slice transactional_id);
 

@@ -62,14 +62,14 @@ static void srwv_take_or_create(struct request *request) {
 }
 
 void srwv_begin_topics(struct srwv_call *call, enum topic_use use, int32_t count) {
-  static const struct topic_set_errors errors = {.impossible = SRWV_INVALID_REQUEST,
+  static const struct topic_set_errors errors = {.invalid_name = SRWV_INVALID_REQUEST,
                                                  .unknown = SRWV_TOPIC_NOT_FOUND,
                                                  .unknown_id = SRWV_TOPIC_NOT_FOUND,
                                                  .denied = SRWV_AUTHORIZATION_FAILED,
-                                                 .away = SRWV_UNKNOWN_ERROR,
+                                                 .unavailable = SRWV_UNKNOWN_ERROR,
                                                  .of_creation = srwv_creation_error};
   topic_set_begin(&call->topics, &call->request, &errors, use, count);
-  call->topics.error_while_away = (int)srwv_error_while_away(call);
+  call->topics.error_if_unavailable = (int)srwv_error_while_away(call);
 }
 
 void srwv_find_topic(struct srwv_call *call, struct slice name, enum topic_use use, bool creates,
@@ -77,7 +77,7 @@ void srwv_find_topic(struct srwv_call *call, struct slice name, enum topic_use u
   srwv_begin_topics(call, use, 1);
   /* What is cached may not know a partition that was added a moment ago. */
   if (call->needs_partition && call->partition < INT32_MAX) {
-    call->topics.items->least_partitions = call->partition + 1;
+    call->topics.items->min_partitions = call->partition + 1;
   }
   call->topics.on_done = creates ? srwv_take_or_create : srwv_take_topic;
   call->topics.items->name = name;
@@ -114,5 +114,5 @@ static void srwv_take_list(struct request *request, const struct control_result 
 
 void srwv_list_topics(struct srwv_call *call, void (*on_done)(struct request *request)) {
   call->topics.on_done = on_done;
-  request_ask(&call->request, &topic_list, NULL, srwv_take_list);
+  request_query(&call->request, &topic_list, NULL, srwv_take_list);
 }

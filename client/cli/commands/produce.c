@@ -43,7 +43,7 @@ struct producer {
   int32_t partition_count;
   int32_t turn;
   bool is_placed; /* the partition is given or chosen here, so lines may travel together */
-  bool places_by_key, is_compacted;
+  bool partitions_by_key, is_compacted;
   char own_id[64];      /* of this run alone */
   int64_t linger_until; /* when the open parcels leave; 0 = there are none */
   int64_t started_at, progress_at;
@@ -67,7 +67,7 @@ static void split_line(const struct produce_options *options, struct slice line,
 static struct partition_state *choose_partition(struct producer *producer, struct slice key) {
   if (producer->partition_count == 1) return &producer->partitions[0];
   int32_t index = producer->turn;
-  if (key.length > 0 && producer->places_by_key) {
+  if (key.length > 0 && producer->partitions_by_key) {
     index = pgcursus_partition_of_key((struct pgcursus_bytes){key.data, key.length},
                                       producer->partition_count);
   } else {
@@ -203,7 +203,7 @@ static int look_up_topic(struct producer *producer) {
     if (can_do_without && strcmp(error->class_name, "authorization") == 0) return EXIT_DONE;
     return cli_report(producer->cli->client, PGCURSUS_REFUSED);
   }
-  producer->places_by_key = has_word(&reply, "partitioner", "hash_key");
+  producer->partitions_by_key = has_word(&reply, "partitioner", "hash_key");
   producer->is_compacted = has_word(&reply, "cleanup_policy", "compact");
   if (producer->is_placed) return EXIT_DONE;
   producer->partition_count = cli_read_partition_count(&reply);

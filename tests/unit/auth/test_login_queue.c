@@ -69,15 +69,15 @@ static void failures_are_counted_in_a_line_each(void **state) {
   dup2(fileno(log), STDERR_FILENO);
   report_set_level(REPORT_INFO);
   for (unsigned i = 0; i < 330; i++) {
-    login_report_refusal(report, slice_text("10.0.0.7"), slice_text("billing"));
+    login_report_failure(report, slice_text("10.0.0.7"), slice_text("billing"));
   }
   for (unsigned i = 0; i < 1000; i++) {
     char name[20];
     snprintf(name, sizeof name, "name%u", i);
-    login_report_refusal(report, slice_text("10.0.0.8"), slice_text(name));
+    login_report_failure(report, slice_text("10.0.0.8"), slice_text(name));
   }
-  login_report_sum_up(report);
-  login_report_sum_up(report); /* nothing has happened since */
+  login_report_flush(report);
+  login_report_flush(report); /* nothing has happened since */
   login_report_close(report);
   dup2(saved, STDERR_FILENO);
   close(saved);

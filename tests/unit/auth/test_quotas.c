@@ -45,8 +45,8 @@ static void a_second_is_free_and_the_rest_is_waited_for(void **state) {
 static void nobody_waits_for_ever(void **state) {
   (void)state;
   set("ann", "", 1);
-  assert_int_equal(sent("ann", "", 1 << 30), QUOTA_MOST_WAIT_MS);
-  assert_int_equal(sent("ann", "", 1), QUOTA_MOST_WAIT_MS);
+  assert_int_equal(sent("ann", "", 1 << 30), QUOTA_MAX_THROTTLE_MS);
+  assert_int_equal(sent("ann", "", 1), QUOTA_MAX_THROTTLE_MS);
 }
 
 static void the_most_telling_quota_counts(void **state) {

@@ -8,7 +8,7 @@
 #include "unit.h"
 
 static struct control *control;
-static struct survey *survey;
+static struct stats *stats;
 static int64_t appended;
 
 static int begin(void **state) {
@@ -17,14 +17,14 @@ static int begin(void **state) {
   control = control_open(
       &(struct control_options){.database = &database, .connections = {[CONTROL_SNAPSHOT] = 1}});
   db_fixture_connect();
-  survey = survey_open(control, 2);
+  stats = stats_open(control, 2);
   return 0;
 }
 
 static int end(void **state) {
   (void)state;
   control_close(control);
-  survey_close(survey);
+  stats_close(stats);
   db_fixture_end();
   return 0;
 }
@@ -70,7 +70,7 @@ static void answer_all(int lag) {
 
 static char *metrics(void) {
   struct buffer out = {0};
-  survey_write_metrics(survey, &out);
+  stats_write_metrics(stats, &out);
   buffer_append_u8(&out, '\0');
   return (char *)out.data;
 }
@@ -79,11 +79,11 @@ static void nothing_is_asked_unless_somebody_wants_to_know(void **state) {
   (void)state;
   turn();
   assert_int_equal(session->batches, 0);
-  assert_null(survey_latest(survey, 0));
-  assert_null(survey_latest(survey, 0)); /* once */
+  assert_null(stats_latest(stats, 0));
+  assert_null(stats_latest(stats, 0)); /* once */
   answer_all(20);
   assert_int_equal(session->batches, 3);
-  assert_non_null(survey_latest(survey, 60000000));
+  assert_non_null(stats_latest(stats, 60000000));
   turn();
   assert_int_equal(session->batches, 3);
 }
@@ -109,32 +109,32 @@ static void lag_is_shown_by_partition_and_its_age_by_topic(void **state) {
 
 static void a_failure_leaves_what_is_known_and_ends_the_survey(void **state) {
   (void)state;
-  survey_latest(survey, 0);
+  stats_latest(stats, 0);
   answer_all(20);
-  const struct survey_results *known;
+  const struct stats_results *known;
   /* It rests after the first one. */
-  run_until(survey_latest(survey, 0) && (turn(), session->in_flight == 1));
+  run_until(stats_latest(stats, 0) && (turn(), session->in_flight == 1));
   db_fixture_refuse(session, 0, "57014", "canceling statement due to statement timeout", "");
-  known = survey_latest(survey, 60000000);
+  known = stats_latest(stats, 60000000);
   assert_int_equal(known->groups[1].lag, 20);
   turn();
   assert_int_equal(session->in_flight, 0);
 }
 
-static const struct survey_results *shown;
+static const struct stats_results *shown;
 
-static void show(struct survey_wait *wait, const struct survey_results *results) {
+static void show(struct stats_wait *wait, const struct stats_results *results) {
   (void)wait;
   shown = results;
 }
 
 static void who_has_changed_something_gets_a_survey_that_began_later(void **state) {
   (void)state;
-  struct survey_wait wait = {.on_done = show};
+  struct stats_wait wait = {.on_done = show};
   appended = 100;
-  survey_latest(survey, 0);
+  stats_latest(stats, 0);
   turn();
-  survey_wait(survey, &wait, clock_monotonic_us());
+  stats_wait(stats, &wait, clock_monotonic_us());
   answer_all(20);
   assert_null(shown);
   appended = 300;
@@ -142,7 +142,7 @@ static void who_has_changed_something_gets_a_survey_that_began_later(void **stat
   assert_non_null(shown);
   assert_true(shown->topics[1].records_per_second > 0);
   shown = NULL;
-  survey_wait(survey, &wait, 0); /* what is there will do */
+  stats_wait(stats, &wait, 0); /* what is there will do */
   assert_non_null(shown);
 }
 

@@ -34,8 +34,8 @@ static void learn(const char *member, int64_t generation) {
 /* The generation that is answered, or -1 when PostgreSQL must be asked. */
 static int64_t beat(const char *member, const char *topic, int64_t claimed) {
   int64_t generation;
-  bool known = heartbeats_beat(heartbeats, slice_text("g"), slice_text(member), slice_text(topic),
-                               claimed < 0 ? NULL : &claimed, &generation);
+  bool known = heartbeats_accept(heartbeats, slice_text("g"), slice_text(member), slice_text(topic),
+                                 claimed < 0 ? NULL : &claimed, &generation);
   return known ? generation : -1;
 }
 

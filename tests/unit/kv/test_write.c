@@ -20,9 +20,9 @@ static struct bucket_changes *changes;
 static struct asker askers[5];
 static int64_t announced[2]; /* the ends of buckets 0 and 1 */
 
-void announce_end(struct announce *announce, int64_t log_id, int32_t partition,
-                  int64_t end_offset) {
-  (void)announce;
+void notify_end_offset(struct notifier *notifier, int64_t log_id, int32_t partition,
+                       int64_t end_offset) {
+  (void)notifier;
   assert_int_equal(partition, 0);
   announced[log_id] = end_offset;
 }

@@ -9,14 +9,14 @@ enum { LOG, REVISION, PARTITION, RECORDS, BYTES, IDEMPOTENT, WAITS, MINIMUM, STR
 enum { MAX_TIMESTAMP = PRODUCER + 4 + COLUMN_COUNT };
 enum { MOST = 400 };
 
-static struct append_group group;
+static struct append_batch group;
 static struct append_item items[MOST];
 static unsigned used;
 
 static int reset(void **state) {
   (void)state;
-  append_group_release(&group);
-  group = (struct append_group){0};
+  append_batch_release(&group);
+  group = (struct append_batch){0};
   for (unsigned i = 0; i < used; i++) columns_free_list(items[i].rows);
   used = 0;
   return 0;
@@ -27,7 +27,7 @@ static struct append_item *add(int64_t log_id, int32_t partition, struct columns
   *item = (struct append_item){
       .log_id = log_id, .revision = 1, .partition = partition, .arrival = used++, .rows = rows};
   for (; rows; rows = rows->next) item->row_count++;
-  append_group_add(&group, item);
+  append_batch_add(&group, item);
   return item;
 }
 
@@ -61,7 +61,7 @@ static void items_are_sorted_by_log_and_partition_and_keep_their_order_of_arriva
     row->idempotent = true; /* a row of its own */
     add((int64_t)noise_below(&noise, 3), (int32_t)noise_below(&noise, 3), row);
   }
-  append_group_encode(&group, NULL, false, 1);
+  append_batch_encode(&group, NULL, false, 1);
   assert_int_equal(group.call_count, MOST);
   for (unsigned i = 1; i < MOST; i++) {
     const struct append_item *before = group.items[i - 1], *item = group.items[i];
@@ -92,7 +92,7 @@ static void a_record_of_a_transaction_names_it_and_its_request(void **state) {
   add(1, 0, plain("plain"));
   add(1, 0, plain("a"))->transaction = &first_transaction;
   add(1, 3, plain("b"))->transaction = &second_transaction;
-  append_group_encode(&group, NULL, false, 1);
+  append_batch_encode(&group, NULL, false, 1);
   assert_int_equal(group.call_count, 3);
   assert_int_equal(group.calls[0].statement, STATEMENT_APPEND);
   assert_int_equal(group.calls[1].statement, STATEMENT_APPEND_TRANSACTIONAL);
@@ -108,7 +108,7 @@ static void records_of_a_session_name_it_and_may_begin_its_transaction(void **st
   struct append_item *item = add(1, 0, plain("a"));
   item->session = slice_text("tx");
   item->may_begin = true;
-  append_group_encode(&group, NULL, false, 1);
+  append_batch_encode(&group, NULL, false, 1);
   assert_int_equal(group.calls[0].statement, STATEMENT_APPEND_IN_TRANSACTION);
   struct sent view = sent();
   unsigned count = count_parameters(STATEMENT_APPEND_IN_TRANSACTION);
@@ -121,7 +121,7 @@ static void records_of_transactions_share_no_row(void **state) {
   add(1, 0, plain("a"))->transaction = &first_transaction;
   add(1, 0, plain("b"))->transaction = &first_transaction;
   add(1, 0, plain("plain"));
-  append_group_encode(&group, NULL, false, 1);
+  append_batch_encode(&group, NULL, false, 1);
   assert_int_equal(group.row_count, 3);
 }
 
@@ -129,13 +129,13 @@ static void answers_are_counted_from_the_first_row(void **state) {
   (void)state;
   add(1, 0, plain("a"))->transaction = &first_transaction;
   add(1, 0, plain("b"))->transaction = &first_transaction;
-  append_group_encode(&group, NULL, true, 1);
+  append_batch_encode(&group, NULL, true, 1);
   PGresult *result = db_fixture_result(7);
   db_fixture_set_int4(result, 0, 0, 11);
   db_fixture_set_int8(result, 0, 5, 3);
-  append_group_take_result(&group, 0, result);
+  append_batch_read_result(&group, 0, result);
   assert_false(group.rows[0].answered);
-  append_group_take_result(&group, 1, result);
+  append_batch_read_result(&group, 1, result);
   assert_true(group.rows[0].answered);
   assert_int_equal(group.rows[0].status, 11);
   assert_int_equal(group.rows[0].current, 3);
@@ -148,7 +148,7 @@ static void plain_items_of_a_partition_share_a_row(void **state) {
   (void)state;
   const struct log_record want[3] = {plain_record("a"), plain_record("b"), plain_record("c")};
   for (unsigned i = 0; i < 3; i++) add(1, 0, row_of(&want[i], 1));
-  append_group_encode(&group, NULL, false, 1);
+  append_batch_encode(&group, NULL, false, 1);
   assert_int_equal(group.call_count, 1);
   assert_int_equal(number(0, RECORDS), 3);
   assert_int_equal(number(0, BYTES), 3);
@@ -169,7 +169,7 @@ static void what_differs_does_not_share_a_row(void **state) {
   add(4, 0, plain("x"));
   add(4, 0, plain("deduplicated"))->rows->idempotent = true;
   add(4, 0, plain("x"));
-  append_group_encode(&group, NULL, false, 1);
+  append_batch_encode(&group, NULL, false, 1);
   assert_int_equal(group.call_count, 8);
   for (unsigned i = 0; i < 8; i++) assert_int_equal(number(i, IDEMPOTENT), i == 6);
 }
@@ -184,7 +184,7 @@ static void a_shared_row_stays_within_its_bytes(void **state) {
   record.metadata = slice_of(metadata, COLUMNS_ROW_BYTES);
   add(1, 0, row_of(&record, 1));
   free(metadata);
-  append_group_encode(&group, NULL, false, 1);
+  append_batch_encode(&group, NULL, false, 1);
   assert_int_equal(group.call_count, 3);
   assert_int_equal(number(0, BYTES), COLUMNS_ROW_BYTES);
   assert_int_equal(number(1, BYTES), 1);
@@ -195,7 +195,7 @@ static void a_shared_row_stays_within_its_records(void **state) {
   add(1, 0, row_of_size(COLUMNS_ROW_RECORDS - 1, 1));
   add(1, 0, plain("x"));
   add(1, 0, plain("x"));
-  append_group_encode(&group, NULL, false, 1);
+  append_batch_encode(&group, NULL, false, 1);
   assert_int_equal(group.call_count, 2);
   assert_int_equal(number(0, RECORDS), COLUMNS_ROW_RECORDS);
 }
@@ -208,7 +208,7 @@ static void an_item_of_several_rows_is_strict(void **state) {
   rows->next = plain("b");
   rows->next->next = plain("c");
   add(1, 0, rows);
-  append_group_encode(&group, NULL, false, 1);
+  append_batch_encode(&group, NULL, false, 1);
   assert_int_equal(group.call_count, 3);
   for (unsigned i = 0; i < 3; i++) {
     assert_int_equal(number(i, STRICT), 1);
@@ -230,7 +230,7 @@ static void a_row_is_sent_with_all_its_values(void **state) {
   item->revision = 12;
   item->wait_for_replicas = true;
   item->is_whole = true;
-  append_group_encode(&group, NULL, false, 3);
+  append_batch_encode(&group, NULL, false, 3);
   struct sent view = sent();
   static const int64_t want[] = {7, 12, 2, 1, 4, 0, 1, 3, 0};
   for (unsigned i = 0; i < PRODUCER; i++) assert_int_equal(number(0, i), want[i]);
@@ -250,7 +250,7 @@ static void a_row_is_sent_with_all_its_values(void **state) {
 static void nobody_as_producer_is_null(void **state) {
   (void)state;
   add(1, 0, plain("x"));
-  append_group_encode(&group, NULL, false, 1);
+  append_batch_encode(&group, NULL, false, 1);
   struct sent view = sent();
   assert_true(db_fixture_is_null(&view, 0, PRODUCER));
   assert_true(db_fixture_is_null(&view, 0, MAX_TIMESTAMP)); /* nor has it a time */
@@ -259,7 +259,7 @@ static void nobody_as_producer_is_null(void **state) {
 static void standbys_are_looked_at_before_the_first_row(void **state) {
   (void)state;
   for (int32_t i = 0; i < 2; i++) add(1, i, plain("x"));
-  append_group_encode(&group, NULL, true, 1);
+  append_batch_encode(&group, NULL, true, 1);
   assert_int_equal(group.call_count, 3);
   assert_int_equal(group.calls[0].statement, STATEMENT_NOTE_STANDBYS);
   assert_int_equal(group.calls[1].statement, STATEMENT_APPEND);
@@ -269,11 +269,11 @@ static void standbys_are_looked_at_before_the_first_row(void **state) {
 static void a_session_that_has_locked_a_partition_begins_with_its_lock(void **state) {
   (void)state;
   const struct append_lock lock = {.log_id = 5, .partition = 6};
-  append_group_encode(&group, &lock, false, 1); /* nothing is left to send */
+  append_batch_encode(&group, &lock, false, 1); /* nothing is left to send */
   assert_int_equal(group.call_count, 1);
-  append_group_reset(&group);
+  append_batch_reset(&group);
   add(5, 6, plain("x"));
-  append_group_encode(&group, &lock, true, 1);
+  append_batch_encode(&group, &lock, true, 1);
   static const unsigned want[] = {STATEMENT_KEEP_PARTITION, STATEMENT_NOTE_STANDBYS,
                                   STATEMENT_APPEND};
   assert_int_equal(group.call_count, 3);
@@ -301,10 +301,10 @@ static void answers_find_their_rows(void **state) {
   (void)state;
   for (unsigned notes = 0; notes < 2; notes++) {
     for (int i = 0; i < 3; i++) add(1, i, plain("x"));
-    append_group_encode(&group, NULL, notes, 1);
+    append_batch_encode(&group, NULL, notes, 1);
     for (unsigned i = 0; i < group.call_count; i++) {
       PGresult *result = answer((int)i, 100 * i);
-      append_group_take_result(&group, i, result);
+      append_batch_read_result(&group, i, result);
       PQclear(result);
     }
     for (unsigned i = 0; i < 3; i++) {
@@ -318,19 +318,19 @@ static void answers_find_their_rows(void **state) {
       assert_int_equal(row->current, 33);
       assert_int_equal(row->expected, 44);
     }
-    append_group_reset(&group);
+    append_batch_reset(&group);
   }
 }
 
 static void answers_that_make_no_sense_are_passed_over(void **state) {
   (void)state;
   add(1, 0, plain("x"));
-  append_group_encode(&group, NULL, false, 1);
+  append_batch_encode(&group, NULL, false, 1);
   PGresult *result = answer(0, 0);
-  append_group_take_result(&group, 1, result); /* no such call */
+  append_batch_read_result(&group, 1, result); /* no such call */
   PQclear(result);
   result = db_fixture_result(7); /* no row */
-  append_group_take_result(&group, 0, result);
+  append_batch_read_result(&group, 0, result);
   PQclear(result);
   assert_false(group.rows[0].answered);
 }
@@ -354,7 +354,7 @@ static void events_of_different_streams_share_a_call(void **state) {
   add_event(0, "b", 7);
   add_event(1, "c", 1);
   add(1, 0, plain("no event"));
-  append_group_encode(&group, NULL, false, 2);
+  append_batch_encode(&group, NULL, false, 2);
   assert_int_equal(group.call_count, 3);
   assert_int_equal(group.calls[0].statement, STATEMENT_APPEND_EVENTS);
   assert_int_equal(group.calls[1].statement, STATEMENT_APPEND);
@@ -376,7 +376,7 @@ static void a_call_has_no_stream_twice_and_events_keep_their_order(void **state)
   uint64_t noise = 11;
   static const char *const keys[] = {"a", "b", "cc", "dd", "eee"};
   for (unsigned i = 0; i < 100; i++) add_event(0, keys[noise_below(&noise, 5)], i);
-  append_group_encode(&group, NULL, false, 1);
+  append_batch_encode(&group, NULL, false, 1);
   unsigned covered = 0;
   for (unsigned row = 0; row < group.row_count; row++) {
     bool seen[5] = {false};
@@ -404,7 +404,7 @@ static void events_that_share_a_row_stay_small(void **state) {
     record.key = slice_text(keys[i]);
     add(1, 0, row_of(&record, 1))->stream_key = record.key;
   }
-  append_group_encode(&group, NULL, false, 1);
+  append_batch_encode(&group, NULL, false, 1);
   assert_in_range(group.row_count, 14, 20);
   for (unsigned i = 0; i < group.row_count; i++) {
     assert_in_range(group.rows[i].columns->stored_bytes, 1, 1536);
@@ -425,7 +425,7 @@ static void an_event_with_an_identity_goes_alone(void **state) {
     record.sequence = 5;
     add(1, 0, row_of(&record, 1))->stream_key = record.key;
   }
-  append_group_encode(&group, NULL, false, 1);
+  append_batch_encode(&group, NULL, false, 1);
   assert_int_equal(group.call_count, 2);
   struct sent view = sent();
   assert_slice_text(db_fixture_bytes(&view, 0, EVENT_PRODUCER), "p");
@@ -458,42 +458,42 @@ static void events_have_answers_of_their_own(void **state) {
     add_event(0, "a", 1);
     add_event(0, "b", 1);
     add_event(0, "c", 1);
-    append_group_encode(&group, NULL, false, 1);
+    append_batch_encode(&group, NULL, false, 1);
     PGresult *result = db_fixture_result(9);
     db_fixture_set_int4(result, 0, 0, 0);
     set_array(result, 7, 4, statuses, wrong ? 2 : 3);
     set_array(result, 8, 8, values, 3);
-    append_group_take_result(&group, 0, result);
+    append_batch_read_result(&group, 0, result);
     PQclear(result);
     assert_int_equal(group.rows[0].answered, !wrong);
     for (unsigned i = 0; !wrong && i < 3; i++) {
-      assert_int_equal(group.rows[0].event_answers[i].status, statuses[i]);
-      assert_int_equal(group.rows[0].event_answers[i].value, values[i]);
+      assert_int_equal(group.rows[0].event_results[i].status, statuses[i]);
+      assert_int_equal(group.rows[0].event_results[i].value, values[i]);
     }
-    append_group_reset(&group);
+    append_batch_reset(&group);
   }
 }
 
 static void events_without_answers_share_their_rows(void **state) {
   (void)state;
   add_event(0, "a", 1);
-  append_group_encode(&group, NULL, false, 1);
+  append_batch_encode(&group, NULL, false, 1);
   PGresult *result = db_fixture_result(9);
   db_fixture_set_int4(result, 0, 0, 2);
-  append_group_take_result(&group, 0, result);
+  append_batch_read_result(&group, 0, result);
   PQclear(result);
   assert_true(group.rows[0].answered);
   assert_int_equal(group.rows[0].status, 2);
-  assert_null(group.rows[0].event_answers);
+  assert_null(group.rows[0].event_results);
 }
 
 static void a_group_is_used_again(void **state) {
   (void)state;
   for (unsigned round = 0; round < 3; round++) {
     for (unsigned i = 0; i < 100; i++) add(1, (int32_t)(i % 7), plain("x"));
-    append_group_encode(&group, NULL, false, 1);
+    append_batch_encode(&group, NULL, false, 1);
     assert_int_equal(group.call_count, 7);
-    append_group_reset(&group);
+    append_batch_reset(&group);
     assert_int_equal(group.item_count, 0);
   }
 }

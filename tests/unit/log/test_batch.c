@@ -192,7 +192,7 @@ static void check_split(const int32_t *deltas, bool is_numbered) {
   int64_t next_offset = source.batch.base_offset;
   batch_iterator_begin(&whole, &source.batch);
   for (unsigned i = 0; i < 3; i++) {
-    assert_true(log_batch_is_sound(batches[i]));
+    assert_true(log_batch_is_valid(batches[i]));
     assert_int_equal(batches[i]->base_offset, next_offset);
     next_offset = batches[i]->last_offset + 1;
     batch_iterator_begin(&part, batches[i]);

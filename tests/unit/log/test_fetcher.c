@@ -15,9 +15,9 @@ enum { MANY = 1000, MIB = 1 << 20 };
 static struct control *control;
 static struct tail_cache *cache;
 static struct memory_budget budget;
-static struct follow_node node;
-static struct follow follow;
-static struct follow_source sources[2];
+static struct fetcher_services node;
+static struct fetcher fetcher;
+static struct fetcher_source sources[2];
 static unsigned answers;
 
 static bool may_read(void *owner, const char *principal, const char *peer,
@@ -34,7 +34,7 @@ static int open_all(void **state) {
   budget = (struct memory_budget){.limit = 64u * MIB};
   cache = tail_cache_create(16 << 20);
   control = control_open(&(struct control_options){.database = &database, .connections = {1}});
-  node = (struct follow_node){
+  node = (struct fetcher_services){
       .loop = loop, .wake = wake_create(), .budget = &budget, .may_read = may_read};
   node.topics = topics_create(&(struct topics_options){.loop = loop, .control = control});
   topics_set_listening(node.topics, true);
@@ -50,7 +50,7 @@ static int open_all(void **state) {
 
 static int close_all(void **state) {
   (void)state;
-  follow_end(&follow);
+  fetcher_end(&fetcher);
   assert_int_equal(budget.promised, 0);
   assert_int_equal(wake_partition_count(node.wake), 0);
   control_close(control);
@@ -77,8 +77,8 @@ static void define(int64_t log_id, int64_t revision, const char *auth_policy) {
   topic_release(topic);
 }
 
-static void on_ready(struct follow *ready) {
-  assert_ptr_equal(ready, &follow);
+static void on_ready(struct fetcher *ready) {
+  assert_ptr_equal(ready, &fetcher);
   answers++;
 }
 
@@ -87,23 +87,23 @@ static void prepare(unsigned count, int64_t offset, int64_t until_us) {
   define(1, 1, "acl");
   struct topic *topic = topics_find(node.topics, slice_text("t"));
   for (unsigned i = 0; i < count; i++) {
-    sources[i] = (struct follow_source){
+    sources[i] = (struct fetcher_source){
         .topic = topic_retain(topic), .partition = (int32_t)i, .offset = offset};
   }
-  follow = (struct follow){.node = &node,
-                           .sources = sources,
-                           .source_count = count,
-                           .below_stable = true,
-                           .only_committed = true,
-                           .max_records = MANY,
-                           .max_bytes = MIB,
-                           .until_us = until_us,
-                           .deadline_us = clock_monotonic_us() + 60000000,
-                           .on_ready = on_ready};
+  fetcher = (struct fetcher){.node = &node,
+                             .sources = sources,
+                             .source_count = count,
+                             .below_stable = true,
+                             .only_committed = true,
+                             .max_records = MANY,
+                             .max_bytes = MIB,
+                             .until_us = until_us,
+                             .deadline_us = clock_monotonic_us() + 60000000,
+                             .on_ready = on_ready};
 }
 
 static void begin(void) {
-  follow_begin(&follow, "alice", "gone");
+  fetcher_begin(&fetcher, "alice", "gone");
   assert_int_equal(answers, 0);
   turn();
 }
@@ -126,19 +126,19 @@ static void wake(int32_t partition, int64_t end_offset) {
 /* The follower has delivered `records`, and ends behind them. */
 static void assert_delivered(int64_t records, int64_t next_offset) {
   assert_int_equal(answers, 1);
-  assert_int_equal(sources[0].status, FOLLOW_OK);
-  assert_int_equal(follow.records, records);
+  assert_int_equal(sources[0].status, FETCHER_OK);
+  assert_int_equal(fetcher.records, records);
   assert_int_equal(sources[0].next_offset, next_offset);
 }
 
 static void take_all(void) {
-  follow_settle(&follow, (struct follow_place){.source = follow.source_count});
+  fetcher_advance(&fetcher, (struct fetcher_position){.source = fetcher.source_count});
   answers = 0;
 }
 
 static void go_on(void) {
   take_all();
-  follow_next(&follow);
+  fetcher_next(&fetcher);
   turn();
 }
 
@@ -177,14 +177,14 @@ static void who_does_not_wait_has_nothing_at_the_end(void **state) {
 static void an_offset_that_does_not_exist_is_out_of_range(void **state) {
   (void)state;
   for (int64_t offset = 2; offset < 10; offset += 7) {
-    prepare(1, offset, FOLLOW_FOR_EVER);
+    prepare(1, offset, FETCHER_FOREVER);
     begin();
     answer_with(nothing(3, 8));
     assert_int_equal(answers, 1);
-    assert_int_equal(sources[0].status, FOLLOW_OUT_OF_RANGE);
+    assert_int_equal(sources[0].status, FETCHER_OUT_OF_RANGE);
     assert_int_equal(sources[0].earliest_offset, 3);
     assert_int_equal(sources[0].end_offset, 8);
-    follow_end(&follow);
+    fetcher_end(&fetcher);
     answers = 0;
   }
 }
@@ -192,7 +192,7 @@ static void an_offset_that_does_not_exist_is_out_of_range(void **state) {
 static void an_offset_below_the_earliest_may_mean_that_one(void **state) {
   (void)state;
   prepare(1, 2, 0);
-  follow.from_earliest = true;
+  fetcher.from_earliest = true;
   begin();
   answer_with(nothing(5, 8));
   assert_int_equal(asked_offset(), 5);
@@ -217,7 +217,7 @@ static void who_waits_is_woken_by_what_comes(void **state) {
 
 static void what_comes_during_a_read_is_not_missed(void **state) {
   (void)state;
-  prepare(1, 0, FOLLOW_FOR_EVER);
+  prepare(1, 0, FETCHER_FOREVER);
   begin();
   wake(0, 1);
   answer_with(nothing(0, 0)); /* as it was before */
@@ -228,7 +228,7 @@ static void what_comes_during_a_read_is_not_missed(void **state) {
 
 static void what_comes_while_nobody_reads_is_delivered_next(void **state) {
   (void)state;
-  prepare(1, 0, FOLLOW_FOR_EVER);
+  prepare(1, 0, FETCHER_FOREVER);
   begin();
   answer_with(batches(0, 1, 1, 1, 1));
   wake(0, 2);
@@ -248,7 +248,7 @@ static void what_came_between_gatherings_needs_no_wait(void **state) {
   answer_with(batches(0, 1, 1, 1, 1));
   assert_delivered(1, 1);
   wake(0, 2);
-  follow.until_us = 0;
+  fetcher.until_us = 0;
   go_on();
   answer_with(batches(1, 1, 1, 1, 2));
   assert_delivered(1, 2);
@@ -271,8 +271,8 @@ static void a_gathering_that_does_not_wait_asks_for_the_end(void **state) {
   begin();
   answer_with(batches(0, 1, 1, 1, 1));
   take_all();
-  follow.until_us = 0;
-  follow_next(&follow);
+  fetcher.until_us = 0;
+  fetcher_next(&fetcher);
   assert_int_equal(answers, 0);
   turn();
   answer_with(batches(1, 1, 1, 1, 2)); /* no notification has arrived yet */
@@ -282,7 +282,7 @@ static void a_gathering_that_does_not_wait_asks_for_the_end(void **state) {
 static void an_offset_beyond_the_end_may_be_waited_for(void **state) {
   (void)state;
   prepare(1, 7, in_ms(60000));
-  follow.waits_beyond = true;
+  fetcher.waits_beyond = true;
   begin();
   answer_with(nothing(0, 5));
   wake(0, 7);
@@ -299,26 +299,26 @@ static void a_wait_is_over_on_time_without_an_error(void **state) {
   begin();
   answer_with(nothing(0, 0));
   run_until(answers > 0);
-  assert_true(clock_monotonic_us() >= follow.until_us);
-  assert_true(follow.waited_us > 0 && follow.waits_since_us == 0);
+  assert_true(clock_monotonic_us() >= fetcher.until_us);
+  assert_true(fetcher.waited_us > 0 && fetcher.waits_since_us == 0);
   assert_delivered(0, 0);
 }
 
 static void who_is_hurried_waits_no_longer(void **state) {
   (void)state;
-  prepare(1, 0, FOLLOW_FOR_EVER);
+  prepare(1, 0, FETCHER_FOREVER);
   begin();
-  follow_hurry(&follow); /* what is read is waited for */
+  fetcher_stop_waiting(&fetcher); /* what is read is waited for */
   turn();
   assert_int_equal(answers, 0);
   answer_with(nothing(0, 0));
   assert_delivered(0, 0);
-  follow_end(&follow);
+  fetcher_end(&fetcher);
   answers = 0;
-  prepare(1, 0, FOLLOW_FOR_EVER);
+  prepare(1, 0, FETCHER_FOREVER);
   begin();
   answer_with(nothing(0, 0));
-  follow_hurry(&follow);
+  fetcher_stop_waiting(&fetcher);
   assert_int_equal(answers, 0);
   run_until(answers > 0);
   assert_delivered(0, 0);
@@ -326,7 +326,7 @@ static void who_is_hurried_waits_no_longer(void **state) {
 
 static void from_latest_only_what_is_new_is_delivered(void **state) {
   (void)state;
-  prepare(1, FOLLOW_FROM_LATEST, FOLLOW_FOR_EVER);
+  prepare(1, FETCHER_FROM_LATEST, FETCHER_FOREVER);
   begin();
   answer_with(nothing(0, 7));
   turn();
@@ -342,7 +342,7 @@ static void from_latest_only_what_is_new_is_delivered(void **state) {
 
 static void aborted_records_are_passed_over_once(void **state) {
   (void)state;
-  prepare(1, 0, FOLLOW_FOR_EVER);
+  prepare(1, 0, FETCHER_FOREVER);
   begin();
   answer_with(transaction("aborted", 0, 8, 8));
   assert_int_equal(asked_offset(), 4);
@@ -356,7 +356,7 @@ static void aborted_records_are_passed_over_once(void **state) {
 /* The end of the transaction is a record, which is announced. */
 static void behind_an_open_transaction_known_records_are_no_news(void **state) {
   (void)state;
-  prepare(1, 0, FOLLOW_FOR_EVER);
+  prepare(1, 0, FETCHER_FOREVER);
   begin();
   PGresult *held = fetch_rows();
   fetch_set_bounds(held, 0, 0, 0, 4);
@@ -371,7 +371,7 @@ static void behind_an_open_transaction_known_records_are_no_news(void **state) {
 
 static void offsets_that_were_removed_are_passed_over(void **state) {
   (void)state;
-  prepare(1, 3, FOLLOW_FOR_EVER);
+  prepare(1, 3, FETCHER_FOREVER);
   begin();
   answer_with(nothing(0, 9));
   assert_int_equal(sources[0].offset, 9);
@@ -381,7 +381,7 @@ static void offsets_that_were_removed_are_passed_over(void **state) {
 
 static void who_commits_ahead_is_not_sent_what_is_before(void **state) {
   (void)state;
-  prepare(1, 0, FOLLOW_FOR_EVER);
+  prepare(1, 0, FETCHER_FOREVER);
   begin();
   sources[0].offset = 5;
   answer_with(batches(0, 3, 4, 1, 12));
@@ -393,16 +393,16 @@ static void who_commits_ahead_is_not_sent_what_is_before(void **state) {
 
 static void what_was_not_delivered_comes_again(void **state) {
   (void)state;
-  prepare(2, 0, FOLLOW_FOR_EVER);
+  prepare(2, 0, FETCHER_FOREVER);
   begin();
   answer_with(batches(0, 1, 4, 1, 4));
   answer_with(batches(0, 1, 4, 1, 4));
   assert_delivered(8, 4);
-  follow_settle(&follow, (struct follow_place){.source = 0, .offset = 3});
+  fetcher_advance(&fetcher, (struct fetcher_position){.source = 0, .offset = 3});
   assert_int_equal(sources[0].offset, 3);
   assert_int_equal(sources[1].offset, 0);
   answers = 0;
-  follow_next(&follow);
+  fetcher_next(&fetcher);
   for (unsigned i = 0; i < 4; i++) turn(); /* the cache has it */
   assert_delivered(5, 4);
 }
@@ -410,7 +410,7 @@ static void what_was_not_delivered_comes_again(void **state) {
 static void a_full_gathering_leaves_the_next_partition_alone(void **state) {
   (void)state;
   prepare(2, 0, 0);
-  follow.max_records = 3;
+  fetcher.max_records = 3;
   begin();
   answer_with(batches(0, 1, 4, 1, 4));
   assert_delivered(4, 4);
@@ -420,7 +420,7 @@ static void a_full_gathering_leaves_the_next_partition_alone(void **state) {
 static void too_little_is_waited_for(void **state) {
   (void)state;
   prepare(2, 0, in_ms(60000));
-  follow.min_bytes = 2000;
+  fetcher.min_bytes = 2000;
   begin();
   answer_with(batches(0, 1, 1, 1000, 1));
   answer_with(nothing(0, 0));
@@ -440,7 +440,7 @@ static void less_is_read_while_memory_is_short(void **state) {
       {0, 0, 8 * MIB}, {56 * MIB, 0, 2 * MIB}, {0, 56 * MIB, 2 * MIB}, {80 * MIB, 0, 65536}};
   for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
     prepare(1, 0, 0);
-    follow.max_bytes = 8 * MIB;
+    fetcher.max_bytes = 8 * MIB;
     budget.used = cases[i].used;
     budget.promised = cases[i].promised;
     begin();
@@ -448,7 +448,7 @@ static void less_is_read_while_memory_is_short(void **state) {
     assert_int_equal(budget.promised, cases[i].promised + (size_t)cases[i].room);
     answer_with(nothing(0, 0));
     assert_int_equal(budget.promised, cases[i].promised);
-    follow_end(&follow);
+    fetcher_end(&fetcher);
     answers = 0;
   }
   budget.used = budget.promised = 0;
@@ -458,7 +458,7 @@ static void less_is_read_while_memory_is_short(void **state) {
 
 static void a_reader_who_may_not_read_any_more_is_refused(void **state) {
   (void)state;
-  prepare(1, 0, FOLLOW_FOR_EVER);
+  prepare(1, 0, FETCHER_FOREVER);
   begin();
   answer_with(nothing(0, 0));
   define(1, 2, "open"); /* a change that leaves the right */
@@ -477,37 +477,37 @@ static void a_reader_who_may_not_read_any_more_is_refused(void **state) {
   db_fixture_set_bytes(rows, 0, TOPIC_AUTH_POLICY, slice_text("deny_read"));
   db_fixture_commit(db_fixture[0], &rows, 1);
   assert_int_equal(answers, 1);
-  assert_int_equal(sources[0].status, FOLLOW_DENIED);
+  assert_int_equal(sources[0].status, FETCHER_DENIED);
 }
 
 static void who_may_not_read_any_more_when_it_begins_has_nothing(void **state) {
   (void)state;
-  prepare(1, 0, FOLLOW_FOR_EVER);
+  prepare(1, 0, FETCHER_FOREVER);
   define(1, 2, "deny_read");
   begin();
   assert_int_equal(session->in_flight, 0);
   turn();
   db_fixture_refuse(db_fixture[0], 0, "XX000", "a failure", ""); /* the look comes again */
   assert_int_equal(answers, 0);
-  follow_hurry(&follow);
-  run_until(follow.state == FOLLOW_LOOKING);
+  fetcher_stop_waiting(&fetcher);
+  run_until(fetcher.state == FETCHER_LOADING_TOPIC);
   turn();
   turn();
   PGresult *none = db_fixture_result(TOPIC_PARTITION);
   db_fixture_commit(db_fixture[0], &none, 1);
   assert_int_equal(answers, 1);
-  assert_int_equal(sources[0].status, FOLLOW_GONE);
+  assert_int_equal(sources[0].status, FETCHER_TOPIC_GONE);
 }
 
 static void a_log_that_is_gone_ends_it(void **state) {
   (void)state;
-  prepare(1, 0, FOLLOW_FOR_EVER);
+  prepare(1, 0, FETCHER_FOREVER);
   begin();
   PGresult *gone = nothing(0, 0);
   db_fixture_set_bool(gone, 0, 0, false);
   answer_with(gone);
   assert_int_equal(answers, 1);
-  assert_int_equal(sources[0].status, FOLLOW_GONE);
+  assert_int_equal(sources[0].status, FETCHER_TOPIC_GONE);
   assert_null(topics_find(node.topics, slice_text("t")));
 }
 
@@ -519,17 +519,17 @@ static void who_reads_once_is_told_that_postgresql_is_away(void **state) {
   db_fixture_make_down(session);
   begin();
   assert_int_equal(answers, 1);
-  assert_int_equal(sources[0].status, FOLLOW_UNAVAILABLE);
-  assert_int_equal(sources[1].status, FOLLOW_UNAVAILABLE);
+  assert_int_equal(sources[0].status, FETCHER_UNAVAILABLE);
+  assert_int_equal(sources[1].status, FETCHER_UNAVAILABLE);
 }
 
 static void who_reads_for_ever_tries_again(void **state) {
   (void)state;
-  prepare(1, 0, FOLLOW_FOR_EVER);
+  prepare(1, 0, FETCHER_FOREVER);
   db_fixture_make_down(session);
   begin();
   db_fixture_make_ready(session);
-  run_until(follow.state == FOLLOW_READING);
+  run_until(fetcher.state == FETCHER_READING);
   turn();
   answer_with(batches(0, 1, 1, 1, 1));
   assert_delivered(1, 1);
@@ -638,24 +638,24 @@ static void deliver(struct model *model) {
   if (answers == 0) return;
   struct visible_iterator iterator;
   struct log_record record;
-  struct follow_place rest = {.source = 1};
-  assert_int_equal(sources[0].status, FOLLOW_OK);
-  assert_true(follow.records > 0);
+  struct fetcher_position rest = {.source = 1};
+  assert_int_equal(sources[0].status, FETCHER_OK);
+  assert_true(fetcher.records > 0);
   visible_iterator_begin(&iterator, &sources[0].visible);
   for (unsigned i = 0; visible_iterator_next(&iterator, &record); i++) {
     if (i > 0 && noise_below(&model->noise, 20) == 0) {
-      rest = (struct follow_place){.source = 0, .offset = record.offset};
+      rest = (struct fetcher_position){.source = 0, .offset = record.offset};
       break;
     }
     assert_int_equal(record.offset, next_to_see(model));
     model->delivered = record.offset;
   }
   answers = 0;
-  follow_settle(&follow, rest);
-  follow_next(&follow);
+  fetcher_advance(&fetcher, rest);
+  fetcher_next(&fetcher);
 }
 
-static void announce(struct model *model) {
+static void notifier(struct model *model) {
   model->announced = model->end;
   wake_signal(node.wake, 1, 0, model->end);
 }
@@ -664,10 +664,10 @@ static void nothing_is_lost_or_repeated_however_it_comes(void **state) {
   for (uint64_t seed = 1; seed <= 300; seed++) {
     struct model model = {.noise = seed * 7919, .first_open = -1, .delivered = -1};
     model.only_committed = seed % 2 == 0;
-    prepare(1, 0, FOLLOW_FOR_EVER);
-    follow.below_stable = follow.only_committed = model.only_committed;
-    follow.max_records = 1 + (int64_t)noise_below(&model.noise, 30);
-    follow_begin(&follow, "alice", "gone");
+    prepare(1, 0, FETCHER_FOREVER);
+    fetcher.below_stable = fetcher.only_committed = model.only_committed;
+    fetcher.max_records = 1 + (int64_t)noise_below(&model.noise, 30);
+    fetcher_begin(&fetcher, "alice", "gone");
     for (unsigned step = 0; step < 200; step++) {
       switch (noise_below(&model.noise, 7)) {
         case 0:
@@ -675,7 +675,7 @@ static void nothing_is_lost_or_repeated_however_it_comes(void **state) {
           append(&model);
           break;
         case 2:
-          announce(&model);
+          notifier(&model);
           break;
         case 3:
           deliver(&model);
@@ -693,9 +693,9 @@ static void nothing_is_lost_or_repeated_however_it_comes(void **state) {
       }
     }
     if (model.first_open >= 0) end_transaction(&model, "committed");
-    announce(&model);
+    notifier(&model);
     for (unsigned idle = 0, i = 0; idle < 4; i++) {
-      bool is_busy = session->in_flight + answers > 0 || follow.state != FOLLOW_WAITING;
+      bool is_busy = session->in_flight + answers > 0 || fetcher.state != FETCHER_WAITING;
       idle = is_busy ? 0 : idle + 1;
       answer_from(&model);
       deliver(&model);

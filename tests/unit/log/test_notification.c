@@ -19,8 +19,8 @@ static void collect(void *context, const struct partition_end *end) {
 static void ends_are_grouped_by_log(void **state) {
   (void)state;
   const struct partition_end ends[] = {{12, 0, 345}, {12, 7, 99}, {13, 0, 1}};
-  char text[ANNOUNCEMENT_SIZE];
-  assert_int_equal(announcement_encode("me", ends, 3, text), 3);
+  char text[NOTIFICATION_SIZE];
+  assert_int_equal(notification_encode("me", ends, 3, text), 3);
   assert_string_equal(text, "me 12:0=345,7=99;13:0=1");
 }
 
@@ -28,11 +28,11 @@ static void what_is_written_is_read(void **state) {
   (void)state;
   const struct partition_end ends[] = {
       {1, 0, 1}, {1, 65535, INT64_MAX}, {140737488355327, INT32_MAX, 0}};
-  char text[ANNOUNCEMENT_SIZE];
+  char text[NOTIFICATION_SIZE];
   static struct seen seen;
   seen.count = 0;
-  assert_int_equal(announcement_encode("me", ends, 3, text), 3);
-  assert_true(announcement_decode(text, "you", collect, &seen));
+  assert_int_equal(notification_encode("me", ends, 3, text), 3);
+  assert_true(notification_decode(text, "you", collect, &seen));
   assert_int_equal(seen.count, 3);
   for (size_t i = 0; i < 3; i++)
     assert_int_equal(partition_end_compare(&ends[i], &seen.ends[i]), 0);
@@ -43,9 +43,9 @@ static void a_node_passes_over_its_own(void **state) {
   (void)state;
   static struct seen seen;
   seen.count = 0;
-  assert_true(announcement_decode("me 1:0=1", "me", collect, &seen));
+  assert_true(notification_decode("me 1:0=1", "me", collect, &seen));
   assert_int_equal(seen.count, 0);
-  assert_true(announcement_decode("me2 1:0=1", "me", collect, &seen));
+  assert_true(notification_decode("me2 1:0=1", "me", collect, &seen));
   assert_int_equal(seen.count, 1);
 }
 
@@ -60,11 +60,11 @@ static void many_ends_are_split_within_the_limit(void **state) {
   }
   size_t done = 0, payloads = 0;
   while (done < COUNT) {
-    char text[ANNOUNCEMENT_SIZE];
-    size_t taken = announcement_encode("me", ends + done, COUNT - done, text);
+    char text[NOTIFICATION_SIZE];
+    size_t taken = notification_encode("me", ends + done, COUNT - done, text);
     assert_true(taken > 0);
-    assert_true(strlen(text) < ANNOUNCEMENT_SIZE);
-    assert_true(announcement_decode(text, "you", collect, &seen));
+    assert_true(strlen(text) < NOTIFICATION_SIZE);
+    assert_true(notification_decode(text, "you", collect, &seen));
     done += taken;
     payloads++;
   }
@@ -101,7 +101,7 @@ static void malformed_texts_are_refused(void **state) {
   static struct seen seen;
   for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
     seen.count = 0;
-    if (announcement_decode(texts[i], "you", collect, &seen)) fail_msg("accepted: %s", texts[i]);
+    if (notification_decode(texts[i], "you", collect, &seen)) fail_msg("accepted: %s", texts[i]);
   }
 }
 

@@ -19,24 +19,24 @@ static struct users *users;
 static struct config *config;
 static struct request *begun[200]; /* NULL: freed */
 static unsigned begun_count, freed, cancelled;
-static bool is_placed;
+static bool is_enqueued;
 
 static void look(struct client *client, struct next_request *next) {
   struct slice input = connection_input(client->connection);
   next->length = 1;
   if (input.length == 0) return;
   next->is_known = true;
-  if (*input.data == '!') next->refusal = "no request";
+  if (*input.data == '!') next->error = "no request";
   if (*input.data == 'o') next->order = REQUEST_IN_ORDER;
   if (*input.data == 'r' || *input.data == 'l') next->order = REQUEST_AS_READY;
   next->begins_last = *input.data == 'l';
 }
 
 static void begin(struct client *client) {
-  if (client->state == CLIENT_GREETING) client_greeted(client);
+  if (client->state == CLIENT_HANDSHAKE) client_handshake_done(client);
   struct request *request = request_begin(client, sizeof *request);
-  request_take_input(request, 1, &request->answer);
-  request->is_placed = is_placed;
+  request_take_input(request, 1, &request->output);
+  request->is_enqueued = is_enqueued;
   begun[begun_count++] = request;
 }
 
@@ -48,7 +48,7 @@ static void free_request(struct request *request) {
 static const struct protocol byte_protocol = {.magic = "aaaa",
                                               .front_end_size = sizeof(struct front_end),
                                               .client_size = sizeof(struct client),
-                                              .look = look,
+                                              .peek = look,
                                               .begin = begin,
                                               .free_request = free_request};
 
@@ -57,7 +57,7 @@ static int start(void **state) {
   static const struct protocol *const protocols[] = {&byte_protocol, NULL};
   char program[] = "test", *arguments[] = {program, NULL}, *error = NULL;
   begun_count = freed = cancelled = 0;
-  is_placed = true;
+  is_enqueued = true;
   config = config_load(1, arguments, &error);
   assert_non_null(config);
   front_ends = (struct front_ends){0};
@@ -65,7 +65,7 @@ static int start(void **state) {
       (struct net_fixture_options){.on_accept = sniff_accept, .context = &front_ends.sniff});
   users = users_open(&(struct users_options){.loop = fixture->loop});
   front_ends_open(&front_ends, protocols,
-                  &(struct parts){.loop = fixture->loop, .config = config, .users = users});
+                  &(struct services){.loop = fixture->loop, .config = config, .users = users});
   return 0;
 }
 
@@ -124,8 +124,8 @@ static void a_request_that_is_alone_waits_and_is_waited_for(void **state) {
 static void answers_in_order_wait_for_those_before_them(void **state) {
   (void)state;
   int fd = greet_and_send("ooo");
-  buffer_append_text(&begun[6]->answer, "3");
-  buffer_append_text(&begun[4]->answer, "1");
+  buffer_append_text(&begun[6]->output, "3");
+  buffer_append_text(&begun[4]->output, "1");
   request_finish(begun[6]);
   request_finish(begun[4]);
   expect(fd, "o1");
@@ -138,7 +138,7 @@ static void answers_in_order_wait_for_those_before_them(void **state) {
 static void answers_as_ready_overtake_each_other(void **state) {
   (void)state;
   int fd = greet_and_send("rrr");
-  buffer_append_text(&begun[6]->answer, "3");
+  buffer_append_text(&begun[6]->output, "3");
   request_finish(begun[6]);
   expect(fd, "r3");
   request_finish(begun[4]);
@@ -149,7 +149,7 @@ static void answers_as_ready_overtake_each_other(void **state) {
 
 static void none_begins_behind_one_that_could_be_overtaken(void **state) {
   (void)state;
-  is_placed = false;
+  is_enqueued = false;
   int fd = greet_and_send("oo");
   assert_int_equal(begun_count, 5);
   request_finish(begun[4]);

@@ -16,7 +16,7 @@ static void hand_on(struct connection *connection, void *context) {
 
 static const struct sniff_protocol protocols[] = {{.magic = "ONE1", .accept = hand_on},
                                                   {.magic = "TWO2", .accept = hand_on},
-                                                  {.longest_first = 1000, .accept = hand_on},
+                                                  {.max_first_length = 1000, .accept = hand_on},
                                                   {.accept = NULL}};
 
 static int start(void **state) {

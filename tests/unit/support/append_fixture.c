@@ -18,9 +18,9 @@ struct db_connection *lane, *scout, *waiting, *queries;
 static struct control *control;
 
 /* The announcer's place is taken: nobody else is to be told here. */
-void announce_end(struct announce *announce, int64_t log_id, int32_t partition,
-                  int64_t end_offset) {
-  (void)announce;
+void notify_end_offset(struct notifier *notifier, int64_t log_id, int32_t partition,
+                       int64_t end_offset) {
+  (void)notifier;
   wake_signal(wake, log_id, partition, end_offset);
 }
 

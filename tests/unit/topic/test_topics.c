@@ -212,7 +212,7 @@ static void a_definition_that_was_read_is_cached(void **state) {
   assert_int_equal(topic->log_id, 9);
   assert_int_equal(topic->partition_count, 4);
   assert_true(topic->idempotent);
-  assert_true(topic->places_by_key);
+  assert_true(topic->partitions_by_key);
   assert_false(topic->aggregate_replay);
   assert_int_equal(topic->min_in_sync_replicas, 0);
   assert_int_equal(topic->retention_bytes, 77);

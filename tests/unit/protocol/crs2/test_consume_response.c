@@ -9,9 +9,9 @@
 
 enum { MIB = 1 << 20, MANY = 50 };
 
-static struct follow_source sources[2];
-static struct follow answer; /* only what is read of it: the sources and the limits */
-static struct follow_place rest;
+static struct fetcher_source sources[2];
+static struct fetcher answer; /* only what is read of it: the sources and the limits */
+static struct fetcher_position rest;
 static struct arena arena;
 static struct buffer out;
 static struct batch wire;
@@ -25,10 +25,10 @@ static int reset(void **state) {
 }
 
 static void begin(int64_t max_records) {
-  answer = (struct follow){.sources = sources,
-                           .source_count = 2,
-                           .max_records = max_records,
-                           .max_bytes = FRAME_SAFE_PAYLOAD};
+  answer = (struct fetcher){.sources = sources,
+                            .source_count = 2,
+                            .max_records = max_records,
+                            .max_bytes = FRAME_SAFE_PAYLOAD};
 }
 
 static void add(struct log_batch *batch, int64_t from_offset) {
