@@ -34,7 +34,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus.append, pgcursus.note_standbys, pgcursus.fetch_batches, pgcursus.partition_ends, pgcursus.offset_at_time,
   pgcursus.offset_appended_at,
   pgcursus.await_partition, pgcursus.keep_partition, pgcursus.free_partitions,
-  pgcursus.append_transactional, pgcursus.lock_transactions, pgcursus.lock_changes,
+  pgcursus.append_transactional, pgcursus.lock_changes,
   pgcursus.init_producer_id, pgcursus.begin_transaction, pgcursus.stage_offsets,
   pgcursus.end_transaction, pgcursus.transaction_status, pgcursus.list_transactions, pgcursus.transactional_id_of,
   pgcursus.create_topic, pgcursus.topic_definition, pgcursus.describe_topic, pgcursus.list_topics,
@@ -68,7 +68,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus.announce, pgcursus.listen_to_news,
-  pgcursus.register_node, pgcursus.register_listening_node, pgcursus.unregister_node, pgcursus.registered_nodes,
+  pgcursus.register_node, pgcursus.unregister_node, pgcursus.registered_nodes,
   pgcursus.cluster_state, pgcursus.cluster_partitions, pgcursus.elect_leader,
   pgcursus.survey_groups, pgcursus.survey_topics, pgcursus.survey_server
 '),

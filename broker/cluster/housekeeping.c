@@ -14,7 +14,7 @@
 #include "db/database.h"
 #include "db/values.h"
 
-/* The advisory lock in the two-integer key space; sql/migrations/0002_topics.sql lists the keys. */
+/* The advisory lock in the two-integer key space; docs/internals/locking.md lists the keys. */
 #define LOCK_SQL "SELECT pg_try_advisory_lock(1885823843, 2)"
 
 #define ASK_INTERVAL_US 1000000  /* how soon a dead node's work is taken over */

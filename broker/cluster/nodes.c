@@ -39,7 +39,7 @@ enum { STATEMENT_REGISTER, STATEMENT_LIST, STATEMENT_LEAVE, STATEMENT_TERMINATE 
 
 static const struct db_statement statements[] = {
     [STATEMENT_REGISTER] = {"register_node",
-                            "SELECT pgcursus.register_listening_node($1, $2, true)",
+                            "SELECT pgcursus.register_node($1, $2)",
                             {DB_TEXT, DB_TEXT}},
     [STATEMENT_LIST] = {"registered_nodes",
                         "SELECT " NODE_COLUMNS ", current_setting('max_connections')::int"

@@ -185,8 +185,7 @@ static const char keep_payloads_out_of_log[] =
  * right when it has grown; and a plan for the values of one call costs more than most calls do.
  * A bitmap scan fetches every old version of a row where the last in the index is wanted.
  * Functions that judge others by their silence look at contact_since: this node must have been in
- * contact for a while itself (sql/functions/internal/group/overdue_before.sql). Nodes of earlier
- * releases lack knows_refusals (sql/functions/internal/cluster/refusal_for_session.sql). */
+ * contact for a while itself (sql/functions/internal/group/overdue_before.sql). */
 static bool run_common_setup(PGconn *pg, int64_t statement_timeout_ms,
                              const struct db_wait_limit *patience) {
   char sql[640];
@@ -196,8 +195,7 @@ static bool run_common_setup(PGconn *pg, int64_t statement_timeout_ms,
            " set_config('enable_bitmapscan', 'off', false),"
            " set_config('enable_indexscan', 'on', false),"
            " set_config('plan_cache_mode', 'force_generic_plan', false),"
-           " set_config('pgcursus.contact_since', clock_timestamp()::text, false),"
-           " set_config('pgcursus.knows_refusals', 'on', false)",
+           " set_config('pgcursus.contact_since', clock_timestamp()::text, false)",
            (long long)statement_timeout_ms);
   return run_sql(pg, sql, patience);
 }

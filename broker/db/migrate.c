@@ -188,6 +188,8 @@ static bool check_past(struct migration *migration, const struct history *histor
   for (int row = 0; row < PQntuples(history->applied); row++) {
     int version = atoi(PQgetvalue(history->applied, row, 0));
     const char *name = PQgetvalue(history->applied, row, 1);
+    if (strcmp(name, SCHEMA_PRE_BASELINE_FILE) == 0)
+      return fail(migration, SCHEMA_PRE_BASELINE_ERROR);
     if (version > schema_newest_version()) {
       const char *newest = PQgetvalue(history->applied, PQntuples(history->applied) - 1, 0);
       return fail(migration,

@@ -12,6 +12,12 @@ enum { SCHEMA_CHECKSUM_SIZE = 65 };
  * not understand: it has to be left out there. */
 #define SCHEMA_LZ4_CLAUSE " COMPRESSION lz4"
 
+/* Development builds before the baseline recorded this migration. They have no upgrade path. */
+#define SCHEMA_PRE_BASELINE_FILE "migrations/0001_schema_history.sql"
+#define SCHEMA_PRE_BASELINE_ERROR                                                                \
+  "this database was created by a development build from before the schema baseline and cannot " \
+  "be upgraded: use a new database, or run DROP SCHEMA pgcursus CASCADE, which deletes all topics"
+
 /* SHA-256 of the text, in lower-case hex. */
 void schema_file_checksum(const struct embedded_file *file, char checksum[SCHEMA_CHECKSUM_SIZE]);
 

@@ -36,6 +36,10 @@ static const char beginning[] =
     SESSION_ENCODING_CHECK
     "  PERFORM pg_advisory_xact_lock(1885823843, 1);  -- as nodes do that migrate\n"
     "  IF to_regclass('pgcursus.schema_migrations') IS NOT NULL THEN\n"
+    "    IF EXISTS (SELECT FROM pgcursus.schema_migrations\n"
+    "                WHERE name = '" SCHEMA_PRE_BASELINE_FILE "') THEN\n"
+    "      RAISE EXCEPTION '" SCHEMA_PRE_BASELINE_ERROR "';\n"
+    "    END IF;\n"
     "    IF EXISTS (SELECT FROM pgcursus.schema_migrations WHERE version > %d) THEN\n"
     "      RAISE EXCEPTION 'the schema of this database is newer than version %d';\n"
     "    END IF;\n"

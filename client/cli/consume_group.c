@@ -53,7 +53,7 @@ static int join(struct group_member *member) {
              pgcursus_ok_field(reply.payload, "generation"));
   take_partitions(member, pgcursus_ok_field(reply.payload, "assignments"));
   member->has_joined = member->is_new = true;
-  member->beat_at = clock_monotonic_us() + HEARTBEAT_US;
+  member->heartbeat_at = clock_monotonic_us() + HEARTBEAT_US;
   say(member, "joined");
   return EXIT_DONE;
 }
@@ -114,7 +114,7 @@ static int settle(struct group_member *member, const struct pgcursus_error *erro
 /* ---- the life of a member -------------------------------------------------------------------- */
 
 int group_member_beat(struct group_member *member, bool *changed) {
-  if (clock_monotonic_us() < member->beat_at) return EXIT_DONE;
+  if (clock_monotonic_us() < member->heartbeat_at) return EXIT_DONE;
   const struct cli_field fields[] = {{"group", member->group},
                                      {"topic", member->topic},
                                      {"member", member->id},
@@ -122,7 +122,7 @@ int group_member_beat(struct group_member *member, bool *changed) {
   struct pgcursus_reply reply;
   const struct pgcursus_error *error;
   int status = cli_try(member->cli, "HEARTBEAT", fields, 4, &reply, &error);
-  member->beat_at = clock_monotonic_us() + HEARTBEAT_US;
+  member->heartbeat_at = clock_monotonic_us() + HEARTBEAT_US;
   return status == EXIT_DONE && error ? settle(member, error, changed) : status;
 }
 

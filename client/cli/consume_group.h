@@ -15,7 +15,7 @@ struct group_member {
   char generation[24];
   int32_t *partitions;
   size_t partition_count;
-  int64_t beat_at; /* when the next heartbeat is due; monotonic microseconds */
+  int64_t heartbeat_at; /* when the next heartbeat is due; monotonic microseconds */
   bool has_joined;
   bool is_new; /* joined (again) since the caller last looked: nothing of what it read before counts
                 */

@@ -1,76 +1,168 @@
--- Topics and their partitions.
+-- Topics and partitions.
 --
--- The public views own the names `topics` and `partitions`; the tables behind them are
--- topic_definitions and partition_states.
---
--- A topic's records live under its log_id. Truncating a topic, or deleting and re-creating it,
--- takes a new log_id, so emptying a topic costs the same whatever its size; housekeeping removes
--- the rows of the old log later.
---
--- Advisory locks of this schema (one key space per database):
---   (log_id << 16) | partition   appending to a partition; all of a topic's to switch its log.
---                                log_id starts at 1, so these keys are 65536 and above.
---   1                            creating and patching topics
---   negative                     a consumer group, by the hash of its name (group_lock_key): shared by
---                                commits of offsets, exclusive for whatever moves its generation;
---                                or a transactional id, likewise (transaction_lock_key): shared by appends
---                                to its transaction, exclusive for what changes its epoch or state.
---   Taken in the order: transactional ids, groups, partitions; several of a kind by their keys.
--- The two-integer key space is separate: (1885823843, 1) migrating, (1885823843, 2) housekeeping,
--- (1885823844, lock_key) a node that is alive (node_registrations).
+-- The records of a topic are stored under its log_id. Truncating a topic, or deleting and
+-- re-creating it, assigns a new log_id, so both take constant time. Housekeeping deletes the rows
+-- of the old log later.
 
-CREATE SEQUENCE pgcursus.log_ids AS bigint MAXVALUE 140737488355327;  -- 47 bits: see the lock key
+-- Log IDs for topics and key-value buckets. partition_lock_key() has room for 32 bits.
+CREATE SEQUENCE pgcursus.log_ids AS bigint MAXVALUE 4294967295;
 
+-- Topics and their configuration; see the view topics. A NULL config is not set on the topic.
 CREATE TABLE pgcursus.topic_definitions (
-  topic_id             bigint      GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
-  name                 text        COLLATE "C" NOT NULL UNIQUE
-                                   CHECK (octet_length(name) BETWEEN 1 AND 249
-                                          AND name ~ '^[A-Za-z0-9._=-]+$'
-                                          AND name NOT IN ('.', '..', '__consumer_offsets')),
-  log_id               bigint      NOT NULL UNIQUE,
-  partition_count      int         NOT NULL CHECK (partition_count BETWEEN 1 AND 65536),
-  replication_factor   int         NOT NULL CHECK (replication_factor >= 1),
-  idempotent           boolean     NOT NULL,
-  event_sourcing       boolean     NOT NULL,
-  aggregate_replay     boolean     NOT NULL,
-  min_in_sync_replicas int         CHECK (min_in_sync_replicas BETWEEN 1 AND replication_factor),
-  cleanup_policy       text        NOT NULL
-                                   CHECK (cleanup_policy IN ('delete', 'compact', 'delete,compact')),
-  retention_hours      bigint      NOT NULL CHECK (retention_hours >= 0),  -- 0: the broker's default
-  retention_bytes      bigint      NOT NULL CHECK (retention_bytes >= 0),  -- 0: the broker's default
-  partitioner          text        NOT NULL CHECK (partitioner IN ('hash_key', 'round_robin')),
-  auth_policy          text        NOT NULL
-                                   CHECK (auth_policy IN ('open', 'deny_write', 'deny_read', 'acl')),
-  read_acl             text[]      NOT NULL DEFAULT '{}',
-  write_acl            text[]      NOT NULL DEFAULT '{}',
-  revision             bigint      NOT NULL DEFAULT 1 CHECK (revision >= 1),
-  lifecycle_epoch      bigint      NOT NULL DEFAULT 1 CHECK (lifecycle_epoch >= 1),
-  created_at           timestamptz NOT NULL DEFAULT clock_timestamp(),
+  -- Unchanged by truncation.
+  topic_id                  bigint      GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
+  -- Topic name.
+  name                      text        COLLATE "C" NOT NULL UNIQUE
+                                        CHECK (octet_length(name) BETWEEN 1 AND 249
+                                               AND name ~ '^[A-Za-z0-9._=-]+$'
+                                               AND name NOT IN ('.', '..', '__consumer_offsets')),
+  -- The current log.
+  log_id                    bigint      NOT NULL UNIQUE,
+  -- Number of partitions.
+  partition_count           int         NOT NULL CHECK (partition_count BETWEEN 1 AND 65536),
+  -- As requested by the client. Replication itself is done by PostgreSQL.
+  replication_factor        int         NOT NULL CHECK (replication_factor >= 1),
+  -- Whether CRS2 publishes are deduplicated.
+  idempotent                boolean     NOT NULL,
+  -- Whether the topic holds event streams.
+  event_sourcing            boolean     NOT NULL,
+  -- Whether events can be replayed by aggregate.
+  aggregate_replay          boolean     NOT NULL,
+  -- min.insync.replicas.
+  min_in_sync_replicas      int
+    CHECK (min_in_sync_replicas BETWEEN 1 AND replication_factor),
+  -- cleanup.policy.
+  cleanup_policy            text        NOT NULL
+    CHECK (cleanup_policy IN ('delete', 'compact', 'delete,compact')),
+  -- Retention time unless retention_ms is set. 0: the broker default.
+  retention_hours           bigint      NOT NULL CHECK (retention_hours >= 0),
+  -- Size limit per partition. -1: unlimited. 0: the broker default, unless
+  -- retention_bytes_is_floor.
+  retention_bytes           bigint      NOT NULL CHECK (retention_bytes >= -1),
+  -- How a partition is chosen when the producer does not specify one.
+  partitioner               text        NOT NULL
+    CHECK (partitioner IN ('hash_key', 'round_robin', 'murmur2')),
+  -- Access policy of the topic.
+  auth_policy               text        NOT NULL
+    CHECK (auth_policy IN ('open', 'deny_write', 'deny_read', 'acl')),
+  -- Principals that may read under the policy acl.
+  read_acl                  text[]      NOT NULL DEFAULT '{}',
+  -- Principals that may write under the policy acl.
+  write_acl                 text[]      NOT NULL DEFAULT '{}',
+  -- Incremented when the definition changes.
+  revision                  bigint      NOT NULL DEFAULT 1 CHECK (revision >= 1),
+  -- Incremented when the topic is truncated.
+  lifecycle_epoch           bigint      NOT NULL DEFAULT 1 CHECK (lifecycle_epoch >= 1),
+  -- Creation time.
+  created_at                timestamptz NOT NULL DEFAULT clock_timestamp(),
+  -- retention.ms. -1: unlimited.
+  retention_ms              bigint      CHECK (retention_ms >= -1),
+  -- max.message.bytes.
+  max_batch_bytes           int         CHECK (max_batch_bytes >= 0),
+  -- message.timestamp.type is LogAppendTime.
+  stamps_on_append          boolean     NOT NULL DEFAULT false,
+  -- message.timestamp.after.max.ms. NULL: one hour.
+  max_ahead_ms              bigint      CHECK (max_ahead_ms >= 0),
+  -- delete.retention.ms. NULL: one day.
+  delete_retention_ms       bigint      CHECK (delete_retention_ms >= 0),
+  -- segment.ms.
+  segment_ms                bigint      CHECK (segment_ms >= 1),
+  -- segment.bytes.
+  segment_bytes             int         CHECK (segment_bytes >= 14),
+  -- segment.jitter.ms.
+  segment_jitter_ms         bigint      CHECK (segment_jitter_ms >= 0),
+  -- min.compaction.lag.ms.
+  min_compaction_lag_ms     bigint      CHECK (min_compaction_lag_ms >= 0),
+  -- max.compaction.lag.ms.
+  max_compaction_lag_ms     bigint      CHECK (max_compaction_lag_ms >= 1),
+  -- min.cleanable.dirty.ratio.
+  min_cleanable_dirty_ratio numeric     CHECK (min_cleanable_dirty_ratio BETWEEN 0 AND 1),
+  -- message.timestamp.before.max.ms.
+  max_behind_ms             bigint      CHECK (max_behind_ms >= 0),
+  -- max.decompressed.message.bytes.
+  max_record_bytes          int         CHECK (max_record_bytes >= 1),
+  -- retention_bytes was set as retention.bytes: retention never shrinks a partition below it, and 0
+  -- is a real limit.
+  retention_bytes_is_floor  boolean     NOT NULL DEFAULT false,
+  -- The topic was created through an interface with Kafka's topic configs, so limits inherited from
+  -- the broker have Kafka's meaning (retention_rules()).
+  uses_configs              boolean     NOT NULL DEFAULT false,
   CHECK (NOT aggregate_replay OR (event_sourcing AND idempotent)),
   CHECK (NOT event_sourcing OR cleanup_policy = 'delete')
 );
 
--- Written by administration and retention only, never by an append. end_offset is the end as of
--- the last time housekeeping removed a partition's last batch; otherwise the last batch knows.
+-- For compact_logs().
+CREATE INDEX topic_definitions_compacted ON pgcursus.topic_definitions (log_id)
+ WHERE cleanup_policy <> 'delete';
+
+-- For wake_listeners(): listen() holds an advisory lock on the hash of the topic name.
+CREATE INDEX topic_definitions_listened ON pgcursus.topic_definitions (hashtext(name));
+
+-- Topic configs that have no column in topic_definitions; see topic_configs().
+CREATE TABLE pgcursus.topic_configs (
+  -- The topic.
+  topic_id bigint NOT NULL REFERENCES pgcursus.topic_definitions ON DELETE CASCADE,
+  -- Config name.
+  key      text   COLLATE "C" NOT NULL CHECK (octet_length(key) BETWEEN 1 AND 249),
+  -- Config value.
+  value    text   NOT NULL,
+  PRIMARY KEY (topic_id, key)
+);
+
+-- Partitions; see the view partitions. Administration and retention write these rows, appends never
+-- do.
 CREATE TABLE pgcursus.partition_states (
+  -- Log ID.
   log_id          bigint NOT NULL,
+  -- Partition number.
   partition       int    NOT NULL CHECK (partition BETWEEN 0 AND 65535),
+  -- Counts leader elections. Clients see it added to the current log epoch (log_epochs).
   leader_epoch    bigint NOT NULL DEFAULT 0 CHECK (leader_epoch >= 0),
+  -- The broker elected as leader, if any.
   preferred_node  text   COLLATE "C",
+  -- Log start offset.
   earliest_offset bigint NOT NULL DEFAULT 0 CHECK (earliest_offset >= 0),
+  -- Log end offset when housekeeping last removed the final batch. Use partition_tail() for the
+  -- current value.
   end_offset      bigint NOT NULL DEFAULT 0 CHECK (end_offset >= 0),
+  -- Leader epoch at which truncate_topic() started this log, or 0. All earlier epochs end at offset
+  -- 0.
+  first_epoch     int    NOT NULL DEFAULT 0,
   PRIMARY KEY (log_id, partition)
 );
 
--- Logs that no topic has any more, until housekeeping has removed all their rows. The other
--- columns say how far it came, so that no step reads again what an earlier one deleted.
+-- Logs of deleted or truncated topics, until housekeeping has deleted their rows. The progress
+-- columns keep a step from rescanning rows that an earlier step deleted.
 CREATE TABLE pgcursus.removed_logs (
+  -- Log ID.
   log_id          bigint      NOT NULL PRIMARY KEY,
+  -- When the topic was deleted or truncated.
   removed_at      timestamptz NOT NULL DEFAULT clock_timestamp(),
+  -- Progress: the kind of rows being deleted.
   stage           text        NOT NULL DEFAULT 'records'
                               CHECK (stage IN ('records', 'versions', 'snapshots', 'states')),
+  -- Number of partitions.
   partition_count int         NOT NULL CHECK (partition_count >= 0),
+  -- Progress: partition.
   partition       int         NOT NULL DEFAULT 0,
-  position        bigint      NOT NULL DEFAULT 0,  -- an offset, or a version
+  -- Progress: offset or stream version.
+  position        bigint      NOT NULL DEFAULT 0,
+  -- Progress: stream key.
   stream_key      bytea       NOT NULL DEFAULT ''
+) WITH (vacuum_truncate = off);
+
+-- Deleting a topic must work on a full disk, where a table cannot be extended. Allocate the first
+-- page now; vacuum_truncate = off keeps it.
+INSERT INTO pgcursus.removed_logs (log_id, partition_count) VALUES (-1, 0);
+DELETE FROM pgcursus.removed_logs WHERE log_id = -1;
+
+-- The number of topic deletions and truncations as of the reader's snapshot. If it differs from
+-- latest_log_removal, the snapshot may show a removed log; see check_log_not_removed().
+CREATE TABLE pgcursus.log_removals (
+  id    boolean PRIMARY KEY DEFAULT true CHECK (id),  -- Limits the table to one row.
+  total bigint  NOT NULL DEFAULT 0                    -- Deletions and truncations so far.
 );
+INSERT INTO pgcursus.log_removals DEFAULT VALUES;
+
+-- The current value of log_removals.total, visible from any snapshot.
+CREATE SEQUENCE pgcursus.latest_log_removal;

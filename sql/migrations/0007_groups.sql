@@ -1,81 +1,150 @@
--- Consumer groups and their committed offsets. The public view owns the name `groups`; the table
--- is group_definitions.
---
--- A group name may be registered, lost with its topic, and registered again: registration_epoch
--- counts that and never goes back, and each incarnation has its own group_id, so nothing of an
--- earlier one can be mistaken for its own.
+-- Consumer groups, committed offsets and share groups (docs/groups.md, docs/queues.md).
 
+-- Group IDs. A name gets a new one each time it is registered, so that state of an earlier group
+-- with that name is never used.
 CREATE SEQUENCE pgcursus.group_ids AS bigint;
 
--- topics and partition_counts together are the group's expansion: the partitions of the first topic
--- have the positions from 0 on, those of the second follow, and so on.
+-- Consumer groups and share groups; see the view groups.
 CREATE TABLE pgcursus.group_definitions (
+  -- Group name.
   name               text        COLLATE "C" NOT NULL PRIMARY KEY,
+  -- From group_ids.
   group_id           bigint      NOT NULL UNIQUE,
+  -- Counts the registrations of this name. Never decreases.
   registration_epoch bigint      NOT NULL CHECK (registration_epoch >= 1),
-  registered         boolean     NOT NULL,  -- false: a tombstone that keeps registration_epoch
-  selector           text        NOT NULL CHECK (selector IN ('topic', 'topics', 'pattern')),
+  -- False: a tombstone that keeps registration_epoch.
+  registered         boolean     NOT NULL,
+  -- topic, topics, pattern: the broker assigns the partitions of that subscription. members: a
+  -- classic group, whose leader assigns them. queue: a share group.
+  selector           text        NOT NULL
+                                 CHECK (selector IN ('topic', 'topics', 'pattern', 'members',
+                                                     'queue')),
+  -- The subscription as text.
   selector_text      text        COLLATE "C" NOT NULL,
-  topics             text[]      COLLATE "C" NOT NULL,  -- sorted, without repeats
-  partition_counts   int[]       NOT NULL CHECK (cardinality(partition_counts) = cardinality(topics)),
+  -- Subscribed topics, sorted and distinct.
+  topics             text[]      COLLATE "C" NOT NULL,
+  -- Partitions of each topic. For assignment, all partitions are numbered from 0 in this order.
+  partition_counts   int[]       NOT NULL
+                                 CHECK (cardinality(partition_counts) = cardinality(topics)),
+  -- Incremented by each rebalance.
   generation         bigint      NOT NULL DEFAULT 0 CHECK (generation >= 0),
+  -- Time of the last rebalance.
   last_rebalance     timestamptz,
-  registered_at      timestamptz NOT NULL DEFAULT clock_timestamp()
+  -- Registration time.
+  registered_at      timestamptz NOT NULL DEFAULT clock_timestamp(),
+  -- Classic groups: the wire protocol that can decode the members' metadata and assignments.
+  member_format      text,
+  -- Classic groups: for example "consumer".
+  protocol_type      text,
+  -- Classic groups: the selected assignor.
+  protocol           text,
+  -- Classic groups: member ID of the leader.
+  leader_id          text        COLLATE "C",
+  -- Classic groups: Kafka's PreparingRebalance, CompletingRebalance and Stable. NULL: Empty.
+  phase              text        CHECK (phase IN ('joining', 'syncing', 'stable')),
+  -- When the phase times out.
+  phase_deadline     timestamptz,
+  -- When the last member left.
+  emptied_at         timestamptz
 ) WITH (fillfactor = 50);
 
--- A member has the positions from first_position on, position_count of them: the assignment follows
--- from the sorted members, so a rebalance writes one row a member whatever the number of partitions.
--- No index on what heartbeats write, and room in the page, so that they stay cheap (HOT) updates.
+-- Group members and their assignments. A broker-side assignment is a range of the group's
+-- partitions, so a rebalance writes one row per member. Only the key is indexed and pages have free
+-- space, so updates are HOT.
 CREATE TABLE pgcursus.group_members (
-  group_id       bigint      NOT NULL,
-  member_id      text        COLLATE "C" NOT NULL,
-  last_heartbeat timestamptz NOT NULL DEFAULT clock_timestamp(),
-  first_position int         NOT NULL DEFAULT 0 CHECK (first_position >= 0),
-  position_count int         NOT NULL DEFAULT 0 CHECK (position_count >= 0),
+  -- See group_definitions.
+  group_id             bigint      NOT NULL,
+  -- Member ID.
+  member_id            text        COLLATE "C" NOT NULL,
+  -- When the member last took part in a rebalance. last_heard() also considers member_heartbeats.
+  last_heartbeat       timestamptz NOT NULL DEFAULT clock_timestamp(),
+  -- Start of the assigned range; see group_definitions.partition_counts.
+  first_position       int         NOT NULL DEFAULT 0 CHECK (first_position >= 0),
+  -- Length of the assigned range.
+  position_count       int         NOT NULL DEFAULT 0 CHECK (position_count >= 0),
+  -- group.instance.id of a static member (KIP-345).
+  instance_id          text        COLLATE "C",
+  -- The client's client.id.
+  client_id            text,
+  -- The client's address.
+  client_host          text,
+  -- Session timeout.
+  session_timeout_ms   int,
+  -- Rebalance timeout.
+  rebalance_timeout_ms int,
+  -- Classic groups: supported assignors, preferred first.
+  protocols            text[],
+  -- Classic groups: metadata for each assignor.
+  protocol_metadata    bytea[],
+  -- Classic groups: the generation that it has joined or is waiting for. NULL: it has only been
+  -- given a member ID (KIP-394).
+  joined_generation    bigint,
+  -- Classic groups: the assignment from the leader.
+  assignment           bytea,
+  -- Classic groups: it has sent SyncGroup.
+  has_synced           boolean     NOT NULL DEFAULT false,
+  -- When it joined.
+  joined_at            timestamptz NOT NULL DEFAULT now(),
+  -- Share groups: subscribed topics.
+  topics               text[]      COLLATE "C",
+  -- Share groups: the client's rack.
+  rack_id              text,
   PRIMARY KEY (group_id, member_id)
 ) WITH (fillfactor = 50);
 
--- Only inserted: a commit never lowers an offset, so the greatest is the current one.
--- Housekeeping removes the superseded.
+-- The latest heartbeat of each member. It has a rising key and is separate from group_members,
+-- which every offset commit reads.
+CREATE TABLE pgcursus.member_heartbeats (
+  group_id  bigint      NOT NULL,              -- See group_definitions.
+  member_id text        COLLATE "C" NOT NULL,  -- Member ID.
+  heartbeat_at   timestamptz NOT NULL,              -- Time of the heartbeat.
+  PRIMARY KEY (group_id, member_id, heartbeat_at),
+  FOREIGN KEY (group_id, member_id) REFERENCES pgcursus.group_members
+    ON UPDATE CASCADE ON DELETE CASCADE
+);
+
+-- Committed offsets; see the view group_lag. A commit inserts a row, the greatest offset of a
+-- partition is current, and housekeeping deletes superseded rows. There is no CHECK constraint, as
+-- this is a hot path.
 CREATE TABLE pgcursus.offset_commits (
-  group_id     bigint      NOT NULL,
-  log_id       bigint      NOT NULL,
-  partition    int         NOT NULL,
-  next_offset  bigint      NOT NULL CHECK (next_offset >= 0),
-  committed_at timestamptz NOT NULL DEFAULT clock_timestamp(),
+  group_id     bigint      NOT NULL,  -- See group_definitions.
+  log_id       bigint      NOT NULL,  -- Log ID.
+  partition    int         NOT NULL,  -- Partition number.
+  next_offset  bigint      NOT NULL,  -- The next offset to consume.
+  committed_at timestamptz NOT NULL DEFAULT clock_timestamp(),  -- Time of the commit.
+  metadata     text,                  -- The client's commit metadata.
+  leader_epoch int,                   -- Leader epoch of the last consumed record (KIP-320).
   PRIMARY KEY (group_id, log_id, partition, next_offset)
 );
 
--- The one row says where the next step of trim_offset_commits() begins.
+-- The key of offset_commits at which trim_offset_commits() resumes.
 CREATE TABLE pgcursus.offset_trim_progress (
-  group_id    bigint NOT NULL,
-  log_id      bigint NOT NULL,
-  partition   int    NOT NULL,
-  next_offset bigint NOT NULL
+  group_id    bigint  NOT NULL,                            -- See group_definitions.
+  log_id      bigint  NOT NULL,                            -- Log ID.
+  partition   int     NOT NULL,                            -- Partition number.
+  next_offset bigint  NOT NULL,                            -- Committed offset.
+  id          boolean PRIMARY KEY DEFAULT true CHECK (id)  -- Limits the table to one row.
 );
-CREATE UNIQUE INDEX offset_trim_progress_one_row ON pgcursus.offset_trim_progress ((true));
 INSERT INTO pgcursus.offset_trim_progress VALUES (0, 0, 0, 0);
 
--- What check_commit_fence() found: either a refusal (code and fields as the protocol has them), or
--- what the commit is to be stored under.
+-- The result of check_commit_fence(): an error, or the IDs under which to store the commit.
 CREATE TYPE pgcursus.commit_fence AS (
-  code               text,
-  fields             jsonb,
+  code               text,   -- Error code, or NULL.
+  fields             jsonb,  -- Error details.
   group_id           bigint,
   registration_epoch bigint,
   log_id             bigint
 );
 
--- What commit_offsets() says of one request: 0 committed, 1 refused with code and fields, 2 the group
--- is being rebalanced, nothing done: try again.
+-- The result of commit_offsets().
 CREATE TYPE pgcursus.commit_result AS (
-  status int,
-  code   text,
-  fields text  -- a JSON object of texts
+  status int,       -- 0 committed, 1 rejected, 2 rebalance in progress: retry.
+  code   text,      -- Error code.
+  fields text       -- Error details as a JSON object.
 );
 
--- A row of a member's assignment, as joining and synchronizing return it; topic and partition are NULL
--- in the only row of a member that has nothing.
+-- One partition of a member's assignment. An empty assignment is one row with a NULL topic and
+-- partition.
 CREATE TYPE pgcursus.member_assignment AS (
   group_id        bigint,
   generation      bigint,
@@ -83,4 +152,103 @@ CREATE TYPE pgcursus.member_assignment AS (
   is_subscription boolean,
   topic           text,
   partition       int
+);
+
+-- The response to a member of a classic group; peer_join() describes the fields.
+CREATE TYPE pgcursus.classic_group_response AS (
+  status           text,
+  wait_ms          int,
+  member_id        text,
+  group_id         bigint,
+  generation       bigint,
+  protocol_type    text,
+  protocol         text,
+  leader_id        text,
+  skips_assignment boolean,
+  members          text[],
+  instances        text[],
+  metadata         bytea[],
+  assignment       bytea
+);
+
+-- The result of reset_offset() for one partition.
+CREATE TYPE pgcursus.offset_reset AS (
+  partition       int,
+  committed       bigint,  -- Previous committed offset, or NULL.
+  next_offset     bigint,  -- New committed offset.
+  earliest_offset bigint,  -- Log start offset.
+  end_offset      bigint   -- Log end offset.
+);
+
+-- How far each share group (KIP-932) has acquired records in each partition. A change inserts a row
+-- with the next version and deletes the previous one. The table is small and written constantly, so
+-- it is vacuumed eagerly.
+CREATE TABLE pgcursus.queue_positions (
+  log_id      bigint      NOT NULL,                            -- Log ID.
+  partition   int         NOT NULL,                            -- Partition number.
+  group_id    bigint      NOT NULL,                            -- See group_definitions.
+  version     bigint      NOT NULL,                            -- The greatest is current.
+  -- No record from this offset on has been acquired.
+  next_offset bigint      NOT NULL CHECK (next_offset >= 0),
+  -- No lease expires earlier, so most calls need not check the leases.
+  next_expiry timestamptz NOT NULL,
+  moved_at    timestamptz NOT NULL DEFAULT clock_timestamp(),  -- Time of the change.
+  PRIMARY KEY (log_id, partition, group_id, version)
+) WITH (vacuum_truncate = off, autovacuum_vacuum_scale_factor = 0,
+        autovacuum_vacuum_threshold = 5000, autovacuum_vacuum_cost_delay = 0,
+        autovacuum_vacuum_insert_threshold = -1);
+
+-- In-flight records of share groups: acquired, or available for redelivery. A row holds the records
+-- that one consumer acquired together, and is deleted when the last is acknowledged. No row starts
+-- within the range of another, so first_offset locates the row of any offset.
+CREATE TABLE pgcursus.queue_deliveries (
+  log_id         bigint         NOT NULL,     -- Log ID.
+  partition      int            NOT NULL,     -- Partition number.
+  group_id       bigint         NOT NULL,     -- See group_definitions.
+  first_offset   bigint         NOT NULL,     -- Start of the range.
+  delivery_count int            NOT NULL CHECK (delivery_count >= 1),  -- Delivery attempts so far.
+  leased_until   timestamptz,                 -- When the lease expires. NULL: available.
+  holder         text           COLLATE "C",  -- The last consumer. NULL: released.
+  offsets        int8multirange NOT NULL CHECK (NOT isempty(offsets)),  -- Unacknowledged offsets.
+  PRIMARY KEY (log_id, partition, group_id, first_offset)
+) WITH (fillfactor = 70, vacuum_truncate = off, autovacuum_vacuum_scale_factor = 0,
+        autovacuum_vacuum_threshold = 5000, autovacuum_vacuum_cost_delay = 0,
+        autovacuum_vacuum_insert_threshold = -1);
+CREATE INDEX queue_deliveries_waiting
+    ON pgcursus.queue_deliveries (log_id, partition, group_id, first_offset)
+ WHERE leased_until IS NULL;
+
+-- Share group configs, which may be set before the group exists; see set_queue().
+CREATE TABLE pgcursus.queue_settings (
+  group_name text    COLLATE "C" NOT NULL PRIMARY KEY,  -- Group name.
+  from_end   boolean NOT NULL                           -- share.auto.offset.reset is latest.
+);
+
+-- Negative acknowledgements from clients that do not use a share group; see nack_record().
+CREATE TABLE pgcursus.nack_retries (
+  log_id        bigint      NOT NULL,                            -- Log ID.
+  partition     int         NOT NULL,                            -- Partition number.
+  record_offset bigint      NOT NULL,                            -- Offset of the record.
+  count         int         NOT NULL CHECK (count >= 1),         -- Failed attempts.
+  nacked_at     timestamptz NOT NULL DEFAULT clock_timestamp(),  -- Time of the last one.
+  PRIMARY KEY (log_id, partition, record_offset)
+);
+CREATE INDEX nack_retries_nacked_at ON pgcursus.nack_retries (nacked_at);
+
+-- A record, as take() returns it.
+CREATE TYPE pgcursus.queued_record AS (
+  topic       text,
+  partition   int,
+  "offset"    bigint,
+  key         bytea,
+  payload     bytea,
+  -- The record's timestamp, or its append time if it has none.
+  "timestamp" timestamptz,
+  event_type  text,
+  metadata    text,
+  headers     jsonb,
+  -- Delivery count, starting at 1.
+  delivery    int,
+  -- Identifies this delivery to acknowledge(), release(), reject() and extend().
+  receipt     text
 );

@@ -44,7 +44,7 @@ SELECT g.name AS "group",
       FROM pgcursus.transaction_partitions u
      WHERE u.log_id = p.log_id AND u.partition = p.partition AND NOT u.resolved
        AND u.first_offset >= coalesce((SELECT f.stable_offset
-                                         FROM pgcursus.stable_floors f
+                                         FROM pgcursus.stable_offset_floors f
                                         WHERE f.log_id = p.log_id AND f.partition = p.partition
                                         ORDER BY f.stable_offset DESC
                                         LIMIT 1), 0)

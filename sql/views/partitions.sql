@@ -37,7 +37,7 @@ SELECT t.name AS topic,
       FROM pgcursus.transaction_partitions x
      WHERE x.log_id = p.log_id AND x.partition = p.partition AND NOT x.resolved
        AND x.first_offset >= coalesce((SELECT f.stable_offset
-                                         FROM pgcursus.stable_floors f
+                                         FROM pgcursus.stable_offset_floors f
                                         WHERE f.log_id = p.log_id AND f.partition = p.partition
                                         ORDER BY f.stable_offset DESC
                                         LIMIT 1), 0)

@@ -55,7 +55,7 @@ SELECT t.name AS topic,
                    WHERE b.log_id = p.log_id AND b.partition = p.partition
                      AND b.base_offset >= coalesce(u.measured_offset, p.earliest_offset)), 0))::bigint
           FROM pgcursus.partition_states p
-          LEFT JOIN pgcursus.log_upkeep u USING (log_id, partition)
+          LEFT JOIN pgcursus.cleaner_states u USING (log_id, partition)
          WHERE p.log_id = t.log_id) AS bytes,
        t.retention_ms,
        t.max_batch_bytes

@@ -186,13 +186,13 @@ class Worker(Member):
             self.next[place] = done.offsets[place] or 0
 
     def run(self):
-        beat_at = 0
+        heartbeat_at = 0
         while not self.world.stopping.is_set():
             if self.id is None:
                 self.join()
                 continue
-            if time.monotonic() > beat_at:
-                beat_at = time.monotonic() + 0.5
+            if time.monotonic() > heartbeat_at:
+                heartbeat_at = time.monotonic() + 0.5
                 self.beat()
                 continue
             luck = self.random.random()
@@ -221,14 +221,14 @@ class Pair(Member):
         super().__init__(world, "p", PAIR, "pair")
 
     def run(self):
-        offset, beat_at = 0, 0
+        offset, heartbeat_at = 0, 0
         while not self.world.stopping.is_set():
             if self.id is None:
                 self.join()
                 continue
             offset += 1
-            if time.monotonic() > beat_at:
-                beat_at = time.monotonic() + 0.5
+            if time.monotonic() > heartbeat_at:
+                heartbeat_at = time.monotonic() + 0.5
                 self.beat()
             else:
                 self.commit({("pair", 0): offset, ("pair", 1): offset})

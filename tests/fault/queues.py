@@ -182,7 +182,7 @@ def work(world):
         harness.sql(
             world.dsn,
             f"SELECT (SELECT coalesce(sum(end_offset), 0) FROM pgcursus.partitions"
-            f" WHERE topic = '{TOPIC}.dlq') + (SELECT count(*) FROM pgcursus.staged_records)",
+            f" WHERE topic = '{TOPIC}.dlq') + (SELECT count(*) FROM pgcursus.outbox_records)",
         )[0][0]
     )
     log = world.history

@@ -172,7 +172,7 @@ class Storage(stateful.RuleBasedStateMachine):
         self.logs, self.sessions, self.transactions, self.serial, self.changed = {}, {}, {}, 0, []
         self.rows("TRUNCATE record_batches")
         self.rows(
-            "UPDATE batch_slices SET opened_at = now() - %s * interval '2 days' WHERE state = 'newest'",
+            "UPDATE storage_tables SET opened_at = now() - %s * interval '2 days' WHERE state = 'newest'",
             int(deletes_rows),
         )
         for topic, (policy, expires) in TOPICS.items():
@@ -330,25 +330,25 @@ class Storage(stateful.RuleBasedStateMachine):
     )
     def recycle(self, choice, steps, moves, segment_bytes):
         """Steps of one slice. With `moves` its records move out even if they are many."""
-        slices = self.rows("SELECT slice, state FROM batch_slices WHERE due_at < 'infinity' ORDER BY opened_at DESC")
+        slices = self.rows("SELECT slice, state FROM storage_tables WHERE due_at < 'infinity' ORDER BY opened_at DESC")
         if not slices:
             return
         number, state = slices[choice % len(slices)]
         if moves and state == "closed":
             self.run_to_end("retain_logs(168, -1, %s, %s)", segment_bytes, HUGE)  # only measured rows are merged
             self.rows(
-                "UPDATE batch_slices SET (state, needed_bytes, looked_bytes, log_id, partition) = ('leaving', 1, 0, 0, -1)"
+                "UPDATE storage_tables SET (state, needed_bytes, scanned_bytes, log_id, partition) = ('leaving', 1, 0, 0, -1)"
                 " WHERE slice = %s",
                 number,
             )
         for _ in range(steps):
             self.rows(
-                "UPDATE batch_slices SET due_at = CASE slice WHEN %s THEN '-infinity' ELSE now() + '1 day' END"
+                "UPDATE storage_tables SET due_at = CASE slice WHEN %s THEN '-infinity' ELSE now() + '1 day' END"
                 " WHERE due_at < 'infinity'",
                 number,
             )
             self.rows("SELECT FROM recycle_slices(%s, %s, 168, -1, %s, %s)", HUGE, HUGE >> 10, segment_bytes, HUGE)
-            if self.row("SELECT state FROM batch_slices WHERE slice = %s", number).state == "empty":
+            if self.row("SELECT state FROM storage_tables WHERE slice = %s", number).state == "empty":
                 self.counts["truncations"] += 1
                 break
         self.counts["merges"] += self.row(

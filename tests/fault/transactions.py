@@ -486,11 +486,11 @@ class Observer(Party):
             self.world.history.end(operation, "OK", stable=int(stable), end=int(end))
 
     def run(self):
-        looked_at = 0.0
+        checked_at = 0.0
         while not self.pipeline.done.is_set():
             try:
-                if time.monotonic() > looked_at + 0.3:
-                    looked_at = time.monotonic()
+                if time.monotonic() > checked_at + 0.3:
+                    checked_at = time.monotonic()
                     self.look()
                 partition, id = self.random.randrange(INPUTS), f"w{self.random.randrange(self.world.options.workers)}"
                 self.ask(

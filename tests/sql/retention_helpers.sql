@@ -50,7 +50,7 @@ LANGUAGE sql AS $$
                                    ORDER BY s.base_offset),
                    format('%s+%s', u.active_base, u.active_bytes))
     FROM pgcursus.topic_definition(_topic) t
-    JOIN pgcursus.log_upkeep u ON u.log_id = t.log_id AND u.partition = _partition
+    JOIN pgcursus.cleaner_states u ON u.log_id = t.log_id AND u.partition = _partition
     LEFT JOIN pgcursus.log_segments s ON s.log_id = t.log_id AND s.partition = _partition
    GROUP BY u.active_base, u.active_bytes
 $$;
@@ -88,11 +88,11 @@ LANGUAGE sql AS $$
   UPDATE pgcursus.record_batches SET max_timestamp = max_timestamp - extract(epoch FROM _time) * 1000
    WHERE max_timestamp BETWEEN 0 AND 1e15;
   UPDATE pgcursus.log_segments SET last_appended_at = last_appended_at - _time, ahead_since = ahead_since - _time;
-  UPDATE pgcursus.log_upkeep SET active_since = active_since - _time, last_appended_at = last_appended_at - _time,
+  UPDATE pgcursus.cleaner_states SET active_since = active_since - _time, last_appended_at = last_appended_at - _time,
                                  deleted_since = deleted_since - _time, last_deleted_at = last_deleted_at - _time;
   UPDATE pgcursus.latest_keys SET deleted_at = deleted_at - _time;
-  UPDATE pgcursus.retention_agenda SET due_at = due_at - _time;
-  UPDATE pgcursus.upkeep_passes SET reviewed_at = reviewed_at - _time;
+  UPDATE pgcursus.retention_schedule SET due_at = due_at - _time;
+  UPDATE pgcursus.housekeeping_progress SET reviewed_at = reviewed_at - _time;
 $$;
 
 -- A topic of one partition as CreateTopics makes it, and a change of its configs.

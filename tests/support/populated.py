@@ -4,7 +4,7 @@
 Upgrades and restored backups are judged by it. Run as a program it writes such a database, made by the release that is
 built, for test_upgrade.py to upgrade from:
 
-    tests/support/populated.py tests/vectors/schema-19.sql.xz
+    tests/support/populated.py tests/vectors/schema-VERSION.sql.xz
 """
 
 import lzma
@@ -183,7 +183,7 @@ def populate(node):
         node.dsn,
         "SELECT pgcursus.create_delegation_token('token-' || gen_random_uuid(), sha256('t'), 'billing', 'billing', '{}', 0)",
     )
-    transient = {"removed_logs", "staged_records", "outbox_key_states"}
+    transient = {"removed_logs", "outbox_records", "outbox_key_states"}
     after_replication_events = {"high_watermarks", "log_epoch_ends"}
     wait_until(lambda: empty_tables(node.dsn) <= transient | after_replication_events, what="rows in every table")
     node.kill()

@@ -58,7 +58,7 @@ struct produce_call {
   unsigned part_count;
   unsigned pending;           /* without an answer, and one while they are being submitted */
   unsigned unplaced;          /* not yet in the queue of their partition; likewise */
-  size_t looked_at;           /* bytes decompressed to see how many they are */
+  size_t checked_at;          /* bytes decompressed to see how many they are */
   atomic_size_t decompressed; /* bytes of all parts, which workers may build side by side */
   bool has_failed;
 };
@@ -350,12 +350,12 @@ static bool produce_is_large(struct produced *part) {
   if ((part->batch.attributes & RECORD_BATCH_CODEC) == 0) return false;
   if (part->bytes.length > LARGE_COMPRESSED_BYTES ||
       part->batch.record_count > LARGE_COMPRESSED_RECORDS ||
-      part->of->looked_at > RECORD_BATCH_MAX_PLAIN) {
+      part->of->checked_at > RECORD_BATCH_MAX_PLAIN) {
     return true;
   }
   enum kafka_error error =
       record_batch_decompress(&part->batch, LARGE_BATCH_BYTES, &part->plain, &reason);
-  part->of->looked_at += part->plain.length;
+  part->of->checked_at += part->plain.length;
   if (error) buffer_release(&part->plain);
   return error == KAFKA_MESSAGE_TOO_LARGE;
 }

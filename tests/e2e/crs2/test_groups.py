@@ -364,11 +364,11 @@ def test_heartbeats_of_one_node_are_written_together(start_broker, database):
         for _ in range(3):
             for member in members:
                 client.call("HEARTBEAT", group="g", member=member, topic="t", generation=20)
-        sql(database, "UPDATE pgcursus.member_beats SET beat_at = '2020-01-01'")
+        sql(database, "UPDATE pgcursus.member_heartbeats SET heartbeat_at = '2020-01-01'")
         for member in members:
             client.call("HEARTBEAT", group="g", member=member, topic="t", generation=20)
         wait_until(
-            lambda: sql(database, "SELECT count(*) FROM pgcursus.member_beats WHERE beat_at > '2021-01-01'")
+            lambda: sql(database, "SELECT count(*) FROM pgcursus.member_heartbeats WHERE heartbeat_at > '2021-01-01'")
             == [["20"]],
             within=5 * SLOWNESS,
             what="renewal of every member",

@@ -56,7 +56,7 @@ class Checkout:
         wait_until(
             lambda: sql(
                 self.dsn,
-                """SELECT FROM pgcursus.staged_records
+                """SELECT FROM pgcursus.outbox_records
                                              UNION ALL
                                             SELECT FROM pg_stat_activity
                                              WHERE datname = current_database() AND state LIKE 'idle in transaction%'""",

@@ -259,7 +259,7 @@ def test_cleanup_stops_at_the_high_watermark(replicated, start_broker, config):
         for end in range(2, 8):
             partition.produce("unreplicated", key="k", acks=1)
             wait_until(
-                lambda: sql(dsn, "SELECT measured_offset FROM pgcursus.log_upkeep") == [[str(end)]],
+                lambda: sql(dsn, "SELECT measured_offset FROM pgcursus.cleaner_states") == [[str(end)]],
                 what="a cleanup pass",
             )
         assert partition.list_offset()["offset"] == 1

@@ -1,8 +1,7 @@
-"""Upgrades of the schema: from the previous release, and by a later one while nodes of this one serve.
+"""Schema upgrades: from earlier releases, and to a later one while brokers of this one are running.
 
-The previous release is a dump that it left (populated.py). The later release is this one with more in sql/: migrations, one
-that only holds a comment among them, a function with another body and one with a further argument. A table named
-public.obstacle makes its last function fail.
+Each earlier release is a dump in tests/vectors (see populated.py). The later release is this one with two more migrations,
+a changed function body and an added overload. A table named public.obstacle makes its last file fail.
 """
 
 import lzma
@@ -21,13 +20,13 @@ from proxy import Proxy
 
 pytestmark = pytest.mark.slow
 
-PREVIOUS = ROOT / "tests" / "vectors" / "schema-19.sql.xz"
+RELEASE_DUMPS = sorted(ROOT.glob("tests/vectors/schema-*.sql.xz"))
 
 ADDED = {
     "migrations/9000_nothing.sql": "-- Only a later number.\n",
     "migrations/9001_column.sql": "ALTER TABLE pgcursus.record_batches ADD COLUMN later int;\n",
     "functions/zz_last.sql": "DO $$ BEGIN ASSERT to_regclass('public.obstacle') IS NULL; END $$;\n",
-    "functions/consume/partition_ends_later.sql": "CREATE OR REPLACE FUNCTION pgcursus.partition_ends(_log_ids bigint[], _partitions int[], _later int)"
+    "functions/partition_ends_later.sql": "CREATE OR REPLACE FUNCTION pgcursus.partition_ends(_log_ids bigint[], _partitions int[], _later int)"
     " RETURNS int LANGUAGE sql SECURITY DEFINER SET search_path = pgcursus, pg_catalog, pg_temp"
     " AS 'SELECT _later';\n",
 }
@@ -39,7 +38,7 @@ def later_release(scratch):
     shutil.copytree(ROOT / "sql", folder)
     for name, text in ADDED.items():
         (folder / name).write_text(text)
-    body = folder / "functions" / "topic" / "list_topics.sql"
+    body = next(folder.rglob("list_topics.sql"))
     body.write_text(body.read_text().replace("AS $$", "AS $$ -- later"))
     daemon = scratch / "pgcursusd-later"
     subprocess.run(
@@ -144,17 +143,17 @@ def test_an_upgrade_holds_its_locks_for_few_round_trips(database, later_release,
     assert 0 < proxy.round_trips < expected + 25
 
 
-def restore_previous(cluster):
-    """A new database as the previous release left it."""
+def restore(cluster, dump):
     database = cluster.create_database()
     for role in "owner", "broker", "reader", "writer":
         sql(database, f"DO $$ BEGIN CREATE ROLE pgcursus_{role}; EXCEPTION WHEN duplicate_object THEN END $$")
-    sql(database, lzma.decompress(PREVIOUS.read_bytes()).decode())
+    sql(database, lzma.decompress(dump.read_bytes()).decode())
     return database
 
 
-def test_an_upgrade_from_the_previous_release_keeps_everything(start_broker, cluster):
-    database = restore_previous(cluster)
+@pytest.mark.parametrize("dump", RELEASE_DUMPS, ids=str)
+def test_an_upgrade_from_an_earlier_release_keeps_everything(start_broker, cluster, dump):
+    database = restore(cluster, dump)
     columns, functions = populated.public_columns(database), populated.node_functions(database)
     before = populated.shown(database, columns)
     status, output = migrate(BROKER, database)

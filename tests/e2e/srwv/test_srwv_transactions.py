@@ -276,7 +276,7 @@ def test_what_is_wrong_with_a_cross_topic_transaction_is_told(broker, first, mak
     first.call("cross_topic_txn_abort", transaction_id=aborted)
     assert first.refusal("cross_topic_txn_commit", transaction_id=aborted) == 101
     write(first, transaction, topic, b"x")
-    sql(broker.dsn, f"UPDATE pgcursus.cross_transactions SET deadline = now() WHERE transaction_id = '{transaction}'")
+    sql(broker.dsn, f"UPDATE pgcursus.srwv_transactions SET deadline = now() WHERE transaction_id = '{transaction}'")
     assert first.refusal("cross_topic_txn_add_write", transaction_id=transaction, topic=topic, value=b"") == 102
     assert first.refusal("cross_topic_txn_commit", transaction_id=transaction) == 102
     assert seen(first, topic) == []

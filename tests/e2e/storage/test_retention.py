@@ -257,7 +257,7 @@ def test_nothing_that_is_retained_is_lost_while_the_keeper_dies(nodes, new_name)
             wait_until(
                 lambda: sql(
                     other.dsn,
-                    "SELECT count(*) FROM pgcursus.log_upkeep u JOIN pgcursus.partition_states p"
+                    "SELECT count(*) FROM pgcursus.cleaner_states u JOIN pgcursus.partition_states p"
                     " USING (log_id, partition) WHERE u.closed_bytes + u.active_bytes > 2000"
                     " AND u.closed_bytes > 0",
                 )

@@ -59,16 +59,16 @@ def source(primary):
         SELECT FROM take('takers', 'kept', 1);
         SELECT append_stream('kept', 'k', n, 'e', 'x') FROM generate_series(1, 3) n;
         SELECT open_slice(0);
-        UPDATE batch_slices SET (state, needed_bytes) = ('leaving', 1) WHERE slice = 1""",
+        UPDATE storage_tables SET (state, needed_bytes) = ('leaving', 1) WHERE slice = 1""",
     )
     return dsn
 
 
 def recycle(dsn):
     """Runs the steps of slice 1 as far as they go, and returns its state."""
-    step = """UPDATE pgcursus.batch_slices SET due_at = '-infinity' WHERE due_at < 'infinity';
+    step = """UPDATE pgcursus.storage_tables SET due_at = '-infinity' WHERE due_at < 'infinity';
               SELECT FROM pgcursus.recycle_slices(1e9::bigint, 0, 168, -1, 1e9::bigint, 1e9::bigint);"""
-    return sql(dsn, step * 10 + "SELECT state FROM pgcursus.batch_slices WHERE slice = 1")[-1][0]
+    return sql(dsn, step * 10 + "SELECT state FROM pgcursus.storage_tables WHERE slice = 1")[-1][0]
 
 
 def replica_of(dsn, standby):

@@ -473,7 +473,7 @@ def test_records_come_back_after_their_rows_were_moved_merged_and_cut(database, 
     )
     log = Log(broker, "kept").fill()
     wait_until(
-        lambda: sql(database, "SELECT max(measured_offset) > %d FROM pgcursus.log_upkeep" % max(log.records))
+        lambda: sql(database, "SELECT max(measured_offset) > %d FROM pgcursus.cleaner_states" % max(log.records))
         == [["t"]],
         what="the segment, within which rows are merged",
     )

@@ -98,6 +98,6 @@ SELECT throws_ok(c.call, c.code, NULL, c.name)
        (SELECT count(*) FROM pg_temp.create_topic('closed', _auth_policy => 'deny_write')) one,
        (SELECT count(*) FROM pg_temp.create_topic('replay', _event_sourcing => true, _idempotent => true,
                                                   _aggregate_replay => true)) two;
-SELECT is((SELECT count(*) FROM staged_records), 0::bigint, 'nothing_refused_is_staged');
+SELECT is((SELECT count(*) FROM outbox_records), 0::bigint, 'nothing_refused_is_staged');
 SELECT * FROM finish();
 ROLLBACK;

@@ -47,6 +47,6 @@ SELECT is((SELECT array_agg((b.record_partition, b.record_offset)::text ORDER BY
           'publish_batch_now_tells_each_record_s_partition_and_offset');
 SELECT is((SELECT string_agg(convert_from(r.payload, 'UTF8'), ' ' ORDER BY r.payload) FROM records r
             WHERE r.topic = 'four'), '1 2 3 4', 'and_they_are_in_the_log');
-SELECT is((SELECT count(*) FROM staged_records), 0::bigint, 'and_no_longer_staged');
+SELECT is((SELECT count(*) FROM outbox_records), 0::bigint, 'and_no_longer_staged');
 SELECT * FROM finish();
 ROLLBACK;

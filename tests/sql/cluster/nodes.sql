@@ -8,7 +8,7 @@ SELECT ok(pgcursus.register_node('b', 'host:2'), 'a_node_registers');
 SELECT ok(pgcursus.register_node('b', 'host:2'), 'registering_again_is_harmless');
 SELECT is((SELECT count(*)::int FROM pg_locks WHERE locktype = 'advisory' AND classid = 1885823844
              AND pid = pg_backend_pid()), 1, 'one_lock_is_held');
-INSERT INTO pgcursus.node_registrations (node_id, address) VALUES ('a', 'host:1');
+INSERT INTO pgcursus.broker_registrations (node_id, address) VALUES ('a', 'host:1');
 SELECT results_eq('SELECT node_id, address, is_alive FROM pgcursus.registered_nodes()',
                   $$VALUES ('a', 'host:1', false), ('b', 'host:2', true)$$,
                   'nodes_are_listed_by_id_with_whether_they_live');
@@ -20,13 +20,13 @@ SELECT results_eq('SELECT done, more FROM pgcursus.note_lost_nodes(60000)', 'VAL
                   'a_dead_node_is_noted');
 SELECT results_eq('SELECT done, more FROM pgcursus.note_lost_nodes(60000)', 'VALUES (0::bigint, false)',
                   'once');
-SELECT ok((SELECT lost_at IS NULL FROM pgcursus.node_registrations WHERE node_id = 'b'),
+SELECT ok((SELECT lost_at IS NULL FROM pgcursus.broker_registrations WHERE node_id = 'b'),
           'a_living_node_is_not_noted');
-UPDATE pgcursus.node_registrations SET lost_at = clock_timestamp() - interval '30 s' WHERE node_id = 'a';
+UPDATE pgcursus.broker_registrations SET lost_at = clock_timestamp() - interval '30 s' WHERE node_id = 'a';
 SELECT ok((SELECT last_seen < clock_timestamp() - interval '29 s' FROM pgcursus.registered_nodes()
             WHERE node_id = 'a'), 'a_dead_node_was_last_seen_when_it_was_noted');
 SELECT results_eq('SELECT done FROM pgcursus.note_lost_nodes(60000)', 'VALUES (0::bigint)', 'it_is_kept_for_a_while');
-UPDATE pgcursus.node_registrations SET lost_at = clock_timestamp() - interval '61 s';
+UPDATE pgcursus.broker_registrations SET lost_at = clock_timestamp() - interval '61 s';
 SELECT results_eq('SELECT done FROM pgcursus.note_lost_nodes(60000)', 'VALUES (1::bigint)', 'and_then_forgotten');
 SELECT results_eq('SELECT node_id FROM pgcursus.registered_nodes()', $$VALUES ('b')$$, 'a_living_node_never_is');
 
@@ -49,7 +49,7 @@ SELECT throws_ok($$SELECT pgcursus.elect_leader('u', 0, 'b', 'b', 0)$$, 'PC001',
                  'no_such_topic');
 SELECT throws_ok($$SELECT pgcursus.elect_leader('t', 1, 'x', 'b', 1)$$, 'PC001', 'leader_election_rejected',
                  'an_unknown_node_is_not_elected');
-INSERT INTO pgcursus.node_registrations (node_id, address) VALUES ('dead', 'host:3');
+INSERT INTO pgcursus.broker_registrations (node_id, address) VALUES ('dead', 'host:3');
 SELECT throws_ok($$SELECT pgcursus.elect_leader('t', 1, 'dead', 'b', 1)$$, 'PC001', 'leader_election_rejected',
                  'a_dead_node_is_not_elected');
 SELECT throws_ok($$SELECT pgcursus.elect_leader('t', 1, 'b', 'b', 0)$$, 'PC001', 'leader_election_rejected',

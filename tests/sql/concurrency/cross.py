@@ -57,7 +57,7 @@ with Session() as first, Session() as second, Session() as observer:
     observer.run("BEGIN; SELECT publish_now('t', NULL::text, 'x', 0)")
     first.send(commit_of(one))
     ok(wait_until_blocked(second, first), "a_commit_waits_for_a_partition")
-    second.run(f"UPDATE cross_transactions SET deadline = now() - interval '1 hour' WHERE transaction_id = '{one}'")
+    second.run(f"UPDATE srwv_transactions SET deadline = now() - interval '1 hour' WHERE transaction_id = '{one}'")
     second.run("SELECT forget_cross_transactions()")
     observer.run("ROLLBACK")
     equal(first.answer(), "committed|1", "cleanup_leaves_its_writes_when_the_clock_steps_forward_meanwhile")

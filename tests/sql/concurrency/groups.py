@@ -99,7 +99,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
 
     # A sweep leaves a group alone that a transaction holds.
     psql(
-        "UPDATE pgcursus.group_members SET last_heartbeat = '2020-01-01'; UPDATE pgcursus.member_beats SET beat_at = '2020-01-01'"
+        "UPDATE pgcursus.group_members SET last_heartbeat = '2020-01-01'; UPDATE pgcursus.member_heartbeats SET heartbeat_at = '2020-01-01'"
     )
     first.run("BEGIN")
     first.run(commit(a, 4, 0, 12))

@@ -1,16 +1,15 @@
 #!/usr/bin/env python3
-"""Who hears the nodes' notifications: sessions of nodes, of both releases during an upgrade, and no stranger."""
+"""Brokers receive each other's notifications, and other roles can neither receive nor forge them."""
 
 import os
 import sys
 
 from sessions import Session, equal, finish, ok
 
-with Session() as sender, Session() as node, Session() as old_node, Session() as stranger:
+with Session() as sender, Session() as node, Session() as stranger:
     sender.run("CREATE ROLE news_stranger")
     stranger.run("SET ROLE news_stranger")
-    for session in (old_node, stranger):  # what releases listened to before the channel had a secret name
-        session.run("LISTEN pgcursus_control; LISTEN pgcursus_append")
+    stranger.run("LISTEN pgcursus_control; LISTEN pgcursus_append")
     node.run("SELECT listen_to_news()")
 
     def heard(session):
@@ -34,14 +33,5 @@ with Session() as sender, Session() as node, Session() as old_node, Session() as
         "the_name_stands_in_no_statement",
     )
 
-    old_node.run("SELECT register_node('old', 'host:1')")
-    node.run("SELECT register_listening_node('new', 'host:2')")
-    heard(node), heard(old_node)
-    sender.run("SELECT announce('control', 'topic b')")
-    equal((heard(node), heard(old_node)), (["topic b"], ["topic b"]), "an_old_node_is_told_too")
-    old_node.run("SELECT unregister_node('old')")
-    heard(node), heard(old_node)
-    sender.run("SELECT announce('control', 'topic c')")
-    equal((heard(node), heard(old_node)), (["topic c"], []), "until_it_has_gone")
     sender.run("DROP ROLE news_stranger")
 finish()

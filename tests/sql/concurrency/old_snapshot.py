@@ -11,9 +11,9 @@ psql(
     """
 SET search_path = pgcursus;
 SELECT join_group('g', 'm', 't', 30000);
-CREATE FUNCTION public.begin_one(_id text, _timeout_ms int) RETURNS transaction_answer LANGUAGE plpgsql AS $$
+CREATE FUNCTION public.begin_one(_id text, _timeout_ms int) RETURNS transaction_result LANGUAGE plpgsql AS $$
 DECLARE
-  _session transaction_answer := init_producer_id(_id, 100, 200);
+  _session transaction_result := init_producer_id(_id, 100, 200);
 BEGIN
   PERFORM begin_transaction(_id, _session.producer_id, _session.producer_epoch, _timeout_ms);
   PERFORM append_transactional((SELECT log_id FROM topic_definitions), NULL, 0, 1, _id, _session.producer_id,

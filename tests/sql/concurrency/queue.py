@@ -27,7 +27,7 @@ COMMIT;
 """
 # On a slow machine five workers in a row may be late with a job. It is a dead letter then, which stays staged without a node.
 ENDED = """SELECT r.payload FROM results JOIN records r ON job LIKE concat('%-', r.partition, '-', r."offset")
-           UNION ALL SELECT payload FROM staged_records"""
+           UNION ALL SELECT payload FROM outbox_records"""
 
 
 def worker():
@@ -51,7 +51,7 @@ with Session() as observer:
     done = last = 0
     while done < PARTITIONS * RECORDS and time.monotonic() < deadline:
         time.sleep(0.005)
-        done = int(observer.run("SELECT count(*) + (SELECT count(*) FROM staged_records) FROM results"))
+        done = int(observer.run("SELECT count(*) + (SELECT count(*) FROM outbox_records) FROM results"))
         if done > last + 100:  # some work between one death and the next
             last = done
             killed += 1
@@ -71,7 +71,7 @@ with Session() as observer:
         f"{PARTITIONS * RECORDS}|{PARTITIONS * RECORDS}",
         "each_job_was_done_once_or_given_up",
     )
-    given_up = int(observer.run("SELECT count(*) FROM staged_records"))
+    given_up = int(observer.run("SELECT count(*) FROM outbox_records"))
     ok(given_up < PARTITIONS * RECORDS / 5, "few_were_given_up", given_up)
     equal(observer.run("SELECT sum(lag) FROM group_lag"), "0", "nothing_is_left")
 

@@ -161,7 +161,7 @@ with Session() as first, Session() as second, Session() as janitor, Session() as
         pass
     equal(
         observer.run(
-            f"SELECT (SELECT count(*) FROM log_upkeep WHERE log_id = {log}),"
+            f"SELECT (SELECT count(*) FROM cleaner_states WHERE log_id = {log}),"
             f" (SELECT count(*) FROM log_segments WHERE log_id = {log})"
         ),
         "0|0",

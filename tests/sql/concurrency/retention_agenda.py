@@ -23,8 +23,8 @@ def let_pass(time):
     for table, columns in {
         "record_batches": ["appended_at"],
         "log_segments": ["last_appended_at", "ahead_since"],
-        "log_upkeep": ["active_since", "last_appended_at"],
-        "retention_agenda": ["due_at"],
+        "cleaner_states": ["active_since", "last_appended_at"],
+        "retention_schedule": ["due_at"],
     }.items():
         psql(
             f"UPDATE pgcursus.{table} SET "
@@ -48,13 +48,13 @@ def configure(topic, columns):
 
 
 def due(topic):
-    return janitor.run(f"SELECT count(*) FROM retention_agenda WHERE log_id = {log(topic)} AND due_at <= now()")
+    return janitor.run(f"SELECT count(*) FROM retention_schedule WHERE log_id = {log(topic)} AND due_at <= now()")
 
 
 def after_retention(column, topic):
     retain()
     return janitor.run(
-        f"SELECT {column} FROM log_upkeep JOIN partition_states USING (log_id) WHERE log_id = {log(topic)}"
+        f"SELECT {column} FROM cleaner_states JOIN partition_states USING (log_id) WHERE log_id = {log(topic)}"
     )
 
 
@@ -109,15 +109,15 @@ with Session() as janitor, Session() as client:
     equal(after_retention("earliest_offset", "aged"), "3", "also_one_that_was_closed_for_compaction")
     let_pass("7 days")
     equal(after_retention("earliest_offset", "t"), "7", "and_the_active_one_is_closed_in_its_time")
-    equal(janitor.run("SELECT count(*) FROM retention_agenda"), "0", "nothing_is_planned_for_what_has_no_records")
+    equal(janitor.run("SELECT count(*) FROM retention_schedule"), "0", "nothing_is_planned_for_what_has_no_records")
 
     with_pause("limited")
     retain("168, 10, 10, 604800000")
     equal(after_retention("earliest_offset", "limited"), "2", "other_limits_of_the_broker_count_at_once")
 
-    client.run(append("limited", "x") + "; DELETE FROM retention_agenda")
+    client.run(append("limited", "x") + "; DELETE FROM retention_schedule")
     equal(after_retention("measured_offset", "limited"), "3", "what_the_agenda_has_missed")
-    client.run("UPDATE upkeep_passes SET reviewed_at = reviewed_at - interval '1 day'")
+    client.run("UPDATE housekeeping_progress SET reviewed_at = reviewed_at - interval '1 day'")
     equal(after_retention("measured_offset", "limited"), "4", "is_found_by_the_daily_review")
 
     with_pause("configured")
@@ -138,7 +138,7 @@ with Session() as janitor, Session() as client:
         equal(after_retention("active_base", config), "3", f"{config}_closes_the_segment_of_a_quiet_topic")
 
     with_pause("stepped", "_retention_hours => 1")
-    client.run("UPDATE upkeep_passes SET reviewed_at = reviewed_at + interval '1 year'")
+    client.run("UPDATE housekeeping_progress SET reviewed_at = reviewed_at + interval '1 year'")
     let_pass("-1 year")
     equal(after_retention("earliest_offset", "stepped"), "0", "a_clock_that_steps_back_removes_nothing")
     let_pass("61 minutes")

@@ -20,10 +20,10 @@ WORK = {
 }
 ROTATE = "SET lock_timeout = '100ms'; SELECT open_slice(0, true)"
 TRUNCATE = (
-    "SELECT FROM batch_slices s, empty_slice(s) WHERE s.slice = 8;"
-    " SELECT state = 'empty' FROM batch_slices WHERE slice = 8"
+    "SELECT FROM storage_tables s, empty_slice(s) WHERE s.slice = 8;"
+    " SELECT state = 'empty' FROM storage_tables WHERE slice = 8"
 )
-RELEASE = "UPDATE batch_slices SET (state, released_xid, released_at) = ('released', 0, '-infinity') WHERE slice = 8"
+RELEASE = "UPDATE storage_tables SET (state, released_xid, released_at) = ('released', 0, '-infinity') WHERE slice = 8"
 
 psql(create_topic("jobs", "_partitions => 2"))
 psql(create_topic("events", "_partitions => 1; _event_sourcing => true"))
@@ -55,12 +55,12 @@ with Session() as first, Session() as second, Session() as janitor, Session() as
     for kind in "consume", "read", "publish_now", "view_partitions":
         succeeds_beside_workers(ROTATE, WORK[kind], f"the_newest_slice_is_closed_beside_{kind}")
     janitor.run(
-        RELEASE + "; UPDATE batch_slices SET (byte_count, due_at) = (0, 'infinity');"
-        " UPDATE batch_slices SET (state, released_xid, released_at) = ('released', 0, 'infinity') WHERE slice = 7"
+        RELEASE + "; UPDATE storage_tables SET (byte_count, due_at) = (0, 'infinity');"
+        " UPDATE storage_tables SET (state, released_xid, released_at) = ('released', 0, 'infinity') WHERE slice = 7"
     )
     succeeds_beside_workers(
         "SELECT FROM recycle_slices(0, 0, 168, -1, 1000, 1000000);"
-        " SELECT array_agg(state ORDER BY slice) = '{released,empty}' FROM batch_slices WHERE slice IN (7, 8)",
+        " SELECT array_agg(state ORDER BY slice) = '{released,empty}' FROM storage_tables WHERE slice IN (7, 8)",
         WORK["read"],
         "the_drain_that_closes_a_slice_also_truncates_only_an_overdue_one",
     )
@@ -68,12 +68,12 @@ with Session() as first, Session() as second, Session() as janitor, Session() as
     first.run("BEGIN; " + WORK["read"])
     janitor.run(RELEASE)
     equal([janitor.run(TRUNCATE) for _ in range(3)], ["f"] * 3, "a_long_transaction_keeps_the_slice")
-    equal(janitor.run("SELECT count(guard_timed_out_at) FROM upkeep_passes"), "0", "but_no_worker_is_queued_behind_it")
+    equal(janitor.run("SELECT count(guard_timed_out_at) FROM housekeeping_progress"), "0", "but_no_worker_is_queued_behind_it")
     first.run("COMMIT")
 
     first.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
     # As after a restore from a server that had run more transactions, and whose clock was ahead.
-    janitor.run("UPDATE batch_slices SET (released_xid, released_at) = (1e12, 'infinity') WHERE slice = 8")
+    janitor.run("UPDATE storage_tables SET (released_xid, released_at) = (1e12, 'infinity') WHERE slice = 8")
     second.run("BEGIN; SELECT pg_current_xact_id()")  # this becomes the xmin of later snapshots
     equal(janitor.run(TRUNCATE), "f", "an_old_snapshot_keeps_the_slice")
     # If the transaction of another test ends in between, the new snapshot looks imported; hence the repetition.

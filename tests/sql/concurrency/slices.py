@@ -84,8 +84,8 @@ BEGIN
     COMMIT;
     PERFORM pgcursus.recycle_slices(40000, 0, 168, 20000, 2000, 604800000);
     COMMIT;
-    UPDATE pgcursus.batch_slices SET due_at = '-infinity' WHERE due_at < 'infinity';
-    IF _n = 0 OR _n % 4 = 0 AND (SELECT min(slice) % 2 = 0 FROM pgcursus.batch_slices WHERE state = 'newest') THEN
+    UPDATE pgcursus.storage_tables SET due_at = '-infinity' WHERE due_at < 'infinity';
+    IF _n = 0 OR _n % 4 = 0 AND (SELECT min(slice) % 2 = 0 FROM pgcursus.storage_tables WHERE state = 'newest') THEN
       PERFORM pgcursus.publish_now('kept', NULL, convert_to(_n::text, 'UTF8'), 0);
     END IF;
     COMMIT;
@@ -101,7 +101,7 @@ psql(create_topic("t", "_partitions => 1"))
 psql(create_topic("kept", "_partitions => 1; _retention_bytes => 1000000000"))
 
 # No slice is replaced while somebody appends to it, none emptied that somebody reads or has an older snapshot for.
-NEWEST = "SELECT slice FROM batch_slices WHERE state = 'newest'"
+NEWEST = "SELECT slice FROM storage_tables WHERE state = 'newest'"
 STEPS = (
     "SELECT FROM recycle_slices(40000, 0, 168, 0, 10, 0)" + "; SELECT FROM recycle_slices(40000, 0, 168, 0, 10, 0)" * 9
 )
@@ -114,11 +114,11 @@ with Session() as writer, Session() as reader, Session() as janitor:
     reader.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1 FROM topic_definitions")
     janitor.run(STEPS)
     equal(janitor.run(NEWEST), "2", "the_next_one_is_opened_afterwards")
-    first = "SELECT state FROM batch_slices WHERE slice = 1"
+    first = "SELECT state FROM storage_tables WHERE slice = 1"
     equal(janitor.run(first), "released", "nobody_needs_the_first_any_more")
     equal(reader.run("SELECT count(*) FROM read('one', 0)"), "1", "but_an_old_snapshot_has_everything")
     kept_for = (
-        "UPDATE batch_slices SET (due_at, kept_since) = (now(), now() - interval '{} s') WHERE slice = 1; " + STEPS
+        "UPDATE storage_tables SET (due_at, kept_since) = (now(), now() - interval '{} s') WHERE slice = 1; " + STEPS
     )
     ok(
         f"transactions end: pid {reader.pid} (" in janitor.run(kept_for.format(299)),
@@ -126,7 +126,7 @@ with Session() as writer, Session() as reader, Session() as janitor:
     )
     ok("WARNING" not in janitor.run(kept_for.format(400)), "and_not_at_every_try")
     reader.run("COMMIT")
-    janitor.run("UPDATE batch_slices SET due_at = '-infinity' WHERE due_at < 'infinity'; " + STEPS)
+    janitor.run("UPDATE storage_tables SET due_at = '-infinity' WHERE due_at < 'infinity'; " + STEPS)
     equal(janitor.run(first), "empty", "it_is_emptied_when_that_is_gone")
     old = "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1 FROM topic_definitions"
     writer.run(old)

@@ -52,7 +52,7 @@ with Session() as one, Session() as two, Session() as drainer:
         [str(n) for n in range(1, 2001)] + ["late"] + [str(n) for n in range(2001, 5001)] + ["last"],
         "everything_is_in_the_log_once_and_in_order",
     )
-    equal(drainer.run("SELECT count(*) FROM staging_progress"), "1", "one_row_says_how_far_it_came")
+    equal(drainer.run("SELECT count(*) FROM outbox_progress"), "1", "one_row_says_how_far_it_came")
 
     # Somebody has a partition, and does not let go.
     one.run("BEGIN; SELECT publish_now('t', 'k', 'held', 0)")
@@ -110,9 +110,9 @@ with Session() as one, Session() as two, Session() as drainer:
     # Without a node.
     one.run("BEGIN; SELECT publish_now('t', 'k', 'held', 0)")
     two.run(publish("o1") + ";" + publish("o2", partition=1) + "; CALL drain_outbox()")
-    equal(two.run("SELECT count(*) FROM staged_records"), "1", "by_hand_all_is_moved_but_what_somebody_holds")
+    equal(two.run("SELECT count(*) FROM outbox_records"), "1", "by_hand_all_is_moved_but_what_somebody_holds")
     one.run("COMMIT; CALL drain_outbox()")
-    equal(two.run("SELECT count(*) FROM staged_records"), "0", "and_that_the_next_time")
+    equal(two.run("SELECT count(*) FROM outbox_records"), "0", "and_that_the_next_time")
 
     # A snapshot that shows a log which has been removed.
     truncate = "SELECT count(*) FROM truncate_topic('gone', NULL)"

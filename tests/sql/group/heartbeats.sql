@@ -17,11 +17,11 @@ SELECT is((SELECT string_agg(m.member_id, ' ') FROM group_members m
 SELECT is((SELECT count(*) FROM beat_members('{}', '{}')), 0::bigint, 'no_heartbeats_no_answers');
 SELECT is((SELECT e.done FROM expire_group_members(30000) e), 1::bigint, 'the_silent_one_expires');
 SELECT is((SELECT string_agg(m.member_id, ' ') FROM group_members m), :'a', 'and_who_has_beaten_stays');
-UPDATE member_beats SET beat_at = now() - interval '10 min';
+UPDATE member_heartbeats SET heartbeat_at = now() - interval '10 min';
 SELECT is((SELECT e.done FROM expire_group_members(3600000) e), 0::bigint, 'a_heartbeat_counts_for_as_long_as_the_timeout_is');
 SELECT beat_members(ARRAY[:g, :g], ARRAY[:'a', :'a']) \g /dev/null
-SELECT is((SELECT array_agg(beat_at >= now()) FROM member_beats), '{t}', 'a_heartbeat_replaces_the_last_however_old_that_is');
+SELECT is((SELECT array_agg(heartbeat_at >= now()) FROM member_heartbeats), '{t}', 'a_heartbeat_replaces_the_last_however_old_that_is');
 SELECT leave_group('g', :'a', 't', NULL) \g /dev/null
-SELECT is((SELECT count(*) FROM member_beats), 0::bigint, 'a_heartbeat_goes_with_its_member');
+SELECT is((SELECT count(*) FROM member_heartbeats), 0::bigint, 'a_heartbeat_goes_with_its_member');
 SELECT * FROM finish();
 ROLLBACK;

@@ -23,7 +23,7 @@ LANGUAGE sql AS $$
 $$;
 CREATE FUNCTION pg_temp.grow_older(_bucket text, _age interval) RETURNS void
 LANGUAGE sql AS $$
-  UPDATE kv_upkeep SET expires_at = expires_at - _age WHERE bucket_id = (SELECT b.bucket_id FROM kv_buckets b WHERE b.name = _bucket);
+  UPDATE kv_cleaner_states SET expires_at = expires_at - _age WHERE bucket_id = (SELECT b.bucket_id FROM kv_buckets b WHERE b.name = _bucket);
   UPDATE kv_entries SET created_at = created_at - _age WHERE bucket_id = (SELECT b.bucket_id FROM kv_buckets b WHERE b.name = _bucket)
 $$;
 
@@ -102,7 +102,7 @@ SELECT is((SELECT (t.done, t.more)::text FROM trim_buckets() t), '(0,f)', 'then_
 SELECT delete_bucket('trim') \g /dev/null
 SELECT is((SELECT (t.done, t.more)::text FROM trim_buckets() t), '(4,t)', 'a_deleted_bucket_goes_in_steps');
 SELECT count(*) FROM trim_buckets() \g /dev/null
-SELECT is((SELECT count(*) FROM kv_upkeep), 2::bigint, 'and_leaves_nothing');
+SELECT is((SELECT count(*) FROM kv_cleaner_states), 2::bigint, 'and_leaves_nothing');
 
 SELECT create_bucket('short', 3, ttl => '1 hour') \g /dev/null
 SELECT pg_temp.change('short', '{a,b}', '{1,1}') \g /dev/null
@@ -128,7 +128,7 @@ SELECT pg_temp.grow_older('again', '61 minutes') \g /dev/null
 DO 'BEGIN FOR i IN 1 .. 10 LOOP PERFORM expire_buckets(); END LOOP; END';
 SELECT is(pg_temp.stored('again'), '1504 0 last, 1505 1 last', 'keys_that_had_a_value_between_are_forgotten_too');
 SELECT is((SELECT (e.done, e.more)::text FROM expire_buckets() e), '(0,f)', 'then_there_is_nothing_to_do_again');
-SELECT is((SELECT count(*) FROM kv_upkeep u WHERE u.expires_at <= now()),
+SELECT is((SELECT count(*) FROM kv_cleaner_states u WHERE u.expires_at <= now()),
           0::bigint, 'and_nobody_looks_before_there_is');
 SELECT create_bucket('history', 5), pg_temp.change('history', '{k,k,l}', '{1,"",1}', '{0,1,0}') \g /dev/null
 SELECT pg_temp.grow_older('history', '1 year') \g /dev/null

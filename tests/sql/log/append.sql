@@ -84,8 +84,5 @@ SELECT is((SELECT (b.event_ids, b.payload_digests)::text
             WHERE b.log_id = (SELECT log_id FROM topic_definition('t'))
               AND b.partition = 0 AND b.base_offset = 13),
           (ARRAY['id1', NULL], ARRAY[NULL, 'd2'])::text, 'event_ids_and_digests_are_stored');
-SELECT throws_ok($$INSERT INTO record_batches (log_id, base_offset, last_offset, appended_at, partition, record_count,
-  byte_count, kind, idempotent, payloads) VALUES (1, 99, 99, now(), 0, 1, 1, 0, false, '{x}')$$, '40001', NULL,
-          'a_function_with_the_old_lock_keys_has_to_begin_again');
 SELECT * FROM finish();
 ROLLBACK;

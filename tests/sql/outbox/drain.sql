@@ -5,7 +5,7 @@ BEGIN;
 SELECT no_plan();
 SELECT count(*) FROM pg_temp.create_topic('t', 2) \g /dev/null
 SELECT count(*) FROM pg_temp.create_topic('u', 1) \g /dev/null
-UPDATE staging_progress SET (server_started_at, position) = (pg_postmaster_start_time(), 9223372036854775807);
+UPDATE outbox_progress SET (server_started_at, position) = (pg_postmaster_start_time(), 9223372036854775807);
 
 SELECT publish('t', n, repeat('x', 1000) || n, n % 2) FROM generate_series(1, 1000) n \g /dev/null
 SELECT is((SELECT string_agg(format('%s:%s %s %s', d.partition, d.end_offset, d.record_count, d.more), '; '
@@ -40,25 +40,25 @@ SELECT is((SELECT string_agg(format('%s +%s -%s', d.topic, d.record_count, d.dro
              FROM drain_staged_records() d WHERE d.log_id IS NOT NULL),
           't +1 -0, u +0 -1, u +1 -0', 'records_published_before_a_truncation_are_dropped_and_counted');
 SELECT is(pg_temp.contents('u'), '0:9', 'and_what_came_after_it_is_kept');
-SELECT is((SELECT count(*) FROM staged_records), 0::bigint, 'nothing_stays_behind');
+SELECT is((SELECT count(*) FROM outbox_records), 0::bigint, 'nothing_stays_behind');
 
 -- After a restore, the stored transaction ids belong to another history, even if the system identifier is the same.
 CREATE FUNCTION pg_temp.stage_foreign(_first int) RETURNS void LANGUAGE sql AS $$
   SELECT pgcursus.publish('u', n, n) FROM generate_series(_first, _first + 1) n;
-  UPDATE pgcursus.staged_records SET xid = CASE id % 2 WHEN 0 THEN '3' ELSE '9000000000' END::xid8;
-  UPDATE pgcursus.staging_progress
+  UPDATE pgcursus.outbox_records SET xid = CASE id % 2 WHEN 0 THEN '3' ELSE '9000000000' END::xid8;
+  UPDATE pgcursus.outbox_progress
      SET (system_id, server_started_at, seen, position) =
          (SELECT system_identifier, pg_postmaster_start_time(), pg_current_snapshot(), 9223372036854775807
             FROM pg_control_system());
 $$;
 SELECT pg_temp.stage_foreign(10) \g /dev/null
-UPDATE staging_progress SET server_started_at = server_started_at - interval '1 day';
+UPDATE outbox_progress SET server_started_at = server_started_at - interval '1 day';
 SELECT is(pg_temp.drain(), 2::bigint, 'a_snapshot_from_before_the_server_started_is_not_used');
 SELECT pg_temp.stage_foreign(12) \g /dev/null
-UPDATE staging_progress SET seen = '8000000000:8000000000:';
+UPDATE outbox_progress SET seen = '8000000000:8000000000:';
 SELECT is(pg_temp.drain(), 2::bigint, 'a_snapshot_from_the_future_is_not_used');
 SELECT pg_temp.stage_foreign(14) \g /dev/null
-UPDATE staged_records SET staged_at = now() - interval '1 hour';
+UPDATE outbox_records SET staged_at = now() - interval '1 hour';
 SELECT ok(c.was_missed AND c.delay_us >= 3600e6, 'the_check_finds_records_that_were_loaded_behind_the_position')
   FROM check_staged_records() c;
 SELECT is(pg_temp.drain(), 2::bigint, 'and_the_drain_then_moves_them');

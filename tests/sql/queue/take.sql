@@ -63,7 +63,7 @@ SELECT pg_temp.expire(), pg_temp.got('x', 1), pg_temp.expire(), pg_temp.got('x',
 SELECT is(pg_temp.got('x', 1), '5:f:3', 'five_times_is_enough');
 SELECT reject(VARIADIC pg_temp.receipts('eve', 6)) \g /dev/null
 SELECT is((SELECT string_agg(convert_from(s.payload, 'UTF8') || headers_of(s.headers)::text, ' ' ORDER BY s.id)
-             FROM staged_records s JOIN topic_definitions t USING (log_id) WHERE t.name = 't.dlq'),
+             FROM outbox_records s JOIN topic_definitions t USING (log_id) WHERE t.name = 't.dlq'),
           'c{"delivery-count": "5"} g{"delivery-count": "1"}', 'what_was_given_up_or_rejected_is_copied');
 SELECT is((SELECT (partition_count, retention_hours)::text FROM topic_definition('t.dlq')), '(1,168)', 'to_a_topic_made_for_it');
 SELECT create_topic('closed', 1, '{"auth_policy": "acl", "read_acl": ["ann"], "write_acl": ["bob"]}'::jsonb),
@@ -118,10 +118,10 @@ SELECT take('many', 'other', 9999), pg_temp.expire() \g /dev/null
 UPDATE queue_deliveries SET delivery_count = 5 WHERE upper(offsets) > 1000;
 SELECT pg_temp.append('other', '{new}') \g /dev/null
 SELECT is(pg_temp.got('ann', 1, 'many', 'other'), '1508:new:1', 'what_is_given_up_stands_in_nobodys_way');
-SELECT is((SELECT count(*) FROM staged_records JOIN topic_definitions t USING (log_id) WHERE t.name = 'other.dlq'), 1000::bigint,
+SELECT is((SELECT count(*) FROM outbox_records JOIN topic_definitions t USING (log_id) WHERE t.name = 'other.dlq'), 1000::bigint,
           'in_steps');
 SELECT pg_temp.got('ann', 1, 'many', 'other') \g /dev/null
-SELECT is((SELECT count(DISTINCT payload) FROM staged_records JOIN topic_definitions t USING (log_id) WHERE t.name = 'other.dlq'),
+SELECT is((SELECT count(DISTINCT payload) FROM outbox_records JOIN topic_definitions t USING (log_id) WHERE t.name = 'other.dlq'),
           1506::bigint, 'until_all_are_copied');
 SELECT remove_group('many') \g /dev/null
 

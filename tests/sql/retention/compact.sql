@@ -153,11 +153,11 @@ SELECT pg_temp.close('g') \g /dev/null
 SELECT is(pg_temp.compacted(0.01, 900), '1 2 4', 'what_was_deleted_goes');
 SELECT is(pg_temp.compacted(0.001, 900), '0 0 0', 'that_it_was_is_kept');
 UPDATE latest_keys SET deleted_at = deleted_at - interval '61 minutes';
-UPDATE log_upkeep SET deleted_since = deleted_since - interval '61 minutes';
+UPDATE cleaner_states SET deleted_since = deleted_since - interval '61 minutes';
 SELECT is(pg_temp.compacted(1, 900), '0 0 0', 'for_that_alone_no_pass_runs_at_once');
-UPDATE log_upkeep SET deleted_since = deleted_since - interval '61 minutes';
+UPDATE cleaner_states SET deleted_since = deleted_since - interval '61 minutes';
 SELECT is(pg_temp.compacted(1, 900), '1 2 2', 'but_after_twice_the_time');
-SELECT is((SELECT (u.keyed_bytes, u.latest_bytes, u.deleted_since)::text FROM log_upkeep u
+SELECT is((SELECT (u.keyed_bytes, u.latest_bytes, u.deleted_since)::text FROM cleaner_states u
             WHERE u.log_id = (SELECT log_id FROM topic_definition('g'))), '(2,2,)', 'the_sums_are_those_of_what_is_left');
 SELECT is(pg_temp.bounds('g'), '0-6', 'and_the_end_is_where_it_was');
 
@@ -191,7 +191,7 @@ SELECT is((SELECT string_agg(convert_from(r.payload, 'UTF8'), ' ') FROM read('k'
           'to_the_newest_that_was_committed');
 UPDATE topic_definitions SET cleanup_policy = 'delete', retention_bytes = -1 WHERE name = 'k';  -- the checks at the end know other records only
 DELETE FROM latest_keys k WHERE k.log_id = (SELECT log_id FROM topic_definition('k'));
-DELETE FROM log_upkeep u WHERE u.log_id = (SELECT log_id FROM topic_definition('k'));
+DELETE FROM cleaner_states u WHERE u.log_id = (SELECT log_id FROM topic_definition('k'));
 DELETE FROM log_segments s WHERE s.log_id = (SELECT log_id FROM topic_definition('k'));
 
 -- Both policies.
@@ -206,13 +206,13 @@ SELECT pg_temp.keyed('b', '{a=3,a=4}') \g /dev/null
 SELECT pg_temp.close('b') \g /dev/null
 SELECT is(pg_temp.compacted(0.0001, 900), '1 1 2', 'and_it_goes_on');
 SELECT is(pg_temp.shown('b') || ' ' || pg_temp.bounds('b'), '5:a=4 3-7', 'with_what_is_there');
-SELECT is((SELECT (u.keyed_bytes, u.latest_bytes, u.closed_bytes)::text FROM log_upkeep u
+SELECT is((SELECT (u.keyed_bytes, u.latest_bytes, u.closed_bytes)::text FROM cleaner_states u
             WHERE u.log_id = (SELECT log_id FROM topic_definition('b'))), '(2,2,1002)', 'the_sums_are_right');
 SELECT pg_temp.age('b', '9 days') \g /dev/null
 UPDATE log_segments SET last_appended_at = last_appended_at - interval '9 days';
 SELECT pg_temp.retain(_roll_ms => 1) \g /dev/null
 SELECT pg_temp.compacted(0.0001, 900) \g /dev/null
-SELECT is((SELECT (u.keyed_bytes, u.latest_bytes)::text FROM log_upkeep u
+SELECT is((SELECT (u.keyed_bytes, u.latest_bytes)::text FROM cleaner_states u
             WHERE u.log_id = (SELECT log_id FROM topic_definition('b'))), '(0,0)', 'down_to_nothing');
 
 -- Long keys.
@@ -246,7 +246,7 @@ SELECT c.partition, c."offset", c.payload
                r.producer_id
           FROM records r
           JOIN topic_definition('any') t ON t.topic = r.topic
-          JOIN log_upkeep u ON u.log_id = t.log_id AND u.partition = r.partition) c
+          JOIN cleaner_states u ON u.log_id = t.log_id AND u.partition = r.partition) c
  WHERE (c.is_closed AND c.key IS NOT NULL AND c.transaction_state IS NULL AND c.newer_of_key > 1
             AND (c.producer_id IS NULL OR c.newer_of_producer > 1)) IS NOT TRUE;
 SELECT cmp_ok((SELECT count(*) FROM expected), '<', (SELECT count(*) / 2 FROM records WHERE topic = 'any'),
@@ -273,7 +273,7 @@ CREATE FUNCTION pg_temp.faults() RETURNS text LANGUAGE sql AS $$
                              AND b.base_offset >= s.base_offset AND b.base_offset < s.end_offset) b
       WHERE s.byte_count <> b.stored OR b.stored <> b.real),
     (SELECT 'sums of ' || min(u.log_id)
-       FROM log_upkeep u
+       FROM cleaner_states u
       WHERE (u.closed_bytes, u.keyed_bytes, u.latest_bytes) <>
             ((SELECT coalesce(sum(s.byte_count), 0) FROM log_segments s
                WHERE s.log_id = u.log_id AND s.partition = u.partition),
@@ -282,7 +282,7 @@ CREATE FUNCTION pg_temp.faults() RETURNS text LANGUAGE sql AS $$
              (SELECT coalesce(sum(k.byte_count), 0) FROM latest_keys k
                WHERE k.log_id = u.log_id AND k.partition = u.partition))),
     (SELECT 'keyed bytes of ' || min(u.log_id)
-       FROM log_upkeep u
+       FROM cleaner_states u
       WHERE u.keyed_bytes <>
             (SELECT coalesce(sum(coalesce(octet_length(r.payload), 0) + octet_length(r.key)), 0)
                FROM record_rows r
@@ -294,7 +294,7 @@ CREATE FUNCTION pg_temp.faults() RETURNS text LANGUAGE sql AS $$
        FULL JOIN (SELECT r.log_id, r.partition, short_key(r.key) AS record_key, max(r."offset") AS record_offset
                     FROM record_rows r
                     JOIN partition_states p USING (log_id, partition)
-                    JOIN log_upkeep u USING (log_id, partition)
+                    JOIN cleaner_states u USING (log_id, partition)
                    WHERE r."offset" >= p.earliest_offset AND r."offset" < u.indexed_offset AND r.key IS NOT NULL
                      AND r.transaction_state IS NULL
                    GROUP BY 1, 2, 3) n USING (log_id, partition, record_key, record_offset)
@@ -306,7 +306,7 @@ CREATE FUNCTION pg_temp.faults() RETURNS text LANGUAGE sql AS $$
                          max(r."offset") AS record_offset
                     FROM record_rows r
                     JOIN partition_states p USING (log_id, partition)
-                    JOIN log_upkeep u USING (log_id, partition)
+                    JOIN cleaner_states u USING (log_id, partition)
                    WHERE r."offset" >= p.earliest_offset AND r."offset" < u.indexed_offset
                      AND r.producer_id IS NOT NULL AND NOT r.is_control
                    GROUP BY 1, 2, 3) n USING (log_id, partition, producer_key, record_offset)

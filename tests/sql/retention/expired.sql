@@ -4,7 +4,7 @@ BEGIN;
 \ir ../retention_helpers.sql
 SELECT no_plan();
 
-UPDATE batch_slices SET opened_at = clock_timestamp() WHERE state = 'newest';
+UPDATE storage_tables SET opened_at = clock_timestamp() WHERE state = 'newest';
 SELECT pg_temp.make('t'), (SELECT count(*) FROM pg_temp.create_topic('e', 1, _event_sourcing => true)) \g /dev/null
 SELECT publish_now('t', 'k', 'expired') FROM generate_series(1, 3) \g /dev/null
 SELECT append_stream('e', 'k', 1, 'T', 'expired') \g /dev/null
@@ -22,7 +22,7 @@ SELECT is((SELECT f.payloads FROM fetch_batches((SELECT log_id FROM topic_defini
 SELECT is((SELECT json_array_length(s.records) FROM show_records('t', 0, '0', NULL, false, 9, NULL, NULL, 99) s), 1, 'the_console');
 SELECT is((SELECT array_agg(r."offset") FROM take('released', 't', 9) r), '{3}', 'the_redelivery_of_a_queue');
 SELECT reject(:'receipt') \g /dev/null
-SELECT is((SELECT count(*) FROM staged_records), 0::bigint, 'dead_letters');
+SELECT is((SELECT count(*) FROM outbox_records), 0::bigint, 'dead_letters');
 SELECT is((SELECT count(*) FROM read_stream('e', 'k')), 0::bigint, 'read_stream');
 SELECT is((SELECT (s.version, s.last_event_at)::text FROM streams s), '(1,)', 'the_view_streams');
 SELECT * FROM finish();

@@ -38,7 +38,7 @@ SELECT pg_temp.compacted(1, 200) \g /dev/null
 SELECT is(pg_temp.segments('s'), '0-2:101 2-4:101 4-6:101 6-8:101 8-10:101 10+101', 'segments_before');
 SELECT pg_temp.trimmed('s', 5) \g /dev/null
 SELECT is(pg_temp.segments('s'), '5-6:50 6-8:101 8-10:101 10+101', 'a_segment_is_cut');
-SELECT is((SELECT (u.closed_bytes, u.latest_bytes)::text FROM log_upkeep u
+SELECT is((SELECT (u.closed_bytes, u.latest_bytes)::text FROM cleaner_states u
             WHERE u.log_id = (SELECT log_id FROM topic_definition('s'))), '(252,305)', 'the_sums_go_with_it');
 SELECT pg_temp.trimmed('s', 11) \g /dev/null
 SELECT is(pg_temp.segments('s'), '-: 11+51', 'also_the_active_one');

@@ -11,6 +11,10 @@ SELECT is((SELECT array_agg(c.relname::text) FROM pg_class c
               AND NOT EXISTS (SELECT FROM pg_depend d  -- what belongs to a column, or is a part of another table
                                WHERE d.objid = c.oid AND d.deptype IN ('a', 'i') AND d.refclassid = 'pg_class'::regclass)),
           NULL, 'relations_without_a_comment');
+SELECT is((SELECT array_agg(a.attrelid::regclass || '.' || a.attname) FROM pg_class c
+             JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND a.attislocal AND NOT a.attisdropped
+            WHERE c.relnamespace = 'pgcursus'::regnamespace AND c.relkind = 'r'
+              AND col_description(c.oid, a.attnum) IS NULL), NULL, 'table_columns_without_a_comment');
 SELECT is((SELECT array_agg(t.typname::text) FROM pg_type t JOIN pg_class c ON c.oid = t.typrelid
             WHERE c.relnamespace = 'pgcursus'::regnamespace AND c.relkind = 'c'
               AND obj_description(t.oid, 'pg_type') IS NULL), NULL, 'types_without_a_comment');

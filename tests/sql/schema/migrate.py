@@ -4,7 +4,7 @@
 import subprocess
 import sys
 
-from sessions import DAEMON, ROOT, Session, create_topic, database, equal, finish, ok, psql
+from sessions import DAEMON, Session, create_topic, database, equal, finish, ok, psql
 
 SNAPSHOT = (
     "SELECT md5(string_agg(t::text, ',' ORDER BY t::text)) FROM (SELECT version::text, checksum, applied_at"
@@ -241,71 +241,51 @@ equal(
     "another_mends_them_and_leaves_an_administrator_s_own_grants",
 )
 
+
+def apply_script(uri):
+    command = ["psql", "-X", "-q", "-1", "-v", "ON_ERROR_STOP=1", "-f", "-", uri]
+    return subprocess.run(command, input=script, text=True, capture_output=True, timeout=90)
+
+
+def dump_of(uri):
+    dump = subprocess.run(["pg_dump", uri], capture_output=True, text=True, check=True, timeout=60).stdout
+    return [line for line in dump.splitlines() if "restrict " not in line]  # \restrict has a random key
+
+
 # The same as a script, for those who apply it themselves: on an empty database and on an earlier version.
 script = subprocess.run([DAEMON, "migrate", "--print"], capture_output=True, text=True, check=True, timeout=60).stdout
 by_hand = fresh("by_hand")
 for what in "installs", "and_changes_nothing_the_second_time":
-    done = subprocess.run(
-        ["psql", "-X", "-q", "-1", "-v", "ON_ERROR_STOP=1", "-f", "-", by_hand],
-        input=script,
-        text=True,
-        capture_output=True,
-        timeout=90,
-    )
+    done = apply_script(by_hand)
     ok(done.returncode == 0 and not done.stdout, f"a_printed_schema_{what}", done.stdout, done.stderr)
 before = psql(SNAPSHOT, by_hand)
 status, output = migrate(by_hand)
 equal((status, psql(SNAPSHOT, by_hand)), (0, before), "the_migrator_finds_nothing_to_do")
 
-# An outbox with one trigger an event and a role that may call publish() alone, as there were before version 50.
-early = fresh("early")
-migrate(early)
+# A development database from before the baseline.
+uri = fresh("before_baseline")
 psql(
-    create_topic("t0", "_partitions => 1")
-    + """;
-    CREATE TABLE "it's" ("größe 0" int PRIMARY KEY);
-    CREATE TRIGGER renamed AFTER INSERT ON "it's" REFERENCING NEW TABLE AS changed_rows
-      EXECUTE FUNCTION pgcursus.publish_rows('t0', 'größe 0', '', '');
-    CREATE TRIGGER also_renamed AFTER DELETE ON "it's" REFERENCING OLD TABLE AS changed_rows
-      EXECUTE FUNCTION pgcursus.publish_rows('t0', 'größe 0', '', '');
-    CREATE TABLE parts (id int PRIMARY KEY, v text) PARTITION BY LIST (id);
-    CREATE TABLE part PARTITION OF parts DEFAULT;
-    CREATE TRIGGER old AFTER INSERT ON parts REFERENCING NEW TABLE AS changed_rows
-      EXECUTE FUNCTION pgcursus.publish_rows('t0', 'id', 'v', '');
-    CREATE TRIGGER old AFTER INSERT ON part REFERENCING NEW TABLE AS changed_rows
-      EXECUTE FUNCTION pgcursus.publish_rows('t0', 'id', 'v', '');
-    CREATE TABLE broken (id int);
-    CREATE TRIGGER old AFTER INSERT ON broken REFERENCING NEW TABLE AS changed_rows
-      EXECUTE FUNCTION pgcursus.publish_rows('t0', 'since renamed', '', '');
-    CREATE VIEW obstacle AS SELECT 1;
-    CREATE TRIGGER pgcursus_insert_x AFTER INSERT ON obstacle EXECUTE FUNCTION pgcursus.publish_rows();
-    DROP FUNCTION pgcursus.collect_rows;
-    CREATE ROLE publisher;
-    GRANT USAGE ON SCHEMA pgcursus TO publisher;
-    GRANT EXECUTE ON FUNCTION pgcursus.publish(text, anycompatible, text, int, text, text, timestamptz, jsonb, text) TO publisher;
-    SET ROLE pgcursus_owner;
-    DELETE FROM pgcursus.schema_files;"""
-    + (ROOT / "sql/migrations/0050_callers_types.sql").read_text()
-    + "DO $$"
-    + (ROOT / "sql/migrations/0059_outbox.sql").read_text().partition("DO $$")[2],
-    early,
+    "CREATE SCHEMA pgcursus; CREATE TABLE pgcursus.schema_files (name text, checksum text);"
+    "CREATE TABLE pgcursus.schema_migrations (version int, name text, checksum text);"
+    "INSERT INTO pgcursus.schema_migrations"
+    " VALUES (1, 'migrations/0001_schema_history.sql', 'x'), (63, 'migrations/0063_first_epoch.sql', 'x')",
+    uri,
 )
-migrate(early)
-psql(
-    """INSERT INTO "it's" VALUES (7); TRUNCATE "it's"; ALTER TABLE parts RENAME v TO w; INSERT INTO part VALUES (9, 'w');
-        SET ROLE publisher; SELECT pgcursus.publish('t0', 8, 'x')""",
-    early,
-)
-equal(
-    psql("SELECT pgcursus.text_of(key), pgcursus.text_of(payload) FROM pgcursus.staged_records ORDER BY id", early),
-    '7|{"größe 0": 7}\n7|\n9|w\n8|x',
-    "earlier_outboxes_and_grants_go_on_working",
-)
-with Session(early) as curious:
+before = dump_of(uri)
+status, output = migrate(uri)
+ok(status != 0 and "before the schema baseline" in output, "a_database_from_before_the_baseline_is_rejected", output)
+done = apply_script(uri)
+ok(done.returncode != 0 and "before the schema baseline" in done.stderr, "also_by_the_script", done.stderr)
+equal(dump_of(uri), before, "and_is_left_unchanged")
+
+uri = fresh("plans")
+migrate(uri)
+psql(create_topic("t0") + "; CREATE TABLE orders (id int PRIMARY KEY); SELECT pgcursus.outbox('orders', 't0')", uri)
+with Session(uri) as curious:
     told = curious.run(
         """SET client_min_messages = log; SET debug_print_plan = on; SET debug_pretty_print = off;
                           \\set VERBOSITY default
-                          INSERT INTO "it's" VALUES (123456)"""
+                          INSERT INTO orders VALUES (123456)"""
     )
     ok("PLANNEDSTMT" in told and "49 50 51 52 53 54" not in " ".join(told.split()), "an_outbox_shows_no_rows_in_plans")
 

@@ -63,7 +63,7 @@ SELECT throws_ok(format('SELECT pg_temp.end(%L, NULL, 3)', :'id'), '55P03', 'too
 SELECT count(*) FROM truncate_topic('u', NULL) \g /dev/null
 SELECT is(pg_temp.end(:'id'), 'refused a topic was emptied or deleted after it was written to', 'topics_must_be_what_they_were');
 SELECT is(pg_temp.end(:'id'), 'refused a topic was emptied or deleted after it was written to', 'which_is_the_end');
-SELECT is((SELECT count(*) FROM cross_writes), 0::bigint, 'and_leaves_nothing');
+SELECT is((SELECT count(*) FROM srwv_transaction_writes), 0::bigint, 'and_leaves_nothing');
 SELECT pg_temp.start() AS id \gset
 SELECT is(pg_temp.end(:'id', 'not allowed'), 'refused not allowed', 'the_node_may_say_no');
 
@@ -74,8 +74,8 @@ SELECT forget_cross_transactions() \g /dev/null
 SELECT is(pg_temp.end(:'id'), 'timed_out', 'for_some_time');
 SELECT pg_temp.start() AS id \gset
 SELECT pg_temp.add(:'id', 't', 0, 'a') \g /dev/null
-UPDATE cross_transactions SET deadline = now() - interval '2 minutes';
-SELECT is(forget_cross_transactions()::text, format('(%s,f)', 1 + (SELECT count(*) FROM cross_transactions)), 'then_it_is_forgotten');
+UPDATE srwv_transactions SET deadline = now() - interval '2 minutes';
+SELECT is(forget_cross_transactions()::text, format('(%s,f)', 1 + (SELECT count(*) FROM srwv_transactions)), 'then_it_is_forgotten');
 SELECT is(pg_temp.end(:'id'), '', 'with_its_writes');
 SELECT * FROM finish();
 ROLLBACK;

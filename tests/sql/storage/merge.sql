@@ -45,16 +45,11 @@ SELECT r.topic, r."offset", to_jsonb(r) - 'batch_offset' AS record, time_of_reco
 SET jit = off;
 CREATE TEMP TABLE before AS TABLE pg_temp.seen;
 
-SELECT register_listening_node('older', 'older:9000');
-SELECT count(*) AS beside_older FROM merge_batches(ARRAY(
-  SELECT b FROM record_batches b JOIN topic_definition('plain') t USING (log_id) ORDER BY b.base_offset)) \gset
-SELECT register_listening_node('older', 'older:9000', true);
 SELECT open_slice(0);
-UPDATE batch_slices SET state = 'leaving' WHERE slice = 1;
-DO $$ BEGIN LOOP PERFORM move_batches(s) FROM batch_slices s WHERE s.state = 'leaving'; EXIT WHEN NOT FOUND; END LOOP; END $$;
+UPDATE storage_tables SET state = 'leaving' WHERE slice = 1;
+DO $$ BEGIN LOOP PERFORM move_batches(s) FROM storage_tables s WHERE s.state = 'leaving'; EXIT WHEN NOT FOUND; END LOOP; END $$;
 \o
 
-SELECT is(:beside_older, 6, 'nothing_is_merged_while_a_node_of_an_earlier_release_serves');
 SELECT is(pg_temp.batches('plain'), '0-6:7 7-9:3', 'rows_with_times_of_their_own_are_merged_and_those_without');
 SELECT is(pg_temp.batches('numbered'), '0-5:6 6-7:2 8-11:4', 'an_idempotent_row_has_one_producer_and_epoch');
 SELECT is(pg_temp.batches('mixed'), '0-1:2 2-2:1 3-3:1 4-4:1 5-5:1 6-6:1', 'large_rows_and_transactions_stay');

@@ -22,12 +22,12 @@ END
 $$;
 -- What is due within a day is due now.
 CREATE FUNCTION pg_temp.later() RETURNS void LANGUAGE sql AS $$
-  UPDATE batch_slices s
+  UPDATE storage_tables s
      SET (due_at, needed_since) = (s.due_at - interval '1 day', s.needed_since - interval '1 day')
    WHERE s.due_at < 'infinity'
 $$;
 CREATE FUNCTION pg_temp.slices() RETURNS text LANGUAGE sql AS $$
-  SELECT string_agg(s.slice || ' ' || s.state, ', ' ORDER BY s.slice) FROM batch_slices s WHERE s.state <> 'empty'
+  SELECT string_agg(s.slice || ' ' || s.state, ', ' ORDER BY s.slice) FROM storage_tables s WHERE s.state <> 'empty'
 $$;
 -- Where the rows of a topic are, in the order of their offsets.
 CREATE FUNCTION pg_temp.places(_topic text) RETURNS text LANGUAGE sql AS $$
@@ -82,14 +82,14 @@ SELECT is(pg_temp.outcome(pg_temp.append('short', '{x}', 0, 'p', 1, 3)), 'duplic
 SELECT is(pg_temp.outcome(pg_temp.append('short', '{x}', 0, 'p', 1, 5)), 'gap, expected 4 got 5', 'all_of_them');
 SELECT is(pg_temp.outcome(pg_temp.append('short', '{x}', 0, 'p', 1, 4)), 'appended 3-3', 'which_go_on');
 
-UPDATE batch_slices SET (state, due_at) = ('released', CASE slice WHEN 7 THEN now() ELSE now() + '1 hour' END) WHERE slice >= 7;
+UPDATE storage_tables SET (state, due_at) = ('released', CASE slice WHEN 7 THEN now() ELSE now() + '1 hour' END) WHERE slice >= 7;
 SELECT recycle_slices(1000000, 0, 168, -1, 10, 604800000) \g /dev/null
 SELECT is(pg_temp.slices(), '1 newest', 'one_step_truncates_every_released_slice');
 
 -- The clock steps back by a year while a slice is waiting for its next check.
 SELECT pg_temp.append('long', ARRAY[repeat('c', 100000)]), pg_temp.recycled(), pg_temp.recycled(1000000) \g /dev/null
 SELECT is(pg_temp.slices(), '1 closed, 2 newest', 'a_slice_is_waiting');
-UPDATE batch_slices s SET (opened_at, closed_at, due_at, needed_since) =
+UPDATE storage_tables s SET (opened_at, closed_at, due_at, needed_since) =
   (s.opened_at + '1 year', s.closed_at + '1 year', s.due_at + '1 year', s.needed_since + '1 year');
 SELECT pg_temp.retained(_hours => 0, _roll_ms => 0), pg_temp.recycled(1000000) \g /dev/null
 SELECT is(pg_temp.slices(), '2 newest', 'a_clock_that_steps_back_does_not_keep_it');

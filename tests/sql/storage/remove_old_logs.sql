@@ -29,7 +29,7 @@ INSERT INTO latest_producers
 SELECT l, 2, 1, n, convert_to('p' || n, 'UTF8') FROM unnest(ARRAY[:old, :kept]) l, generate_series(1, 600) n;
 INSERT INTO log_segments (log_id, partition, base_offset, end_offset, byte_count, last_appended_at)
 SELECT l, p, n, n + 1, 1, now() FROM unnest(ARRAY[:old, :kept]) l, generate_series(0, 2) p, generate_series(1, 600) n;
-INSERT INTO log_upkeep (log_id, partition, active_base, measured_offset, removed_offset)
+INSERT INTO cleaner_states (log_id, partition, active_base, measured_offset, removed_offset)
 SELECT l, p, 0, 0, 0 FROM unnest(ARRAY[:old, :kept]) l, generate_series(0, 2) p;
 INSERT INTO stream_snapshots
 SELECT l, convert_to('k' || n, 'UTF8'), n, decode(repeat('00', 300000), 'hex')
@@ -46,7 +46,7 @@ CREATE FUNCTION pg_temp.rows_of(_log_id bigint) RETURNS text LANGUAGE sql AS $$
     (SELECT count(*) FROM latest_keys k WHERE k.log_id = _log_id),
     (SELECT count(*) FROM latest_producers l WHERE l.log_id = _log_id),
     (SELECT count(*) FROM log_segments s WHERE s.log_id = _log_id),
-    (SELECT count(*) FROM log_upkeep u WHERE u.log_id = _log_id))
+    (SELECT count(*) FROM cleaner_states u WHERE u.log_id = _log_id))
 $$;
 SELECT is(pg_temp.rows_of(:old), '2100 1800 1202 32 3 1200 600 1800 3', 'the_old_log_has_rows_everywhere');
 

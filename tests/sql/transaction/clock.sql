@@ -7,7 +7,7 @@ SELECT count(*) FROM pg_temp.create_topic('t', 3) \g /dev/null
 
 CREATE FUNCTION pg_temp.step_back(_by interval) RETURNS void LANGUAGE sql AS $$
   UPDATE transaction_states SET begun_at = begun_at + _by, changed_at = changed_at + _by, deadline = deadline + _by;
-  UPDATE transaction_cleanup SET looked_at = looked_at + _by, deadline_floor = now() + _by;
+  UPDATE transaction_cleanup SET checked_at = checked_at + _by;
   UPDATE group_definitions SET emptied_at = emptied_at + _by;
 $$;
 CREATE FUNCTION pg_temp.opened(_id text, _timeout_ms bigint) RETURNS void LANGUAGE plpgsql AS $$
@@ -47,13 +47,13 @@ SELECT is((SELECT done FROM expire_groups(60000)), 1::bigint, 'then_the_group_ex
 -- Cross-topic transactions.
 SELECT begin_cross_transaction(NULL, 60000) AS large \gset
 SELECT count(add_cross_write(:'large', t.log_id, 0, NULL, 'x', 10000, 10000)) FROM topic_definitions t, generate_series(1, 1001) \g /dev/null
-UPDATE cross_transactions SET deadline = deadline - interval '1 hour';
+UPDATE srwv_transactions SET deadline = deadline - interval '1 hour';
 SELECT is(forget_cross_transactions()::text, '(1000,t)', 'the_writes_of_a_late_one_are_removed_in_steps');
-UPDATE cross_transactions SET deadline = deadline + interval '1 hour';
+UPDATE srwv_transactions SET deadline = deadline + interval '1 hour';
 SELECT is((commit_cross_transaction(:'large', NULL, 1)).state, 'timed_out', 'the_rest_cannot_be_committed_after_a_step_back');
 SELECT begin_cross_transaction(NULL, -1) AS late \gset
 SELECT is((add_cross_write(:'late', 1, 0, NULL, 'x', 10, 10)).state, 'timed_out', 'a_write_is_rejected_as_late');
-UPDATE cross_transactions SET deadline = deadline + interval '1 hour';
+UPDATE srwv_transactions SET deadline = deadline + interval '1 hour';
 SELECT is((commit_cross_transaction(:'late', NULL, 1)).state, 'timed_out', 'its_transaction_stays_timed_out_after_a_step_back');
 
 -- Queue leases.

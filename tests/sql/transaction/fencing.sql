@@ -7,9 +7,9 @@ SELECT count(*) FROM pg_temp.create_topic('t', 4) \g /dev/null
 
 -- Each helper is one request of a client that holds a producer id and an epoch. It returns the outcome or the refusal.
 CREATE TYPE pg_temp.client AS (id text, producer bigint, epoch bigint);
-CREATE FUNCTION pg_temp.ask(_call text) RETURNS transaction_answer LANGUAGE plpgsql AS $$
+CREATE FUNCTION pg_temp.ask(_call text) RETURNS transaction_result LANGUAGE plpgsql AS $$
 DECLARE
-  _answer transaction_answer;
+  _answer transaction_result;
 BEGIN
   EXECUTE 'SELECT * FROM ' || _call INTO _answer;
   RETURN _answer;
@@ -19,18 +19,18 @@ EXCEPTION WHEN SQLSTATE 'PC001' THEN
 END
 $$;
 -- One marker a commit, so that every end takes several steps.
-CREATE FUNCTION pg_temp.init_step(_c pg_temp.client) RETURNS transaction_answer LANGUAGE sql AS $$
+CREATE FUNCTION pg_temp.init_step(_c pg_temp.client) RETURNS transaction_result LANGUAGE sql AS $$
   SELECT pg_temp.ask(format('begin_session(%L, %L, %L, 60000, 1000, 1)', _c.id, _c.producer, _c.epoch))
 $$;
 CREATE FUNCTION pg_temp.end_step(_c pg_temp.client, _commit boolean, _version int DEFAULT 2)
-RETURNS transaction_answer LANGUAGE sql AS $$
+RETURNS transaction_result LANGUAGE sql AS $$
   SELECT pg_temp.ask(format('%s(%L, %s, %s, %L, NULL, 1)', (ARRAY['end_session_transaction', 'end_session'])[_version],
                             _c.id, _c.producer, _c.epoch, _commit))
 $$;
-CREATE FUNCTION pg_temp.said(_a transaction_answer) RETURNS text LANGUAGE sql AS $$
+CREATE FUNCTION pg_temp.said(_a transaction_result) RETURNS text LANGUAGE sql AS $$
   SELECT coalesce(_a.refusal, CASE WHEN _a.more THEN 'more' END, _a.state)
 $$;
-CREATE FUNCTION pg_temp.next(_id text, _a transaction_answer) RETURNS pg_temp.client LANGUAGE sql AS $$
+CREATE FUNCTION pg_temp.next(_id text, _a transaction_result) RETURNS pg_temp.client LANGUAGE sql AS $$
   SELECT _id, _a.producer_id::bigint, _a.producer_epoch
 $$;
 CREATE FUNCTION pg_temp.start(_id text) RETURNS pg_temp.client LANGUAGE sql AS $$

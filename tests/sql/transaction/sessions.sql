@@ -5,7 +5,7 @@ BEGIN;
 SELECT no_plan();
 SELECT pg_temp.create_topic(t, n) FROM (VALUES ('t', 1), ('u', 1)) AS v (t, n) \g /dev/null
 
-CREATE FUNCTION pg_temp.said(_answer transaction_answer) RETURNS text LANGUAGE sql AS $$
+CREATE FUNCTION pg_temp.said(_answer transaction_result) RETURNS text LANGUAGE sql AS $$
   SELECT coalesce((_answer).refusal, concat_ws(' ', CASE WHEN (_answer).more THEN 'more' END, (_answer).state,
                                                (_answer).producer_epoch, (_answer).offsets))
 $$;

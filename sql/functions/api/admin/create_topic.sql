@@ -29,7 +29,6 @@ BEGIN
   IF if_not_exists AND EXISTS (SELECT FROM topic_definitions t WHERE t.name = create_topic.topic) THEN
     RETURN false;
   END IF;
-  PERFORM set_config('pgcursus.knows_refusals', 'on', true);  -- as refusal_for_session() wants it
   PERFORM save_topic(topic, true, settings || jsonb_build_object('partitions', partitions), 3, 'delete', _most, _most, _most);
   RETURN true;
 EXCEPTION WHEN SQLSTATE 'PC001' THEN

@@ -4,7 +4,7 @@
 -- Returns:   the partition and offset of each record, in array order. They are final when the caller commits.
 -- Example:   SELECT * FROM pgcursus.publish_batch_now('orders', keys => ARRAY[7, 8], payloads => ARRAY['{}', '{}']);
 -- Errors:    as publish_now() and publish_batch().
--- Tables:    staged_records, partition_states (locked, above READ COMMITTED), and as append() (written).
+-- Tables:    outbox_records, partition_states (locked, above READ COMMITTED), and as append() (written).
 --
 -- Partitions are locked in the global lock order, so concurrent calls cannot deadlock unless their transactions already
 -- hold other partition locks.

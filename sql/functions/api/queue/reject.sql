@@ -4,7 +4,7 @@
 -- Returns:   nothing. The records are copied to the topic TOPIC.dlq and are not delivered again.
 -- Example:   SELECT pgcursus.reject($1);
 -- Errors:    as acknowledge().
--- Tables:    queue_deliveries, staged_records (written).
+-- Tables:    queue_deliveries, outbox_records (written).
 CREATE OR REPLACE FUNCTION pgcursus.reject(VARIADIC receipts text[])
 RETURNS void
 LANGUAGE sql VOLATILE SECURITY DEFINER

@@ -26,7 +26,7 @@ BEGIN
   END IF;
   FOR _part IN
     SELECT s.partition, count(*)::int AS size, array_agg(s.id ORDER BY s.id) AS ids
-      FROM staged_records s
+      FROM outbox_records s
      WHERE s.id = ANY (_ids)
      GROUP BY s.partition
      ORDER BY s.partition

@@ -2,7 +2,7 @@
 --
 -- Errors:    serialization_failure if rows were removed or the storage tables rotated after the snapshot. The primary
 --            key could not detect reused offsets in either case.
--- Tables:    partition_states, batch_slices (locked, above READ COMMITTED).
+-- Tables:    partition_states, storage_tables (locked, above READ COMMITTED).
 --
 -- The locks prevent removal from the partition until the transaction ends.
 CREATE OR REPLACE FUNCTION pgcursus.check_snapshot(_log_id bigint, _partition int)
@@ -13,7 +13,7 @@ AS $$
 BEGIN
   IF current_setting('transaction_isolation') <> 'read committed' THEN
     PERFORM FROM partition_states p WHERE p.log_id = _log_id AND p.partition = _partition FOR SHARE;
-    PERFORM FROM batch_slices s WHERE s.state = 'newest' FOR SHARE;
+    PERFORM FROM storage_tables s WHERE s.state = 'newest' FOR SHARE;
   END IF;
 END
 $$;

@@ -2,7 +2,7 @@
 --
 -- Returns:   status  NULL on success; rebalancing if the member must rejoin (the heartbeat still counts); or as
 --            peer_refusal().
--- Tables:    group_definitions (read), group_members (locked), member_beats (written).
+-- Tables:    group_definitions (read), group_members (locked), member_heartbeats (written).
 CREATE OR REPLACE FUNCTION pgcursus.peer_beat(
   _group text, _member text, _instance text, _generation bigint, OUT status text, OUT group_id bigint,
   OUT generation bigint)

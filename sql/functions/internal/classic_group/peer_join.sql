@@ -17,14 +17,14 @@ CREATE OR REPLACE FUNCTION pgcursus.peer_join(
   _group text, _member text, _new_member text, _instance text, _client_id text, _client_host text,
   _session_ms int, _rebalance_ms int, _format text, _type text, _protocols text[], _metadata bytea[],
   _topics text[], _needs_id boolean, _skips boolean, _first_wait_ms int)
-RETURNS pgcursus.peer_answer
+RETURNS pgcursus.classic_group_response
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _g        group_definitions := lock_group(_group);
   _m        group_members;
-  _answer   peer_answer;
+  _answer   classic_group_response;
   _replaced text;      -- the previous member ID of a returning static member
   _news     boolean;   -- the member is new or its protocols have changed
 BEGIN

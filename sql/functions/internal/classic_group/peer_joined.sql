@@ -4,12 +4,12 @@
 --            then by join time, because some assignors depend on that order.
 -- Tables:    group_members (read).
 CREATE OR REPLACE FUNCTION pgcursus.peer_joined(_g pgcursus.group_definitions, _m pgcursus.group_members)
-RETURNS pgcursus.peer_answer
+RETURNS pgcursus.classic_group_response
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _answer peer_answer;
+  _answer classic_group_response;
 BEGIN
   _answer.member_id := _m.member_id;
   IF _m.member_id IS NULL THEN

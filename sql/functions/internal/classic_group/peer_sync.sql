@@ -7,14 +7,14 @@
 CREATE OR REPLACE FUNCTION pgcursus.peer_sync(
   _group text, _member text, _instance text, _generation bigint, _type text, _protocol text,
   _members text[], _assignments bytea[])
-RETURNS pgcursus.peer_answer
+RETURNS pgcursus.classic_group_response
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _g      group_definitions := lock_group(_group);
   _m      group_members;
-  _answer peer_answer;
+  _answer classic_group_response;
 BEGIN
   _answer.member_id := _member;
   _answer.status := peer_refusal(_g, _member, _instance, _generation);

@@ -2,7 +2,7 @@
 --
 -- Arguments: _kind     'control' (an event name and its subject) or 'append' (log end offsets);
 --            _payload  less than 8,000 bytes.
--- Tables:    cluster_settings, node_registrations (read).
+-- Tables:    cluster_settings (read).
 CREATE OR REPLACE FUNCTION pgcursus.announce(_kind text, _payload text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -10,9 +10,5 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   PERFORM pg_notify(s.channel || '_' || _kind, _payload) FROM cluster_settings s;
-  -- A node of an earlier release, which does not know the channel.
-  IF EXISTS (SELECT FROM node_registrations n WHERE NOT n.knows_channel AND n.lost_at IS NULL) THEN
-    PERFORM pg_notify('pgcursus_' || _kind, _payload);
-  END IF;
 END
 $$;

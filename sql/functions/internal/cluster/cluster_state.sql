@@ -2,7 +2,7 @@
 --
 -- Returns:   wal_position  the current WAL position in bytes;
 --            leader        the housekeeping leader; NULL if there is none or the owner lacks pg_read_all_stats.
--- Tables:    node_registrations, pg_locks, pg_stat_activity (read).
+-- Tables:    broker_registrations, pg_locks, pg_stat_activity (read).
 CREATE OR REPLACE FUNCTION pgcursus.cluster_state(OUT wal_position bigint, OUT leader text)
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
@@ -11,7 +11,7 @@ AS $$
          (SELECT n.node_id
             FROM pg_locks l
             JOIN pg_stat_activity a ON a.pid = l.pid
-            JOIN node_registrations n ON a.application_name = left('pgcursus ' || n.node_id, 63)
+            JOIN broker_registrations n ON a.application_name = left('pgcursus ' || n.node_id, 63)
            WHERE l.locktype = 'advisory' AND l.classid = 1885823843 AND l.objid = 2
              AND l.objsubid = 2 AND l.granted
              AND l.database = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database())

@@ -5,7 +5,7 @@
 -- Returns:   one row. The epoch is incremented only if the leader changes.
 -- Errors:    PC001 partition_not_found {topic, partition}; leader_election_rejected {topic, partition, broker, reason}
 --            if the broker is unknown or not alive, or the epoch has changed.
--- Tables:    topic_definitions, node_registrations (read), partition_states (written).
+-- Tables:    topic_definitions, broker_registrations (read), partition_states (written).
 CREATE OR REPLACE FUNCTION pgcursus.elect_leader(
   _topic text, _partition int, _broker text, _leader text, _leader_epoch bigint)
 RETURNS TABLE (previous_leader text, leader text, leader_epoch bigint, changed boolean)
@@ -20,7 +20,7 @@ BEGIN
   SELECT p.log_id, log_epoch() + p.leader_epoch AS leader_epoch, n.node_id AS elected INTO _state
     FROM topic_definitions t
     JOIN partition_states p ON p.log_id = t.log_id AND p.partition = _partition
-    LEFT JOIN node_registrations n
+    LEFT JOIN broker_registrations n
       ON n.node_id = p.preferred_node AND n.lock_key = ANY (live_node_keys())
    WHERE t.name = _topic
      FOR UPDATE OF p;
@@ -28,7 +28,7 @@ BEGIN
     PERFORM refuse('partition_not_found', jsonb_build_object('topic', _topic, 'partition', _partition));
   END IF;
   SELECT n.lock_key = ANY (live_node_keys()) INTO _is_alive
-    FROM node_registrations n WHERE n.node_id = _broker;
+    FROM broker_registrations n WHERE n.node_id = _broker;
   IF _is_alive IS NULL THEN
     _reason := 'no such broker is registered';
   ELSIF NOT _is_alive THEN

@@ -1,7 +1,7 @@
 -- note_lost_nodes: housekeeping step that marks dead brokers and deletes them after _expiration_ms.
 --
 -- Returns:   done  the number of rows changed; more  always false.
--- Tables:    node_registrations (written).
+-- Tables:    broker_registrations (written).
 --
 -- A broker that registers again either locks its row first and is seen as alive, or finds it deleted and retries.
 CREATE OR REPLACE FUNCTION pgcursus.note_lost_nodes(_expiration_ms bigint, OUT done bigint, OUT more boolean)
@@ -12,10 +12,10 @@ DECLARE
   _changed bigint;
 BEGIN
   more := false;
-  UPDATE node_registrations n SET lost_at = clock_timestamp()
+  UPDATE broker_registrations n SET lost_at = clock_timestamp()
    WHERE n.lost_at IS NULL AND n.lock_key <> ALL (live_node_keys());
   GET DIAGNOSTICS done = ROW_COUNT;
-  DELETE FROM node_registrations n
+  DELETE FROM broker_registrations n
    WHERE n.lost_at < clock_timestamp() - _expiration_ms * interval '1 millisecond'
      AND n.lock_key <> ALL (live_node_keys());
   GET DIAGNOSTICS _changed = ROW_COUNT;

@@ -9,7 +9,6 @@ LANGUAGE plpgsql STABLE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
-  SELECT s.refusal, s.fields INTO _code, _fields FROM refusal_for_session(_code, _fields) s;
   RAISE EXCEPTION USING ERRCODE = 'PC001', MESSAGE = _code, DETAIL = _fields::text;
 END
 $$;

@@ -5,7 +5,7 @@
 -- Returns:   false when another session holds that node id: the node it belongs to is alive, or its
 --            death has not been noticed yet. Else true; calling again is harmless.
 -- Errors:    none.
--- Tables:    node_registrations (read, written), pg_locks (read).
+-- Tables:    broker_registrations (read, written), pg_locks (read).
 --
 -- The lock is the session's and outlives the transaction. Other nodes are told.
 CREATE OR REPLACE FUNCTION pgcursus.register_node(_node_id text, _address text)
@@ -16,10 +16,10 @@ AS $$
 DECLARE
   _lock_key int;
 BEGIN
-  INSERT INTO node_registrations (node_id, address) VALUES (_node_id, _address)
+  INSERT INTO broker_registrations (node_id, address) VALUES (_node_id, _address)
   ON CONFLICT (node_id) DO NOTHING;
   -- Locks the row: housekeeping removes none that is being registered.
-  SELECT n.lock_key INTO _lock_key FROM node_registrations n WHERE n.node_id = _node_id FOR UPDATE;
+  SELECT n.lock_key INTO _lock_key FROM broker_registrations n WHERE n.node_id = _node_id FOR UPDATE;
   IF _lock_key IS NULL THEN
     RETURN false;
   END IF;
@@ -31,9 +31,8 @@ BEGIN
   IF NOT pg_try_advisory_lock(1885823844, _lock_key) THEN
     RETURN false;
   END IF;
-  UPDATE node_registrations n
-     SET address = _address, started_at = clock_timestamp(), lost_at = NULL,
-         knows_channel = false
+  UPDATE broker_registrations n
+     SET address = _address, started_at = clock_timestamp(), lost_at = NULL
    WHERE n.node_id = _node_id;
   -- NOTIFY takes a global lock, which another commit keeps while it waits for a standby. Other brokers also poll the list.
   IF current_setting('synchronous_standby_names') = ''

@@ -1,7 +1,7 @@
 -- registered_nodes: lists the registered brokers, ordered bytewise by ID.
 --
 -- Returns:   last_seen is the time when a broker's failure was detected, or else the current time.
--- Tables:    node_registrations (read).
+-- Tables:    broker_registrations (read).
 CREATE OR REPLACE FUNCTION pgcursus.registered_nodes()
 RETURNS TABLE (node_id text, address text, started_at timestamptz, last_seen timestamptz, is_alive boolean)
 LANGUAGE sql VOLATILE SECURITY DEFINER ROWS 10
@@ -10,7 +10,7 @@ AS $$
   SELECT n.node_id, n.address, n.started_at,
          CASE WHEN live.yes THEN clock_timestamp() ELSE coalesce(n.lost_at, clock_timestamp()) END,
          live.yes
-    FROM node_registrations n
+    FROM broker_registrations n
    CROSS JOIN (SELECT live_node_keys() AS keys) k
    CROSS JOIN LATERAL (SELECT n.lock_key = ANY (k.keys) AS yes) live
    ORDER BY n.node_id

@@ -5,7 +5,7 @@
 --            appended      the sum of the log end offsets;
 --            record_bytes  the average size of the latest records;
 --            retention_ms, retention_bytes  NULL: the broker default; negative: unlimited.
--- Tables:    topic_definitions, partition_states, log_upkeep, record_batches (read).
+-- Tables:    topic_definitions, partition_states, cleaner_states, record_batches (read).
 --
 -- It reads only the last batch of each partition.
 CREATE OR REPLACE FUNCTION pgcursus.survey_topics()
@@ -28,7 +28,7 @@ AS $$
              sum(tail.end_offset)::bigint AS appended,
              coalesce(avg(tail.record_bytes), 0) AS record_bytes
         FROM partition_states p
-        LEFT JOIN log_upkeep u USING (log_id, partition)
+        LEFT JOIN cleaner_states u USING (log_id, partition)
        CROSS JOIN LATERAL partition_tail(p.log_id, p.partition) tail
        WHERE p.log_id = t.log_id) s
    ORDER BY t.name

@@ -1,13 +1,13 @@
 -- unregister_node: deletes a broker's registration. Called on the connection that holds it.
 --
--- Tables:    node_registrations (written).
+-- Tables:    broker_registrations (written).
 CREATE OR REPLACE FUNCTION pgcursus.unregister_node(_node_id text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
-  DELETE FROM node_registrations n WHERE n.node_id = _node_id;
+  DELETE FROM broker_registrations n WHERE n.node_id = _node_id;
   PERFORM announce('control', 'nodes');
 END
 $$;

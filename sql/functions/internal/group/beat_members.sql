@@ -2,7 +2,7 @@
 --
 -- Returns:   one row per member, in order: the group's generation (NULL if the member is gone), and whether the
 --            heartbeat was written. It is not written while the member's row is locked; the broker then resends it.
--- Tables:    group_definitions (read), group_members (locked), member_beats (written).
+-- Tables:    group_definitions (read), group_members (locked), member_heartbeats (written).
 --
 -- It never waits, so it cannot deadlock with a rebalance. A broker with a stale cached generation learns the new one
 -- here.

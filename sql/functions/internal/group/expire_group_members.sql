@@ -3,7 +3,7 @@
 -- Arguments: _session_timeout_ms  the default for members without their own.
 -- Returns:   done  the number of groups that lost members; more  whether work may remain.
 -- Errors:    serialization_failure above READ COMMITTED.
--- Tables:    group_members, group_definitions (written), member_beats (read).
+-- Tables:    group_members, group_definitions (written), member_heartbeats (read).
 --
 -- Each group is rechecked under its lock and rebalanced once, so concurrent calls are safe. A locked group is skipped
 -- until the next call. A queue is processed without its advisory lock, which some worker nearly always holds.

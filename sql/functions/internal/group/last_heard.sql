@@ -1,6 +1,6 @@
 -- last_heard: returns the time of a member's last heartbeat or rebalance request.
 --
--- Tables:    member_beats (read).
+-- Tables:    member_heartbeats (read).
 CREATE OR REPLACE FUNCTION pgcursus.last_heard(_m pgcursus.group_members)
 RETURNS timestamptz
 LANGUAGE plpgsql STABLE
@@ -8,9 +8,9 @@ AS $$
 DECLARE
   _beat_at timestamptz;
 BEGIN
-  SELECT b.beat_at INTO _beat_at FROM last_beat(_m.group_id, _m.member_id, _if_recent => true) b;
+  SELECT b.heartbeat_at INTO _beat_at FROM last_beat(_m.group_id, _m.member_id, _if_recent => true) b;
   IF NOT FOUND THEN
-    SELECT b.beat_at INTO _beat_at FROM last_beat(_m.group_id, _m.member_id) b;
+    SELECT b.heartbeat_at INTO _beat_at FROM last_beat(_m.group_id, _m.member_id) b;
   END IF;
   RETURN greatest(_m.last_heartbeat, _beat_at);
 END

@@ -1,6 +1,6 @@
 -- remove_overdue_members: removes the timed-out members of a locked group and returns their number.
 --
--- Tables:    group_members (written), member_beats (read).
+-- Tables:    group_members (written), member_heartbeats (read).
 --
 -- The caller rebalances. _session_timeout_ms is the default for members without their own.
 CREATE OR REPLACE FUNCTION pgcursus.remove_overdue_members(_group_id bigint, _session_timeout_ms bigint)

@@ -5,7 +5,7 @@
 -- Returns:   the revision of the change; NULL if _expected did not match.
 -- Errors:    as bucket_for_role(); invalid_parameter_value for an invalid key or value; serialization_failure above
 --            READ COMMITTED.
--- Tables:    kv_upkeep (locked, above READ COMMITTED), and as change_bucket().
+-- Tables:    kv_cleaner_states (locked, above READ COMMITTED), and as change_bucket().
 CREATE OR REPLACE FUNCTION pgcursus.change_key(_bucket text, _key text, _value bytea, _operation int, _expected bigint DEFAULT NULL)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
@@ -36,7 +36,7 @@ BEGIN
   ELSE
     -- The snapshot may predate the bucket's last revision, which the primary key detects, or the removal of revisions,
     -- which this lock detects.
-    PERFORM FROM kv_upkeep u WHERE u.bucket_id = _found.bucket_id FOR SHARE;
+    PERFORM FROM kv_cleaner_states u WHERE u.bucket_id = _found.bucket_id FOR SHARE;
     BEGIN
       _change := change_bucket(_bucket, ARRAY[_bytes], ARRAY[_value], ARRAY[_operation], NULL);
     EXCEPTION WHEN unique_violation THEN

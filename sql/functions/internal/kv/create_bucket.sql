@@ -8,7 +8,7 @@
 -- Returns:   nothing.
 -- Example:   SELECT pgcursus.create_bucket('sessions', ttl => interval '1 hour');
 -- Errors:    bucket_exists; bucket_refused, with a reason.
--- Tables:    kv_buckets, kv_upkeep (written).
+-- Tables:    kv_buckets, kv_cleaner_states (written).
 --
 -- For administrators, who may grant it to other roles.
 CREATE OR REPLACE FUNCTION pgcursus.create_bucket(
@@ -36,7 +36,7 @@ BEGIN
       ON CONFLICT DO NOTHING
   RETURNING bucket_id, clock_timestamp() + kv_buckets.ttl INTO _bucket_id, _expires_at;
   IF _bucket_id IS NOT NULL THEN
-    INSERT INTO kv_upkeep (bucket_id, expires_at) VALUES (_bucket_id, _expires_at);
+    INSERT INTO kv_cleaner_states (bucket_id, expires_at) VALUES (_bucket_id, _expires_at);
   ELSIF NOT create_bucket.if_not_exists THEN
     PERFORM refuse('bucket_exists', jsonb_build_object('bucket', create_bucket.bucket));
   END IF;

@@ -1,7 +1,7 @@
 -- expire_buckets: housekeeping step that applies the TTL of key-value buckets.
 --
 -- Returns:   done  the number of rows written and deleted; more  whether work may remain.
--- Tables:    kv_buckets (read), kv_entries, kv_upkeep (written).
+-- Tables:    kv_buckets (read), kv_entries, kv_cleaner_states (written).
 --
 -- Reads already ignore expired entries. This step writes the deletes that histories and watchers see, and removes keys
 -- that have been deleted for the TTL and at least a minute. An idle bucket is checked once per TTL.
@@ -20,7 +20,7 @@ BEGIN
   more := false;
   FOR _bucket IN
     SELECT u.*, b.ttl, greatest(b.ttl, interval '1 minute') AS deletes_stay
-      FROM kv_upkeep u
+      FROM kv_cleaner_states u
       JOIN kv_buckets b USING (bucket_id)
      WHERE u.expires_at <= clock_timestamp()
      ORDER BY u.expires_at
@@ -52,7 +52,7 @@ BEGIN
                            LIMIT 1) + _bucket.deletes_stay);
     more := more OR (_expired, _forgotten, _expires_at)
                     <> (_bucket.expired_revision, _bucket.forgotten_revision, _bucket.expires_at);
-    UPDATE kv_upkeep u
+    UPDATE kv_cleaner_states u
        SET expired_revision = _expired, forgotten_revision = _forgotten, expires_at = _expires_at
      WHERE u.bucket_id = _bucket.bucket_id;
   END LOOP;

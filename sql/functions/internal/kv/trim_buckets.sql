@@ -1,7 +1,7 @@
 -- trim_buckets: housekeeping step that removes superseded entries and the entries of deleted buckets.
 --
 -- Returns:   done  the number of rows deleted; more  whether work may remain.
--- Tables:    kv_buckets (read), kv_entries, kv_upkeep (written).
+-- Tables:    kv_buckets (read), kv_entries, kv_cleaner_states (written).
 --
 -- Superseded entries are kept for a minute, for lagging watchers. A step starts at a random bucket and proceeds in
 -- random order, so that no bucket starves.
@@ -20,12 +20,12 @@ DECLARE
 BEGIN
   done := 0;
   more := false;
-  SELECT (random() * max(u.bucket_id))::bigint INTO _middle FROM kv_upkeep u;
+  SELECT (random() * max(u.bucket_id))::bigint INTO _middle FROM kv_cleaner_states u;
   FOR _first, _end IN VALUES (_middle, 9223372036854775807), (0, _middle) LOOP
     FOR _bucket IN
       SELECT n.*
         FROM (SELECT u.bucket_id, u.trimmed_revision, b.max_history
-                FROM kv_upkeep u
+                FROM kv_cleaner_states u
                 LEFT JOIN kv_buckets b USING (bucket_id)
                WHERE u.bucket_id >= _first AND u.bucket_id < _end
                  AND (b.bucket_id IS NULL
@@ -46,13 +46,13 @@ BEGIN
          WHERE e.bucket_id = _bucket.bucket_id
            AND e.revision <= coalesce(_upto, (SELECT t.revision FROM kv_tail(_bucket.bucket_id) t));
         GET DIAGNOSTICS _count = ROW_COUNT;
-        DELETE FROM kv_upkeep u WHERE u.bucket_id = _bucket.bucket_id AND _upto IS NULL;
+        DELETE FROM kv_cleaner_states u WHERE u.bucket_id = _bucket.bucket_id AND _upto IS NULL;
       ELSE
         -- The history is scanned for each key, so a long history needs smaller steps.
         _upto := upkeep_end(_bucket.bucket_id, _bucket.trimmed_revision, _before,
                             greatest(1, least(1000, 100000 / _bucket.max_history)));
         _count := trim_bucket(_bucket.bucket_id, _bucket.max_history, _bucket.trimmed_revision, _upto);
-        UPDATE kv_upkeep u SET trimmed_revision = _upto WHERE u.bucket_id = _bucket.bucket_id;
+        UPDATE kv_cleaner_states u SET trimmed_revision = _upto WHERE u.bucket_id = _bucket.bucket_id;
       END IF;
       done := done + _count;
       more := true;

@@ -28,7 +28,6 @@ BEGIN
     _fence.code := _refusal ->> 'code';
     _fence.fields := _refusal -> 'fields';
   END IF;
-  RETURN (SELECT ROW(1, s.refusal, s.fields::text)::commit_result
-            FROM refusal_for_session(_fence.code, _fence.fields) s);
+  RETURN ROW(1, _fence.code, _fence.fields::text)::commit_result;
 END
 $$;

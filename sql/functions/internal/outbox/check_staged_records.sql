@@ -3,9 +3,9 @@
 -- Arguments: none.
 -- Returns:   delay_us    microseconds since the oldest committed record was published; 0 if there is none;
 --            was_missed  the relay's position had passed a record and has been reset. This happens when rows are loaded
---              into staged_records with the transaction ids of another server.
+--              into outbox_records with the transaction ids of another server.
 -- Errors:    none.
--- Tables:    staged_records (read), staging_progress (written if was_missed).
+-- Tables:    outbox_records (read), outbox_progress (written if was_missed).
 --
 -- It reads the table by id and so does not depend on transaction ids. Unlike the relay, it has to step over every
 -- deleted row that an old snapshot keeps, so the caller limits how often it runs.
@@ -16,13 +16,13 @@ SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$
 DECLARE
-  _from   CONSTANT staging_progress := staging_position();
+  _from   CONSTANT outbox_progress := staging_position();
   _oldest record;
 BEGIN
-  SELECT s.id, s.xid, s.is_held, s.staged_at INTO _oldest FROM staged_records s ORDER BY s.id LIMIT 1;
+  SELECT s.id, s.xid, s.is_held, s.staged_at INTO _oldest FROM outbox_records s ORDER BY s.id LIMIT 1;
   delay_us := greatest((extract(epoch FROM clock_timestamp() - _oldest.staged_at) * 1000000)::bigint, 0);
   IF _oldest.is_held THEN
-    SELECT s.id, s.xid INTO _oldest FROM staged_records s WHERE s.id > _oldest.id AND NOT s.is_held ORDER BY s.id LIMIT 1;
+    SELECT s.id, s.xid INTO _oldest FROM outbox_records s WHERE s.id > _oldest.id AND NOT s.is_held ORDER BY s.id LIMIT 1;
   END IF;
   -- late_records() finds the transactions that are visible now and were not visible in `seen`.
   was_missed := coalesce(_oldest.id <= _from.position
@@ -30,7 +30,7 @@ BEGIN
                               OR NOT pg_visible_in_snapshot(_oldest.xid, pg_current_snapshot())), false);
   IF was_missed AND pg_try_advisory_xact_lock(1885823843, 4) THEN
     PERFORM set_config('synchronous_commit', 'off', true);  -- a lost reset is repeated by the next check
-    UPDATE staging_progress SET (seen, position) = (pg_current_snapshot(), 0);
+    UPDATE outbox_progress SET (seen, position) = (pg_current_snapshot(), 0);
   END IF;
 END
 $$;

@@ -3,12 +3,12 @@
 -- Arguments: _after_log_id, _after_partition  the partition of the previous call, for round-robin; initially 0, 0.
 -- Returns:   as drain_staged_records(): one row, or none if no records are held. is_held: the records are still held.
 -- Errors:    as may_drain().
--- Tables:    staged_records, and as move_staged_records() (written).
+-- Tables:    outbox_records, and as move_staged_records() (written).
 --
 -- It holds no other partition while it waits, so it blocks no other append. The lock queue is fair, so it gets the lock
 -- even if brokers append continuously.
 CREATE OR REPLACE FUNCTION pgcursus.drain_held_records(_after_log_id bigint, _after_partition int)
-RETURNS SETOF pgcursus.drain_result
+RETURNS SETOF pgcursus.relay_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
@@ -23,13 +23,13 @@ DECLARE
 BEGIN
   SELECT h.log_id, h.partition INTO _held
     FROM ((SELECT 1 AS turn, s.log_id, s.partition
-             FROM staged_records s
+             FROM outbox_records s
             WHERE s.is_held AND (s.log_id, s.partition) > (_after_log_id, _after_partition)
             ORDER BY s.log_id, s.partition
             LIMIT 1)
            UNION ALL
           (SELECT 2, s.log_id, s.partition
-             FROM staged_records s
+             FROM outbox_records s
             WHERE s.is_held
             ORDER BY s.log_id, s.partition
             LIMIT 1)) h
@@ -52,7 +52,7 @@ BEGIN
     SELECT array_agg(m.id) INTO _ids
       FROM (SELECT s.id, sum(s.byte_count) OVER (ORDER BY s.id) - s.byte_count AS bytes_before
               FROM (SELECT r.id, r.byte_count
-                      FROM staged_records r
+                      FROM outbox_records r
                      WHERE r.is_held AND r.log_id = _held.log_id AND r.partition = _held.partition
                      ORDER BY r.id
                      LIMIT _max_records) s) m

@@ -10,10 +10,10 @@ LANGUAGE plpgsql
 AS $$
 DECLARE
   _more       boolean := true;  -- drain_staged_records() has more to move
-  _step       pgcursus.drain_result[];
-  _result     pgcursus.drain_result;
-  _held       pgcursus.drain_result;  -- the last result of drain_held_records()
-  _first_busy pgcursus.drain_result;  -- the first partition that stayed held
+  _step       pgcursus.relay_result[];
+  _result     pgcursus.relay_result;
+  _held       pgcursus.relay_result;  -- the last result of drain_held_records()
+  _first_busy pgcursus.relay_result;  -- the first partition that stayed held
 BEGIN
   PERFORM pgcursus.check_staged_records();
   COMMIT;

@@ -1,16 +1,16 @@
 -- drain_staged_records: one step of the outbox relay: moves committed outbox records to the log.
 --
 -- Arguments: none.
--- Returns:   a drain_result per partition, and one without a partition for duplicates. is_held without a partition
+-- Returns:   a relay_result per partition, and one without a partition for duplicates. is_held without a partition
 --            means that may_drain() returned false.
 -- Errors:    as may_drain().
--- Tables:    staging_progress (written), staged_records, and as move_staged_records().
+-- Tables:    outbox_progress (written), outbox_records, and as move_staged_records().
 --
 -- Exactly once: the delete and the append share a transaction, and one session relays at a time. In order: committed
 -- records move in id order, and a transaction that has seen a record publishes with a greater id. The step hardly waits
 -- for locks and is bounded by records, bytes and partitions, so it delays appends only briefly.
 CREATE OR REPLACE FUNCTION pgcursus.drain_staged_records()
-RETURNS SETOF pgcursus.drain_result
+RETURNS SETOF pgcursus.relay_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 -- Use the indexes even if the statistics say that the table is empty.
@@ -24,7 +24,7 @@ DECLARE
   _max_partitions CONSTANT int := 256;  -- each is a lock
   -- A transaction that has written may publish again, behind the position that it would save.
   _may_note       CONSTANT boolean := pg_current_xact_id_if_assigned() IS NULL;
-  _from           staging_progress;
+  _from           outbox_progress;
   _look           record;
   _chunk          record;
   _more           boolean;
@@ -38,7 +38,7 @@ BEGIN
     END IF;
   END IF;
   IF NOT may_drain() THEN
-    RETURN NEXT ROW(NULL, NULL, NULL, 0, true, false, NULL, 0, 0, NULL)::drain_result;
+    RETURN NEXT ROW(NULL, NULL, NULL, 0, true, false, NULL, 0, 0, NULL)::relay_result;
     RETURN;
   ELSIF NOT pg_try_advisory_xact_lock(1885823843, 4) THEN
     RETURN;
@@ -51,7 +51,7 @@ BEGIN
       SELECT l.* FROM late l
        UNION ALL
       (SELECT s.id, s.log_id, s.partition, s.byte_count
-         FROM staged_records s
+         FROM outbox_records s
         WHERE s.id > _from.position AND NOT s.is_held
         ORDER BY s.id
         LIMIT _max_records + 1)
@@ -75,16 +75,16 @@ BEGIN
     EXIT WHEN NOT _chunk.is_much;
     -- There is a backlog: switch to reading in id order, from the lowest id.
     SELECT pg_current_snapshot(),
-           (SELECT s.id - 1 FROM staged_records s WHERE NOT s.is_held ORDER BY s.id LIMIT 1)
+           (SELECT s.id - 1 FROM outbox_records s WHERE NOT s.is_held ORDER BY s.id LIMIT 1)
       INTO _from.seen, _from.position;
   END LOOP;
 
   PERFORM pg_advisory_xact_lock(1885823843, 5);  -- for outlast_drain()
   _more := _chunk.found_count > coalesce(cardinality(_chunk.ids), 0);
   IF _may_note THEN
-    INSERT INTO staging_progress (system_id, server_started_at, seen, position)
+    INSERT INTO outbox_progress (system_id, server_started_at, seen, position)
     VALUES (_from.system_id, _from.server_started_at, _chunk.seen, CASE WHEN _more THEN _chunk.last_id ELSE _everything END);
-    DELETE FROM staging_progress p WHERE p.id = _from.id;
+    DELETE FROM outbox_progress p WHERE p.id = _from.id;
     PERFORM set_config('pgcursus.staging_seen', _chunk.seen::text, false);
   END IF;
   RETURN QUERY

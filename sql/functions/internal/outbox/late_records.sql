@@ -3,7 +3,7 @@
 -- Arguments: _seen  the snapshot; _position  the greatest id to return.
 -- Returns:   id, log and partition of each record, and its bytes.
 -- Errors:    none.
--- Tables:    staged_records (read).
+-- Tables:    outbox_records (read).
 --
 -- It reads neither older nor uncommitted rows, so long transactions and old snapshots do not add to its cost. The
 -- result includes the calling transaction's own records.
@@ -13,18 +13,18 @@ LANGUAGE sql STABLE
 AS $$
   -- "+ 0" avoids the index on id, which is full of dead entries in this range.
   SELECT s.id, s.log_id, s.partition, s.byte_count
-    FROM pgcursus.staged_records s
+    FROM pgcursus.outbox_records s
    WHERE s.xid >= pg_snapshot_xmax(_seen) AND s.xid < pg_snapshot_xmax(pg_current_snapshot())
      AND s.id + 0 <= _position AND NOT s.is_held
    UNION ALL
   SELECT s.id, s.log_id, s.partition, s.byte_count
-    FROM pgcursus.staged_records s
+    FROM pgcursus.outbox_records s
    WHERE s.xid = ANY (ARRAY(SELECT x FROM pg_snapshot_xip(_seen) x
                              WHERE pg_visible_in_snapshot(x, pg_current_snapshot())))
      AND s.id + 0 <= _position AND NOT s.is_held
    UNION ALL
   SELECT s.id, s.log_id, s.partition, s.byte_count
-    FROM pgcursus.staged_records s
+    FROM pgcursus.outbox_records s
    WHERE s.xid = pg_current_xact_id_if_assigned()
      AND pg_current_xact_id_if_assigned() >= pg_snapshot_xmax(pg_current_snapshot())
      AND s.id + 0 <= _position AND NOT s.is_held

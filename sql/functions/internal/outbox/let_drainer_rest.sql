@@ -3,9 +3,9 @@
 -- Arguments: _rest  true: the relay wants to stop polling.
 -- Returns:   true if publishers will notify it; false if it must keep polling.
 -- Errors:    none.
--- Tables:    drainer_rests (written), staged_records (read).
+-- Tables:    outbox_relay_idle (written), outbox_records (read).
 --
--- A publisher reads drainer_rests after its insert, and holds a lock on the table until it commits. This function sets
+-- A publisher reads outbox_relay_idle after its insert, and holds a lock on the table until it commits. This function sets
 -- the flag, then checks for that lock, then for committed records, so it misses no publisher. A transaction that has
 -- run NOTIFY cannot be prepared, so the relay always polls if prepared transactions are enabled.
 CREATE OR REPLACE FUNCTION pgcursus.let_drainer_rest(_rest boolean)
@@ -18,16 +18,16 @@ DECLARE
 BEGIN
   PERFORM set_config('synchronous_commit', 'off', true);  -- setval() would wait for an unavailable standby
   IF _may_rest THEN
-    PERFORM setval('drainer_rests', 1);
+    PERFORM setval('outbox_relay_idle', 1);
     _may_rest := NOT EXISTS (SELECT FROM pg_locks l
-                              WHERE l.relation = 'staged_records'::regclass AND l.mode = 'RowExclusiveLock'
+                              WHERE l.relation = 'outbox_records'::regclass AND l.mode = 'RowExclusiveLock'
                                 AND l.database = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database()));
   END IF;
   IF _may_rest THEN
     _may_rest := NOT EXISTS (SELECT FROM late_records((staging_position()).seen, 9223372036854775807));
   END IF;
-  IF NOT _may_rest AND (SELECT r.last_value = 1 FROM drainer_rests r) THEN
-    PERFORM setval('drainer_rests', 0);
+  IF NOT _may_rest AND (SELECT r.last_value = 1 FROM outbox_relay_idle r) THEN
+    PERFORM setval('outbox_relay_idle', 0);
   END IF;
   RETURN _may_rest;
 END

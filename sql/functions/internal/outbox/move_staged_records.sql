@@ -3,28 +3,28 @@
 -- Arguments: _ids  of the records;
 --            _are_locked  the caller has locked their partitions. Otherwise records are marked as held if their
 --              partition is locked or already has held records.
--- Returns:   a drain_result per batch, in partition and offset order, and one for any duplicates. `more` is NULL.
+-- Returns:   a relay_result per batch, in partition and offset order, and one for any duplicates. `more` is NULL.
 -- Errors:    none.
--- Tables:    staged_records, published_keys, outbox_key_states, and as append() (written).
+-- Tables:    outbox_records, published_keys, outbox_key_states, and as append() (written).
 --
 -- Records with a used idempotency key are dropped, as are those of a truncated or deleted topic; the result counts
 -- both. Records that append() rejects for another reason are held. Batches are about 256 KiB, like a broker's. Building
 -- them is most of the work, so it happens before the partitions are locked.
 CREATE OR REPLACE FUNCTION pgcursus.move_staged_records(_ids bigint[], _are_locked boolean DEFAULT true)
-RETURNS SETOF pgcursus.drain_result
+RETURNS SETOF pgcursus.relay_result
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
   _batch      record;
   _result     append_result;
-  _moved      drain_result;
+  _moved      relay_result;
   _is_held    boolean := false;
   _duplicates int := cardinality(_ids);
   _patience   int := 5;  -- total milliseconds to wait for locked partitions
 BEGIN
   FOR _batch IN
     WITH taken AS (
-      DELETE FROM staged_records s WHERE s.id = ANY (_ids) RETURNING s.*
+      DELETE FROM outbox_records s WHERE s.id = ANY (_ids) RETURNING s.*
     ), first_ones AS (
       INSERT INTO published_keys (log_id, idempotency_key, record_id)
       SELECT u.log_id, u.idempotency_key, u.id FROM taken u WHERE u.idempotency_key IS NOT NULL ORDER BY u.id
@@ -46,7 +46,7 @@ BEGIN
            CASE WHEN count(t.aggregate_version) > 0 THEN array_agg(t.aggregate_version) END AS aggregate_versions,
            CASE WHEN count(t.event_id) > 0 THEN array_agg(t.event_id) END AS event_ids,
            CASE WHEN count(t.payload_digest) > 0 THEN array_agg(t.payload_digest) END AS payload_digests,
-           EXISTS (SELECT FROM staged_records s
+           EXISTS (SELECT FROM outbox_records s
                     WHERE s.log_id = t.log_id AND s.partition = t.partition AND s.is_held) AS has_held
       FROM (SELECT u.*, (sum(u.byte_count) OVER (PARTITION BY u.log_id, u.partition ORDER BY u.id) - u.byte_count)
                         / 262144 AS batch
@@ -60,7 +60,7 @@ BEGIN
       DELETE FROM outbox_key_states k WHERE k.id = ANY (_batch.key_state_ids);
     END IF;
     _duplicates := _duplicates - _batch.record_count;
-    _moved := ROW(_batch.log_id, _batch.partition, NULL, 0, false, NULL, _batch.topic, 0, 0, NULL)::drain_result;
+    _moved := ROW(_batch.log_id, _batch.partition, NULL, 0, false, NULL, _batch.topic, 0, 0, NULL)::relay_result;
     IF _batch.is_first AND NOT _are_locked THEN
       _is_held := _batch.has_held;
       WHILE NOT _is_held AND NOT pg_try_advisory_xact_lock(partition_lock_key(_batch.log_id, _batch.partition)) LOOP
@@ -87,7 +87,7 @@ BEGIN
     END IF;
     IF _is_held THEN
       -- Without their idempotency keys, which are now recorded as used.
-      INSERT INTO staged_records (xid, log_id, partition, is_held, topic, staged_at, id, byte_count, created_at, key,
+      INSERT INTO outbox_records (xid, log_id, partition, is_held, topic, staged_at, id, byte_count, created_at, key,
                                   payload, event_type, metadata, headers, schema_version, aggregate_version, event_id,
                                   payload_digest) OVERRIDING SYSTEM VALUE
       SELECT pg_current_xact_id(), _batch.log_id, _batch.partition, true, _batch.topic, _batch.staged_at, r.*
@@ -99,7 +99,7 @@ BEGIN
     RETURN NEXT _moved;
   END LOOP;
   IF _duplicates > 0 THEN
-    RETURN NEXT ROW(NULL, NULL, NULL, 0, false, NULL, NULL, 0, _duplicates, NULL)::drain_result;
+    RETURN NEXT ROW(NULL, NULL, NULL, 0, false, NULL, NULL, 0, _duplicates, NULL)::relay_result;
   END IF;
 END
 $$;

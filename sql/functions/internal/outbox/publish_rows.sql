@@ -55,7 +55,7 @@ BEGIN
                                _change[3], column_bytes(_change[5]), _headers);
     END IF;
   END LOOP;
-  IF pg_sequence_last_value('drainer_rests') = 1 THEN
+  IF pg_sequence_last_value('outbox_relay_idle') = 1 THEN
     PERFORM tell_drainer();
   END IF;
   RETURN NULL;

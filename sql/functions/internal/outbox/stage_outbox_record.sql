@@ -1,11 +1,11 @@
 -- stage_outbox_record: inserts one record of a table's outbox trigger into the outbox.
 --
 -- Arguments: _topic, _key, _payload, _headers;
---            _id            an id of staged_records that the caller has reserved; NULL: the next one;
+--            _id            an id of outbox_records that the caller has reserved; NULL: the next one;
 --            _key_state_id  the row of outbox_key_states that the relay deletes with the record, or NULL.
 -- Returns:   the record's id.
 -- Errors:    as check_record_size().
--- Tables:    staged_records (written).
+-- Tables:    outbox_records (written).
 --
 -- All records of a key go to one partition, even with the round_robin partitioner or an empty key.
 CREATE OR REPLACE FUNCTION pgcursus.stage_outbox_record(
@@ -23,8 +23,8 @@ BEGIN
   IF _bytes > 1000000 THEN
     PERFORM check_record_size(_bytes);
   END IF;
-  _id := coalesce(_id, nextval('staged_records_id_seq'));
-  INSERT INTO staged_records (id, xid, log_id, partition, byte_count, key, payload, headers, topic, key_state_id)
+  _id := coalesce(_id, nextval('outbox_records_id_seq'));
+  INSERT INTO outbox_records (id, xid, log_id, partition, byte_count, key, payload, headers, topic, key_state_id)
   OVERRIDING SYSTEM VALUE
   VALUES (_id, pg_current_xact_id(), _topic.log_id, _partition, _bytes, _key, _payload, _headers, _topic.name, _key_state_id);
   RETURN _id;

@@ -1,9 +1,9 @@
 -- stage_record: inserts a record into the outbox. The relay appends it after the transaction has committed.
 --
 -- Arguments: as publish(), with key and payload as bytes.
--- Returns:   the record's id in staged_records.
+-- Returns:   the record's id in outbox_records.
 -- Errors:    as publish().
--- Tables:    topic_definitions, acl_entries, drainer_rests (read), staged_records (written).
+-- Tables:    topic_definitions, acl_entries, outbox_relay_idle (read), outbox_records (written).
 --
 -- Applications call it once per record, and each statement costs as much as the insert, so it has as few as possible.
 CREATE OR REPLACE FUNCTION pgcursus.stage_record(
@@ -46,13 +46,13 @@ BEGIN
       MESSAGE = 'an idempotency_key may have at most 255 bytes';
   END IF;
   _partition := choose_partition(_partitioner, _partitions, _partition, _key);
-  INSERT INTO staged_records (
+  INSERT INTO outbox_records (
     xid, log_id, partition, byte_count, created_at, key, payload, event_type, metadata, headers, idempotency_key, topic)
   VALUES (
     pg_current_xact_id(), _log_id, _partition, _bytes, floor(extract(epoch FROM _created_at) * 1000)::bigint, _key,
     _payload, _event_type, _metadata, _block, _idempotency_key, _topic)
   RETURNING id INTO _id;
-  IF pg_sequence_last_value('drainer_rests') = 1 THEN
+  IF pg_sequence_last_value('outbox_relay_idle') = 1 THEN
     PERFORM tell_drainer();
   END IF;
   RETURN _id;

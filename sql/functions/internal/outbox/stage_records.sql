@@ -2,9 +2,9 @@
 --
 -- Arguments: _found  the topic's definition; _partition  for all records; NULL: use choose_partition();
 --            the rest  one element per record, or NULL if no record has a value.
--- Returns:   the ids in staged_records, in array order; NULL without records.
+-- Returns:   the ids in outbox_records, in array order; NULL without records.
 -- Errors:    invalid_parameter_value for arrays that differ in length, and as publish().
--- Tables:    staged_records (written).
+-- Tables:    outbox_records (written).
 CREATE OR REPLACE FUNCTION pgcursus.stage_records(
   _found pgcursus.topic_definitions, _keys bytea[], _payloads bytea[], _partition int, _event_types text[],
   _metadata text[], _created_at timestamptz[], _headers jsonb[], _idempotency_keys text[])
@@ -25,7 +25,7 @@ BEGIN
   END IF;
   PERFORM check_log_not_removed(_found.log_id, _found.name);
   WITH staged AS (
-    INSERT INTO staged_records (
+    INSERT INTO outbox_records (
       xid, log_id, partition, byte_count, created_at, key, payload, event_type, metadata, headers, idempotency_key, topic)
     SELECT pg_current_xact_id(), _found.log_id,
            choose_partition(_found.partitioner, _found.partition_count, _partition, r.key),

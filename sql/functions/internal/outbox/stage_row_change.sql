@@ -6,7 +6,7 @@
 --            _payload  of the new version; _headers.
 -- Returns:   nothing.
 -- Errors:    as stage_outbox_record().
--- Tables:    outbox_key_states, staged_records (written).
+-- Tables:    outbox_key_states, outbox_records (written).
 --
 -- Between transactions, row locks and the unique index order the changes of a key. Within a transaction, AFTER triggers
 -- do not report them in order:
@@ -49,7 +49,7 @@ BEGIN
   END IF;
 
   IF _repeat_id IS NOT NULL THEN  -- this change decides again what the key's last record is
-    DELETE FROM staged_records s WHERE s.id = _repeat_id;
+    DELETE FROM outbox_records s WHERE s.id = _repeat_id;
     _repeat_id := NULL;
   END IF;
   IF jsonb_typeof(_versions -> _new) = 'array' THEN
@@ -65,7 +65,7 @@ BEGIN
     -- One id for each enclosing statement, and a few for cascades and volatile functions, which do not add to the depth.
     _versions := _versions || jsonb_build_object(_old, coalesce(_reserved, (
       SELECT jsonb_agg(r.id ORDER BY r.id DESC)
-        FROM (SELECT nextval('staged_records_id_seq') FROM generate_series(1, pg_trigger_depth() + 3)) AS r (id))));
+        FROM (SELECT nextval('outbox_records_id_seq') FROM generate_series(1, pg_trigger_depth() + 3)) AS r (id))));
   END IF;
   IF _new IS NOT NULL THEN
     _id := stage_outbox_record(_topic, _id, _key, _payload, _headers, _state_id);
@@ -85,7 +85,7 @@ BEGIN
       _last_id := stage_outbox_record(_topic, NULL, _key, NULL, _headers, _state_id);
       _is_tombstone := true;
     ELSIF _id < _last_id THEN  -- the last record is of a removed version: repeat the live one
-      SELECT s.payload, s.headers INTO _payload, _headers FROM staged_records s WHERE s.id = _id;
+      SELECT s.payload, s.headers INTO _payload, _headers FROM outbox_records s WHERE s.id = _id;
       IF FOUND THEN
         _repeat_id := stage_outbox_record(_topic, NULL, _key, _payload, _headers, _state_id);
       END IF;

@@ -7,7 +7,7 @@
 --            epoch   the group epoch;
 --            topics  the member's subscription.
 -- Errors:    serialization_failure: try again.
--- Tables:    group_definitions, group_members, member_beats, queue_deliveries (written), topic_definitions (read).
+-- Tables:    group_definitions, group_members, member_heartbeats, queue_deliveries (written), topic_definitions (read).
 --
 -- Every member may acquire from all partitions of its topics, so there is no assignment to wait for.
 CREATE OR REPLACE FUNCTION pgcursus.beat_worker(

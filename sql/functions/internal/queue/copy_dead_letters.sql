@@ -3,7 +3,7 @@
 -- Arguments: _suffix   as in dead_letter_topic();
 --            _headers  additional headers, encoded by header_block().
 -- Errors:    as dead_letter_topic() and check_log_not_removed().
--- Tables:    record_batches, partition_states, drainer_rests (read), staged_records (written), and as
+-- Tables:    record_batches, partition_states, outbox_relay_idle (read), outbox_records (written), and as
 --            dead_letter_topic() and append().
 --
 -- A copy keeps everything except the offset and the producer. Copies go through the outbox, so the caller never waits
@@ -69,7 +69,7 @@ BEGIN
       _is_now := _result.status = 0;  -- after a rejection, use the outbox
     END IF;
     IF NOT _is_now THEN
-      INSERT INTO staged_records (
+      INSERT INTO outbox_records (
         xid, log_id, partition, byte_count, created_at, key, payload, event_type, metadata, headers, schema_version,
         aggregate_version, event_id, payload_digest, topic)
       VALUES (
@@ -80,7 +80,7 @@ BEGIN
         _letter.schema_version, _letter.aggregate_version, _letter.event_id, _letter.payload_digest, _name);
     END IF;
   END LOOP;
-  IF NOT _is_now AND (SELECT r.last_value = 1 FROM drainer_rests r) THEN
+  IF NOT _is_now AND (SELECT r.last_value = 1 FROM outbox_relay_idle r) THEN
     PERFORM tell_drainer();
   END IF;
 END

@@ -6,7 +6,7 @@
 -- Errors:    none.
 -- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus.active_expiry(
-  _upkeep pgcursus.log_upkeep, _period interval, _by_record_time boolean, _size_limit bigint, _size_is_floor boolean)
+  _upkeep pgcursus.cleaner_states, _period interval, _by_record_time boolean, _size_limit bigint, _size_is_floor boolean)
 RETURNS timestamptz
 LANGUAGE sql STABLE
 AS $$

@@ -4,8 +4,8 @@
 -- Returns:   the state with an empty active segment.
 -- Errors:    none.
 -- Tables:    log_segments (written).
-CREATE OR REPLACE FUNCTION pgcursus.close_segment(_upkeep pgcursus.log_upkeep)
-RETURNS pgcursus.log_upkeep
+CREATE OR REPLACE FUNCTION pgcursus.close_segment(_upkeep pgcursus.cleaner_states)
+RETURNS pgcursus.cleaner_states
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$

@@ -17,7 +17,7 @@
 -- The partition's last record is always kept, so that consumers reach the end offset. A partly compacted row keeps its
 -- offset and sequence ranges, which lookups and duplicate detection depend on.
 CREATE OR REPLACE FUNCTION pgcursus.compact_batches(
-  _upkeep pgcursus.log_upkeep, _before timestamptz, OUT upkeep pgcursus.log_upkeep, OUT done bigint, OUT records bigint,
+  _upkeep pgcursus.cleaner_states, _before timestamptz, OUT upkeep pgcursus.cleaner_states, OUT done bigint, OUT records bigint,
   OUT bytes bigint)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp

@@ -4,7 +4,7 @@
 --            _segment_bytes, _roll_ms  when a segment rolls. Topic configs override all three.
 -- Returns:   done  rows rewritten or deleted; more  whether the pass continues; records, bytes  removed.
 -- Errors:    none.
--- Tables:    upkeep_passes (written), topic_definitions (read), and as compact_partition().
+-- Tables:    housekeeping_progress (written), topic_definitions (read), and as compact_partition().
 --
 -- It does nothing while a synchronous standby is unavailable. Time limit and locking are as in retain_logs().
 CREATE OR REPLACE FUNCTION pgcursus.compact_logs(
@@ -17,7 +17,7 @@ SET enable_bitmapscan = off
 AS $$
 DECLARE
   _deadline timestamptz := clock_timestamp() + interval '20 ms';
-  _pass     upkeep_passes;
+  _pass     housekeeping_progress;
   _topic    topic_definitions;
   _step     record;
 BEGIN
@@ -25,7 +25,7 @@ BEGIN
   records := 0;
   bytes := 0;
   more := false;
-  SELECT p.* INTO _pass FROM upkeep_passes p WHERE p.task = 'compaction' FOR UPDATE SKIP LOCKED;
+  SELECT p.* INTO _pass FROM housekeeping_progress p WHERE p.task = 'compaction' FOR UPDATE SKIP LOCKED;
   IF NOT FOUND THEN
     RETURN;
   END IF;

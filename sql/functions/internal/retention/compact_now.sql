@@ -23,7 +23,7 @@ DECLARE
   _deadline timestamptz := clock_timestamp() + interval '20 ms';
   _asked_at timestamptz := clock_timestamp() - _age_ms * interval '1 millisecond';
   _topic    topic_definitions;
-  _upkeep   log_upkeep;
+  _upkeep   cleaner_states;
   _step     record;
 BEGIN
   next_log_id := _log_id;

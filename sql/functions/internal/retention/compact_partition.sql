@@ -4,7 +4,7 @@
 -- Returns:   is_finished  no work is left for now, or another session has the partition;
 --            done  rows rewritten or deleted; records, bytes  removed.
 -- Errors:    none.
--- Tables:    partition_states, record_batches, log_upkeep (read, written), transaction_partitions (read), and as the
+-- Tables:    partition_states, record_batches, cleaner_states (read, written), transaction_partitions (read), and as the
 --            functions it calls.
 --
 -- The phases are: roll segments, index their keys, and run a pass if enough can be removed. Rows below the log start
@@ -19,7 +19,7 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _log_id   CONSTANT bigint := _topic.log_id;
-  _upkeep   log_upkeep;
+  _upkeep   cleaner_states;
   _now      CONSTANT timestamptz := clock_timestamp();
   _stays    CONSTANT interval := bounded_interval(coalesce(_topic.delete_retention_ms, 86400000));
   _stable   bigint;
@@ -37,7 +37,7 @@ BEGIN
             WHERE b.log_id = _log_id AND b.partition = _partition
             ORDER BY b.base_offset DESC
             LIMIT 1) l
-     LEFT JOIN log_upkeep u ON u.log_id = _log_id AND u.partition = _partition
+     LEFT JOIN cleaner_states u ON u.log_id = _log_id AND u.partition = _partition
     WHERE u.log_id IS NULL
        OR l.last_offset >= u.measured_offset
        OR roll_time(_topic, u, _roll_ms) <= _now

@@ -6,8 +6,8 @@
 -- Errors:    none.
 -- Tables:    record_batches (read), latest_keys, latest_producers (written).
 CREATE OR REPLACE FUNCTION pgcursus.forget_latest(
-  _upkeep pgcursus.log_upkeep, _from bigint, _to bigint)
-RETURNS pgcursus.log_upkeep
+  _upkeep pgcursus.cleaner_states, _from bigint, _to bigint)
+RETURNS pgcursus.cleaner_states
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$

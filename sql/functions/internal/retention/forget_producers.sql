@@ -3,7 +3,7 @@
 -- Arguments: _ttl_ms  how long the state is kept after the producer's last record was removed.
 -- Returns:   done  rows deleted; more  whether the pass continues.
 -- Errors:    none.
--- Tables:    upkeep_passes, producer_states (written).
+-- Tables:    housekeeping_progress, producer_states (written).
 --
 -- Generated ids ("producer N" from a broker, and those of pgcursus produce) are never reused. A producer that was idle
 -- for that long must restart its sequence. An id chosen by a client is kept as long as its log, because its sequence
@@ -18,12 +18,12 @@ DECLARE
   _limit CONSTANT int := 500;
   _deadline timestamptz := clock_timestamp() + interval '20 ms';
   _before   timestamptz := clock_timestamp() - least(_ttl_ms, 3153600000000) * interval '1 millisecond';
-  _pass     upkeep_passes;
+  _pass     housekeeping_progress;
   _removed  bigint;
 BEGIN
   done := 0;
   more := false;
-  SELECT p.* INTO _pass FROM upkeep_passes p WHERE p.task = 'producers' FOR UPDATE SKIP LOCKED;
+  SELECT p.* INTO _pass FROM housekeeping_progress p WHERE p.task = 'producers' FOR UPDATE SKIP LOCKED;
   IF NOT FOUND THEN
     RETURN;
   END IF;

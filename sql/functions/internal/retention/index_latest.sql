@@ -9,8 +9,8 @@
 -- Rows are indexed in offset order, so a new entry always supersedes the existing one. Transactional records are
 -- compacted only if they are idempotent (Kafka's); the others, and markers, are never removed and supersede nothing. A
 -- producer whose state keep_producers() preserves for long enough does not need its latest record kept.
-CREATE OR REPLACE FUNCTION pgcursus.index_latest(_upkeep pgcursus.log_upkeep, _stable bigint)
-RETURNS pgcursus.log_upkeep
+CREATE OR REPLACE FUNCTION pgcursus.index_latest(_upkeep pgcursus.cleaner_states, _stable bigint)
+RETURNS pgcursus.cleaner_states
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$

@@ -4,9 +4,9 @@
 -- Returns:   upkeep  the state, created if necessary; NULL if the partition is locked or does not exist;
 --            earliest  the log start offset.
 -- Errors:    none.
--- Tables:    partition_states (locked), log_upkeep (read, written).
+-- Tables:    partition_states (locked), cleaner_states (read, written).
 CREATE OR REPLACE FUNCTION pgcursus.lock_upkeep(
-  _log_id bigint, _partition int, OUT upkeep pgcursus.log_upkeep, OUT earliest bigint)
+  _log_id bigint, _partition int, OUT upkeep pgcursus.cleaner_states, OUT earliest bigint)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
@@ -18,9 +18,9 @@ BEGIN
   IF NOT FOUND THEN
     RETURN;
   END IF;
-  INSERT INTO log_upkeep (log_id, partition, active_base, measured_offset, removed_offset)
+  INSERT INTO cleaner_states (log_id, partition, active_base, measured_offset, removed_offset)
   VALUES (_log_id, _partition, earliest, earliest, 0)
       ON CONFLICT DO NOTHING;
-  SELECT u.* INTO upkeep FROM log_upkeep u WHERE u.log_id = _log_id AND u.partition = _partition;
+  SELECT u.* INTO upkeep FROM cleaner_states u WHERE u.log_id = _log_id AND u.partition = _partition;
 END
 $$;

@@ -13,8 +13,8 @@
 -- A record timestamp counts up to message.timestamp.after.max.ms ahead of its append. Only Kafka producers are held to
 -- that limit, and one wrong timestamp from another client must not block retention.
 CREATE OR REPLACE FUNCTION pgcursus.measure_segments(
-  _topic pgcursus.topic_definitions, _upkeep pgcursus.log_upkeep, _segment_bytes bigint, _roll_ms bigint,
-  OUT upkeep pgcursus.log_upkeep, OUT is_complete boolean)
+  _topic pgcursus.topic_definitions, _upkeep pgcursus.cleaner_states, _segment_bytes bigint, _roll_ms bigint,
+  OUT upkeep pgcursus.cleaner_states, OUT is_complete boolean)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$

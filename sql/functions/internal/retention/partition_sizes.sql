@@ -3,7 +3,7 @@
 -- Arguments: _topics  names; NULL: every topic.
 -- Returns:   one row per partition; byte_count  uncompressed payloads and keys.
 -- Errors:    none.
--- Tables:    topic_definitions, partition_states, log_upkeep, record_batches (read).
+-- Tables:    topic_definitions, partition_states, cleaner_states, record_batches (read).
 CREATE OR REPLACE FUNCTION pgcursus.partition_sizes(_topics text[])
 RETURNS TABLE (topic text, partition int, byte_count bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
@@ -17,7 +17,7 @@ AS $$
                          AND b.base_offset >= coalesce(u.measured_offset, p.earliest_offset)), 0))::bigint
     FROM topic_definitions t
     JOIN partition_states p USING (log_id)
-    LEFT JOIN log_upkeep u USING (log_id, partition)
+    LEFT JOIN cleaner_states u USING (log_id, partition)
    WHERE _topics IS NULL OR t.name = ANY (_topics)
    ORDER BY t.name, p.partition
 $$;

@@ -8,8 +8,8 @@
 --
 -- The rows below are no longer read and are deleted later. end_offset is raised too, so that it survives their
 -- deletion.
-CREATE OR REPLACE FUNCTION pgcursus.raise_earliest(_upkeep pgcursus.log_upkeep, _earliest bigint)
-RETURNS pgcursus.log_upkeep
+CREATE OR REPLACE FUNCTION pgcursus.raise_earliest(_upkeep pgcursus.cleaner_states, _earliest bigint)
+RETURNS pgcursus.cleaner_states
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$

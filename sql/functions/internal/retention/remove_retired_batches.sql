@@ -3,7 +3,7 @@
 -- Arguments: _upkeep  the cleaner state from lock_upkeep(); _earliest  the log start offset.
 -- Returns:   upkeep  the new state; done, records, bytes  rows deleted and their contents; more  whether rows remain.
 -- Errors:    none.
--- Tables:    record_batches, spent_transactions (written), batch_slices (read), and as keep_producers() and
+-- Tables:    record_batches, removable_transactions (written), storage_tables (read), and as keep_producers() and
 --            forget_latest().
 --
 -- While storage tables rotate, their rows are left for truncation, except in compacted partitions, whose index must be
@@ -12,7 +12,7 @@
 -- The partition's last row is kept, without records, until another follows. Otherwise every lookup of the log end
 -- offset would scan the dead index entries that an old snapshot keeps.
 CREATE OR REPLACE FUNCTION pgcursus.remove_retired_batches(
-  _upkeep pgcursus.log_upkeep, _earliest bigint, OUT upkeep pgcursus.log_upkeep, OUT done bigint,
+  _upkeep pgcursus.cleaner_states, _earliest bigint, OUT upkeep pgcursus.cleaner_states, OUT done bigint,
   OUT records bigint, OUT bytes bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
@@ -54,7 +54,7 @@ BEGIN
    WHERE b.log_id = upkeep.log_id AND b.partition = upkeep.partition
      AND b.base_offset >= upkeep.removed_offset AND b.base_offset < _to;
   PERFORM keep_producers(upkeep.log_id, upkeep.partition, _bases);
-  INSERT INTO spent_transactions (transaction_id) SELECT unnest(_spent) ON CONFLICT DO NOTHING;
+  INSERT INTO removable_transactions (transaction_id) SELECT unnest(_spent) ON CONFLICT DO NOTHING;
   DELETE FROM record_batches b
    WHERE b.log_id = upkeep.log_id AND b.partition = upkeep.partition
      AND b.base_offset >= upkeep.removed_offset AND b.base_offset < _to

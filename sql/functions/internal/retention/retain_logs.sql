@@ -4,10 +4,10 @@
 --            _segment_bytes, _roll_ms  when a segment rolls. Topic configs override all four.
 -- Returns:   done, records, bytes  rows deleted and their contents; more  whether the pass continues.
 -- Errors:    none.
--- Tables:    upkeep_passes (written), topic_definitions (read), and as retention_needs(), retain_partition() and
+-- Tables:    housekeeping_progress (written), topic_definitions (read), and as retention_needs(), retain_partition() and
 --            plan_retention().
 --
--- A pass visits the partitions that are due in retention_agenda. It visits all partitions when the broker's limits have
+-- A pass visits the partitions that are due in retention_schedule. It visits all partitions when the broker's limits have
 -- changed, and once a day in case the clock was set back.
 --
 -- A step runs for about 20 ms plus at most one chunk. It takes no lock that appends, reads or offset commits need, and
@@ -27,7 +27,7 @@ DECLARE
   _now       CONSTANT timestamptz := clock_timestamp();
   _limits    CONSTANT bigint[] := ARRAY[_hours, _bytes, _roll_ms];
   _has_begun boolean := false;  -- a step always makes progress
-  _pass      upkeep_passes;
+  _pass      housekeeping_progress;
   _held      bigint[];
   _places    refcursor;
   _place     record;
@@ -39,13 +39,13 @@ BEGIN
   records := 0;
   bytes := 0;
   more := false;
-  SELECT p.* INTO _pass FROM upkeep_passes p WHERE p.task = 'retention' FOR UPDATE SKIP LOCKED;
+  SELECT p.* INTO _pass FROM housekeeping_progress p WHERE p.task = 'retention' FOR UPDATE SKIP LOCKED;
   IF NOT FOUND THEN
     RETURN;
   END IF;
   PERFORM set_config('synchronous_commit', 'off', true);
   IF _pass.reviewed_limits IS DISTINCT FROM _limits OR _pass.reviewed_at NOT BETWEEN _now - interval '1 day' AND _now THEN
-    UPDATE upkeep_passes p
+    UPDATE housekeeping_progress p
        SET (due_at, log_id, partition, reviewed_at, reviewed_limits) = (NULL, 0, 0, _now, _limits)
      WHERE p.task = 'retention'
     RETURNING p.* INTO _pass;
@@ -65,7 +65,7 @@ BEGIN
   ELSE
     OPEN _places NO SCROLL FOR
     SELECT a.due_at, a.log_id, a.partition, n.*
-      FROM retention_agenda a, retention_needs(a.log_id, a.partition, _hours, _bytes, _roll_ms, _now) n
+      FROM retention_schedule a, retention_needs(a.log_id, a.partition, _hours, _bytes, _roll_ms, _now) n
      WHERE (a.due_at, a.log_id, a.partition) >= (_pass.due_at, _pass.log_id, _pass.partition) AND a.due_at <= _now
      ORDER BY a.due_at, a.log_id, a.partition;
   END IF;

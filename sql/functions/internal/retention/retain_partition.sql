@@ -4,7 +4,7 @@
 -- Returns:   is_finished  no work is left for now, or another session has the partition;
 --            done, records, bytes  rows deleted and their contents.
 -- Errors:    none.
--- Tables:    partition_states, record_batches, log_upkeep, log_segments (read, written), and as the
+-- Tables:    partition_states, record_batches, cleaner_states, log_segments (read, written), and as the
 --            functions it calls.
 CREATE OR REPLACE FUNCTION pgcursus.retain_partition(
   _topic pgcursus.topic_definitions, _partition int, _hours bigint, _bytes bigint,
@@ -14,7 +14,7 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _upkeep    log_upkeep;
+  _upkeep    cleaner_states;
   _earliest  bigint;
   _step      record;
 BEGIN

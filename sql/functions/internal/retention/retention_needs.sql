@@ -2,9 +2,9 @@
 --
 -- Arguments: _log_id, _partition; _hours, _bytes, _roll_ms  as retain_logs(); _now.
 -- Returns:   one row: work_at  -infinity: now; NULL: never;
---            appended_at  of the last row; NULL without a row or topic; planned  its times in retention_agenda.
+--            appended_at  of the last row; NULL without a row or topic; planned  its times in retention_schedule.
 -- Errors:    none.
--- Tables:    partition_states, topic_definitions, record_batches, log_upkeep, log_segments, retention_agenda (read).
+-- Tables:    partition_states, topic_definitions, record_batches, cleaner_states, log_segments, retention_schedule (read).
 --
 -- Starting a query costs far more than checking a partition, so this function has no SET clause and PostgreSQL inlines
 -- it.
@@ -27,7 +27,7 @@ AS $$
              END),
          max(l.appended_at),
          ARRAY(SELECT a.due_at
-                 FROM pgcursus.retention_agenda a
+                 FROM pgcursus.retention_schedule a
                 WHERE a.log_id = _log_id AND a.partition = _partition
                 ORDER BY a.due_at)
     FROM pgcursus.partition_states p
@@ -38,7 +38,7 @@ AS $$
           WHERE b.log_id = _log_id AND b.partition = _partition
           ORDER BY b.base_offset DESC
           LIMIT 1) l
-    LEFT JOIN pgcursus.log_upkeep u ON u.log_id = _log_id AND u.partition = _partition
+    LEFT JOIN pgcursus.cleaner_states u ON u.log_id = _log_id AND u.partition = _partition
     LEFT JOIN LATERAL pgcursus.retention_rules(t, _hours, _bytes) r ON true
     LEFT JOIN LATERAL (
          SELECT s AS segment, s.byte_count

@@ -10,8 +10,8 @@
 -- It never passes the last stable offset or the high watermark. If the limits are Kafka topic configs, an active
 -- segment that has expired as a whole is rolled and removed too.
 CREATE OR REPLACE FUNCTION pgcursus.retire_segments(
-  _topic pgcursus.topic_definitions, _upkeep pgcursus.log_upkeep, _earliest bigint, _hours bigint, _bytes bigint,
-  _is_measured boolean, OUT upkeep pgcursus.log_upkeep, OUT earliest bigint, OUT more boolean)
+  _topic pgcursus.topic_definitions, _upkeep pgcursus.cleaner_states, _earliest bigint, _hours bigint, _bytes bigint,
+  _is_measured boolean, OUT upkeep pgcursus.cleaner_states, OUT earliest bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$

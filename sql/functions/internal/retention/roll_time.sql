@@ -8,7 +8,7 @@
 -- In a compacted topic max.compaction.lag.ms also limits the age (KIP-354). The jitter is a hash of the segment's
 -- position, so every caller computes the same time.
 CREATE OR REPLACE FUNCTION pgcursus.roll_time(
-  _topic pgcursus.topic_definitions, _upkeep pgcursus.log_upkeep, _roll_ms bigint)
+  _topic pgcursus.topic_definitions, _upkeep pgcursus.cleaner_states, _roll_ms bigint)
 RETURNS timestamptz
 LANGUAGE sql STABLE
 AS $$

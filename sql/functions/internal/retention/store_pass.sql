@@ -1,10 +1,10 @@
 -- store_pass: saves the position of a housekeeping pass over the partitions.
 --
--- Arguments: _pass  the updated row of upkeep_passes; _more  false: restart from the first partition.
+-- Arguments: _pass  the updated row of housekeeping_progress; _more  false: restart from the first partition.
 -- Returns:   nothing.
 -- Errors:    none.
--- Tables:    upkeep_passes (written).
-CREATE OR REPLACE FUNCTION pgcursus.store_pass(_pass pgcursus.upkeep_passes, _more boolean)
+-- Tables:    housekeeping_progress (written).
+CREATE OR REPLACE FUNCTION pgcursus.store_pass(_pass pgcursus.housekeeping_progress, _more boolean)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
@@ -14,7 +14,7 @@ BEGIN
     _pass.log_id := 0;
     _pass.partition := 0;
   END IF;
-  UPDATE upkeep_passes p
+  UPDATE housekeeping_progress p
      SET (due_at, log_id, partition) = (_pass.due_at, _pass.log_id, _pass.partition)
    WHERE p.task = _pass.task AND p IS DISTINCT FROM _pass;
 END

@@ -3,13 +3,13 @@
 -- Arguments: _upkeep  the updated result of lock_upkeep().
 -- Returns:   nothing.
 -- Errors:    none.
--- Tables:    log_upkeep (written).
-CREATE OR REPLACE FUNCTION pgcursus.store_upkeep(_upkeep pgcursus.log_upkeep)
+-- Tables:    cleaner_states (written).
+CREATE OR REPLACE FUNCTION pgcursus.store_upkeep(_upkeep pgcursus.cleaner_states)
 RETURNS void
 LANGUAGE sql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
-  UPDATE log_upkeep u
+  UPDATE cleaner_states u
      SET (active_base, measured_offset, active_bytes, active_since, last_appended_at, closed_bytes,
           removed_offset, indexed_offset, keyed_bytes, latest_bytes, pass_offset, pass_end, keeps_keys, deleted_since,
           pass_deleted_since, timestamp_lead_ms, cleaned_offset, last_deleted_at) =

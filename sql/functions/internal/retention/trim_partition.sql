@@ -18,7 +18,7 @@ AS $$
 DECLARE
   _end     bigint;
   _to      bigint;
-  _upkeep  log_upkeep;
+  _upkeep  cleaner_states;
   _segment log_segments;
   _batch   record;
   _share   numeric;
@@ -47,7 +47,7 @@ BEGIN
    LIMIT 1;
   IF _batch.last_offset >= _to THEN
     DECLARE
-      _uncut CONSTANT log_upkeep := _upkeep;
+      _uncut CONSTANT cleaner_states := _upkeep;
     BEGIN
       _upkeep := forget_latest(_upkeep, _batch.base_offset, _to);
       PERFORM keep_producers(_log_id, _partition, ARRAY[_batch.base_offset]);

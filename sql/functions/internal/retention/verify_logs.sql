@@ -7,7 +7,7 @@
 --            batch_count, byte_count  the amount read;
 --            broken_offsets, broken_bytes  the rows that are inconsistent or follow a gap.
 -- Errors:    none.
--- Tables:    topic_definitions, partition_states, log_upkeep, record_batches (read).
+-- Tables:    topic_definitions, partition_states, cleaner_states, record_batches (read).
 --
 -- Gaps are allowed in compacted partitions. The rows and the log start offset are read in one snapshot.
 CREATE OR REPLACE FUNCTION pgcursus.verify_logs(_topic text, _only int, _log_id bigint, _partition int, _offset bigint)
@@ -31,7 +31,7 @@ BEGIN
            p.partition = coalesce(_only, t.partition_count - 1) AS is_last
       FROM topic_definitions t
       JOIN partition_states p USING (log_id)
-      LEFT JOIN log_upkeep u USING (log_id, partition)
+      LEFT JOIN cleaner_states u USING (log_id, partition)
      WHERE (t.log_id, p.partition) >= (_log_id, _partition) AND (_topic IS NULL OR t.name = _topic)
        AND (_only IS NULL OR p.partition = _only)
      ORDER BY t.log_id, p.partition

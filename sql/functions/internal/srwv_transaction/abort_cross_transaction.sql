@@ -3,7 +3,7 @@
 -- Arguments: _transaction_id.
 -- Returns:   nothing.
 -- Errors:    as cross_transaction_state().
--- Tables:    cross_transactions, cross_writes (written).
+-- Tables:    srwv_transactions, srwv_transaction_writes (written).
 CREATE OR REPLACE FUNCTION pgcursus.abort_cross_transaction(_transaction_id text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -11,8 +11,8 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   IF cross_transaction_state(_transaction_id) IN ('open', 'timed_out') THEN
-    UPDATE cross_transactions t SET state = 'aborted' WHERE t.transaction_id = _transaction_id;
-    DELETE FROM cross_writes w WHERE w.transaction_id = _transaction_id;
+    UPDATE srwv_transactions t SET state = 'aborted' WHERE t.transaction_id = _transaction_id;
+    DELETE FROM srwv_transaction_writes w WHERE w.transaction_id = _transaction_id;
   END IF;
 END
 $$;

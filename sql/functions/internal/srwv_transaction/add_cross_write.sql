@@ -5,7 +5,7 @@
 --              open;
 --            writes  the number of buffered records.
 -- Errors:    as cross_transaction_state().
--- Tables:    cross_writes (read, written), and as cross_transaction_state().
+-- Tables:    srwv_transaction_writes (read, written), and as cross_transaction_state().
 CREATE OR REPLACE FUNCTION pgcursus.add_cross_write(
   _transaction_id text, _log_id bigint, _partition int, _key bytea, _payload bytea, _max_writes int, _max_bytes bigint,
   OUT state text, OUT writes int)
@@ -17,7 +17,7 @@ DECLARE
 BEGIN
   state := cross_transaction_state(_transaction_id);
   SELECT w.number, w.byte_total INTO writes, _byte_total
-    FROM cross_writes w
+    FROM srwv_transaction_writes w
    WHERE w.transaction_id = _transaction_id
    ORDER BY w.number DESC
    LIMIT 1;
@@ -27,7 +27,7 @@ BEGIN
     state := 'full';
   ELSIF state = 'open' THEN
     writes := writes + 1;
-    INSERT INTO cross_writes (transaction_id, number, log_id, partition, byte_total, key, payload)
+    INSERT INTO srwv_transaction_writes (transaction_id, number, log_id, partition, byte_total, key, payload)
     VALUES (_transaction_id, writes, _log_id, _partition, _byte_total, _key, _payload);
   END IF;
 END

@@ -6,7 +6,7 @@
 --            log_ids, partitions, end_offsets  the partitions that this call appended to.
 --            A retry gets the same result without the arrays, until housekeeping deletes the transaction.
 -- Errors:    as cross_transaction_state(), lock_cross_partitions() and move_cross_writes(); the transaction stays open.
--- Tables:    cross_transactions, cross_writes (read, written), and as lock_cross_partitions() and move_cross_writes().
+-- Tables:    srwv_transactions, srwv_transaction_writes (read, written), and as lock_cross_partitions() and move_cross_writes().
 CREATE OR REPLACE FUNCTION pgcursus.commit_cross_transaction(
   _transaction_id text, _refusal text, _min_insync int,
   OUT state text, OUT topics int, OUT records int, OUT duration_ms bigint, OUT reason text,
@@ -20,7 +20,7 @@ BEGIN
   state := cross_transaction_state(_transaction_id);
   IF state IS DISTINCT FROM 'open' THEN
     SELECT t.topic_count, t.record_count, t.duration_ms, t.reason INTO topics, records, duration_ms, reason
-      FROM cross_transactions t
+      FROM srwv_transactions t
      WHERE t.transaction_id = _transaction_id;
     RETURN;
   END IF;
@@ -34,10 +34,10 @@ BEGIN
       FROM move_cross_writes(_transaction_id, _min_insync) m;
   ELSE
     state := 'refused';
-    DELETE FROM cross_writes w WHERE w.transaction_id = _transaction_id;
+    DELETE FROM srwv_transaction_writes w WHERE w.transaction_id = _transaction_id;
   END IF;
   duration_ms := (extract(epoch FROM clock_timestamp() - _begun_at) * 1000)::bigint;
-  UPDATE cross_transactions t
+  UPDATE srwv_transactions t
      SET state = commit_cross_transaction.state, topic_count = topics, record_count = records,
          duration_ms = commit_cross_transaction.duration_ms, reason = commit_cross_transaction.reason
    WHERE t.transaction_id = _transaction_id;

@@ -3,7 +3,7 @@
 -- Arguments: _transaction_id.
 -- Returns:   their names, without topics that have since been truncated or deleted.
 -- Errors:    none.
--- Tables:    cross_writes, topic_definitions (read).
+-- Tables:    srwv_transaction_writes, topic_definitions (read).
 CREATE OR REPLACE FUNCTION pgcursus.cross_topics(_transaction_id text)
 RETURNS TABLE (topic text)
 LANGUAGE sql STABLE SECURITY DEFINER
@@ -11,5 +11,5 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT t.name
     FROM topic_definitions t
-   WHERE t.log_id IN (SELECT w.log_id FROM cross_writes w WHERE w.transaction_id = _transaction_id)
+   WHERE t.log_id IN (SELECT w.log_id FROM srwv_transaction_writes w WHERE w.transaction_id = _transaction_id)
 $$;

@@ -3,7 +3,7 @@
 -- Arguments: none.
 -- Returns:   done  rows removed; more  whether there may be others.
 -- Errors:    none.
--- Tables:    cross_transactions, cross_writes (read, written).
+-- Tables:    srwv_transactions, srwv_transaction_writes (read, written).
 --
 -- It waits a minute past the deadline, so that a late client gets the timeout error. An open transaction is first
 -- marked as timed out, under its lock: a commit that is still running, or that follows a clock step, must not find only
@@ -22,7 +22,7 @@ DECLARE
 BEGIN
   FOR _id IN
     SELECT t.transaction_id
-      FROM cross_transactions t
+      FROM srwv_transactions t
      WHERE t.deadline < now() - interval '1 minute' AND t.state = 'open'
      LIMIT _max_locks
   LOOP
@@ -31,19 +31,19 @@ BEGIN
     _marked := _marked + 1;
   END LOOP;
   _over := ARRAY(SELECT t.transaction_id
-                   FROM cross_transactions t
+                   FROM srwv_transactions t
                   WHERE t.deadline < now() - interval '1 minute' AND t.state <> 'open'
                   ORDER BY t.deadline
                   LIMIT _limit);
-  DELETE FROM cross_writes w
+  DELETE FROM srwv_transaction_writes w
    WHERE (w.transaction_id, w.number) IN (SELECT o.transaction_id, o.number
-                                            FROM cross_writes o
+                                            FROM srwv_transaction_writes o
                                            WHERE o.transaction_id = ANY (_over)
                                            LIMIT _limit);
   GET DIAGNOSTICS done = ROW_COUNT;
   more := done = _limit;
   IF NOT more THEN
-    DELETE FROM cross_transactions t WHERE t.transaction_id = ANY (_over);
+    DELETE FROM srwv_transactions t WHERE t.transaction_id = ANY (_over);
     GET DIAGNOSTICS _removed = ROW_COUNT;
     done := done + _removed;
     more := _removed = _limit OR _marked = _max_locks;

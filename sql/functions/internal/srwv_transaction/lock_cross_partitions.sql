@@ -3,7 +3,7 @@
 -- Arguments: _transaction_id.
 -- Returns:   NULL, or the reason why the transaction cannot commit.
 -- Errors:    lock_not_available after lock_timeout.
--- Tables:    cross_writes, topic_definitions (read).
+-- Tables:    srwv_transaction_writes, topic_definitions (read).
 --
 -- The locks also prevent truncation and deletion of the topics.
 CREATE OR REPLACE FUNCTION pgcursus.lock_cross_partitions(_transaction_id text)
@@ -17,7 +17,7 @@ DECLARE
 BEGIN
   SELECT array_agg(p.log_id), array_agg(p.partition) INTO _log_ids, _partitions
     FROM (SELECT DISTINCT w.log_id, w.partition
-            FROM cross_writes w
+            FROM srwv_transaction_writes w
            WHERE w.transaction_id = _transaction_id
            ORDER BY w.log_id, w.partition) p;
   IF cardinality(_partitions) > _max_partitions THEN

@@ -3,7 +3,7 @@
 -- Arguments: _transaction_id  its partitions exist and are locked; _min_insync  as append().
 -- Returns:   one row per appended batch, in partition and offset order.
 -- Errors:    lock_not_available if not enough replicas are in sync: retry.
--- Tables:    cross_writes, and as append() (written).
+-- Tables:    srwv_transaction_writes, and as append() (written).
 CREATE OR REPLACE FUNCTION pgcursus.move_cross_writes(_transaction_id text, _min_insync int)
 RETURNS TABLE (log_id bigint, partition int, end_offset bigint, record_count int)
 LANGUAGE plpgsql VOLATILE
@@ -16,7 +16,7 @@ BEGIN
   PERFORM note_standbys();
   FOR _batch IN
     WITH taken AS (
-      DELETE FROM cross_writes w WHERE w.transaction_id = _transaction_id RETURNING w.*
+      DELETE FROM srwv_transaction_writes w WHERE w.transaction_id = _transaction_id RETURNING w.*
     )
     -- Batches of about 256 KiB, like a broker's.
     SELECT t.log_id, t.partition, count(*)::int AS record_count, array_agg(t.payload ORDER BY t.number) AS payloads,

@@ -3,7 +3,7 @@
 -- Arguments: none.
 -- Returns:   true.
 -- Errors:    serialization_failure.
--- Tables:    batch_slices, pg_class (read).
+-- Tables:    storage_tables, pg_class (read).
 --
 -- Call it through the view batch_slice_guard, whose lock prevents further truncation, also on a standby.
 --
@@ -24,7 +24,7 @@ BEGIN
   SELECT c.relname INTO _table
     FROM pg_class c
    WHERE c.oid = ANY (ARRAY(SELECT format('record_batches_%s', s.slice)::regclass::oid
-                              FROM batch_slices s
+                              FROM storage_tables s
                              WHERE s.state <> 'released'))
      AND c.relfilenode <> pg_relation_filenode(c.oid);
   IF FOUND THEN

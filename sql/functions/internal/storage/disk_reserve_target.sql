@@ -3,11 +3,11 @@
 -- Arguments: none.
 -- Returns:   bytes: a sixteenth of the largest storage table, rounded down to a power of two, from 2 MiB to 64 MiB.
 -- Errors:    none.
--- Tables:    batch_slices (read).
+-- Tables:    storage_tables (read).
 CREATE OR REPLACE FUNCTION pgcursus.disk_reserve_target()
 RETURNS bigint
 LANGUAGE sql VOLATILE
 AS $$
   SELECT 1::bigint << least(26, floor(log(2, greatest(2097152, max(pgcursus.slice_size(s.slice)) / 16)))::int)
-    FROM pgcursus.batch_slices s
+    FROM pgcursus.storage_tables s
 $$;

@@ -3,7 +3,7 @@
 -- Arguments: _min_age  skip tables whose first truncation attempt is more recent than this.
 -- Returns:   nothing.
 -- Errors:    none.
--- Tables:    batch_slices (read), and as empty_slice().
+-- Tables:    storage_tables (read), and as empty_slice().
 --
 -- Acquiring the guard delays SQL sessions, so each acquisition is used for all the work that needs it. Otherwise
 -- rotation, which comes first, could use every one.
@@ -17,7 +17,7 @@ BEGIN
               WHERE l.pid = pg_backend_pid() AND l.relation = 'batch_slice_guard'::regclass
                 AND l.mode = 'AccessExclusiveLock') THEN
     PERFORM empty_slice(s)
-       FROM batch_slices s
+       FROM storage_tables s
       WHERE s.state = 'released' AND least(s.released_at, now()) <= now() - _min_age
       ORDER BY s.slice;
   END IF;

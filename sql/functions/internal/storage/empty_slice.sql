@@ -1,16 +1,16 @@
 -- empty_slice: truncates a released storage table, unless a snapshot may still need it or a transaction has locked it.
 --
--- Arguments: _slice  its row of batch_slices, in state released.
+-- Arguments: _slice  its row of storage_tables, in state released.
 -- Returns:   nothing.
 -- Errors:    none.
--- Tables:    batch_slices (written), the storage table (truncated), and as lock_slice_guard().
+-- Tables:    storage_tables (written), the storage table (truncated), and as lock_slice_guard().
 --
 -- The first attempt sets released_xid and released_at. Values restored from a dump may be in this server's future; they
 -- are replaced, or truncation would wait until the server had caught up.
 --
 -- TRUNCATE waits for the brokers' running queries, and blocks new ones, up to the lock_timeout of recycle_slices(). It
 -- is then retried later; pg_dump may hold its locks for hours.
-CREATE OR REPLACE FUNCTION pgcursus.empty_slice(_slice pgcursus.batch_slices)
+CREATE OR REPLACE FUNCTION pgcursus.empty_slice(_slice pgcursus.storage_tables)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
@@ -24,8 +24,8 @@ BEGIN
     PERFORM put_off_slice(_slice, interval '1 second');
   ELSE
     EXECUTE format('TRUNCATE ONLY record_batches_%s', _slice.slice);
-    DELETE FROM batch_slices s WHERE s.slice = _slice.slice;
-    INSERT INTO batch_slices (slice) VALUES (_slice.slice);
+    DELETE FROM storage_tables s WHERE s.slice = _slice.slice;
+    INSERT INTO storage_tables (slice) VALUES (_slice.slice);
   END IF;
 EXCEPTION WHEN lock_not_available THEN
   PERFORM put_off_slice(_slice, interval '5 seconds');

@@ -3,7 +3,7 @@
 -- Arguments: none.
 -- Returns:   whether recycle_slices() should continue at once.
 -- Errors:    none.
--- Tables:    batch_slices, upkeep_passes (written), and as the functions it calls.
+-- Tables:    storage_tables, housekeeping_progress (written), and as the functions it calls.
 --
 -- A storage table can be truncated only after its retained records have moved out, and both need free space. On a full
 -- disk this function searches for tables that hold mostly deleted records. If there is one, it releases the reserve;
@@ -19,17 +19,17 @@ DECLARE
   _now      CONSTANT timestamptz := clock_timestamp();
   _reserve  CONSTANT bigint := pg_relation_size(to_regclass('disk_reserve'));  -- NULL: released
   _target   CONSTANT bigint := disk_reserve_target();
-  _is_pending boolean := EXISTS (SELECT FROM batch_slices s WHERE s.state = 'released');
+  _is_pending boolean := EXISTS (SELECT FROM storage_tables s WHERE s.state = 'released');
   _slice    record;
   _eighths  int;
 BEGIN
-  IF _reserve >= _target AND NOT EXISTS (SELECT FROM batch_slices s WHERE slice_size(s.slice) >= _min_gain) THEN
+  IF _reserve >= _target AND NOT EXISTS (SELECT FROM storage_tables s WHERE slice_size(s.slice) >= _min_gain) THEN
     RETURN false;
   END IF;
   IF _reserve IS NOT NULL AND NOT is_disk_full() THEN
-    IF _reserve < _target AND NOT EXISTS (SELECT FROM upkeep_passes p
+    IF _reserve < _target AND NOT EXISTS (SELECT FROM housekeeping_progress p
                                            WHERE p.reserve_failed_at BETWEEN _now - interval '1 minute' AND _now) THEN
-      UPDATE upkeep_passes p
+      UPDATE housekeeping_progress p
          SET reserve_failed_at = CASE WHEN NOT create_disk_reserve(_target) THEN _now END
        WHERE p.task = 'slices';
     END IF;
@@ -49,18 +49,18 @@ BEGIN
 
   FOR _slice IN
     SELECT s.slice, s.state, l.bytes
-      FROM batch_slices s
+      FROM storage_tables s
      CROSS JOIN LATERAL slice_size(s.slice) AS z (bytes)
      CROSS JOIN LATERAL live_bytes_of_slice(s.slice, least(disk_reserve_capacity(), z.bytes / 4)) AS l (bytes)
-     WHERE (s.state = 'closed' OR s.state = 'newest' AND EXISTS (SELECT FROM batch_slices e WHERE e.state = 'empty'))
+     WHERE (s.state = 'closed' OR s.state = 'newest' AND EXISTS (SELECT FROM storage_tables e WHERE e.state = 'empty'))
        AND z.bytes >= _min_gain AND l.bytes IS NOT NULL
      ORDER BY l.bytes
   LOOP
     IF release_disk_reserve() THEN
       RETURN true;
     ELSIF _slice.state = 'closed' THEN
-      UPDATE batch_slices s
-         SET (state, due_at, needed_bytes, looked_bytes, log_id, partition) = ('leaving', _now, _slice.bytes, 0, 0, -1)
+      UPDATE storage_tables s
+         SET (state, due_at, needed_bytes, scanned_bytes, log_id, partition) = ('leaving', _now, _slice.bytes, 0, 0, -1)
        WHERE s.slice = _slice.slice;
       RETURN true;
     ELSIF open_slice(0, _force => true) THEN

@@ -1,14 +1,14 @@
 -- keep_of_slice: one step of saving the producer and transaction state of an expired storage table, then releasing it.
 --
--- Arguments: _slice  its row of batch_slices, in state spent.
+-- Arguments: _slice  its row of storage_tables, in state spent.
 -- Returns:   done, records, bytes  the rows scanned and their contents.
 -- Errors:    none.
--- Tables:    batch_slices, producer_states, spent_transactions (written), partition_states (locked), the storage table.
+-- Tables:    storage_tables, producer_states, removable_transactions (written), partition_states (locked), the storage table.
 --
 -- Unlike keep_producers() it also saves producers that have later rows elsewhere; the older state is harmless. It reads
 -- every row once, so it scans in page order.
 CREATE OR REPLACE FUNCTION pgcursus.keep_of_slice(
-  _slice pgcursus.batch_slices, OUT done bigint, OUT records bigint, OUT bytes bigint)
+  _slice pgcursus.storage_tables, OUT done bigint, OUT records bigint, OUT bytes bigint)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
@@ -42,7 +42,7 @@ BEGIN
              (excluded.producer_epoch, excluded.last_sequence, excluded.last_offset, now())
        WHERE (excluded.producer_epoch, excluded.last_sequence) > (s.producer_epoch, s.last_sequence)
     ), transactions AS (
-      INSERT INTO spent_transactions (transaction_id)
+      INSERT INTO removable_transactions (transaction_id)
       SELECT DISTINCT r.transaction_id FROM rows r WHERE r.kind <> 0
           ON CONFLICT DO NOTHING
     )

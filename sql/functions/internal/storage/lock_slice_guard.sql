@@ -3,7 +3,7 @@
 -- Arguments: none.
 -- Returns:   whether the lock on batch_slice_guard was acquired. If not, call it again in a later transaction.
 -- Errors:    none.
--- Tables:    batch_slice_guard (locked), upkeep_passes (written).
+-- Tables:    batch_slice_guard (locked), housekeeping_progress (written).
 --
 -- SQL sessions keep their locks on the storage tables until they commit, so overlapping transactions never leave a
 -- moment for TRUNCATE or for replacing newest_batches. Waiting for those locks directly would queue the brokers'
@@ -21,10 +21,10 @@ SET lock_timeout = '100ms'
 AS $$
 DECLARE
   _now   CONSTANT timestamptz := clock_timestamp();
-  _pass  upkeep_passes;
+  _pass  housekeeping_progress;
   _waits boolean;
 BEGIN
-  SELECT p.* INTO STRICT _pass FROM upkeep_passes p WHERE p.task = 'slices';
+  SELECT p.* INTO STRICT _pass FROM housekeeping_progress p WHERE p.task = 'slices';
   IF _pass.guard_holders && lock_holders('batch_slice_guard') THEN
     RETURN false;
   END IF;
@@ -34,10 +34,10 @@ BEGIN
     SET LOCAL lock_timeout = '8s';
   END IF;
   LOCK TABLE batch_slice_guard IN ACCESS EXCLUSIVE MODE;
-  UPDATE upkeep_passes p SET guard_holders = NULL WHERE p.task = 'slices' AND p.guard_holders IS NOT NULL;
+  UPDATE housekeeping_progress p SET guard_holders = NULL WHERE p.task = 'slices' AND p.guard_holders IS NOT NULL;
   RETURN true;
 EXCEPTION WHEN lock_not_available OR deadlock_detected THEN
-  UPDATE upkeep_passes p
+  UPDATE housekeeping_progress p
      SET guard_holders = lock_holders('batch_slice_guard'),
          guard_timed_out_at = CASE WHEN _waits THEN clock_timestamp() ELSE p.guard_timed_out_at END
    WHERE p.task = 'slices';

@@ -1,15 +1,15 @@
 -- look_at_slice: estimates the retained bytes of a closed storage table and decides its next state.
 --
--- Arguments: _slice  its row of batch_slices; _patience  the time that retention needs to notice expired records.
+-- Arguments: _slice  its row of storage_tables; _patience  the time that retention needs to notice expired records.
 -- Returns:   nothing.
 -- Errors:    none.
--- Tables:    batch_slices (written), and as partitions_of_slice().
+-- Tables:    storage_tables (written), and as partitions_of_slice().
 --
 -- Retained records are moved out in three cases: they are negligible; they fill at most half of the table and have not
 -- shrunk for a quarter of its age, so retention is not about to remove them; or no table is empty and the newest
 -- exceeds its share by at least their size. This avoids moving records that would soon expire, and moves less than is
 -- appended.
-CREATE OR REPLACE FUNCTION pgcursus.look_at_slice(_slice pgcursus.batch_slices, _patience interval)
+CREATE OR REPLACE FUNCTION pgcursus.look_at_slice(_slice pgcursus.storage_tables, _patience interval)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
@@ -24,8 +24,8 @@ BEGIN
            (array_agg(p.partition ORDER BY p.log_id DESC, p.partition DESC))[1] AS partition
       INTO _step
       FROM partitions_of_slice(_slice.slice, _slice.log_id, _slice.partition) p;
-    _slice.looked_bytes := _slice.looked_bytes + coalesce(_step.needed_bytes, 0);
-    EXIT WHEN _step.partitions = 0 OR _slice.looked_bytes > _slice.byte_count;
+    _slice.scanned_bytes := _slice.scanned_bytes + coalesce(_step.needed_bytes, 0);
+    EXIT WHEN _step.partitions = 0 OR _slice.scanned_bytes > _slice.byte_count;
     _slice.log_id := _step.log_id;
     _slice.partition := _step.partition;
     IF clock_timestamp() > _deadline THEN
@@ -34,10 +34,10 @@ BEGIN
     END IF;
   END LOOP;
 
-  IF _slice.looked_bytes <> _slice.needed_bytes THEN
+  IF _slice.scanned_bytes <> _slice.needed_bytes THEN
     _slice.needed_since := _now;
   END IF;
-  _slice.needed_bytes := _slice.looked_bytes;
+  _slice.needed_bytes := _slice.scanned_bytes;
   _slice.due_at := _now;
   IF _slice.needed_bytes = 0 THEN
     _slice.state := 'spent';
@@ -48,7 +48,7 @@ BEGIN
   ELSE
     _slice.due_at := _now + least(greatest((_now - _slice.closed_at) / 16, interval '1 second'), interval '1 hour');
   END IF;
-  _slice.looked_bytes := 0;
+  _slice.scanned_bytes := 0;
   _slice.log_id := 0;
   _slice.partition := -1;
   PERFORM store_slice(_slice);

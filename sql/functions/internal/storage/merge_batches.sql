@@ -3,7 +3,7 @@
 -- Arguments: _batches  rows of one partition, in offset order. The caller has locked its row in partition_states.
 -- Returns:   the replacement rows: small neighbours merged up to 64 KiB, the others unchanged.
 -- Errors:    none.
--- Tables:    topic_definitions, log_upkeep, log_segments, node_registrations (read).
+-- Tables:    topic_definitions, cleaner_states, log_segments (read).
 --
 -- Per-row overhead dominates the size and read time of small rows. Moved rows are rewritten anyway, so merging them
 -- costs no extra WAL.
@@ -36,11 +36,10 @@ BEGIN
                                    AND s.base_offset BETWEEN _last.base_offset
                                                          AND (_batches[cardinality(_batches)]).base_offset)
     INTO _measured, _borders
-    FROM log_upkeep u
+    FROM cleaner_states u
     JOIN topic_definitions t USING (log_id)
    WHERE u.log_id = _last.log_id AND u.partition = _last.partition
-     AND NOT t.event_sourcing AND t.cleanup_policy = 'delete' AND u.indexed_offset IS NULL
-     AND NOT EXISTS (SELECT FROM node_registrations n WHERE NOT n.splits_rows AND n.lost_at IS NULL);
+     AND NOT t.event_sourcing AND t.cleanup_policy = 'delete' AND u.indexed_offset IS NULL;
 
   FOREACH _next IN ARRAY _batches LOOP
     -- An array slice is uncompressed.

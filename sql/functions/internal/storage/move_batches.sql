@@ -1,15 +1,15 @@
 -- move_batches: one step of moving the retained rows of a storage table to record_batches.
 --
--- Arguments: _slice  its row of batch_slices, in state leaving.
+-- Arguments: _slice  its row of storage_tables, in state leaving.
 -- Returns:   the number of rows moved.
 -- Errors:    none.
--- Tables:    batch_slices, topic_definitions, partition_states (locked), the storage table, record_batches (written),
+-- Tables:    storage_tables, topic_definitions, partition_states (locked), the storage table, record_batches (written),
 --            and as partitions_of_slice() and merge_batches().
 --
 -- Every snapshot sees a record in exactly one of the two tables. Compaction and publishers above READ COMMITTED lock
 -- the partition's row in partition_states; such a partition is skipped until the next look_at_slice(). The topic's row
 -- is locked too, or a concurrent log removal could miss the moved rows.
-CREATE OR REPLACE FUNCTION pgcursus.move_batches(_slice pgcursus.batch_slices)
+CREATE OR REPLACE FUNCTION pgcursus.move_batches(_slice pgcursus.storage_tables)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
@@ -24,7 +24,6 @@ DECLARE
   _moved     bigint;
   _all_moved bigint := 0::bigint;
 BEGIN
-  PERFORM set_config('pgcursus.moves_batches', 'on', true);
   _slice.state := 'closed';
   FOR _place IN SELECT p.* FROM partitions_of_slice(_slice.slice, _slice.log_id, _slice.partition) p LOOP
     _slice.state := 'leaving';

@@ -1,7 +1,7 @@
 -- old_snapshots: the sessions, standbys and replication slots whose snapshots may predate the release of a storage
 -- table.
 --
--- Arguments: _slice  its row of batch_slices, with released_xid and released_at.
+-- Arguments: _slice  its row of storage_tables, with released_xid and released_at.
 -- Returns:   a description of each, for the log.
 -- Errors:    none.
 -- Tables:    pg_stat_activity, pg_stat_progress_vacuum, pg_replication_slots (read).
@@ -10,7 +10,7 @@
 -- through its WAL sender or its slot. There is one exception. A long write transaction, in any database, gives every
 -- new snapshot its id as xmin; so a session does not count if it started after the release and has the current xmin.
 -- Without pg_read_all_stats the start is unknown, and the session counts.
-CREATE OR REPLACE FUNCTION pgcursus.old_snapshots(_slice pgcursus.batch_slices)
+CREATE OR REPLACE FUNCTION pgcursus.old_snapshots(_slice pgcursus.storage_tables)
 RETURNS SETOF text
 LANGUAGE plpgsql VOLATILE
 AS $$

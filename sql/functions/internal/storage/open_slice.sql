@@ -3,7 +3,7 @@
 -- Arguments: _slice_bytes  as recycle_slices(); _force  rotate even if the newest table is below its share.
 -- Returns:   true if it rotated.
 -- Errors:    none.
--- Tables:    batch_slices (read, written), and as lock_slice_guard() and show_newest_slice().
+-- Tables:    storage_tables (read, written), and as lock_slice_guard() and show_newest_slice().
 --
 -- The newest table grows until it has its share of the total size, so all tables end up about equally large, whatever
 -- the write rate and retention. Replacing the view waits for running appends and blocks new ones, up to the
@@ -15,16 +15,16 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _shown  int := shown_slice();
-  _newest batch_slices;
+  _newest storage_tables;
   _next   int;
 BEGIN
-  SELECT s.* INTO STRICT _newest FROM batch_slices s WHERE s.state = 'newest';
+  SELECT s.* INTO STRICT _newest FROM storage_tables s WHERE s.state = 'newest';
   _newest.byte_count := slice_size(_newest.slice);
   IF _newest.slice <> _shown THEN
     _next := _shown;
   ELSIF _newest.byte_count >= _slice_bytes THEN
     SELECT min(s.slice) FILTER (WHERE s.state = 'empty') INTO _next
-      FROM batch_slices s
+      FROM storage_tables s
     HAVING _force OR _newest.byte_count * (count(*) - 1) >= sum(s.byte_count) + _newest.byte_count;
   END IF;
   IF _next IS NULL THEN
@@ -39,7 +39,7 @@ BEGIN
   _newest.due_at := _newest.closed_at;
   _newest.needed_since := _newest.closed_at;
   PERFORM store_slice(_newest);
-  UPDATE batch_slices s SET (state, opened_at) = ('newest', _newest.closed_at) WHERE s.slice = _next;
+  UPDATE storage_tables s SET (state, opened_at) = ('newest', _newest.closed_at) WHERE s.slice = _next;
   PERFORM show_newest_slice();
   RETURN true;
 EXCEPTION WHEN lock_not_available THEN

@@ -4,7 +4,7 @@
 -- Returns:   up to 500 partitions, in order. earliest  the log start offset; NULL if no topic has the log;
 --            needed_bytes  estimated from the segments; 1 TiB if they are not measured yet; 0 if nothing is retained.
 -- Errors:    none.
--- Tables:    the storage table, topic_definitions, partition_states, log_upkeep, log_segments (read).
+-- Tables:    the storage table, topic_definitions, partition_states, cleaner_states, log_segments (read).
 CREATE OR REPLACE FUNCTION pgcursus.partitions_of_slice(_slice int, _log_id bigint, _partition int)
 RETURNS TABLE (log_id bigint, partition int, earliest bigint, needed_bytes bigint)
 LANGUAGE plpgsql VOLATILE ROWS 500
@@ -63,7 +63,7 @@ BEGIN
             LIMIT 1) l
       LEFT JOIN (topic_definitions t JOIN partition_states p USING (log_id))
         ON t.log_id = h.log_id AND p.partition = h.partition
-      LEFT JOIN log_upkeep u
+      LEFT JOIN cleaner_states u
         ON u.log_id = h.log_id AND u.partition = h.partition AND u.measured_offset > l.last_offset
      ORDER BY h.n$sql$, format('record_batches_%s', _slice)) USING _log_id, _partition;
 END

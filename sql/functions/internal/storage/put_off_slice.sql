@@ -1,12 +1,12 @@
 -- put_off_slice: postpones the truncation of a storage table, and reports the blockers every five minutes.
 --
--- Arguments: _slice  its row of batch_slices, in state released; _pause  the minimum delay.
+-- Arguments: _slice  its row of storage_tables, in state released; _pause  the minimum delay.
 -- Returns:   nothing.
 -- Errors:    a warning, which brokers log, because disk usage grows meanwhile.
--- Tables:    batch_slices (written).
+-- Tables:    storage_tables (written).
 --
 -- Retries back off to one a minute: each leaves a dead row version that the same old snapshot keeps.
-CREATE OR REPLACE FUNCTION pgcursus.put_off_slice(_slice pgcursus.batch_slices, _pause interval)
+CREATE OR REPLACE FUNCTION pgcursus.put_off_slice(_slice pgcursus.storage_tables, _pause interval)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
@@ -27,7 +27,7 @@ BEGIN
                 LEFT JOIN pg_stat_activity a USING (pid)
                WHERE l.virtualtransaction = ANY (lock_holders(_table) || lock_holders('batch_slice_guard'))) AS h (holder));
   END IF;
-  UPDATE batch_slices s
+  UPDATE storage_tables s
      SET (due_at, kept_since, released_xid, released_at) = (_next, _since, _slice.released_xid, _slice.released_at)
    WHERE s.slice = _slice.slice;
 END

@@ -21,7 +21,7 @@ BEGIN
   FOR _use IN
     SELECT u.sequence::regclass AS sequence, u.used_by::regclass AS used_by, u.attribute
       FROM (VALUES ('log_ids', 'topic_definitions', 'log_id'), ('log_ids', 'removed_logs', 'log_id'),
-                   ('log_ids', 'record_batches', 'log_id'), ('log_ids', 'kv_upkeep', 'bucket_id'),
+                   ('log_ids', 'record_batches', 'log_id'), ('log_ids', 'kv_cleaner_states', 'bucket_id'),
                    ('group_ids', 'group_definitions', 'group_id'), ('group_ids', 'offset_commits', 'group_id'),
                    (pg_get_serial_sequence('transaction_states', 'transaction_id'), 'transaction_cleanup', 'finished_up_to'),
                    (pg_get_serial_sequence('transaction_states', 'transaction_id'), 'transaction_cleanup', 'last_seen_id'))

@@ -5,7 +5,7 @@
 -- Returns:   done  rows expired with their table or moved out of it; more  whether to continue at once;
 --            records, bytes  the contents of the expired rows.
 -- Errors:    disk_full, when releasing the disk reserve has not made enough room.
--- Tables:    upkeep_passes, batch_slices (read, written), and as the functions it calls.
+-- Tables:    housekeeping_progress, storage_tables (read, written), and as the functions it calls.
 --
 -- A storage table goes through the states empty, newest and closed. If few of its records are still retained and that
 -- is not changing, they are moved to record_batches (leaving). With none left (spent), its producer and transaction
@@ -23,14 +23,14 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 SET lock_timeout = '100ms'
 AS $$
 DECLARE
-  _slice         batch_slices;
+  _slice         storage_tables;
   _is_large_move boolean;
 BEGIN
   done := 0;
   records := 0;
   bytes := 0;
   more := false;
-  PERFORM FROM upkeep_passes p WHERE p.task = 'slices' FOR UPDATE SKIP LOCKED;
+  PERFORM FROM housekeeping_progress p WHERE p.task = 'slices' FOR UPDATE SKIP LOCKED;
   IF NOT FOUND THEN
     RETURN;
   END IF;
@@ -45,7 +45,7 @@ BEGIN
 
     -- Moves come last, the smallest first: they need the disk space that the other steps free.
     SELECT s.* INTO _slice
-      FROM batch_slices s
+      FROM storage_tables s
      WHERE s.due_at <= clock_timestamp()
         -- No check is planned more than an hour ahead, so beyond a day the clock has stepped back.
         OR (s.due_at > clock_timestamp() + interval '1 day' AND isfinite(s.due_at))
@@ -88,7 +88,7 @@ BEGIN
       RAISE;
     END IF;
     RAISE WARNING 'could not move the retained records out of table "record_batches_%": %', _slice.slice, SQLERRM;
-    UPDATE batch_slices s
+    UPDATE storage_tables s
        SET (state, due_at, log_id, partition) = ('closed', clock_timestamp() + interval '1 minute', 0, -1)
      WHERE s.slice = _slice.slice;
   END;

@@ -3,7 +3,7 @@
 -- Arguments: none.
 -- Returns:   done  rows deleted; more  whether rows remain.
 -- Errors:    none.
--- Tables:    removed_logs, batch_slices (written), topic_definitions (read), and as remove_log_chunk().
+-- Tables:    removed_logs, storage_tables (written), topic_definitions (read), and as remove_log_chunk().
 --
 -- A step runs for about 20 ms plus at most one chunk, so that it does not delay appends. It commits asynchronously:
 -- work lost in a crash is repeated. A concurrent caller takes another log.
@@ -41,7 +41,7 @@ BEGIN
     DELETE FROM removed_logs r WHERE r.log_id = _log.log_id;
     more := EXISTS (SELECT FROM removed_logs);
     -- The remaining records of the closed storage tables may now be worth moving.
-    UPDATE batch_slices s
+    UPDATE storage_tables s
        SET (due_at, needed_bytes, needed_since) = (clock_timestamp(), NULL, '-infinity')
      WHERE s.state = 'closed';
   ELSE

@@ -3,8 +3,8 @@
 -- Arguments: _log_id, _partition.
 -- Returns:   rows deleted, up to about 500 per table; 0 when finished.
 -- Errors:    none.
--- Tables:    producer_states, latest_keys, latest_producers, log_segments, log_upkeep, queue_positions,
---            queue_deliveries, nack_retries, stable_floors, retention_agenda (written).
+-- Tables:    producer_states, latest_keys, latest_producers, log_segments, cleaner_states, queue_positions,
+--            queue_deliveries, nack_retries, stable_offset_floors, retention_schedule (written).
 CREATE OR REPLACE FUNCTION pgcursus.remove_partition_rows(_log_id bigint, _partition int)
 RETURNS bigint
 LANGUAGE sql VOLATILE
@@ -47,15 +47,15 @@ AS $$
                               LIMIT 500)
     RETURNING 1
   ), upkeep AS (
-    DELETE FROM log_upkeep u
+    DELETE FROM cleaner_states u
      WHERE u.log_id = _log_id AND u.partition = _partition
     RETURNING 1
   ), agenda AS (
-    DELETE FROM retention_agenda a
+    DELETE FROM retention_schedule a
      WHERE a.log_id = _log_id AND a.partition = _partition
     RETURNING 1
   ), floors AS (
-    DELETE FROM stable_floors f
+    DELETE FROM stable_offset_floors f
      WHERE f.log_id = _log_id AND f.partition = _partition
     RETURNING 1
   ), epoch_ends AS (

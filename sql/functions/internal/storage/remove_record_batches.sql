@@ -4,7 +4,7 @@
 -- Returns:   removed  batches deleted, limited to 500 and 2 MiB but at least one if any is left;
 --            next_offset  where to continue.
 -- Errors:    none.
--- Tables:    record_batches, newest_batches, spent_transactions (written).
+-- Tables:    record_batches, newest_batches, removable_transactions (written).
 --
 -- Rows in closed storage tables are left for truncation. Rows in the newest are deleted now, so that deleting a topic
 -- frees space on a full disk.
@@ -38,7 +38,7 @@ BEGIN
   ), gone AS (
     SELECT * FROM old UNION ALL SELECT * FROM new
   ), spent AS (
-    INSERT INTO spent_transactions (transaction_id)
+    INSERT INTO removable_transactions (transaction_id)
     SELECT DISTINCT g.transaction_id FROM gone g WHERE g.kind <> 0
         ON CONFLICT DO NOTHING
   )

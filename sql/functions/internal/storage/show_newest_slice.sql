@@ -3,7 +3,7 @@
 -- Arguments: none.
 -- Returns:   nothing.
 -- Errors:    none.
--- Tables:    batch_slices (read), newest_batches (replaced).
+-- Tables:    storage_tables (read), newest_batches (replaced).
 --
 -- raise_sequences() also calls it before a broker starts serving, because logical replication does not copy views. A
 -- view that points at an empty table comes from a pg_dump that raced with a rotation. It is left alone: appends may go
@@ -14,9 +14,9 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _newest int := (SELECT s.slice FROM batch_slices s WHERE s.state = 'newest');
+  _newest int := (SELECT s.slice FROM storage_tables s WHERE s.state = 'newest');
 BEGIN
-  IF EXISTS (SELECT FROM batch_slices s WHERE s.slice = shown_slice() AND s.state NOT IN ('newest', 'empty')) THEN
+  IF EXISTS (SELECT FROM storage_tables s WHERE s.slice = shown_slice() AND s.state NOT IN ('newest', 'empty')) THEN
     EXECUTE format('CREATE OR REPLACE VIEW newest_batches AS SELECT * FROM record_batches_%s', _newest);
   END IF;
 END

@@ -3,14 +3,14 @@
 -- Arguments: none.
 -- Returns:   its number.
 -- Errors:    none.
--- Tables:    batch_slices (read).
+-- Tables:    storage_tables (read).
 CREATE OR REPLACE FUNCTION pgcursus.shown_slice()
 RETURNS int
 LANGUAGE sql STABLE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT s.slice
-    FROM batch_slices s
+    FROM storage_tables s
    WHERE format('record_batches_%s', s.slice)::regclass IN (
            SELECT d.refobjid
              FROM pg_rewrite r

@@ -3,7 +3,7 @@
 -- Arguments: none.
 -- Returns:   bytes on disk; 0 while a table is empty.
 -- Errors:    none.
--- Tables:    batch_slices (read).
+-- Tables:    storage_tables (read).
 CREATE OR REPLACE FUNCTION pgcursus.surplus_of_newest()
 RETURNS bigint
 LANGUAGE sql VOLATILE
@@ -12,8 +12,8 @@ AS $$
   SELECT CASE WHEN bool_or(s.state = 'empty') THEN 0
               ELSE greatest(0, max(n.byte_count) - (sum(s.byte_count) + max(n.byte_count)) / count(*))::bigint
          END
-    FROM batch_slices s
+    FROM storage_tables s
    CROSS JOIN (SELECT slice_size(w.slice) AS byte_count
-                 FROM batch_slices w
+                 FROM storage_tables w
                 WHERE w.state = 'newest') n
 $$;

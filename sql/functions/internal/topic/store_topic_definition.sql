@@ -4,7 +4,7 @@
 -- Returns:   the definition as stored: a new topic has its log, an existing one the next revision.
 -- Errors:    serialization_failure if another session created the topic after the caller's snapshot; as
 --            check_outboxes_work().
--- Tables:    topic_definitions, retention_agenda (written).
+-- Tables:    topic_definitions, retention_schedule (written).
 CREATE OR REPLACE FUNCTION pgcursus.store_topic_definition(
   _wanted pgcursus.topic_definitions, _is_new boolean)
 RETURNS pgcursus.topic_definitions

@@ -21,7 +21,7 @@ DECLARE
   _from        transaction_cleanup := (SELECT c FROM latest_cleanup() c);
   _overdue     record;
   _transaction transaction_states;
-  _answer      transaction_answer;
+  _answer      transaction_result;
 BEGIN
   done := 0;
   more := false;

@@ -5,7 +5,7 @@
 -- Returns:   the new end offset of each partition; 0 if its log has been removed.
 -- Errors:    as fail_below_log_start().
 -- Tables:    topic_definitions, partition_states (read), record_batches (read, written),
---            transaction_partitions, stable_floors, retention_agenda (written).
+--            transaction_partitions, stable_offset_floors, retention_schedule (written).
 --
 -- Readers build the control record from the stored kind, transaction and producer epoch, which is also the coordinator
 -- epoch.

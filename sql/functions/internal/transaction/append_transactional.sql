@@ -22,7 +22,7 @@
 --            retry.
 -- Tables:    producers, transaction_states, topic_definitions, partition_states (read), record_batches,
 --            transaction_requests, transaction_partitions, stream_reservations (read, written),
---            stream_versions (read), retention_agenda (written after a pause).
+--            stream_versions (read), retention_schedule (written after a pause).
 --
 -- It takes the transaction's advisory lock shared, and ending the transaction takes it exclusively. The stored sequence
 -- counts the transaction's records in the partition, under the partition lock.

@@ -9,14 +9,14 @@
 -- Tables:    producers, transaction_states (read, written), and as end_overdue().
 CREATE OR REPLACE FUNCTION pgcursus.begin_next_transaction(
   _transactional_id text, _producer bigint, _epoch bigint, _batch int)
-RETURNS pgcursus.transaction_answer
+RETURNS pgcursus.transaction_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _session     producers;
   _transaction transaction_states;
-  _answer      transaction_answer;
+  _answer      transaction_result;
 BEGIN
   PERFORM pg_advisory_xact_lock(transaction_lock_key(_transactional_id));
   _session := producer_session(_transactional_id, _producer, _epoch);

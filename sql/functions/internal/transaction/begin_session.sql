@@ -10,13 +10,13 @@
 -- A retry with the same producer id and epoch gets the same result (KIP-360).
 CREATE OR REPLACE FUNCTION pgcursus.begin_session(
   _transactional_id text, _producer bigint, _epoch bigint, _timeout_ms int, _max_ids bigint, _batch int)
-RETURNS pgcursus.transaction_answer
+RETURNS pgcursus.transaction_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _session producers;
-  _answer  transaction_answer;
+  _answer  transaction_result;
 BEGIN
   PERFORM pg_advisory_xact_lock(transaction_lock_key(_transactional_id));
   IF _epoch IS NOT NULL THEN

@@ -7,12 +7,12 @@
 -- Tables:    producers (read), transaction_states (read, written).
 CREATE OR REPLACE FUNCTION pgcursus.begin_transaction(
   _transactional_id text, _producer_id text, _producer_epoch bigint, _timeout_ms bigint)
-RETURNS pgcursus.transaction_answer
+RETURNS pgcursus.transaction_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _answer transaction_answer;
+  _answer transaction_result;
 BEGIN
   PERFORM pg_advisory_xact_lock(transaction_lock_key(_transactional_id));
   INSERT INTO transaction_states (transactional_id, producer_id, producer_epoch, session_epoch, state, deadline)

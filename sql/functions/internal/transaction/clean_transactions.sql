@@ -4,14 +4,14 @@
 -- Returns:   done  rows deleted; more  whether to continue at once.
 -- Errors:    none.
 -- Tables:    transaction_cleanup, transaction_requests, transaction_offsets, transaction_partitions,
---            transaction_states, spent_transactions (read, written), producers, partition_states, topic_definitions (read).
+--            transaction_states, removable_transactions (read, written), producers, partition_states, topic_definitions (read).
 --
 -- The first phase deletes requests and pending offsets, in id order up to the first unfinished transaction
 -- (raise_finished_floor()).
 --
 -- The second deletes transactions with no retained records; until then readers need the outcome. A transaction is also
 -- kept while its producer may retry EndTxn: the latest of its id, and the one whose end bumped the epoch
--- (end_session()). Candidates are in spent_transactions, added when a marker is deleted, or by the first phase if they
+-- (end_session()). Candidates are in removable_transactions, added when a marker is deleted, or by the first phase if they
 -- have no marker.
 --
 -- A transaction stays in the view `transactions` for a minute after it began. Only operators depend on that.
@@ -30,7 +30,7 @@ DECLARE
 BEGIN
   done := 0;
   more := false;
-  PERFORM FROM transaction_cleanup c ORDER BY c.looked_at DESC LIMIT 1 FOR UPDATE SKIP LOCKED;
+  PERFORM FROM transaction_cleanup c ORDER BY c.checked_at DESC LIMIT 1 FOR UPDATE SKIP LOCKED;
   IF NOT FOUND THEN
     RETURN;
   END IF;
@@ -56,7 +56,7 @@ BEGIN
      WHERE o.transaction_id > _from.requests_done AND o.transaction_id <= _next;
     GET DIAGNOSTICS _removed = ROW_COUNT;
     done := done + _removed;
-    INSERT INTO spent_transactions (transaction_id)
+    INSERT INTO removable_transactions (transaction_id)
     SELECT s.transaction_id
       FROM transaction_states s
      WHERE s.transaction_id > _from.requests_done AND s.transaction_id <= _next
@@ -66,7 +66,7 @@ BEGIN
                          JOIN partition_states q USING (log_id, partition)
                         WHERE x.transaction_id = s.transaction_id AND x.marker_offset >= q.earliest_offset)
         ON CONFLICT DO NOTHING;
-    UPDATE transaction_cleanup SET requests_done = _next WHERE looked_at = _from.looked_at;
+    UPDATE transaction_cleanup SET requests_done = _next WHERE checked_at = _from.checked_at;
     _from.requests_done := _next;
     more := _looked = _limit;
   END IF;
@@ -90,7 +90,7 @@ BEGIN
                                  OR (u.producer_epoch = p.producer_epoch - 1
                                      AND u.session_epoch = p.previous_epoch))) AS is_latest
             FROM (SELECT u.transaction_id
-                    FROM spent_transactions u
+                    FROM removable_transactions u
                    WHERE u.transaction_id > _from.records_done AND u.transaction_id <= _from.requests_done
                    ORDER BY u.transaction_id
                    LIMIT _limit) s) t;
@@ -100,9 +100,9 @@ BEGIN
     GET DIAGNOSTICS _removed = ROW_COUNT;
     done := done + _removed;
   END IF;
-  DELETE FROM spent_transactions s WHERE s.transaction_id = ANY (_dead || _alive);
+  DELETE FROM removable_transactions s WHERE s.transaction_id = ANY (_dead || _alive);
   UPDATE transaction_cleanup SET records_done = CASE WHEN _looked = _limit THEN _next ELSE 0 END
-   WHERE (_looked = _limit OR _from.records_done <> 0) AND looked_at = _from.looked_at;
+   WHERE (_looked = _limit OR _from.records_done <> 0) AND checked_at = _from.checked_at;
   more := more OR _looked = _limit;
 END
 $$;

@@ -22,11 +22,11 @@
 -- begin no further transaction until it has received the outcome of an abort (end_session_transaction()).
 CREATE OR REPLACE FUNCTION pgcursus.decide_transaction(
   _transaction pgcursus.transaction_states, _commit boolean, _batch int)
-RETURNS pgcursus.transaction_answer
+RETURNS pgcursus.transaction_result
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-  _answer transaction_answer;
+  _answer transaction_result;
   _staged record;
 BEGIN
   -- One more than the batch, to know whether there are more.

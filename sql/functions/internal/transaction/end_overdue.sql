@@ -6,11 +6,11 @@
 -- Tables:    as decide_transaction().
 CREATE OR REPLACE FUNCTION pgcursus.end_overdue(
   _transaction pgcursus.transaction_states, _batch int)
-RETURNS pgcursus.transaction_answer
+RETURNS pgcursus.transaction_result
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-  _answer transaction_answer;
+  _answer transaction_result;
 BEGIN
   IF _transaction.state = 'open' AND _transaction.deadline <= clock_timestamp() THEN
     _answer := force_abort(_transaction, 'timeout', _batch);

@@ -10,13 +10,13 @@
 -- result. If ending takes several commits, the first fences that epoch for everything but such a retry.
 CREATE OR REPLACE FUNCTION pgcursus.end_session(
   _transactional_id text, _producer bigint, _epoch bigint, _commit boolean, _principal text, _batch int)
-RETURNS pgcursus.transaction_answer
+RETURNS pgcursus.transaction_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _session producers;
-  _answer  transaction_answer;
+  _answer  transaction_result;
 BEGIN
   PERFORM pg_advisory_xact_lock(transaction_lock_key(_transactional_id));
   SELECT p.* INTO _session FROM bumped_session(_transactional_id, _producer, _epoch) p;

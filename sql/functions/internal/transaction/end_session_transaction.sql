@@ -8,13 +8,13 @@
 -- Tables:    transaction_states (written), and as end_transaction().
 CREATE OR REPLACE FUNCTION pgcursus.end_session_transaction(
   _transactional_id text, _producer bigint, _epoch bigint, _commit boolean, _principal text, _batch int)
-RETURNS pgcursus.transaction_answer
+RETURNS pgcursus.transaction_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _session producers;
-  _answer  transaction_answer;
+  _answer  transaction_result;
 BEGIN
   PERFORM pg_advisory_xact_lock(transaction_lock_key(_transactional_id));
   _session := producer_session(_transactional_id, _producer, _epoch);

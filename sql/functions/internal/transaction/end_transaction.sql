@@ -11,13 +11,13 @@
 CREATE OR REPLACE FUNCTION pgcursus.end_transaction(
   _transactional_id text, _producer_id text, _producer_epoch bigint, _commit boolean,
   _principal text, _batch int)
-RETURNS pgcursus.transaction_answer
+RETURNS pgcursus.transaction_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _transaction transaction_states;
-  _answer      transaction_answer;
+  _answer      transaction_result;
   _failure     text;
 BEGIN
   PERFORM pg_advisory_xact_lock(transaction_lock_key(_transactional_id));

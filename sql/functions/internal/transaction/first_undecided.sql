@@ -3,7 +3,7 @@
 -- Arguments: _log_id, _partition.
 -- Returns:   the offset; no row if all transactions are resolved.
 -- Errors:    none.
--- Tables:    transaction_partitions, stable_floors (read).
+-- Tables:    transaction_partitions, stable_offset_floors (read).
 --
 -- No SET clause, so that PostgreSQL inlines the query. The views partitions and group_lag repeat it, because a view
 -- calls functions with the rights of its reader.
@@ -15,7 +15,7 @@ AS $$
     FROM pgcursus.transaction_partitions x
    WHERE x.log_id = _log_id AND x.partition = _partition AND NOT x.resolved
      AND x.first_offset >= coalesce((SELECT f.stable_offset
-                                       FROM pgcursus.stable_floors f
+                                       FROM pgcursus.stable_offset_floors f
                                       WHERE f.log_id = _log_id AND f.partition = _partition
                                       ORDER BY f.stable_offset DESC
                                       LIMIT 1), 0)

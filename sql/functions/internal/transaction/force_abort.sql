@@ -7,11 +7,11 @@
 -- Errors:    none of its own.
 -- Tables:    as decide_transaction().
 CREATE OR REPLACE FUNCTION pgcursus.force_abort(_transaction pgcursus.transaction_states, _reason text, _batch int)
-RETURNS pgcursus.transaction_answer
+RETURNS pgcursus.transaction_result
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-  _answer transaction_answer;
+  _answer transaction_result;
 BEGIN
   UPDATE transaction_states t SET timed_out = true WHERE t.transaction_id = _transaction.transaction_id;
   _answer := decide_transaction(_transaction, false, _batch);

@@ -11,14 +11,14 @@
 -- the last bumps the epoch. An expired id continues from its old epoch.
 CREATE OR REPLACE FUNCTION pgcursus.init_producer_id(
   _transactional_id text, _max_ids bigint, _batch int, _max_epoch bigint DEFAULT 2147483647)
-RETURNS pgcursus.transaction_answer
+RETURNS pgcursus.transaction_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _session     producers;
   _transaction transaction_states;
-  _answer      transaction_answer;
+  _answer      transaction_result;
 BEGIN
   PERFORM pg_advisory_xact_lock(transaction_lock_key(_transactional_id));
   SELECT p.* INTO _session

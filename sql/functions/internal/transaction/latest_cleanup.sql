@@ -10,5 +10,5 @@ CREATE OR REPLACE FUNCTION pgcursus.latest_cleanup()
 RETURNS SETOF pgcursus.transaction_cleanup
 LANGUAGE sql STABLE ROWS 1
 AS $$
-  SELECT c.* FROM pgcursus.transaction_cleanup c ORDER BY c.looked_at DESC LIMIT 1
+  SELECT c.* FROM pgcursus.transaction_cleanup c ORDER BY c.checked_at DESC LIMIT 1
 $$;

@@ -34,9 +34,9 @@ BEGIN
    WHERE t.state IN ('open', 'prepare_commit', 'prepare_abort') AND t.transaction_id > _cleanup.finished_up_to;
   UPDATE transaction_cleanup c
      SET finished_up_to = greatest(c.finished_up_to, _floor), last_seen_id = _seen_id, writers = _writers,
-         looked_by = pg_backend_pid(),
-         looked_at = greatest(clock_timestamp(), c.looked_at + interval '1 microsecond')  -- the key must increase
-   WHERE c.looked_at = _cleanup.looked_at
+         checked_by = pg_backend_pid(),
+         checked_at = greatest(clock_timestamp(), c.checked_at + interval '1 microsecond')  -- the key must increase
+   WHERE c.checked_at = _cleanup.checked_at
   RETURNING c.* INTO STRICT _cleanup;
   RETURN _cleanup;
 END

@@ -15,14 +15,14 @@ CREATE OR REPLACE FUNCTION pgcursus.stage_offsets(
   _transactional_id text, _producer_id text, _producer_epoch bigint, _group text, _topic text,
   _member text, _generation bigint, _partitions int[], _offsets bigint[], _max_offsets bigint,
   _batch int)
-RETURNS pgcursus.transaction_answer
+RETURNS pgcursus.transaction_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _transaction transaction_states;
   _fence       commit_fence;
-  _answer      transaction_answer;
+  _answer      transaction_result;
   _refusal     jsonb;
   _reason      text;
 BEGIN

@@ -14,7 +14,7 @@ CREATE OR REPLACE FUNCTION pgcursus.stage_positions(
   _transactional_id text, _producer bigint, _epoch bigint, _may_begin boolean, _group text, _member text,
   _generation bigint, _force boolean, _log_ids bigint[], _partitions int[], _offsets bigint[], _leader_epochs int[],
   _metadata text[], _max_offsets bigint, _batch int)
-RETURNS pgcursus.transaction_answer
+RETURNS pgcursus.transaction_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
@@ -22,7 +22,7 @@ DECLARE
   _session     producers;
   _transaction transaction_states;
   _checked     record;
-  _answer      transaction_answer;
+  _answer      transaction_result;
 BEGIN
   PERFORM pg_advisory_xact_lock(transaction_lock_key(_transactional_id));
   _session := producer_session(_transactional_id, _producer, _epoch);

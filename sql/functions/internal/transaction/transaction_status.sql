@@ -6,14 +6,14 @@
 -- Errors:    PC001: producer_not_found {reason}.
 -- Tables:    producers (read), and as decide_transaction().
 CREATE OR REPLACE FUNCTION pgcursus.transaction_status(_transactional_id text, _batch int)
-RETURNS pgcursus.transaction_answer
+RETURNS pgcursus.transaction_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _session     producers;
   _transaction transaction_states;
-  _answer      transaction_answer;
+  _answer      transaction_result;
 BEGIN
   PERFORM pg_advisory_xact_lock(transaction_lock_key(_transactional_id));
   SELECT p.* INTO _session

@@ -1,0 +1,225 @@
+-- The log: record batches, the storage tables that hold them, idempotent producer state, leader
+-- epochs and high watermarks.
+
+-- Records, one row per batch; see the view records. The storage tables inherit from this table, so
+-- a query on it sees every record. The table itself holds only batches that outlived their storage
+-- table.
+--
+-- Each array has one element per record. A NULL array means that no record has the field, unless
+-- the column says otherwise. Appends only insert; compaction rewrites rows and retention deletes
+-- them.
+--
+-- This is the hot path, so there are two indexes, no foreign keys and no CHECK constraints, which
+-- PostgreSQL parses again for every INSERT. append() validates instead. Fixed-width NOT NULL
+-- columns come first, so that their offsets in the tuple are constant.
+CREATE TABLE pgcursus.record_batches (
+  log_id             bigint      NOT NULL,         -- Log ID.
+  base_offset        bigint      NOT NULL,         -- First offset of the batch.
+  last_offset        bigint      NOT NULL,         -- Last offset of the batch.
+  appended_at        timestamptz NOT NULL,         -- Log append time.
+  partition          int         NOT NULL,         -- Partition number.
+  record_count       int         NOT NULL,         -- Number of records.
+  byte_count         int         NOT NULL,         -- Size of payloads and keys.
+  kind               smallint    NOT NULL,         -- 0 data, 1 commit marker, 2 abort marker.
+  -- Whether the producer columns are deduplication state.
+  idempotent         boolean     NOT NULL,
+  producer_epoch     bigint,                       -- Producer epoch.
+  first_sequence     bigint,                       -- Sequence number of the first record.
+  last_sequence      bigint,                       -- Sequence number of the last record.
+  -- See transaction_states. NULL: not transactional.
+  transaction_id     bigint,
+  producer_id        text        COLLATE "C",      -- Producer ID.
+  -- Values. A NULL element is a tombstone.
+  payloads           bytea[]     COMPRESSION lz4 NOT NULL,
+  keys               bytea[]     COMPRESSION lz4,  -- Keys.
+  timestamps         bigint[]    COMPRESSION lz4,  -- Record timestamps in Unix milliseconds.
+  offset_deltas      int[]       COMPRESSION lz4,  -- Relative to base_offset. NULL: 0, 1, 2 ...
+  -- Sequence numbers. NULL: consecutive if last_sequence - first_sequence = record_count - 1,
+  -- otherwise first_sequence for every record.
+  sequences          bigint[]    COMPRESSION lz4,
+  producer_ids       text[]      COMPRESSION lz4,  -- NULL: producer_id for every record.
+  producer_epochs    bigint[]    COMPRESSION lz4,  -- NULL: producer_epoch for every record.
+  event_types        text[]      COMPRESSION lz4,  -- Event types.
+  schema_versions    bigint[]    COMPRESSION lz4,  -- Event schema versions.
+  aggregate_versions bigint[]    COMPRESSION lz4,  -- Versions within event streams.
+  event_ids          text[]      COMPRESSION lz4,  -- Event IDs.
+  payload_digests    text[]      COMPRESSION lz4,  -- Payload digests.
+  metadata           text[]      COMPRESSION lz4,  -- Event metadata.
+  -- Headers as header_block() encodes them: a count, then each key and value with its length.
+  -- Numbers are big-endian int32; a NULL value has length -1.
+  headers            bytea[]     COMPRESSION lz4,
+  -- Greatest record timestamp, in Unix milliseconds.
+  max_timestamp      bigint,
+  -- Running maximum of max_timestamp over the batches that start in the same range of 65536
+  -- offsets. Lookups by timestamp use it to skip whole ranges.
+  peak_timestamp     bigint,
+  -- In a row built by merge_batches(): microseconds between appended_at and the append of each
+  -- record. Brokers use it to restore the original batches.
+  append_delays      bigint[]    COMPRESSION lz4,
+  PRIMARY KEY (log_id, partition, base_offset)
+  -- Freeze on the first vacuum, which dirties the pages anyway, to avoid a second write.
+) WITH (autovacuum_freeze_min_age = 0, toast.autovacuum_freeze_min_age = 0);
+
+-- The live state of idempotent producers.
+CREATE INDEX record_batches_producer
+    ON pgcursus.record_batches (log_id, partition, producer_id, producer_epoch, last_sequence)
+ WHERE idempotent;
+
+-- The state of the storage tables record_batches_1 to record_batches_8.
+--
+-- DELETE and VACUUM cost more than the INSERT did, while TRUNCATE is almost free. So appends go to
+-- the newest storage table, and an empty one takes its place when it is large enough. Expired
+-- batches stay in their table until all of it can be truncated. Batches that are retained much
+-- longer than the rest move to record_batches itself. recycle_slices() drives the rotation.
+CREATE TABLE pgcursus.storage_tables (
+  slice        int         PRIMARY KEY,          -- N in record_batches_N.
+  -- In order: empty; newest (receives appends); closed; leaving (live batches are being moved out);
+  -- spent (producer and transaction state is being saved); released (waiting for TRUNCATE).
+  state        text        NOT NULL DEFAULT 'empty'
+                           CHECK (state IN ('empty', 'newest', 'closed', 'leaving', 'spent',
+                                            'released')),
+  opened_at    timestamptz,                      -- When it became the newest.
+  closed_at    timestamptz,                      -- When it was closed.
+  byte_count   bigint      NOT NULL DEFAULT 0,   -- Size on disk when it was closed.
+  due_at       timestamptz NOT NULL DEFAULT 'infinity',  -- When its next step is due.
+  needed_bytes bigint,                           -- Live bytes found by the last scan.
+  needed_since timestamptz,                      -- When needed_bytes last changed.
+  scanned_bytes bigint      NOT NULL DEFAULT 0,   -- Progress: live bytes found by the current scan.
+  log_id       bigint      NOT NULL DEFAULT 0,   -- Progress: last log processed.
+  partition    int         NOT NULL DEFAULT -1,  -- Progress: last partition processed.
+  page         bigint      NOT NULL DEFAULT 0,   -- Progress: heap page.
+  kept_since   timestamptz,                      -- Since when truncation has been blocked.
+  released_xid bigint,                           -- A transaction ID (xid8) later than the release.
+  released_at  timestamptz                       -- A time later than the release.
+);
+
+-- A table that will be truncated needs no vacuum after inserts. ANALYZE is disabled because
+-- statistics taken while a table was small would make the planner scan all of it.
+DO $$
+BEGIN
+  FOR _number IN 1 .. 8 LOOP
+    EXECUTE format($ddl$
+      CREATE TABLE pgcursus.record_batches_%1$s (PRIMARY KEY (log_id, partition, base_offset))
+        INHERITS (pgcursus.record_batches)
+        WITH (autovacuum_vacuum_insert_threshold = -1,
+              toast.autovacuum_vacuum_insert_threshold = -1,
+              autovacuum_analyze_threshold = 2147483647,
+              autovacuum_freeze_min_age = 0, toast.autovacuum_freeze_min_age = 0);
+      CREATE INDEX record_batches_%1$s_producer ON pgcursus.record_batches_%1$s
+        (log_id, partition, producer_id, producer_epoch, last_sequence) WHERE idempotent;
+      COMMENT ON TABLE pgcursus.record_batches_%1$s IS 'A storage table; see storage_tables.';
+      INSERT INTO pgcursus.storage_tables (slice) VALUES (%1$s)
+    $ddl$, _number);
+  END LOOP;
+END
+$$;
+UPDATE pgcursus.storage_tables SET (state, opened_at) = ('newest', now() - interval '1 day')
+ WHERE slice = 1;
+
+-- The newest storage table under a fixed name. All appends insert here, and lookups of a log end
+-- offset or a producer's last sequence start here. An appending transaction holds a lock on the
+-- view, which blocks rotation until it ends.
+CREATE VIEW pgcursus.newest_batches AS SELECT * FROM pgcursus.record_batches_1;
+
+-- Disk space that housekeeping releases when the disk is full. Initially 2 MiB; see
+-- create_disk_reserve().
+CREATE MATERIALIZED VIEW pgcursus.disk_reserve WITH (fillfactor = 10, autovacuum_enabled = off) AS
+SELECT ''::char(420) AS filler FROM generate_series(1, 256);
+
+-- The last sequence number of each idempotent producer whose batches retention or compaction has
+-- removed. While the batches exist, the index record_batches_producer has this state.
+CREATE TABLE pgcursus.producer_states (
+  log_id         bigint      NOT NULL,              -- Log ID.
+  partition      int         NOT NULL,              -- Partition number.
+  producer_id    text        COLLATE "C" NOT NULL,  -- Producer ID.
+  producer_epoch bigint      NOT NULL,              -- Producer epoch.
+  last_sequence  bigint      NOT NULL,              -- Sequence number of its last record.
+  last_offset    bigint      NOT NULL,              -- Offset of its last record.
+  -- When its last record was removed. Expiry of the state counts from here.
+  kept_at        timestamptz NOT NULL DEFAULT now(),
+  PRIMARY KEY (log_id, partition, producer_id)
+);
+
+-- Log epochs: periods without a crash, failover or restore, in which no log lost records. The
+-- leader epoch of a partition (KIP-101) is the current log epoch plus
+-- partition_states.leader_epoch. See begin_log_epoch().
+CREATE TABLE pgcursus.log_epochs (
+  epoch    int         PRIMARY KEY CHECK (epoch >= 0),     -- The greatest is the current one.
+  began_at timestamptz NOT NULL DEFAULT clock_timestamp()  -- Start of the epoch.
+);
+INSERT INTO pgcursus.log_epochs (epoch) VALUES (0);
+
+-- The log end offset of each partition at the end of each past log epoch. No row means 0.
+CREATE TABLE pgcursus.log_epoch_ends (
+  log_id     bigint  NOT NULL,  -- Log ID.
+  partition  int     NOT NULL,  -- Partition number.
+  epoch      int     NOT NULL,  -- See log_epochs.
+  -- Written by note_epoch_end(). Part of the key, so that begin_log_epoch() never waits for an
+  -- application's transaction.
+  by_append  boolean NOT NULL,
+  end_offset bigint  NOT NULL,  -- Log end offset.
+  PRIMARY KEY (log_id, partition, epoch, by_append)
+);
+
+-- One row that proves that nothing was lost in the current log epoch. PostgreSQL empties unlogged
+-- tables after crash recovery, promotion and point-in-time recovery, and a row restored from a dump
+-- has a different xmin or table OID.
+CREATE UNLOGGED TABLE pgcursus.log_epoch_marker (
+  -- OID of this table when the row was written.
+  table_oid  oid PRIMARY KEY DEFAULT 'pgcursus.log_epoch_marker'::regclass,
+  -- Expected xmin of the row.
+  written_by xid NOT NULL DEFAULT pg_current_xact_id()::xid
+);
+INSERT INTO pgcursus.log_epoch_marker DEFAULT VALUES;
+
+-- High watermarks while synchronous_standby_names is set. The row with the greatest key is current,
+-- and a partition without a row has no limit. Rows are inserted and deleted, never updated.
+CREATE TABLE pgcursus.high_watermarks (
+  -- Log ID.
+  log_id         bigint NOT NULL,
+  -- Partition number.
+  partition      int    NOT NULL,
+  -- Incremented when a limit is set or lifted, not when it advances.
+  version        bigint NOT NULL,
+  -- Records from this offset on may be missing on a standby. 2^63 - 1: no limit.
+  high_watermark bigint NOT NULL,
+  -- A lower limit for read_committed consumers, set by hold_high_watermarks().
+  stable_offset  bigint,
+  PRIMARY KEY (log_id, partition, version, high_watermark)
+);
+
+-- force_synchronous_commit() sets this sequence in order to write WAL. Its value is meaningless.
+CREATE SEQUENCE pgcursus.commit_barrier;
+
+-- The result of append(), whose header describes the fields. A named type saves PostgreSQL from
+-- deriving the result columns on every call.
+CREATE TYPE pgcursus.append_result AS (
+  status         int,
+  base_offset    bigint,
+  last_offset    bigint,
+  appended_count int,
+  appended_at    timestamptz,
+  current_value  bigint,
+  expected_value bigint
+);
+
+-- A record, as read() and consume() return it and handlers of project() receive it.
+CREATE TYPE pgcursus.log_record AS (
+  topic             text,
+  partition         int,
+  "offset"          bigint,
+  key               bytea,
+  payload           bytea,
+  "timestamp"       timestamptz,  -- The record's timestamp, or appended_at if it has none.
+  appended_at       timestamptz,
+  producer_id       text,
+  producer_epoch    bigint,
+  sequence          bigint,
+  transaction_state text,         -- NULL, 'open', 'committed' or 'aborted'.
+  is_control        boolean,      -- Whether it is a transaction marker.
+  event_type        text,
+  schema_version    int,
+  aggregate_version bigint,
+  metadata          text,
+  headers           jsonb
+);

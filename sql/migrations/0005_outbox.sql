@@ -1,0 +1,108 @@
+-- The transactional outbox (docs/outbox.md).
+--
+-- Applications call publish() in their own transactions, which may be long and commit in any order,
+-- so publish() must not take a lock that other sessions wait for. It only inserts into the outbox.
+-- The relay then deletes committed rows and appends them to the log in one transaction.
+
+-- The outbox: published records that are not in the log yet. A row lives for milliseconds, so the
+-- table is vacuumed eagerly. VACUUM does not truncate it, because that would block publishers.
+CREATE TABLE pgcursus.outbox_records (
+  -- The order of publish() calls. The sequence must not cache values.
+  id                bigint      GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
+  xid               xid8        NOT NULL,     -- The publishing transaction.
+  log_id            bigint      NOT NULL,     -- Log ID.
+  partition         int         NOT NULL,     -- Partition number.
+  byte_count        int         NOT NULL,     -- Size of the record.
+  -- The relay could not append to the partition and retries it separately.
+  is_held           boolean     NOT NULL DEFAULT false,
+  created_at        bigint,                   -- Record timestamp in Unix milliseconds.
+  key               bytea,                    -- Record key.
+  payload           bytea,                    -- Record value. NULL: a tombstone.
+  event_type        text,                     -- Event type.
+  metadata          text,                     -- Event metadata.
+  headers           bytea,                    -- Encoded as in record_batches.
+  idempotency_key   text        COLLATE "C",  -- See published_keys.
+  staged_at         timestamptz NOT NULL DEFAULT statement_timestamp(),  -- When it was published.
+  -- For messages, as the log may no longer belong to a topic.
+  topic             text        COLLATE "C",
+  key_state_id      bytea,                    -- See outbox_key_states.
+  schema_version    bigint,                   -- Dead letters only: copied from the original record.
+  aggregate_version bigint,                   -- Dead letters only.
+  event_id          text,                     -- Dead letters only.
+  payload_digest    text                      -- Dead letters only.
+) WITH (vacuum_truncate = off, autovacuum_vacuum_scale_factor = 0,
+        autovacuum_vacuum_threshold = 10000, autovacuum_vacuum_cost_delay = 0,
+        autovacuum_vacuum_insert_threshold = -1,
+        toast.vacuum_truncate = off, toast.autovacuum_vacuum_scale_factor = 0,
+        toast.autovacuum_vacuum_threshold = 10000, toast.autovacuum_vacuum_cost_delay = 0);
+CREATE INDEX outbox_records_xid ON pgcursus.outbox_records (xid);
+CREATE INDEX outbox_records_held ON pgcursus.outbox_records (log_id, partition, id) WHERE is_held;
+
+-- Payloads are compressed once, in the log.
+ALTER TABLE pgcursus.outbox_records ALTER payload SET STORAGE EXTERNAL;
+
+-- The relay's progress: it has processed the outbox rows that are visible in `seen` and have an id
+-- up to `position`. Each step inserts a row and deletes the previous one.
+CREATE TABLE pgcursus.outbox_progress (
+  -- The greatest is current.
+  id                bigint      GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
+  -- System identifier of the server that took the snapshot.
+  system_id         bigint      NOT NULL,
+  -- Snapshot of the last step.
+  seen              pg_snapshot NOT NULL,
+  -- The greatest bigint, unless there is a backlog.
+  position          bigint      NOT NULL,
+  -- Start time of that server. The snapshot is not valid after a restart.
+  server_started_at timestamptz NOT NULL DEFAULT '-infinity'
+);
+INSERT INTO pgcursus.outbox_progress (system_id, seen, position)
+VALUES (0, pg_current_snapshot(), 0);
+
+-- 1 while the relay is idle and needs a notification, 0 while it polls. A sequence is visible at
+-- once from any snapshot.
+CREATE SEQUENCE pgcursus.outbox_relay_idle MINVALUE 0 MAXVALUE 1 START 0;
+
+-- Idempotency keys of recently published records.
+CREATE TABLE pgcursus.published_keys (
+  log_id          bigint      NOT NULL,              -- Log ID.
+  idempotency_key text        COLLATE "C" NOT NULL,  -- As passed to publish().
+  record_id       bigint      NOT NULL,              -- The record's id in outbox_records.
+  published_at    timestamptz NOT NULL DEFAULT clock_timestamp(),  -- Expiry counts from here.
+  PRIMARY KEY (log_id, idempotency_key)
+);
+CREATE INDEX published_keys_published_at ON pgcursus.published_keys (published_at);
+
+-- Where the expiry of idempotency keys resumes.
+CREATE TABLE pgcursus.published_key_expiry (
+  id              boolean     PRIMARY KEY DEFAULT true CHECK (id),  -- Limits the table to one row.
+  forgotten_until timestamptz NOT NULL DEFAULT '-infinity'          -- Older keys are deleted.
+);
+INSERT INTO pgcursus.published_key_expiry DEFAULT VALUES;
+
+-- The records that a transaction has published for each key of an outbox() table; see
+-- stage_row_change(). Only that transaction uses the row, and the relay deletes it with the key's
+-- records.
+CREATE UNLOGGED TABLE pgcursus.outbox_key_states (
+  id           bytea   PRIMARY KEY,             -- Hash of the transaction, table, log and key.
+  versions     jsonb   NOT NULL DEFAULT '{}',   -- Row versions seen for the key.
+  last_id      bigint  NOT NULL DEFAULT 0,      -- The key's last record in outbox_records.
+  is_tombstone boolean NOT NULL DEFAULT false,  -- Whether that record is a tombstone.
+  -- A copy of the live row's record that follows it, if one was needed.
+  repeat_id    bigint
+) WITH (vacuum_truncate = off, autovacuum_vacuum_scale_factor = 0,
+        autovacuum_vacuum_threshold = 10000, autovacuum_vacuum_cost_delay = 0,
+        autovacuum_vacuum_insert_threshold = -1, fillfactor = 80);
+
+-- The result of relaying the outbox records of one partition.
+CREATE TYPE pgcursus.relay_result AS (
+  log_id          bigint,
+  partition       int,
+  end_offset      bigint,   -- New log end offset. NULL: nothing was appended.
+  record_count    int,      -- Records appended.
+  is_held         boolean,  -- Records remain in the outbox for drain_held_records().
+  more            boolean,  -- More records can be relayed immediately.
+  topic           text,
+  dropped_count   int,      -- Records dropped because the topic was truncated or deleted.
+  duplicate_count int,      -- Records dropped by idempotency key, in a row without a partition.
+  append_status   int       -- Status with which append() rejected the held records, or NULL.
+);

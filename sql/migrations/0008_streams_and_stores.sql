@@ -1,0 +1,270 @@
+-- Event streams, key-value buckets, object stores and the schema registry.
+
+-- The index of event streams: the record for each version of each stream; see the view streams. The
+-- primary key is the optimistic concurrency check. Rows are never updated and outlive retention, so
+-- a stream keeps its version and its partition.
+CREATE TABLE pgcursus.stream_versions (
+  log_id        bigint NOT NULL,  -- Log ID.
+  version       bigint NOT NULL,  -- Version within the stream.
+  record_offset bigint NOT NULL,  -- Offset of the record.
+  -- Base offset of the record's batch. It is stable because these topics are never compacted.
+  base_offset   bigint NOT NULL,
+  partition     int    NOT NULL,  -- Partition number.
+  byte_count    int    NOT NULL,  -- Size of payload, key, event type and metadata.
+  stream_key    bytea  NOT NULL,  -- The key, shortened by short_key() to fit an index.
+  event_key     bytea,            -- The shortened event ID, in aggregate_replay topics.
+  PRIMARY KEY (log_id, stream_key, version)
+) WITH (autovacuum_freeze_min_age = 0);
+CREATE UNIQUE INDEX stream_versions_event_key
+    ON pgcursus.stream_versions (log_id, partition, event_key)
+ WHERE event_key IS NOT NULL;
+
+-- Events appended by open transactions. No other producer may append to the stream until the
+-- transaction ends.
+CREATE TABLE pgcursus.stream_reservations (
+  log_id         bigint NOT NULL,  -- Log ID.
+  stream_key     bytea  NOT NULL,  -- As in stream_versions.
+  version        bigint NOT NULL,  -- The reserved version.
+  transaction_id bigint NOT NULL,  -- See transaction_states.
+  partition      int    NOT NULL,  -- Partition number.
+  record_offset  bigint NOT NULL,  -- Offset of the record, which is alone in its batch.
+  byte_count     int    NOT NULL,  -- As in stream_versions.
+  PRIMARY KEY (log_id, stream_key)
+);
+CREATE INDEX stream_reservations_transaction ON pgcursus.stream_reservations (transaction_id);
+
+-- The latest snapshot of each stream.
+CREATE TABLE pgcursus.stream_snapshots (
+  log_id     bigint      NOT NULL,                            -- Log ID.
+  stream_key bytea       NOT NULL,                            -- As in stream_versions.
+  version    bigint      NOT NULL CHECK (version >= 0),       -- The last version that it includes.
+  payload    bytea       COMPRESSION lz4 NOT NULL,            -- The snapshot.
+  saved_at   timestamptz NOT NULL DEFAULT clock_timestamp(),  -- When it was saved.
+  PRIMARY KEY (log_id, stream_key)
+);
+
+-- The result of append_events(), whose header describes the fields.
+CREATE TYPE pgcursus.append_events_result AS (
+  status         int,
+  base_offset    bigint,
+  last_offset    bigint,
+  appended_count int,
+  appended_at    timestamptz,
+  current_value  bigint,
+  expected_value bigint,
+  event_statuses int[],
+  event_values   bigint[]
+);
+
+-- Events of one stream as parallel arrays, in version order.
+CREATE TYPE pgcursus.stream_events AS (
+  event_count     int,
+  versions        bigint[],
+  offsets         bigint[],
+  payloads        bytea[],
+  producer_ids    text[],
+  producer_epochs bigint[],
+  sequences       bigint[],
+  event_types     text[],
+  schema_versions bigint[],
+  metadata        text[],
+  event_ids       text[],
+  payload_digests text[]
+);
+
+-- The result of aggregate_proof(), whose header describes the fields.
+CREATE TYPE pgcursus.stream_proof AS (
+  earliest_sequence bigint,
+  latest_sequence   bigint,
+  first_offset      bigint,
+  last_offset       bigint,
+  event_count       bigint,
+  first_event_id    text,
+  last_event_id     text,
+  is_complete       boolean,
+  proof_hwm         bigint,
+  status            text,
+  diagnostic        text
+);
+
+-- An event, as read_stream() returns it.
+CREATE TYPE pgcursus.stream_event AS (
+  version        bigint,
+  event_type     text,
+  schema_version int,
+  payload        bytea,
+  metadata       text,
+  appended_at    timestamptz,
+  partition      int,
+  "offset"       bigint,
+  event_id       text
+);
+
+-- Key-value buckets; see the view kv.
+CREATE TABLE pgcursus.kv_buckets (
+  -- Bucket name.
+  name            text        COLLATE "C" NOT NULL PRIMARY KEY,
+  -- From log_ids, so that watchers are woken like fetchers and writers can lock
+  -- partition_lock_key(bucket_id, 0).
+  bucket_id       bigint      NOT NULL UNIQUE,
+  -- Entries kept per key.
+  max_history     int         NOT NULL CHECK (max_history >= 1),
+  -- Maximum size of a value.
+  max_value_bytes int         NOT NULL CHECK (max_value_bytes >= 0),
+  -- Time to live of entries. NULL: unlimited.
+  ttl             interval,
+  -- Creation time.
+  created_at      timestamptz NOT NULL DEFAULT clock_timestamp()
+);
+
+-- The change log of each bucket. The latest entry of a key is its current state. Writers only
+-- insert; housekeeping deletes superseded entries.
+CREATE TABLE pgcursus.kv_entries (
+  bucket_id  bigint      NOT NULL,         -- See kv_buckets.
+  -- Starts at 1. The greatest revision of a bucket always has a row.
+  revision   bigint      NOT NULL,
+  created_at timestamptz NOT NULL,         -- Never earlier than that of the previous revision.
+  -- 0 put, 1 delete, 2 purge (also drops the key's history).
+  operation  smallint    NOT NULL,
+  key        bytea       NOT NULL,         -- The UTF-8 key, shortened by short_key().
+  whole_key  bytea       COMPRESSION lz4,  -- The full key, if it was shortened.
+  value      bytea       COMPRESSION lz4,  -- The value of a put.
+  PRIMARY KEY (bucket_id, revision)
+);
+CREATE INDEX kv_entries_key ON pgcursus.kv_entries (bucket_id, key, revision);
+
+-- The cleaner state of each bucket. A row without a bucket marks entries that must be deleted.
+CREATE TABLE pgcursus.kv_cleaner_states (
+  -- See kv_buckets.
+  bucket_id          bigint NOT NULL PRIMARY KEY,
+  -- Entries superseded up to this revision are deleted.
+  trimmed_revision   bigint NOT NULL DEFAULT 0,
+  -- Entries up to this revision have expired.
+  expired_revision   bigint NOT NULL DEFAULT 0,
+  -- Keys deleted up to this revision are removed.
+  forgotten_revision bigint NOT NULL DEFAULT 0,
+  -- No entry expires earlier. NULL: none ever does.
+  expires_at         timestamptz
+);
+CREATE INDEX kv_cleaner_states_expires_at ON pgcursus.kv_cleaner_states (expires_at);
+
+-- The result of change_bucket(), whose header describes the fields.
+CREATE TYPE pgcursus.kv_change AS (
+  status          int,
+  bucket_id       bigint,
+  first_revision  bigint,
+  created_at      timestamptz,
+  max_value_bytes int
+);
+
+-- Object stores.
+CREATE TABLE pgcursus.object_stores (
+  name       text        COLLATE "C" NOT NULL PRIMARY KEY,     -- Store name.
+  store_id   bigint      GENERATED ALWAYS AS IDENTITY UNIQUE,  -- Store ID.
+  created_at timestamptz NOT NULL DEFAULT clock_timestamp()    -- Creation time.
+);
+
+-- Versions of objects; see the view objects. An upload writes chunks under a new object_id, and its
+-- last step replaces the current version. Readers see one complete version, and no transaction
+-- spans the upload.
+CREATE TABLE pgcursus.object_versions (
+  -- ID of this version.
+  object_id    bigint      GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
+  -- See object_stores.
+  store_id     bigint      NOT NULL,
+  -- Object name.
+  name         text        COLLATE "C" NOT NULL,
+  -- Media type.
+  content_type text,
+  -- Size. NULL during the upload.
+  byte_count   bigint,
+  -- written: the upload is in progress. removing: its chunks are being deleted; this state is
+  -- final.
+  state        text        NOT NULL DEFAULT 'written'
+                           CHECK (state IN ('written', 'current', 'replaced', 'removing')),
+  -- Time of the last state change or chunk.
+  touched_at   timestamptz NOT NULL DEFAULT clock_timestamp()
+);
+CREATE UNIQUE INDEX object_versions_current ON pgcursus.object_versions (store_id, name)
+ WHERE state = 'current';
+CREATE INDEX object_versions_touched_at ON pgcursus.object_versions (touched_at)
+ WHERE state <> 'current';
+
+-- The contents of objects.
+CREATE TABLE pgcursus.object_chunks (
+  object_id bigint NOT NULL,  -- See object_versions.
+  position  bigint NOT NULL,  -- Byte offset within the object.
+  data      bytea  NOT NULL,  -- At most 128 KiB.
+  PRIMARY KEY (object_id, position)
+);
+
+-- Large objects are usually compressed already, and uncompressed values can be read in part.
+ALTER TABLE pgcursus.object_chunks ALTER data SET STORAGE EXTERNAL;
+
+-- Registered schemas; see the view schemas. Records refer to a schema by its ID, so an ID is never
+-- changed or reused.
+CREATE TABLE pgcursus.schema_texts (
+  -- Schema ID.
+  schema_id     int         PRIMARY KEY,
+  -- Schema format.
+  schema_type   text        NOT NULL CHECK (schema_type IN ('AVRO', 'JSON', 'PROTOBUF')),
+  -- Hash of the canonical form. Not unique: imported schemas keep their IDs.
+  fingerprint   bytea       NOT NULL,
+  -- The text as first registered.
+  schema_text   text        NOT NULL,
+  -- Registration time.
+  registered_at timestamptz NOT NULL DEFAULT now(),
+  -- A hash that is the same in every registry. Newer serializers send it in a record header.
+  guid          text        COLLATE "C" NOT NULL
+);
+CREATE INDEX schema_texts_fingerprint ON pgcursus.schema_texts (fingerprint);
+CREATE INDEX schema_texts_guid ON pgcursus.schema_texts (guid);
+
+-- The versions of each subject; see the view schemas.
+CREATE TABLE pgcursus.subject_versions (
+  -- Usually TOPIC-key or TOPIC-value.
+  subject       text        COLLATE "C" NOT NULL CHECK (octet_length(subject) BETWEEN 1 AND 1000),
+  -- Never reused.
+  version       int         NOT NULL CHECK (version > 0),
+  -- The schema.
+  schema_id     int         NOT NULL REFERENCES pgcursus.schema_texts,
+  -- Soft-deleted. Records may still use the schema.
+  is_deleted    boolean     NOT NULL DEFAULT false,
+  -- Registration time.
+  registered_at timestamptz NOT NULL DEFAULT now(),
+  PRIMARY KEY (subject, version)
+);
+CREATE INDEX subject_versions_schema ON pgcursus.subject_versions (schema_id);
+
+-- References from schemas to subject versions. The foreign key is deferred so that a subject whose
+-- versions refer to each other can be deleted as a whole.
+CREATE TABLE pgcursus.schema_references (
+  -- The referring schema.
+  schema_id int  NOT NULL REFERENCES pgcursus.schema_texts ON DELETE CASCADE,
+  place     int  NOT NULL,              -- Index in its list of references.
+  name      text NOT NULL,              -- The name that its text uses.
+  subject   text COLLATE "C" NOT NULL,  -- Referenced subject.
+  version   int  NOT NULL,              -- Referenced version.
+  PRIMARY KEY (schema_id, place),
+  FOREIGN KEY (subject, version) REFERENCES pgcursus.subject_versions DEFERRABLE INITIALLY DEFERRED
+);
+CREATE INDEX schema_references_version ON pgcursus.schema_references (subject, version);
+
+-- Subject configuration; see the view subjects. The row '' holds the global defaults, and every
+-- change to the registry locks it first.
+CREATE TABLE pgcursus.subject_settings (
+  -- Subject name, or ''.
+  subject       text   COLLATE "C" PRIMARY KEY CHECK (octet_length(subject) <= 1000),
+  -- Compatibility level. NULL: the global default.
+  compatibility text   CHECK (compatibility IN ('NONE', 'BACKWARD', 'BACKWARD_TRANSITIVE',
+                                                'FORWARD', 'FORWARD_TRANSITIVE',
+                                                'FULL', 'FULL_TRANSITIVE')),
+  -- NULL: the global default.
+  mode          text   CHECK (mode IN ('READWRITE', 'READONLY', 'IMPORT')),
+  -- Last version assigned. In the row '': last schema ID.
+  last_number   int    NOT NULL DEFAULT 0,
+  -- Incremented by any change that can affect a compatibility check.
+  revision      bigint NOT NULL DEFAULT 0
+);
+INSERT INTO pgcursus.subject_settings (subject, compatibility, mode)
+VALUES ('', 'BACKWARD', 'READWRITE');

@@ -1,2 +1,0 @@
--- Its successor has a further argument and a further column.
-DROP FUNCTION IF EXISTS pgcursus.last_beat(bigint, text);
