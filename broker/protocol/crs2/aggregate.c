@@ -1,5 +1,5 @@
-/* From topic and key to a definition and a query, for every command on event streams. Refuses only
- * what a definition that was just read says; a cached one may be out of date. */
+/* Topic lookup and query for the event stream commands. A cached topic definition may be stale, so
+ * a call is rejected only after the definition has been reloaded. */
 #include "protocol/crs2/aggregate.h"
 
 #include <string.h>
@@ -10,8 +10,7 @@
 #include "protocol/crs2/crs2.h"
 #include "protocol/crs2/handlers.h"
 
-/* Definitions change rarely; more stale answers in a row than this mean that something else is
- * wrong. */
+/* Limit on retries after a stale topic definition. Definitions rarely change. */
 #define MAX_ATTEMPTS 50u
 
 static void aggregate_load_topic(struct aggregate *aggregate) {
@@ -20,7 +19,7 @@ static void aggregate_load_topic(struct aggregate *aggregate) {
   topics_load(call->crs2->topics, &aggregate->load, call->arguments.topic);
 }
 
-/* ------------------------------------------------------------------ the question */
+/* ------------------------------------------------------------------ query */
 
 static void aggregate_on_answer(struct request *request, const struct control_result *result) {
   struct aggregate *aggregate = request->state;
@@ -40,7 +39,7 @@ static void aggregate_on_answer(struct request *request, const struct control_re
   }
 }
 
-/* Proofs and ranges are asked for by partition. */
+/* Statements for proofs and ranges take the partition as their second parameter. */
 static bool needs_replay(const struct aggregate *aggregate) {
   return aggregate->statement->types[1] == DB_INT4;
 }
@@ -53,7 +52,7 @@ static void aggregate_submit(struct aggregate *aggregate, const struct topic *to
   request_query(&aggregate->call->request, aggregate->statement, values, aggregate_on_answer);
 }
 
-/* ------------------------------------------------------------------ the topic */
+/* ------------------------------------------------------------------ topic lookup */
 
 static void aggregate_take_topic(struct aggregate *aggregate, const struct topic *topic) {
   struct call *call = aggregate->call;

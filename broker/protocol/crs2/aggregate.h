@@ -1,5 +1,5 @@
-/* What the commands on event streams share: a question about one aggregate, which is a topic and a
- * key. Private to their handlers. */
+/* Shared by the event stream commands: runs a query about one aggregate, which is identified by a
+ * topic and a key. */
 #ifndef PGCURSUS_PROTOCOL_CRS2_AGGREGATE_H
 #define PGCURSUS_PROTOCOL_CRS2_AGGREGATE_H
 
@@ -10,25 +10,25 @@
 #include "protocol/crs2/call.h"
 #include "topic/topics.h"
 
-/* Begins the state of a call that asks one. */
+/* The first member of the handler's state. */
 struct aggregate {
-  struct topic_load load; /* first; private, as what follows the partition */
+  struct topic_load load; /* first; private, like all after `partition` */
   struct call *call;
-  int32_t partition; /* the key's own, by the topic's present count */
+  int32_t partition; /* of the key, by the current partition count */
   const struct control_statement *statement;
   bool (*set_values)(struct aggregate *aggregate, struct db_value *values);
   void (*answer)(struct aggregate *aggregate, const PGresult *rows);
   unsigned attempts;
-  bool is_fresh; /* the definition was read for this call */
+  bool is_fresh; /* the topic was loaded for this call */
 };
 
-/* Finds the topic, sees that it has event streams (for proofs and ranges: aggregate_replay), checks
- * the fields that come after that, and asks the statement. `answer` gets its rows; any failure is
- * answered here. `size` is that of the handler's struct, which becomes the call's state, zeroed.
+/* Looks up the topic, checks that it has event_sourcing (aggregate_replay for proofs and ranges),
+ * validates the remaining fields and runs the statement. The last callback gets the rows; on any
+ * failure, an error is sent instead. The call's state becomes a zeroed struct of `size` bytes.
  *
- * The statement's first parameters are log and key, or for proofs and ranges log, partition and
- * key. `set_values` gives those that follow; false when it has refused the call. NULL: none
- * follow. */
+ * The statement's first parameters are log ID and key, or log ID, partition and key for proofs and
+ * ranges. `set_values`, if not NULL, supplies the remaining ones. It returns false if it has
+ * rejected the call. */
 void aggregate_ask(struct call *call, size_t size, const struct control_statement *statement,
                    bool (*set_values)(struct aggregate *aggregate, struct db_value *values),
                    void (*answer)(struct aggregate *aggregate, const PGresult *rows));

@@ -1,4 +1,4 @@
-/* Checks and stores the fields of a request. Knows the types of fields, and no command. */
+/* Validates and stores request fields, independently of any command. */
 #include "protocol/crs2/arguments.h"
 
 #include <string.h>
@@ -121,7 +121,7 @@ static const char *read_number(const struct field *field, struct slice text, str
   return describe_range(field, arena, *is_above, maximum);
 }
 
-/* NULL, or why the value cannot be. `sent` is the text with its white space. */
+/* Returns NULL, or the reason why the value is invalid. `sent` is the untrimmed text. */
 static const char *read_value(const struct field *field, struct slice sent, struct slice text,
                               struct arena *arena, struct arguments *arguments, bool *is_above) {
   void *place = (char *)arguments + field->place;

@@ -1,5 +1,5 @@
-/* From the fields of a request to a handler's typed arguments, as the command's rows say
- * (protocol/crs2/commands.c). Pure. */
+/* Converts the fields of a request to typed arguments, following the field rules in
+ * protocol/crs2/commands.c. All functions are pure. */
 #ifndef PGCURSUS_PROTOCOL_CRS2_ARGUMENTS_H
 #define PGCURSUS_PROTOCOL_CRS2_ARGUMENTS_H
 
@@ -10,14 +10,14 @@
 #include "base/slice.h"
 #include "protocol/crs2/wire/request.h"
 
-/* What a number is when its field was left out and no number would do in its place. */
+/* Value of an omitted numeric field that has no default. */
 #define ABSENT INT64_MIN
 
-/* The greatest length of an aggregate's key or an event's id. */
+/* Maximum length of an aggregate key or an event ID. */
 #define ARGUMENTS_MAX_KEY 65535
 
-/* One member for whatever a field can mean. A command fills those that its rows name; the others
- * are zero. A text that was left out has no data, an empty one has. */
+/* The arguments of all commands. Members that a command has no rule for are zero. An omitted string
+ * is a null slice, which differs from an empty string. */
 struct arguments {
   struct slice topic, topics, pattern, group, member, key, message;
   struct slice transactional_id, producer_id, event_id, event_type, metadata;
@@ -30,72 +30,71 @@ struct arguments {
   int64_t from, to, since, max_records, max_bytes, wait_ms;
   int64_t idempotent, event_sourcing, aggregate_replay, if_exists; /* booleans, or ABSENT */
   int64_t include_found, include_epoch, validate_only, ownership_only, list, internal_txn_publish;
-  /* Set before fields are read: what the node's settings allow. */
+  /* Limits from the broker's settings, set before the fields are read. */
   int64_t browse_max_records, browse_max_bytes;
 };
 
-/* What is looked at in a field, and how it is stored. */
+/* How a field is validated and stored. */
 enum field_rule {
-  IS_THERE,        /* nothing but `missing` */
-  IS_NOT_ALLOWED,  /* must not be sent at all */
-  IS_ONLY_ONE,     /* no more than one of the names has a value */
-  IS_NOT_INTERNAL, /* a topic that is not the broker's own */
+  IS_THERE,        /* presence check only */
+  IS_NOT_ALLOWED,  /* must not be sent */
+  IS_ONLY_ONE,     /* at most one of the names has a value */
+  IS_NOT_INTERNAL, /* not the internal topic */
   /* The rules above store nothing. */
   IS_BYTES,
   IS_TEXT,       /* UTF-8 without NUL */
   IS_PATTERN,    /* text of at most 256 characters */
-  IS_IDENTIFIER, /* of a group, a member, a producer or a transaction */
-  IS_TOPIC,      /* a name that a topic can have */
-  IS_LIST,       /* texts separated by commas, stored without blanks and empty ones */
-  IS_WORD,       /* one of `words`, in any letter case; stored as it stands there */
-  IS_WORDS,      /* several of them, separated by commas; stored in the order of `words` */
+  IS_IDENTIFIER, /* group, member, producer or transactional ID */
+  IS_TOPIC,      /* a valid topic name */
+  IS_LIST,       /* comma-separated; trimmed, empty items dropped */
+  IS_WORD,       /* one of `words`, case-insensitive; stored as listed */
+  IS_WORDS,      /* comma-separated `words`; stored in their order */
   IS_OFFSETS,    /* protocol/crs2/offset_list.h */
   /* The rules below store an int64_t. */
   IS_BOOLEAN,
-  IS_INTEGER,  /* with a sign or without */
+  IS_INTEGER,  /* optionally signed */
   IS_UNSIGNED, /* digits only */
 };
 
-/* When a row is looked at. */
+/* When a rule is checked. */
 enum field_turn {
   AT_ONCE,                /* before the handler runs */
-  AFTER_TOPIC = 1,        /* when the handler has found the topic */
+  AFTER_TOPIC = 1,        /* after the handler has found the topic */
   AFTER_REPLAY_TOPIC = 2, /* the same, and only if the topic has aggregate_replay */
-  AFTER_GROUP = 4,        /* before the handler; refused only if the topic fits the group */
-  AFTER_GROUP_ALONE = 8,  /* likewise when no topic is named, else at once */
+  AFTER_GROUP = 4,        /* before the handler; group errors take precedence */
+  AFTER_GROUP_ALONE = 8,  /* likewise if no topic is given, else AT_ONCE */
 };
 
-/* One check of one field. Rows are looked at in their order, and the first that fails is the
- * answer, so the order of the protocol's checks is the order of the rows; a field may have several.
+/* One check of one field; a field may have several. Rules are checked in order and the first
+ * failure is reported, so their order must match the specification.
  *
- * Errors are written as in the protocol: `code {field, field}`. What each field of an error holds
- * follows from its name; see command_refuse(). */
+ * Errors are written as in the specification: `code {field, field}`. The name of an error field
+ * determines its value; see command_refuse(). */
 struct field {
-  const char *names; /* separated by blanks; the first that has a value counts */
-  uint16_t place;    /* in struct arguments */
+  const char *names; /* space-separated aliases; the first with a value wins */
+  uint16_t place;    /* offset in struct arguments */
   enum field_rule rule;
-  const char *invalid; /* the error for what cannot be; NULL: a number is then -1, and false, and a
-                          word as if left out */
-  const char *missing; /* the error when there is no value; NULL: it may be left out */
-  const char *above;   /* the error for a number above the maximum, when it has one of its own */
+  const char *invalid; /* error for a bad value; if NULL, that becomes -1, false or absent */
+  const char *missing; /* error for a missing value; NULL if optional */
+  const char *above;   /* error above the maximum, if not `invalid` */
   int64_t minimum;
-  int64_t maximum;   /* of a number or a length; 0: what a bigint holds, -1: what 64 bits hold */
-  uint16_t floor;    /* place of another number that this one must not be below; 0: none */
-  uint16_t ceiling;  /* place of the number that is the maximum instead; 0: none */
-  int64_t otherwise; /* the number when the field is left out */
-  const char *words; /* separated by blanks; one of a number means `otherwise` */
-  bool is_trimmed;   /* white space around it does not count */
-  bool may_be_empty; /* which is then the same as left out */
+  int64_t maximum;   /* value or length; 0: INT64_MAX, -1: UINT64_MAX */
+  uint16_t floor;    /* offset of the argument that is the minimum, or 0 */
+  uint16_t ceiling;  /* offset of the argument that is the maximum, or 0 */
+  int64_t otherwise; /* default for a number */
+  const char *words; /* space-separated; for a number, selects the default */
+  bool is_trimmed;   /* surrounding white space is ignored */
+  bool may_be_empty; /* empty is treated as omitted */
   enum field_turn turn;
-  unsigned permissions; /* needed instead of the command's when this is the first with a value */
+  unsigned permissions; /* replace the command's, if this is the first field given */
 };
 
-/* The value under the first of a row's names that has one; without data when none was sent. `given`
- * counts the names that have one. */
+/* Returns the value of the first alias that has one, or a null slice if none was sent. `*given` is
+ * the number of aliases with a value. */
 struct slice field_find(const struct field *field, const struct request_fields *request,
                         unsigned *given);
 
-/* The greatest number that a row allows. */
+/* Returns the maximum that a rule allows. */
 uint64_t field_maximum(const struct field *field, const struct arguments *arguments);
 
 struct field_refusal {
@@ -105,8 +104,9 @@ struct field_refusal {
   struct slice sent;
 };
 
-/* Reads the rows whose turn it is: a set of enum field_turn, or AT_ONCE for all that come before
- * the handler. `fields` ends with a row without names. False: `refusal` says why. */
+/* Applies the rules of the given phases, or with AT_ONCE all rules that precede the handler.
+ * `fields` ends with an entry whose names are NULL. On failure, returns false and describes the
+ * error in the last argument. */
 bool arguments_read(const struct field *fields, unsigned turns,
                     const struct request_fields *request, struct arena *arena,
                     struct arguments *arguments, struct field_refusal *refusal)

@@ -1,4 +1,4 @@
-/* What CRS2 commands need, and what CRS2 clients are told when they may not have it. */
+/* Builds the access claim of a command, and maps denials to CRS2 errors. */
 #include "protocol/crs2/auth.h"
 
 #include <stddef.h>
@@ -14,7 +14,7 @@
 #include "protocol/crs2/session.h"
 #include "server/access.h"
 
-/* Of the 256 characters that a pattern may have. */
+/* A pattern has at most 256 UTF-8 characters. */
 #define MAX_PATTERN_BYTES 1024
 
 static void auth_fail_topic(struct call *call, struct slice topic, struct slice group) {
@@ -47,7 +47,7 @@ static void auth_fail(struct call *call, const struct access_result *result) {
     case ACCESS_TOPIC_DENIED:
       auth_fail_topic(call, result->topic, none);
       break;
-    case ACCESS_GROUP_DENIED: /* the answer names what the client has named */
+    case ACCESS_GROUP_DENIED: /* echo only what the client has sent */
       auth_fail_topic(call, call_field(call, "topic"), call_field(call, "group"));
       break;
     case ACCESS_SELECTION_DENIED:
@@ -59,10 +59,10 @@ static void auth_fail(struct call *call, const struct access_result *result) {
   }
 }
 
-/* ------------------------------------------------------------------ what a call concerns */
+/* ------------------------------------------------------------------ resources of a call */
 
-/* The topics that `topics` or `pattern` selects, behind the one named. Of several selectors none
- * will be used, nor a pattern that is too long. False: refused. */
+/* Adds the topics selected by `topics` or `pattern`. Multiple selectors and overlong patterns are
+ * rejected later, by field validation. Returns false if it has rejected the call. */
 static bool auth_claim_selection(struct call *call, struct access_claim *claim) {
   struct slice csv = call_field(call, "topics"), pattern = call_field(call, "pattern");
   if (pattern.length && pattern.length <= MAX_PATTERN_BYTES) {
@@ -72,7 +72,7 @@ static bool auth_claim_selection(struct call *call, struct access_claim *claim) 
   }
   size_t named = 1, limit = (size_t)call->crs2->config->max_topics;
   for (size_t i = 0; i < csv.length && named <= limit; i++) named += csv.data[i] == ',';
-  if (named > limit) { /* before anything is allocated for them */
+  if (named > limit) { /* checked before allocating */
     call_fail(call, "invalid_subscription",
               FIELD_TEXT("reason", "more topics are named than there can be"));
     return false;
@@ -95,8 +95,8 @@ static void auth_claim_transaction(const struct call *call, struct access_claim 
   }
 }
 
-/* The topics, the group and the transactional id that a call keeps to what is said of. Which they
- * are is told by the command's row, so that no handler has to remember it. False: refused. */
+/* Adds the topics, group and transactional ID that the call accesses. They are derived from the
+ * command table, so that no handler can forget them. Returns false if it has rejected the call. */
 static bool auth_claim_topics(struct call *call, struct access_claim *claim) {
   const struct command *command = call->command;
   const struct users *users = call->crs2->users;

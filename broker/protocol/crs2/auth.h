@@ -1,5 +1,5 @@
-/* Who may do what, in CRS2's words: inline authentication, permissions, topic policy. The rules are
- * front/access's. */
+/* Authentication and authorization of CRS2 commands (CRS2 command specification, part 1, sections
+ * 1.4 to 1.6), on top of server/access.h. */
 #ifndef PGCURSUS_PROTOCOL_CRS2_AUTH_H
 #define PGCURSUS_PROTOCOL_CRS2_AUTH_H
 
@@ -7,12 +7,12 @@
 
 struct call;
 
-/* Makes the checks in order and then calls `proceed`, at once or, when a topic's policy must be
- * read first, later. A refused call is answered here. */
+/* Authenticates and authorizes the call, then calls `proceed`, possibly asynchronously. On failure,
+ * responds with an error instead. */
 void auth_check(struct call *call, void (*proceed)(struct call *call));
 
-/* Checks a principal and token against the users. On success the connection acts as that principal
- * and `proceed` is called, perhaps before this returns; a refused call is answered here. */
+/* Verifies a user name and password. On success, sets the connection's principal and calls
+ * `proceed`, possibly before returning. On failure, responds with an error. */
 void auth_login(struct call *call, struct slice principal, struct slice token,
                 void (*proceed)(struct call *call));
 

@@ -1,4 +1,4 @@
-/* Makes answers. Must not know any command. */
+/* Builds responses, independently of any command. */
 #include "protocol/crs2/call.h"
 
 #include <stdarg.h>
@@ -53,7 +53,7 @@ void call_ask_with(struct call *call, const struct control_statement *statement,
   request_query(&call->request, statement, values, call_on_answer);
 }
 
-/* ------------------------------------------------------------------ answering */
+/* ------------------------------------------------------------------ responses */
 
 static struct frame_header answer_header(const struct call *call, enum frame_status status) {
   return (struct frame_header){.kind = call->command->is_streamed ? FRAME_STREAM : FRAME_RESPONSE,
@@ -163,8 +163,8 @@ void call_fail_with(struct call *call, const char *code, const struct error_fiel
   struct wire_error error = {.code = slice_text(code), .message = slice_text(message)};
   error.error_class = error_class_of(error.code);
   error.retryable = error_is_retryable(error.error_class);
-  /* The registry counts some refusals among the internal errors. Whoever watches the metrics must
-   * be able to tell them from faults. */
+  /* The specification classifies some client errors as internal. Metrics must distinguish them from
+   * real faults. */
   bool is_refusal = call->is_refused && error.error_class == ERROR_INTERNAL;
   call->outcome = is_refusal ? "rejected" : error_class_name(error.error_class);
   struct error_field *copies = NULL;

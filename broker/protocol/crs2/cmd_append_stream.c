@@ -1,5 +1,5 @@
-/* APPEND_STREAM and TXN_APPEND_STREAM: an event under the check of its version. It goes the way of
- * any record; what a refusal means for a client is said here. */
+/* APPEND_STREAM and TXN_APPEND_STREAM (CRS2 command specification, part 2, sections 5.2, 4.14 and
+ * 6.2): append an event with an optimistic version check, through the common publish path. */
 #include <openssl/evp.h>
 #include <stdlib.h>
 
@@ -10,9 +10,9 @@
 
 #define DIGEST_BYTES 32u
 
-/* ------------------------------------------------------------------ answers */
+/* ------------------------------------------------------------------ responses */
 
-/* The transaction that has the stream is known by number only; its name has to be looked up. */
+/* The append result has only the number of the transaction that reserved the stream. */
 static CONTROL_STATEMENT(transactional_id_of, .sql = "SELECT pgcursus.transactional_id_of($1)",
                          .types = {DB_INT8}, .is_read_only = true);
 
@@ -36,14 +36,14 @@ static bool answer_append(struct publish *publish, const struct append_result *r
   return true;
 }
 
-/* ------------------------------------------------------------------ the topic */
+/* ------------------------------------------------------------------ topic checks */
 
 static void place_by_key(struct publish *publish, const struct topic *topic) {
   publish->produce.item.partition = (int32_t)(publish->key_hash % (uint64_t)topic->partition_count);
 }
 
-/* Once the row is built the fields may be gone. A definition that asks for others then means
- * another topic of the same name, so the client has to look at it anew. */
+/* The fields may be freed once the row is built. If a reloaded definition then needs different
+ * fields, the topic was recreated, and the client has to retry. */
 static enum produce_verdict check_append(struct publish *publish, const struct topic *topic) {
   struct call *call = publish->call;
   if (!topic->event_sourcing) {
@@ -82,9 +82,9 @@ static enum produce_verdict check_in_transaction(struct publish *publish,
   return PRODUCE_PASSED;
 }
 
-/* ------------------------------------------------------------------ the requests */
+/* ------------------------------------------------------------------ handlers */
 
-/* What has an identity is told from others by its id and this digest. */
+/* An event with an ID also gets a SHA-256 digest; together they identify duplicates. */
 static const char *build_event(struct publish *publish) {
   unsigned char digest[DIGEST_BYTES];
   char text[2 * DIGEST_BYTES];

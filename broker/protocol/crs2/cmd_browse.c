@@ -1,5 +1,5 @@
-/* BROWSE_MESSAGES: a page of a partition's committed records, for people and tools that look into a
- * topic. Knows no group, moves no offset and never waits for records. */
+/* BROWSE_MESSAGES: returns a page of a partition's committed records, for inspection tools. It uses
+ * no group, commits no offset and never waits. */
 #include "protocol/crs2/call.h"
 #include "protocol/crs2/consume_response.h"
 #include "protocol/crs2/handlers.h"
@@ -8,8 +8,8 @@
 
 struct browse {
   struct reading reading; /* first */
-  int64_t end_offset;     /* of the page, if the log goes on for so long */
-  struct buffer batch;    /* the second frame, which tells what the first one says */
+  int64_t end_offset;     /* exclusive upper bound of the page */
+  struct buffer batch;    /* second frame; built first, for next_offset */
 };
 
 static void browse_build_frame(struct call *call, struct buffer *out) {
@@ -53,9 +53,9 @@ void handle_browse_messages(struct call *call) {
   const struct arguments *given = &call->arguments;
   struct browse *browse = reading_create(call, sizeof *browse, browse_on_found);
   struct reading *reading = &browse->reading;
-  bool has_end = (uint64_t)given->to < INT64_MAX; /* nothing lies beyond a bigint */
+  bool has_end = (uint64_t)given->to < INT64_MAX; /* offsets fit in a bigint */
   browse->end_offset = has_end ? given->to + 1 : INT64_MAX;
-  reading->is_fresh = true; /* whoever browses is a person, who may just have changed the topic */
+  reading->is_fresh = true; /* interactive users may just have changed the topic */
   reading->fetcher.max_bytes = (size_t)given->max_bytes;
   reading->fetcher.from_earliest = true;
   reading->fetcher.needs_bounds = true;

@@ -1,5 +1,6 @@
-/* CLUSTER_STATUS, LIST_CLUSTER, ELECT_LEADER and FIND_COORDINATOR. The nodes of the answers are
- * read from PostgreSQL each time: a node that was killed shows at once. */
+/* CLUSTER_STATUS, LIST_CLUSTER, ELECT_LEADER and FIND_COORDINATOR (CRS2 command specification, part
+ * 1, sections 2.10 and 2.11). The first three query the broker list each time, so a crashed broker
+ * shows immediately. */
 #include <string.h>
 #include <time.h>
 
@@ -14,7 +15,7 @@
 #include "protocol/crs2/json.h"
 #include "topic/topics.h"
 
-/* About what a partition takes in the answer to CLUSTER_STATUS, and a node's id in it. */
+/* Estimated size of a partition, and of a replica ID, in the CLUSTER_STATUS response. */
 #define STATUS_PARTITION_BYTES 240
 #define STATUS_REPLICA_BYTES 20
 
@@ -39,11 +40,11 @@ static CONTROL_STATEMENT(elect_leader,
                              " FROM pgcursus.elect_leader($1,$2,$3,$4,$5)",
                          .types = {DB_TEXT, DB_INT4, DB_TEXT, DB_TEXT, DB_INT8});
 
-/* What the first questions of a command have told. */
+/* Results of the earlier queries of CLUSTER_STATUS. */
 struct cluster {
   struct node_list nodes;
   int64_t wal_position;
-  struct slice leader; /* id of the node that keeps house; empty: none is known */
+  struct slice leader; /* ID of the housekeeping leader; empty if unknown */
 };
 
 /* ------------------------------------------------------------------ LIST_CLUSTER */
@@ -102,7 +103,7 @@ static size_t count_alive(const struct cluster *cluster) {
   return alive;
 }
 
-/* The node that keeps house is what comes closest to a leader of the whole. */
+/* There is no Raft, so the housekeeping leader and the WAL position are reported instead. */
 static void add_raft(struct json_object *status, const struct call *call) {
   const struct cluster *cluster = call->state;
   const struct node_entry *leader =
@@ -117,7 +118,7 @@ static void add_raft(struct json_object *status, const struct call *call) {
   json_add_number(status, "raft_last_snapshot_term", 0);
 }
 
-/* All but the partitions. */
+/* Builds everything except the partitions. */
 static struct json_object *summary_json(const struct call *call) {
   const struct cluster *cluster = call->state;
   int partitions = PQntuples(call->rows);
@@ -139,7 +140,7 @@ static struct json_object *summary_json(const struct call *call) {
   return status;
 }
 
-/* Every registered node is a replica of every partition; those that are alive are in sync. */
+/* Every registered broker is a replica of every partition, and live brokers are in sync. */
 void append_replicas(struct buffer *out, const struct node_list *nodes) {
   struct json_object *all = json_object_new_array(), *alive = json_object_new_array();
   for (size_t i = 0; i < nodes->count; i++) {
@@ -153,8 +154,8 @@ void append_replicas(struct buffer *out, const struct node_list *nodes) {
   json_append(out, alive);
 }
 
-/* There may be a hundred thousand of them, so each is written straight into the answer. Names of
- * topics need no escapes. */
+/* There may be 100,000 partitions, so they are written directly as text. Topic names need no
+ * escaping. */
 static void append_partition(struct buffer *out, const struct call *call, int row,
                              struct slice replicas, struct slice status) {
   const struct cluster *cluster = call->state;
@@ -178,7 +179,7 @@ static void append_partition(struct buffer *out, const struct call *call, int ro
   buffer_append_slice(out, status);
 }
 
-/* On a worker thread when there are many partitions: it reads what is the call's own. */
+/* Runs on a worker thread for many partitions, so it reads only the call's own data. */
 static void build_status(struct call *call, struct buffer *out) {
   const struct cluster *cluster = call->state;
   size_t alive = count_alive(cluster);
@@ -235,7 +236,7 @@ static void answer_election(struct call *call, const PGresult *rows) {
                     (long long)db_get_int8(rows, 0, 2), db_get_bool(rows, 0, 3) ? "true" : "false");
 }
 
-/* The epoch that was read is compared when it is set: of two elections at once one is refused. */
+/* The update compares the leader epoch, so one of two concurrent elections is rejected. */
 static void election_partition_read(struct call *call, const PGresult *rows) {
   const struct arguments *given = &call->arguments;
   const struct node_list *nodes = call->state;
@@ -265,8 +266,7 @@ void handle_elect_leader(struct call *call) {
 
 /* ------------------------------------------------------------------ FIND_COORDINATOR */
 
-/* Every node serves every group and transaction; naming one for each spreads clients over the
- * nodes. */
+/* Any broker can serve any group or transaction. Choosing one by key spreads the load. */
 void handle_find_coordinator(struct call *call) {
   const struct arguments *given = &call->arguments;
   const struct crs2 *crs2 = call->crs2;

@@ -1,5 +1,5 @@
-/* CONSUME: reads records of one topic, or of every topic that a pattern matches, and waits for some
- * when there are none. */
+/* CONSUME (CRS2 command specification, part 1, section 3.2): reads one topic, or all topics that
+ * match a pattern, optionally waiting for records. */
 #include <string.h>
 
 #include "base/clock.h"
@@ -31,7 +31,7 @@ static struct position_key position_key(const struct reading *reading, unsigned 
                                .partition = (int32_t)given->partition};
 }
 
-/* What this connection has delivered beyond the committed offset is not delivered again. */
+/* Skips records that this connection has already delivered beyond the committed offset. */
 static void begin_behind_positions(struct reading *reading) {
   if (reading->call->session == NULL) return;
   const struct positions *positions = session_positions(reading->call->session);
@@ -51,7 +51,7 @@ static void begin_behind_positions(struct reading *reading) {
   }
 }
 
-/* Where the next CONSUME of this consumer goes on. */
+/* Stores the positions at which the consumer's next CONSUME resumes. */
 static void remember_positions(struct reading *reading) {
   for (unsigned i = 0; i < reading->fetcher.source_count; i++) {
     const struct fetcher_source *source = &reading->fetcher.sources[i];
@@ -62,7 +62,8 @@ static void remember_positions(struct reading *reading) {
   }
 }
 
-/* A position beyond records that were lost goes back to the first of them. The request fails. */
+/* After a failover has lost records, rewinds the position to the first lost offset. The current
+ * request still fails. */
 static void rewind_lost_positions(struct reading *reading) {
   for (unsigned i = 0; i < reading->fetcher.source_count && reading->call->session; i++) {
     const struct fetcher_source *source = &reading->fetcher.sources[i];
@@ -73,7 +74,7 @@ static void rewind_lost_positions(struct reading *reading) {
   }
 }
 
-/* ------------------------------------------------------------------ the answer */
+/* ------------------------------------------------------------------ response */
 
 static void consume_build_answer(struct call *call, struct buffer *out) {
   struct consume *consume = call->state;
@@ -97,7 +98,7 @@ static void consume_on_ready(struct fetcher *fetcher) {
   call_reply_built(reading->call, fetcher->bytes, consume_build_answer, consume_on_built);
 }
 
-/* The client has gone, or the node stops: no more waiting. */
+/* Stops waiting when the client disconnects or the broker shuts down. */
 static void consume_on_cancel(struct request *request) {
   struct consume *consume = request->state;
   fetcher_stop_waiting(&consume->reading.fetcher);
@@ -109,7 +110,7 @@ static void consume_on_found(struct reading *reading) {
                 client_peer(reading->call->client));
 }
 
-/* ------------------------------------------------------------------ the request */
+/* ------------------------------------------------------------------ request */
 
 void handle_consume(struct call *call) {
   const struct arguments *given = &call->arguments;

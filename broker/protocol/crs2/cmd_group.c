@@ -1,5 +1,6 @@
-/* REGISTER_GROUP, JOIN_GROUP, SYNC_GROUP, LEAVE_GROUP and HEARTBEAT. Groups live in PostgreSQL;
- * what is kept of them here is the generation that heartbeats are answered with. */
+/* REGISTER_GROUP, JOIN_GROUP, SYNC_GROUP, LEAVE_GROUP and HEARTBEAT (CRS2 command specification,
+ * part 2, section 2). Group state is in PostgreSQL; the broker caches only the generation, for
+ * heartbeats. */
 #include "config/config.h"
 #include "coordinator/heartbeats.h"
 #include "protocol/crs2/call.h"
@@ -7,7 +8,7 @@
 #include "protocol/crs2/crs2.h"
 #include "protocol/crs2/handlers.h"
 
-#define ID_SUFFIX_LENGTH 5u /* what joining adds to a member's name */
+#define ID_SUFFIX_LENGTH 5u /* appended to the member name on joining */
 #define MAX_ID_LENGTH 249u
 
 #define ASSIGNMENT_COLUMNS "group_id, generation, member_id, is_subscription, topic, partition"
@@ -27,7 +28,8 @@ static CONTROL_STATEMENT(leave_group, .sql = "SELECT pgcursus.leave_group($1,$2,
 static CONTROL_STATEMENT(check_group_topic, .sql = "SELECT pgcursus.check_group_topic($1,$2)",
                          .types = {DB_TEXT, DB_TEXT}, .is_read_only = true);
 
-/* A row a partition; topic and partition are NULL in the only row of a member that has none. */
+/* One row per partition. A member without partitions has one row with a NULL topic and
+ * partition. */
 enum assignment_column {
   ASSIGNMENT_GROUP_ID,
   ASSIGNMENT_GENERATION,
@@ -37,7 +39,7 @@ enum assignment_column {
   ASSIGNMENT_PARTITION,
 };
 
-/* The topic and the generation, if the request names one. */
+/* Optional parameters: NULL if the request omits them. */
 static struct db_value topic_value(const struct arguments *given) {
   return given->topic.length ? db_text(given->topic) : DB_NULL;
 }
@@ -46,7 +48,7 @@ static struct db_value generation_value(const struct arguments *given) {
   return db_number_if(given->generation >= 0, given->generation);
 }
 
-/* ------------------------------------------------------------------ refusals after the group's */
+/* ------------------------------------------------------------------ deferred field errors */
 
 static void refuse_field(struct call *call, const PGresult *rows) {
   (void)rows;
@@ -96,8 +98,8 @@ void handle_register_group(struct call *call) {
 
 /* ------------------------------------------------------------------ assignments */
 
-/* `assignments=[0,1]`, or `topic_assignments=a:P0,b:P1` for a subscription asked without a topic
- * (2.3). */
+/* Appends `assignments=[0,1]`, or `topic_assignments=a:P0,b:P1` for a subscription group if the
+ * request has no topic (section 2.3). */
 static void append_assignment(struct buffer *out, const struct call *call, const PGresult *rows) {
   bool with_topics =
       call->arguments.topic.length == 0 && db_get_bool(rows, 0, ASSIGNMENT_IS_SUBSCRIPTION);
@@ -116,14 +118,14 @@ static void append_assignment(struct buffer *out, const struct call *call, const
 
 /* ------------------------------------------------------------------ JOIN_GROUP */
 
-/* SYNC_GROUP, HEARTBEAT and a resuming JOIN_GROUP ask the same of PostgreSQL. */
+/* The query shared by SYNC_GROUP, HEARTBEAT and a resuming JOIN_GROUP. */
 static void ask_sync(struct call *call, void (*answer)(struct call *call, const PGresult *rows)) {
   const struct arguments *given = &call->arguments;
   call_ask(call, &sync_group, answer, db_text(given->group), db_text(given->member),
            topic_value(given), generation_value(given));
 }
 
-/* With a generation it resumes. */
+/* A request with a generation resumes an existing membership. */
 static void answer_join(struct call *call, const PGresult *rows) {
   bool is_resume = call->arguments.generation >= 0;
   struct buffer out = {0};

@@ -1,4 +1,5 @@
-/* GROUP_STATUS and LIST_GROUPS: questions about groups, answered from one snapshot. */
+/* GROUP_STATUS and LIST_GROUPS (CRS2 command specification, part 2, sections 2.11 and 2.12). Each
+ * response is built from one snapshot. */
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
@@ -20,7 +21,7 @@ static CONTROL_STATEMENT(
 static CONTROL_STATEMENT(list_groups, .sql = "SELECT name FROM pgcursus.list_groups()",
                          .is_read_only = true);
 
-/* describe_group() returns a row a member and partition. */
+/* describe_group() returns one row per member and partition. */
 enum group_status_column {
   GROUP_SELECTOR,
   GROUP_SELECTOR_TEXT,
@@ -56,7 +57,7 @@ static bool is_selector(const PGresult *rows, const char *selector) {
   return slice_equals_text(db_get_bytes(rows, 0, GROUP_SELECTOR), selector);
 }
 
-/* topic_name is the pattern, the only topic, or nothing when there are several. */
+/* topic_name is the pattern or the only topic, and is empty for several topics. */
 static void add_topics(struct json_object *answer, const PGresult *rows) {
   struct slice topics = db_get_bytes(rows, 0, GROUP_TOPICS);
   bool is_single = is_selector(rows, "topic"), is_pattern = is_selector(rows, "pattern");
@@ -77,7 +78,7 @@ static bool is_same_member(const PGresult *rows, int row, int first) {
                       db_get_bytes(rows, first, GROUP_MEMBER));
 }
 
-/* The member whose rows begin at `*row`, which is moved past them. */
+/* Converts the member whose rows start at `*row`, and advances `*row` past them. */
 static struct json_object *member_json(const PGresult *rows, int *row, bool is_single) {
   struct json_object *member = json_object_new_object();
   struct json_object *numbers = json_object_new_array(), *pairs = json_object_new_array();

@@ -1,5 +1,5 @@
-/* FETCH_OFFSET, COMMIT_OFFSET and BATCH_COMMIT. Who may commit what is decided by the SQL function
- * that stores it, in the same transaction. */
+/* FETCH_OFFSET, COMMIT_OFFSET and BATCH_COMMIT (CRS2 command specification, part 2, section 3). The
+ * SQL function that stores an offset checks partition ownership in the same transaction. */
 #include <stddef.h>
 #include <string.h>
 
@@ -51,7 +51,7 @@ struct commit {
   const int64_t *offsets;
 };
 
-/* A push to the group on this node goes on from what was committed. */
+/* Advances the group's streams on this broker to the committed offsets. */
 static void tell_pushes(const struct commit *commit) {
   struct crs2 *crs2 = commit->call->crs2;
   if (crs2->pushes == NULL) return;
@@ -77,7 +77,7 @@ static void commit_on_done(struct offset_commit *item, const struct control_resu
   }
 }
 
-/* The entries stay where they are until the answer. */
+/* The arrays must stay valid until the response is sent. */
 static void submit_commit(struct call *call, const int32_t *partitions, const int64_t *offsets,
                           unsigned count) {
   const struct arguments *given = &call->arguments;
@@ -109,7 +109,7 @@ static void answer_validated(struct call *call, const PGresult *rows) {
 
 void handle_commit_offset(struct call *call) {
   const struct arguments *given = &call->arguments;
-  if (given->validate_only) { /* whether it would be accepted: writes nothing */
+  if (given->validate_only) { /* dry run */
     int64_t epoch = given->registration_epoch;
     call_ask(call, &validate_commit, answer_validated, db_text(given->group), db_text(given->topic),
              db_text(given->member), db_number(given->generation), db_number_if(epoch != 0, epoch),
@@ -117,7 +117,7 @@ void handle_commit_offset(struct call *call) {
     return;
   }
   int32_t *partition = arena_allocate(&call->arena, sizeof *partition);
-  /* Nobody has a partition of a number above an integer's, which is all that matters. */
+  /* Clamping is safe: no member owns such a partition either way. */
   *partition = given->partition > INT32_MAX ? INT32_MAX : (int32_t)given->partition;
   submit_commit(call, partition, &given->offset, 1);
 }

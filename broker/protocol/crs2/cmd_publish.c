@@ -1,5 +1,5 @@
-/* PUBLISH: what all commands that append have in common, and the form with one record in fields.
- * Its checks stand in the order of the tables there. */
+/* The append path shared by all publishing commands, and PUBLISH of a single record (CRS2 command
+ * specification, part 1, section 4.1). Checks follow the order of the specification. */
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,15 +14,14 @@
 #include "protocol/crs2/session.h"
 #include "server/access.h"
 
-/* Payloads below this are kept until the answer; above it memory matters more than a second copy of
- * a few fields. */
+/* Larger payloads are freed as soon as their rows are built. */
 #define KEEP_PAYLOAD_BYTES (64u * 1024u)
 
-/* Rows of payloads above this size are built by a worker. */
+/* Larger payloads are converted to rows on a worker thread. */
 #define LARGE_PAYLOAD_BYTES (1u << 20)
 
-/* What a frame adds to a record on its way to a consumer: the batch's head and the record's fixed
- * fields (about 160 bytes), and the topic's name in both. */
+/* Bytes added when a record is delivered: the batch header and the record's fixed fields (about
+ * 160), and the topic name in both. */
 #define DELIVERY_OVERHEAD (256u + 2u * 249u)
 
 bool publish_acks_are_none(struct slice acks, bool is_batch) {
@@ -48,7 +47,7 @@ static void publish_free_rows(struct call *call) {
   columns_free_list(publish->produce.item.rows);
 }
 
-/* ------------------------------------------------------------------ answers */
+/* ------------------------------------------------------------------ responses */
 
 static void publish_acknowledge(struct publish *publish, int64_t last_offset) {
   struct call *call = publish->call;
@@ -111,7 +110,7 @@ enum produce_verdict publish_check_transaction_fields(struct publish *publish) {
   return PRODUCE_REJECTED;
 }
 
-/* ------------------------------------------------------------------ the append */
+/* ------------------------------------------------------------------ appending */
 
 static size_t payload_memory(const struct call *call) {
   return call->encoded.capacity + call->decoded.capacity;
@@ -142,7 +141,7 @@ static bool publish_on_built(struct produce *produce) {
   }
   call_set_charge(call, payload_memory(call) + call->arena.allocated + call->batch_arena.allocated +
                             produce->item.bytes);
-  call->is_enqueued = true; /* appends to a partition keep the order they are submitted in */
+  call->is_enqueued = true; /* appends to a partition keep submission order */
   return true;
 }
 
@@ -180,12 +179,12 @@ void publish_run(struct publish *publish) {
   produce_submit(&publish->produce);
 }
 
-/* ------------------------------------------------------------------ one record */
+/* ------------------------------------------------------------------ single record */
 
 bool publish_take_record(struct publish *publish) {
   struct call *call = publish->call;
   const struct arguments *given = &call->arguments;
-  /* In a transaction it numbers the request, and the log numbers the records itself. */
+  /* In a transaction, seqNum identifies the request, and the log assigns record sequences. */
   int64_t sequence = publish->produce.item.transaction ? 0 : given->sequence;
   publish->producer_epoch = given->epoch;
   publish->first_sequence = publish->last_sequence = sequence;
@@ -223,12 +222,12 @@ static int32_t choose_partition(const struct publish *publish, const struct topi
   if (topic->partitions_by_key && publish->record.key.length) {
     return publish_place_by_key(publish, topic);
   }
-  /* Checked again since the topic has changed: its turn stands. */
+  /* On a recheck after a topic change, keep the round-robin choice. */
   if (item->rows && item->partition < topic->partition_count) return item->partition;
   return topics_next_partition(publish->call->crs2->topics, topic);
 }
 
-/* 13 to 18. */
+/* Checks 13 to 18 of section 4.1. */
 static enum produce_verdict check_record(struct publish *publish, const struct topic *topic) {
   const struct arguments *given = &publish->call->arguments;
   enum produce_verdict verdict = publish_check_replay_topic(publish, topic);

@@ -1,4 +1,5 @@
-/* PUBLISH of a batch: all its records or none. */
+/* PUBLISH of a CBV2 batch (CRS2 command specification, part 1, section 4.2), which is appended
+ * atomically. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -13,8 +14,8 @@
    RECORD_HAS_CONTROL_TYPE | RECORD_HAS_CONTROL_VERSION | RECORD_HAS_CONTROL_EPOCH |            \
    RECORD_HAS_CONTROL_KEY | RECORD_HAS_CONTROL_VALUE)
 
-/* The producer id of a row that is deduplicated is part of an index entry, which holds at most some
- * 2,700 bytes. Ids in batches are not held to the rule of identifiers. */
+/* The producer ID of an idempotent row is part of an index entry, which is limited to about 2,700
+ * bytes. IDs in batches are not subject to the identifier rule. */
 #define MAX_IDEMPOTENT_PRODUCER_BYTES 1024u
 
 static bool has_transaction_fields(const struct batch *batch) {
@@ -24,9 +25,9 @@ static bool has_transaction_fields(const struct batch *batch) {
   return false;
 }
 
-/* Steps 5 to 11 of the table. */
+/* Checks 5 to 11 of section 4.2. */
 static enum produce_verdict batch_check_topic(struct publish *publish, const struct topic *topic) {
-  const struct batch *batch = &publish->call->batch; /* its records may be gone */
+  const struct batch *batch = &publish->call->batch; /* its records may be freed */
   enum produce_verdict verdict = publish_check_write_access(publish, topic);
   if (verdict == PRODUCE_PASSED) verdict = publish_check_replay_topic(publish, topic);
   if (verdict != PRODUCE_PASSED) return verdict;
@@ -48,7 +49,7 @@ static const char *batch_refuse(struct publish *publish, const char *code, const
   return reason;
 }
 
-/* The record as the core stores it; NULL, or why it cannot be stored. */
+/* Converts a wire record to a log record. Returns NULL, or the reason why it cannot be stored. */
 static const char *convert_record(struct publish *publish, const struct record *record,
                                   struct log_record *out) {
   if (record->sequence > INT64_MAX) {
@@ -82,8 +83,8 @@ static const char *convert_record(struct publish *publish, const struct record *
   return batch_refuse(publish, "broker_error", publish_too_large);
 }
 
-/* Rows hold about the same number of bytes; an idempotent one holds one producer's session only,
- * since its producer columns are the deduplication state. */
+/* Rows are limited by size. An idempotent row has a single producer and epoch, because its producer
+ * columns are the deduplication state. */
 static bool starts_new_row(const struct columns *row, const struct log_record *record,
                            bool deduplicate) {
   if (row == NULL || row->idempotent != deduplicate) return true;

@@ -1,5 +1,6 @@
-/* READ_STREAM and READ_STREAM_HISTORY: a JSON envelope and a batch, in two STREAM frames. Some
- * failures are an envelope alone (crs2-wire 13.5). */
+/* READ_STREAM and READ_STREAM_HISTORY (CRS2 command specification, part 2, sections 5.4 and 5.8).
+ * The response is two STREAM frames: a JSON envelope and a batch. Some errors are sent as an
+ * envelope alone (CRS2 wire specification, section 13.5). */
 #include <string.h>
 
 #include "base/text.h"
@@ -17,7 +18,7 @@
 
 #define HISTORY_EVENT_OVERHEAD 64
 
-/* What a batch adds to an event's strings: lengths, numbers, presence, two partitions. */
+/* Encoded size of an event without its strings. */
 #define WIRE_EVENT_OVERHEAD 96u
 
 struct read_stream {
@@ -56,7 +57,7 @@ static void append_read_members(const struct read_stream *read, struct buffer *o
   append_paging(read, out);
 }
 
-/* The version after the last event that is returned; 0 when there is none. */
+/* Returns the version after the last event of the page, or 0 if the page is empty. */
 static int64_t next_history_version(const struct read_stream *read) {
   struct stream_page_iterator iterator;
   struct log_record record;
@@ -104,7 +105,7 @@ static void build_batch(const struct read_stream *read, struct buffer *out) {
   stream_page_begin(&iterator, &read->page);
   while (goes_on && stream_page_next(&iterator, &record)) {
     struct record wire = consume_answer_convert(&record);
-    wire.key = read->aggregate.call->arguments.key; /* that of all */
+    wire.key = read->aggregate.call->arguments.key; /* the same for all events */
     goes_on = batch_writer_add(&writer, &wire) == NULL;
   }
   batch_writer_finish(&writer);
@@ -119,7 +120,7 @@ static void build_frame(struct call *call, struct buffer *out) {
   }
 }
 
-/* ------------------------------------------------------------------ the answer */
+/* ------------------------------------------------------------------ response */
 
 static size_t wire_size(const struct read_stream *read) {
   const struct stream_page *page = &read->page;
@@ -139,7 +140,7 @@ static void fail_stream_index(struct read_stream *read) {
                                     page->event_count)));
 }
 
-/* True when an answer to READ_STREAM can be given; else the call has been answered. */
+/* Responds with an error and returns false if READ_STREAM cannot return the page. */
 static bool check_page(struct read_stream *read) {
   struct call *call = read->aggregate.call;
   const struct stream_page *page = &read->page;
@@ -189,9 +190,9 @@ static void read_stream_answer(struct aggregate *aggregate, const PGresult *rows
   call_reply_stream_frames(call, 2, size, build_frame, NULL);
 }
 
-/* ------------------------------------------------------------------ the two commands */
+/* ------------------------------------------------------------------ handler */
 
-/* Without a limit READ_STREAM wants everything, and with one of the two the usual other. */
+/* Without limits, READ_STREAM reads everything. If one limit is given, the other has a default. */
 static void choose_limits(struct read_stream *read, struct arguments *given) {
   read->is_paged = given->max_records != ABSENT || given->max_bytes != ABSENT;
   if (given->max_records == ABSENT) {

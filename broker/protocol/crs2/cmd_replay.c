@@ -1,5 +1,6 @@
-/* AGGREGATE_REPLAY_PROOF and AGGREGATE_EVENT_RANGE_READ: what the retained log holds of one
- * aggregate, and a part of it. Never touches a committed offset. */
+/* AGGREGATE_REPLAY_PROOF and AGGREGATE_EVENT_RANGE_READ (CRS2 command specification, part 2,
+ * sections 6.3 and 6.4): describe and read the retained events of one aggregate. Committed offsets
+ * are not affected. */
 #include <limits.h>
 #include <string.h>
 
@@ -36,7 +37,7 @@ enum proof_column {
   PROOF_HWM,
   PROOF_STATUS,
   PROOF_DIAGNOSTIC,
-  RANGE_COUNT,     /* of aggregate_range only, as the rest */
+  RANGE_COUNT,     /* aggregate_range only, from here on */
   RANGE_SEQUENCES, /* arrays from here on */
   RANGE_OFFSETS,
   RANGE_EVENT_IDS,
@@ -44,7 +45,7 @@ enum proof_column {
   RANGE_PAYLOADS,
 };
 
-/* ------------------------------------------------------------------ the proof's JSON */
+/* ------------------------------------------------------------------ proof */
 
 static void append_text_member(struct buffer *out, const char *name, struct slice value) {
   if (value.length == 0) return;
@@ -112,7 +113,7 @@ static void answer_proof(struct aggregate *aggregate, const PGresult *rows) {
   buffer_release(&out);
 }
 
-/* ------------------------------------------------------------------ the range's JSON */
+/* ------------------------------------------------------------------ range */
 
 static void fail_incomplete(struct call *call, int64_t returned) {
   call_fail(call, "aggregate_range_incomplete", FIELD_NUMBER(call, "from", call->arguments.from),
@@ -142,7 +143,7 @@ static void append_events(struct slice key, const PGresult *rows, struct buffer 
   }
 }
 
-/* How many events the range must hold. */
+/* Returns the number of events in a complete range. */
 static int64_t wanted_events(const struct arguments *given) {
   int64_t span = given->to - given->from;
   return span >= given->max_records ? given->max_records : span + 1;
@@ -173,7 +174,7 @@ static void answer_range(struct aggregate *aggregate, const PGresult *rows) {
   buffer_release(&out);
 }
 
-/* ------------------------------------------------------------------ the two commands */
+/* ------------------------------------------------------------------ handlers */
 
 static bool set_expected(struct aggregate *aggregate, struct db_value *values) {
   int64_t expected = aggregate->call->arguments.sequence;
@@ -187,12 +188,12 @@ void handle_aggregate_replay_proof(struct call *call) {
 
 static bool set_range(struct aggregate *aggregate, struct db_value *values) {
   struct arguments *given = &aggregate->call->arguments;
-  /* More than this many do not fit a frame; and sums stay within a bigint. */
+  /* More would not fit in a frame, and the cap keeps sums within a bigint. */
   if (given->max_records > INT_MAX) given->max_records = INT_MAX;
   values[0] = db_number(given->from);
   values[1] = db_number(given->to);
   values[2] = db_number(given->max_records);
-  values[3] = db_number(FRAME_SAFE_PAYLOAD); /* as stored */
+  values[3] = db_number(FRAME_SAFE_PAYLOAD); /* limit on stored bytes */
   return true;
 }
 

@@ -1,4 +1,5 @@
-/* STREAM_VERSION, SAVE_SNAPSHOT and READ_SNAPSHOT. */
+/* STREAM_VERSION, SAVE_SNAPSHOT and READ_SNAPSHOT (CRS2 command specification, part 2, sections
+ * 5.3, 5.5 and 5.6). */
 #include "base/text.h"
 #include "protocol/crs2/aggregate.h"
 #include "protocol/crs2/crs2.h"
@@ -26,8 +27,8 @@ static void answer_saved(struct aggregate *aggregate, const PGresult *rows) {
                     (long long)aggregate->call->arguments.version, partition);
 }
 
-/* The length of the JSON string that readers will get, in one frame: six bytes for a control
- * character at most. */
+/* Returns the JSON-escaped length, which must fit in a frame. Escaping expands a byte to at most
+ * six, so small payloads need not be measured. */
 static size_t json_length(struct slice payload) {
   if (payload.length < FRAME_SAFE_PAYLOAD / 6) return payload.length;
   struct buffer json = {0};

@@ -1,5 +1,5 @@
-/* LIST, DESCRIBE, METADATA and LIST_OFFSETS: questions about topics. Each asks PostgreSQL, so that
- * the answer is never older than the question. */
+/* LIST, DESCRIBE, METADATA and LIST_OFFSETS (CRS2 command specification, part 1, sections 2.5 to
+ * 2.9). Each queries PostgreSQL, so responses are never stale. */
 #include <string.h>
 
 #include "base/text.h"
@@ -14,11 +14,11 @@
 #include "server/access.h"
 #include "topic/topics.h"
 
-/* About what a partition takes in an answer, and to make it. */
+/* Estimated cost of one partition in a response, in bytes. */
 #define PARTITION_BYTES 100
 
-/* Answers with an entry a partition are built by a worker when there are many. It looks at the
- * nodes as they were when the rows came. */
+/* Sends a response with one entry per partition, built on a worker thread if there are many. The
+ * broker list is copied first for that reason. */
 static void reply_partitions(struct call *call, const PGresult *rows,
                              void (*build)(struct call *call, struct buffer *out)) {
   if (PQntuples(rows) == 0) {
@@ -61,7 +61,7 @@ static void add_flag(struct json_object *object, const char *name, bool flag) {
   json_object_object_add(object, name, json_object_new_boolean(flag));
 }
 
-/* Keys that are zero, empty, unset or false are left out. */
+/* Keys that are zero, empty, unset or false are omitted. */
 static struct json_object *policy_json(const struct topic *topic) {
   struct json_object *policy = json_object_new_object();
   if (topic->retention_hours) json_add_number(policy, "retention_hours", topic->retention_hours);
@@ -92,7 +92,7 @@ static struct json_object *definition_json(const struct topic *topic) {
   return definition;
 }
 
-/* This node leads while it knows of no other. */
+/* This broker is the leader if it knows of no others. */
 static const char *leader_address(const struct call *call, int row) {
   const struct node_list *nodes = call->state;
   const struct node_entry *leader =
@@ -180,7 +180,7 @@ void handle_metadata(struct call *call) {
 
 /* ------------------------------------------------------------------ LIST_OFFSETS */
 
-/* With the first offset that was appended at a time or later, for who asks for one. */
+/* Also returns the first offset appended at or after the time `since`. */
 static CONTROL_STATEMENT(topic_describe_since,
                          .sql = "SELECT " TOPIC_DESCRIBE_COLUMNS
                                 ", pgcursus.offset_appended_at(log_id, partition,"
@@ -206,7 +206,7 @@ static void build_offsets(struct call *call, struct buffer *out) {
   }
 }
 
-/* The topic and its policy come before the partition. */
+/* Topic and authorization errors take precedence over partition errors. */
 static void answer_list_offsets(struct call *call, const PGresult *rows) {
   if (PQntuples(rows) > 0) {
     struct topic *topic = topic_from_row(rows, 0);

@@ -1,5 +1,5 @@
-/* CREATE, ALTER_TOPIC_CONFIG, DELETE and TRUNCATE. What a field alone cannot tell is checked by the
- * SQL function of the same name. */
+/* CREATE, ALTER_TOPIC_CONFIG, DELETE and TRUNCATE (CRS2 command specification, part 1, sections 2.1
+ * to 2.4). Checks beyond single fields are done by the SQL functions. */
 #include <string.h>
 
 #include "db/array.h"
@@ -9,8 +9,8 @@
 #include "protocol/crs2/handlers.h"
 #include "topic/topics.h"
 
-/* What this node knows of the topic is worth nothing now, whatever became of the change. Nor is the
- * answer kept: it may be older than a change by somebody else that was announced meanwhile. */
+/* Invalidates the cached topic whatever the outcome. The result is not cached either, since a
+ * concurrent change may already have superseded it. */
 static void topic_on_changed(struct request *request, const struct control_result *result) {
   topics_forget(request->front_end->topics, ((struct call *)request)->arguments.topic);
   call_on_answer(request, result);
@@ -25,7 +25,7 @@ static void topic_change(struct call *call, const struct control_statement *stat
 
 /* ------------------------------------------------------------------ CREATE */
 
-/* An array of texts; what was left out stays NULL, and as it is in a topic that exists. */
+/* Converts to a text array. An omitted field is NULL, which keeps an existing topic's value. */
 static struct db_value list_value(struct call *call, struct slice csv) {
   struct db_array array = {0};
   if (csv.data == NULL) return DB_NULL;
@@ -98,7 +98,7 @@ static void answer_alter(struct call *call, const PGresult *rows) {
 }
 
 void handle_alter_topic_config(struct call *call) {
-  const struct arguments *given = &call->arguments; /* an absent minimum: the default */
+  const struct arguments *given = &call->arguments; /* ABSENT resets the minimum */
   topic_change(call, &topic_alter, answer_alter,
                DB_VALUES(db_text(given->topic), number(given->min_in_sync_replicas)));
 }
@@ -128,7 +128,7 @@ static void answer_truncate(struct call *call, const PGresult *rows) {
 
 void handle_truncate(struct call *call) {
   const struct arguments *given = &call->arguments;
-  /* As text: it may exceed what bigint holds. */
+  /* Passed as text, because it may exceed a bigint. */
   const char *revision =
       arena_format(&call->arena, "%llu", (unsigned long long)given->expected_revision);
   topic_change(call, &topic_truncate, answer_truncate,

@@ -1,5 +1,5 @@
-/* INIT_PRODUCER_ID, BEGIN_TXN, SEND_OFFSETS_TO_TXN, END_TXN and TXN_STATUS: a producer's sessions
- * and the life of its transactions. The rules are in sql/functions/transaction. */
+/* INIT_PRODUCER_ID, BEGIN_TXN, SEND_OFFSETS_TO_TXN, END_TXN and TXN_STATUS (CRS2 command
+ * specification, part 2, section 4). The state machine is implemented in SQL. */
 #include "db/array.h"
 #include "log/transactions.h"
 #include "protocol/crs2/call.h"
@@ -78,8 +78,8 @@ static void answer_end(struct call *call, const PGresult *rows) {
                     (long long)db_get_int8(rows, 0, TRANSACTION_OFFSETS));
 }
 
-/* The result is looked at after the session, which only the database knows; an unusable one goes
- * with the others, since no session makes it usable. */
+/* The specification validates `result` after the producer epoch, which only the database knows. An
+ * invalid result fails either way, so it is rejected earlier, with the other fields. */
 void handle_end_txn(struct call *call) {
   const struct arguments *given = &call->arguments;
   struct slice principal = slice_text(access_user(&call->request));
@@ -152,7 +152,7 @@ static void answer_list(struct call *call, const PGresult *rows) {
   json_reply(call, list);
 }
 
-/* An extension, for people who look for a hanging transaction: `list=true` instead of an id. */
+/* As an extension for finding hanging transactions, `list=true` may replace the ID. */
 void handle_txn_status(struct call *call) {
   const struct arguments *given = &call->arguments;
   if (given->transactional_id.length) {

@@ -1,5 +1,5 @@
-/* TXN_PUBLISH: one record in a transaction. What a PUBLISH does with a topic and an append is used
- * as it is there; the answers are those of TXN_APPEND_STREAM too. */
+/* TXN_PUBLISH (CRS2 command specification, part 2, section 4.6): appends one record in a
+ * transaction, through the common publish path. TXN_APPEND_STREAM shares its responses. */
 #include <string.h>
 
 #include "base/hash.h"
@@ -9,7 +9,7 @@
 #include "protocol/crs2/handlers.h"
 #include "protocol/crs2/publish.h"
 
-/* ------------------------------------------------------------------ answers */
+/* ------------------------------------------------------------------ responses */
 
 static void answer_overdue(struct call *call, const PGresult *rows) {
   (void)rows;
@@ -17,7 +17,7 @@ static void answer_overdue(struct call *call, const PGresult *rows) {
                &(struct append_result){.status = APPEND_NOT_OPEN, .current = TRANSACTION_ABORTED});
 }
 
-/* Whatever touches a transaction past its deadline aborts it first. */
+/* Any access to a timed-out transaction aborts it, so a status query is enough. */
 static void end_overdue(struct publish *publish) {
   call_ask(publish->call, &transaction_status, answer_overdue,
            db_text(publish->transaction.transactional_id), db_number(TRANSACTION_MARKER_BATCH));
@@ -46,10 +46,10 @@ bool txn_publish_answer(struct publish *publish, const struct append_result *res
   return true;
 }
 
-/* ------------------------------------------------------------------ the request */
+/* ------------------------------------------------------------------ request */
 
-/* Where no partition is asked for and no key decides, records take turns by their number, so that a
- * request that is sent again, to whatever node, goes where it went before. */
+/* Without a partition or key, the partition is chosen round-robin by sequence number, so that a
+ * retry goes to the same partition on any broker. */
 static int32_t choose_partition(const struct publish *publish, const struct topic *topic) {
   const struct append_transaction *transaction = &publish->transaction;
   if (transaction->requested_partition >= 0) return transaction->requested_partition;

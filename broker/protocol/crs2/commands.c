@@ -1,4 +1,5 @@
-/* The command table, and the checks that come before every handler. */
+/* The command table, and the checks that precede every handler (CRS2 command specification, part 1,
+ * section 1.2). */
 #include "protocol/crs2/commands.h"
 
 #include <stddef.h>
@@ -21,13 +22,13 @@
 #define COMMAND(name_, permissions_, handle_) \
   .id = COMMAND_##name_, .name = #name_, .permissions = permissions_, .handle = handle_
 #define INTERNAL(name) \
-  { COMMAND(name, 0, NULL), "internal to the reference's brokers" }
+  { COMMAND(name, 0, NULL), "internal to Cursus brokers" }
 
-/* A field that is called like its argument, and one that is not, or has several names. */
+/* FIELD has the name of its argument. NAMED has a different name, or aliases. */
 #define FIELD(argument) .names = #argument, .place = offsetof(struct arguments, argument)
 #define NAMED(names_, argument) .names = names_, .place = offsetof(struct arguments, argument)
 
-/* Rows that several commands have alike. */
+/* Rules shared by several commands. */
 #define MISSING(names_, error) .names = names_, .rule = IS_THERE, .missing = error
 #define NOT_INTERNAL(error) .names = "topic", .rule = IS_NOT_INTERNAL, .invalid = error
 #define KNOWN_TOPIC FIELD(topic), IS_TOPIC, "topic_not_found {topic}"
@@ -74,7 +75,7 @@
 /* The end of the year 9999 in Unix milliseconds. */
 #define MAX_TIME_MS 253402300799999
 
-/* Listed rows stand in the order of HELP. The fields of a row are checked in their order. */
+/* Commands are in the order of HELP. Field rules are checked in the order listed. */
 static const struct command commands[] = {
     {COMMAND(CREATE, ADMIN, handle_create),
      "Creates a topic, or changes the fields that are given",
@@ -116,7 +117,7 @@ static const struct command commands[] = {
          {FIELD(if_exists), IS_BOOLEAN, "invalid_if_exists {value}"},
      }},
     {COMMAND(TRUNCATE, ADMIN, handle_truncate),
-     "Empties a topic and keeps its definition",
+     "Deletes a topic's records and keeps its definition",
      "OK topic=orders truncated=true revision=2 lifecycle_epoch=2 leo=0 hwm=0",
      {
          {FIELD(topic), IS_TOPIC, "invalid_topic_name {topic, reason}", "missing_topic {expected}"},
@@ -124,10 +125,10 @@ static const struct command commands[] = {
          {FIELD(expected_revision), IS_UNSIGNED, "invalid_expected_revision {value}",
           "missing_expected_revision {command}", .minimum = 1, .maximum = -1},
      }},
-    {COMMAND(LIST, READ, handle_list), "Names the topics that the connection may read",
+    {COMMAND(LIST, READ, handle_list), "Lists the topics that the connection may read",
      "OK count=2 topics=orders,payments"},
     {COMMAND(PUBLISH, WRITE, handle_publish),
-     "Appends a record, or a batch in the place of fields",
+     "Appends one record, or a CBV2 batch",
      "{'status':'OK', 'last_offset':7, 'producer_id':'shop', 'producer_epoch':0, 'seq_start':0, "
      "'seq_end':0, 'leader':'10.0.0.1:9000'}",
      {
@@ -160,7 +161,7 @@ static const struct command commands[] = {
      },
      .append_failure = "broker_error"},
     {COMMAND(CONSUME, READ | GROUP, handle_consume),
-     "Reads records, waiting for some when asked to",
+     "Reads records, optionally waiting for them",
      "a batch",
      {
          {FIELD(topic), IS_BYTES, .missing = "invalid_consume_syntax"},
@@ -178,7 +179,7 @@ static const struct command commands[] = {
           .above = "fetch_wait_too_large {requested, maximum}", .maximum = 30000},
      }},
     {COMMAND(STREAM, READ | GROUP, handle_stream),
-     "Pushes records as they come; the connection carries nothing else from then on",
+     "Pushes records as they arrive; the connection is dedicated to the stream",
      "stream frames",
      {
          {FIELD(topic), IS_BYTES, .missing = "invalid_stream_syntax"},
@@ -283,7 +284,7 @@ static const struct command commands[] = {
          {FIELD(include_epoch), IS_BOOLEAN},
      }},
     {COMMAND(LIST_OFFSETS, READ, handle_list_offsets),
-     "Tells the first and next offsets of partitions, and the first `since` a time in Unix ms",
+     "Returns partition start and end offsets, and the first offset `since` a Unix ms time",
      "OK topic=orders partitions=2 "
      "offsets=P0:earliest=0:latest=8:leo=8:hwm=8,P1:earliest=0:latest=0:leo=0:hwm=0",
      {
@@ -295,7 +296,7 @@ static const struct command commands[] = {
           .otherwise = ABSENT, .may_be_empty = true, .turn = AFTER_TOPIC},
      }},
     {COMMAND(INIT_PRODUCER_ID, TRANSACTION, handle_init_producer_id),
-     "Starts a producer session",
+     "Returns a producer ID and a new epoch",
      "OK transactional_id=invoices producerId=txn-c44474038d459e40 epoch=0",
      {{TRANSACTIONAL_ID, "missing_transactional_id {command}"}}},
     {COMMAND(BEGIN_TXN, TRANSACTION, handle_begin_txn),
@@ -368,7 +369,7 @@ static const struct command commands[] = {
           "invalid_transaction_result {value}", .words = "commit abort"},
      }},
     {COMMAND(TXN_STATUS, TRANSACTION, handle_txn_status),
-     "Tells a transaction's state",
+     "Returns a transaction's state",
      "OK transactional_id=invoices mode=exactly_once state=committed messages=2 participants=2 "
      "offsets=1",
      {
@@ -397,7 +398,7 @@ static const struct command commands[] = {
      "'assignments':[0,1]}], 'last_rebalance':'2026-12-17T19:01:27.2Z'}",
      {{GROUP_ID}},
      .concerns = COMMAND_CONCERNS_GROUP},
-    {COMMAND(LIST_GROUPS, GROUP, handle_list_groups), "Names the consumer groups",
+    {COMMAND(LIST_GROUPS, GROUP, handle_list_groups), "Lists the consumer groups",
      "OK count=1 groups=billing"},
     {COMMAND(DESCRIBE, READ, handle_describe),
      "Describes a topic and its partitions as JSON",
@@ -458,33 +459,33 @@ static const struct command commands[] = {
      "OK snapshot={'version':1, 'payload':'...'}",
      {{STREAM_TOPIC}, {STREAM_KEY}, {KNOWN_TOPIC}}},
     {COMMAND(STREAM_VERSION, READ, handle_stream_version),
-     "Tells an aggregate's version",
+     "Returns an aggregate's version",
      "OK version=1",
      {{STREAM_TOPIC}, {STREAM_KEY}, {KNOWN_TOPIC}}},
     {COMMAND(METADATA, READ, handle_metadata),
-     "Tells a topic's definition and where its partitions are served",
+     "Returns a topic's definition and partition leaders",
      "OK topic=orders partitions=2 leaders=10.0.0.1:9000,10.0.0.2:9000 epochs=0,0 revision=1 "
      "replication_factor=3 idempotent=false event_sourcing=false cleanup_policy=delete "
      "partitioner=hash_key auth_policy=open read_acl= write_acl= retention_hours=0 "
      "retention_bytes=0 lifecycle_epoch=1",
      {{TOPIC}}},
     {COMMAND(FIND_COORDINATOR, GROUP, handle_find_coordinator),
-     "Names the coordinating node",
+     "Returns the coordinator broker",
      "OK coordinator_id=node-1 host=10.0.0.1 port=9000",
      {
          {FIELD(group), IS_BYTES},
          {NAMED("transactional_id txn transaction group", transactional_id), IS_BYTES,
           .missing = "missing_coordinator_key {command}", .permissions = TRANSACTION},
      }},
-    {COMMAND(LIST_CLUSTER, ADMIN, handle_list_cluster), "Lists the nodes",
+    {COMMAND(LIST_CLUSTER, ADMIN, handle_list_cluster), "Lists the brokers",
      "OK brokers=[{'id':'node-1', 'addr':'10.0.0.1:9000', 'status':'active', ...}]",
      .standalone = "distribution_not_enabled"},
     {COMMAND(CLUSTER_STATUS, ADMIN, handle_cluster_status),
-     "Describes the nodes and partitions as JSON",
+     "Describes the brokers and partitions as JSON",
      "OK cluster={'broker_count':1, 'brokers':[...], 'partitions':[...], ...}",
      .standalone = "distribution_required {command}"},
     {COMMAND(ELECT_LEADER, ADMIN, handle_elect_leader),
-     "Moves a partition's preferred node",
+     "Changes a partition's preferred leader",
      "OK topic=orders partition=0 previous_leader=node-1 leader=node-2 leader_epoch=1 changed=true",
      {
          {FIELD(topic), IS_BYTES, .missing = "missing_topic {command}", .is_trimmed = true},
@@ -498,10 +499,10 @@ static const struct command commands[] = {
           .is_trimmed = true},
      },
      .standalone = "distribution_required {command}"},
-    {COMMAND(HELP, 0, handle_help), "Names the commands", "OK commands=CREATE,DELETE,..."},
-    {COMMAND(EXIT, 0, handle_exit), "Answers OK and closes the connection", "OK"},
+    {COMMAND(HELP, 0, handle_help), "Lists the commands", "OK commands=CREATE,DELETE,..."},
+    {COMMAND(EXIT, 0, handle_exit), "Responds OK and closes the connection", "OK"},
     {COMMAND(ALTER_TOPIC_CONFIG, ADMIN, handle_alter_topic_config),
-     "Changes a topic's minimum of in-sync replicas",
+     "Changes a topic's min_in_sync_replicas",
      "OK topic=orders min_in_sync_replicas=2 effective_min_in_sync_replicas=2",
      {
          {.names = "topic",
@@ -514,7 +515,7 @@ static const struct command commands[] = {
           .minimum = 1, .is_trimmed = true},
      }},
     {COMMAND(AGGREGATE_REPLAY_PROOF, READ, handle_aggregate_replay_proof),
-     "Proves an aggregate's events complete",
+     "Checks that an aggregate's events are complete",
      "OK proof={'partition':0, 'event_count':1, 'status':'complete', ...}",
      {
          {FIELD(topic), IS_BYTES, .missing = "missing_topic"},
@@ -540,7 +541,7 @@ static const struct command commands[] = {
           .turn = AFTER_TOPIC},
      }},
     {COMMAND(BROWSE_MESSAGES, READ, handle_browse_messages),
-     "Reads a page of committed records, and moves no offset",
+     "Reads a page of committed records without committing an offset",
      "{'status':'OK', 'next_offset':8, 'earliest_offset':0, 'readable_end_offset':8, "
      "'has_more':false} and a batch",
      {
@@ -621,7 +622,7 @@ unsigned command_permissions(const struct call *call) {
   return call->command->permissions;
 }
 
-/* Whether the first name of a row is that of another too. */
+/* Whether two rules have the same primary name. */
 static bool is_same_field(const struct field *field, const struct field *other) {
   size_t length = strcspn(field->names, " ");
   return strcspn(other->names, " ") == length && strncmp(field->names, other->names, length) == 0;
@@ -642,12 +643,11 @@ void command_describe_fields(const struct command *command, struct buffer *out) 
   }
 }
 
-/* ------------------------------------------------------------------ refusals */
+/* ------------------------------------------------------------------ field errors */
 
 #define MAX_ERROR_FIELDS 4 /* of the errors in the table */
 
-/* What a field of an error holds follows from its name; one that is called like a field of the
- * request holds what was sent there. */
+/* Returns the value of an error field, by name. A name that matches a request field echoes it. */
 static struct slice refusal_detail(struct call *call, const struct field_refusal *refusal,
                                    const char *name) {
   const struct field *field = refusal->field;
@@ -707,15 +707,14 @@ bool command_check_rest(struct call *call, unsigned turns) {
 
 /* ------------------------------------------------------------------ dispatch */
 
-/* acks=0 asks for silence whatever becomes of the request, so it is looked at before anything else
- * is. */
+/* acks=0 suppresses even error responses, so it is checked first. */
 static void note_silence(struct call *call) {
   if (call->command->id != COMMAND_PUBLISH || call->is_refused_batch) return;
   struct slice acks = call->is_batch ? call->batch.acks : call_field(call, "acks");
   call->wants_no_answer = publish_acks_are_none(acks, call->is_batch);
 }
 
-/* Reads the arguments and lets the handler run. */
+/* Validates the fields and calls the handler. */
 static void run_handler(struct call *call) {
   const struct command *command = call->command;
   const struct config *config = call->crs2->config;
@@ -743,7 +742,7 @@ void command_dispatch(struct call *call) {
   } else if (call->is_refused_batch) {
     call_fail(call, "batch_decode_failed", FIELD_TEXT("reason", call->refusal));
   } else if (call->is_batch && slice_equals_text(call->batch.topic, INTERNAL_TOPIC)) {
-    /* A batch has an order of its own here. */
+    /* For a batch, this check precedes authorization. */
     call_fail(call, "internal_topic_write_forbidden", FIELD_SLICE("topic", call->batch.topic));
   } else {
     auth_check(call, run_handler);

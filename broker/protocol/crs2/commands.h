@@ -1,6 +1,5 @@
-/* The table of CRS2 commands: everything that is known of a command stands in its row. Dispatch,
- * the checks and types of its fields, HELP, permission checks and the reference page are made from
- * it. */
+/* The CRS2 command table. It drives dispatch, field validation, HELP, authorization and the
+ * generated reference page. */
 #ifndef PGCURSUS_PROTOCOL_CRS2_COMMANDS_H
 #define PGCURSUS_PROTOCOL_CRS2_COMMANDS_H
 
@@ -13,12 +12,12 @@
 
 struct call;
 
-/* The topics whose policies a command keeps to, when its permissions are about topics or groups at
- * all (crs2/policy.c). The one in its field `topic` is always among them. */
+/* The topics on which a command with topic or group permissions is authorized (auth.c). The topic
+ * in its `topic` field is always included. */
 enum command_concerns {
-  COMMAND_CONCERNS_TOPIC,     /* no other */
-  COMMAND_CONCERNS_GROUP,     /* and all that the group named consumes */
-  COMMAND_CONCERNS_SELECTION, /* and all that `topics` or `pattern` selects */
+  COMMAND_CONCERNS_TOPIC,     /* only that topic */
+  COMMAND_CONCERNS_GROUP,     /* also all topics that the group consumes */
+  COMMAND_CONCERNS_SELECTION, /* also all selected by `topics` or `pattern` */
 };
 
 #define COMMAND_MAX_FIELDS 20
@@ -26,45 +25,42 @@ enum command_concerns {
 struct command {
   uint16_t id; /* enum command_id */
   const char *name;
-  unsigned permissions; /* set of enum config_permission; all are needed */
-  void (*handle)(
-      struct call *call); /* NULL: between brokers of the reference, never for a client */
+  unsigned permissions;              /* set of enum config_permission; all required */
+  void (*handle)(struct call *call); /* NULL for Cursus's inter-broker commands */
   const char *summary;
-  const char *answer; /* an example, with ' for "; what is in brackets is not always there */
-  struct field fields[COMMAND_MAX_FIELDS]; /* what its arguments are read by; behind them one
-                                              without names */
-  const char *append_failure; /* the error when a record cannot be appended and no other fits */
-  const char *standalone;     /* the error of a node without distribution, when it is needed */
-  bool is_unlisted;           /* not in HELP, where the others stand in the order of their rows */
-  bool is_streamed;           /* every answer, a refusal too, is a stream frame (crs2-wire 13.4) */
-  bool overlaps; /* several on one connection may be in progress: what they do keeps their order */
+  const char *answer; /* an example, with ' for " and optional parts in brackets */
+  struct field fields[COMMAND_MAX_FIELDS]; /* terminated by NULL names */
+  const char *append_failure;              /* fallback error code for a failed append */
+  const char *standalone;                  /* error if distribution is required but disabled */
+  bool is_unlisted;                        /* omitted from HELP */
+  bool is_streamed;                        /* responses and errors are STREAM frames */
+  bool overlaps;                           /* may be pipelined; effects stay in order */
   enum command_concerns concerns;
 };
 
-/* By internal number; NULL for NEGOTIATE and unknown numbers. */
+/* Looks up an internal command number. Returns NULL for NEGOTIATE and unknown numbers. */
 const struct command *command_find(uint16_t id);
 
-/* All rows, in order. */
+/* Returns the whole table. */
 const struct command *command_table(size_t *count);
 
-/* Runs a call whose payload has been read: the checks that all have in common, those of its fields,
- * then the handler with call->arguments. */
+/* Runs a decoded call: common checks, field validation, then the handler. */
 void command_dispatch(struct call *call);
 
-/* The set of enum config_permission that a call needs: all of them. */
+/* Returns the set of enum config_permission that the call requires. */
 unsigned command_permissions(const struct call *call);
 
-/* For a handler that has found its topic: reads the rows whose turn it is only now (enum
- * field_turn). False: the call has been answered. */
+/* Applies the field rules that are deferred until the topic is known. On failure, responds and
+ * returns false. */
 bool command_check_rest(struct call *call, unsigned turns) __attribute__((warn_unused_result));
 
-/* Answers with the error of a row. */
+/* Responds with the error of a field rule. */
 void command_refuse(struct call *call, const struct field_refusal *refusal);
 
-/* Answers with an error that is the JSON of a successful frame (crs2-wire 13.5). */
+/* Responds with an error as JSON in an OK frame (CRS2 wire specification, section 13.5). */
 void command_fail_in_envelope(struct call *call, const char *error);
 
-/* Appends the names of the fields; those that may be left out in brackets. */
+/* Appends the field names, with optional ones in brackets. */
 void command_describe_fields(const struct command *command, struct buffer *out);
 
 #endif

@@ -1,4 +1,4 @@
-/* Turns stored batches into a CBV2 batch (crs2-wire 10, 13.3). */
+/* Converts stored batches to a CBV2 batch (CRS2 wire specification, sections 10 and 13.3). */
 #include "protocol/crs2/consume_response.h"
 
 #include <endian.h>
@@ -8,11 +8,11 @@
 #include "protocol/crs2/wire/batch.h"
 #include "protocol/crs2/wire/frame.h"
 
-/* Headers may take six times as much as JSON: it is not made of more than this. */
+/* Larger headers are not converted to JSON, which can expand them sixfold. */
 #define HEADERS_SHOWN_MAX (1u << 20)
 
-/* What a transaction adds to its records and markers. A record says `open` for ever: the log is
- * immutable, and the marker tells the outcome. `control` is room for a marker's key and value. */
+/* Sets the transaction fields of a record or marker. A record's state is always `open`, because the
+ * log is immutable and the marker has the outcome. `control` stores a marker's key and value. */
 static void add_transaction(const struct log_batch *batch, struct record *wire,
                             uint8_t control[10]) {
   wire->transactional_id = batch->transactional_id;
@@ -34,8 +34,8 @@ static void add_transaction(const struct log_batch *batch, struct record *wire,
   wire->control_value = slice_of(control + 4, 6);
 }
 
-/* CRS2 knows no headers: as JSON they are the metadata of a record that has none of its own, if a
- * frame holds that. `json` is room for it. */
+/* CRS2 has no headers. For a record without metadata they are sent as JSON metadata, if that fits
+ * in a frame. `json` is scratch space. */
 static struct slice metadata_of(const struct log_record *record, struct buffer *json) {
   if (record->metadata.length || record->headers.length == 0 ||
       record->headers.length > HEADERS_SHOWN_MAX) {
@@ -63,8 +63,7 @@ struct record consume_answer_convert(const struct log_record *record) {
                          .payload_digest = record->payload_digest};
 }
 
-/* Adds the records of a source. Returns the offset of the first that the batch has no room for, or
- * -1. */
+/* Adds the records of a source. Returns the offset of the first that does not fit, or -1. */
 static int64_t add_source(struct batch_writer *writer, const struct fetcher *fetcher,
                           const struct visible *visible, int64_t end_offset, struct buffer *json) {
   struct visible_iterator iterator;
@@ -82,7 +81,7 @@ static int64_t add_source(struct batch_writer *writer, const struct fetcher *fet
     if (batch_writer_add(writer, &wire) != NULL) return record.offset;
     size_t size = writer->out->length - writer->start;
     if (writer->count > 1 && size > fetcher->max_bytes) {
-      writer->out->length = length; /* it goes first in the next answer */
+      writer->out->length = length; /* leave it for the next response */
       *writer = saved;
       return record.offset;
     }

@@ -1,4 +1,4 @@
-/* The CRS2 front end of a node: what its sessions and commands share. */
+/* The CRS2 protocol's per-broker state, shared by all connections. */
 #ifndef PGCURSUS_PROTOCOL_CRS2_CRS2_H
 #define PGCURSUS_PROTOCOL_CRS2_CRS2_H
 
@@ -7,9 +7,9 @@
 struct push;
 
 struct crs2 {
-  struct front_end;         /* first; so the node's parts are crs2->topics and the like */
-  struct push *pushes;      /* list of those that STREAMs have begun */
-  unsigned open_push_count; /* of those */
+  struct front_end;         /* first; provides crs2->topics and so on */
+  struct push *pushes;      /* active STREAM pushes */
+  unsigned open_push_count; /* length of that list */
 };
 
 extern const struct protocol crs2_protocol;

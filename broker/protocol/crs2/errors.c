@@ -1,4 +1,4 @@
-/* What CRS2 makes of refusals and failures of the core: codes and fields, in one place. */
+/* Mapping of core errors and database failures to CRS2 error codes and fields. */
 #include <string.h>
 
 #include "db/error_code.h"
@@ -7,8 +7,8 @@
 #include "protocol/crs2/handlers.h"
 #include "protocol/crs2/publish.h"
 
-/* Errors are written `code|field|field=text` here. A field holds the value of its name, or the
- * text, in which values stand in braces. A field whose value is not there is left out. */
+/* Error templates have the form `code|field|field=text`. A field takes the value of the same name,
+ * or the text with each {name} substituted. Fields without a value are omitted. */
 #define MAX_VALUES 16
 
 struct values {
@@ -60,7 +60,7 @@ static void fail_as(struct call *call, const char *error, const struct values *v
   call_fail_with(call, (const char *)code.data, fields, count, message);
 }
 
-/* ------------------------------------------------------------------ refusals */
+/* ------------------------------------------------------------------ rejections */
 
 static const char *const refusals[DB_ERROR_COUNT] = {
     [DB_ERROR_UNKNOWN] = "command_failed|reason",
@@ -109,7 +109,7 @@ static const char *const refusals[DB_ERROR_COUNT] = {
     [DB_ERROR_SNAPSHOT_OUTDATED] = "snapshot_save_failed|reason",
 };
 
-/* What these commands call another way. */
+/* Per-command overrides. */
 static const struct {
   enum db_error_code refusal;
   enum command_id command;
@@ -120,8 +120,7 @@ static const struct {
     {DB_ERROR_PRODUCER_NOT_FOUND, COMMAND_BEGIN_TXN, "transaction_begin_failed|reason"},
 };
 
-/* Why a commit is impossible begins with the word of another refusal, which has its code here too.
- */
+/* The reason for a failed commit starts with another core error code, which is translated too. */
 static struct slice translate_cause(struct call *call, struct slice reason) {
   size_t length = strspn((const char *)reason.data, "abcdefghijklmnopqrstuvwxyz_");
   enum db_error_code cause = db_error_code_of(slice_of(reason.data, length));
@@ -150,7 +149,7 @@ static void fail_refusal(struct call *call, const char *word, const char *detail
 
 /* ------------------------------------------------------------------ failures */
 
-/* What is said of a call that PostgreSQL did not do. */
+/* Default errors for a query that did not succeed. */
 static const char *const statuses[] = {
     [CONTROL_UNAVAILABLE] = "cluster_metadata_unavailable|command",
     [CONTROL_EXHAUSTED] = "cluster_metadata_unavailable|command",
@@ -159,8 +158,8 @@ static const char *const statuses[] = {
     [CONTROL_FAILED] = "command_failed|reason",
 };
 
-/* What some commands say instead: of an error that trying again will not mend, and when PostgreSQL
- * cannot be asked, or nobody knows what it has done. */
+/* Per-command overrides: one for permanent failures, and one for a database outage or an unknown
+ * outcome. */
 #define COORDINATOR_AWAY "coordinator_not_available|reason"
 #define COORDINATOR "coordinator_error|reason", COORDINATOR_AWAY
 #define SYNC_FAILED "transaction_sync_failed|reason"
@@ -195,14 +194,14 @@ static const struct failure {
     {COMMAND_ELECT_LEADER, NULL, "fsm_not_available|command"},
 };
 
-/* NULL: what all commands say. */
+/* Returns NULL if the default applies. */
 static const char *error_of_failure(const struct call *call, enum control_status status) {
   const struct failure *failure = failures, *end = failures + sizeof failures / sizeof *failures;
   while (failure < end && failure->command != call->command->id) failure++;
   if (failure == end || status == CONTROL_TIMED_OUT) return NULL;
   if (status == CONTROL_FAILED) return failure->failed;
   if (status == CONTROL_EXHAUSTED && !failure->away) return failure->failed;
-  /* Without a reason it could not be said that the change may have been made. */
+  /* These templates have no reason field to say that the change may have been applied. */
   if (status == CONTROL_UNKNOWN && !failure->failed) return NULL;
   return failure->away;
 }
@@ -235,8 +234,8 @@ void call_fail_control(struct call *call, const struct control_result *result) {
 
 /* ------------------------------------------------------------------ appends */
 
-/* What is said of a record that was not appended; the first row that fits. Without a code it is
- * that of the command's failures. */
+/* Errors for a failed append; the first matching entry wins. An empty code means the command's
+ * append_failure. */
 static const struct {
   enum append_status status;
   enum command_id command; /* 0: any */

@@ -1,4 +1,4 @@
-/* The types of request fields. Knows no command. */
+/* Parsers for the field types, independent of any command. */
 #include "protocol/crs2/fields.h"
 
 #include <ctype.h>

@@ -1,4 +1,4 @@
-/* Reading typed values out of request fields. Pure. */
+/* Parsers and validators for request fields. All functions are pure. */
 #ifndef PGCURSUS_PROTOCOL_CRS2_FIELDS_H
 #define PGCURSUS_PROTOCOL_CRS2_FIELDS_H
 
@@ -8,7 +8,7 @@
 #include "base/arena.h"
 #include "base/slice.h"
 
-/* The broker's own: tables here, a log in the reference. */
+/* Reserved: Cursus stores committed offsets in this topic. */
 #define INTERNAL_TOPIC "__consumer_offsets"
 
 /* Optional sign and decimal digits, within 64 bits. False for anything else. */
@@ -17,27 +17,27 @@ bool field_parse_int(struct slice text, int64_t *value) __attribute__((warn_unus
 /* Decimal digits only, 0 to 2^64-1. */
 bool field_parse_u64(struct slice text, uint64_t *value) __attribute__((warn_unused_result));
 
-/* "true" or "false" in any letter case, blanks around it ignored. */
+/* "true" or "false", case-insensitive, ignoring surrounding white space. */
 bool field_parse_bool(struct slice text, bool *value) __attribute__((warn_unused_result));
 
-/* NULL when it is a topic name: 1 to 249 bytes of A-Z a-z 0-9 . _ - =, not "." or ".."; else why
- * not. */
+/* Returns NULL for a valid topic name, else the reason. A name is 1 to 249 bytes of A-Z a-z 0-9 . _
+ * - =, and not "." or "..". */
 const char *field_check_topic_name(struct slice text) __attribute__((warn_unused_result));
 
-/* Group, member, producer and transactional ids: 1 to 249 bytes of UTF-8, no white space, no
- * control bytes (ruling D-3; they are stored as text, hence UTF-8). */
+/* Group, member, producer and transactional IDs: 1 to 249 bytes of UTF-8 without white space or
+ * control characters (ruling D-3). UTF-8 is required because they are stored as text. */
 bool field_is_identifier(struct slice text);
 
-/* May be stored as text: UTF-8 without NUL. */
+/* Whether PostgreSQL can store it as text: UTF-8 without NUL. */
 bool field_is_text(struct slice text);
 
-/* Comma separated items, trimmed, empty ones dropped, joined again with commas. */
+/* Normalizes a comma-separated list: trims the items and drops empty ones. */
 struct slice field_canonical_csv(struct arena *arena, struct slice text);
 
-/* `*` matches any run, `?` one byte, everything else itself; the whole text must match. */
+/* Matches the whole text against a glob: `*` is any sequence and `?` is one byte. */
 bool field_matches_pattern(struct slice pattern, struct slice text);
 
-/* Equal in any letter case (ASCII). */
+/* ASCII case-insensitive comparison. */
 bool field_equals_ignoring_case(struct slice text, const char *word);
 
 #endif

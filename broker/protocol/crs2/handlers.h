@@ -1,4 +1,4 @@
-/* The handlers of the command table, one file a family. */
+/* Command handlers, grouped by source file. */
 #ifndef PGCURSUS_PROTOCOL_CRS2_HANDLERS_H
 #define PGCURSUS_PROTOCOL_CRS2_HANDLERS_H
 
@@ -29,7 +29,7 @@ void handle_truncate(struct call *call);
 
 /* cmd_publish.c, cmd_publish_batch.c */
 void handle_publish(struct call *call);
-/* True when an acks value asks for silence: "0", and in a batch also "none". */
+/* Whether the acks value suppresses the response: "0", and in a batch also "none". */
 bool publish_acks_are_none(struct slice acks, bool is_batch);
 
 /* cmd_consume.c */
@@ -57,7 +57,7 @@ void handle_sync_group(struct call *call);
 void handle_leave_group(struct call *call);
 void handle_heartbeat(struct call *call);
 
-/* cmd_group.c: the refusal of a field, after those of the group and its topic */
+/* cmd_group.c: reports a field error, unless a group or topic error takes precedence */
 void group_refuse_after_topic(struct call *call, const struct field_refusal *refusal);
 
 /* cmd_group_status.c */
@@ -76,7 +76,7 @@ void handle_end_txn(struct call *call);
 void handle_txn_status(struct call *call);
 void handle_send_offsets_to_txn(struct call *call);
 
-/* cmd_txn_append_stream.c */
+/* cmd_append_stream.c */
 void handle_txn_append_stream(struct call *call);
 
 /* cmd_txn_publish.c */
@@ -93,7 +93,7 @@ void handle_read_snapshot(struct call *call);
 void handle_aggregate_replay_proof(struct call *call);
 void handle_aggregate_event_range_read(struct call *call);
 
-/* errors.c: answers for what went wrong in the database */
+/* errors.c: error responses for failed queries */
 void call_fail_control(struct call *call, const struct control_result *result);
 void call_fail_control_status(struct call *call, enum control_status status, const char *reason);
 

@@ -1,5 +1,5 @@
-/* Helpers for answers that are JSON. Those with an entry a partition write these entries as text,
- * since a tree of all of them would hold the loop. */
+/* Helpers for JSON responses. Per-partition entries are written directly as text, since building a
+ * tree of them would block the event loop. */
 #ifndef PGCURSUS_PROTOCOL_CRS2_JSON_H
 #define PGCURSUS_PROTOCOL_CRS2_JSON_H
 
@@ -15,16 +15,16 @@ void json_add_text(struct json_object *object, const char *name, const char *tex
 void json_add_slice(struct json_object *object, const char *name, struct slice text);
 void json_add_number(struct json_object *object, const char *name, int64_t number);
 
-/* An array of the texts between commas. */
+/* Converts a comma-separated list to an array of strings. */
 struct json_object *json_list_of_csv(struct slice csv);
 
-/* Answers a call with a value, and frees the value. */
+/* Responds with the value, and frees it. */
 void json_reply(struct call *call, struct json_object *value);
 
-/* Appends a value's text, and frees the value. */
+/* Serializes the value, and frees it. */
 void json_append(struct buffer *out, struct json_object *value);
 
-/* The same with an object to which members are then added as text; the caller closes it. */
+/* The same for an object, without the closing brace, so that the caller can append members. */
 void json_append_open(struct buffer *out, struct json_object *object);
 
 #endif

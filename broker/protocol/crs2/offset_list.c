@@ -1,4 +1,4 @@
-/* Parses lists of partitions and offsets. Knows no command. */
+/* Parser for lists of partitions and offsets. */
 #include "protocol/crs2/offset_list.h"
 
 #include <stdlib.h>

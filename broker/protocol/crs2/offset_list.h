@@ -11,10 +11,10 @@
 struct offset_list {
   unsigned count;
   int32_t partitions[OFFSET_LIST_MAX];
-  int64_t offsets[OFFSET_LIST_MAX]; /* the next one to read */
+  int64_t offsets[OFFSET_LIST_MAX]; /* next offset to read */
 };
 
-/* NULL when the text is 1 to 1024 entries, each partition once; else why not. */
+/* Parses 1 to 1024 entries with distinct partitions. Returns NULL, or the reason for failure. */
 const char *offset_list_parse(struct slice text, struct offset_list *list)
     __attribute__((warn_unused_result));
 

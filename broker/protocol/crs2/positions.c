@@ -1,4 +1,4 @@
-/* A table of positions, bounded. Knows no command. */
+/* A bounded hash table of consumer positions. */
 #include "protocol/crs2/positions.h"
 
 #include <stdlib.h>
@@ -51,7 +51,7 @@ static void drop(struct positions *positions, struct position *position) {
   free(position);
 }
 
-/* The table keeps the order of additions, so an entry that changes is added anew. */
+/* The table is in insertion order, so an updated entry is reinserted. */
 void positions_put(struct positions *positions, const struct position_key *key, int64_t next_offset,
                    int32_t leader_epoch) {
   struct buffer bytes = {0};

@@ -1,7 +1,7 @@
-/* How far a connection has delivered, by consumer and partition.
+/* Consumer positions: the next offset to deliver on a connection, per consumer and partition.
  *
- * Clients poll ahead of their commits; without this every poll would begin at the committed offset
- * again. It lives and dies with the connection and is never a commit. */
+ * Clients poll ahead of their commits, so without positions every poll would restart at the
+ * committed offset. Positions are not commits, and are lost when the connection closes. */
 #ifndef PGCURSUS_PROTOCOL_CRS2_POSITIONS_H
 #define PGCURSUS_PROTOCOL_CRS2_POSITIONS_H
 
@@ -16,20 +16,19 @@ struct positions {
   struct position *entries; /* oldest first */
 };
 
-/* Who reads what. `generation` is -1 when the client names none. */
+/* `generation` is -1 if the client sends none. */
 struct position_key {
   struct slice group, member, topic;
   int64_t generation;
   int32_t partition;
 };
 
-/* The next offset to deliver, or -1 when nothing is known. A known offset comes with the leader
- * epoch in which it is valid. */
+/* Returns the next offset to deliver and sets its leader epoch, or returns -1 if unknown. */
 int64_t positions_find(const struct positions *positions, const struct position_key *key,
                        int32_t *leader_epoch);
 
-/* Remembers it. The longest unchanged entry makes room when there are very many: that consumer then
- * begins at its committed offset again. */
+/* Stores a position. A full table evicts the least recently updated entry, whose consumer then
+ * restarts at its committed offset. */
 void positions_put(struct positions *positions, const struct position_key *key, int64_t next_offset,
                    int32_t leader_epoch);
 

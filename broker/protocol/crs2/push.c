@@ -1,8 +1,8 @@
-/* STREAM, and what follows when it is accepted: a gathering of the push's follower becomes a frame;
- * the next begins when that has left. Must never commit an offset or hold records that are not
- * being written.
+/* STREAM (CRS2 command specification, part 1, section 3.3). Each fetch result becomes one frame,
+ * and the next fetch starts when that has been sent. A push never commits offsets or buffers
+ * further records.
  *
- * A refusal is one stream frame with status ERROR, and the connection stays usable. */
+ * A rejected request gets one STREAM frame with status ERROR, and the connection stays usable. */
 #include "protocol/crs2/push.h"
 
 #include <ev.h>
@@ -30,32 +30,31 @@
 #define KEEPALIVE_US 5000000
 #define CLOSE_GRACE_MS 250
 
-/* How much later than a push its connection gives up on a peer that takes nothing: the push itself
- * notices that, and says so. */
+/* The connection's write timeout exceeds the push's by this much, so that the push detects a
+ * stalled client first and can send a close frame. */
 #define WRITE_GRACE_MS 10000
 
-/* A push whose own announcement is not heard by then begins without. */
+/* A push starts anyway if its own notification has not arrived by then. */
 #define ANNOUNCED_WITHIN_US 500000
 
-/* A frame's size; the lesser one while requests hold half of the memory budget. */
+/* Target frame size. The smaller one applies while over half of the memory budget is in use. */
 #define FRAME_BYTES (256u << 10)
 #define FRAME_BYTES_WHEN_TIGHT (64u << 10)
 
-/* Frames above this size are built by a worker: one record may be as large as a frame allows. */
+/* Larger frames are built on a worker thread. A single record may fill a maximum-size frame. */
 #define LARGE_FRAME_BYTES (1u << 20)
 
-/* What a push is about; one thing at a time. */
 enum push_step {
-  STEP_ANNOUNCING, /* nothing is sent before the older pushes to its group were told to go */
+  STEP_ANNOUNCING, /* until older pushes of the group have been notified */
   STEP_FOLLOWING,
-  STEP_BUILDING, /* a frame */
-  STEP_WRITING,  /* until it has left */
+  STEP_BUILDING, /* encoding a frame */
+  STEP_WRITING,  /* until the frame is sent */
 };
 
 struct push {
   struct client_push client_push; /* first */
   struct crs2 *crs2;
-  struct client *client; /* NULL: over; the struct waits for its follower or a worker */
+  struct client *client; /* NULL once ended; a pending fetch or job frees it */
   struct push *prev, *next;
   struct frame_header header;
   char *group;
@@ -67,16 +66,16 @@ struct push {
   struct fetcher_source source;
   struct worker_job job;
   struct buffer frame;
-  struct fetcher_position rest; /* what did not go into the frame */
+  struct fetcher_position rest; /* first record not in the frame */
   const char *encode_refusal;
 
   struct ev_timer timer;
   int64_t sent_at_us;     /* when a frame was last queued */
-  int64_t progress_at_us; /* when the peer was last seen to take something */
+  int64_t progress_at_us; /* when the client last consumed output */
   size_t pending_seen;
 };
 
-/* ------------------------------------------------------------------ ending */
+/* ------------------------------------------------------------------ teardown */
 
 static void push_free_when_idle(struct push *push) {
   if (push->client || push->step == STEP_FOLLOWING || push->step == STEP_BUILDING) return;
@@ -87,7 +86,7 @@ static void push_free_when_idle(struct push *push) {
   free(push);
 }
 
-/* Takes the push out of everything that could call it, but for what is in progress. */
+/* Unregisters the push. A fetch or worker job in progress still calls back. */
 static void push_detach(struct push *push) {
   push->client = NULL;
   fetcher_stop_waiting(&push->fetcher);
@@ -103,7 +102,7 @@ static const char *push_encode(const struct push *push, enum frame_status status
   return frame_encode(out, &header, payload);
 }
 
-/* Sends the close frame and lets go of the connection. */
+/* Sends the close frame and releases the connection. */
 static void push_close(struct push *push, const char *reason) {
   const struct fetcher_source *source = &push->source;
   struct client *client = push->client;
@@ -120,16 +119,16 @@ static void push_close(struct push *push, const char *reason) {
   const char *refusal = push_encode(push, FRAME_STREAM_END, buffer_slice(&text), &frame);
   buffer_release(&text);
   if (refusal)
-    report_event(REPORT_ERROR, "a close frame cannot be encoded", "reason", refusal, NULL);
+    report_event(REPORT_ERROR, "could not encode a close frame", "reason", refusal, NULL);
   push_detach(push);
   client_end_take_over(client, &frame, CLOSE_GRACE_MS, "end of stream");
   buffer_release(&frame);
   push_free_when_idle(push);
 }
 
-/* The protocol has no reason of its own for this; asked again, the broker gives the error. */
+/* The protocol has no close reason for this. The client gets the real error when it retries. */
 static void push_close_denied(struct push *push) {
-  report_event(REPORT_INFO, "a stream ends: its client may not read the topic any more", "peer",
+  report_event(REPORT_INFO, "closing a stream: permission denied to read the topic", "peer",
                client_peer(push->client), "principal", push->client->principal, "topic",
                push->source.topic->name, NULL);
   push_close(push, "removed");
@@ -155,7 +154,7 @@ static void push_limit_frame(struct push *push) {
 
 static void push_on_drained(struct push *push) {
   push->progress_at_us = clock_monotonic_us();
-  if (push->step != STEP_WRITING) return; /* a keep-alive has left */
+  if (push->step != STEP_WRITING) return; /* only a keepalive was sent */
   push->step = STEP_FOLLOWING;
   push_limit_frame(push);
   fetcher_next(&push->fetcher);
@@ -165,7 +164,7 @@ static struct push *push_of_job(struct worker_job *job) {
   return (struct push *)((char *)job - offsetof(struct push, job));
 }
 
-/* On a worker thread when the records are many, so it touches only what is being built. */
+/* Runs on a worker thread for large results, so it must not touch shared state. */
 static void push_build_frame(struct worker_job *job) {
   struct push *push = push_of_job(job);
   struct frame_header header = push->header;
@@ -203,7 +202,7 @@ static void push_start_building(struct push *push) {
 
 static void push_on_ready(struct fetcher *fetcher) {
   struct push *push = (struct push *)((char *)fetcher - offsetof(struct push, fetcher));
-  push->step = STEP_WRITING; /* whatever it will be */
+  push->step = STEP_WRITING; /* no longer fetching; refined below */
   if (push->client == NULL) {
     push_free_when_idle(push);
     return;
@@ -253,9 +252,9 @@ static void push_on_event(struct client_push *client_push, enum push_event event
   }
 }
 
-/* ------------------------------------------------------------------ time */
+/* ------------------------------------------------------------------ timers */
 
-/* False when the push has ended, and is gone. */
+/* Returns false if the push has ended, in which case it may have been freed. */
 static bool push_send_keepalive(struct push *push) {
   struct buffer frame = {0};
   const char *refusal = push_encode(push, FRAME_OK, slice_of(NULL, 0), &frame);
@@ -298,7 +297,7 @@ static void push_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
   push_arm_timer(push, pending > 0);
 }
 
-/* ------------------------------------------------------------------ beginning */
+/* ------------------------------------------------------------------ startup */
 
 static bool push_is_of(const struct push *push, struct slice topic, int64_t partition,
                        struct slice group) {
@@ -306,7 +305,7 @@ static bool push_is_of(const struct push *push, struct slice topic, int64_t part
          slice_equals_text(topic, push->source.topic->name);
 }
 
-/* Other nodes close theirs. When nobody hears it there is nothing to wait for. */
+/* Tells other brokers to close their older pushes. Starts at once if no notification is sent. */
 static void push_announce(struct push *push) {
   static uint64_t last_serial;
   push->serial = ++last_serial;
@@ -341,7 +340,7 @@ void push_hear(void *front_end, const char *text) {
   }
 }
 
-/* Accepts the request, whose call ends without an answer, and follows its topic. */
+/* Turns the request into a push. The call completes without a response. */
 static void push_begin(struct reading *reading) {
   struct call *call = reading->call;
   struct crs2 *crs2 = call->crs2;
@@ -385,7 +384,7 @@ static void push_begin(struct reading *reading) {
                    crs2->config->stream_timeout + WRITE_GRACE_MS);
 }
 
-/* The limit comes last: a request that would be refused anyway does not hear about room. */
+/* The connection limit is checked last, so that other errors take precedence. */
 static void push_on_found(struct reading *reading) {
   struct call *call = reading->call;
   const struct arguments *given = &call->arguments;
@@ -393,7 +392,7 @@ static void push_on_found(struct reading *reading) {
   if (call->crs2->open_push_count >= call->crs2->config->max_stream_connections) {
     call_fail(call, "command_failed", FIELD_TEXT("reason", "max_stream_connections is reached"));
   } else if (call->session == NULL) {
-    call_fail_plain(call, "request_cancelled"); /* nobody is left to hear it */
+    call_fail_plain(call, "request_cancelled"); /* the client has disconnected */
   } else {
     bool has_start = reading->starts[0].committed >= 0 || call_field(call, "offset").length;
     if (!has_start && given->offset_reset.length) source->offset = FETCHER_FROM_LATEST;

@@ -1,8 +1,8 @@
-/* The pushes that STREAM begins: each sends the records of one partition over a connection until it
- * is closed (crs2-wire 13.4).
+/* A push, started by STREAM, sends the records of one partition until the connection closes (CRS2
+ * wire specification, section 13.4).
  *
- * At most one frame of a push waits to be written, so a reader that is slow, or has stopped, holds
- * that much memory and nothing else; the log is read again when the frame has left. */
+ * At most one frame per push is queued, and the log is read again only after it has been sent. This
+ * bounds the memory that a slow or stalled consumer holds. */
 #ifndef PGCURSUS_PROTOCOL_CRS2_PUSH_H
 #define PGCURSUS_PROTOCOL_CRS2_PUSH_H
 
@@ -12,14 +12,14 @@
 
 struct crs2;
 
-/* Some node has begun a push; the text is what follows the word of the announcement. One of the
- * same topic, partition and group that was begun before is closed as removed. Notifications come in
- * one order everywhere, this node's own among them, so of two begun at once every node keeps the
- * same. */
+/* Handles the notification that a broker has started a push; `text` follows the prefix. An older
+ * push for the same topic, partition and group is closed as "removed". All brokers receive
+ * notifications in the same order, including their own, so they agree on which of two concurrent
+ * pushes survives. */
 #define PUSH_ANNOUNCEMENT "stream "
 void push_hear(void *front_end, const char *text);
 
-/* The group has committed `next_offset`: its push, if it is not that far, goes on from there. */
+/* Advances the group's push to the committed offset `next_offset`, if it is behind. */
 void push_note_commit(struct crs2 *crs2, struct slice group, int64_t log_id, int32_t partition,
                       int64_t next_offset);
 

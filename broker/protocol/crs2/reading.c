@@ -1,4 +1,5 @@
-/* Topics, offsets, refusals: in the order in which the protocol checks them. */
+/* Resolves topics and start offsets, with checks in the order of the specification (CRS2 command
+ * specification, part 1, section 3.2). */
 #include "protocol/crs2/reading.h"
 
 #include <stdlib.h>
@@ -13,7 +14,7 @@
 
 #define MAX_ROUNDS 20u
 
-/* ------------------------------------------------------------------ life */
+/* ------------------------------------------------------------------ lifecycle */
 
 static void reading_release(struct call *call) {
   struct reading *reading = call->state;
@@ -39,13 +40,13 @@ void reading_charge(struct reading *reading, size_t copies) {
   call_set_charge(reading->call, reading->request_bytes + (1 + copies) * reading->fetcher.bytes);
 }
 
-/* ------------------------------------------------------------------ refusals */
+/* ------------------------------------------------------------------ errors */
 
 static void reading_fail_not_found(struct reading *reading) {
   call_fail(reading->call, "topic_not_found", FIELD_SLICE("topic", reading->call->arguments.topic));
 }
 
-/* A pattern must not tell the names of topics that LIST hides. */
+/* Reports the pattern, not the topic, so that names hidden by LIST are not revealed. */
 static void reading_fail_denied(struct reading *reading) {
   call_fail(reading->call, "NOT_AUTHORIZED_FOR_TOPIC", FIELD_TEXT("operation", "read"),
             FIELD_SLICE("topic", reading->call->arguments.topic));
@@ -95,9 +96,9 @@ bool reading_is_done(struct reading *reading) {
   return false;
 }
 
-/* ------------------------------------------------------------------ where to begin */
+/* ------------------------------------------------------------------ start offsets */
 
-/* The committed offset goes before the one in the request. */
+/* A committed offset overrides the offset in the request. */
 static void reading_on_committed(struct offset_lookup *request, enum control_status status,
                                  int64_t next_offset, const char *reason) {
   struct reading_start *start = (struct reading_start *)request;
@@ -145,7 +146,7 @@ static void reading_find_starts(struct reading *reading) {
   }
 }
 
-/* ------------------------------------------------------------------ the topics */
+/* ------------------------------------------------------------------ topic lookup */
 
 static bool has_partition(const struct reading *reading, const struct topic *topic) {
   int64_t partition = reading->call->arguments.partition;
@@ -156,12 +157,12 @@ static bool allows(const struct reading *reading, const struct topic *topic) {
   return access_allows(&reading->call->request, TOPIC_READ_ACCESS, topic);
 }
 
-/* Takes the topics in order and makes checks 13 and 14 for each. */
+/* Runs checks 13 and 14 for each topic, in order. */
 static void reading_take_topics(struct reading *reading, struct topic **topics, unsigned count) {
   struct call *call = reading->call;
   struct fetcher *fetcher = &reading->fetcher;
   int64_t partition = call->arguments.partition;
-  /* Nothing lies beyond a bigint, so such an offset is one beyond the end. */
+  /* Offsets fit in a bigint, so a clamped offset is still out of range. */
   uint64_t offset = (uint64_t)call->arguments.offset;
   if (offset >= INT64_MAX) offset = INT64_MAX - 1;
   fetcher->sources = arena_allocate_zeroed(&call->arena, count * sizeof *fetcher->sources);
@@ -231,7 +232,7 @@ void reading_find(struct reading *reading) {
     reading_fail_not_found(reading);
     return;
   }
-  /* A refusal must not rest on a cached definition: another node may just have changed it. */
+  /* Never reject based on the cache: another broker may just have changed the topic. */
   struct topic *topic = reading->is_fresh ? NULL : topics_find(crs2->topics, name);
   if (topic && has_partition(reading, topic) && allows(reading, topic)) {
     reading_take_topics(reading, &topic, 1);

@@ -1,5 +1,4 @@
-/* Frames in and frames out. What a command means is none of its business, nor is the order of
- * requests. */
+/* Negotiation and framing (CRS2 wire specification, sections 7 and 14). */
 #include "protocol/crs2/session.h"
 
 #include "net/connection.h"
@@ -18,8 +17,8 @@ struct session {
   struct client; /* first */
   enum compression compression;
   enum command_numbering numbering;
-  struct frame_header header;    /* taken off the input, as its payload is awaited */
-  const struct command *command; /* its command; NULL: none has been taken */
+  struct frame_header header;    /* consumed; its payload is awaited */
+  const struct command *command; /* its command, or NULL if no header is pending */
   struct positions positions;
 };
 
@@ -35,7 +34,7 @@ static void session_free(struct client *client) {
   positions_release(&((struct session *)client)->positions);
 }
 
-/* ------------------------------------------------------------------ the handshake */
+/* ------------------------------------------------------------------ handshake */
 
 static void session_look_at_handshake(struct session *session, struct next_request *next) {
   struct slice input = connection_input(session->connection);
@@ -52,7 +51,7 @@ static void session_look_at_handshake(struct session *session, struct next_reque
   next->is_known = true;
 }
 
-/* The answer to a handshake; a reason when there can be none. */
+/* Appends the negotiation response. Returns NULL, or the reason for failure. */
 static const char *session_negotiate(struct session *session, struct slice encoded,
                                      struct buffer *out) {
   const struct frame_header *header = &session->header;
@@ -94,8 +93,8 @@ static void session_take_handshake(struct session *session) {
 
 /* ------------------------------------------------------------------ requests */
 
-/* Takes the next header off the input, so that a payload then lies alone in its block and is handed
- * over without a copy. */
+/* Consumes the header, so that the payload is alone in its input block and can be taken without
+ * copying. */
 static void session_look(struct client *client, struct next_request *next) {
   struct session *session = (struct session *)client;
   struct frame_header *header = &session->header;
@@ -118,14 +117,14 @@ static void session_look(struct client *client, struct next_request *next) {
     connection_consume(session->connection, FRAME_HEADER_SIZE);
   }
   next->length = header->encoded_length;
-  /* As it arrives, and as it is stored or decompressed. */
+  /* The raw payload, plus its decompressed or stored form. */
   next->memory = (size_t)header->encoded_length + header->decoded_length;
   next->order = session->command->overlaps ? REQUEST_IN_ORDER : REQUEST_ALONE;
   next->is_known = true;
 }
 
-/* Checks, decompresses and decodes the payload. Runs on a worker for large ones, so it touches the
- * call only. */
+/* Verifies, decompresses and decodes the payload. Runs on a worker thread for large payloads, so it
+ * touches only the call. */
 static void session_read_payload(struct call *call) {
   call->refusal = frame_decode_payload(&call->header, buffer_slice(&call->encoded), &call->decoded,
                                        &call->payload);
@@ -148,7 +147,7 @@ static void session_dispatch(struct call *call) {
   call_set_charge(call, call->encoded.capacity + call->decoded.capacity + call->arena.allocated +
                             call->batch_arena.allocated);
   if (call->refusal && !call->is_refused_batch) {
-    call->cut_off = call->refusal; /* what came before it is still answered */
+    call->cut_off = call->refusal; /* earlier requests still get responses */
     request_finish(&call->request);
     return;
   }
@@ -179,7 +178,7 @@ static void session_begin(struct client *client) {
   session->command = NULL;
   request_take_input(&call->request, call->header.encoded_length, &call->encoded);
   if (call_needs_worker(call, call->header.decoded_length)) {
-    /* Others must not count on the memory that the worker is about to take. */
+    /* Charge the memory before the worker thread allocates it. */
     call_set_charge(call, client->expected.memory);
     call->job.run = session_run_read;
     call->job.done = session_on_read;
@@ -190,7 +189,7 @@ static void session_begin(struct client *client) {
   }
 }
 
-/* ------------------------------------------------------------------ the protocol */
+/* ------------------------------------------------------------------ protocol interface */
 
 static const struct notification_handler crs2_news[] = {{PUSH_ANNOUNCEMENT, push_hear},
                                                         {NULL, NULL}};

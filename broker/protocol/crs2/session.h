@@ -1,5 +1,4 @@
-/* One client connection speaking CRS2: negotiation, then frames in and frames out. Their order is
- * front/client's business. */
+/* A CRS2 client connection: negotiation and framing. Request ordering is in server/client.c. */
 #ifndef PGCURSUS_PROTOCOL_CRS2_SESSION_H
 #define PGCURSUS_PROTOCOL_CRS2_SESSION_H
 
@@ -8,10 +7,10 @@
 struct positions;
 struct session;
 
-/* The principal that the connection acts as, or NULL. */
+/* Returns the connection's principal, or NULL. */
 const char *session_principal(const struct session *session);
 
-/* How far this connection has delivered to consumers. */
+/* Returns the connection's consumer positions. */
 struct positions *session_positions(struct session *session);
 
 #endif

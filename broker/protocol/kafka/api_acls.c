@@ -1,4 +1,5 @@
-/* DescribeAcls, CreateAcls and DeleteAcls: the entries of auth/acls.h, in Kafka's numbers. */
+/* DescribeAcls, CreateAcls and DeleteAcls (KIP-140; prefixed patterns: KIP-290). Maps Kafka's enum
+ * values to the ACL entries of auth/acls.h. */
 #include "admin/acl_entries.h"
 #include "auth/users.h"
 #include "db/control.h"
@@ -7,7 +8,8 @@
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/rights.h"
 
-/* 0 is unknown. A filter's pattern may also be that of a name which is a resource's. */
+/* Kafka's enum values, where 0 is UNKNOWN. Filters may also use the pattern type MATCH, which
+ * selects all entries that apply to a resource name. */
 static const struct acl_numbers acl_numbers = {.any = 1,
                                                .first = {[ACL_PART_RESOURCE] = 2,
                                                          [ACL_PART_PATTERN] = 3,
@@ -24,9 +26,9 @@ static bool filter_read(struct acl_filter *filter, struct acl_message *wanted) {
 /* ------------------------------------------------------------------ common checks */
 
 static enum kafka_error acls_check(const struct kafka_call *call, const char **reason) {
-  *reason = "clients need not log in here, so that there is nobody to write entries for";
+  *reason = "ACLs are unavailable because authentication is disabled";
   if (!users_must_log_in(call->front_end->users)) return KAFKA_SECURITY_DISABLED;
-  *reason = "entries are read and written by administrators";
+  *reason = "permission denied: managing ACLs requires the admin permission";
   return kafka_permits(call, CONFIG_PERMISSION_ADMIN) ? KAFKA_NONE
                                                       : KAFKA_CLUSTER_AUTHORIZATION_FAILED;
 }
@@ -36,7 +38,7 @@ static enum kafka_error acls_failure(const struct control_result *result) {
   return result->status == CONTROL_FAILED ? KAFKA_INVALID_REQUEST : KAFKA_REQUEST_TIMED_OUT;
 }
 
-/* The reason why a change was refused; null for any other failure. */
+/* Returns the reason for a rejected change, or a null slice for any other failure. */
 static struct slice acls_reason(struct kafka_call *call, const struct control_result *result) {
   if (result->status != CONTROL_REJECTED) return slice_of(NULL, 0);
   const struct db_error refusal = db_error_parse(result->code, result->detail, &call->arena);
@@ -60,13 +62,13 @@ static bool is_same_resource(const PGresult *rows, int a, int b) {
   return true;
 }
 
-/* Entries of one resource follow one another. */
+/* Rows are sorted by resource. */
 static void describe_acls_on_rows(struct request *base, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)base;
   struct describe_acls_response *response = call->response;
   const struct acl_filter *filter = call->state;
   if (result->status != CONTROL_OK) {
-    describe_acls_refuse(call, acls_failure(result), "the entries cannot be read now");
+    describe_acls_refuse(call, acls_failure(result), "could not read ACLs from the database");
     return;
   }
   const PGresult *rows = result->rows;
@@ -113,7 +115,9 @@ void kafka_handle_describe_acls(struct kafka_call *call) {
   if (error) {
     describe_acls_refuse(call, error, reason);
   } else if (!filter_read(filter, &wanted)) {
-    describe_acls_refuse(call, KAFKA_INVALID_REQUEST, "unknown numbers in the filter");
+    describe_acls_refuse(
+        call, KAFKA_INVALID_REQUEST,
+        "ACL filter has an unknown resource type, pattern type, operation or permission type");
   } else {
     call->state = filter;
     acl_entries_list(&call->request, describe_acls_on_rows);
@@ -219,7 +223,8 @@ static void delete_acls_on_rows(struct request *base, const struct control_resul
       delete_acls_list(call, result->rows, &wanted_entries, change, answer);
     } else {
       answer->error_code = KAFKA_INVALID_REQUEST;
-      answer->error_message = slice_text("unknown numbers in the filter");
+      answer->error_message = slice_text(
+          "ACL filter has an unknown resource type, pattern type, operation or permission type");
     }
   }
   acl_change_store(change, true, delete_acls_on_done);

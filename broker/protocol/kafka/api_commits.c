@@ -1,5 +1,5 @@
-/* OffsetCommit, TxnOffsetCommit and OffsetFetch: where groups stand. Their offsets are those of
- * every protocol, with a text beside each that only some clients write. */
+/* OffsetCommit, TxnOffsetCommit (KIP-98, KIP-447) and OffsetFetch. Committed offsets are shared by
+ * all protocols; each has an optional metadata string. */
 #include "coordinator/offset_commit.h"
 #include "coordinator/transaction.h"
 #include "db/array.h"
@@ -14,10 +14,11 @@
 
 #define MOST_METADATA 4096u
 
-/* Topics are named by id from then on, and in the second case of TxnOffsetCommit. */
+/* First versions of OffsetCommit and OffsetFetch, and of TxnOffsetCommit, that use topic IDs. */
 #define NAMES_BY_ID 10
 #define STAGES_BY_ID 6
-/* Clients say no more that a transaction begins: its first offsets do. */
+/* Since TxnOffsetCommit v5 (KIP-890), clients skip AddOffsetsToTxn and the first offsets start the
+ * transaction. */
 #define BEGINS_TRANSACTIONS 5
 
 static enum kafka_error commits_check_group(const struct kafka_call *call, struct slice group) {
@@ -29,7 +30,7 @@ static enum kafka_error commits_check_group(const struct kafka_call *call, struc
 
 struct commit_call {
   struct group_offsets; /* first */
-  /* Not NULL: they are the group's only when this transaction commits. */
+  /* For TxnOffsetCommit, else NULL. The offsets take effect when the transaction commits. */
   const struct txn_offset_commit_request *staged;
   struct topic_set set;
 };
@@ -38,7 +39,7 @@ static void commit_free(struct kafka_call *call) {
   topic_set_release(&((struct commit_call *)call->state)->set);
 }
 
-/* What was made of TxnOffsetCommit's request, the other way round. */
+/* Converts the OffsetCommit response to a TxnOffsetCommit response. */
 static void *commit_staged_response(struct kafka_call *call) {
   const struct offset_commit_response *given = call->response;
   struct txn_offset_commit_response *response =
@@ -59,7 +60,7 @@ static void *commit_staged_response(struct kafka_call *call) {
   return response;
 }
 
-/* Goes for all partitions that have no error of their own. */
+/* Responds, setting `error` on every partition that has no error yet. */
 static void commit_answer(struct kafka_call *call, enum kafka_error error) {
   struct offset_commit_response *response = call->response;
   for (int32_t t = 0; t < response->topics.count; t++) {
@@ -178,7 +179,7 @@ void kafka_handle_offset_commit(struct kafka_call *call) {
 
 /* ------------------------------------------------------------------ TxnOffsetCommit */
 
-/* It says the same as OffsetCommit, and is served as one until it comes to the database. */
+/* Converts the request to an OffsetCommit, which differs only in the final SQL call. */
 void kafka_handle_txn_offset_commit(struct kafka_call *call) {
   const struct txn_offset_commit_request *request = call->body;
   struct offset_commit_request *commit =
@@ -228,15 +229,15 @@ enum position_column {
   POSITION_IS_STAGED,
 };
 
-/* Until version 7 a request is about one group, and the answer has its topics at the top. Both are
- * served as the later one, in which every group has its own. */
+/* Up to v7 a request names one group; v8 (KIP-709) has an array of groups. Older requests are
+ * converted to the v8 form. */
 struct fetch_offsets {
-  struct topic_set set; /* first: of the group in turn */
+  struct topic_set set; /* first; topics of the current group */
   int32_t group;
   const struct offset_fetch_request_groups *wanted;
   struct offset_fetch_response_groups *answers;
   int32_t count;
-  const PGresult *rows; /* all that the group has committed */
+  const PGresult *rows; /* all committed offsets of the group */
 };
 
 static void fetch_offsets_next(struct kafka_call *call);
@@ -282,7 +283,7 @@ static void fetch_offsets_end_group(struct kafka_call *call) {
   fetch_offsets_next(call);
 }
 
-/* Everything that a group has committed, but for topics that the client may not read. */
+/* Returns all committed offsets of the group, except for topics that the client may not read. */
 static void fetch_offsets_take_all(struct request *base) {
   struct kafka_call *call = (struct kafka_call *)base;
   struct fetch_offsets *fetch = call->state;
@@ -294,7 +295,7 @@ static void fetch_offsets_take_all(struct request *base) {
     int first = row;
     row = fetch_offsets_skip_topic(rows, row);
     int error = fetch->set.items[place].error;
-    /* Without it the client would take the group for new there. */
+    /* Omitting the topic silently would make the client reset its offsets. */
     if (error == KAFKA_COORDINATOR_NOT_AVAILABLE) answer->error_code = (int16_t)error;
     if (error) continue;
     struct offset_fetch_response_groups_topics *topic =
@@ -312,7 +313,7 @@ static void fetch_offsets_take_all(struct request *base) {
   fetch_offsets_end_group(call);
 }
 
-/* Rows of one topic follow one another. */
+/* Rows are sorted by topic. */
 static void fetch_offsets_look_at_all(struct kafka_call *call, const PGresult *rows) {
   struct fetch_offsets *fetch = call->state;
   int32_t count = 0;
@@ -342,7 +343,7 @@ static int fetch_offsets_find(const PGresult *rows, struct db_rows of_topic, int
   return is_there ? low : -1;
 }
 
-/* What was asked for has been cleared, and gets what there is. */
+/* Fills in the committed offsets of the partitions listed by fetch_offsets_list(). */
 static void fetch_offsets_take(struct kafka_call *call, const PGresult *rows,
                                const struct topic_set *set,
                                struct offset_fetch_response_groups *answer) {
@@ -372,14 +373,14 @@ static void fetch_offsets_on_rows(struct request *base, const struct control_res
   fetch_offsets_end_group(call);
 }
 
-/* A topic that there is not has no offsets, which is no error; an id that is unknown is one. */
+/* An unknown topic name just has no offsets. An unknown topic ID is an error. */
 static enum kafka_error fetch_offsets_error(const struct topic_set_item *topic) {
   bool is_name =
       topic->error == KAFKA_UNKNOWN_TOPIC_OR_PARTITION || topic->error == KAFKA_INVALID_TOPIC;
   return is_name ? KAFKA_NONE : topic->error;
 }
 
-/* Rows for all that a group was asked about, without offsets. */
+/* Adds every requested partition to the response, with offset -1. */
 static void fetch_offsets_list(struct kafka_call *call,
                                const struct offset_fetch_request_groups *wanted,
                                struct offset_fetch_response_groups *answer) {
@@ -445,7 +446,7 @@ static void fetch_offsets_answer_old(struct kafka_call *call,
           .metadata = from->partitions.items[p].metadata,
           .error_code = from->partitions.items[p].error_code,
       };
-      /* Version 1 can say it only here, and without it the client would take the group for new. */
+      /* v1 has no top-level error code. Without an error the client would reset its offsets. */
       if (call->version < 2 && answer->error_code) {
         topic->partitions.items[p].error_code = answer->error_code;
       }
@@ -484,7 +485,7 @@ static void fetch_offsets_next(struct kafka_call *call) {
   kafka_answer(call);
 }
 
-/* A request of the older kind as one group of the later. */
+/* Converts a request before v8 to a v8 request with one group. */
 static void fetch_offsets_take_old(struct kafka_call *call, struct fetch_offsets *fetch) {
   const struct offset_fetch_request *request = call->body;
   struct offset_fetch_request_groups *group =

@@ -1,5 +1,5 @@
-/* DescribeConfigs, AlterConfigs and IncrementalAlterConfigs: what is set for topics and groups, and
- * what this broker's own settings mean to tools. */
+/* DescribeConfigs and AlterConfigs (KIP-133), and IncrementalAlterConfigs (KIP-339). Topic and
+ * group configs can be altered; broker configs are read-only. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -23,7 +23,7 @@ enum resource_type {
   RESOURCE_GROUP = 32,
 };
 
-/* Nothing asked for means everything. */
+/* An empty key list selects all configs. */
 static bool is_wanted(const struct describe_configs_request_resources *resource, const char *name) {
   int32_t i = 0;
   while (i < resource->configuration_keys.count &&
@@ -55,12 +55,12 @@ static void add_config(struct kafka_call *call, struct describe_configs_response
 
 /* ------------------------------------------------------------------ topics */
 
-/* What a topic has that does not set it. */
+/* The value for a topic that does not override the config. */
 static struct slice initial_value(struct kafka_call *call, const struct topic_config *config) {
   return slice_text(broker_settings_topic_default(&call->request, config));
 }
 
-/* What a topic sets itself; without data when it does not. */
+/* Returns the topic's override, or a null slice. */
 static struct slice own_value(const PGresult *rows, struct db_rows of_topic, const char *name) {
   for (int row = of_topic.first; row < of_topic.end; row++) {
     if (slice_equals_text(db_get_bytes(rows, row, SETTING_NAME), name)) {
@@ -70,7 +70,7 @@ static struct slice own_value(const PGresult *rows, struct db_rows of_topic, con
   return slice_of(NULL, 0);
 }
 
-/* Other protocols take any name: what was set there is shown behind the others. */
+/* Appends configs that Kafka does not define. Other protocols can set any name. */
 static void describe_unknown(struct kafka_call *call, const PGresult *rows, struct db_rows of_topic,
                              const struct describe_configs_request_resources *resource,
                              struct describe_configs_response_results *result) {
@@ -120,7 +120,9 @@ static void describe_broker(struct kafka_call *call,
   snprintf(own, sizeof own, "%d", (int)nodes_own_number(call->front_end->nodes));
   if (resource->resource_name.length && !slice_equals_text(resource->resource_name, own)) {
     result->error_code = KAFKA_INVALID_REQUEST;
-    result->error_message = slice_text("ask the broker that has this number");
+    result->error_message = slice_text(
+        arena_format(&call->arena, "cannot describe configs of broker \"%.*s\" on broker %s",
+                     SLICE_PRINT(resource->resource_name), own));
     return;
   }
   struct broker_setting *settings;
@@ -138,11 +140,9 @@ static void describe_broker(struct kafka_call *call,
   }
 }
 
-/* ------------------------------------------------------------------ DescribeConfigs */
-
 /* ------------------------------------------------------------------ groups */
 
-/* Where a share group begins in a partition that is new to it. */
+/* The start offset of a share group in a partition that it has not consumed yet (KIP-932). */
 #define START_OF_GROUP "share.auto.offset.reset"
 #define LATEST "latest"
 #define EARLIEST "earliest"
@@ -170,9 +170,9 @@ static void describe_group(struct kafka_call *call, const struct control_result 
              TOPIC_CONFIG_STRING, is_set ? KAFKA_SOURCE_GROUP : KAFKA_SOURCE_DEFAULT);
 }
 
-/* ------------------------------------------------------------------ describing */
+/* ------------------------------------------------------------------ DescribeConfigs */
 
-/* What is set: first for topics, then for groups. */
+/* Config overrides, queried first for topics and then for groups. */
 struct describe_call {
   struct control_result topics, groups;
 };
@@ -264,17 +264,17 @@ void kafka_handle_describe_configs(struct kafka_call *call) {
                 DB_VALUES(db_text(db_array_keep(&names, &call->arena))), describe_on_topics);
 }
 
-/* ------------------------------------------------------------------ altering */
+/* ------------------------------------------------------------------ altering configs */
 
 enum alter_operation { ALTER_SET, ALTER_RESET, ALTER_APPEND, ALTER_SUBTRACT };
 
-/* AlterConfigs is served as the later request, in which each change says what it does. */
+/* AlterConfigs is converted to IncrementalAlterConfigs with `replaces` set. */
 struct alter_call {
   struct changes; /* first */
   const struct incremental_alter_configs_request *request;
   struct incremental_alter_configs_response *response;
-  bool replaces;            /* what is not named goes back to its default */
-  const PGresult *settings; /* that there are, where lists are edited */
+  bool replaces;            /* omitted configs revert to their defaults */
+  const PGresult *settings; /* current values, for APPEND and SUBTRACT */
 };
 
 static void alter_answer(struct kafka_call *call) {
@@ -296,7 +296,7 @@ static void alter_answer(struct kafka_call *call) {
   kafka_answer(call);
 }
 
-/* The value that a topic gets by an edited list. */
+/* Returns the new value of a list config after APPEND or SUBTRACT. */
 static struct slice alter_edit(struct kafka_call *call, struct slice topic,
                                const struct topic_config *config, struct slice items,
                                bool removes) {
@@ -317,14 +317,14 @@ static enum kafka_error alter_add(
   *reason =
       arena_format(&call->arena, "unrecognized topic config \"%.*s\"", SLICE_PRINT(change->name));
   if (config == NULL) {
-    /* What another protocol has set can be taken away. */
+    /* An unknown config set through another protocol can still be deleted. */
     const struct topic_config unknown = {.name = arena_copy_text(&call->arena, change->name)};
     if (!resets || !kafka_text_is_valid(change->name)) return KAFKA_INVALID_CONFIG;
     topic_config_append(&unknown, value, columns, others);
     return KAFKA_NONE;
   }
   if (!resets && value.data == NULL) {
-    *reason = "a value is missing";
+    *reason = arena_format(&call->arena, "missing value for topic config \"%s\"", config->name);
     return KAFKA_INVALID_REQUEST;
   }
   if (change->config_operation > ALTER_RESET) {
@@ -342,20 +342,24 @@ static enum kafka_error alter_check(
     struct kafka_call *call, const struct incremental_alter_configs_request_resources *resource,
     const char **reason) {
   bool is_topic = resource->resource_type == RESOURCE_TOPIC;
-  *reason = "configs are altered by administrators";
+  *reason = "permission denied: altering configs requires the admin permission";
   if (!kafka_permits(call, CONFIG_PERMISSION_ADMIN)) {
     return is_topic ? KAFKA_TOPIC_AUTHORIZATION_FAILED : KAFKA_CLUSTER_AUTHORIZATION_FAILED;
   }
-  *reason = "settings are in the node's configuration";
+  *reason = "only topic and group configs can be altered; broker configs are set at startup";
   if (!is_topic) return KAFKA_INVALID_REQUEST;
-  *reason = "no topic can have this name";
-  if (!topic_name_is_valid(resource->resource_name)) return KAFKA_INVALID_TOPIC;
-  *reason = "a config is named twice";
+  if (!topic_name_is_valid(resource->resource_name)) {
+    *reason = kafka_invalid_topic_name(call, resource->resource_name);
+    return KAFKA_INVALID_TOPIC;
+  }
   bool *is_named = arena_allocate_zeroed(&call->arena, topic_config_count);
   for (int32_t i = 0; i < resource->configs.count; i++) {
     const struct topic_config *config = topic_config_find(resource->configs.items[i].name);
     if (config == NULL) continue;
-    if (is_named[config - topic_configs]) return KAFKA_INVALID_REQUEST;
+    if (is_named[config - topic_configs]) {
+      *reason = arena_format(&call->arena, "duplicate topic config \"%s\"", config->name);
+      return KAFKA_INVALID_REQUEST;
+    }
     is_named[config - topic_configs] = true;
   }
   return KAFKA_NONE;
@@ -394,17 +398,23 @@ static bool alter_begin_group(struct kafka_call *call,
   const struct alter_call *alter = call->state;
   struct slice start = slice_of(NULL, 0);
   enum kafka_error error = check_group(call, resource->resource_name);
-  row->error_message = slice_text("administrators alter configs of groups, which have a name");
+  row->error_message =
+      slice_text(error == KAFKA_INVALID_GROUP_ID
+                     ? "invalid group ID"
+                     : "permission denied: altering configs requires the admin permission");
   for (int32_t i = 0; i < resource->configs.count && !error; i++) {
     const struct incremental_alter_configs_request_resources_configs *change =
         &resource->configs.items[i];
     bool resets = change->config_operation == ALTER_RESET;
-    row->error_message = slice_text("groups have " START_OF_GROUP ", " LATEST " or " EARLIEST);
     if (!slice_equals_text(change->name, START_OF_GROUP) ||
         change->config_operation > ALTER_RESET ||
         (!resets && !slice_equals_text(change->value, LATEST) &&
          !slice_equals_text(change->value, EARLIEST))) {
       error = KAFKA_INVALID_CONFIG;
+      row->error_message = slice_text(arena_format(
+          &call->arena,
+          "cannot set group config \"%.*s\" to \"%.*s\": only %s=%s or %s is supported",
+          SLICE_PRINT(change->name), SLICE_PRINT(change->value), START_OF_GROUP, LATEST, EARLIEST));
     }
     start = resets ? slice_of(NULL, 0) : change->value;
   }
@@ -421,7 +431,7 @@ static bool alter_begin_group(struct kafka_call *call,
   return true;
 }
 
-/* All changes of a topic, or none. */
+/* Applies the changes to one resource atomically. */
 static bool alter_begin(struct kafka_call *call, int32_t place) {
   const struct alter_call *alter = call->state;
   const struct incremental_alter_configs_request_resources *resource =

@@ -1,5 +1,5 @@
-/* DescribeUserScramCredentials and AlterUserScramCredentials: the tokens of users, as tools see
- * them. Users themselves, with their permissions, are made with `pgcursus user`. */
+/* DescribeUserScramCredentials and AlterUserScramCredentials (KIP-554). These APIs change passwords
+ * only; users and their permissions are created with `pgcursus user`. */
 #include "db/array.h"
 #include "db/control.h"
 #include "protocol/kafka/apis.h"
@@ -9,11 +9,10 @@
 
 enum scram_mechanism { SCRAM_SHA256 = 1, SCRAM_SHA512 = 2 };
 
-/* Clients refuse fewer. */
+/* Kafka clients reject lower iteration counts. */
 #define LEAST_ITERATIONS 4096
 
-/* ------------------------------------------------------------------ DescribeUserScramCredentials
- */
+/* ------------------------------------------------------------ DescribeUserScramCredentials */
 
 static CONTROL_STATEMENT(user_credentials,
                          .sql =
@@ -30,7 +29,7 @@ static void credentials_list(struct kafka_call *call, const PGresult *rows, int 
               describe_user_scram_credentials_response_results_credential_infos, 2);
   result->credential_infos.count = 0;
   for (int mechanism = SCRAM_SHA256; mechanism <= SCRAM_SHA512; mechanism++) {
-    if (PQgetisnull(rows, row, mechanism)) continue; /* the columns have the same numbers */
+    if (PQgetisnull(rows, row, mechanism)) continue; /* column number equals mechanism number */
     struct describe_user_scram_credentials_response_results_credential_infos *info =
         &result->credential_infos.items[result->credential_infos.count++];
     info->mechanism = (int8_t)mechanism;
@@ -61,7 +60,8 @@ static void credentials_on_rows(struct request *base, const struct control_resul
       credentials_list(call, result->rows, found.first, row);
     } else {
       row->error_code = KAFKA_RESOURCE_NOT_FOUND;
-      row->error_message = slice_text("there is no such user in the database");
+      row->error_message = slice_text(arena_format(
+          &call->arena, "user \"%.*s\" does not exist in the database", SLICE_PRINT(row->user)));
     }
   }
   kafka_answer(call);
@@ -95,7 +95,7 @@ static CONTROL_STATEMENT(set_credential,
                          .types = {DB_TEXT, DB_BOOL, DB_BYTEA, DB_INT4, DB_BYTEA},
                          .is_repeatable = true);
 
-/* The request's deletions, and behind them what it sets. */
+/* Sets one result. The results list the deletions first, then the upsertions. */
 static void credential_answer(struct kafka_call *call, int32_t place, enum kafka_error error,
                               const char *reason) {
   struct alter_user_scram_credentials_response *response = call->response;
@@ -106,6 +106,7 @@ static void credential_answer(struct kafka_call *call, int32_t place, enum kafka
 
 static void credential_on_set(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
+  struct alter_user_scram_credentials_response *response = call->response;
   int32_t place = ((struct changes *)call->state)->next++;
   if (result->status != CONTROL_OK) {
     bool has_failed = result->status == CONTROL_FAILED;
@@ -113,8 +114,10 @@ static void credential_on_set(struct request *request, const struct control_resu
                       has_failed ? KAFKA_UNACCEPTABLE_CREDENTIAL : KAFKA_REQUEST_TIMED_OUT,
                       arena_copy_text(&call->arena, slice_text(result->code)));
   } else if (!db_get_bool(result->rows, 0, 0)) {
-    credential_answer(call, place, KAFKA_RESOURCE_NOT_FOUND,
-                      "there is no such user: add it with its permissions first (pgcursus user)");
+    credential_answer(
+        call, place, KAFKA_RESOURCE_NOT_FOUND,
+        arena_format(&call->arena, "user \"%.*s\" does not exist; create it with \"pgcursus user\"",
+                     SLICE_PRINT(response->results.items[place].user)));
   }
   changes_go_on(request);
 }
@@ -124,8 +127,9 @@ static bool credential_begin(struct kafka_call *call, int32_t place) {
   struct alter_user_scram_credentials_response *response = call->response;
   if (place < request->deletions.count) {
     response->results.items[place].user = request->deletions.items[place].name;
-    credential_answer(call, place, KAFKA_INVALID_REQUEST,
-                      "a user is removed as a whole (pgcursus user remove)");
+    credential_answer(
+        call, place, KAFKA_INVALID_REQUEST,
+        "cannot delete a single credential; remove the user with \"pgcursus user remove\"");
     return false;
   }
   const struct alter_user_scram_credentials_request_upsertions *wanted =
@@ -134,14 +138,22 @@ static bool credential_begin(struct kafka_call *call, int32_t place) {
   size_t size = is_sha512 ? 64 : 32;
   response->results.items[place].user = wanted->name;
   if (wanted->mechanism != SCRAM_SHA256 && !is_sha512) {
-    credential_answer(call, place, KAFKA_UNSUPPORTED_SASL_MECHANISM, "no such mechanism");
+    credential_answer(
+        call, place, KAFKA_UNSUPPORTED_SASL_MECHANISM,
+        arena_format(&call->arena, "unsupported SCRAM mechanism %d", wanted->mechanism));
   } else if (!kafka_text_is_valid(wanted->name)) {
-    credential_answer(call, place, KAFKA_UNACCEPTABLE_CREDENTIAL, "nobody can have this name");
+    credential_answer(call, place, KAFKA_UNACCEPTABLE_CREDENTIAL,
+                      "invalid user name: expected at most 1000 bytes of UTF-8");
   } else if (wanted->iterations < LEAST_ITERATIONS || wanted->iterations > 2000000 ||
              wanted->salted_password.length != size || wanted->salt.length < 16 ||
              wanted->salt.length > 64) {
-    credential_answer(call, place, KAFKA_UNACCEPTABLE_CREDENTIAL,
-                      "4096 to 2000000 iterations and a salt of 16 to 64 bytes are needed");
+    credential_answer(
+        call, place, KAFKA_UNACCEPTABLE_CREDENTIAL,
+        arena_format(&call->arena,
+                     "invalid credential with %d iterations, a %zu-byte salt and a %zu-byte hash: "
+                     "expected 4096 to 2000000 iterations, 16 to 64 bytes and %zu bytes",
+                     wanted->iterations, wanted->salt.length, wanted->salted_password.length,
+                     size));
   } else {
     request_query(&call->request, &set_credential,
                   DB_VALUES(db_text(wanted->name), db_number(is_sha512), db_text(wanted->salt),

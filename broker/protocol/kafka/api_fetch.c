@@ -1,10 +1,9 @@
-/* Fetch: the batches of many partitions, once there are enough of them or the client has waited
- * long enough.
+/* Fetch, with topic IDs (KIP-516), leader epoch validation (KIP-320) and read_committed (KIP-98).
+ * The response is delayed until min_bytes are available or max_wait_ms has elapsed.
  *
- * An idle consumer asks for the same partitions at the same offsets twice a second. So the follower
- * that served the last request is kept with the connection: while nothing was announced it knows
- * that there is nothing to read, and asks PostgreSQL nothing. Nobody but the connection needs it,
- * and any node may serve the next request as well. */
+ * An idle consumer repeats the same request twice a second, so the fetcher of the last request is
+ * cached in the connection. Until a notification arrives, it knows that there are no new records
+ * and does not query PostgreSQL. This is only a cache: any broker can serve the next request. */
 #include "protocol/kafka/fetch.h"
 
 #include <stdlib.h>
@@ -18,13 +17,13 @@
 #include "protocol/kafka/topics.h"
 #include "protocol/kafka/wire/record_batch.h"
 
-/* An answer's records, whatever the client asks for: copying them holds the loop. */
+/* Caps the records in a response regardless of max_bytes, since copying blocks the event loop. */
 #define MOST_BYTES (16 << 20)
-/* More than this is encoded by a worker. */
+/* Larger responses are encoded on a worker thread. */
 #define LARGE_BYTES (1u << 20)
-/* Of an answer, beside its records; it may have more. */
+/* Estimated size of a response without its records. */
 #define BYTES_BESIDE 1000
-/* Topics are named by id from then on. */
+/* First version that uses topic IDs (KIP-516). */
 #define NAMES_BY_ID 13
 #define KNOWS_STORAGE_ERROR 6
 
@@ -35,21 +34,20 @@ struct kafka_following {
   unsigned place_count;
 };
 
-/* A batch of the answer. */
+/* A record batch of the response. */
 struct fetch_batch {
   struct log_batch *batch; /* retained */
-  struct buffer bytes;     /* encoded for this answer; empty when that goes with the batch */
+  struct buffer bytes;     /* its encoding; empty if that is cached with the batch */
 };
 
-/* A request in progress. */
 struct fetch_call {
   struct topic_set set; /* first */
   struct kafka_following *following;
-  /* The partitions that are followed, in the order of the sources. */
+  /* Response partitions, in the order of the fetcher's sources. */
   struct fetch_response_responses_partitions **rows;
   unsigned row_count;
-  struct fetch_batch *batches; /* of all partitions, in their order */
-  struct slice *pieces;        /* what the client gets of each */
+  struct fetch_batch *batches; /* of all partitions, in order */
+  struct slice *pieces;        /* the encoded form of each batch */
   unsigned batch_count;
   bool is_hurried;
 };
@@ -75,13 +73,13 @@ static void fetch_free(struct kafka_call *call) {
   topic_set_release(&fetch->set);
 }
 
-/* ------------------------------------------------------------------ the answer */
+/* ------------------------------------------------------------------ response */
 
 static enum kafka_error fetch_error(const struct kafka_call *call, enum fetcher_status status) {
   switch (status) {
     case FETCHER_OK:
     case FETCHER_TIMED_OUT:
-      return KAFKA_NONE; /* there was nothing to read in time */
+      return KAFKA_NONE; /* no records before the deadline */
     case FETCHER_FENCED:
       return KAFKA_FENCED_LEADER_EPOCH;
     case FETCHER_OUT_OF_RANGE:
@@ -107,8 +105,8 @@ static void fetch_fail(struct fetch_response_responses_partitions *row, enum kaf
 
 #define ABORTED_LOOKED_AT 32
 
-/* Consumers drop the records of aborted transactions themselves, by this list. One that is named
- * twice does no harm, so that only the last few are looked through: there may be thousands. */
+/* Lists the aborted transactions, whose records the consumer discards. There may be thousands and
+ * duplicates are harmless, so only the last few entries are checked for duplicates. */
 static void fetch_list_aborted(struct kafka_call *call, const struct visible *visible,
                                struct fetch_response_responses_partitions *row) {
   KAFKA_ARRAY(call, row->aborted_transactions,
@@ -137,7 +135,7 @@ static int64_t greater(int64_t a, int64_t b) {
   return a > b ? a : b;
 }
 
-/* `pieces` are the batches of the source. */
+/* `pieces` holds the encoded batches of the source. */
 static void fetch_fill(struct kafka_call *call, const struct fetcher_source *source,
                        const struct slice *pieces,
                        struct fetch_response_responses_partitions *row) {
@@ -154,8 +152,8 @@ static void fetch_fill(struct kafka_call *call, const struct fetcher_source *sou
     return;
   }
   row->records = (struct message_pieces){pieces, (int32_t)source->visible.part_count};
-  /* Where the partition was not read, since others had filled the answer, the end is not known; one
-   * record more than the client has keeps it from taking this for the end. */
+  /* If the response filled up before this partition was read, its high watermark is unknown. Report
+   * at least the fetch offset plus one, so that the client does not assume end of partition. */
   int64_t least = source->next_offset + !source->was_read;
   row->high_watermark = greater(fetcher_known_end(source), least);
   row->last_stable_offset = source->end_offset ? greater(source->stable_offset, source->next_offset)
@@ -168,8 +166,8 @@ static void fetch_fill(struct kafka_call *call, const struct fetcher_source *sou
   }
 }
 
-/* The follower stays with the connection, unless it has failed or would not wait any more. One that
- * has not waited has not listened for news either. */
+/* Caches the fetcher in the connection, unless it failed or was cancelled. A fetcher that did not
+ * wait is not cached either, because it is not subscribed to notifications. */
 static void fetch_keep(struct kafka_call *call, struct kafka_following *following) {
   struct kafka_client *client = (struct kafka_client *)call->client;
   bool is_good =
@@ -203,9 +201,9 @@ static void fetch_rows(struct kafka_call *call) {
   kafka_answer(call);
 }
 
-/* ------------------------------------------------------------------ the batches */
+/* ------------------------------------------------------------------ encoding */
 
-/* Takes what the follower has gathered. Returns how much of it has to be encoded. */
+/* Retains the batches of the fetch result. Returns the number of bytes that still need encoding. */
 static size_t fetch_gather(struct kafka_call *call) {
   struct fetch_call *fetch = call->state;
   const struct kafka_following *following = fetch->following;
@@ -229,7 +227,7 @@ static size_t fetch_gather(struct kafka_call *call) {
   return bytes;
 }
 
-/* On a worker thread when it is much. */
+/* Runs on a worker thread for large responses. */
 static void fetch_encode(struct worker_job *job) {
   const struct fetch_call *fetch = request_of_job(job)->state;
   for (unsigned i = 0; i < fetch->batch_count; i++) {
@@ -239,7 +237,7 @@ static void fetch_encode(struct worker_job *job) {
   }
 }
 
-/* All consumers of a batch get the same bytes, and those of a cached one are made once. */
+/* All consumers get the same bytes for a batch, so the encoding is kept in the tail cache. */
 static void fetch_on_encoded(struct worker_job *job) {
   struct kafka_call *call = (struct kafka_call *)request_of_job(job);
   const struct fetch_call *fetch = call->state;
@@ -258,7 +256,7 @@ static void fetch_on_ready(struct fetcher *fetcher) {
   call->job.run = fetch_encode;
   call->job.done = fetch_on_encoded;
   if (fetch_gather(call) > LARGE_BYTES) {
-    /* Others must not count on the memory of what is gathered and of the answer. */
+    /* Charge both the fetch result and the response to the memory budget. */
     request_set_charge(&call->request, call->charged + 2 * fetcher->bytes);
     worker_pool_submit(call->front_end->workers, &call->job);
   } else {
@@ -273,9 +271,9 @@ static void fetch_on_cancel(struct request *request) {
   fetcher_stop_waiting((struct fetcher *)fetch->following);
 }
 
-/* ------------------------------------------------------------------ following */
+/* ------------------------------------------------------------------ delayed fetch */
 
-/* One that can go on from where the client says it is. */
+/* Whether the cached fetcher has the same partitions, offsets and epochs as the request. */
 static bool following_fits(const struct kafka_following *following,
                            const struct fetcher_source *wanted, unsigned count, bool below_stable) {
   if (following == NULL || following->place_count != count ||
@@ -313,7 +311,7 @@ static struct kafka_following *following_begin(struct kafka_call *call,
   return following;
 }
 
-/* Follows the partitions that can be read. An error elsewhere is answered without a wait. */
+/* Reads the valid partitions. `may_wait` is false if another partition has an error to report. */
 static void fetch_follow(struct kafka_call *call, const struct fetcher_source *wanted,
                          unsigned count, bool may_wait) {
   const struct fetch_request *request = call->body;
@@ -325,7 +323,7 @@ static void fetch_follow(struct kafka_call *call, const struct fetcher_source *w
     until_us = clock_monotonic_us() + (int64_t)request->max_wait_ms * 1000;
     if (until_us > call->deadline_us) until_us = call->deadline_us;
   }
-  /* Who does not wait is told how things stand now, and not what a follower has heard of. */
+  /* A request that does not wait needs the current state, which a cached fetcher may lag behind. */
   bool goes_on = until_us != 0 && following_fits(client->following, wanted, count, below_stable);
   if (!goes_on) kafka_end_following(client);
   struct kafka_following *following =
@@ -347,14 +345,14 @@ static void fetch_follow(struct kafka_call *call, const struct fetcher_source *w
   }
 }
 
-/* ------------------------------------------------------------------ the request */
+/* ------------------------------------------------------------------ request */
 
 static enum kafka_error fetch_check(const struct kafka_call *call,
                                     const struct topic_set_item *topic,
                                     const struct fetch_request_topics_partitions *wanted) {
   const struct fetch_request *request = call->body;
   if (request->replica_id >= 0 || request->replica_state.replica_id >= 0) {
-    return KAFKA_INVALID_REQUEST; /* only consumers are served */
+    return KAFKA_INVALID_REQUEST; /* replica fetches are not supported */
   }
   if (topic->error) return topic->error;
   if (wanted->partition < 0 || wanted->partition >= topic->topic->partition_count) {
@@ -373,7 +371,7 @@ static struct fetcher_source fetch_source(struct topic *topic,
       .offset = wanted->fetch_offset,
       .max_bytes = wanted->partition_max_bytes > 0 ? (size_t)wanted->partition_max_bytes : 1,
   };
-  /* The epoch is checked again with each read: a failover may come while the request waits. */
+  /* The epoch is rechecked on every read, since a failover may happen while the request waits. */
   if (wanted->last_fetched_epoch >= 0) {
     source.epoch_rule = EPOCH_VALIDATE;
     source.leader_epoch = wanted->last_fetched_epoch;
@@ -384,8 +382,8 @@ static struct fetcher_source fetch_source(struct topic *topic,
   return source;
 }
 
-/* The place in the request at which each partition of a topic is named last: that counts where one
- * is named twice. */
+/* Returns, for each partition of a topic, the index of its last occurrence in the request. The last
+ * occurrence of a duplicate wins. */
 static const int32_t *fetch_find_last(struct kafka_call *call, const struct topic_set_item *topic,
                                       const struct fetch_request_topics *wanted) {
   if (topic->error) return NULL;
@@ -403,7 +401,7 @@ static void fetch_on_topics(struct request *base) {
   const struct fetch_request *request = call->body;
   struct fetch_response *response = call->response;
   struct fetch_call *fetch = call->state;
-  if (call->client == NULL) { /* nobody waits any more */
+  if (call->client == NULL) { /* the client has disconnected */
     kafka_finish_silently(call);
     return;
   }
@@ -450,8 +448,8 @@ static void fetch_on_topics(struct request *base) {
 void kafka_handle_fetch(struct kafka_call *call) {
   const struct fetch_request *request = call->body;
   struct fetch_response *response = call->response;
-  /* The next request may come to another node, which would know no session. This is how clients are
-   * told that there is none: they name all partitions each time then. */
+  /* Incremental fetch sessions (KIP-227) are not supported, because the next request may go to
+   * another broker. This error makes clients fall back to full fetch requests. */
   if (request->session_epoch > 0) {
     response->error_code = KAFKA_FETCH_SESSION_ID_NOT_FOUND;
     kafka_answer(call);

@@ -1,4 +1,4 @@
-/* DeleteGroups and OffsetDelete: what administrators take away from groups. */
+/* DeleteGroups (KIP-229) and OffsetDelete (KIP-496). */
 #include "db/array.h"
 #include "db/control.h"
 #include "db/error_code.h"
@@ -37,7 +37,7 @@ static void remove_on_done(struct request *request, const struct control_result 
   changes_go_on(&call->request);
 }
 
-/* Who may not read what the group consumes must not make its readers begin anew. */
+/* Deleting a group resets its consumers, so it requires read access to the topics it consumes. */
 static void remove_on_checked(struct request *request, const struct access_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct delete_groups_response *response = call->response;
@@ -90,7 +90,7 @@ enum group_subscriptions_column {
   SUBSCRIPTION_METADATA,
 };
 
-/* A negative offset takes back what was committed. */
+/* Committing a negative offset deletes the committed offset. */
 static CONTROL_STATEMENT(
     remove_offsets,
     .sql =
@@ -116,19 +116,19 @@ static void forget_on_done(struct request *request, const struct control_result 
   struct kafka_call *call = (struct kafka_call *)request;
   if (result->status != CONTROL_OK) {
     forget_refuse(call, kafka_group_failure(result));
-  } else if (db_get_int4(result->rows, 0, 0) != 0) { /* the group is just being changed */
+  } else if (db_get_int4(result->rows, 0, 0) != 0) { /* concurrent change to the group */
     forget_refuse(call, KAFKA_COORDINATOR_NOT_AVAILABLE);
   } else {
     kafka_answer(call);
   }
 }
 
-/* Marks the topics that a member reads: what it has committed there is still needed. */
+/* Marks the topics that a member subscribes to. Their offsets cannot be deleted. */
 static void forget_spare(struct kafka_call *call, struct slice subscription) {
   struct topic_set *set = call->state;
   struct consumer_protocol_subscription consumer = {0};
   struct cursor cursor = cursor_over(subscription);
-  (void)cursor_u16(&cursor); /* later versions only add to the first */
+  (void)cursor_u16(&cursor); /* version; later ones only append fields */
   if (!message_decode(&consumer_protocol_subscription_layout, 0, &cursor, &call->arena,
                       &consumer)) {
     return;
@@ -143,7 +143,7 @@ static void forget_spare(struct kafka_call *call, struct slice subscription) {
   }
 }
 
-/* Which topics members read can be told of Kafka's consumers only. */
+/* Subscriptions can be decoded only for classic members with the "consumer" protocol type. */
 static enum kafka_error forget_look_at_members(struct kafka_call *call, const PGresult *rows) {
   int count = PQntuples(rows);
   if (count == 0) return KAFKA_GROUP_ID_NOT_FOUND;

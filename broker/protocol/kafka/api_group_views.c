@@ -1,4 +1,5 @@
-/* ListGroups and DescribeGroups: groups of every protocol, as Kafka's tools want to see them. */
+/* ListGroups (with the filters of KIP-518 and KIP-848) and DescribeGroups. Both cover the groups of
+ * all protocols. */
 #include <strings.h>
 
 #include "coordinator/classic_group.h"
@@ -11,7 +12,7 @@
 
 /* ------------------------------------------------------------------ ListGroups */
 
-/* No filter lets everything pass. */
+/* An empty filter matches everything. */
 static bool list_passes(const struct slice *filters, int32_t count, const char *value) {
   for (int32_t i = 0; i < count; i++) {
     if (filters[i].length == strlen(value) &&
@@ -37,7 +38,7 @@ static void list_on_rows(struct request *base, const struct control_result *resu
   for (int row = 0; row < rows; row++) {
     const char *state = classic_group_state_name(db_get_bytes(result->rows, row, VIEW_STATE));
     struct slice protocol_type = db_get_bytes(result->rows, row, VIEW_PROTOCOL_TYPE);
-    /* What a group of Kafka's members is for they say themselves. */
+    /* A classic group may use any protocol type, even "share". */
     bool is_queue =
         db_is_null(result->rows, row, VIEW_FORMAT) && slice_equals_text(protocol_type, "share");
     const char *type = is_queue ? "share" : "classic";
@@ -69,8 +70,7 @@ void kafka_handle_list_groups(struct kafka_call *call) {
 
 /* ------------------------------------------------------------------ DescribeGroups */
 
-/* What a member has whose partitions the broker has given out, in the layout of Kafka's consumers.
- */
+/* Encodes an assignment computed by the broker as a ConsumerProtocolAssignment. */
 static struct slice describe_assignment(struct kafka_call *call, const PGresult *rows, int row) {
   struct consumer_protocol_assignment assignment = {0};
   struct cursor topics, partitions;
@@ -112,7 +112,7 @@ static void describe_member(struct kafka_call *call, const PGresult *rows, int r
   if (!is_stable) return;
   if (format.data == NULL) {
     member->member_assignment = describe_assignment(call, rows, row);
-  } else if (slice_equals_text(format, "classic")) { /* others have another layout */
+  } else if (slice_equals_text(format, "classic")) { /* other formats are not Kafka's */
     member->member_metadata = db_get_bytes(rows, row, VIEW_METADATA);
     member->member_assignment = db_get_bytes(rows, row, VIEW_ASSIGNMENT);
   }
@@ -125,7 +125,8 @@ static void describe_group(struct kafka_call *call, const PGresult *rows,
     group->group_state = slice_text("Dead");
     if (call->version >= 6) {
       group->error_code = KAFKA_GROUP_ID_NOT_FOUND;
-      group->error_message = slice_text("no such group");
+      group->error_message = slice_text(arena_format(&call->arena, "group \"%.*s\" does not exist",
+                                                     SLICE_PRINT(group->group_id)));
     }
     return;
   }

@@ -1,5 +1,6 @@
-/* JoinGroup, SyncGroup, Heartbeat and LeaveGroup: how the members of a group divide its partitions
- * among themselves (coordinator/classic_group.h), in Kafka's words. */
+/* JoinGroup, SyncGroup, Heartbeat and LeaveGroup: the classic rebalance protocol, including static
+ * membership (KIP-345) and MEMBER_ID_REQUIRED (KIP-394). The coordinator is in
+ * coordinator/classic_group.h. */
 #include "coordinator/classic_group.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/group_error.h"
@@ -36,7 +37,7 @@ enum kafka_error kafka_group_failure(const struct control_result *result) {
   return kafka_group_error(classic_status_of_failure(result));
 }
 
-/* The checks that every request of a group begins with. */
+/* Validation common to all group requests. */
 static enum kafka_error group_check(const struct kafka_call *call, struct slice group,
                                     struct slice member, struct slice instance) {
   if (!kafka_may_use_group(call, group, ACL_READ)) return KAFKA_GROUP_AUTHORIZATION_FAILED;
@@ -83,7 +84,7 @@ static void join_on_done(struct request *request, const struct classic_result *a
   kafka_answer(call);
 }
 
-/* What consumers read is told to those who look at groups; others have layouts of their own. */
+/* Extracts the subscribed topics from a ConsumerProtocolSubscription, for group descriptions. */
 static void join_note_topics(struct kafka_call *call, struct classic_join *join,
                              struct slice metadata) {
   struct consumer_protocol_subscription subscription;
@@ -197,7 +198,7 @@ void kafka_handle_sync_group(struct kafka_call *call) {
   sync->on_done = sync_on_done;
   for (int32_t i = 0; i < request->assignments.count; i++) {
     const struct sync_group_request_assignments *row = &request->assignments.items[i];
-    /* Nobody has another id. */
+    /* An invalid ID cannot belong to a member. */
     if (kafka_text_is_valid(row->member_id))
       classic_sync_add_assignment(sync, row->member_id, row->assignment);
   }
@@ -230,7 +231,7 @@ void kafka_handle_heartbeat(struct kafka_call *call) {
 
 /* ------------------------------------------------------------------ LeaveGroup */
 
-/* Until version 2 there is one member, and its error is the request's. */
+/* Up to v2 a request has one member, whose error is the top-level error. */
 static void leave_on_done(struct request *base, enum classic_status status,
                           const enum classic_status *of_members) {
   struct kafka_call *call = (struct kafka_call *)base;

@@ -1,4 +1,4 @@
-/* DeleteRecords and DescribeLogDirs: what partitions keep, and how much room it takes. */
+/* DeleteRecords (KIP-107) and DescribeLogDirs (KIP-113). */
 #include "db/array.h"
 #include "db/control.h"
 #include "protocol/kafka/apis.h"
@@ -13,7 +13,7 @@
 struct trim_call {
   struct topic_set set; /* first */
   struct db_array log_ids, partitions, offsets;
-  /* The answers for the partitions that PostgreSQL is asked about, in their order. */
+  /* Response partitions, in the order of the query's arrays. */
   struct delete_records_response_topics_partitions **rows;
   unsigned count;
 };
@@ -43,7 +43,7 @@ static void trim_on_done(struct request *request, const struct control_result *r
 
 static int trim_check(const struct topic_set_item *topic, int32_t partition, int64_t offset) {
   if (topic->error) return topic->error;
-  /* Who reads it counts on finding the newest record of each key. */
+  /* Consumers of a compacted topic rely on finding the latest record of each key. */
   if (strcmp(topic->topic->cleanup_policy, "compact") == 0) return KAFKA_POLICY_VIOLATION;
   if (partition < 0 || partition >= topic->topic->partition_count) {
     return KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
@@ -127,7 +127,7 @@ static void sizes_add(const PGresult *rows, int row,
   partition->partition_size = db_get_int8(rows, row, SIZE_BYTES);
 }
 
-/* Every topic, and all partitions of each. */
+/* Lists all partitions of all topics. */
 static void sizes_list_all(struct kafka_call *call, const PGresult *rows,
                            struct describe_log_dirs_response_results *directory) {
   int count = PQntuples(rows);
@@ -146,7 +146,7 @@ static void sizes_list_all(struct kafka_call *call, const PGresult *rows,
   }
 }
 
-/* What there is of the partitions asked for. They are numbered from 0 without a gap. */
+/* Lists the requested partitions that exist. A topic's rows are its partitions, from 0. */
 static void sizes_list_wanted(struct kafka_call *call, const PGresult *rows,
                               struct describe_log_dirs_response_results *directory) {
   const struct describe_log_dirs_request *request = call->body;
@@ -185,7 +185,7 @@ static void sizes_on_rows(struct request *base, const struct control_result *res
   kafka_answer(call);
 }
 
-/* To clients PostgreSQL is one directory, which every broker has. */
+/* Every broker reports PostgreSQL as its only log directory. */
 void kafka_handle_describe_log_dirs(struct kafka_call *call) {
   const struct describe_log_dirs_request *request = call->body;
   struct describe_log_dirs_response *response = call->response;

@@ -1,12 +1,13 @@
-/* Metadata, DescribeCluster and FindCoordinator: where things are. */
+/* Metadata (topic IDs: KIP-516), DescribeCluster (KIP-700) and FindCoordinator (batched lookups:
+ * KIP-699). */
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/rights.h"
 #include "protocol/kafka/topics.h"
 #include "server/brokers.h"
 
-/* Since when a client may ask for no topic at all, say whether topics are to be made, and ask by
- * id. */
+/* First versions in which only a null array means all topics, that have allow_auto_topic_creation,
+ * and that accept topic IDs. */
 #define ALL_TOPICS_ARE_NULL 1
 #define CREATION_IS_ASKED_FOR 4
 #define ASKS_BY_ID 12
@@ -14,7 +15,7 @@
 struct metadata {
   struct topic_set set; /* first */
   const struct broker_list *cluster;
-  bool names_all; /* what the client may not see is left out then */
+  bool names_all; /* if so, unauthorized topics are omitted */
 };
 
 static void metadata_describe(struct kafka_call *call, const struct broker_list *cluster,
@@ -72,14 +73,14 @@ static void metadata_answer(struct request *base) {
   kafka_answer(call);
 }
 
-/* ------------------------------------------------------------------ which topics */
+/* ------------------------------------------------------------------ topic lookup */
 
 static void metadata_on_list(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct metadata *metadata = call->state;
   if (result->status != CONTROL_OK) {
-    /* "There are none" would make consumers give up what they have. */
-    kafka_cut_off(call, "the topics cannot be listed now");
+    /* An empty topic list would make consumers drop their assignments. */
+    kafka_cut_off(call, "could not list topics");
     return;
   }
   int count = PQntuples(result->rows);
@@ -87,7 +88,7 @@ static void metadata_on_list(struct request *request, const struct control_resul
   for (int i = 0; i < count; i++) {
     struct topic_set_item *item = &metadata->set.items[i];
     item->topic = topic_from_list_row(result->rows, i);
-    /* The whole definition, if it is known, also says which nodes were elected. */
+    /* Prefer the cached definition, which also has the elected leaders. */
     struct topic *known = topics_find_log(call->front_end->topics, item->topic->log_id);
     if (known && known->revision == item->topic->revision &&
         slice_equals(buffer_slice(&known->leader_epochs),
@@ -152,7 +153,9 @@ void kafka_handle_describe_cluster(struct kafka_call *call) {
   response->endpoint_type = request->endpoint_type;
   if (request->endpoint_type != 1) {
     response->error_code = KAFKA_MISMATCHED_ENDPOINT_TYPE;
-    response->error_message = slice_text("this endpoint is a broker's");
+    response->error_message = slice_text(
+        arena_format(&call->arena, "unsupported endpoint type %d: this is a broker endpoint",
+                     request->endpoint_type));
     kafka_answer(call);
     return;
   }
@@ -174,14 +177,15 @@ void kafka_handle_describe_cluster(struct kafka_call *call) {
 
 enum coordinator_type { COORDINATOR_OF_GROUP, COORDINATOR_OF_TRANSACTION, COORDINATOR_OF_SHARE };
 
-static void find_one(const struct kafka_call *call, const struct broker_list *cluster,
-                     struct slice key, struct find_coordinator_response_coordinators *row) {
+static void find_one(struct kafka_call *call, const struct broker_list *cluster, struct slice key,
+                     struct find_coordinator_response_coordinators *row) {
   const struct find_coordinator_request *request = call->body;
   row->key = key;
   if (request->key_type > COORDINATOR_OF_SHARE || request->key_type < 0 ||
       (request->key_type == COORDINATOR_OF_SHARE && call->version < 6)) {
     row->error_code = KAFKA_INVALID_REQUEST;
-    row->error_message = slice_text("no such type of key");
+    row->error_message = slice_text(
+        arena_format(&call->arena, "unsupported coordinator key type %d", request->key_type));
     row->node_id = row->port = -1;
     return;
   }
@@ -191,7 +195,7 @@ static void find_one(const struct kafka_call *call, const struct broker_list *cl
   row->port = broker->port;
 }
 
-/* Until version 3 there is one key, and its answer is the response itself. */
+/* Up to v3 a request has one key, and the result is in the top-level fields. */
 void kafka_handle_find_coordinator(struct kafka_call *call) {
   const struct find_coordinator_request *request = call->body;
   struct find_coordinator_response *response = call->response;

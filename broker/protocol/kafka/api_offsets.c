@@ -1,5 +1,5 @@
-/* ListOffsets and OffsetForLeaderEpoch: where partitions begin and end, and where in them a time
- * begins. */
+/* ListOffsets (timestamp lookup: KIP-79; MAX_TIMESTAMP: KIP-734) and OffsetForLeaderEpoch (KIP-101,
+ * KIP-320). */
 #include "db/array.h"
 #include "db/control.h"
 #include "protocol/kafka/apis.h"
@@ -10,7 +10,7 @@
 
 #define KNOWS_OFFSET_NOT_AVAILABLE 5
 
-/* A time that is none. */
+/* Special values of the timestamp in ListOffsets. */
 enum wanted_time {
   WANTED_LATEST = -1,
   WANTED_EARLIEST = -2,
@@ -20,19 +20,19 @@ enum wanted_time {
   WANTED_EARLIEST_TO_TIER = -6,
 };
 
-/* The first version that knows it. */
+/* Returns the first version that supports the timestamp value. */
 static int wanted_since(int64_t time) {
   static const int versions[] = {1, 1, 7, 8, 9, 11};
   return time >= 0 ? 1 : time >= WANTED_EARLIEST_TO_TIER ? versions[-time - 1] : INT32_MAX;
 }
 
-/* Partitions that PostgreSQL is asked about, in this order. */
+/* The arrays and `rows` have one element for each partition in the query. */
 struct offsets_call {
   struct topic_set set; /* first */
   struct db_array log_ids, partitions, times;
-  void **rows; /* of the response */
+  void **rows; /* response partitions */
   unsigned count;
-  int since; /* the first version that knows a storage error */
+  int since; /* first version that supports KAFKA_STORAGE_ERROR */
 };
 
 static enum kafka_error offsets_error_while_away(const struct kafka_call *call) {
@@ -59,7 +59,8 @@ static struct offsets_call *offsets_begin(struct kafka_call *call, int32_t topic
   return offsets;
 }
 
-/* `time` is NULL where only the bounds matter. For OffsetForLeaderEpoch it is the epoch. */
+/* `time` is NULL if only the start and end offsets are needed. For OffsetForLeaderEpoch it is the
+ * leader epoch. */
 static void offsets_add(struct offsets_call *offsets, const struct topic *topic, int32_t partition,
                         const int64_t *time, void *row) {
   db_array_add_int8(&offsets->log_ids, topic->log_id);
@@ -86,7 +87,7 @@ static void offsets_ask(struct kafka_call *call, const struct control_statement 
                 DB_VALUES(db_text(log_ids), db_text(partitions), db_text(times)), on_found);
 }
 
-/* What a failure means for a partition. */
+/* Maps a failed query to a partition error. */
 static enum kafka_error offsets_error(const struct kafka_call *call,
                                       const struct control_result *result) {
   bool has_failed = result->status == CONTROL_FAILED || result->status == CONTROL_REJECTED;
@@ -135,7 +136,7 @@ static void list_offsets_on_found(struct request *request, const struct control_
   struct offsets_call *offsets = call->state;
   for (unsigned i = 0; i < offsets->count; i++) {
     struct list_offsets_response_topics_partitions *row = offsets->rows[i];
-    int64_t wanted = row->timestamp; /* both were kept there until now */
+    int64_t wanted = row->timestamp; /* both stashed by list_offsets_on_topics() */
     int32_t requested_epoch = row->leader_epoch;
     row->timestamp = row->leader_epoch = -1;
     if (result->status == CONTROL_OK) {
@@ -165,9 +166,9 @@ static void list_offsets_on_topics(struct request *base) {
       }
       row->partition_index = wanted->partition_index;
       row->error_code = (int16_t)error;
-      if (error || wanted->timestamp <= WANTED_LATEST_TIERED) continue; /* there are no tiers */
-      /* The greatest number finds the greatest time. That also serves a client that asks for this
-       * very number, because list_offsets_fill() compares the result. */
+      if (error || wanted->timestamp <= WANTED_LATEST_TIERED) continue; /* no tiered storage */
+      /* INT64_MAX looks up the maximum timestamp. A literal INT64_MAX from the client still works,
+       * because list_offsets_fill() compares the result with the request. */
       int64_t time = wanted->timestamp == WANTED_GREATEST_TIME ? INT64_MAX : wanted->timestamp;
       row->timestamp = wanted->timestamp;
       row->leader_epoch = wanted->current_leader_epoch;
@@ -197,14 +198,14 @@ void kafka_handle_list_offsets(struct kafka_call *call) {
 
 /* ------------------------------------------------------------------ OffsetForLeaderEpoch */
 
-/* KIP-101, KIP-320. A consumer whose position is beyond the end of its epoch has read records that
- * were lost, and goes back to that end. */
+/* A consumer whose position is beyond the end offset of its epoch has read records that were lost
+ * in a failover, and seeks back to that offset. */
 static void epochs_on_found(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct offsets_call *offsets = call->state;
   for (unsigned i = 0; i < offsets->count; i++) {
     struct offset_for_leader_epoch_response_topics_partitions *row = offsets->rows[i];
-    int32_t requested_epoch = row->leader_epoch; /* kept there until now */
+    int32_t requested_epoch = row->leader_epoch; /* stashed by epochs_on_topics() */
     row->leader_epoch = -1;
     if (result->status != CONTROL_OK) {
       row->error_code = (int16_t)offsets_error(call, result);

@@ -1,5 +1,5 @@
-/* Produce: each partition's batch is appended for itself, and the answer leaves when all are done.
- */
+/* Produce, with idempotence and transactions (KIP-98, KIP-890). Each partition's batch is appended
+ * independently, and the response is sent when all have completed. */
 #include <stdatomic.h>
 #include <stddef.h>
 #include <stdio.h>
@@ -12,22 +12,23 @@
 #include "protocol/kafka/topics.h"
 #include "protocol/kafka/wire/record_batch.h"
 
-/* Rows of batches above this size are built by a worker. */
+/* Batches above these limits are converted to rows on a worker thread. */
 #define LARGE_BATCH_BYTES (1u << 20)
 #define LARGE_COMPRESSED_BYTES (4u << 10)
 #define LARGE_COMPRESSED_RECORDS 4096
 
-/* What a batch may have when the topic says nothing else. */
+/* Default of max.message.bytes. */
 #define DEFAULT_MAX_BATCH_BYTES 1048588u
 
-/* A record with this timestamp has none, and passes any limit. */
+/* This value means no timestamp, and is exempt from timestamp validation. */
 #define NO_TIMESTAMP (-1)
 
-/* The first version that knows a storage error. */
+/* First version that supports KAFKA_STORAGE_ERROR (KIP-112). */
 #define KNOWS_STORAGE_ERROR 4
-/* Topics are named by id from then on. */
+/* First version that uses topic IDs (KIP-516). */
 #define NAMES_BY_ID 13
-/* Clients say no more that a transaction begins: its first records do. */
+/* Since Produce v12 (KIP-890), clients skip AddPartitionsToTxn and the first batch starts the
+ * transaction. */
 #define BEGINS_TRANSACTIONS 12
 #define KNOWS_ABORTABLE 11
 
@@ -40,14 +41,14 @@ struct produced {
   struct produce_response_responses_partition_responses *row;
   struct slice bytes;
   struct record_batch batch;
-  struct arena arena;       /* touched by one thread at a time */
-  struct buffer plain;      /* the batch's records, decompressed; likewise */
+  struct arena arena;       /* used by one thread at a time */
+  struct buffer plain;      /* decompressed records; likewise */
   bool needs_keys;          /* the topic is compacted */
   size_t max_record_bytes;  /* max.decompressed.message.bytes */
-  int64_t earliest_time;    /* milliseconds; no record may be older */
-  int64_t latest_time;      /* milliseconds; no record may be from later */
-  bool is_stamped;          /* records get the time of their appending */
-  enum kafka_error refusal; /* found while its rows were built */
+  int64_t earliest_time;    /* minimum record timestamp, in ms */
+  int64_t latest_time;      /* maximum record timestamp, in ms */
+  bool is_stamped;          /* message.timestamp.type is LogAppendTime */
+  enum kafka_error refusal; /* set by produce_build() */
   const char *reason;
 };
 
@@ -56,14 +57,14 @@ struct produce_call {
   struct kafka_call *call;
   struct produced *parts;
   unsigned part_count;
-  unsigned pending;           /* without an answer, and one while they are being submitted */
-  unsigned unplaced;          /* not yet in the queue of their partition; likewise */
-  size_t checked_at;          /* bytes decompressed to see how many they are */
-  atomic_size_t decompressed; /* bytes of all parts, which workers may build side by side */
+  unsigned pending;           /* incomplete parts, plus one during submission */
+  unsigned unplaced;          /* parts not yet enqueued, plus one likewise */
+  size_t checked_at;          /* bytes decompressed by produce_is_large() */
+  atomic_size_t decompressed; /* total of all parts; updated by workers */
   bool has_failed;
 };
 
-/* ------------------------------------------------------------------ the answer */
+/* ------------------------------------------------------------------ response */
 
 static void produce_settle(struct produce_call *produce) {
   if (--produce->pending > 0) return;
@@ -74,8 +75,8 @@ static void produce_settle(struct produce_call *produce) {
         request_charge_quota(&produce->call->request, QUOTA_SENT, produce->call->received);
     kafka_answer(produce->call);
   } else if (produce->has_failed) {
-    /* Nothing is answered to acks=0, and this is how the client learns to look again. */
-    kafka_cut_off(produce->call, "a batch without acknowledgement could not be stored");
+    /* acks=0 has no response. Disconnecting makes the client refresh its metadata. */
+    kafka_cut_off(produce->call, "could not append a batch sent with acks=0");
   } else {
     kafka_finish_silently(produce->call);
   }
@@ -108,12 +109,12 @@ static void produce_fail(struct produced *part, enum kafka_error error, const ch
   part->of->has_failed = true;
 }
 
-/* Once no part can be overtaken any more, the connection's next request may begin. */
+/* Once all parts are enqueued their order is fixed, and the connection's next request may start. */
 static void produce_place(struct produce_call *produce) {
   if (--produce->unplaced == 0) produce->call->is_enqueued = true;
 }
 
-/* The part ends before it was appended. */
+/* Fails a part that has not been enqueued. */
 static void produce_refuse(struct produced *part, enum kafka_error error, const char *reason) {
   struct produce_call *produce = part->of;
   produce_fail(part, error, reason);
@@ -173,18 +174,20 @@ static void produce_on_appended(struct append_item *item, const struct append_re
 
 static enum produce_verdict produce_check(struct produce *produce, const struct topic *topic) {
   struct produced *part = (struct produced *)produce;
-  const struct kafka_call *call = part->of->call;
+  struct kafka_call *call = part->of->call;
   enum kafka_error error = KAFKA_NONE;
   const char *reason = NULL;
   if (!kafka_may(call, USE_WRITE, topic)) {
     error = KAFKA_TOPIC_AUTHORIZATION_FAILED;
-    reason = "writing to this topic is not allowed";
+    reason = arena_format(&call->arena, "permission denied to write to topic \"%s\"", topic->name);
   } else if (part->row->index < 0 || part->row->index >= topic->partition_count) {
     error = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
-    reason = "no such partition";
+    reason = arena_format(&call->arena, "partition %d of topic \"%s\" does not exist",
+                          part->row->index, topic->name);
   } else if (topic->aggregate_replay) {
     error = KAFKA_POLICY_VIOLATION;
-    reason = "events of this topic are appended to streams only";
+    reason =
+        arena_format(&call->arena, "topic \"%s\" accepts only event stream appends", topic->name);
   }
   int64_t now_ms = clock_wall_us() / 1000;
   part->needs_keys = strstr(topic->cleanup_policy, "compact") != NULL;
@@ -196,7 +199,7 @@ static enum produce_verdict produce_check(struct produce *produce, const struct 
       topic->max_ahead_ms < INT64_MAX - now_ms ? now_ms + topic->max_ahead_ms : INT64_MAX;
   if (error == KAFKA_NONE) return PRODUCE_PASSED;
   if (!part->is_fresh) return PRODUCE_RELOAD_TOPIC;
-  if (part->item.rows) { /* it has been placed, and the topic has changed since */
+  if (part->item.rows) { /* already enqueued; the topic has changed since */
     produce_fail(part, error, reason);
     produce_settle(part->of);
   } else {
@@ -210,7 +213,7 @@ static void produce_on_no_topic(struct produce *produce, enum control_status sta
   struct produced *part = (struct produced *)produce;
   enum kafka_error error = status == CONTROL_OK ? KAFKA_UNKNOWN_TOPIC_OR_PARTITION
                                                 : produce_error(part->of->call, APPEND_UNAVAILABLE);
-  if (status == CONTROL_OK) reason = "no such topic";
+  if (status == CONTROL_OK) reason = "topic does not exist";
   if (part->item.rows) {
     produce_fail(part, error, reason);
     produce_settle(part->of);
@@ -219,21 +222,21 @@ static void produce_on_no_topic(struct produce *produce, enum control_status sta
   }
 }
 
-/* Whatever is wrong with single records is said of each, and none is stored. */
+/* Validates one record. Each invalid record is reported (KIP-467), and the batch is rejected. */
 static void produce_judge(struct produced *part, int32_t index, const struct log_record *record,
                           size_t encoded_bytes) {
   const char *text = NULL;
   enum kafka_error error = KAFKA_NONE;
   if (part->needs_keys && record->key.data == NULL) {
     error = KAFKA_INVALID_RECORD;
-    text = "records of a compacted topic need a key";
+    text = "compacted topic cannot accept a record without a key";
   } else if (record->has_timestamp && record->timestamp > part->latest_time) {
     error = KAFKA_INVALID_TIMESTAMP;
-    text = "the record's timestamp is further ahead than message.timestamp.after.max.ms allows";
+    text = "record timestamp is later than message.timestamp.after.max.ms allows";
   } else if (record->has_timestamp && record->timestamp != NO_TIMESTAMP &&
              record->timestamp < part->earliest_time) {
     error = KAFKA_INVALID_TIMESTAMP;
-    text = "the record's timestamp is older than message.timestamp.before.max.ms allows";
+    text = "record timestamp is earlier than message.timestamp.before.max.ms allows";
   } else if (part->plain.length > 0 && encoded_bytes > part->max_record_bytes) {
     error = KAFKA_INVALID_RECORD;
     text = "the decompressed record is larger than max.decompressed.message.bytes";
@@ -253,8 +256,8 @@ static void produce_judge(struct produced *part, int32_t index, const struct log
   row->batch_index_error_message = slice_text(text);
 }
 
-/* Rows of one batch go on with its sequences, which are counted from 1 here and go round after
- * 2147483647 there. */
+/* Starts another row for the batch. Stored sequence numbers start at 1, whereas Kafka's start at 0
+ * and wrap around after INT32_MAX. */
 static struct columns *produce_begin_row(const struct produced *part) {
   struct columns *row = columns_create();
   row->idempotent = part->batch.producer_id >= 0;
@@ -263,7 +266,7 @@ static struct columns *produce_begin_row(const struct produced *part) {
 
 static void produce_read_records(struct produced *part) {
   const struct record_batch *batch = &part->batch;
-  bool is_transactional = part->item.session.length > 0; /* the log knows that producer's name */
+  bool is_transactional = part->item.session.length > 0; /* stored under its bare producer ID */
   char producer[40];
   snprintf(producer, sizeof producer, is_transactional ? "%lld" : "producer %lld",
            (long long)batch->producer_id);
@@ -285,12 +288,13 @@ static void produce_read_records(struct produced *part) {
   }
   if (!record_batch_is_read(&reader)) {
     part->refusal = KAFKA_INVALID_RECORD;
-    part->reason = "the records do not add up to what the batch says";
+    part->reason = "records are malformed or do not match the batch's record count";
   }
 }
 
-/* What one batch may hold is also the most that all of a request hold: else a small request could
- * take all memory. May run on a worker. */
+/* Decompresses the batch and builds its rows, possibly on a worker thread. The limit on the
+ * decompressed size also applies to the whole request, so that a small request cannot exhaust
+ * memory. */
 static void produce_build(struct produce *produce) {
   struct produced *part = (struct produced *)produce;
   part->refusal =
@@ -298,7 +302,7 @@ static void produce_build(struct produce *produce) {
   size_t before = atomic_fetch_add(&part->of->decompressed, part->plain.length);
   if (part->refusal == KAFKA_NONE && before + part->plain.length > RECORD_BATCH_MAX_PLAIN) {
     part->refusal = KAFKA_MESSAGE_TOO_LARGE;
-    part->reason = "the request's batches are too large when they are decompressed";
+    part->reason = "decompressed size of the request exceeds 64 MiB";
   }
   if (part->refusal == KAFKA_NONE) produce_read_records(part);
   buffer_release(&part->plain);
@@ -317,13 +321,13 @@ static bool produce_on_built(struct produce *produce) {
   return true;
 }
 
-/* What the batch says about itself, and what goes for the whole request. */
+/* Validates the batch header and the request-level fields. */
 static enum kafka_error produce_look(struct produced *part, const struct topic *topic,
                                      const char **reason) {
-  const struct kafka_call *call = part->of->call;
+  struct kafka_call *call = part->of->call;
   const struct produce_request *request = call->body;
   if (request->acks < -1 || request->acks > 1) {
-    *reason = "acks are -1, 0 or 1";
+    *reason = arena_format(&call->arena, "invalid acks %d: expected -1, 0 or 1", request->acks);
     return KAFKA_INVALID_REQUIRED_ACKS;
   }
   size_t most = topic && topic->max_batch_bytes >= 0 ? (size_t)topic->max_batch_bytes
@@ -333,17 +337,18 @@ static enum kafka_error produce_look(struct produced *part, const struct topic *
   if (error) return error;
   if (!(part->batch.attributes & RECORD_BATCH_TRANSACTIONAL)) return KAFKA_NONE;
   if (request->transactional_id.length == 0 || !kafka_text_is_valid(request->transactional_id)) {
-    *reason = "the transaction has no name";
+    *reason = "transactional batch requires a valid transactional ID";
   } else if (!kafka_may_use_transaction(call, request->transactional_id, ACL_WRITE)) {
-    *reason = "transactions are not allowed";
+    *reason = arena_format(&call->arena, "permission denied for transactional ID \"%.*s\"",
+                           SLICE_PRINT(request->transactional_id));
   } else {
     return KAFKA_NONE;
   }
   return KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
 }
 
-/* A few bytes may hold a lot: so small batches are decompressed to see, and that is given up when
- * much comes out. */
+/* Whether the batch needs a worker thread. A small compressed batch may expand greatly, so it is
+ * decompressed here up to LARGE_BATCH_BYTES. */
 static bool produce_is_large(struct produced *part) {
   const char *reason;
   if (part->bytes.length > LARGE_BATCH_BYTES) return true;
@@ -363,7 +368,7 @@ static bool produce_is_large(struct produced *part) {
 static void produce_begin_part(struct produced *part, const struct topic_set_item *topic) {
   const struct produce_request *request = part->of->call->body;
   struct kafka_call *call = part->of->call;
-  const char *reason = "no such topic";
+  const char *reason = "topic does not exist";
   enum kafka_error error = topic->error;
   if (error == KAFKA_NONE) error = produce_look(part, topic->topic, &reason);
   if (error) {
@@ -393,7 +398,7 @@ static void produce_begin_part(struct produced *part, const struct topic_set_ite
   produce_submit((struct produce *)part);
 }
 
-/* ------------------------------------------------------------------ the request */
+/* ------------------------------------------------------------------ request */
 
 static void produce_on_topics(struct request *base) {
   struct kafka_call *call = (struct kafka_call *)base;

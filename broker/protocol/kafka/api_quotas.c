@@ -1,6 +1,5 @@
-/* DescribeClientQuotas and AlterClientQuotas: auth/quotas.h by Kafka's names. A quota is a
- * user's, that of a client id, or of both together; a name that is null is the default of its kind.
- */
+/* DescribeClientQuotas and AlterClientQuotas (KIP-546), on top of auth/quotas.h. A quota entity is
+ * a user, a client ID or both; a null name denotes the default entity of its type. */
 #include <math.h>
 
 #include "base/text.h"
@@ -20,7 +19,7 @@ static CONTROL_STATEMENT(set_client_quota,
                          .sql = "SELECT pgcursus.set_client_quota($1, $2, $3::jsonb)",
                          .types = {DB_TEXT, DB_TEXT, DB_TEXT}, .is_repeatable = true);
 
-/* The columns of both tables: names, then rates. */
+/* Columns of the result and indexes of the name table below: entity types, then rates. */
 enum quota_part {
   PART_USER,
   PART_CLIENT_ID,
@@ -32,11 +31,11 @@ enum quota_part {
 static const char *const part_words[PARTS] = {"user", "client-id", "producer_byte_rate",
                                               "consumer_byte_rate"};
 
-/* What stands in the table for a default, and for a name that does not matter. */
+/* Stored names for the default entity and for an absent entity type. */
 #define DEFAULT_NAME "*"
 #define NO_NAME ""
 
-/* PARTS when there is none of this name from `first` on. */
+/* Returns the index of `word`, searching from `first`, or PARTS if it is not found. */
 static int part_of(struct slice word, int first) {
   int part = first;
   while (part < PARTS && !slice_equals_text(word, part_words[part])) part++;
@@ -47,14 +46,14 @@ static int part_of(struct slice word, int first) {
 
 enum match_type { MATCH_NAME, MATCH_DEFAULT, MATCH_ANY };
 
-/* Whether the row has what each component asks for, and with `strict` no other name. */
+/* Whether the row matches all filter components and, if `strict`, has no other entity type. */
 static bool quota_fits(const struct describe_client_quotas_request *request, const PGresult *rows,
                        int row) {
   bool is_asked[QUOTA_NAMES] = {0};
   for (int32_t i = 0; i < request->components.count; i++) {
     const struct describe_client_quotas_request_components *wanted = &request->components.items[i];
     int part = part_of(wanted->entity_type, 0);
-    if (part >= QUOTA_NAMES) return false; /* by address there are none */
+    if (part >= QUOTA_NAMES) return false; /* IP quotas are not supported */
     struct slice name = db_get_bytes(rows, row, part);
     is_asked[part] = true;
     bool is_default = slice_equals_text(name, DEFAULT_NAME);
@@ -123,37 +122,51 @@ void kafka_handle_describe_client_quotas(struct kafka_call *call) {
 
 /* ------------------------------------------------------------------ AlterClientQuotas */
 
-static const char *quota_read_names(const struct alter_client_quotas_request_entries *entry,
+static const char *quota_read_names(struct kafka_call *call,
+                                    const struct alter_client_quotas_request_entries *entry,
                                     struct slice names[QUOTA_NAMES]) {
   for (int part = 0; part < QUOTA_NAMES; part++) names[part] = slice_text(NO_NAME);
   for (int32_t i = 0; i < entry->entity.count; i++) {
     const struct alter_client_quotas_request_entries_entity *entity = &entry->entity.items[i];
     int part = part_of(entity->entity_type, 0);
-    if (part >= QUOTA_NAMES) return "quotas are for a user, a client-id or both";
-    if (names[part].length > 0) return "a kind of name is given twice";
+    if (part >= QUOTA_NAMES)
+      return arena_format(&call->arena,
+                          "unsupported quota entity type \"%.*s\": expected user or client-id",
+                          SLICE_PRINT(entity->entity_type));
+    if (names[part].length > 0)
+      return arena_format(&call->arena, "duplicate quota entity type \"%.*s\"",
+                          SLICE_PRINT(entity->entity_type));
     names[part] = entity->entity_name.data ? entity->entity_name : slice_text(DEFAULT_NAME);
     if (names[part].length == 0 || !kafka_text_is_valid(names[part]) ||
         (entity->entity_name.data && slice_equals_text(names[part], DEFAULT_NAME))) {
-      return "nobody can have this name";
+      return arena_format(&call->arena, "invalid quota entity name \"%.*s\"",
+                          SLICE_PRINT(names[part]));
     }
   }
-  return entry->entity.count > 0 ? NULL : "a quota is somebody's";
+  return entry->entity.count > 0 ? NULL : "quota entity must specify a user or a client ID";
 }
 
-/* Appends the members of a JSON object. */
-static const char *quota_read_rates(const struct alter_client_quotas_request_entries *entry,
+/* Appends the rates as members of a JSON object. Returns an error message, or NULL. */
+static const char *quota_read_rates(struct kafka_call *call,
+                                    const struct alter_client_quotas_request_entries *entry,
                                     struct buffer *rates) {
   for (int32_t i = 0; i < entry->ops.count; i++) {
     const struct alter_client_quotas_request_entries_ops *change = &entry->ops.items[i];
     int part = part_of(change->key, PART_SENT);
-    if (part == PARTS) return "only producer_byte_rate and consumer_byte_rate are limited here";
+    if (part == PARTS)
+      return arena_format(
+          &call->arena,
+          "unsupported quota \"%.*s\": expected producer_byte_rate or consumer_byte_rate",
+          SLICE_PRINT(change->key));
     buffer_append_format(rates, "%s\"%s\":", i ? "," : "", part_words[part]);
     if (change->remove) {
       buffer_append_text(rates, "null");
     } else if (change->value > 0 && change->value < 9e18) {
       buffer_append_format(rates, "%lld", (long long)ceil(change->value));
     } else {
-      return "a rate is above 0";
+      return arena_format(&call->arena,
+                          "invalid value %g for quota \"%.*s\": expected a positive rate",
+                          change->value, SLICE_PRINT(change->key));
     }
   }
   return NULL;
@@ -171,7 +184,7 @@ static void quota_on_set(struct request *request, const struct control_result *r
   struct changes *changes = call->state;
   struct alter_client_quotas_response_entries *row = &response->entries.items[changes->next++];
   if (result->status != CONTROL_OK) {
-    quota_refuse(row, KAFKA_REQUEST_TIMED_OUT, "it could not be stored now");
+    quota_refuse(row, KAFKA_REQUEST_TIMED_OUT, "could not store the quota in the database");
   }
   changes_go_on(request);
 }
@@ -187,14 +200,15 @@ static bool quota_begin(struct kafka_call *call, int32_t place) {
     row->entity.items[i].entity_name = entry->entity.items[i].entity_name;
   }
   if (!kafka_permits(call, CONFIG_PERMISSION_ADMIN)) {
-    quota_refuse(row, KAFKA_CLUSTER_AUTHORIZATION_FAILED, "quotas are set by administrators");
+    quota_refuse(row, KAFKA_CLUSTER_AUTHORIZATION_FAILED,
+                 "permission denied: altering quotas requires the admin permission");
     return false;
   }
   struct slice names[QUOTA_NAMES];
   struct buffer rates = {0};
   buffer_append_u8(&rates, '{');
-  const char *reason = quota_read_names(entry, names);
-  if (reason == NULL) reason = quota_read_rates(entry, &rates);
+  const char *reason = quota_read_names(call, entry, names);
+  if (reason == NULL) reason = quota_read_rates(call, entry, &rates);
   buffer_append_u8(&rates, '}');
   struct slice object = slice_text(arena_copy_text(&call->arena, buffer_slice(&rates)));
   buffer_release(&rates);

@@ -1,5 +1,5 @@
-/* SaslHandshake and SaslAuthenticate: a client names a mechanism, and then the messages of that are
- * exchanged. Tokens are compared, and proofs checked, by cluster/users. */
+/* SaslHandshake (KIP-43) and SaslAuthenticate (KIP-152), with the mechanisms PLAIN (RFC 4616) and
+ * SCRAM (KIP-84, RFC 5802). Passwords and proofs are verified by auth/users.h. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -15,7 +15,7 @@ enum login_mechanism { LOGIN_PLAIN, LOGIN_SCRAM_SHA256, LOGIN_SCRAM_SHA512, LOGI
 
 enum login_step { LOGIN_BEGINS, LOGIN_AWAITS_PROOF, LOGIN_IS_DONE };
 
-/* Of a connection, and of the request that is being decided: that may outlive the connection. */
+/* SASL state. Referenced by the connection and by the request in progress, which may outlive it. */
 struct kafka_login {
   struct user_proof proof; /* first */
   unsigned references;
@@ -45,7 +45,7 @@ void kafka_login_end(struct kafka_client *client) {
 
 /* ------------------------------------------------------------------ SaslHandshake */
 
-/* The server proves itself by the same hash, which is seen here only. */
+/* Also computes the server signature, because the password hash is available only here. */
 static bool sasl_check_proof(struct user_proof *proof, const uint8_t *hash) {
   struct kafka_login *login = (struct kafka_login *)proof;
   if (!scram_is_proved(&login->scram, hash)) return false;
@@ -62,7 +62,7 @@ void kafka_handle_sasl_handshake(struct kafka_call *call) {
   response->error_code = KAFKA_UNSUPPORTED_SASL_MECHANISM;
   if (client->login && client->login->step == LOGIN_IS_DONE) {
     response->error_code = KAFKA_ILLEGAL_SASL_STATE;
-  } else if (users_must_log_in(call->front_end->users)) { /* else there is nothing to log in to */
+  } else if (users_must_log_in(call->front_end->users)) { /* else no mechanisms are offered */
     struct slice *mechanisms = arena_allocate(&call->arena, LOGIN_MECHANISMS * sizeof *mechanisms);
     kafka_login_end(client);
     for (unsigned i = 0; i < LOGIN_MECHANISMS; i++) {
@@ -94,15 +94,15 @@ static void sasl_answer(struct kafka_call *call, struct slice message) {
   kafka_finish_silently(call);
 }
 
-/* The text does not say whether there is such a user. */
+/* The message does not reveal whether the user exists. */
 static void sasl_refuse(struct kafka_call *call) {
   struct sasl_authenticate_response *response = call->response;
   if (call->is_bare) {
-    kafka_cut_off(call, "a login was refused");
+    kafka_cut_off(call, "authentication failed");
     return;
   }
   response->error_code = KAFKA_SASL_AUTHENTICATION_FAILED;
-  response->error_message = slice_text("no such principal, or another token");
+  response->error_message = slice_text("authentication failed: invalid user name or password");
   response->auth_bytes = slice_text("");
   call->closes_client = true;
   kafka_answer(call);
@@ -116,12 +116,12 @@ static void sasl_on_decided(struct request *request, const struct access_result 
   } else if (result->outcome == ACCESS_LOGIN_FAILED) {
     sasl_refuse(call);
   } else {
-    /* Clients give up for good after a refusal, and come again after this. */
-    kafka_cut_off(call, "a login cannot be decided now");
+    /* Clients treat an authentication error as fatal, but retry after a disconnect. */
+    kafka_cut_off(call, "authentication is temporarily unavailable");
   }
 }
 
-/* For whom the client wants to act, itself, and its token, with a NUL between them. */
+/* A PLAIN message is: authorization ID, NUL, user name, NUL, password. */
 static void sasl_take_token(struct kafka_call *call, struct slice message) {
   struct slice acts_for, principal;
   const uint8_t *end = message.length ? memchr(message.data, 0, message.length) : NULL;
@@ -186,7 +186,7 @@ void kafka_handle_sasl_authenticate(struct kafka_call *call) {
   }
   if (login == NULL || login->step == LOGIN_IS_DONE) {
     response->error_code = KAFKA_ILLEGAL_SASL_STATE;
-    response->error_message = slice_text("a handshake goes before a login");
+    response->error_message = slice_text("SaslAuthenticate must follow SaslHandshake");
     response->auth_bytes = slice_text("");
     kafka_answer(call);
   } else if (login->mechanism == LOGIN_PLAIN) {

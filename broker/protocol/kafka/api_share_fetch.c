@@ -1,7 +1,7 @@
-/* ShareFetch and ShareAcknowledge: records of a work queue for one member, and what became of them.
+/* ShareFetch and ShareAcknowledge (KIP-932; RENEW: KIP-1222).
  *
- * A ShareFetch settles what it acknowledges, and then brings new records. Both have an error of
- * their own for each partition. */
+ * ShareFetch first applies its acknowledgements and then acquires records. Each partition has a
+ * separate error code for each step. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -16,13 +16,13 @@
 #include "protocol/kafka/wire/record_batch.h"
 #include "server/brokers.h"
 
-/* An answer's records, whatever the client asks for. */
+/* Caps on a response, regardless of the limits in the request. */
 #define MOST_RECORDS 10000
 #define MOST_BYTES (16 << 20)
-/* More than this is encoded by a worker. */
+/* Larger responses are encoded on a worker thread. */
 #define LARGE_BYTES (1u << 20)
 
-/* Both requests name topics alike. */
+/* Both requests have the same layout for topics. */
 typedef struct share_fetch_request_topics share_topic;
 typedef struct share_fetch_request_topics_partitions share_partition;
 typedef struct share_fetch_request_topics_partitions_acknowledgement_batches share_stretch;
@@ -33,26 +33,26 @@ _Static_assert(
             sizeof(struct share_acknowledge_request_topics_partitions_acknowledgement_batches),
     "the topics of both requests differ");
 
-/* A partition that a request is about. */
+/* One partition of a request. */
 struct share_part {
   struct share_place;             /* first */
-  bool is_read;                   /* records of it are wanted */
-  const share_partition *settled; /* what the client says of those that it has; NULL: nothing */
-  const struct topic *topic;      /* where there is no error */
+  bool is_read;                   /* records are to be acquired */
+  const share_partition *settled; /* its acknowledgements, or NULL */
+  const struct topic *topic;      /* valid if there is no error */
   enum kafka_error error, settle_error;
-  const struct share_range *ranges; /* what the client gets */
+  const struct share_range *ranges; /* acquired ranges */
   unsigned range_count;
-  struct buffer records; /* the same, as it is sent */
+  struct buffer records; /* their encoded records */
 };
 
 struct share_call {
   struct share_acquire; /* first */
   int32_t epoch;
   bool may_renew;
-  struct share_part *parts; /* in order, none twice */
+  struct share_part *parts; /* sorted, without duplicates */
   unsigned part_count;
   struct topic_set set;
-  void (*then)(struct kafka_call *call); /* once all is settled */
+  void (*then)(struct kafka_call *call); /* called after acknowledging */
 };
 
 static void share_free(struct kafka_call *call) {
@@ -62,11 +62,11 @@ static void share_free(struct kafka_call *call) {
   topic_set_release(&share->set);
 }
 
-/* ------------------------------------------------------------------ what became of records */
+/* ------------------------------------------------------------------ acknowledgements */
 
 enum acknowledge_type { TYPE_GAP, TYPE_ACCEPT, TYPE_RELEASE, TYPE_REJECT, TYPE_RENEW };
 
-/* A type goes for a whole stretch, or there is one for each offset. */
+/* Batches must ascend without overlap, and have either one type or one type per offset. */
 static bool settle_is_possible(const struct share_call *share, const share_partition *settled) {
   int8_t greatest = share->may_renew ? TYPE_RENEW : TYPE_REJECT;
   int64_t next = 0;
@@ -87,7 +87,7 @@ static bool settle_is_possible(const struct share_call *share, const share_parti
   return true;
 }
 
-/* Neighbours of one type go together. */
+/* Merges adjacent offsets of the same type into ranges. */
 static void settle_add(struct share_acks *settlement, const struct share_part *part,
                        const share_stretch *stretch) {
   static const enum share_ack_type outcomes[] = {[TYPE_GAP] = SHARE_ACK_GAP,
@@ -108,12 +108,12 @@ static void settle_add(struct share_acks *settlement, const struct share_part *p
 }
 
 static void share_on_released(struct request *request, const struct control_result *result) {
-  (void)result; /* else others wait until the leases end */
+  (void)result; /* on failure the acquisition locks just expire */
   struct kafka_call *call = (struct kafka_call *)request;
   ((struct share_call *)call->state)->then(call);
 }
 
-/* A session that ends gives back what came with it. */
+/* Closing a share session releases its acquired records. */
 static void share_release(struct kafka_call *call) {
   const struct share_call *share = call->state;
   struct db_array logs = {0}, partitions = {0};
@@ -152,7 +152,7 @@ static void share_on_topics(struct request *request) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct share_call *share = call->state;
   struct share_acks settlement = {.group = share->group, .worker = share->worker};
-  const struct topic_set_item *topic = share->set.items; /* of each id, in the order of the parts */
+  const struct topic_set_item *topic = share->set.items; /* one per topic ID, in part order */
   for (unsigned i = 0; i < share->part_count; i++) {
     struct share_part *part = &share->parts[i];
     if (memcmp(topic->id, &part->topic_id, sizeof part->topic_id) != 0) topic++;
@@ -176,9 +176,9 @@ static void share_on_topics(struct request *request) {
   }
 }
 
-/* ------------------------------------------------------------------ what both begin with */
+/* ------------------------------------------------------------------ common request handling */
 
-/* Joins places of the session with what the request says of records. */
+/* Merges the session's partitions with the acknowledged partitions of the request. */
 static void share_gather(struct share_call *share, struct arena *arena,
                          const struct share_place *places, unsigned place_count,
                          const share_topic *topics, int32_t topic_count) {
@@ -231,8 +231,8 @@ static void share_find_topics(struct kafka_call *call) {
   topic_set_find(&share->set);
 }
 
-/* Settles what the request says of records, and then calls `then`. Of the session's places the call
- * is about all or none. */
+/* Applies the acknowledgements and then calls `then`. The call covers either all of the session's
+ * partitions or none. */
 static void share_begin(struct kafka_call *call, const struct share_call *asked,
                         unsigned place_count, const share_topic *topics, int32_t topic_count) {
   struct kafka_client *client = (struct kafka_client *)call->client;
@@ -250,9 +250,9 @@ void kafka_end_share_session(struct kafka_client *client) {
   client->share = NULL;
 }
 
-/* ------------------------------------------------------------------ what both end with */
+/* ------------------------------------------------------------------ common response handling */
 
-/* Leaves the parts that the client is to be told of. */
+/* Drops the parts that have nothing to report. */
 static void share_keep_told(struct share_call *share) {
   unsigned count = 0;
   for (unsigned i = 0; i < share->part_count; i++) {
@@ -264,7 +264,7 @@ static void share_keep_told(struct share_call *share) {
   share->part_count = count;
 }
 
-/* How many parts, from one on, are of its topic. */
+/* Counts the consecutive parts from `first` that belong to the same topic. */
 static unsigned share_count_partitions(const struct share_call *share, unsigned first) {
   unsigned end = first + 1;
   while (end < share->part_count &&
@@ -367,8 +367,8 @@ static void fetch_rows(struct kafka_call *call) {
   kafka_answer(call);
 }
 
-/* On a worker thread when it is much. Only what the client has got: a stored batch may have
- * thousands of records more. */
+/* Runs on a worker thread for large responses. Encodes only the acquired records, since a stored
+ * batch may have thousands more. */
 static void fetch_encode(struct worker_job *job) {
   const struct share_call *share = request_of_job(job)->state;
   for (unsigned i = 0; i < share->part_count; i++) {
@@ -388,7 +388,7 @@ static void fetch_on_encoded(struct worker_job *job) {
 }
 
 static void fetch_fail(struct share_call *share, const struct control_result *result) {
-  /* Nothing came in time, or the member has yet to join. */
+  /* No records before the deadline, or the member has not joined yet. */
   bool is_empty = result->status == CONTROL_REJECTED || result->status == CONTROL_TIMED_OUT;
   enum kafka_error error = is_empty                           ? KAFKA_NONE
                            : result->status == CONTROL_FAILED ? KAFKA_UNKNOWN_SERVER_ERROR
@@ -428,7 +428,7 @@ static void fetch_on_taken(struct request *request, const struct control_result 
   }
 }
 
-/* After what was acknowledged has been settled. */
+/* Acquires records, after the acknowledgements have been applied. */
 static void fetch_take(struct kafka_call *call) {
   const struct share_fetch_request *request = call->body;
   struct share_call *share = call->state;
@@ -450,12 +450,12 @@ static void fetch_take(struct kafka_call *call) {
                        ? request->max_wait_ms
                        : call->config->client_request_timeout_ms;
   share->from_end = true;
-  share->may_join_late = true; /* it learns by its next heartbeat that it has to */
+  share->may_join_late = true; /* the next heartbeat tells it to rejoin */
   share->on_done = fetch_on_taken;
   share_acquire(&call->request, (struct share_acquire *)share);
 }
 
-/* Which partitions the request adds to its session, and which it takes away. */
+/* Adds the request's partitions to the share session and removes the forgotten ones. */
 static enum kafka_error fetch_change_session(struct kafka_call *call) {
   const struct share_fetch_request *request = call->body;
   struct kafka_client *client = (struct kafka_client *)call->client;
@@ -473,7 +473,7 @@ static enum kafka_error fetch_change_session(struct kafka_call *call) {
     for (int32_t k = 0; k < topic->partitions.count; k++) {
       bool settles = topic->partitions.items[k].acknowledgement_batches.count > 0;
       if (settles && request->share_session_epoch == SHARE_SESSION_BEGINS) {
-        return KAFKA_INVALID_REQUEST; /* nobody can have records yet */
+        return KAFKA_INVALID_REQUEST; /* a new session has no acquired records */
       }
       added[added_count++] =
           (struct share_place){topic->topic_id, topic->partitions.items[k].partition_index};

@@ -1,5 +1,5 @@
-/* ShareGroupHeartbeat and ShareGroupDescribe: who is in a work queue. Every member may have records
- * of all partitions of its topics, so there is nothing to divide, and nobody waits for others. */
+/* ShareGroupHeartbeat and ShareGroupDescribe (KIP-932). Every member is assigned all partitions of
+ * its topics, so there are no rebalances. */
 #include "coordinator/share_group.h"
 #include "db/array.h"
 #include "protocol/kafka/apis.h"
@@ -12,7 +12,7 @@
 struct share_group_call {
   struct topic_set set;
   struct share_heartbeat beat;
-  const PGresult *rows; /* the members that are described */
+  const PGresult *rows; /* members, for ShareGroupDescribe */
 };
 
 static void share_group_free(struct kafka_call *call) {
@@ -65,19 +65,19 @@ static enum kafka_error beat_error(struct slice status) {
   return status.length ? KAFKA_UNKNOWN_SERVER_ERROR : KAFKA_NONE;
 }
 
-/* False, and answered: a topic must not be read. */
+/* Responds with an error and returns false if the client may not read one of the topics. */
 static bool beat_may_read(struct kafka_call *call) {
   const struct topic_set *set = &((struct share_group_call *)call->state)->set;
   for (unsigned i = 0; i < set->count; i++) {
     if (set->items[i].error != KAFKA_TOPIC_AUTHORIZATION_FAILED) continue;
     beat_answer(call, KAFKA_TOPIC_AUTHORIZATION_FAILED,
-                "the client may not read one of the topics");
+                "permission denied to read a subscribed topic");
     return false;
   }
   return true;
 }
 
-/* Topics that do not exist yet are left out. */
+/* Topics that do not exist yet are omitted from the assignment. */
 static void beat_on_topics(struct request *request) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct share_group_heartbeat_response *response = call->response;
@@ -117,7 +117,7 @@ static void beat_on_answer(struct request *request, const struct control_result 
   response->heartbeat_interval_ms = SHARE_HEARTBEAT_INTERVAL_MS;
   struct cursor cursor;
   uint32_t count = db_array_open(&cursor, db_get_bytes(result->rows, 0, SHARE_HEARTBEAT_TOPICS));
-  topic_set_release(&own->set); /* of those that it has named, perhaps twice */
+  topic_set_release(&own->set); /* the request's topics, which may have duplicates */
   kafka_topics_begin(&own->set, call, USE_READ, (int32_t)count);
   own->set.on_done = beat_on_topics;
   for (uint32_t i = 0; i < count; i++) own->set.items[i].name = db_array_next(&cursor);
@@ -136,7 +136,7 @@ static void left_on_answer(struct request *request, const struct control_result 
   beat_answer(call, beat_error(status), arena_copy_text(&call->arena, status));
 }
 
-/* Nobody can join for topics that it must not read. */
+/* A member can subscribe only to topics that it may read. */
 static void beat_on_named(struct request *request) {
   struct kafka_call *call = (struct kafka_call *)request;
   if (beat_may_read(call)) {
@@ -188,7 +188,10 @@ void kafka_handle_share_group_heartbeat(struct kafka_call *call) {
       .rack_id = request->rack_id,
       .client_id = call->client_id.data ? call->client_id : slice_text("")};
   if (error) {
-    beat_answer(call, error, "a name or an epoch that cannot be, or no right to use the group");
+    beat_answer(call, error,
+                error == KAFKA_GROUP_AUTHORIZATION_FAILED
+                    ? "permission denied for the share group"
+                    : "invalid group ID, member ID, member epoch or subscription");
   } else if (request->member_epoch == SHARE_LEAVE_EPOCH) {
     share_heartbeat(&call->request, &own->beat, left_on_answer);
   } else if (request->subscribed_topic_names.count >= 0) {
@@ -200,7 +203,7 @@ void kafka_handle_share_group_heartbeat(struct kafka_call *call) {
 
 /* ------------------------------------------------------------------ ShareGroupDescribe */
 
-/* `first` is the place of the member's first topic in the set. */
+/* `first` is the index of the member's first topic in the set. */
 static void describe_member(struct kafka_call *call, const PGresult *rows, int row, uint32_t first,
                             struct share_group_describe_response_groups_members *member) {
   const struct topic_set *set = &((struct share_group_call *)call->state)->set;
@@ -229,8 +232,8 @@ static void describe_member(struct kafka_call *call, const PGresult *rows, int r
   }
 }
 
-/* The topics of all members were looked for in the order of the rows. A group that is named several
- * times shows its members once: there may be many. */
+/* The set has the topics of all members, in row order. A group that is requested several times
+ * lists its members only once, to bound the response size. */
 static void describe_on_topics(struct request *request) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct share_group_describe_response *response = call->response;
@@ -248,7 +251,8 @@ static void describe_on_topics(struct request *request) {
     struct db_rows own = db_find_rows(rows, WORKER_GROUP, group->group_id);
     if (own.first == own.end) {
       group->error_code = KAFKA_GROUP_ID_NOT_FOUND;
-      group->error_message = slice_text("no such share group");
+      group->error_message = slice_text(arena_format(
+          &call->arena, "share group \"%.*s\" does not exist", SLICE_PRINT(group->group_id)));
       group->group_state = slice_text("Dead");
       continue;
     }

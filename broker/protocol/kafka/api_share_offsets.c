@@ -1,5 +1,4 @@
-/* DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets: where work queues
- * stand, and how somebody has one go on elsewhere. */
+/* DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets (KIP-932). */
 #include <stdlib.h>
 
 #include "coordinator/share_group.h"
@@ -13,7 +12,7 @@
 #include "protocol/kafka/topics.h"
 #include "server/brokers.h"
 
-/* Nothing was handed out yet. */
+/* Start offset of a partition from which no record has been acquired yet. */
 #define NO_START (-1)
 
 static enum kafka_error offsets_error(struct slice refusal) {
@@ -58,7 +57,7 @@ static void describe_fill(offsets_partition *partition, const PGresult *rows, in
   partition->lag = db_get_int8(rows, row, QUEUE_LAG);
 }
 
-/* Those that were asked for, in their order. */
+/* Describes the requested partitions, in request order. */
 static void describe_asked(struct kafka_call *call, const PGresult *rows,
                            const struct describe_share_group_offsets_request_groups *request,
                            offsets_group *group) {
@@ -90,7 +89,7 @@ static void describe_asked(struct kafka_call *call, const PGresult *rows,
   }
 }
 
-/* Each topic has a partition 0, and its others follow. */
+/* Rows are sorted by topic and partition, so partition 0 starts a new topic. */
 static void describe_all(struct kafka_call *call, const PGresult *rows, offsets_group *group) {
   int count = 0, end = 0;
   for (int row = 0; row < PQntuples(rows); row++) {
@@ -161,7 +160,7 @@ static int compare_groups(const void *a, const void *b) {
   return slice_compare(first->group_id, second->group_id);
 }
 
-/* A group may have thousands of partitions, which are told once. */
+/* Rejects duplicate groups to bound the response size: each may have thousands of partitions. */
 static void describe_refuse_repeated(struct kafka_call *call) {
   struct describe_share_group_offsets_response *response = call->response;
   size_t count = (size_t)response->groups.count;
@@ -205,7 +204,8 @@ static struct topic_set *offsets_begin_topics(struct kafka_call *call, int32_t c
   return set;
 }
 
-/* The refusals are in the order of what PostgreSQL was asked for: all whose topics were found. */
+/* Each result row is an error: the 1-based index of a submitted partition, and an error code.
+ * Partitions of topics that were not found were not submitted. */
 static void alter_on_done(struct request *base, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)base;
   struct alter_share_group_offsets_response *response = call->response;

@@ -1,4 +1,5 @@
-/* CreateTopics, DeleteTopics and CreatePartitions: one change after the other, each for itself. */
+/* CreateTopics and DeleteTopics (KIP-4), and CreatePartitions (KIP-195). Topics are processed
+ * sequentially, and each succeeds or fails independently. */
 #include <stdlib.h>
 
 #include "protocol/kafka/apis.h"
@@ -10,7 +11,7 @@
 #include "server/create_topic.h"
 #include "topic/topic_configs.h"
 
-/* What CreateTopics asks for. */
+/* A topic of a CreateTopics request. */
 struct wanted_topic {
   struct slice name;
   int32_t place; /* in the request */
@@ -19,11 +20,11 @@ struct wanted_topic {
 
 struct topic_changes {
   struct changes;              /* first */
-  struct topic_set set;        /* empty where nobody has to be found */
-  struct wanted_topic *wanted; /* CreateTopics: what each answer is about */
+  struct topic_set set;        /* DeleteTopics only */
+  struct wanted_topic *wanted; /* CreateTopics only: one per result */
 };
 
-/* Answers for a change to a topic that was there, and begins the next one. */
+/* Records the result of a change to an existing topic, and starts the next change. */
 static void changes_settle(struct kafka_call *call, struct slice topic,
                            const struct control_result *result, int16_t *error_code,
                            struct slice *error_message) {
@@ -58,12 +59,15 @@ static void create_on_done(struct request *request, const struct control_result 
   } else {
     const char *reason;
     enum kafka_error error = kafka_topic_failure(call, result, &reason);
+    if (error == KAFKA_TOPIC_ALREADY_EXISTS) {
+      reason = arena_format(&call->arena, "topic \"%.*s\" already exists", SLICE_PRINT(row->name));
+    }
     create_refuse(row, error, reason);
   }
   changes_go_on(&call->request);
 }
 
-/* Partitions 0, 1, 2 … must be named; whom they are given to does not matter. */
+/* Assignments must cover partitions 0 to n - 1. Their broker IDs are ignored. */
 static bool create_takes_assignments(struct kafka_call *call,
                                      const struct create_topics_request_topics *topic) {
   int32_t count = topic->assignments.count;
@@ -88,7 +92,7 @@ static int compare_places(const void *a, const void *b) {
   return (left->place > right->place) - (left->place < right->place);
 }
 
-/* The topics of a request, each name once and in their order. */
+/* Lists the request's topics in order, without duplicates. */
 static void create_list_wanted(struct kafka_call *call, struct topic_changes *changes) {
   const struct create_topics_request *request = call->body;
   int32_t count = request->topics.count > 0 ? request->topics.count : 0;
@@ -114,24 +118,33 @@ static enum kafka_error create_check(struct kafka_call *call, const struct wante
   const struct create_topics_request *request = call->body;
   const struct create_topics_request_topics *topic = &request->topics.items[wanted->place];
   bool is_assigned = topic->assignments.count > 0;
-  *reason = "topics are made by administrators";
+  *reason = "permission denied: creating topics requires the admin permission";
   if (!kafka_permits(call, CONFIG_PERMISSION_ADMIN)) return KAFKA_TOPIC_AUTHORIZATION_FAILED;
-  *reason = "the topic is named twice";
-  if (wanted->is_named_twice) return KAFKA_INVALID_REQUEST;
-  *reason = "no topic can have this name";
+  if (wanted->is_named_twice) {
+    *reason =
+        arena_format(&call->arena, "duplicate topic \"%.*s\" in request", SLICE_PRINT(topic->name));
+    return KAFKA_INVALID_REQUEST;
+  }
   if (!topic_name_is_valid(topic->name) || memchr(topic->name.data, '=', topic->name.length)) {
+    *reason = kafka_invalid_topic_name(call, topic->name);
     return KAFKA_INVALID_TOPIC;
   }
-  *reason = "with assignments both numbers are -1";
+  *reason = "num_partitions and replication_factor must be -1 when assignments are given";
   if (is_assigned && (topic->num_partitions != -1 || topic->replication_factor != -1)) {
     return KAFKA_INVALID_REQUEST;
   }
-  *reason = "partitions are numbered from 0 without a gap";
+  *reason = "assignments must number the partitions consecutively from 0";
   if (!create_takes_assignments(call, topic)) return KAFKA_INVALID_REPLICA_ASSIGNMENT;
-  *reason = "the number of partitions is above 0, or -1 for the default";
-  if (topic->num_partitions == 0 || topic->num_partitions < -1) return KAFKA_INVALID_PARTITIONS;
-  *reason = "the replication factor is above 0, or -1 for the default";
+  if (topic->num_partitions == 0 || topic->num_partitions < -1) {
+    *reason = arena_format(&call->arena,
+                           "invalid number of partitions %d: expected a positive number or -1",
+                           topic->num_partitions);
+    return KAFKA_INVALID_PARTITIONS;
+  }
   if (topic->replication_factor == 0 || topic->replication_factor < -1) {
+    *reason = arena_format(&call->arena,
+                           "invalid replication factor %d: expected a positive number or -1",
+                           topic->replication_factor);
     return KAFKA_INVALID_REPLICATION_FACTOR;
   }
   for (int32_t i = 0; i < topic->configs.count; i++) {
@@ -211,7 +224,7 @@ static void changes_free(struct kafka_call *call) {
   topic_set_release(&((struct topic_changes *)call->state)->set);
 }
 
-/* Until version 5 there are names only. */
+/* Topic IDs are accepted since v6 (KIP-516). */
 void kafka_handle_delete_topics(struct kafka_call *call) {
   const struct delete_topics_request *request = call->body;
   struct delete_topics_response *response = call->response;

@@ -1,5 +1,5 @@
-/* ListTransactions, DescribeTransactions and DescribeProducers: whose transaction is open, and who
- * writes to a partition. Sessions of all protocols are shown. */
+/* ListTransactions, DescribeTransactions and DescribeProducers (KIP-664). They cover the
+ * transactional producers of all protocols. */
 #include "coordinator/transaction.h"
 #include "db/array.h"
 #include "db/control.h"
@@ -40,7 +40,7 @@ static void list_on_rows(struct request *base, const struct control_result *resu
   kafka_answer(call);
 }
 
-/* States that nobody knows are named in the answer, and let nothing pass. */
+/* Unknown states are reported in the response and match nothing. */
 static struct slice list_states(struct kafka_call *call) {
   const struct list_transactions_request *request = call->body;
   struct list_transactions_response *response = call->response;
@@ -99,7 +99,7 @@ static int64_t unix_ms(const PGresult *rows, int row, int column) {
   return (db_get_int8(rows, row, column) + DB_EPOCH_US) / 1000;
 }
 
-/* Partitions of one topic follow one another. */
+/* The arrays are sorted by topic. */
 static void describe_places(struct kafka_call *call, const PGresult *rows, int row,
                             struct describe_transactions_response_transaction_states *answer) {
   struct cursor topics, partitions;
@@ -170,7 +170,7 @@ void kafka_handle_describe_transactions(struct kafka_call *call) {
     if (!kafka_may_use_transaction(call, id, ACL_DESCRIBE)) {
       response->transaction_states.items[i].error_code =
           KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
-    } else if (kafka_text_is_valid(id)) { /* else nobody has it */
+    } else if (kafka_text_is_valid(id)) { /* an invalid ID cannot exist */
       db_array_add_bytes(&ids, id);
     }
   }
@@ -201,7 +201,7 @@ enum producers_column {
 
 struct producers_call {
   struct topic_set set; /* first */
-  /* The partitions that are asked for, in their order. */
+  /* Response partitions, in the order of the query's arrays. */
   struct describe_producers_response_topics_partitions **rows;
   int64_t row_count;
 };
@@ -220,7 +220,7 @@ static void producers_fill(struct kafka_call *call, const PGresult *rows, int fi
     producer->producer_id = db_get_int8(rows, row, PRODUCERS_NUMBER);
     producer->producer_epoch = (int32_t)db_get_int8(rows, row, PRODUCERS_EPOCH);
     producer->last_timestamp = unix_ms(rows, row, PRODUCERS_APPENDED_AT);
-    if (!PQgetisnull(rows, row, PRODUCERS_LAST_SEQUENCE)) { /* counted from 1, and never anew */
+    if (!PQgetisnull(rows, row, PRODUCERS_LAST_SEQUENCE)) { /* stored 1-based, without wraparound */
       producer->last_sequence =
           (int32_t)((db_get_int8(rows, row, PRODUCERS_LAST_SEQUENCE) - 1) & INT32_MAX);
     }

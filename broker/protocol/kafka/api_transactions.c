@@ -1,6 +1,6 @@
-/* InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn and EndTxn: a producer's sessions and the
- * life of its transactions. The rules are in sql/functions/transaction, so any node may be asked.
- * Records come by Produce (api_produce.c), offsets by TxnOffsetCommit (api_commits.c). */
+/* InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn and EndTxn (KIP-98, KIP-360, KIP-890). The
+ * state machine is implemented in SQL, so any broker can act as the coordinator. See api_produce.c
+ * for transactional records and api_commits.c for TxnOffsetCommit. */
 #include "coordinator/transaction.h"
 #include "db/error_code.h"
 #include "protocol/kafka/apis.h"
@@ -10,14 +10,14 @@
 #include "protocol/kafka/topics.h"
 #include "protocol/kafka/transaction_error.h"
 
-enum { INIT_PRODUCER_ID = 22, END_TXN = 26, TXN_OFFSET_COMMIT = 28 }; /* keys of APIs */
+enum { INIT_PRODUCER_ID = 22, END_TXN = 26, TXN_OFFSET_COMMIT = 28 }; /* API keys */
 
-/* Each transaction has an epoch of its own from this version of EndTxn on. */
+/* Since EndTxn v5 (KIP-890), ending a transaction bumps the producer epoch. */
 #define ENDS_SESSIONS 5
 
 /* ------------------------------------------------------------------ errors */
 
-/* Older clients know one error for whatever is over. */
+/* Versions before PRODUCER_FENCED (KIP-588) get INVALID_PRODUCER_EPOCH. */
 static enum kafka_error transaction_fenced(const struct kafka_call *call) {
   int first = call->api->key == INIT_PRODUCER_ID ? 4 : 2;
   bool knows_fenced = call->version >= first && call->api->key != TXN_OFFSET_COMMIT;
@@ -58,7 +58,7 @@ enum kafka_error kafka_transaction_error(const struct kafka_call *call,
   }
 }
 
-/* The checks that every request with a transactional id begins with. */
+/* Validation common to all requests with a transactional ID. */
 static enum kafka_error transaction_check(const struct kafka_call *call, struct slice id) {
   if (!kafka_may_use_transaction(call, id, ACL_WRITE)) {
     return KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
@@ -77,7 +77,7 @@ static void init_answer(struct kafka_call *call, enum kafka_error error, int64_t
   kafka_answer(call);
 }
 
-/* Without a transactional id a producer needs a number that nobody else has. */
+/* An idempotent producer without a transactional ID only needs a unique producer ID. */
 static void init_number(struct kafka_call *call) {
   if (!kafka_permits(call, CONFIG_PERMISSION_TOPIC_WRITE)) {
     init_answer(call, KAFKA_CLUSTER_AUTHORIZATION_FAILED, -1, -1);
@@ -101,7 +101,7 @@ void kafka_handle_init_producer_id(struct kafka_call *call) {
     init_number(call);
     return;
   }
-  bool goes_on = request->producer_id != -1; /* the client has had a session */
+  bool goes_on = request->producer_id != -1; /* the client is bumping its epoch (KIP-360) */
   enum kafka_error error = transaction_check(call, request->transactional_id);
   if (error == KAFKA_NONE && goes_on != (request->producer_epoch != -1)) {
     error = KAFKA_INVALID_REQUEST;
@@ -122,7 +122,7 @@ void kafka_handle_init_producer_id(struct kafka_call *call) {
 
 /* ------------------------------------------------------------------ AddPartitionsToTxn */
 
-/* The log itself knows to which partitions a transaction has written. So this only begins it. */
+/* The log tracks the partitions of a transaction, so this request only begins the transaction. */
 static void add_partitions_answer(struct kafka_call *call, enum kafka_error error) {
   struct add_partitions_to_txn_response *response = call->response;
   for (int32_t t = 0; t < response->results_by_topic_v3_and_below.count; t++) {
@@ -148,7 +148,7 @@ static enum kafka_error add_partitions_check(const struct topic_set_item *topic,
   return is_there ? KAFKA_NONE : KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
 }
 
-/* All of them, or none. */
+/* If any partition is invalid, the others get OPERATION_NOT_ATTEMPTED. */
 static void add_partitions_on_topics(struct request *base) {
   struct kafka_call *call = (struct kafka_call *)base;
   const struct add_partitions_to_txn_request *request = call->body;

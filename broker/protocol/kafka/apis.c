@@ -1,4 +1,4 @@
-/* The table of APIs, and the one that tells clients of it. */
+/* The table of supported APIs, and ApiVersions (KIP-35, KIP-511). */
 #include <stddef.h>
 
 #include "base/text.h"
@@ -14,7 +14,7 @@
     .handle = kafka_handle_##messages                                                   \
   }
 
-/* By key. */
+/* Sorted by API key. */
 const struct kafka_api kafka_apis[] = {
     API(0, "Produce", produce, CONFIG_PERMISSION_TOPIC_WRITE, REQUEST_IN_ORDER),
     API(1, "Fetch", fetch, CONFIG_PERMISSION_TOPIC_READ, REQUEST_ALONE),
@@ -114,8 +114,8 @@ static enum kafka_error check_api_versions(const struct kafka_call *call) {
   if (!names_cluster && !names_node) return KAFKA_NONE;
   if (!names_cluster || !names_node) return KAFKA_INVALID_REQUEST;
   int32_t own_number = nodes_own_number(call->front_end->nodes);
-  if (own_number == 0) return KAFKA_NONE; /* it has just started, and cannot tell yet */
-  /* The client has found its way to another cluster, or to another broker of this one. */
+  if (own_number == 0) return KAFKA_NONE; /* no broker ID yet, just after startup */
+  /* The client expected another cluster or another broker (KIP-1242). */
   return slice_equals(request->cluster_id, brokers_cluster_id(&call->request)) &&
                  request->node_id == own_number
              ? KAFKA_NONE
@@ -126,13 +126,14 @@ static void list_api(struct api_versions_response_api_keys *row, const struct ka
   row->api_key = api->key;
   row->min_version = api->request->versions.first;
   row->max_version = api->request->versions.last;
-  /* Some clients take it for granted that a broker which knows compressed records knows the oldest
-   * versions, too, and send theirs uncompressed otherwise. Such a request closes the connection. */
+  /* Some clients disable compression unless the broker advertises Produce v0. Actually sending one
+   * of the removed versions (KIP-896) closes the connection. */
   if (api->key == 0) row->min_version = 0;
 }
 
-/* Clients that see this let each transaction have an epoch of its own, and leave out the requests
- * that begin one. Some older ones fail at a least version of 0, which is what is supported. */
+/* Advertises transaction.version 2 (KIP-584, KIP-890): clients bump the epoch for each transaction
+ * and skip AddPartitionsToTxn and AddOffsetsToTxn. Supported features are omitted before v4,
+ * because older clients fail on a minimum version of 0. */
 static void list_features(struct kafka_call *call) {
   struct api_versions_response *response = call->response;
   const struct slice name = slice_text("transaction.version");

@@ -1,4 +1,4 @@
-/* The handlers behind the table of APIs, by family. Each answers its call, now or later. */
+/* Request handlers, grouped by source file. Each completes its call, possibly asynchronously. */
 #ifndef PGCURSUS_PROTOCOL_KAFKA_APIS_H
 #define PGCURSUS_PROTOCOL_KAFKA_APIS_H
 

@@ -1,5 +1,5 @@
-/* A request that changes several things: one after the other, as they would wait for one another
- * anyway, and each for itself. A handler's state begins with this. */
+/* Runs the independent changes of an admin request one at a time, since they would block each other
+ * anyway. A handler's state embeds struct changes as its first member. */
 #ifndef PGCURSUS_PROTOCOL_KAFKA_CHANGES_H
 #define PGCURSUS_PROTOCOL_KAFKA_CHANGES_H
 
@@ -12,17 +12,17 @@ struct request;
 
 struct changes {
   int32_t next, count;
-  /* Begins the change `place`, or answers for it at once and returns false. */
+  /* Starts a change and returns true, or sets its result immediately and returns false. */
   bool (*begin)(struct kafka_call *call, int32_t place);
-  void (*on_done)(struct kafka_call *call); /* after the last one: kafka_answer(), unless set */
+  void (*on_done)(struct kafka_call *call); /* called last; by default sends the response */
 };
 
-/* Makes the call's state: `size` bytes, zeroed but for its beginning. */
+/* Allocates the call's state: `size` zeroed bytes that start with an initialized struct changes. */
 void *changes_create(struct kafka_call *call, size_t size, int32_t count,
                      bool (*begin)(struct kafka_call *, int32_t)) __attribute__((returns_nonnull));
 
-/* Begins the next change: the first one, or when `next` has been counted up behind one that was
- * begun. */
+/* Starts the change at `next`. Call it once initially, and again after incrementing `next` whenever
+ * a started change completes. */
 void changes_go_on(struct request *request);
 
 #endif

@@ -1,4 +1,4 @@
-/* What happens to members of groups, as Kafka's errors. */
+/* Mapping of group coordinator results to Kafka error codes. */
 #ifndef PGCURSUS_PROTOCOL_KAFKA_GROUP_ERROR_H
 #define PGCURSUS_PROTOCOL_KAFKA_GROUP_ERROR_H
 
@@ -10,11 +10,11 @@ struct kafka_call;
 
 enum kafka_error kafka_group_error(enum classic_status status);
 
-/* Whether the client may use a share group, and there can be such a group and member. */
+/* Authorizes the use of a share group, and validates the group ID and member ID. */
 enum kafka_error kafka_check_share_member(const struct kafka_call *call, struct slice group,
                                           struct slice member);
 
-/* PostgreSQL could not be asked, or refused. */
+/* Maps a query that failed or was rejected. */
 enum kafka_error kafka_group_failure(const struct control_result *result);
 
 #endif

@@ -1,5 +1,5 @@
-/* The Kafka protocol as one node speaks it. session.c cuts requests out of a connection's bytes,
- * apis.c has the table of what is served, and the files api_*.c serve it. */
+/* The Kafka protocol. session.c frames requests and responses, apis.c lists the supported APIs, and
+ * api_*.c implement them. */
 #ifndef PGCURSUS_PROTOCOL_KAFKA_KAFKA_H
 #define PGCURSUS_PROTOCOL_KAFKA_KAFKA_H
 
@@ -14,14 +14,13 @@
 
 struct kafka_call;
 
-/* A row of the table. Its versions are those of its layouts. */
+/* A supported API. Its version range is that of its message layouts. */
 struct kafka_api {
   int16_t key;
   const char *name;
   const struct message_layout *request, *response;
-  /* Which permissions a request takes, a set of enum config_permission: a wait ends when they are
-   * lost. What the client may do the handler asks itself, topic by topic (protocol/kafka/rights.h).
-   */
+  /* A set of enum config_permission. A waiting request is cancelled when the user loses one of
+   * them. Authorization itself is done by the handler, per resource (protocol/kafka/rights.h). */
   unsigned permissions;
   enum request_order order;
   void (*handle)(struct kafka_call *call);
@@ -38,11 +37,11 @@ static inline bool kafka_api_has_version(const struct kafka_api *api, int versio
 
 struct kafka_client {
   struct client;               /* first */
-  const struct kafka_api *api; /* of the next request, whose first bytes are taken off the input */
+  const struct kafka_api *api; /* of the next request, once its prefix is consumed */
   int16_t api_key, api_version;
-  uint32_t length;                   /* of what is left of it */
+  uint32_t length;                   /* remaining bytes of that request */
   struct kafka_following *following; /* see api_fetch.c */
-  struct share_session *share;       /* NULL: none, see share_session.h */
+  struct share_session *share;       /* or NULL; see share_session.h */
   int64_t expects_gaps_until_us;     /* monotonic; see api_produce.c */
   struct kafka_login *login;         /* see api_sasl.c */
 };
@@ -56,29 +55,30 @@ struct kafka_call {
   const struct kafka_api *api;
   int version;
   int32_t correlation_id;
-  struct buffer bytes; /* what the request's texts view */
-  const void *body;    /* as the API's request layout says */
-  void *response;      /* likewise; fields that nobody sets have their defaults */
+  struct buffer bytes; /* the raw request; slices in `body` point here */
+  const void *body;    /* decoded according to api->request */
+  void *response;      /* per api->response, initialized with defaults */
   void (*on_free)(struct kafka_call *call);
-  struct kafka_login *login; /* that it is about */
+  struct kafka_login *login; /* SaslAuthenticate only */
   bool is_bare;              /* see login.h */
 };
 
 /* Sends the response. */
 void kafka_answer(struct kafka_call *call);
 
-/* Ends the call without a response, which the client does not expect. */
+/* Completes a call for which the client expects no response. */
 void kafka_finish_silently(struct kafka_call *call);
 
-/* Closes the connection, since there is no answer that would not mislead. Static text. */
+/* Closes the connection, for cases where any response would mislead the client. `reason` must be a
+ * static string. */
 void kafka_cut_off(struct kafka_call *call, const char *reason);
 
-/* Makes room for the elements of an array in the response, with their defaults. */
+/* Allocates the elements of a message array in the call's arena, initialized with defaults. */
 #define KAFKA_ARRAY(call, array, element, number) \
   ((array).count = (int32_t)(number),             \
    (array).items = message_allocate(&(call)->arena, &element##_layout, (int32_t)(number)))
 
-/* Where a config's value comes from, as clients are told. */
+/* ConfigSource values of DescribeConfigs. */
 enum kafka_config_source {
   KAFKA_SOURCE_TOPIC = 1,
   KAFKA_SOURCE_BROKER = 4,
@@ -86,9 +86,9 @@ enum kafka_config_source {
   KAFKA_SOURCE_GROUP = 8,
 };
 
-/* Text that PostgreSQL can keep: UTF-8 without NUL. Nothing is fine too. */
+/* Whether PostgreSQL can store the text: UTF-8 without NUL. Null and empty slices pass. */
 bool kafka_text_is_storable(struct slice text);
-/* The same for names, which have at most 1,000 bytes. */
+/* Like kafka_text_is_storable(), but limited to 1,000 bytes. Used for names. */
 bool kafka_text_is_valid(struct slice text);
 
 extern const struct protocol kafka_protocol;

@@ -1,4 +1,4 @@
-/* Logins of Kafka's clients by SASL. */
+/* SASL authentication of Kafka clients. */
 #ifndef PGCURSUS_PROTOCOL_KAFKA_LOGIN_H
 #define PGCURSUS_PROTOCOL_KAFKA_LOGIN_H
 
@@ -6,11 +6,11 @@
 
 struct kafka_client;
 
-/* After the oldest handshake a login's messages come bare: each behind its length, without a
- * header, and so do the answers. */
+/* After SaslHandshake v0, SASL messages in both directions are only length-prefixed, without a
+ * Kafka header. */
 bool kafka_login_is_bare(const struct kafka_client *client);
 
-/* The connection is gone. */
+/* Releases the connection's SASL state. */
 void kafka_login_end(struct kafka_client *client);
 
 #endif

@@ -2,7 +2,7 @@
 
 #include "protocol/kafka/kafka.h"
 
-/* Kafka's operations, by their numbers. */
+/* Bit positions are Kafka's AclOperation codes. */
 enum operation {
   CAN_READ = 1 << 3,
   CAN_WRITE = 1 << 4,

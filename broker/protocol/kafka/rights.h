@@ -1,4 +1,4 @@
-/* What a client may do, by the permissions of its user and the policy of each topic. */
+/* Authorization of Kafka requests, by user permissions, ACLs and topic policies. */
 #ifndef PGCURSUS_PROTOCOL_KAFKA_RIGHTS_H
 #define PGCURSUS_PROTOCOL_KAFKA_RIGHTS_H
 
@@ -29,7 +29,7 @@ static inline bool kafka_may_use_transaction(const struct kafka_call *call, stru
          access_allows_use(&call->request, ACL_TRANSACTIONAL_ID, id, operation);
 }
 
-/* As Kafka's clients want it: a bit for each operation that is allowed. */
+/* The authorized_operations bit fields (KIP-430). */
 int32_t kafka_topic_operations(const struct kafka_call *call, const struct topic *topic);
 int32_t kafka_group_operations(const struct kafka_call *call);
 int32_t kafka_cluster_operations(const struct kafka_call *call);

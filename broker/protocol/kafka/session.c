@@ -1,6 +1,6 @@
-/* From bytes to requests and back. A request is a length and that many bytes, which begin with a
- * header; an answer likewise. Whatever is not well-formed closes the connection: the protocol has
- * no other answer to it. */
+/* Framing and dispatch of Kafka requests. Each request and response is a 32-bit length followed by
+ * a header and a body. A malformed request closes the connection, since the protocol has no error
+ * response for it. */
 #include "auth/users.h"
 #include "base/metrics.h"
 #include "base/report.h"
@@ -13,15 +13,15 @@
 #include "protocol/kafka/login.h"
 #include "server/access.h"
 
-/* The length, the API and its version: enough to know what is coming. */
+/* The request prefix: length, API key and API version. */
 #define FIRST_BYTES 8u
-/* ... and the correlation id and the length of a client id. */
+/* The shortest header: API key, API version, correlation ID and client ID length. */
 #define LEAST_LENGTH 10u
 #define MOST_LENGTH 104857600u
-/* Only records need more than this. It bounds the arrays that a request may ask room for. */
+/* Limit for all APIs except Produce. It bounds the memory needed for decoded arrays. */
 #define MOST_LENGTH_WITHOUT_RECORDS (8u << 20)
 
-/* Nor does anybody who has not logged in. */
+/* Limit before authentication. */
 #define MOST_LENGTH_OF_STRANGERS (64u << 10)
 
 #define PRODUCE 0
@@ -29,16 +29,16 @@
 #define API_VERSIONS 18
 #define SASL_AUTHENTICATE 36
 
-/* The length alone may be wrong already. */
+/* Validates the length as soon as its four bytes have arrived. */
 static const char *kafka_check_length(struct slice input) {
   struct cursor first = cursor_over(input);
   uint32_t length = cursor_u32(&first);
   bool is_possible = first.failed || (length >= LEAST_LENGTH && length <= MOST_LENGTH);
-  return is_possible ? NULL : "a request of an impossible length";
+  return is_possible ? NULL : "invalid request length";
 }
 
-/* Whoever must log in may only do so, and ask for the versions before. Who has lost his user comes
- * again: a connection has one login. */
+/* An unauthenticated client may send only ApiVersions and SASL requests. A connection authenticates
+ * once, so a client whose user was removed has to reconnect. */
 static bool kafka_is_stranger(const struct kafka_client *client) {
   return (client->principal == NULL || client->has_lost_user) &&
          users_must_log_in(client->front_end->users);
@@ -50,32 +50,32 @@ static const char *kafka_look_at_header(struct kafka_client *client) {
   client->api_key = (int16_t)cursor_u16(&first);
   client->api_version = (int16_t)cursor_u16(&first);
   client->api = kafka_find_api(client->api_key);
-  if (client->api == NULL) return "a request that is not served";
-  /* A client that is newer than this broker is told which versions there are. */
+  if (client->api == NULL) return "unsupported API key";
+  /* ApiVersions responds to an unsupported version with the supported range. */
   if (!kafka_api_has_version(client->api, client->api_version) && client->api_key != API_VERSIONS) {
-    return "a version of a request that is not served";
+    return "unsupported API version";
   }
   if (length > MOST_LENGTH_WITHOUT_RECORDS && client->api_key != PRODUCE) {
-    return "a request that is too long";
+    return "request is too large";
   }
   if (length > MOST_LENGTH_OF_STRANGERS && kafka_is_stranger(client)) {
-    return "a request that is too long before the login";
+    return "request is too large for an unauthenticated connection";
   }
   client->length = length - (FIRST_BYTES - 4);
   return NULL;
 }
 
-/* A length, and then a message of the login. */
+/* Reads the length of a SASL message without a Kafka header. */
 static const char *kafka_look_at_message(struct kafka_client *client) {
   struct cursor first = cursor_over(connection_input(client->connection));
   client->length = cursor_u32(&first);
   client->api = kafka_find_api(SASL_AUTHENTICATE);
   client->api_version = 0;
-  return client->length > MOST_LENGTH_OF_STRANGERS ? "a message of a login that is too long" : NULL;
+  return client->length > MOST_LENGTH_OF_STRANGERS ? "SASL message is too large" : NULL;
 }
 
-/* The first bytes are taken off the input, so that the rest lies alone in its block and is handed
- * over without a copy. */
+/* Consumes the prefix, so that the rest of the request is alone in its input block and can be taken
+ * without copying. */
 static void kafka_look(struct client *base, struct next_request *next) {
   struct kafka_client *client = (struct kafka_client *)base;
   if (client->api == NULL) {
@@ -88,21 +88,21 @@ static void kafka_look(struct client *base, struct next_request *next) {
       next->error = is_bare ? kafka_look_at_message(client) : kafka_look_at_header(client);
     }
     if (next->error) {
-      report_event(REPORT_INFO, "a Kafka client is refused", "peer", client_peer(base), "reason",
+      report_event(REPORT_INFO, "Kafka client rejected", "peer", client_peer(base), "reason",
                    next->error, "api", client->api ? client->api->name : NULL, NULL);
       return;
     }
     connection_consume(client->connection, next->length);
   }
   next->length = client->length;
-  next->memory = 2 * (size_t)client->length; /* as it arrives, and as it is stored or decoded */
+  next->memory = 2 * (size_t)client->length; /* raw plus decoded or stored form */
   next->order = client->api->order;
   next->is_known = true;
 }
 
-/* ------------------------------------------------------------------ the body */
+/* ------------------------------------------------------------------ requests */
 
-/* Reads the rest of the header and the body. Records are only looked for, so this takes no time. */
+/* Decodes the rest of the header and the body. Record batches are not parsed, so this is fast. */
 static const char *kafka_read(struct kafka_call *call) {
   struct cursor cursor = cursor_over(buffer_slice(&call->bytes));
   call->correlation_id = (int32_t)cursor_u32(&cursor);
@@ -111,11 +111,11 @@ static const char *kafka_read(struct kafka_call *call) {
   bool is_known = kafka_api_has_version(call->api, call->version);
   void *body = message_allocate(&call->arena, call->api->request, 1);
   call->body = body;
-  if (cursor.failed) return "a request's header is cut short";
+  if (cursor.failed) return "truncated request header";
   if (!is_known) return NULL;
   if (message_is_flexible(call->api->request, call->version)) message_skip_tags(&cursor);
   if (!message_decode(call->api->request, call->version, &cursor, &call->arena, body)) {
-    return "a request's body is malformed";
+    return "malformed request body";
   }
   return NULL;
 }
@@ -127,16 +127,16 @@ static void kafka_read_message(struct kafka_call *call) {
   call->body = body;
 }
 
-/* Why a request must not be served, or NULL. */
+/* Returns the reason to reject the request, or NULL. */
 static const char *kafka_refuse(const struct kafka_call *call) {
   int16_t key = call->api->key;
   if (key == API_VERSIONS) return NULL;
   if (nodes_own_number(call->front_end->nodes) == 0 || !access_is_known(call->front_end)) {
-    return "this node does not know its cluster yet";
+    return "broker has not loaded the cluster state yet";
   }
   bool is_login = key == SASL_HANDSHAKE || key == SASL_AUTHENTICATE;
   return !is_login && kafka_is_stranger((const struct kafka_client *)call->client)
-             ? "a request before the login"
+             ? "request before authentication"
              : NULL;
 }
 
@@ -166,7 +166,7 @@ static void kafka_begin(struct client *base) {
   call->api->handle(call);
 }
 
-/* ------------------------------------------------------------------ answers */
+/* ------------------------------------------------------------------ responses */
 
 static void kafka_count(struct kafka_call *call) {
   static struct request_kind kinds[128];
@@ -175,8 +175,8 @@ static void kafka_count(struct kafka_call *call) {
   request_count(&call->request, kind);
 }
 
-/* By the classes of errors that all protocols are counted by; NULL: it went as it should. A client
- * is told some errors to take the next step. */
+/* Returns the outcome label for request metrics, or NULL for success. Errors that are part of the
+ * normal protocol flow count as success. */
 static const char *kafka_outcome(enum kafka_error error) {
   switch (error) {
     case KAFKA_NONE:
@@ -208,7 +208,8 @@ void kafka_answer(struct kafka_call *call) {
   int version = kafka_api_has_version(call->api, call->version) ? call->version : 0;
   buffer_append_u32(out, 0); /* the length, set below */
   buffer_append_u32(out, (uint32_t)call->correlation_id);
-  /* Whoever asks for the versions does not know yet which kind of header to expect. */
+  /* ApiVersions always uses header v0, because the client does not know the broker's versions
+   * yet. */
   if (message_is_flexible(layout, version) && call->api->key != API_VERSIONS) {
     buffer_append_u8(out, 0);
   }
@@ -238,7 +239,7 @@ bool kafka_text_is_valid(struct slice text) {
   return text.length <= 1000 && kafka_text_is_storable(text);
 }
 
-/* ------------------------------------------------------------------ the protocol */
+/* ------------------------------------------------------------------ protocol interface */
 
 static void kafka_free_request(struct request *request) {
   struct kafka_call *call = (struct kafka_call *)request;

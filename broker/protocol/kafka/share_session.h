@@ -1,5 +1,5 @@
-/* What a member of a share group reads over one connection, so that each request only says what has
- * changed. A client that has lost its session is told so, and names everything again. */
+/* Share sessions (KIP-932): the partitions that a member fetches on one connection, so that
+ * requests list only changes. After SHARE_SESSION_NOT_FOUND the client opens a new session. */
 #ifndef PGCURSUS_PROTOCOL_KAFKA_SHARE_SESSION_H
 #define PGCURSUS_PROTOCOL_KAFKA_SHARE_SESSION_H
 
@@ -9,7 +9,7 @@
 #include "base/slice.h"
 #include "protocol/kafka/wire/error.h"
 
-/* Epochs of requests that begin a session, and that end one. */
+/* The epochs that open and close a session. */
 #define SHARE_SESSION_BEGINS 0
 #define SHARE_SESSION_ENDS (-1)
 
@@ -25,22 +25,22 @@ int share_place_compare(const void *a, const void *b);
 struct share_session {
   char *group, *member;
   int32_t next_epoch;
-  struct share_place *places; /* in order, none twice */
+  struct share_place *places; /* sorted, without duplicates */
   unsigned place_count;
 };
 
-/* Takes a request's epoch. Where it begins a session, the one before is dropped. */
+/* Validates a request's epoch and advances the session. Epoch 0 replaces any existing session. */
 enum kafka_error share_session_advance(struct share_session **session, struct slice group,
                                        struct slice member, int32_t epoch)
     __attribute__((warn_unused_result));
 
-/* Adds places, then removes others. Both arrays are put in order. Refuses, and changes nothing,
- * where there would be too many. */
+/* Adds `added`, then removes `removed`. Sorts both arrays in place. If the result would exceed the
+ * partition limit, returns an error and leaves the session unchanged. */
 enum kafka_error share_session_change(struct share_session *session, struct share_place *added,
                                       unsigned added_count, struct share_place *removed,
                                       unsigned removed_count) __attribute__((warn_unused_result));
 
-/* NULL is none. */
+/* Accepts NULL. */
 void share_session_free(struct share_session *session);
 
 #endif

@@ -14,10 +14,10 @@ enum kafka_error kafka_topic_failure(struct kafka_call *call, const struct contr
   if (said.data) *reason = (const char *)said.data;
   switch (refusal.code) {
     case DB_ERROR_TOPIC_EXISTS:
-      *reason = "the topic exists";
+      *reason = "topic already exists";
       return KAFKA_TOPIC_ALREADY_EXISTS;
     case DB_ERROR_TOPIC_NOT_FOUND:
-      *reason = "no such topic";
+      *reason = "topic does not exist";
       return KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
     case DB_ERROR_TOPIC_REFUSED:
       return KAFKA_INVALID_PARTITIONS;
@@ -29,6 +29,13 @@ enum kafka_error kafka_topic_failure(struct kafka_call *call, const struct contr
     default:
       return KAFKA_UNKNOWN_SERVER_ERROR;
   }
+}
+
+const char *kafka_invalid_topic_name(struct kafka_call *call, struct slice name) {
+  return arena_format(&call->arena,
+                      "invalid topic name \"%.*s\": expected 1 to 249 ASCII letters, digits, "
+                      "'.', '_' or '-'",
+                      SLICE_PRINT(name));
 }
 
 static int kafka_creation_error(struct request *request, const struct control_result *result) {

@@ -1,4 +1,4 @@
-/* What becomes of topics, in Kafka's errors. */
+/* Mapping of topic lookups and changes to Kafka error codes. */
 #ifndef PGCURSUS_PROTOCOL_KAFKA_TOPICS_H
 #define PGCURSUS_PROTOCOL_KAFKA_TOPICS_H
 
@@ -8,14 +8,17 @@
 struct control_result;
 struct kafka_call;
 
-/* topic_set_begin() with Kafka's errors. */
+/* Calls topic_set_begin() with Kafka's error codes. */
 void kafka_topics_begin(struct topic_set *set, struct kafka_call *call, enum topic_use use,
                         int32_t count);
 
-/* What a refusal, or a failure, of changes to topics means. `*reason` is a text for the client, in
- * the call's arena. */
+/* Maps a rejected or failed topic change to an error code. `*reason` receives a message for the
+ * client, valid for the lifetime of the call. */
 enum kafka_error kafka_topic_failure(struct kafka_call *call, const struct control_result *result,
                                      const char **reason);
+
+/* Formats the message for INVALID_TOPIC in the call's arena. */
+const char *kafka_invalid_topic_name(struct kafka_call *call, struct slice name);
 
 /* Compares the current_leader_epoch of a request, which is negative when the client names none,
  * with the partition's leader epoch (KIP-320). */

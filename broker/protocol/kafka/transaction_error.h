@@ -1,4 +1,4 @@
-/* What SQL says of transactions, as Kafka's errors. */
+/* Mapping of transaction coordinator results to Kafka error codes. */
 #ifndef PGCURSUS_PROTOCOL_KAFKA_TRANSACTION_ERROR_H
 #define PGCURSUS_PROTOCOL_KAFKA_TRANSACTION_ERROR_H
 
@@ -7,7 +7,7 @@
 
 struct kafka_call;
 
-/* The answer to a statement of log/transactions.h. */
+/* Maps the result of a statement from log/transactions.h. */
 enum kafka_error kafka_transaction_error(const struct kafka_call *call,
                                          const struct control_result *result);
 

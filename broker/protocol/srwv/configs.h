@@ -1,4 +1,4 @@
-/* Configs of topics as clients set them. */
+/* Validation and encoding of the topic configs in a request. */
 #ifndef PGCURSUS_PROTOCOL_SRWV_CONFIGS_H
 #define PGCURSUS_PROTOCOL_SRWV_CONFIGS_H
 
@@ -9,18 +9,18 @@
 
 struct srwv_call;
 
-/* A zeroed struct, then each config that the client gives, then the end. */
+/* Zero-initialize, call srwv_configs_add() for each config, then srwv_configs_end(). */
 struct srwv_configs {
   struct buffer column_members, other_members;
-  const char *error;            /* about the first invalid config; in the call's arena */
-  bool is_unreplicated;         /* records are to be stored in a way that there is not */
-  struct slice columns, others; /* afterwards: the JSON objects of topic/topic_configs.h */
+  const char *error;            /* for the first invalid config; in the call's arena */
+  bool is_unreplicated;         /* an unsupported storage.mode was requested */
+  struct slice columns, others; /* output: JSON objects for topic/topic_configs.h */
 };
 
 void srwv_configs_add(struct srwv_call *call, struct srwv_configs *configs, struct slice name,
                       struct slice value);
 
-/* False, and answered: one of them cannot be. */
+/* Responds with an error and returns false if a config is invalid. */
 bool srwv_configs_end(struct srwv_call *call, struct srwv_configs *configs)
     __attribute__((warn_unused_result));
 

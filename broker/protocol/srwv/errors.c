@@ -1,4 +1,4 @@
-/* What the core refuses, in the errors of this protocol. */
+/* Mapping of core errors to SRWV error codes (SRWV specification, section 5). */
 #include <string.h>
 
 #include "db/control.h"
@@ -49,7 +49,7 @@ enum srwv_error srwv_error_while_away(const struct srwv_call *call) {
                                                  : SRWV_UNKNOWN_ERROR;
 }
 
-/* The refusal's own reason; else its word and what it is about: "topic exists: orders". */
+/* Returns the error's "reason" field, or else its code and first field: "topic exists: orders". */
 static const char *srwv_describe(struct srwv_call *call, const char *word,
                                  const struct db_error *refusal) {
   struct slice reason = db_error_field(refusal, "reason");

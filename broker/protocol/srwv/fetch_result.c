@@ -27,9 +27,9 @@ struct srwv_gathered srwv_append_gathered(const struct fetcher_source *source, s
 
 int64_t srwv_high_watermark(const struct fetcher_source *source) {
   int64_t end = source->end_offset > source->known_end ? source->end_offset : source->known_end;
-  /* An open transaction held something back when PostgreSQL was asked last. */
+  /* The last query found an open transaction. */
   if (source->stable_offset < source->end_offset) end = source->stable_offset;
-  /* Records came from the cache, which does not say how far the log goes. */
+  /* Records from the tail cache do not update the end offset. */
   bool was_read = source->visible.records > 0 || end == 0;
   return was_read && end < source->next_offset ? source->next_offset : end;
 }

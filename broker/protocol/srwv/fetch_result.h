@@ -1,4 +1,4 @@
-/* Puts what a follower has gathered into answers and pushes. */
+/* Encoding of fetch results for responses and push frames. */
 #ifndef PGCURSUS_PROTOCOL_SRWV_FETCH_RESULT_H
 #define PGCURSUS_PROTOCOL_SRWV_FETCH_RESULT_H
 
@@ -11,18 +11,18 @@
 
 struct srwv_gathered {
   uint32_t count;
-  int64_t last_offset; /* of these */
-  int64_t rest_offset; /* of the first record for which there was no room; -1: there was for all */
+  int64_t last_offset; /* of the last record appended */
+  int64_t rest_offset; /* first record that did not fit, or -1 */
 };
 
-/* Appends the number of a source's records, and the records: as many as fit into `max_bytes`, but
- * one at least. */
+/* Appends a record count and as many of the source's records as fit in `max_bytes`. The first
+ * record is appended regardless of its size. */
 struct srwv_gathered srwv_append_gathered(const struct fetcher_source *source, size_t max_bytes,
                                           void (*append)(const struct log_record *record,
                                                          int64_t appended_ms, struct buffer *out),
                                           struct buffer *out);
 
-/* The end as a reader of decided records may see it. */
+/* Returns the high watermark reported to SRWV clients, which is the last stable offset. */
 int64_t srwv_high_watermark(const struct fetcher_source *source);
 
 #endif

@@ -1,4 +1,4 @@
-/* What requests about groups have in common. */
+/* Helpers shared by the group handlers. */
 #ifndef PGCURSUS_PROTOCOL_SRWV_GROUPS_H
 #define PGCURSUS_PROTOCOL_SRWV_GROUPS_H
 
@@ -8,23 +8,23 @@
 #include "protocol/srwv/srwv.h"
 #include "server/access.h"
 
-/* Whose layout the members' bytes have. */
+/* Identifies the encoding of member metadata and assignments. */
 #define SRWV_MEMBER_FORMAT "srwv"
 
-/* False, and answered: nothing can have such a name, or the client may not use the group. */
+/* Validates the names and authorizes use of the group. On failure, responds and returns false. */
 bool srwv_check_group(struct srwv_call *call, struct slice group, struct slice member)
     __attribute__((warn_unused_result));
 
-/* Who may not read what a group consumes may neither look into it nor remove it. */
+/* Authorizes describing or deleting a group, which requires read access to its topics. */
 void srwv_check_view(struct srwv_call *call, struct slice group, access_done *on_checked);
 
-/* True, and answered, when it is refused. */
+/* Responds with an error and returns true if access was not granted. */
 bool srwv_view_is_refused(struct srwv_call *call, const struct access_result *result)
     __attribute__((warn_unused_result));
 
 enum srwv_error srwv_error_of_peer(enum classic_status status);
 
-/* Answers with what became of a member's request, and nothing else. */
+/* Responds with success, or with the error for `status`. */
 void srwv_answer_peer(struct srwv_call *call, enum classic_status status);
 
 #endif

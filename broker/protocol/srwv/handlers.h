@@ -1,4 +1,4 @@
-/* The handlers behind the table of opcodes, by family. Each answers its call, now or later. */
+/* Request handlers, grouped by source file. Each completes its call, possibly asynchronously. */
 #ifndef PGCURSUS_PROTOCOL_SRWV_HANDLERS_H
 #define PGCURSUS_PROTOCOL_SRWV_HANDLERS_H
 
@@ -28,7 +28,7 @@ void srwv_handle_produce_batch(struct srwv_call *call);
 
 /* op_fetch.c */
 void srwv_handle_fetch(struct srwv_call *call);
-/* The client has gone: what it might have gone on with is given back. */
+/* Frees the cached fetchers of a closed connection. */
 void srwv_end_followers(struct srwv_client *client);
 
 /* op_subscribe.c */
@@ -36,7 +36,7 @@ void srwv_handle_subscribe(struct srwv_call *call);
 void srwv_handle_unsubscribe(struct srwv_call *call);
 void srwv_handle_stream_ack(struct srwv_call *call);
 
-/* Has a record that a subscription of the client has brought pushed again, alone, after a time. */
+/* Schedules the redelivery of one record that a subscription of the client has pushed. */
 void srwv_push_again(struct srwv_client *client, int64_t log_id, int32_t partition, int64_t offset,
                      double seconds);
 
@@ -148,7 +148,7 @@ void srwv_handle_kv_purge(struct srwv_call *call);
 
 /* op_kv_watch.c */
 void srwv_handle_kv_watch(struct srwv_call *call);
-/* Ends the client's watch with this id, if there is one. */
+/* Ends the client's watch with this ID. Returns false if there is none. */
 bool srwv_end_watch(struct srwv_client *client, struct slice id);
 
 /* op_share_groups.c */

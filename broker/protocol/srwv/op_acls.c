@@ -1,5 +1,5 @@
-/* DescribeAcls, CreateAcls and DeleteAcls: the entries of auth/acls.h, in this protocol's
- * numbers. */
+/* DescribeAcls, CreateAcls and DeleteAcls (SRWV specification, section 12). Maps the protocol's
+ * enum values to the ACL entries of auth/acls.h. */
 #include "admin/acl_entries.h"
 #include "auth/users.h"
 #include "db/control.h"
@@ -12,10 +12,9 @@ static const struct acl_numbers acl_numbers = {.any = 0,
                                                          [ACL_PART_OPERATION] = 1,
                                                          [ACL_PART_PERMISSION] = 1}};
 
-static const char *const no_logins =
-    "clients need not log in here, so that there is nobody to write entries for";
+static const char *const no_logins = "ACLs are unavailable because authentication is disabled";
 
-/* ------------------------------------------------------------------ finding */
+/* ------------------------------------------------------------------ DescribeAcls */
 
 static void acls_list(struct srwv_call *call, const struct control_result *result,
                       struct acl_change *removal) {
@@ -39,7 +38,7 @@ static void acls_list(struct srwv_call *call, const struct control_result *resul
   }
 }
 
-/* Reads the entries, and keeps what is looked for as the call's state. */
+/* Queries all entries, and stores the request's filter as the call's state. */
 static void acls_find(struct srwv_call *call,
                       void (*on_rows)(struct request *, const struct control_result *)) {
   const struct srwv_describe_acls_request *request = call->body;
@@ -55,7 +54,9 @@ static void acls_find(struct srwv_call *call,
   if (!users_must_log_in(call->front_end->users)) {
     srwv_fail(call, SRWV_SECURITY_DISABLED, "%s", no_logins);
   } else if (!acl_filter_read(filter, &acl_numbers, &wanted)) {
-    srwv_fail(call, SRWV_INVALID_ACL_FILTER, "unknown numbers in the filter");
+    srwv_fail(
+        call, SRWV_INVALID_ACL_FILTER,
+        "ACL filter has an unknown resource type, pattern type, operation or permission type");
   } else {
     call->state = filter;
     acl_entries_list(&call->request, on_rows);
@@ -120,7 +121,7 @@ static void create_on_done(struct request *request, const struct control_result 
   srwv_answer(call);
 }
 
-/* Each entry has a result of its own. */
+/* Each entry has its own result. */
 void srwv_handle_create_acls(struct srwv_call *call) {
   const struct srwv_create_acls_request *request = call->body;
   struct srwv_create_acls_response *response = call->response;

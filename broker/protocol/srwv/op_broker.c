@@ -1,4 +1,5 @@
-/* What administrators ask of one broker: its settings, and what it leaves to others to decide. */
+/* ElectLeader, DescribeBrokerConfig and AlterBrokerConfig (SRWV specification, section 13), and the
+ * unsupported plugin marketplace (section 24). */
 #include "admin/broker_settings.h"
 #include "cluster/nodes.h"
 #include "protocol/srwv/handlers.h"
@@ -36,9 +37,9 @@ void srwv_handle_elect_leader(struct srwv_call *call) {
   topic_set_find(&call->topics);
 }
 
-/* ------------------------------------------------------------------ settings */
+/* ------------------------------------------------------------------ broker configs */
 
-/* Nothing asked for means everything. */
+/* An empty key list selects all configs. */
 static bool config_is_wanted(const struct srwv_describe_broker_config_request *request,
                              const char *name) {
   int32_t i = 0;
@@ -50,7 +51,8 @@ void srwv_handle_describe_broker_config(struct srwv_call *call) {
   const struct srwv_describe_broker_config_request *request = call->body;
   struct srwv_describe_broker_config_response *response = call->response;
   if (request->broker_id != -1 && request->broker_id != nodes_own_number(call->front_end->nodes)) {
-    srwv_fail(call, SRWV_INVALID_REQUEST, "ask the broker that has this number");
+    srwv_fail(call, SRWV_INVALID_REQUEST, "configs of broker %d must be requested from that broker",
+              request->broker_id);
     return;
   }
   struct broker_setting *settings;
@@ -71,15 +73,15 @@ void srwv_handle_describe_broker_config(struct srwv_call *call) {
   srwv_answer(call);
 }
 
-/* A node that took settings from a client would be another one after its next start. */
+/* Broker configs are read-only, because a change would not survive a restart. */
 void srwv_handle_alter_broker_config(struct srwv_call *call) {
-  srwv_fail(call, SRWV_INVALID_CONFIG, "settings are in the node's configuration");
+  srwv_fail(call, SRWV_INVALID_CONFIG, "broker configs are read-only; they are set at startup");
 }
 
-/* ------------------------------------------------------------------ the marketplace */
+/* ------------------------------------------------------------------ plugin marketplace */
 
-/* An empty catalogue would be a lie that somebody finds out late. */
+/* An error is clearer than an empty catalogue, which would suggest that plugins are supported. */
 void srwv_handle_plugins(struct srwv_call *call) {
   srwv_fail(call, SRWV_PLUGIN_MANAGER_DISABLED,
-            "this broker loads no plugins; extend it with SQL functions");
+            "plugins are not supported; extend the broker with SQL functions");
 }

@@ -1,5 +1,5 @@
-/* GetMetadata, FindCoordinator and the cluster's own opcodes: where things are. A broker has the
- * number that it has for Kafka's clients. */
+/* GetMetadata, FindCoordinator, GetClusterInfo, ListBrokers and partition reassignments (SRWV
+ * specification, sections 7.1, 8 and 9). Broker IDs are the same as in the Kafka protocol. */
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
 #include "server/brokers.h"
@@ -20,7 +20,7 @@ static void metadata_describe(struct srwv_call *call, const struct broker_list *
   }
 }
 
-/* Where nobody has named a topic, those that the client may not see are left out. */
+/* When all topics are requested, unauthorized topics are omitted. */
 static void metadata_answer(struct request *base) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_get_metadata_request *request = call->body;

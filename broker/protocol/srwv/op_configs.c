@@ -1,4 +1,5 @@
-/* AlterConfig and DescribeConfig. Names that nobody knows are kept and shown, without effect. */
+/* AlterConfig and DescribeConfig (SRWV specification, section 9). Unrecognized configs are stored
+ * and returned, but have no effect. */
 #include "base/text.h"
 #include "coordinator/classic_group.h"
 #include "db/array.h"
@@ -42,7 +43,7 @@ bool srwv_configs_end(struct srwv_call *call, struct srwv_configs *configs) {
   if (configs->error) {
     srwv_fail(call, SRWV_INVALID_CONFIG, "%s", configs->error);
   } else if (configs->is_unreplicated) {
-    srwv_fail(call, SRWV_INVALID_REQUEST, "storage.mode is always replicated here");
+    srwv_fail(call, SRWV_INVALID_REQUEST, "unsupported storage.mode: expected replicated");
   }
   return !configs->error && !configs->is_unreplicated;
 }

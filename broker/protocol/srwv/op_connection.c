@@ -1,4 +1,4 @@
-/* Ping and Authenticate. */
+/* Ping and Authenticate (SRWV specification, sections 7.1 and 25.1). */
 #include "base/clock.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
@@ -20,18 +20,19 @@ static void authenticate_on_done(struct request *request, const struct access_re
       srwv_answer(call);
       break;
     case ACCESS_LOGIN_FAILED:
-      srwv_fail(call, SRWV_AUTHENTICATION_FAILED, "the login is refused");
+      srwv_fail(call, SRWV_AUTHENTICATION_FAILED,
+                "authentication failed: invalid user name or password");
       break;
     case ACCESS_LOGIN_TIMED_OUT:
-      srwv_fail(call, SRWV_TIMEOUT, "too many are logging in");
+      srwv_fail(call, SRWV_TIMEOUT, "authentication timed out: too many concurrent logins");
       break;
     default:
       call->outcome = "availability";
-      srwv_fail(call, SRWV_UNKNOWN_ERROR, "the users are not known yet");
+      srwv_fail(call, SRWV_UNKNOWN_ERROR, "users have not been loaded yet");
   }
 }
 
-/* Who is refused keeps the principal that it had. */
+/* After a failed attempt the connection keeps its previous principal. */
 void srwv_handle_authenticate(struct srwv_call *call) {
   const struct srwv_authenticate_request *request = call->body;
   access_login(&call->request, request->principal, request->token, authenticate_on_done);

@@ -1,6 +1,6 @@
-/* Cross-topic transactions. What a client writes in one waits in PostgreSQL (sql/functions/cross),
- * and its commit puts all of it into the log at once. So nothing depends on a node: another one may
- * go on, and is told by a commit that is sent again what became of the first. */
+/* Cross-topic transactions (SRWV specification, section 23). Writes are buffered in PostgreSQL, and
+ * the commit appends them to the log atomically. Brokers hold no state, so a transaction can
+ * continue on another broker, and a retried commit returns the original outcome. */
 #include <ctype.h>
 
 #include "coordinator/classic_group.h"
@@ -17,7 +17,7 @@
 static CONTROL_STATEMENT(cross_begin, .sql = "SELECT pgcursus.begin_cross_transaction($1, $2)",
                          .types = {DB_TEXT, DB_INT8}, .isolation = CONTROL_READ_COMMITTED);
 
-/* Writes of one client share a database transaction when they come fast, in their order. */
+/* Pipelined writes are batched into one database transaction, in order. */
 static CONTROL_STATEMENT(cross_lock, .sql = "SELECT pgcursus.lock_changes($1, $2, $3)",
                          .types = {DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY},
                          .isolation = CONTROL_READ_COMMITTED);
@@ -53,7 +53,7 @@ static CONTROL_STATEMENT(cross_abort, .sql = "SELECT pgcursus.abort_cross_transa
                          .types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
                          .is_repeatable = true);
 
-/* What the first column of an answer means for whoever writes or commits. */
+/* Maps the transaction state in column 0 to an error, unless it is `expected`. */
 static enum srwv_error cross_error(const PGresult *rows, const char *expected) {
   struct slice state = db_get_bytes(rows, 0, 0);
   if (PQgetisnull(rows, 0, 0)) return SRWV_CROSS_TOPIC_TXN_NOT_FOUND;
@@ -91,7 +91,8 @@ void srwv_handle_cross_topic_txn_begin(struct srwv_call *call) {
                   DB_VALUES(db_text(request->producer_id), db_number(timeout_s * 1000)),
                   begin_on_done);
   } else {
-    srwv_fail(call, SRWV_INVALID_REQUEST, "the producer's name is too long, or no text");
+    srwv_fail(call, SRWV_INVALID_REQUEST,
+              "invalid producer ID: expected at most 1000 bytes of UTF-8");
   }
 }
 
@@ -109,7 +110,7 @@ static void write_on_done(struct request *request, const struct control_result *
   srwv_answer(call);
 }
 
-/* All writes together may have as many bytes as one could have alone. */
+/* The total size of a transaction's writes is limited to one frame payload. */
 static void write_on_topic(struct srwv_call *call, struct topic *topic) {
   const struct srwv_cross_topic_txn_add_write_request *request = call->body;
   const char *reason;
@@ -133,7 +134,7 @@ void srwv_handle_cross_topic_txn_add_write(struct srwv_call *call) {
   if (cross_id_is_possible(request->transaction_id)) {
     srwv_find_partition(call, request->topic, request->partition, USE_WRITE, true, write_on_topic);
   } else {
-    srwv_fail(call, SRWV_CROSS_TOPIC_TXN_NOT_FOUND, "there is no such transaction");
+    srwv_fail(call, SRWV_CROSS_TOPIC_TXN_NOT_FOUND, "transaction does not exist");
   }
 }
 
@@ -154,9 +155,9 @@ static void commit_fail_with(struct srwv_call *call, const struct control_result
 static const char *commit_describe(enum srwv_error error) {
   switch (error) {
     case SRWV_CROSS_TOPIC_TXN_NOT_FOUND:
-      return "there is no such transaction";
+      return "transaction does not exist";
     case SRWV_CROSS_TOPIC_TXN_TIMED_OUT:
-      return "the transaction has taken too long";
+      return "transaction timed out";
     default:
       return "the transaction was aborted";
   }
@@ -188,8 +189,7 @@ static void commit_on_done(struct request *request, const struct control_result 
   srwv_answer(call);
 }
 
-/* The client may have lost the right to write since. That ends the transaction; PostgreSQL being
- * away does not. */
+/* Rechecks write access. Losing it aborts the transaction; a database outage does not. */
 static void commit_on_topics(struct request *base) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_cross_topic_txn_commit_request *request = call->body;
@@ -197,11 +197,12 @@ static void commit_on_topics(struct request *base) {
   for (unsigned i = 0; i < call->topics.count; i++) {
     const struct topic_set_item *topic = &call->topics.items[i];
     if (topic->error == call->topics.error_if_unavailable) {
-      commit_fail(call, (enum srwv_error)topic->error, "the topics cannot be looked for now");
+      commit_fail(call, (enum srwv_error)topic->error,
+                  "could not look up the transaction's topics");
       return;
     }
     if (topic->error == SRWV_AUTHORIZATION_FAILED) {
-      refusal = arena_format(&call->arena, "the client may not write to topic %.*s",
+      refusal = arena_format(&call->arena, "permission denied to write to topic \"%.*s\"",
                              SLICE_PRINT(topic->name));
     }
   }
@@ -247,7 +248,7 @@ static void abort_on_done(struct request *request, const struct control_result *
   }
 }
 
-/* What there is not, and what has ended, needs no abort. */
+/* Aborting an unknown or finished transaction succeeds. */
 void srwv_handle_cross_topic_txn_abort(struct srwv_call *call) {
   const struct srwv_cross_topic_txn_abort_request *request = call->body;
   if (cross_id_is_possible(request->transaction_id)) {

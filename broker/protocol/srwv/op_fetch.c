@@ -1,9 +1,8 @@
-/* Fetch: records from an offset on, or a wait for them. Aborted records and those of open
- * transactions are never seen.
+/* Fetch (SRWV specification, section 7.3): a long poll on one partition, with read_committed
+ * isolation.
  *
- * An idle consumer asks for the same offset again and again. So the follower that served a request
- * stays with the connection: while nothing was announced it knows that there is nothing to read,
- * and asks PostgreSQL nothing. */
+ * An idle consumer repeats the same request, so the fetcher is cached in the connection. Until a
+ * notification arrives, it knows that there are no new records and does not query PostgreSQL. */
 #include <stdlib.h>
 #include <utlist.h>
 
@@ -17,16 +16,16 @@
 #define DEFAULT_BYTES (1 << 20)
 #define MOST_BYTES (16 << 20)
 
-/* That a connection keeps, the latest. */
+/* Cached fetchers per connection. The least recently used one is evicted. */
 #define MOST_FOLLOWERS 64u
 
 struct srwv_follower {
   struct fetcher; /* first */
   struct fetcher_source source;
   struct srwv_call *call;
-  int64_t from_offset;          /* nothing can be seen from here to where the source stands */
-  int64_t end;                  /* of the partition, when the answer began */
-  struct fetcher_position rest; /* what did not go into the answer */
+  int64_t from_offset;          /* no visible records from here to source.next_offset */
+  int64_t end;                  /* high watermark when the response was started */
+  struct fetcher_position rest; /* first record not in the response */
   struct srwv_follower *prev, *next;
 };
 
@@ -41,7 +40,7 @@ void srwv_end_followers(struct srwv_client *client) {
   client->followers = NULL;
 }
 
-/* One that has watched the partition stays, unless it has failed. */
+/* Caches the fetcher if it has waited for notifications and neither failed nor was cancelled. */
 static void follower_keep(struct srwv_follower *follower) {
   struct srwv_client *client = srwv_client_of(follower->call);
   unsigned count;
@@ -60,7 +59,7 @@ static void follower_keep(struct srwv_follower *follower) {
   DL_APPEND(client->followers, follower);
 }
 
-/* Takes the one that can go on from there, if there is one. */
+/* Removes the partition's fetcher from the cache, and returns it if it can resume at `offset`. */
 static struct srwv_follower *follower_take(struct srwv_client *client, const struct topic *topic,
                                            int32_t partition, int64_t offset) {
   struct srwv_follower *follower;
@@ -75,38 +74,39 @@ static struct srwv_follower *follower_take(struct srwv_client *client, const str
   return NULL;
 }
 
-/* ------------------------------------------------------------------ the answer */
+/* ------------------------------------------------------------------ response */
 
 static void fetch_fail(struct srwv_call *call, const struct srwv_follower *follower) {
   const char *name = follower->source.topic->name;
   switch (follower->source.status) {
     case FETCHER_TOPIC_GONE:
-      srwv_fail(call, SRWV_TOPIC_NOT_FOUND, "topic %s is gone", name);
+      srwv_fail(call, SRWV_TOPIC_NOT_FOUND, "topic \"%s\" was deleted", name);
       break;
     case FETCHER_DENIED:
-      srwv_fail(call, SRWV_AUTHORIZATION_FAILED, "the client may not read topic %s any more", name);
+      srwv_fail(call, SRWV_AUTHORIZATION_FAILED, "permission denied to read topic \"%s\"", name);
       break;
     case FETCHER_TIMED_OUT:
-      srwv_fail(call, SRWV_TIMEOUT, "topic %s could not be read in time", name);
+      srwv_fail(call, SRWV_TIMEOUT, "timed out reading topic \"%s\"", name);
       break;
     case FETCHER_UNAVAILABLE:
       call->outcome = "availability";
-      srwv_fail(call, SRWV_UNKNOWN_ERROR, "topic %s cannot be read now", name);
+      srwv_fail(call, SRWV_UNKNOWN_ERROR, "topic \"%s\" is temporarily unavailable", name);
       break;
     default:
-      srwv_fail(call, SRWV_UNKNOWN_ERROR, "topic %s cannot be read: %s", name, follower->reason);
+      srwv_fail(call, SRWV_UNKNOWN_ERROR, "could not read topic \"%s\": %s", name,
+                follower->reason);
   }
 }
 
-/* Who gets nothing and sees the end ahead takes it that records were removed, and skips what has
- * just come. */
+/* An empty response must not report a high watermark beyond the fetch offset: the client would
+ * assume that records were deleted, and skip those that have just arrived. */
 static void fetch_build(struct srwv_call *call, struct buffer *out) {
   const struct srwv_fetch_request *request = call->body;
   struct srwv_follower *follower = call->state;
   const struct fetcher_source *source = &follower->source;
   int64_t end = follower->end;
   if (source->visible.records == 0 && end > request->offset) end = request->offset;
-  buffer_reserve(out, source->visible.bytes); /* about what it takes, so that nothing is moved */
+  buffer_reserve(out, source->visible.bytes); /* an estimate, to avoid reallocation */
   buffer_append_u64(out, (uint64_t)end);
   const struct srwv_gathered gathered =
       srwv_append_gathered(source, follower->max_bytes, srwv_record_append, out);
@@ -134,7 +134,7 @@ static void fetch_on_ready(struct fetcher *fetcher) {
   }
 }
 
-/* ------------------------------------------------------------------ the request */
+/* ------------------------------------------------------------------ request */
 
 static void fetch_on_cancel(struct request *request) {
   fetcher_stop_waiting(((struct srwv_call *)request)->state);
@@ -160,12 +160,12 @@ static void fetch_on_topic(struct srwv_call *call, struct topic *topic) {
   const struct srwv_fetch_request *request = call->body;
   struct srwv_client *client = srwv_client_of(call);
   if (request->offset < 0) {
-    srwv_fail(call, SRWV_INVALID_OFFSET, "an offset is 0 or more, not %lld",
+    srwv_fail(call, SRWV_INVALID_OFFSET, "invalid offset %lld: must not be negative",
               (long long)request->offset);
     return;
   }
-  if (client == NULL) { /* nobody waits any more */
-    srwv_fail(call, SRWV_UNKNOWN_ERROR, "the client has gone");
+  if (client == NULL) { /* the client has disconnected */
+    srwv_fail(call, SRWV_UNKNOWN_ERROR, "client disconnected");
     return;
   }
   struct srwv_follower *follower =
@@ -176,7 +176,7 @@ static void fetch_on_topic(struct srwv_call *call, struct topic *topic) {
   follower->max_bytes = request->max_bytes <= 0           ? DEFAULT_BYTES
                         : request->max_bytes > MOST_BYTES ? MOST_BYTES
                                                           : (size_t)request->max_bytes;
-  /* The wait is the client's; the time for questions to PostgreSQL begins behind it. */
+  /* The request timeout starts after the client's max_wait_ms. */
   int64_t wait_us = request->max_wait_ms > 0 ? (int64_t)request->max_wait_ms * 1000 : 0;
   follower->until_us = wait_us ? clock_monotonic_us() + wait_us : 0;
   call->deadline_us += wait_us;

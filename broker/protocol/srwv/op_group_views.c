@@ -1,5 +1,5 @@
-/* ListGroups, DescribeGroup, DeleteGroup and how far groups are behind. Groups of every protocol
- * are shown. */
+/* ListGroups, DescribeGroup, DeleteGroup, GetGroupLag and GetLagSummary (SRWV specification,
+ * section 8). They cover the groups of all protocols. */
 #include <string.h>
 
 #include "coordinator/classic_group.h"
@@ -9,7 +9,7 @@
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
 
-/* A group that has more records to read is counted as far behind. */
+/* Threshold for groups_with_high_lag, in records. */
 #define HIGH_LAG 1000
 
 static CONTROL_STATEMENT(group_positions,
@@ -47,9 +47,10 @@ void srwv_check_view(struct srwv_call *call, struct slice group, access_done *on
 bool srwv_view_is_refused(struct srwv_call *call, const struct access_result *result) {
   if (result->outcome == ACCESS_GRANTED) return false;
   if (result->outcome == ACCESS_UNDECIDED) {
-    srwv_fail(call, SRWV_COORDINATOR_NOT_AVAILABLE, "it cannot be told now who may do it");
+    srwv_fail(call, SRWV_COORDINATOR_NOT_AVAILABLE, "authorization is temporarily unavailable");
   } else {
-    srwv_fail(call, SRWV_GROUP_AUTHORIZATION_FAILED, "the client may not read the group's topics");
+    srwv_fail(call, SRWV_GROUP_AUTHORIZATION_FAILED,
+              "permission denied to read the group's topics");
   }
   return true;
 }
@@ -84,7 +85,7 @@ void srwv_handle_list_groups(struct srwv_call *call) {
 
 /* ------------------------------------------------------------------ DescribeGroup */
 
-/* What members of other protocols say to each other has another layout, and is not shown. */
+/* Member metadata and assignments of other protocols are omitted, since their encoding differs. */
 static void describe_on_rows(struct request *request, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)request;
   struct srwv_describe_group_response *response = call->response;
@@ -95,7 +96,7 @@ static void describe_on_rows(struct request *request, const struct control_resul
   const PGresult *rows = result->rows;
   int count = PQntuples(rows);
   if (count == 0) {
-    srwv_fail(call, SRWV_GROUP_NOT_FOUND, "there is no such group");
+    srwv_fail(call, SRWV_GROUP_NOT_FOUND, "group does not exist");
     return;
   }
   response->group_id = db_get_bytes(rows, 0, VIEW_NAME);
@@ -162,7 +163,7 @@ static int64_t lag_of_row(const PGresult *rows, int row) {
   return lag > 0 ? lag : 0;
 }
 
-/* Rows of one topic follow one another. Returns the row behind them. */
+/* Consumes the consecutive rows of one topic, and returns the index of the next row. */
 static int lag_take_topic(struct srwv_call *call, const PGresult *rows, int first,
                           struct srwv_get_group_lag_response_topics *topic) {
   int end = first, count = PQntuples(rows);
@@ -194,7 +195,7 @@ static void lag_on_rows(struct request *base, const struct control_result *resul
   const PGresult *rows = result->rows;
   int count = PQntuples(rows);
   if (count == 0) {
-    srwv_fail(call, SRWV_GROUP_NOT_FOUND, "there is no such group");
+    srwv_fail(call, SRWV_GROUP_NOT_FOUND, "group does not exist");
     return;
   }
   response->state = slice_text(classic_group_state_name(db_get_bytes(rows, 0, POSITION_STATE)));

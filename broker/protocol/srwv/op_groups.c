@@ -1,6 +1,6 @@
-/* JoinGroup, SyncGroup, LeaveGroup and Heartbeat: how the members of a group divide its partitions
- * among themselves (coordinator/classic_group.h). Clients of this protocol take errors for faults
- * where others just try again, so fewer are made here. */
+/* JoinGroup, SyncGroup, LeaveGroup and Heartbeat (SRWV specification, section 8), on top of
+ * coordinator/classic_group.h. SRWV clients treat errors as fatal that Kafka clients retry, so
+ * these handlers are more lenient. */
 #include "coordinator/classic_group.h"
 #include "db/array.h"
 #include "protocol/srwv/groups.h"
@@ -39,7 +39,7 @@ enum srwv_error srwv_error_of_peer(enum classic_status status) {
 void srwv_answer_peer(struct srwv_call *call, enum classic_status status) {
   enum srwv_error error = srwv_error_of_peer(status);
   if (error) {
-    srwv_fail(call, error, "the group refuses it");
+    srwv_fail(call, error, "group coordinator rejected the request");
   } else {
     srwv_answer(call);
   }
@@ -47,11 +47,12 @@ void srwv_answer_peer(struct srwv_call *call, enum classic_status status) {
 
 bool srwv_check_group(struct srwv_call *call, struct slice group, struct slice member) {
   if (group.length == 0 || !classic_name_is_valid(group) || !classic_name_is_valid(member)) {
-    srwv_fail(call, SRWV_INVALID_REQUEST, "no group, or no member, can have this name");
+    srwv_fail(call, SRWV_INVALID_REQUEST, "invalid group ID or member ID");
     return false;
   }
   if (access_allows_use(&call->request, ACL_GROUP, group, ACL_READ)) return true;
-  srwv_fail(call, SRWV_GROUP_AUTHORIZATION_FAILED, "the client may not use this group");
+  srwv_fail(call, SRWV_GROUP_AUTHORIZATION_FAILED, "permission denied for group \"%.*s\"",
+            SLICE_PRINT(group));
   return false;
 }
 
@@ -83,7 +84,7 @@ static int64_t join_session_ms(int32_t asked) {
                                    : asked;
 }
 
-/* What consumers read is told to those who look at groups. Others have layouts of their own. */
+/* Extracts the subscribed topics from consumer metadata, for group descriptions. */
 static struct slice join_topics(struct srwv_call *call, struct slice metadata) {
   struct srwv_consumer_subscription subscription;
   struct cursor cursor = cursor_over(metadata);
@@ -107,12 +108,12 @@ static bool join_check(struct srwv_call *call) {
   for (int32_t i = 0; i < request->protocols.count; i++) {
     is_valid = is_valid && classic_name_is_valid(request->protocols.items[i].name);
   }
-  if (!is_valid) srwv_fail(call, SRWV_INVALID_REQUEST, "a name is too long, or no text");
+  if (!is_valid)
+    srwv_fail(call, SRWV_INVALID_REQUEST, "invalid client ID, instance ID or protocol name");
   return is_valid;
 }
 
-/* An id that nobody knows is a new member's: a client whose session has expired sends its old one.
- */
+/* An unknown member ID joins as a new member: clients reuse their ID after a session timeout. */
 void srwv_handle_join_group(struct srwv_call *call) {
   const struct srwv_join_group_request *request = call->body;
   if (!join_check(call)) return;
@@ -169,7 +170,7 @@ void srwv_handle_sync_group(struct srwv_call *call) {
 
 /* ------------------------------------------------------------------ LeaveGroup and Heartbeat */
 
-/* Who was no member has left, too. */
+/* Leaving succeeds for an unknown member. */
 static void leave_on_done(struct request *request, enum classic_status status,
                           const enum classic_status *of_members) {
   bool is_unknown = status == CLASSIC_OK && of_members[0] == CLASSIC_UNKNOWN_GROUP;

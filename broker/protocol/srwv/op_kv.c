@@ -1,5 +1,5 @@
-/* Key-value buckets: making and deleting them, and what their keys have. Small values are written
- * and read together with those of other clients, large ones alone. */
+/* Key-value buckets and their entries (SRWV specification, section 19). Reads and writes of small
+ * values are batched across clients; large values get their own query. */
 #include <ev.h>
 
 #include "base/text.h"
@@ -13,12 +13,12 @@
 #include "protocol/srwv/stores.h"
 #include "server/access.h"
 
-/* A longer value is stored alone. Its request begins only when those before it have been answered
- * (MAX_OVERLAPPING_BYTES in server/client.c), so it overtakes none. */
+/* Larger values are not batched. Order is preserved because such a request starts only after all
+ * earlier ones have completed (MAX_OVERLAPPING_BYTES in server/client.c). */
 #define LONG_VALUE (128u << 10)
 #define LONGEST_TTL_MS 3153600000000 /* a century */
 
-/* ------------------------------------------------------------------ names and rights */
+/* ------------------------------------------------------------------ authorization */
 
 bool srwv_may_use(struct srwv_call *call, const char *prefix, struct slice name,
                   enum acl_operation operation) {
@@ -33,11 +33,11 @@ bool srwv_is_text(struct slice name) {
 bool srwv_kv_check(struct srwv_call *call, struct slice bucket, struct slice key,
                    enum acl_operation operation) {
   if (!srwv_is_text(bucket)) {
-    srwv_fail(call, SRWV_KV_BUCKET_NOT_FOUND, "no bucket has such a name");
+    srwv_fail(call, SRWV_KV_BUCKET_NOT_FOUND, "invalid bucket name");
   } else if (key.data && !srwv_is_text(key)) {
-    srwv_fail(call, SRWV_INVALID_REQUEST, "a key is a text, and not empty");
+    srwv_fail(call, SRWV_INVALID_REQUEST, "invalid key: expected non-empty UTF-8 text");
   } else if (!srwv_may_use(call, "_kv_", bucket, operation)) {
-    srwv_fail(call, SRWV_AUTHORIZATION_FAILED, "the client may not do this with bucket %.*s",
+    srwv_fail(call, SRWV_AUTHORIZATION_FAILED, "permission denied for bucket \"%.*s\"",
               SLICE_PRINT(bucket));
   } else {
     return true;
@@ -69,7 +69,7 @@ void srwv_handle_kv_create_bucket(struct srwv_call *call) {
   const struct srwv_kv_create_bucket_request *request = call->body;
   struct srwv_kv_create_bucket_response *response = call->response;
   if (!srwv_is_text(request->name)) {
-    srwv_fail(call, SRWV_INVALID_REQUEST, "a bucket's name is a text, and not empty");
+    srwv_fail(call, SRWV_INVALID_REQUEST, "invalid bucket name: expected non-empty UTF-8 text");
     return;
   }
   int64_t ttl_ms = request->ttl_ms < LONGEST_TTL_MS ? request->ttl_ms : 0;
@@ -85,7 +85,7 @@ void srwv_handle_kv_delete_bucket(struct srwv_call *call) {
   if (srwv_is_text(request->name)) {
     request_query(&call->request, &delete_bucket, DB_VALUES(db_text(request->name)), kv_on_changed);
   } else {
-    srwv_fail(call, SRWV_INVALID_REQUEST, "a bucket's name is a text, and not empty");
+    srwv_fail(call, SRWV_INVALID_REQUEST, "invalid bucket name: expected non-empty UTF-8 text");
   }
 }
 
@@ -129,10 +129,10 @@ static void kv_get_answer(struct srwv_call *call, const struct bucket_entry *ent
   const struct srwv_kv_get_request *request = call->body;
   struct srwv_kv_entry_response *response = call->response;
   if (!entry->has_bucket) {
-    srwv_fail(call, SRWV_KV_BUCKET_NOT_FOUND, "there is no bucket %.*s",
+    srwv_fail(call, SRWV_KV_BUCKET_NOT_FOUND, "bucket \"%.*s\" does not exist",
               SLICE_PRINT(request->bucket));
   } else if (entry->revision == 0) {
-    srwv_fail(call, SRWV_KV_KEY_NOT_FOUND, "bucket %.*s has nothing for the key %.*s",
+    srwv_fail(call, SRWV_KV_KEY_NOT_FOUND, "bucket \"%.*s\" has no key \"%.*s\"",
               SLICE_PRINT(request->bucket), SLICE_PRINT(request->key));
   } else {
     *response = (struct srwv_kv_entry_response){.key = request->key,
@@ -190,10 +190,10 @@ void srwv_handle_kv_get(struct srwv_call *call) {
 struct kv_change {
   struct bucket_change change; /* first */
   struct srwv_call *call;
-  ev_timer timer; /* of a long value, while somebody else has the bucket */
+  ev_timer timer; /* retries a large value while the bucket is locked */
 };
 
-/* An application may have it for long, and each attempt takes the value along. */
+/* An application may hold the bucket lock for a long time, and each retry resends the value. */
 #define BUSY_PAUSE_SECONDS 0.2
 
 static CONTROL_STATEMENT(
@@ -234,10 +234,11 @@ static void kv_put_on_done(struct request *request, const struct control_result 
   } else if (db_get_int4(result->rows, 0, CHANGE_STATUS) == CHANGE_BUSY) {
     ev_timer_start(call->front_end->loop, &put->timer);
   } else if (db_get_int4(result->rows, 0, CHANGE_STATUS) == CHANGE_NO_BUCKET) {
-    srwv_fail(call, SRWV_KV_BUCKET_NOT_FOUND, "there is no bucket %.*s",
+    srwv_fail(call, SRWV_KV_BUCKET_NOT_FOUND, "bucket \"%.*s\" does not exist",
               SLICE_PRINT(change->bucket));
   } else if (change->value.length > (size_t)db_get_int4(result->rows, 0, CHANGE_MAX_VALUE_BYTES)) {
-    srwv_fail(call, SRWV_KV_VALUE_TOO_LARGE, "a value of bucket %.*s has at most %d bytes",
+    srwv_fail(call, SRWV_KV_VALUE_TOO_LARGE,
+              "value is too large for bucket \"%.*s\": the limit is %d bytes",
               SLICE_PRINT(change->bucket), db_get_int4(result->rows, 0, CHANGE_MAX_VALUE_BYTES));
   } else {
     change->revision = db_get_int8(result->rows, 0, CHANGE_FIRST_REVISION);
@@ -297,7 +298,7 @@ void srwv_handle_kv_purge(struct srwv_call *call) {
 
 /* ------------------------------------------------------------------ KvListKeys, KvHistory */
 
-/* Exclusive, since many who list a large bucket must not take all sessions. */
+/* Exclusive, so that concurrent listings of a large bucket cannot occupy all connections. */
 static CONTROL_STATEMENT(list_keys, .sql = "SELECT * FROM pgcursus.list_keys($1, $2)",
                          .types = {DB_TEXT, DB_INT8}, .isolation = CONTROL_SNAPSHOT,
                          .is_read_only = true, .is_exclusive = true);
@@ -306,8 +307,8 @@ static CONTROL_STATEMENT(
     .sql = "SELECT revision, created_at, operation, value FROM pgcursus.entries_of_key($1, $2, $3)",
     .types = {DB_TEXT, DB_BYTEA, DB_INT8}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 
-/* How many bytes a list takes, whose elements have `more` each beside a text of a column. False,
- * and answered, when there is no list. */
+/* Computes the encoded size of a list, with `more` bytes per row in addition to `column`, and
+ * charges it to the request. If the query failed, responds and returns false. */
 static bool kv_measure_list(struct srwv_call *call, const struct control_result *result, int column,
                             size_t more, size_t *bytes) {
   if (result->status != CONTROL_OK) {

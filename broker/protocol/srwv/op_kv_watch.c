@@ -1,5 +1,5 @@
-/* KvWatch, and the pushes that follow. A watch knows only how far it has come: what has changed
- * since is read when there is news and the client has taken what it was sent. */
+/* KvWatch and its push frames (SRWV specification, section 19). A watch stores only its last
+ * revision. It reads newer changes once it is notified and its previous frames have been sent. */
 #include <ev.h>
 #include <stddef.h>
 #include <stdlib.h>
@@ -18,39 +18,39 @@
 #include "protocol/srwv/stores.h"
 #include "server/access.h"
 
-/* Clients begin to listen for pushes only when they have read the answer. */
+/* Clients start listening for pushes only after they have read the response. */
 #define FIRST_PUSH_SECONDS 0.05
-/* Until it looks again when PostgreSQL cannot be asked, or memory is short. */
+/* Retry delay when PostgreSQL is unavailable or the memory budget is exceeded. */
 #define PAUSE_SECONDS 0.2
 
 enum watch_step {
-  WATCH_RESTS, /* until its timer ends */
+  WATCH_RESTS, /* until the timer fires */
   WATCH_READS,
-  WATCH_WAITS,  /* for news */
-  WATCH_BUILDS, /* frames */
-  WATCH_WRITES, /* until they have left */
+  WATCH_WAITS,  /* for a notification */
+  WATCH_BUILDS, /* encoding frames */
+  WATCH_WRITES, /* until the frames are sent */
 };
 
 struct srwv_watch {
   struct client_push; /* first */
   struct front_end *front_end;
-  struct srwv_client *client; /* NULL: over; the struct waits for its answer or a worker */
-  struct srwv_watch *previous, *following; /* of the client */
+  struct srwv_client *client;              /* NULL once ended; a pending query or job frees it */
+  struct srwv_watch *previous, *following; /* the client's list */
   struct message_uuid id;
-  char *bucket, *resource; /* its name, and that for ACLs */
-  char *key;               /* NULL: any */
+  char *bucket, *resource; /* bucket name and ACL resource name */
+  char *key;               /* NULL: all keys */
   enum watch_step step;
   struct bucket_query question;
-  struct wake_waiter waiter; /* registered before it reads, until it has something to send */
-  bool has_news;             /* have come while it read */
+  struct wake_waiter waiter; /* registered from before a read until it has changes */
+  bool has_news;             /* notified during the read */
   struct ev_timer timer;
   struct worker_job job;
-  struct bucket_rows *rows; /* that frames are made of */
+  struct bucket_rows *rows; /* changes being encoded */
   struct buffer frames;
   bool compresses;
 };
 
-/* ------------------------------------------------------------------ the end */
+/* ------------------------------------------------------------------ teardown */
 
 static void watch_free_when_idle(struct srwv_watch *watch) {
   if (watch->client || watch->step == WATCH_READS || watch->step == WATCH_BUILDS) return;
@@ -63,7 +63,7 @@ static void watch_free_when_idle(struct srwv_watch *watch) {
   free(watch);
 }
 
-/* Without a word: the protocol has none for it. */
+/* The client is not notified, since the protocol has no message for it. */
 static void watch_end(struct srwv_watch *watch, bool is_closed) {
   struct srwv_client *client = watch->client;
   DL_DELETE2(client->watches, watch, previous, following);
@@ -74,7 +74,7 @@ static void watch_end(struct srwv_watch *watch, bool is_closed) {
   watch_free_when_idle(watch);
 }
 
-/* In the order in which .NET writes the bytes of an id. */
+/* Compares with the hex form of the ID, in the byte order of a .NET Guid. */
 static bool watch_has_id(const struct srwv_watch *watch, struct slice text) {
   static const uint8_t order[] = {3, 2, 1, 0, 5, 4, 7, 6, 8, 9, 10, 11, 12, 13, 14, 15};
   char digits[33];
@@ -124,7 +124,7 @@ static void watch_read(struct srwv_watch *watch) {
   }
 }
 
-/* On a worker thread when the values are large, so it touches only what is being built. */
+/* Runs on a worker thread for large values, so it must not touch shared state. */
 static void watch_build(struct worker_job *job) {
   struct srwv_watch *watch = (struct srwv_watch *)((char *)job - offsetof(struct srwv_watch, job));
   const PGresult *rows = watch->rows->rows;
@@ -164,7 +164,7 @@ static void watch_on_news(struct bucket_query *question, enum control_status sta
   struct srwv_watch *watch =
       (struct srwv_watch *)((char *)question - offsetof(struct srwv_watch, question));
   int count = rows ? PQntuples(rows->rows) : 0;
-  watch->step = WATCH_RESTS; /* whatever it will be */
+  watch->step = WATCH_RESTS; /* no longer reading; refined below */
   watch->rows = rows;
   if (watch->client == NULL) {
     watch_free_when_idle(watch);
@@ -255,7 +255,7 @@ static void watch_begin(struct srwv_call *call, int64_t bucket_id, int64_t revis
   watch_rest(watch, FIRST_PUSH_SECONDS);
 }
 
-/* What was the last change before the answer, so that none is missed that comes after it. */
+/* The start revision is read before responding, so no later change is missed. */
 static void watch_on_start(struct request *request, const struct control_result *result) {
   enum { BUCKET_ID, REVISION };
   struct srwv_call *call = (struct srwv_call *)request;
@@ -267,16 +267,16 @@ static void watch_on_start(struct request *request, const struct control_result 
     return;
   }
   if (call->client == NULL) {
-    srwv_fail(call, SRWV_UNKNOWN_ERROR, "the client has gone");
+    srwv_fail(call, SRWV_UNKNOWN_ERROR, "client disconnected");
     return;
   }
   DL_FOREACH2(srwv_client_of(call)->watches, each, following) count++;
   if (count >= call->config->srwv_max_subscriptions) {
-    srwv_fail(call, SRWV_MAX_SUBSCRIPTIONS_EXCEEDED, "this connection has %lld watches",
-              (long long)count);
+    srwv_fail(call, SRWV_MAX_SUBSCRIPTIONS_EXCEEDED,
+              "too many watches: this connection already has %lld", (long long)count);
   } else if (getrandom(&response->watch_id, sizeof response->watch_id, 0) !=
              sizeof response->watch_id) {
-    srwv_fail(call, SRWV_UNKNOWN_ERROR, "there are no random numbers");
+    srwv_fail(call, SRWV_UNKNOWN_ERROR, "could not generate a watch ID");
   } else {
     watch_begin(call, db_get_int8(result->rows, 0, BUCKET_ID),
                 db_get_int8(result->rows, 0, REVISION));

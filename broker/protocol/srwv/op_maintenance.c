@@ -1,5 +1,6 @@
-/* Compaction and checks of the log when somebody asks for them. Both go on step by step, so that
- * nothing is locked for long, until they are done or the request's time is over. */
+/* TriggerLogCompaction, GetCompactionStatus and VerifyLogIntegrity (SRWV specification, section 9).
+ * Compaction and verification run in steps, to keep locks short, until they finish or the request's
+ * deadline approaches. */
 #include "base/clock.h"
 #include "db/array.h"
 #include "db/control.h"
@@ -38,7 +39,7 @@ enum verified_column {
   VERIFIED_BROKEN_BYTES,
 };
 
-/* Whether a further step could end too late for an answer, or nobody waits for one. */
+/* Whether another step might miss the deadline, or the client has disconnected. */
 static bool upkeep_is_late(const struct srwv_call *call) {
   int64_t time_us = call->deadline_us - call->started_us;
   return call->client == NULL || clock_monotonic_us() > call->deadline_us - time_us / 10;
@@ -57,7 +58,8 @@ static void compact_on_step(struct request *request, const struct control_result
   }
   const PGresult *row = result->rows;
   if (db_is_null(row, 0, STEP_MORE)) {
-    srwv_fail(call, SRWV_UNKNOWN_ERROR, "nothing is compacted while a synchronous standby is away");
+    srwv_fail(call, SRWV_UNKNOWN_ERROR,
+              "cannot compact while a synchronous standby is unavailable");
     return;
   }
   int64_t log_id = db_get_int8(row, 0, STEP_LOG);
@@ -127,13 +129,13 @@ void srwv_handle_get_compaction_status(struct srwv_call *call) {
 
 /* ------------------------------------------------------------------ VerifyLogIntegrity */
 
-/* More broken batches are counted, and not named. */
+/* Further corrupt batches are counted but not listed. */
 #define MOST_DETAILS 10000
 
 typedef struct srwv_verify_log_integrity_response verified_response;
 typedef struct srwv_verify_log_integrity_response_details verified_detail;
 
-/* Lists whose lengths nobody knows before the end. */
+/* Growable arrays for the response. */
 struct verification {
   struct buffer topics;  /* struct slice */
   struct buffer details; /* verified_detail */
@@ -196,7 +198,7 @@ static void verify_add(struct srwv_call *call, const PGresult *rows, int row) {
 
 static void verify_ask(struct srwv_call *call, int64_t log_id, int32_t partition, int64_t offset);
 
-/* Where nothing broken was found in time, the rest must not be taken for whole. */
+/* Running out of time without finding corruption is an error, since the rest is unverified. */
 static void verify_on_step(struct request *base, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_verify_log_integrity_request *request = call->body;
@@ -214,8 +216,8 @@ static void verify_on_step(struct request *base, const struct control_result *re
     verify_answer(call);
   } else if (is_late) {
     srwv_fail(call, SRWV_TIMEOUT,
-              "%d partitions are whole, and there was no time for the others: name a topic, or a "
-              "partition of it",
+              "timed out after verifying %d partitions without errors; "
+              "specify a topic or a partition",
               response->partitions_checked);
   } else {
     int64_t log_id = db_get_int8(rows, last, VERIFIED_LOG);

@@ -1,5 +1,5 @@
-/* Nack: a client could not process a record. After some attempts the record is copied to a topic of
- * dead letters; until then it is pushed again, if it came by a push. */
+/* Nack (SRWV specification, section 7.4). After nack_max_retries attempts, the record is copied to
+ * a dead-letter topic. Until then it is redelivered if it was pushed by a subscription. */
 #include <endian.h>
 
 #include "db/control.h"
@@ -16,8 +16,8 @@ static CONTROL_STATEMENT(nack_record,
                          .types = {DB_INT8, DB_INT4, DB_INT8, DB_INT4, DB_TEXT, DB_BYTEA},
                          .isolation = CONTROL_READ_COMMITTED);
 
-/* The header of a dead letter, as records keep theirs (log/headers.h). The number is little-endian,
- * as clients read it. */
+/* Builds the header block (log/headers.h) of a dead letter. Clients expect a little-endian
+ * count. */
 static struct slice nack_header(struct srwv_call *call) {
   uint32_t count = htole32((uint32_t)call->config->nack_max_retries);
   struct buffer block = {0};

@@ -1,6 +1,6 @@
-/* Objects. A frame has a whole one; PostgreSQL gets and gives it piece by piece, each in a
- * transaction of its own, so that records which are published meanwhile wait for a piece at most.
- */
+/* Object store (SRWV specification, section 20). A frame carries a whole object, but PostgreSQL
+ * reads and writes it in pieces, one transaction each, so that concurrent appends wait for at most
+ * one piece. */
 #include <ev.h>
 
 #include "base/clock.h"
@@ -13,22 +13,22 @@
 #include "server/access.h"
 
 #define CHUNK_BYTES 131072
-/* What is written at once, and read. A publisher's commit waits for the disk behind a piece: with
- * four times as much that took several times as long. */
+/* Bytes per write and chunks per read. A producer's commit waits for the WAL flush of a piece;
+ * pieces four times as large multiplied that latency. */
 #define PIECE_BYTES ((size_t)2 * CHUNK_BYTES)
 #define PIECE_CHUNKS 4
 
-/* What an answer has beside the object, with the longest names. */
+/* Upper bound on the size of a response without the object's data. */
 #define INFO_ROOM 66000u
 
 static bool object_check(struct srwv_call *call, struct slice store, struct slice name,
                          enum acl_operation operation) {
   if (!srwv_is_text(store)) {
-    srwv_fail(call, SRWV_OBJ_STORE_NOT_FOUND, "no object store has such a name");
+    srwv_fail(call, SRWV_OBJ_STORE_NOT_FOUND, "invalid object store name");
   } else if (!srwv_is_text(name)) {
-    srwv_fail(call, SRWV_INVALID_REQUEST, "an object's name is a text, and not empty");
+    srwv_fail(call, SRWV_INVALID_REQUEST, "invalid object name: expected non-empty UTF-8 text");
   } else if (!srwv_may_use(call, "_obj_", store, operation)) {
-    srwv_fail(call, SRWV_AUTHORIZATION_FAILED, "the client may not do this with object store %.*s",
+    srwv_fail(call, SRWV_AUTHORIZATION_FAILED, "permission denied for object store \"%.*s\"",
               SLICE_PRINT(store));
   } else {
     return true;
@@ -49,14 +49,14 @@ static void object_on_done(struct request *request, const struct control_result 
   }
 }
 
-/* ------------------------------------------------------------------ ObjCreateStore,
- * ObjDeleteObject */
+/* ------------------------------------------------------ ObjCreateStore, ObjDeleteObject */
 
 static CONTROL_STATEMENT(create_object_store, .sql = "SELECT pgcursus.create_object_store($1)",
                          .types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
                          .is_repeatable = true);
-/* What changes an object has its name first and is exclusive: an application may hold the object
- * for long, and those who wait for it then take one session and not all. */
+/* Statements that change an object are exclusive on its name, which is therefore parameter 1. An
+ * application may lock an object for a long time, and its waiters then occupy only one
+ * connection. */
 static CONTROL_STATEMENT(delete_object, .sql = "SELECT pgcursus.delete_object($2, $1)",
                          .types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
                          .is_exclusive = true);
@@ -65,7 +65,8 @@ void srwv_handle_obj_create_store(struct srwv_call *call) {
   const struct srwv_obj_create_store_request *request = call->body;
   struct srwv_obj_create_store_response *response = call->response;
   if (!srwv_is_text(request->store)) {
-    srwv_fail(call, SRWV_INVALID_REQUEST, "a store's name is a text, and not empty");
+    srwv_fail(call, SRWV_INVALID_REQUEST,
+              "invalid object store name: expected non-empty UTF-8 text");
     return;
   }
   response->store = request->store;
@@ -87,7 +88,7 @@ static CONTROL_STATEMENT(put_object, .sql = "SELECT pgcursus.put_object($2, $1, 
                          .isolation = CONTROL_READ_COMMITTED, .is_exclusive = true);
 static CONTROL_STATEMENT(begin_object, .sql = "SELECT pgcursus.begin_object($1, $2, $3)",
                          .types = {DB_TEXT, DB_TEXT, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
-                         .is_repeatable = true); /* what is given up is removed */
+                         .is_repeatable = true); /* abandoned uploads are cleaned up */
 static CONTROL_STATEMENT(append_to_object, .sql = "SELECT pgcursus.append_to_object($1, $2, $3)",
                          .types = {DB_INT8, DB_INT8, DB_BYTEA}, .isolation = CONTROL_READ_COMMITTED,
                          .is_repeatable = true);
@@ -95,7 +96,6 @@ static CONTROL_STATEMENT(finish_object, .sql = "SELECT pgcursus.finish_object($2
                          .types = {DB_TEXT, DB_INT8, DB_INT8}, .isolation = CONTROL_READ_COMMITTED,
                          .is_repeatable = true, .is_exclusive = true);
 
-/* The request's state. */
 struct object_put {
   int64_t object_id;
   size_t position;
@@ -166,9 +166,9 @@ void srwv_handle_obj_put_object(struct srwv_call *call) {
   const struct srwv_obj_put_object_request *request = call->body;
   if (!object_check(call, request->store, request->name, ACL_WRITE)) return;
   if (request->content_type.length > 0 && !srwv_is_text(request->content_type)) {
-    srwv_fail(call, SRWV_INVALID_REQUEST, "a content type is a text");
+    srwv_fail(call, SRWV_INVALID_REQUEST, "invalid content type: expected UTF-8 text");
   } else if (request->data.length > SRWV_MAX_PAYLOAD - INFO_ROOM) {
-    srwv_fail(call, SRWV_MESSAGE_TOO_LARGE, "no answer could have an object of %zu bytes",
+    srwv_fail(call, SRWV_MESSAGE_TOO_LARGE, "object of %zu bytes is too large for a response frame",
               request->data.length);
   } else if (request->data.length <= PIECE_BYTES) {
     request_query(&call->request, &put_object,
@@ -218,29 +218,28 @@ void srwv_handle_obj_get_object_info(struct srwv_call *call) {
 
 /* ------------------------------------------------------------------ ObjGetObject */
 
-/* Looks for memory again so often. */
+/* Retry delay when the memory budget is exhausted. */
 #define MEMORY_PAUSE_SECONDS 0.02
-/* An object that is replaced while it is read is there for a minute more: time for all but the
- * slowest. */
+/* A read restarts if the object disappears. Replaced objects are kept for a minute, so only very
+ * slow reads restart. */
 #define MOST_BEGINNINGS 3
 
 static CONTROL_STATEMENT(read_object, .sql = "SELECT * FROM pgcursus.read_object($1, $2, $3)",
                          .types = {DB_INT8, DB_INT8, DB_INT4}, .isolation = CONTROL_SNAPSHOT,
                          .is_read_only = true);
 
-/* The request's state. */
 struct object_get {
   ev_timer timer;
   int64_t object_id, position;
   unsigned beginnings;
-  size_t promised; /* of the memory budget */
+  size_t promised; /* bytes reserved in the memory budget */
   struct slice *pieces;
   int32_t piece_count, room;
 };
 
 static void object_get_begin(struct srwv_call *call);
 
-/* Gives the promise back with the request. */
+/* Releases the memory reservation. */
 static void object_get_free(struct srwv_call *call) {
   const struct object_get *get = call->state;
   call->front_end->budget->promised -= get->promised;
@@ -265,7 +264,7 @@ static void object_get_on_piece(struct request *request, const struct control_re
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
   } else if (PQntuples(result->rows) == 0) {
-    object_get_begin(call); /* there is another one by now, or none */
+    object_get_begin(call); /* replaced or deleted meanwhile */
   } else {
     for (int i = 0; i < PQntuples(result->rows); i++) {
       object_get_add(call, db_get_bytes(result->rows, i, 0));
@@ -288,8 +287,8 @@ static void object_get_read(struct srwv_call *call) {
       object_get_on_piece);
 }
 
-/* The object is in memory twice when the answer is made. While others are read it waits until there
- * is room; alone it goes on in any case. */
+/* Reserves twice the object's size, for the rows and the response. Waits for memory only while
+ * other reservations exist, so that a single read always proceeds. */
 static void object_get_take_memory(struct srwv_call *call) {
   struct memory_budget *budget = call->front_end->budget;
   struct object_get *get = call->state;
@@ -302,7 +301,7 @@ static void object_get_take_memory(struct srwv_call *call) {
     get->promised = needed;
     object_get_read(call);
   } else if (clock_monotonic_us() > call->deadline_us) {
-    srwv_fail(call, SRWV_TIMEOUT, "there was no memory for the object in time");
+    srwv_fail(call, SRWV_TIMEOUT, "timed out waiting for memory to read the object");
   } else {
     ev_timer_set(&get->timer, MEMORY_PAUSE_SECONDS, 0.);
     ev_timer_start(call->front_end->loop, &get->timer);
@@ -327,7 +326,7 @@ static void object_get_on_found(struct request *base, const struct control_resul
   int64_t size = db_get_int8(result->rows, 0, FOUND_BYTES);
   if (size > SRWV_MAX_PAYLOAD - INFO_ROOM) {
     srwv_fail(call, SRWV_MESSAGE_TOO_LARGE,
-              "%.*s has %lld bytes, more than an answer; SQL has it in pieces: object_parts()",
+              "object \"%.*s\" of %lld bytes is too large for a frame; use object_parts() in SQL",
               SLICE_PRINT(request->name), (long long)size);
     return;
   }
@@ -346,7 +345,7 @@ static void object_get_begin(struct srwv_call *call) {
   const struct srwv_obj_get_object_request *request = call->body;
   struct object_get *get = call->state;
   if (get->beginnings++ == MOST_BEGINNINGS) {
-    srwv_fail(call, SRWV_UNKNOWN_ERROR, "%.*s is replaced faster than it is read",
+    srwv_fail(call, SRWV_UNKNOWN_ERROR, "object \"%.*s\" was replaced repeatedly during the read",
               SLICE_PRINT(request->name));
     return;
   }

@@ -1,4 +1,5 @@
-/* CommitOffset, FetchOffset and ListOffsets. A group's offsets are those of every protocol. */
+/* CommitOffset, FetchOffset and ListOffsets (SRWV specification, section 7.5). Committed offsets
+ * are shared by all protocols. */
 #include <stddef.h>
 
 #include "coordinator/offset_commit.h"
@@ -14,7 +15,7 @@ static void commit_on_done(struct request *request, enum classic_status status) 
   srwv_answer_peer((struct srwv_call *)request, status);
 }
 
-/* Who names no generation commits as anybody may, also beside members. */
+/* A commit without a generation is accepted even if the group has members. */
 static void commit_on_topic(struct srwv_call *call, struct topic *topic) {
   const struct srwv_commit_offset_request *request = call->body;
   bool is_member = request->generation_id > 0;
@@ -33,7 +34,8 @@ void srwv_handle_commit_offset(struct srwv_call *call) {
   const struct srwv_commit_offset_request *request = call->body;
   if (!srwv_check_group(call, request->group_id, request->member_id)) return;
   if (request->offset < 0) {
-    srwv_fail(call, SRWV_INVALID_OFFSET, "an offset is 0 or more");
+    srwv_fail(call, SRWV_INVALID_OFFSET, "invalid offset %lld: must not be negative",
+              (long long)request->offset);
   } else {
     srwv_find_partition(call, request->topic, request->partition, USE_READ, false, commit_on_topic);
   }
@@ -74,7 +76,7 @@ static void fetch_offset_on_topic(struct srwv_call *call, struct topic *topic) {
   offset_lookups_submit(call->front_end->offset_lookups, &fetch->lookup);
 }
 
-/* A topic that there is not has no offsets, which is no error. */
+/* An unknown topic is not an error; it just has no committed offset. */
 static void fetch_offset_on_refused(struct srwv_call *call, enum srwv_error error,
                                     const char *reason) {
   if (error == SRWV_TOPIC_NOT_FOUND || error == SRWV_INVALID_REQUEST) {
@@ -105,7 +107,7 @@ static void list_offsets_on_bounds(struct request *base, const struct control_re
   }
   const PGresult *rows = result->rows;
   if (PQgetisnull(rows, 0, BOUNDS_END)) {
-    srwv_fail(call, SRWV_TOPIC_NOT_FOUND, "the topic is gone");
+    srwv_fail(call, SRWV_TOPIC_NOT_FOUND, "topic was deleted");
     return;
   }
   int64_t end = db_get_int8(rows, 0, BOUNDS_STABLE);
@@ -122,10 +124,10 @@ static void list_offsets_on_bounds(struct request *base, const struct control_re
 static void list_offsets_on_topic(struct srwv_call *call, struct topic *topic) {
   const struct srwv_list_offsets_request *request = call->body;
   if (request->timestamp < WANTED_EARLIEST) {
-    srwv_fail(call, SRWV_INVALID_REQUEST, "%lld is no time", (long long)request->timestamp);
+    srwv_fail(call, SRWV_INVALID_REQUEST, "invalid timestamp %lld", (long long)request->timestamp);
     return;
   }
-  /* INT64_MAX finds the greatest time, so list_offsets_on_bounds() compares the result. */
+  /* INT64_MAX looks up the max timestamp, so list_offsets_on_bounds() checks the result. */
   int64_t time = request->timestamp < 0 ? NO_NUMBER : request->timestamp;
   struct db_value values[PARTITION_QUERY_VALUES];
   partition_queries_encode(&(struct partition_query){topic->log_id, request->partition, time}, 1,

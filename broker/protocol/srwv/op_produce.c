@@ -1,6 +1,6 @@
-/* Produce and ProduceBatch, which differ in their answers only. The answer means that the records
- * are as durable as the cluster can make them. On a connection with a session they belong to its
- * transaction. */
+/* Produce and ProduceBatch (SRWV specification, section 7.2), which differ only in their responses.
+ * Durability is that of acks=all. If the connection is bound to a transactional ID, the records
+ * belong to its transaction. */
 #include <stddef.h>
 #include <stdio.h>
 
@@ -15,7 +15,7 @@ struct produced {
   bool is_malformed;
 };
 
-/* ------------------------------------------------------------------ answers */
+/* ------------------------------------------------------------------ responses */
 
 static bool produce_is_batch(const struct srwv_call *call) {
   return call->opcode->response == &srwv_produce_batch_ack_response_layout;
@@ -94,11 +94,11 @@ static void produce_on_appended(struct append_item *item, const struct append_re
 
 enum srwv_error srwv_check_append(const struct srwv_call *call, const struct topic *topic,
                                   int32_t partition, size_t bytes, const char **reason) {
-  *reason = "the client may not write to this topic";
+  *reason = "permission denied to write to the topic";
   if (!access_may(&call->request, USE_WRITE, topic)) return SRWV_AUTHORIZATION_FAILED;
-  *reason = "the topic has no such partition";
+  *reason = "partition does not exist";
   if (partition < 0 || partition >= topic->partition_count) return SRWV_PARTITION_NOT_FOUND;
-  *reason = "events of this topic are appended to streams only";
+  *reason = "topic accepts only event stream appends";
   if (topic->aggregate_replay) return SRWV_INVALID_REQUEST;
   *reason = "the records are larger than the topic's max.message.bytes";
   if (topic->max_batch_bytes >= 0 && bytes > (size_t)topic->max_batch_bytes) {
@@ -123,14 +123,14 @@ static void produce_on_no_topic(struct produce *produce, enum control_status sta
                                 const char *reason) {
   struct srwv_call *call = ((struct produced *)produce)->call;
   if (status == CONTROL_OK) {
-    produce_fail(call, SRWV_TOPIC_NOT_FOUND, "the topic is gone");
+    produce_fail(call, SRWV_TOPIC_NOT_FOUND, "topic was deleted");
   } else {
     call->outcome = "availability";
     produce_fail(call, status == CONTROL_TIMED_OUT ? SRWV_TIMEOUT : SRWV_UNKNOWN_ERROR, reason);
   }
 }
 
-/* May run on a worker. */
+/* May run on a worker thread. */
 static void produce_build(struct produce *produce) {
   struct produced *produced = (struct produced *)produce;
   const struct srwv_produce_request *request = produced->call->body;
@@ -166,7 +166,7 @@ static bool produce_on_built(struct produce *produce) {
   return true;
 }
 
-/* ------------------------------------------------------------------ the request */
+/* ------------------------------------------------------------------ request */
 
 static void produce_free(struct srwv_call *call) {
   struct produced *produced = call->state;
@@ -201,9 +201,9 @@ void srwv_handle_produce(struct srwv_call *call) {
   const struct srwv_produce_request *request = call->body;
   struct slice id = call->session.transactional_id;
   if (request->record_count <= 0) {
-    produce_fail(call, SRWV_INVALID_REQUEST, "there are no records");
+    produce_fail(call, SRWV_INVALID_REQUEST, "request has no records");
   } else if (id.length && !srwv_may_use_transaction(call, id)) {
-    produce_fail(call, SRWV_AUTHORIZATION_FAILED, "the client may not use its transactional id");
+    produce_fail(call, SRWV_AUTHORIZATION_FAILED, "permission denied for the transactional ID");
   } else {
     if (call->client) srwv_client_of(call)->binding.has_sent = true;
     srwv_find_topic(call, request->topic, USE_WRITE, true, produce_on_topic);

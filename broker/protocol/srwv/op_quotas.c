@@ -1,5 +1,5 @@
-/* Quotas of clients, as every protocol has them (auth/quotas.h). The protocol knows one limit
- * for everybody, which is the quota of users who have none of their own. */
+/* Client quotas (SRWV specification, section 11), on top of auth/quotas.h. The protocol's global
+ * limit maps to the default user quota. */
 #include "base/clock.h"
 #include "base/text.h"
 #include "db/control.h"
@@ -14,10 +14,10 @@ static CONTROL_STATEMENT(quota_config,
 static CONTROL_STATEMENT(set_quota_config, .sql = "SELECT pgcursus.set_quota_config($1, $2::jsonb)",
                          .types = {DB_BOOL, DB_TEXT}, .is_repeatable = true);
 
-/* Any number of bytes; in a change: as before. */
+/* Unlimited. In the short form of SetQuotaConfig: unchanged. */
 #define NO_RATE (-1)
 
-/* Goes on once this node knows the quotas as they are now. */
+/* Calls `on_done` once this broker has reloaded the quotas. */
 static void quotas_wait(struct srwv_call *call, void (*on_done)(struct srwv_call *call)) {
   quotas_wait_until_read(call->front_end->quotas, srwv_call_again(call, on_done));
 }
@@ -54,15 +54,14 @@ static void config_on_set(struct request *request, const struct control_result *
   quotas_wait(call, srwv_answer);
 }
 
-/* A member of a JSON object, without a rate for NO_RATE. */
+/* Formats a JSON object member, with null for NO_RATE. */
 static const char *config_member(struct srwv_call *call, const char *name, int64_t rate) {
   return rate == NO_RATE ? arena_format(&call->arena, "\"%s\":null", name)
                          : arena_format(&call->arena, "\"%s\":%lld", name, (long long)rate);
 }
 
-/* Clients send one of two forms, which their lengths tell apart. In the longer one NO_RATE takes a
- * limit away; how long somebody may wait, and how much may come at once, is the same for all here.
- */
+/* The request has two forms, distinguished by length. In the long form, NO_RATE removes a limit,
+ * and the throttle time and burst size fields are ignored. */
 void srwv_handle_set_quota_config(struct srwv_call *call) {
   const struct srwv_set_quota_config_request *request = call->body;
   struct srwv_long_quota_config given;
@@ -75,7 +74,8 @@ void srwv_handle_set_quota_config(struct srwv_call *call) {
   int enabled = is_long ? given.enabled : request->enabled;
   if (sent < NO_RATE || sent == 0 || fetched < NO_RATE || fetched == 0 ||
       (!is_long && request->request_rate_limit != NO_RATE)) {
-    srwv_fail(call, SRWV_INVALID_CONFIG, "bytes a second are limited, to 1 at least");
+    srwv_fail(call, SRWV_INVALID_CONFIG,
+              "byte rates must be positive or -1, and request rate limits are not supported");
     return;
   }
   bool sets_sent = is_long || sent != NO_RATE, sets_fetched = is_long || fetched != NO_RATE;
@@ -90,8 +90,8 @@ void srwv_handle_set_quota_config(struct srwv_call *call) {
 
 /* ------------------------------------------------------------------ clients */
 
-/* A client is a user's name, or the address of somebody who has not logged in. Behind a slash is
- * what Kafka's clients call themselves, where a quota is about that. */
+/* A client is identified by user name, or by address if unauthenticated. "/" and the Kafka client
+ * ID follow if the quota depends on it. */
 static struct slice client_name(struct srwv_call *call, const struct quota_use *use) {
   if (use->client_id.length == 0) return use->principal;
   return slice_text(arena_format(&call->arena, "%.*s/%.*s", SLICE_PRINT(use->principal),
@@ -112,7 +112,7 @@ static bool client_waits(const struct quota_use *use) {
 
 /* ------------------------------------------------------------------ DescribeClientQuotas */
 
-/* Some clients send one name without a count, which no list can be taken for. */
+/* Some clients send a single name without a count, which never decodes as a list. */
 static bool clients_read(struct srwv_call *call, struct srwv_quota_clients *clients) {
   const struct srwv_describe_client_quotas_request *request = call->body;
   struct srwv_quota_client *one = arena_allocate(&call->arena, sizeof *one);
@@ -131,7 +131,7 @@ void srwv_handle_describe_client_quotas(struct srwv_call *call) {
   struct srwv_describe_client_quotas_response *response = call->response;
   struct srwv_quota_clients clients;
   if (!clients_read(call, &clients)) {
-    srwv_fail(call, SRWV_INVALID_REQUEST, "the names of clients are expected");
+    srwv_fail(call, SRWV_INVALID_REQUEST, "malformed list of client IDs");
     return;
   }
   int64_t monotonic_us = clock_monotonic_us(), now_us = clock_wall_us();

@@ -1,4 +1,4 @@
-/* Schemas of records. The registry is that of every protocol (registry/registry.h). */
+/* Schema registry (SRWV specification, section 18), on top of registry/registry.h. */
 #include <json-c/json.h>
 #include <string.h>
 #include <strings.h>
@@ -9,15 +9,15 @@
 #include "protocol/srwv/srwv.h"
 #include "registry/registry.h"
 
-/* ------------------------------------------------------------------ what they share */
+/* ------------------------------------------------------------------ common helpers */
 
-/* False, and answered, when the subject is none or not for the client. */
+/* Validates and authorizes the subject. On failure, responds and returns false. */
 static bool schema_check(struct srwv_call *call, struct slice subject,
                          enum acl_operation operation) {
   if (!registry_name_is_valid(subject)) {
-    srwv_fail(call, SRWV_INVALID_REQUEST, "no subject can have this name");
+    srwv_fail(call, SRWV_INVALID_REQUEST, "invalid subject name");
   } else if (!registry_allows(&call->request, subject, operation)) {
-    srwv_fail(call, SRWV_AUTHORIZATION_FAILED, "the subject %.*s is not for this client",
+    srwv_fail(call, SRWV_AUTHORIZATION_FAILED, "permission denied for subject \"%.*s\"",
               SLICE_PRINT(subject));
   } else {
     return true;
@@ -45,15 +45,13 @@ static void schema_fail(struct srwv_call *call, const struct registry_answer *an
   }
 }
 
-/* NULL, and answered, when there is nothing to be done with it. Names that nobody knows mean Avro.
- */
+/* Responds and returns NULL for an unsupported schema type. Unknown type names mean Avro. */
 static struct registry_draft *schema_draft(struct srwv_call *call, struct slice subject,
                                            struct slice type, struct slice text) {
   struct registry_draft *draft = arena_allocate_zeroed(&call->arena, sizeof *draft);
   if (type.length == strlen("FLATBUFFERS") &&
       strncasecmp((const char *)type.data, "FLATBUFFERS", type.length) == 0) {
-    srwv_fail(call, SRWV_INVALID_SCHEMA,
-              "schemas of FLATBUFFERS are not kept, since they could not be compared");
+    srwv_fail(call, SRWV_INVALID_SCHEMA, "schema type FLATBUFFERS is not supported");
     return NULL;
   }
   draft->subject = subject;
@@ -86,7 +84,7 @@ void srwv_handle_list_subjects(struct srwv_call *call) {
       list_on_rows);
 }
 
-/* A column of version numbers. */
+/* Reads version numbers from column 0. */
 static void schema_read_versions(struct srwv_call *call, const PGresult *rows, int32_t **versions,
                                  int32_t *count) {
   *count = PQntuples(rows);
@@ -150,15 +148,15 @@ static void schema_show_references(struct srwv_call *call, struct slice text) {
   json_object_put(list);
 }
 
-/* The other fields are there. Texts of this protocol are short. */
+/* Completes and sends the response. SRWV strings are limited to INT16_MAX bytes. */
 static void schema_answer(struct srwv_call *call, struct slice type, struct slice text,
                           struct slice refers_to) {
   struct srwv_get_schema_by_id_response *response = call->response;
   enum schema_type found = SCHEMA_AVRO;
   if (text.length > INT16_MAX) {
     srwv_fail(call, SRWV_MESSAGE_TOO_LARGE,
-              "the schema has %zu bytes, and this protocol takes %d: ask for it by HTTP",
-              text.length, INT16_MAX);
+              "schema of %zu bytes exceeds the SRWV limit of %d; fetch it over HTTP", text.length,
+              INT16_MAX);
     return;
   }
   schema_type_find(type, &found);
@@ -168,7 +166,7 @@ static void schema_answer(struct srwv_call *call, struct slice type, struct slic
   srwv_answer(call);
 }
 
-/* Whoever may see one of the subjects that have it sees the schema. */
+/* Access to any subject that uses the schema is sufficient. */
 static void by_id_on_row(struct request *request, const struct control_result *result) {
   struct srwv_call *call = schema_call(request, result);
   if (call == NULL) return;
@@ -183,8 +181,7 @@ static void by_id_on_row(struct request *request, const struct control_result *r
     if (registry_allows(request, response->subject, ACL_DESCRIBE)) break;
   }
   if (count == 0) {
-    srwv_fail(call, SRWV_AUTHORIZATION_FAILED, "the schema %d is not for this client",
-              asked->schema_id);
+    srwv_fail(call, SRWV_AUTHORIZATION_FAILED, "permission denied for schema %d", asked->schema_id);
     return;
   }
   response->id = asked->schema_id;
@@ -223,7 +220,7 @@ void srwv_handle_get_schema_by_version(struct srwv_call *call) {
 
 /* ------------------------------------------------------------------ deleting */
 
-/* For good means at once here. */
+/* A permanent delete does not require a prior soft delete. */
 static void schema_delete(struct srwv_call *call, struct slice subject, struct db_value version,
                           bool is_permanent,
                           void (*on_done)(struct request *, const struct control_result *)) {
@@ -292,7 +289,7 @@ void srwv_handle_check_compatibility(struct srwv_call *call) {
   registry_compare(&call->request, draft);
 }
 
-/* Without the separators that the words have in PostgreSQL: BACKWARDTRANSITIVE. */
+/* Removes the underscore from the stored name, giving for example BACKWARDTRANSITIVE. */
 static struct slice compatibility_for_client(struct srwv_call *call, struct slice word) {
   char *text = arena_copy_text(&call->arena, word), *end = text;
   for (const char *at = text; *at; at++) {
@@ -333,7 +330,8 @@ void srwv_handle_set_compatibility_config(struct srwv_call *call) {
   const char *word = registry_find_compatibility(asked);
   if (subject.length && !schema_check(call, subject, ACL_ALTER)) return;
   if (word == NULL) {
-    srwv_fail(call, SRWV_INVALID_CONFIG, "%.*s is no compatibility", SLICE_PRINT(asked));
+    srwv_fail(call, SRWV_INVALID_CONFIG, "invalid compatibility level \"%.*s\"",
+              SLICE_PRINT(asked));
     return;
   }
   response->compatibility = compatibility_for_client(call, slice_text(word));

@@ -1,7 +1,7 @@
-/* ShareFetch and ShareAcknowledge: records of a work queue for one member, and what became of them.
+/* ShareFetch and ShareAcknowledge (SRWV specification, section 15).
  *
- * What a ShareFetch acknowledges is settled first. Where that is refused the member is told so, in
- * place of records: it has to know before it goes on. */
+ * ShareFetch applies its acknowledgements first. A partition whose acknowledgements fail returns
+ * that error instead of records, so that the member notices before it continues. */
 #include "coordinator/share_group.h"
 #include "log/read/fetcher.h"
 #include "protocol/srwv/groups.h"
@@ -13,26 +13,26 @@
 #define DEFAULT_BYTES (1 << 20)
 #define MOST_BYTES (16 << 20)
 
-/* In the acknowledgements of a request: each may be a question to PostgreSQL. */
+/* Limit on acknowledgement types per request, since each may cost a query. */
 #define MOST_TYPES 100000u
 
-/* The end of a partition that was not looked at. */
+/* High watermark of a partition that was not read. */
 #define NOT_KNOWN (-1)
 
-/* Both requests have the same stretches. */
+/* Both requests have the same layout for acknowledgement batches. */
 typedef struct srwv_share_fetch_request_topics_partitions_acknowledgements share_stretch;
 _Static_assert(sizeof(share_stretch) ==
                    sizeof(struct srwv_share_acknowledge_request_topics_partitions_acknowledgements),
-               "stretches of offsets differ");
+               "acknowledgement batch layouts differ");
 
-/* A partition that a request names. */
+/* One partition of a request. */
 struct share_part {
   const struct topic *topic; /* NULL: not found, see `error` */
   int32_t partition;
   enum srwv_error error;
   const share_stretch *stretches;
   int32_t stretch_count;
-  const struct share_range *ranges; /* the first that the member gets of it; NULL: none */
+  const struct share_range *ranges; /* first acquired range, or NULL */
 };
 
 struct share_work {
@@ -41,7 +41,7 @@ struct share_work {
   unsigned part_count;
 };
 
-/* ------------------------------------------------------------------ what became of records */
+/* ------------------------------------------------------------------ acknowledgements */
 
 static const enum share_ack_type share_outcomes[] = {
     SHARE_ACK_GAP, SHARE_ACK_ACCEPT, SHARE_ACK_RELEASE, SHARE_ACK_REJECT, SHARE_ACK_RENEW};
@@ -58,7 +58,7 @@ static bool share_is_possible(const share_stretch *stretch) {
   return true;
 }
 
-/* A type an offset, of which the last goes for all that follow. */
+/* There is one type per offset, and the last type applies to all remaining offsets. */
 static void share_add_stretch(struct share_acks *settlement, const struct share_part *part,
                               const share_stretch *stretch) {
   const uint8_t *types = stretch->types.data;
@@ -74,7 +74,7 @@ static void share_add_stretch(struct share_acks *settlement, const struct share_
   }
 }
 
-/* Settles what the parts say. `then` is called with NULL when they say nothing. */
+/* Applies the acknowledgements. If there are none, `then` is called with a NULL result. */
 static void share_settle(struct srwv_call *call, struct share_work *work, struct slice group,
                          struct slice member,
                          void (*then)(struct request *request,
@@ -100,7 +100,7 @@ static void share_settle(struct srwv_call *call, struct share_work *work, struct
   }
 }
 
-/* False, and answered: nobody knows what has happened. */
+/* Sets per-partition errors. If the query itself failed, responds and returns false. */
 static bool share_take_settled(struct srwv_call *call, const struct control_result *result) {
   const struct share_work *work = call->state;
   if (result && result->status != CONTROL_OK) {
@@ -191,7 +191,7 @@ static bool fetch_is_of(const struct share_range *lot, int64_t log_id, int32_t p
   return lot->log_id == log_id && lot->partition == partition;
 }
 
-/* Shows each partition its lots. One that the request names several times gets them once. */
+/* Assigns the acquired ranges to the parts. For a duplicate partition, the first part gets them. */
 static void fetch_deal(const struct share_work *work) {
   for (unsigned i = 0; i < work->range_count; i++) {
     const struct share_range *lot = &work->ranges[i];
@@ -290,7 +290,7 @@ static void fetch_on_settled(struct request *base, const struct control_result *
   work->max_bytes = request->max_bytes <= 0           ? DEFAULT_BYTES
                     : request->max_bytes > MOST_BYTES ? MOST_BYTES
                                                       : request->max_bytes;
-  /* What went wrong is told at once. */
+  /* Errors are reported without waiting. */
   work->wait_ms = request->max_wait_ms > 0 && !has_errors ? request->max_wait_ms : 0;
   work->on_done = fetch_on_taken;
   call->on_free = fetch_free;

@@ -1,5 +1,6 @@
-/* Who is in a work queue. Every member may have records of all partitions of its topics, so there
- * is nothing to divide, and nobody waits for others. */
+/* ShareGroupHeartbeat, ShareGroupJoin, ShareGroupLeave and ShareGroupDescribe (SRWV specification,
+ * section 15). Every member is assigned all partitions of its topics, so there are no
+ * rebalances. */
 #include "coordinator/share_group.h"
 #include "db/array.h"
 #include "db/control.h"
@@ -8,7 +9,7 @@
 #include "protocol/srwv/srwv.h"
 #include "server/brokers.h"
 
-/* All partitions of the topics that were found, those from `first` on. */
+/* Assigns all partitions of `number` topics of call->topics from `first`, skipping errors. */
 #define SHARE_ASSIGN(call, assignment, element, first, number)                                     \
   do {                                                                                             \
     SRWV_ARRAY(call, assignment, element, number);                                                 \
@@ -52,7 +53,7 @@ static void beat_answer(struct srwv_call *call, enum srwv_error error) {
   srwv_answer(call);
 }
 
-/* Topics that the client may not read, or that do not exist yet, are left out. */
+/* Unauthorized topics and topics that do not exist yet are omitted from the assignment. */
 static void beat_on_topics(struct request *request) {
   struct srwv_call *call = (struct srwv_call *)request;
   struct srwv_share_group_heartbeat_response *response = call->response;
@@ -78,14 +79,14 @@ static void beat_on_answer(struct request *request, const struct control_result 
   response->heartbeat_interval_ms = SHARE_HEARTBEAT_INTERVAL_MS;
   struct cursor cursor;
   uint32_t count = db_array_open(&cursor, db_get_bytes(result->rows, 0, SHARE_HEARTBEAT_TOPICS));
-  topic_set_release(&call->topics); /* of those that were named, perhaps twice */
+  topic_set_release(&call->topics); /* the request's topics, which may have duplicates */
   srwv_begin_topics(call, USE_READ, (int32_t)count);
   for (uint32_t i = 0; i < count; i++) call->topics.items[i].name = db_array_next(&cursor);
   call->topics.on_done = beat_on_topics;
   topic_set_find(&call->topics);
 }
 
-/* The queue gets the topics that the client names, so it must have the right to read them. */
+/* The subscribed topics are added to the group, so the client needs read access to them. */
 static void beat_ask(struct request *base) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_share_group_heartbeat_request *request = call->body;
@@ -170,8 +171,8 @@ static bool describe_may_see(struct srwv_call *call, struct slice group) {
          access_allows_use(&call->request, ACL_GROUP, group, ACL_DESCRIBE);
 }
 
-/* The topics of all members were looked for in the order of the rows. A group that is named several
- * times shows its members once: there may be many. */
+/* call->topics has the topics of all members, in row order. A group that is requested several times
+ * lists its members only once, to bound the response size. */
 static void describe_on_topics(struct request *base) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_share_group_describe_request *request = call->body;

@@ -1,4 +1,5 @@
-/* Where a work queue stands, and how somebody has it go on elsewhere. */
+/* DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets (SRWV
+ * specification, section 15). */
 #include "coordinator/share_group.h"
 #include "db/array.h"
 #include "db/control.h"
@@ -7,7 +8,7 @@
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
 
-/* Nothing was handed out yet. */
+/* Start offset of a partition from which no record has been acquired yet. */
 #define NO_START (-1)
 
 typedef struct srwv_describe_share_group_offsets_response offsets_response;
@@ -15,7 +16,7 @@ typedef struct srwv_describe_share_group_offsets_response_groups_topics offsets_
 typedef struct srwv_describe_share_group_offsets_response_groups_topics_partitions
     offsets_partition;
 
-/* Begins the answer: one group. */
+/* Initializes a response with one group, and returns its topics. */
 static offsets_topic *offsets_begin(struct srwv_call *call, struct slice group, int32_t topics) {
   offsets_response *response = call->response;
   SRWV_ARRAY(call, response->groups, describe_share_group_offsets_response_groups, 1);
@@ -46,7 +47,7 @@ static void offsets_fill(offsets_partition *partition, const PGresult *rows, int
   partition->leader_epoch = (int32_t)db_get_int8(rows, row, QUEUE_LEADER_EPOCH);
 }
 
-/* Those that were asked for, in their order. */
+/* Describes the requested partitions, in request order. */
 static void describe_asked(struct srwv_call *call, const PGresult *rows) {
   const struct srwv_describe_share_group_offsets_request *request = call->body;
   offsets_topic *topics = offsets_begin(call, request->group_id, request->topics.count);
@@ -73,7 +74,7 @@ static void describe_asked(struct srwv_call *call, const PGresult *rows) {
   }
 }
 
-/* Each topic has a partition 0, and its others follow. */
+/* Rows are sorted by topic and partition, so partition 0 starts a new topic. */
 static void describe_all(struct srwv_call *call, const PGresult *rows) {
   const struct srwv_describe_share_group_offsets_request *request = call->body;
   int count = 0, end = 0;
@@ -130,7 +131,7 @@ static void alter_on_done(struct request *base, const struct control_result *res
     return;
   }
   offsets_topic *topics = offsets_begin(call, request->group_id, request->topics.count);
-  int place = 0, row = 0; /* PostgreSQL was asked for all, without those that had an error */
+  int place = 0, row = 0; /* each row is the error of one partition, by 1-based index */
   for (int32_t i = 0; i < request->topics.count; i++) {
     const struct srwv_alter_share_group_offsets_request_topics *asked = &request->topics.items[i];
     topics[i].topic = asked->topic;
@@ -173,7 +174,7 @@ static void alter_on_topics(struct request *base) {
                 alter_on_done);
 }
 
-/* The queue may get topics that it has not had. */
+/* The request may add topics to the group, so those are authorized too. */
 static void alter_on_checked(struct request *base, const struct access_result *result) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_alter_share_group_offsets_request *request = call->body;

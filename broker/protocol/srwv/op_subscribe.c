@@ -1,6 +1,6 @@
-/* Subscribe, Unsubscribe and StreamAck, and the pushes that follow. A subscription lives as long as
- * its connection. It holds one gathering in memory, whatever credit it has: the next one begins
- * when that has left. Must never touch a group's offsets. */
+/* Subscribe, Unsubscribe, StreamAck and push frames (SRWV specification, section 7.4). A
+ * subscription ends with its connection and never changes committed offsets. Regardless of credit,
+ * it holds one fetch result at a time, and reads the next after that has been sent. */
 #include <ev.h>
 #include <stddef.h>
 #include <stdlib.h>
@@ -17,52 +17,52 @@
 #define DEFAULT_BYTES (1 << 20)
 #define MOST_BYTES (16 << 20)
 
-/* Clients begin to listen for pushes only when they have read the answer. */
+/* Clients start listening for pushes only after they have read the response. */
 #define FIRST_PUSH_SECONDS 0.05
 
-/* Of a subscription, records that wait to be pushed again; a client may fetch what is more. */
+/* Pending redeliveries per subscription. The client can fetch any further records itself. */
 #define MOST_AGAIN 1000u
 #define AGAIN_DEADLINE_US 30000000
 
 enum start_offset { START_LATEST = -1, START_EARLIEST = -2 };
 
 enum subscription_step {
-  SUBSCRIPTION_RESTS, /* until it begins, or has credit again */
+  SUBSCRIPTION_RESTS, /* not started yet, or out of credit */
   SUBSCRIPTION_FOLLOWS,
-  SUBSCRIPTION_BUILDS, /* frames */
-  SUBSCRIPTION_WRITES, /* until they have left */
+  SUBSCRIPTION_BUILDS, /* encoding frames */
+  SUBSCRIPTION_WRITES, /* until the frames are sent */
 };
 
 struct srwv_subscription {
   struct client_push; /* first */
   struct front_end *front_end;
-  struct srwv_client *client; /* NULL: over; the struct waits for its follower or a worker */
-  struct srwv_subscription *previous, *following; /* of the client */
+  struct srwv_client *client; /* NULL once ended; a pending fetch or job frees it */
+  struct srwv_subscription *previous, *following; /* the client's list */
   char *id;
   enum subscription_step step;
   int64_t credit; /* bytes */
-  int64_t pushed; /* of the frames that are being built */
+  int64_t pushed; /* payload bytes of the current frames */
   struct fetcher fetcher;
   struct fetcher_source *sources;
-  int64_t *starts; /* where they began */
-  int64_t *ends;   /* of their partitions, when the frames were begun */
+  int64_t *starts; /* initial offset of each source */
+  int64_t *ends;   /* high watermarks for the current frames */
   struct srwv_again *again;
   struct ev_timer timer;
   struct worker_job job;
   struct buffer frames;
   bool compresses;
-  struct fetcher_position rest; /* what did not go into the frames */
+  struct fetcher_position rest; /* first record not in the frames */
 };
 
-/* A record that is pushed once more, see srwv_push_again(). */
+/* A pending redelivery, scheduled by Nack. */
 struct srwv_again {
-  struct srwv_subscription *subscription; /* NULL: over; the struct waits for its read */
+  struct srwv_subscription *subscription; /* NULL once ended; the pending read frees it */
   struct front_end *front_end;
-  unsigned place; /* of its source */
+  unsigned place; /* into the subscription's sources */
   int64_t offset;
   struct ev_timer timer;
   struct read_request read;
-  bool is_read; /* just now */
+  bool is_read; /* a read is in progress */
   struct srwv_again *prev, *next;
 };
 
@@ -75,7 +75,7 @@ static struct srwv_subscription *subscription_find(const struct srwv_client *cli
   return subscription;
 }
 
-/* ------------------------------------------------------------------ the end */
+/* ------------------------------------------------------------------ teardown */
 
 static void subscription_free_when_idle(struct srwv_subscription *subscription) {
   if (subscription->client || subscription->step == SUBSCRIPTION_FOLLOWS ||
@@ -101,7 +101,7 @@ static void again_end(struct srwv_again *again) {
   free(again);
 }
 
-/* Without a word: the protocol has none for it. */
+/* The client is not notified, since the protocol has no message for it. */
 static void subscription_end(struct srwv_subscription *subscription, bool is_closed) {
   struct srwv_client *client = subscription->client;
   while (subscription->again) again_end(subscription->again);
@@ -124,7 +124,7 @@ static void subscription_append_frame(struct srwv_subscription *subscription, un
                                           .high_watermark = subscription->ends[place]};
   size_t start = srwv_frame_begin(out);
   message_encode(&srwv_stream_record_layout, 0, &head, out);
-  buffer_cut(out, out->length - 4); /* the number of records, which follows with them */
+  buffer_cut(out, out->length - 4); /* drop the record count; it is appended below */
   const struct srwv_gathered gathered =
       srwv_append_gathered(source, room, srwv_record_append_pushed, out);
   bool is_last = gathered.rest_offset < 0 && source->next_offset >= subscription->ends[place];
@@ -139,7 +139,7 @@ static void subscription_append_frame(struct srwv_subscription *subscription, un
   }
 }
 
-/* On a worker thread when the records are many, so it touches only what is being built. */
+/* Runs on a worker thread for large results, so it must not touch shared state. */
 static void subscription_build(struct worker_job *job) {
   struct srwv_subscription *subscription =
       (struct srwv_subscription *)((char *)job - offsetof(struct srwv_subscription, job));
@@ -185,7 +185,7 @@ static void subscription_on_built(struct worker_job *job) {
 static void subscription_on_ready(struct fetcher *fetcher) {
   struct srwv_subscription *subscription =
       (struct srwv_subscription *)((char *)fetcher - offsetof(struct srwv_subscription, fetcher));
-  subscription->step = SUBSCRIPTION_WRITES; /* whatever it will be */
+  subscription->step = SUBSCRIPTION_WRITES; /* no longer fetching; refined below */
   if (subscription->client == NULL) {
     subscription_free_when_idle(subscription);
     return;
@@ -217,7 +217,7 @@ static void subscription_on_event(struct client_push *push, enum push_event even
   }
 }
 
-/* ------------------------------------------------------------------ pushes again */
+/* ------------------------------------------------------------------ redelivery */
 
 static void again_write(struct srwv_again *again, struct log_batch *batch) {
   struct srwv_subscription *subscription = again->subscription;
@@ -281,7 +281,7 @@ static void again_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
   read_submit(again->front_end->fetcher->reads, &again->read);
 }
 
-/* The place of the source that has brought a record; one behind the last when none has. */
+/* Returns the index of the source that delivered the record, or source_count if none did. */
 static unsigned subscription_source_of(const struct srwv_subscription *subscription, int64_t log_id,
                                        int32_t partition, int64_t offset) {
   unsigned place = 0;
@@ -369,32 +369,32 @@ static void subscription_begin(struct srwv_call *call, const struct fetcher_sour
   client_add_push(call->client, (struct client_push *)subscription);
 }
 
-/* True, and answered, when the client can have no such subscription. */
+/* Responds with an error and returns true if the subscription cannot be created. */
 static bool subscribe_refuses(struct srwv_call *call) {
   const struct srwv_subscribe_request *request = call->body;
   const struct srwv_client *client = srwv_client_of(call);
   const struct srwv_subscription *each;
   int64_t count = 0;
   if (client == NULL) {
-    srwv_fail(call, SRWV_UNKNOWN_ERROR, "the client has gone");
+    srwv_fail(call, SRWV_UNKNOWN_ERROR, "client disconnected");
     return true;
   }
   DL_FOREACH2(client->subscriptions, each, following) count++;
   if (request->subscription_id.length == 0) {
-    srwv_fail(call, SRWV_INVALID_REQUEST, "a subscription needs an id");
+    srwv_fail(call, SRWV_INVALID_REQUEST, "subscription ID must not be empty");
   } else if (subscription_find(client, request->subscription_id)) {
-    srwv_fail(call, SRWV_SUBSCRIPTION_ALREADY_EXISTS, "this connection has a subscription %.*s",
+    srwv_fail(call, SRWV_SUBSCRIPTION_ALREADY_EXISTS, "subscription \"%.*s\" already exists",
               SLICE_PRINT(request->subscription_id));
   } else if (count >= call->config->srwv_max_subscriptions) {
-    srwv_fail(call, SRWV_MAX_SUBSCRIPTIONS_EXCEEDED, "this connection has %lld subscriptions",
-              (long long)count);
+    srwv_fail(call, SRWV_MAX_SUBSCRIPTIONS_EXCEEDED,
+              "too many subscriptions: this connection already has %lld", (long long)count);
   } else {
     return false;
   }
   return true;
 }
 
-/* "Latest" is what it was before the answer, so that nothing is missed that comes after it. */
+/* The latest offset is resolved before responding, so no later record is missed. */
 static void subscribe_on_bounds(struct request *base, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)base;
   struct srwv_subscribe_response *response = call->response;
@@ -404,7 +404,7 @@ static void subscribe_on_bounds(struct request *base, const struct control_resul
     srwv_fail_with(call, result);
     return;
   }
-  if (subscribe_refuses(call)) return; /* another one may have come meanwhile */
+  if (subscribe_refuses(call)) return; /* recheck after the query */
   int count = PQntuples(result->rows);
   response->subscription_id = request->subscription_id;
   response->partitions.count = count;
@@ -413,7 +413,7 @@ static void subscribe_on_bounds(struct request *base, const struct control_resul
   for (int i = 0; i < count; i++) {
     struct fetcher_source *source = &sources[i];
     if (PQgetisnull(result->rows, i, BOUNDS_END)) {
-      srwv_fail(call, SRWV_TOPIC_NOT_FOUND, "topic %s is gone", source->topic->name);
+      srwv_fail(call, SRWV_TOPIC_NOT_FOUND, "topic \"%s\" was deleted", source->topic->name);
       return;
     }
     if (source->offset < 0) {
@@ -426,7 +426,7 @@ static void subscribe_on_bounds(struct request *base, const struct control_resul
   srwv_answer(call);
 }
 
-/* No partition means all that there are, each from its end. */
+/* An empty partition list means all partitions, from the latest offset. */
 static void subscribe_on_topic(struct srwv_call *call, struct topic *topic) {
   const struct srwv_subscribe_request *request = call->body;
   bool is_all = request->partitions.count <= 0;
@@ -449,7 +449,8 @@ static void subscribe_on_topic(struct srwv_call *call, struct topic *topic) {
     questions[i] = (struct partition_query){topic->log_id, partition, NO_NUMBER};
   }
   if (!is_valid) {
-    srwv_fail(call, SRWV_PARTITION_NOT_FOUND, "topic %s has %d partitions", topic->name,
+    srwv_fail(call, SRWV_PARTITION_NOT_FOUND,
+              "invalid partition list: topic \"%s\" has %d partitions", topic->name,
               topic->partition_count);
     return;
   }
@@ -487,7 +488,7 @@ void srwv_handle_stream_ack(struct srwv_call *call) {
   struct srwv_subscription *subscription =
       call->client ? subscription_find(srwv_client_of(call), request->subscription_id) : NULL;
   if (subscription == NULL) {
-    srwv_fail(call, SRWV_SUBSCRIPTION_NOT_FOUND, "this connection has no subscription %.*s",
+    srwv_fail(call, SRWV_SUBSCRIPTION_NOT_FOUND, "subscription \"%.*s\" does not exist",
               SLICE_PRINT(request->subscription_id));
     return;
   }

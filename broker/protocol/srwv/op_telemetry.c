@@ -1,5 +1,5 @@
-/* What clients measure of themselves. They are asked for it while there is the topic
- * _client_telemetry, which gets a record for each push. */
+/* Client telemetry (SRWV specification, section 16). Metrics are requested only if the topic
+ * _client_telemetry exists, and each push is appended to it as one record. */
 #include <stdio.h>
 #include <string.h>
 
@@ -46,7 +46,7 @@ static void subscriptions_on_topic(struct topic_load *load, enum control_status 
   response->telemetry_max_bytes = MOST_METRICS_BYTES;
   response->accepted_compression_types = slice_of(compressions, sizeof compressions);
   if (topic) {
-    /* An empty name means all metrics. A topic that was made anew has another number. */
+    /* An empty name requests all metrics. Recreating the topic changes the subscription ID. */
     response->subscription_id = (int32_t)(topic->log_id & INT32_MAX);
     response->requested_metrics.items = arena_allocate(&call->arena, sizeof(struct slice));
     response->requested_metrics.items[0] = slice_text("");
@@ -88,7 +88,7 @@ static void push_answer(struct srwv_call *call, enum srwv_error error) {
   srwv_answer(call);
 }
 
-/* What one client measures stays in order. */
+/* Partitions by client instance ID, so that each client's metrics stay in order. */
 static enum produce_verdict push_check(struct produce *produce, const struct topic *topic) {
   struct srwv_call *call = ((struct push *)produce)->call;
   const struct srwv_push_telemetry_request *request = call->body;
@@ -130,7 +130,7 @@ static bool push_on_built(struct produce *produce) {
   return true;
 }
 
-/* Without a topic nobody has asked for it. */
+/* Without the topic, the metrics are discarded. */
 static void push_on_no_topic(struct produce *produce, enum control_status status,
                              const char *reason) {
   struct srwv_call *call = ((struct push *)produce)->call;

@@ -1,5 +1,5 @@
-/* Delegation tokens: a user lets others act for him, for a time. They log in with one as with a
- * token of their own, over every protocol. */
+/* Delegation tokens (SRWV specification, section 22). A token lets its holder authenticate as the
+ * owner for a limited time, over any protocol. */
 #include "auth/users.h"
 #include "base/password_hash.h"
 #include "coordinator/classic_group.h"
@@ -24,36 +24,37 @@ static CONTROL_STATEMENT(list_delegation_tokens,
 
 #define DAY_MS INT64_C(86400000)
 #define HMAC_SIZE 32
-#define MOST_RENEWERS 10 /* of a token: an owner may have a thousand, and sees them all at once */
-#define KIND_OF_USER "User" /* of principals; there is no other */
+#define MOST_RENEWERS 10    /* per token; bounds the describe response */
+#define KIND_OF_USER "User" /* the only principal type */
 
-/* Users may change while PostgreSQL is asked. Empty: the client has gone. */
+/* Copies the user name, since users may be reloaded during a query. Empty after a disconnect. */
 static struct slice tokens_user(struct srwv_call *call) {
   return slice_text(arena_copy_text(&call->arena, slice_text(access_user(&call->request))));
 }
 
-/* Who holds a token must not get at another, which may last longer. */
+/* A client that authenticated with a token must not obtain another, which could outlive it. */
 static bool tokens_are_open(struct srwv_call *call) {
   struct slice user = tokens_user(call);
   if (!users_must_log_in(call->front_end->users)) {
-    srwv_fail(call, SRWV_SECURITY_DISABLED, "clients need not log in here");
+    srwv_fail(call, SRWV_SECURITY_DISABLED,
+              "delegation tokens are unavailable because authentication is disabled");
     return false;
   }
   if (user.length == 0 || !slice_equals_text(user, call->client->principal)) {
     srwv_fail(call, SRWV_AUTHORIZATION_FAILED,
-              "tokens are for users who have logged in themselves");
+              "managing delegation tokens requires password authentication");
     return false;
   }
   return true;
 }
 
-/* Administrators handle everybody's. */
+/* Returns the user whose tokens are accessible, or NULL (all tokens) for administrators. */
 static struct db_value tokens_asker(struct srwv_call *call) {
   bool is_admin = access_has(&call->request, CONFIG_PERMISSION_ADMIN);
   return is_admin ? DB_NULL : db_text(tokens_user(call));
 }
 
-/* ... once this node knows the token as it is now. */
+/* Responds once this broker has loaded the changed token. */
 static void token_answer(struct srwv_call *call) {
   users_wait_until_known(call->front_end->users, srwv_call_again(call, srwv_answer));
 }
@@ -79,7 +80,7 @@ static void create_on_row(struct request *request, const struct control_result *
   }
 }
 
-/* The names of users; false: one of them is none. */
+/* Encodes the renewers as an array. Returns false if one is invalid or there are too many. */
 static bool create_read_renewers(struct srwv_call *call, struct slice *renewers) {
   const struct srwv_create_delegation_token_request *request = call->body;
   struct db_array names = {0};
@@ -103,7 +104,8 @@ void srwv_handle_create_delegation_token(struct srwv_call *call) {
   struct slice owner = request->owner_name.length ? request->owner_name : requester, renewers;
   unsigned permissions;
   if (!slice_equals(owner, requester) && !access_has(&call->request, CONFIG_PERMISSION_ADMIN)) {
-    srwv_fail(call, SRWV_AUTHORIZATION_FAILED, "tokens are made by their owners");
+    srwv_fail(call, SRWV_AUTHORIZATION_FAILED,
+              "permission denied to create a token for another user");
     return;
   }
   bool is_user =
@@ -111,7 +113,7 @@ void srwv_handle_create_delegation_token(struct srwv_call *call) {
   if (!is_user || !users_find(call->front_end->users, owner, &permissions) ||
       !create_read_renewers(call, &renewers)) {
     srwv_fail(call, SRWV_INVALID_REQUEST,
-              "owner and renewers are users, and the renewers ten at most");
+              "owner and renewers must be users, with at most 10 renewers");
     return;
   }
   uint8_t *hmac = arena_allocate(&call->arena, HMAC_SIZE);
@@ -136,7 +138,7 @@ static void change_on_row(struct request *request, const struct control_result *
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
   } else if (db_is_null(result->rows, 0, 0)) {
-    srwv_fail(call, SRWV_INVALID_REQUEST, "there is no such token for this client");
+    srwv_fail(call, SRWV_INVALID_REQUEST, "delegation token does not exist or is not accessible");
   } else {
     response->expiry_ms = db_get_int8(result->rows, 0, 0);
     token_answer(call);

@@ -1,4 +1,5 @@
-/* Topics: making, changing, showing and deleting them. */
+/* CreateTopic, DeleteTopic, ListTopics, DescribeTopic, CreatePartitions and DeleteRecords (SRWV
+ * specification, section 9). */
 #include "db/control.h"
 #include "protocol/srwv/configs.h"
 #include "protocol/srwv/handlers.h"
@@ -7,7 +8,6 @@
 #include "server/create_topic.h"
 #include "topic/partitions.h"
 
-/* A change of a topic has ended. */
 static void topic_on_changed(struct request *request, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)request;
   if (result->status == CONTROL_OK) {
@@ -24,12 +24,13 @@ void srwv_handle_create_topic(struct srwv_call *call) {
   struct srwv_configs configs = {0};
   if (!srwv_name_is_possible(request->name) ||
       memchr(request->name.data, '=', request->name.length)) {
-    srwv_fail(call, SRWV_INVALID_REQUEST, "no topic can be called \"%.*s\"",
+    srwv_fail(call, SRWV_INVALID_REQUEST, "invalid topic name \"%.*s\"",
               SLICE_PRINT(request->name));
     return;
   }
   if (request->partitions == 0 || request->partitions < -1) {
-    srwv_fail(call, SRWV_INVALID_REQUEST, "a topic has partitions, or -1 for the default, not %d",
+    srwv_fail(call, SRWV_INVALID_REQUEST,
+              "invalid number of partitions %d: expected a positive number or -1",
               request->partitions);
     return;
   }
@@ -152,7 +153,7 @@ void srwv_handle_create_partitions(struct srwv_call *call) {
 
 static void trim_ask(struct srwv_call *call, int64_t before_offset);
 
-/* An offset beyond the end means all that there is. */
+/* An offset beyond the high watermark deletes all records. */
 static void trim_on_done(struct request *base, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_delete_records_request *request = call->body;
@@ -183,7 +184,7 @@ static void trim_on_topic(struct srwv_call *call, struct topic *topic) {
   if (request->partition < topic->partition_count) {
     trim_ask(call, request->before_offset);
   } else {
-    srwv_fail(call, SRWV_TOPIC_NOT_FOUND, "topic %s has no partition %d", topic->name,
+    srwv_fail(call, SRWV_TOPIC_NOT_FOUND, "topic \"%s\" has no partition %d", topic->name,
               request->partition);
   }
 }
@@ -191,7 +192,7 @@ static void trim_on_topic(struct srwv_call *call, struct topic *topic) {
 void srwv_handle_delete_records(struct srwv_call *call) {
   const struct srwv_delete_records_request *request = call->body;
   if (request->partition < 0 || request->before_offset < TRIM_ALL) {
-    srwv_fail(call, SRWV_INVALID_REQUEST, "partition and offset are not below 0");
+    srwv_fail(call, SRWV_INVALID_REQUEST, "partition must be at least 0 and offset at least -1");
     return;
   }
   srwv_find_topic(call, request->topic, USE_CHANGE, false, trim_on_topic);

@@ -1,4 +1,5 @@
-/* ListTransactions and DescribeTransactions: sessions of every protocol. */
+/* ListTransactions and DescribeTransactions (SRWV specification, section 10). They cover the
+ * transactional producers of all protocols. */
 #include "coordinator/classic_group.h"
 #include "coordinator/transaction.h"
 #include "db/array.h"
@@ -37,7 +38,7 @@ void srwv_handle_list_transactions(struct srwv_call *call) {
                 list_on_rows);
 }
 
-/* One that is named several times shows its partitions once: there may be many. */
+/* An ID that is requested several times lists its partitions once, to bound the response size. */
 static void describe_fill(struct srwv_call *call, const PGresult *rows, int row,
                           struct srwv_describe_transactions_response_transactions *answer,
                           bool *is_shown) {
@@ -94,7 +95,7 @@ void srwv_handle_describe_transactions(struct srwv_call *call) {
   db_array_begin(&ids, DB_TEXT);
   for (int32_t i = 0; i < request->transactional_ids.count; i++) {
     struct slice id = request->transactional_ids.items[i];
-    if (classic_name_is_valid(id)) db_array_add_bytes(&ids, id); /* else nobody has it */
+    if (classic_name_is_valid(id)) db_array_add_bytes(&ids, id); /* an invalid ID cannot exist */
   }
   struct slice asked = db_array_keep(&ids, &call->arena);
   request_query(&call->request, &producer_session_details, DB_VALUES(db_text(asked)),

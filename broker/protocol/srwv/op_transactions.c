@@ -1,8 +1,10 @@
-/* InitProducerId and what follows it in a transaction (coordinator/transaction.h).
+/* InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn, TxnOffsetCommit and EndTxn (SRWV
+ * specification, section 10).
  *
- * Produce does not name a transaction, so the connection does. InitProducerId, AddPartitionsToTxn
- * and AddOffsetsToTxn bind it to a transactional id, and what is produced on it then belongs to
- * that id's transaction (op_produce.c). EndTxn ends the binding, and later records are plain.
+ * Produce has no transactional ID, so the connection supplies it. InitProducerId,
+ * AddPartitionsToTxn and AddOffsetsToTxn bind the connection to a transactional ID, and records
+ * produced on it then belong to that transaction (op_produce.c). EndTxn ends the binding, and later
+ * records are non-transactional.
  *
  * A binding covers one transaction: once that has begun, records cannot begin another. The requests
  * that change a binding run alone on their connection (opcodes.c). */
@@ -19,7 +21,7 @@
 
 /* ------------------------------------------------------------------ errors */
 
-/* Why a client may not use a transactional id. */
+/* Validates and authorizes a transactional ID. */
 static enum srwv_error txn_look(const struct srwv_call *call, struct slice id) {
   if (id.length == 0) return SRWV_INVALID_TXN_STATE;
   if (!classic_name_is_valid(id)) return SRWV_INVALID_REQUEST;
@@ -31,10 +33,10 @@ static enum srwv_error txn_error(struct srwv_call *call, const struct control_re
   return result->status == CONTROL_OK ? SRWV_NONE : srwv_error_of(call, result, &text);
 }
 
-/* For answers that have nothing but an error, or are empty then. */
+/* Sends a response that has no fields to fill in besides the error. */
 static void txn_answer(struct srwv_call *call, enum srwv_error error) {
   if (error) {
-    srwv_fail(call, error, "the transaction refuses it");
+    srwv_fail(call, error, "transaction coordinator rejected the request");
   } else {
     srwv_answer(call);
   }
@@ -114,7 +116,7 @@ static void init_answer(struct srwv_call *call, const struct txn_producer *sessi
   srwv_answer(call);
 }
 
-/* An id that nobody has begun has no session to go on from. */
+/* Bumping the epoch of an unknown transactional ID is reported as an invalid epoch. */
 static void init_on_begun(struct request *base, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_init_producer_id_request *request = call->body;
@@ -128,7 +130,7 @@ static void init_on_begun(struct request *base, const struct control_result *res
   init_answer(call, &session);
 }
 
-/* Without a transactional id a producer needs nothing but a number. */
+/* A producer without a transactional ID only needs a unique producer ID. */
 static void init_number(struct srwv_call *call) {
   const struct txn_producer session = {.producer = producer_new_id()};
   if (!access_has(&call->request, CONFIG_PERMISSION_TOPIC_WRITE)) {
@@ -194,9 +196,9 @@ void srwv_handle_init_producer_id(struct srwv_call *call) {
   }
 }
 
-/* ------------------------------------------------------------------ requests by partition */
+/* ------------------------------------------------------------------ per-partition requests */
 
-/* Both requests that name partitions are answered alike. */
+/* AddPartitionsToTxn and TxnOffsetCommit have the same response layout. */
 typedef struct srwv_add_partitions_to_txn_response txn_partitions;
 
 static void txn_begin_topics(struct srwv_call *call, enum topic_use use, int32_t count) {
@@ -205,7 +207,7 @@ static void txn_begin_topics(struct srwv_call *call, enum topic_use use, int32_t
   SRWV_ARRAY(call, response->topics, add_partitions_to_txn_response_topics, count);
 }
 
-/* Gives the rows of its partitions, for their numbers. */
+/* Adds a topic to the response, and returns its partitions for the caller to number. */
 static struct srwv_add_partitions_to_txn_response_topics_partitions *txn_add_topic(
     struct srwv_call *call, int32_t place, struct slice name, int32_t partition_count) {
   txn_partitions *response = call->response;
@@ -216,7 +218,7 @@ static struct srwv_add_partitions_to_txn_response_topics_partitions *txn_add_top
   return response->topics.items[place].partitions.items;
 }
 
-/* The error goes for all partitions that have none of their own. */
+/* Responds, setting `error` on every partition that has no error yet. */
 static void txn_answer_partitions(struct srwv_call *call, enum srwv_error error) {
   txn_partitions *response = call->response;
   for (int32_t t = 0; t < response->topics.count; t++) {
@@ -239,7 +241,7 @@ static void txn_find_topics(struct srwv_call *call, struct slice transactional_i
   }
 }
 
-/* Notes which topics and partitions there are not. */
+/* Sets the errors of unknown or unauthorized topics and partitions. */
 static void txn_check_partitions(struct srwv_call *call) {
   txn_partitions *response = call->response;
   for (int32_t t = 0; t < response->topics.count; t++) {
@@ -264,7 +266,7 @@ static void add_partitions_on_begun(struct request *base, const struct control_r
   txn_answer_partitions(call, binding_take_begun(call, &session, result));
 }
 
-/* The log itself knows to which partitions a transaction has written. So this only begins it. */
+/* The log tracks the partitions of a transaction, so this request only begins the transaction. */
 static void add_partitions_begin(struct request *base) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_add_partitions_to_txn_request *request = call->body;
@@ -274,7 +276,7 @@ static void add_partitions_begin(struct request *base) {
   txn_producer_begin(base, &session, add_partitions_on_begun);
 }
 
-/* What Produce would make is made here. */
+/* Auto-creates missing topics, as Produce would. */
 static void add_partitions_on_topics(struct request *request) {
   srwv_create_missing((struct srwv_call *)request, add_partitions_begin);
 }
@@ -318,7 +320,7 @@ void srwv_handle_add_offsets_to_txn(struct srwv_call *call) {
 
 /* ------------------------------------------------------------------ TxnOffsetCommit */
 
-/* The connection's binding, if it is to the session that the request names; else NULL. */
+/* Returns the connection's binding if it matches the request's producer and epoch, else NULL. */
 static struct srwv_binding *stage_binding(const struct srwv_call *call) {
   const struct srwv_txn_offset_commit_request *request = call->body;
   const struct txn_producer session = {request->transactional_id, request->producer_id,
@@ -397,7 +399,7 @@ void srwv_handle_txn_offset_commit(struct srwv_call *call) {
 
 /* ------------------------------------------------------------------ EndTxn */
 
-/* Where nothing was begun there is nothing to commit, which is no error. */
+/* Ending a transaction that never began succeeds. */
 static void end_on_done(struct request *base, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)base;
   bool is_empty = result->status == CONTROL_REJECTED &&

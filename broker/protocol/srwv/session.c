@@ -1,5 +1,5 @@
-/* From bytes to requests and back. Requests of one connection run side by side, and each answer
- * leaves when it is there. */
+/* Framing and dispatch of SRWV requests (SRWV specification, sections 1 to 3). The requests of a
+ * connection run concurrently, and responses are sent in completion order. */
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdio.h>
@@ -11,9 +11,9 @@
 #include "protocol/srwv/srwv.h"
 #include "server/access.h"
 
-/* ------------------------------------------------------------------ the prelude */
+/* ------------------------------------------------------------------ prelude */
 
-/* Answers at once, since there is no request yet. */
+/* Writes directly to the connection, since there is no request object yet. */
 static void srwv_write(struct client *client, const struct srwv_response_header *header,
                        const struct message_layout *layout, const void *message) {
   struct buffer out = {0};
@@ -38,18 +38,18 @@ static void srwv_take_prelude(struct client *client) {
     return;
   }
   char text[64];
-  snprintf(text, sizeof text, "version %u of the protocol is not spoken here, but %u", version,
+  snprintf(text, sizeof text, "unsupported protocol version %u: expected %u", version,
            SRWV_VERSION);
   srwv_write(
       client,
       &(struct srwv_response_header){.opcode = SRWV_OPCODE_ERROR, .error = SRWV_INVALID_REQUEST},
       &srwv_error_response_layout, &(struct srwv_error_response){.message = slice_text(text)});
-  client_disconnect(client, "another version of the protocol");
+  client_disconnect(client, "unsupported protocol version");
 }
 
-/* ------------------------------------------------------------------ requests in */
+/* ------------------------------------------------------------------ requests */
 
-/* How large a compressed payload becomes is in its first bytes. */
+/* Also peeks at the first four bytes of a compressed payload, which give its decompressed size. */
 static void srwv_look(struct client *client, struct next_request *next) {
   struct slice input = connection_input(client->connection);
   struct srwv_request_header header;
@@ -60,7 +60,7 @@ static void srwv_look(struct client *client, struct next_request *next) {
   next->length = SRWV_REQUEST_HEADER_SIZE;
   if (input.length < next->length) return;
   if (!srwv_frame_read_header(input.data, &header)) {
-    next->error = "a frame of an impossible length";
+    next->error = "invalid frame length";
     return;
   }
   size_t plain = header.payload_length;
@@ -68,7 +68,7 @@ static void srwv_look(struct client *client, struct next_request *next) {
     next->length += 4;
     if (input.length < next->length) return;
     plain = srwv_plain_size(input.data + SRWV_REQUEST_HEADER_SIZE, header.payload_length);
-    if (plain > SRWV_MAX_PAYLOAD) plain = 0; /* it will be refused */
+    if (plain > SRWV_MAX_PAYLOAD) plain = 0; /* rejected later */
   }
   next->length = SRWV_REQUEST_HEADER_SIZE + header.payload_length;
   next->memory = header.payload_length + plain;
@@ -118,23 +118,24 @@ static void srwv_on_access(struct request *request, const struct access_result *
       srwv_handle(call);
       break;
     case ACCESS_UNAUTHENTICATED:
-      srwv_fail(call, SRWV_AUTHENTICATION_FAILED, "log in first");
+      srwv_fail(call, SRWV_AUTHENTICATION_FAILED, "authentication required");
       break;
     case ACCESS_UNKNOWN_USER:
-      srwv_fail(call, SRWV_AUTHENTICATION_FAILED, "there is no such user any more");
+      srwv_fail(call, SRWV_AUTHENTICATION_FAILED, "user no longer exists");
       break;
     case ACCESS_NOT_PERMITTED:
       srwv_fail(call, is_group ? SRWV_GROUP_AUTHORIZATION_FAILED : SRWV_AUTHORIZATION_FAILED,
-                "%s needs the permission %s", call->opcode->name, result->permission);
+                "permission denied: %s requires the permission %s", call->opcode->name,
+                result->permission);
       break;
     default:
-      srwv_fail(call, srwv_error_while_away(call), "the users are not known yet");
+      srwv_fail(call, srwv_error_while_away(call), "users have not been loaded yet");
   }
 }
 
 static void srwv_dispatch(struct srwv_call *call) {
   if (call->opcode == NULL) {
-    srwv_fail(call, SRWV_INVALID_REQUEST, "opcode %04X is not served", call->header.opcode);
+    srwv_fail(call, SRWV_INVALID_REQUEST, "unsupported opcode %04X", call->header.opcode);
     return;
   }
   call->is_enqueued = !call->opcode->keeps_order;
@@ -148,13 +149,13 @@ static void srwv_dispatch(struct srwv_call *call) {
   access_check(&call->request, &claim, srwv_on_access);
 }
 
-/* ------------------------------------------------------------------ compressed ones */
+/* ------------------------------------------------------------------ compressed requests */
 
 static struct srwv_call *srwv_call_of_job(struct worker_job *job) {
   return (struct srwv_call *)((char *)job - offsetof(struct srwv_call, job));
 }
 
-/* What is too large stays compressed. */
+/* Leaves call->plain empty if the payload is too large or corrupt. */
 static void srwv_run_decompress(struct worker_job *job) {
   struct srwv_call *call = srwv_call_of_job(job);
   struct slice body = buffer_slice(&call->bytes);
@@ -166,13 +167,13 @@ static void srwv_on_decompressed(struct worker_job *job) {
   if (call->plain.length) {
     srwv_dispatch(call);
   } else if (srwv_plain_size(call->bytes.data, call->bytes.length) > SRWV_MAX_PAYLOAD) {
-    srwv_fail(call, SRWV_MESSAGE_TOO_LARGE, "the payload is too large when it is decompressed");
+    srwv_fail(call, SRWV_MESSAGE_TOO_LARGE, "decompressed payload is too large");
   } else {
-    srwv_fail(call, SRWV_INVALID_REQUEST, "the payload is not what its compressed form says");
+    srwv_fail(call, SRWV_INVALID_REQUEST, "compressed payload is corrupt");
   }
 }
 
-/* The client may go, and what it has sent still belongs to its transaction. */
+/* Copies the binding into the call, which stays in the transaction if the client disconnects. */
 static void srwv_take_session(struct srwv_call *call) {
   const struct srwv_binding *binding = &srwv_client_of(call)->binding;
   struct slice id = binding->session.transactional_id;
@@ -189,7 +190,7 @@ static void srwv_begin(struct client *client) {
   }
   size_t memory = client->expected.memory;
   struct srwv_call *call = (struct srwv_call *)request_begin(client, sizeof *call);
-  /* Its length was looked at before. */
+  /* The length was validated when the header was peeked. */
   bool is_possible =
       srwv_frame_read_header(connection_input(client->connection).data, &call->header);
   (void)is_possible;
@@ -205,7 +206,7 @@ static void srwv_begin(struct client *client) {
   call->job.run = srwv_run_decompress;
   call->job.done = srwv_on_decompressed;
   if (memory > SRWV_LARGE_BYTES) {
-    /* Others must not count on the memory that the worker is about to take. */
+    /* Charge the memory before the worker thread allocates it. */
     request_set_charge(&call->request, memory);
     worker_pool_submit(call->front_end->workers, &call->job);
   } else {
@@ -214,7 +215,7 @@ static void srwv_begin(struct client *client) {
   }
 }
 
-/* ------------------------------------------------------------------ answers out */
+/* ------------------------------------------------------------------ responses */
 
 bool srwv_compresses(const struct client *client) {
   const struct srwv_client *own = (const struct srwv_client *)client;
@@ -222,7 +223,7 @@ bool srwv_compresses(const struct client *client) {
   return mode == CONFIG_SRWV_ALWAYS || (mode == CONFIG_SRWV_ON_DEMAND && own->takes_compressed);
 }
 
-/* By the classes that requests of all protocols are counted by; NULL: it went as it should. */
+/* Returns the outcome label for request metrics, or NULL for success. */
 static const char *srwv_outcome(enum srwv_error error) {
   switch (error) {
     case SRWV_NONE:
@@ -250,7 +251,7 @@ static void srwv_run_build(struct worker_job *job) {
   if (call->output.length - payload > SRWV_MAX_PAYLOAD) {
     buffer_cut(&call->output, payload);
     call->error = SRWV_MESSAGE_TOO_LARGE;
-    call->error_text = "the answer would be larger than a frame";
+    call->error_text = "response exceeds the maximum frame size";
     call->answer_opcode = SRWV_OPCODE_ERROR;
     srwv_build_error(call, &call->output);
   }
@@ -296,7 +297,7 @@ static void srwv_build_response(struct srwv_call *call, struct buffer *out) {
   message_encode(call->opcode->response, 0, call->response, out);
 }
 
-/* Responses that can say what went wrong begin with it. */
+/* Returns the response's error code field, which is always its first, or NULL if it has none. */
 static uint16_t *srwv_error_field(const struct srwv_call *call) {
   bool has_one = call->response && call->opcode->response->field_count > 0 &&
                  call->opcode->response->fields[0].is_error;
@@ -331,7 +332,7 @@ void srwv_fail(struct srwv_call *call, enum srwv_error error, const char *format
   srwv_send(call, SRWV_OPCODE_ERROR, 0, srwv_build_error);
 }
 
-/* ------------------------------------------------------------------ the protocol */
+/* ------------------------------------------------------------------ protocol interface */
 
 static void srwv_free_request(struct request *request) {
   struct srwv_call *call = (struct srwv_call *)request;

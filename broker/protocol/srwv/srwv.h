@@ -1,5 +1,5 @@
-/* The Surgewave native protocol as one node speaks it. session.c cuts requests out of a
- * connection's bytes, opcodes.c has the table of what is served, and the files op_*.c serve it. */
+/* The Surgewave native protocol (SRWV). session.c frames requests and responses, opcodes.c lists
+ * the supported opcodes, and op_*.c implement them. */
 #ifndef PGCURSUS_PROTOCOL_SRWV_SRWV_H
 #define PGCURSUS_PROTOCOL_SRWV_SRWV_H
 
@@ -22,46 +22,46 @@ struct srwv_subscription;
 struct srwv_watch;
 struct table_wait;
 
-/* A row of the table. */
+/* A supported opcode. */
 struct srwv_opcode {
   uint16_t number, answer_number;
   const char *name, *counted_as;
   const struct message_layout *request, *response;
-  /* Which permissions a request takes, or one of which. With none it takes a login at most. */
+  /* Required permissions: all of them, or one if any_permission is set. */
   unsigned permissions;
   enum srwv_access {
-    SRWV_FOR_ALL, /* also before a login */
+    SRWV_FOR_ALL, /* allowed before authentication */
     SRWV_FOR_USERS,
-    /* Likewise, and when PostgreSQL is away a coordinator is. */
-    SRWV_FOR_GROUPS, /* a refusal is one of the group */
+    /* Like SRWV_FOR_USERS, but a database outage is COORDINATOR_NOT_AVAILABLE. */
+    SRWV_FOR_GROUPS, /* denial is GROUP_AUTHORIZATION_FAILED */
     SRWV_FOR_TRANSACTIONS,
   } access;
   bool any_permission;
-  bool keeps_order; /* no later request begins before its place is fixed: see request->is_placed */
-  bool begins_last; /* when those before it have been answered, but for such as only wait */
+  bool keeps_order; /* later requests wait until this one is enqueued */
+  bool begins_last; /* waits for earlier requests, except long polls */
   void (*handle)(struct srwv_call *call);
-  const char *line; /* what it does, for the documentation */
+  const char *line; /* for the reference page */
 };
 
 extern const struct srwv_opcode srwv_opcodes[];
 extern const unsigned srwv_opcode_count;
 
-/* NULL: it is not served. */
+/* Returns NULL for an unsupported opcode. */
 const struct srwv_opcode *srwv_find_opcode(uint16_t number);
 
 /* The transactional id that a connection's records belong to; see op_transactions.c. */
 struct srwv_binding {
-  struct txn_producer session; /* without an id: the connection is not bound */
-  bool is_open;                /* the session's transaction has begun */
+  struct txn_producer session; /* empty transactional ID: not bound */
+  bool is_open;                /* the transaction has begun */
   bool follows_another;        /* an earlier binding was ended by EndTxn, or replaced */
   bool has_sent;               /* there was a Produce since this struct was last reset */
 };
 
 struct srwv_client {
   struct client;         /* first */
-  bool takes_compressed; /* it has sent a compressed frame */
+  bool takes_compressed; /* the client has sent a compressed frame */
   struct srwv_binding binding;
-  struct srwv_follower *followers;         /* of Fetches that may go on, see op_fetch.c */
+  struct srwv_follower *followers;         /* cached; see op_fetch.c */
   struct srwv_subscription *subscriptions; /* see op_subscribe.c */
   struct srwv_watch *watches;              /* see op_kv_watch.c */
 };
@@ -72,19 +72,19 @@ struct srwv_call {
     struct request request;
     struct request;
   };
-  const struct srwv_opcode *opcode; /* NULL: nobody knows it */
+  const struct srwv_opcode *opcode; /* NULL if unsupported */
   struct srwv_request_header header;
-  struct buffer bytes, plain; /* the payload as sent, and decompressed: what texts view */
-  const void *body;           /* as the opcode's request layout says */
-  void *response;             /* likewise; fields that nobody sets are 0 or empty */
+  struct buffer bytes, plain; /* raw and decompressed payload; `body` points here */
+  const void *body;           /* decoded according to opcode->request */
+  void *response;             /* per opcode->response, initially zero */
   enum srwv_error error;
-  struct txn_producer session; /* of what it produces; none: without an id */
-  bool may_begin;          /* that session's transaction had not begun when the request arrived */
-  struct topic_set topics; /* found for it */
-  bool needs_partition;    /* this one */
+  struct txn_producer session; /* the binding at arrival, if any */
+  bool may_begin;              /* its transaction had not begun at arrival */
+  struct topic_set topics;     /* looked up for this request */
+  bool needs_partition;        /* `partition` must exist */
   int32_t partition;
   void (*on_found)(struct srwv_call *call, struct topic *topic);
-  /* Answers in place of srwv_fail() when there is no topic; may be NULL. */
+  /* If set, called instead of srwv_fail() when the topic lookup fails. */
   void (*on_refused)(struct srwv_call *call, enum srwv_error error, const char *reason);
   void (*on_free)(struct srwv_call *call);
   /* private to session.c */
@@ -98,100 +98,99 @@ static inline struct srwv_client *srwv_client_of(const struct srwv_call *call) {
   return (struct srwv_client *)call->client;
 }
 
-/* What the client has sent, decompressed. */
+/* Returns the decompressed payload. */
 static inline struct slice srwv_payload(const struct srwv_call *call) {
   return buffer_slice(call->plain.length ? &call->plain : &call->bytes);
 }
 
-/* Sends the response. Its own error code, if it has one, is the answer's. */
+/* Sends the response. Its error code field, if any, is copied to the frame header. */
 void srwv_answer(struct srwv_call *call);
 
-/* The same for one that has about so many bytes that it may take long. What it views lives as long
- * as the call. */
+/* The same for a response of about `bytes`, which is encoded on a worker thread if large. Data that
+ * it points to must live as long as the call. */
 void srwv_answer_large(struct srwv_call *call, size_t bytes);
 
-/* Answers with an error: in the response if that has a place for one, else with the text. */
+/* Responds with an error: in the response's error code field if it has one, otherwise as an Error
+ * frame with the message. */
 void srwv_fail(struct srwv_call *call, enum srwv_error error, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
-/* Sends an answer whose payload `build` appends: on a worker when it has about so many bytes that
- * it would take long. It touches nothing then that others touch meanwhile. */
+/* Sends a response of about `bytes` whose payload `build` appends. For a large response, `build`
+ * runs on a worker thread and must not touch shared state. */
 void srwv_answer_built(struct srwv_call *call, size_t bytes,
                        void (*build)(struct srwv_call *call, struct buffer *out));
 
-/* What takes longer than copying so many bytes is done by a worker. */
+/* Larger payloads are processed on a worker thread. */
 #define SRWV_LARGE_BYTES (1u << 20)
 
-/* Whether the client wants what is sent to it compressed. */
+/* Whether frames sent to the client may be compressed. */
 bool srwv_compresses(const struct client *client);
 
-/* PostgreSQL's microseconds after 1970 as the protocol counts time. */
+/* Converts Unix microseconds to .NET ticks (100 ns since year 1). */
 static inline int64_t srwv_ticks(int64_t unix_us) {
   return unix_us * 10 + 621355968000000000;
 }
 
-/* For whoever tells when this node knows something (auth/table_cache.h): goes on with the call
- * then. */
+/* Returns a waiter for auth/table_cache.h that resumes the call with `on_done`. */
 struct table_wait *srwv_call_again(struct srwv_call *call, void (*on_done)(struct srwv_call *call))
     __attribute__((returns_nonnull, warn_unused_result));
 
-/* Makes room for the elements of an array in the response. As many as a client has sent may be
- * less than none. */
+/* Allocates the elements of a response array. A negative `number`, which may come from a request,
+ * counts as 0. */
 #define SRWV_ARRAY(call, array, element, number)         \
   ((array).count = (number) > 0 ? (int32_t)(number) : 0, \
    (array).items = message_allocate(&(call)->arena, &srwv_##element##_layout, (array).count))
 
 /* op_produce.c */
 
-/* Whether the client may append so many bytes to the partition; else also why not. */
+/* Authorizes and validates an append of `bytes`. On error, `*reason` is a static message. */
 enum srwv_error srwv_check_append(const struct srwv_call *call, const struct topic *topic,
                                   int32_t partition, size_t bytes, const char **reason);
 
 /* op_transactions.c */
 
-/* From now on what the client produces belongs to this session, or to none: without an id. */
+/* Binds the connection to a transactional producer. An empty transactional ID unbinds it. */
 void srwv_bind(struct srwv_client *client, const struct txn_producer *session);
 
 bool srwv_may_use_transaction(const struct srwv_call *call, struct slice transactional_id);
 
 /* errors.c */
 
-/* What it means that PostgreSQL refused, or could not be asked. `*text` is in the arena. */
+/* Maps a query that failed or was rejected. `*text` is a message in the call's arena. */
 enum srwv_error srwv_error_of(struct srwv_call *call, const struct control_result *result,
                               const char **text);
 void srwv_fail_with(struct srwv_call *call, const struct control_result *result);
 
-/* When PostgreSQL cannot be asked. */
+/* The error code for a database outage. */
 enum srwv_error srwv_error_while_away(const struct srwv_call *call);
 
 /* topics.c */
 
-/* Finds the topic that a request names, and calls `on_found` with a definition that stays as long
- * as the call, perhaps before this returns; or answers that there is none for this client. With
- * `creates` one that is missing is made, if the settings and the client's rights allow it. */
+/* Looks up a topic and calls `on_found`, possibly before returning, or responds with an error. The
+ * definition lives as long as the call. With `creates`, a missing topic is auto-created if the
+ * settings and the client's permissions allow it. */
 void srwv_find_topic(struct srwv_call *call, struct slice name, enum topic_use use, bool creates,
                      void (*on_found)(struct srwv_call *call, struct topic *topic));
 
-/* Likewise the topic of a partition, which it has then. */
+/* Like srwv_find_topic(), but also checks that the partition exists. */
 void srwv_find_partition(struct srwv_call *call, struct slice name, int32_t partition,
                          enum topic_use use, bool creates,
                          void (*on_found)(struct srwv_call *call, struct topic *topic));
 
-/* Makes the topics of call->topics that there are not, if the settings and the client's rights
- * allow it. */
+/* Auto-creates the missing topics of call->topics, if settings and permissions allow it. */
 void srwv_create_missing(struct srwv_call *call, void (*on_done)(struct request *request));
 
-/* Begins call->topics with this protocol's errors, for a request that names several. */
+/* Initializes call->topics with SRWV's error codes, for a request with several topics. */
 void srwv_begin_topics(struct srwv_call *call, enum topic_use use, int32_t count);
 
-/* Puts all topics into call->topics; those that the client may not see have an error. The
- * definitions have few fields, see topic_from_list_row(). Answers itself when that fails. */
+/* Loads all topics into call->topics, with an error for unauthorized ones. The definitions are
+ * partial; see topic_from_list_row(). On failure, responds instead of calling `on_done`. */
 void srwv_list_topics(struct srwv_call *call, void (*on_done)(struct request *request));
 
-/* Why a request does not get a topic or partition. */
+/* Returns the message for an error from a topic lookup. */
 const char *srwv_topic_problem(int error);
 
-/* A name that a topic may get. */
+/* Whether the name is a valid, non-reserved topic name. */
 bool srwv_name_is_possible(struct slice name);
 
 extern const struct protocol srwv_protocol;

@@ -1,20 +1,19 @@
-/* What requests about key-value buckets and object stores share: names and rights. */
+/* Name validation and authorization for key-value buckets and object stores. */
 #ifndef PGCURSUS_PROTOCOL_SRWV_STORES_H
 #define PGCURSUS_PROTOCOL_SRWV_STORES_H
 
 #include "auth/acls.h"
 #include "protocol/srwv/srwv.h"
 
-/* Text that PostgreSQL takes, and not empty. */
+/* Whether the name is non-empty UTF-8 without NUL. */
 bool srwv_is_text(struct slice name);
 
-/* Whether the client may do this with what has such a name: ACLs know it as a topic with `prefix`
- * before that. */
+/* Authorizes an operation. In ACLs, the resource is a topic named `prefix` followed by `name`. */
 bool srwv_may_use(struct srwv_call *call, const char *prefix, struct slice name,
                   enum acl_operation operation);
 
-/* The same for a bucket that a request names, and whether a key can be one (a key without data: the
- * request names none). False: the request has been refused. */
+/* Validates the bucket and the key, which may be a null slice, and authorizes the operation. On
+ * failure, responds and returns false. */
 bool srwv_kv_check(struct srwv_call *call, struct slice bucket, struct slice key,
                    enum acl_operation operation);
 

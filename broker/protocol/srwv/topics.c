@@ -1,4 +1,4 @@
-/* The one topic that most requests name. */
+/* Topic lookup and auto-creation for SRWV requests. */
 #include "protocol/srwv/srwv.h"
 
 static int srwv_creation_error(struct request *request, const struct control_result *result) {
@@ -13,15 +13,15 @@ bool srwv_name_is_possible(struct slice name) {
 const char *srwv_topic_problem(int error) {
   switch (error) {
     case SRWV_INVALID_REQUEST:
-      return "no topic can have this name";
+      return "invalid topic name";
     case SRWV_TOPIC_NOT_FOUND:
-      return "there is no such topic";
+      return "topic does not exist";
     case SRWV_PARTITION_NOT_FOUND:
-      return "the topic has no such partition";
+      return "partition does not exist";
     case SRWV_AUTHORIZATION_FAILED:
-      return "the client may not do this with the topic";
+      return "permission denied for topic";
     default:
-      return "the topic cannot be looked for now";
+      return "could not look up topic";
   }
 }
 
@@ -42,7 +42,7 @@ static void srwv_take_topic(struct request *request) {
   }
 }
 
-/* Who may not make a topic that is missing is told so. */
+/* A client without the admin permission gets an authorization error for a missing topic. */
 void srwv_create_missing(struct srwv_call *call, void (*on_done)(struct request *request)) {
   bool may_create = access_has(&call->request, CONFIG_PERMISSION_ADMIN);
   if (!call->config->auto_create_topics) {

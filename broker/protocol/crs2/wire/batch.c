@@ -1,5 +1,5 @@
-/* CBV2 batches: a head, then records one after the other. Decoding keeps views into the payload and
- * one array in the arena; writing goes straight into the buffer of the frame. */
+/* A CBV2 batch is a header followed by records. Decoding does not copy data, and encoding writes
+ * directly into the frame's buffer. */
 #include "protocol/crs2/wire/batch.h"
 
 #include <endian.h>
@@ -11,13 +11,13 @@
 #define BATCH_VERSION 2u
 #define BATCH_FLAG_IDEMPOTENT 1u
 
-/* What the head takes besides its topic and acks. */
+/* Size of the header without its topic and acks. */
 #define BATCH_HEAD_SIZE 40u
 
 static const char cut_short[] = "the batch is cut short";
 static const char too_many[] = "more than 100000 records";
 
-/* Exactly these; letter case matters (section 10). */
+/* The values are case-sensitive (section 10). */
 static bool is_acks(struct slice acks) {
   static const char *const values[] = {"", "0", "none", "1", "-1", "all"};
   for (size_t i = 0; i < sizeof values / sizeof *values; i++)

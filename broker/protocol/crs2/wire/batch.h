@@ -1,4 +1,4 @@
-/* CBV2, the batch payload (crs2-wire 10). */
+/* CBV2, the batch payload (CRS2 wire specification, section 10). */
 #ifndef PGCURSUS_PROTOCOL_CRS2_WIRE_BATCH_H
 #define PGCURSUS_PROTOCOL_CRS2_WIRE_BATCH_H
 
@@ -12,7 +12,7 @@
 
 #define BATCH_MAX_RECORDS 100000u
 
-/* The smallest record with its length prefix; a count above remaining/this is wrong at once. */
+/* Minimum size of a record with its length prefix. It bounds the record count before allocating. */
 #define BATCH_MIN_RECORD_SIZE 34u
 
 struct batch {
@@ -26,11 +26,11 @@ struct batch {
   struct record *records;
 };
 
-/* True when a payload begins as a CBV2 of version 2: its first six bytes decide (section 9). */
+/* Whether the first six bytes identify the payload as CBV2 version 2 (section 9). */
 bool batch_is_batch(struct slice payload);
 
-/* Decodes a whole batch; slices view `payload`, records live in `arena` (memory grows with the
- * records that are really there). NULL, or why it is refused. */
+/* Decodes a batch. Slices point into `payload`, and the record array, whose size is bounded by the
+ * payload's, is in `arena`. Returns NULL, or the reason for failure. */
 const char *batch_decode(struct slice payload, struct arena *arena, struct batch *batch)
     __attribute__((warn_unused_result));
 
@@ -38,11 +38,11 @@ const char *batch_decode(struct slice payload, struct arena *arena, struct batch
 const char *batch_encode(const struct batch *batch, struct buffer *out)
     __attribute__((warn_unused_result));
 
-/* Writing a batch record by record, without holding the records: */
+/* Writes a batch incrementally, without retaining the records. */
 struct batch_writer {
   struct buffer *out;
-  size_t start;                                        /* where the batch begins in `out` */
-  size_t start_position, end_position, count_position; /* places to patch */
+  size_t start;                                        /* offset of the batch in `out` */
+  size_t start_position, end_position, count_position; /* offsets to patch */
   struct slice topic;
   int32_t partition;
   uint32_t count;

@@ -1,10 +1,10 @@
-/* Command numbers and names. The two tables live here; nothing else may know that there are two. */
+/* Command names, and conversion between the two numberings. */
 #include "protocol/crs2/wire/command_id.h"
 
 #include <strings.h>
 
-/* In the shifted numbering TXN_APPEND_STREAM sits at this number and pushes the standard ones up by
- * one, until its own standard place (54) is reached. */
+/* The shifted numbering inserts TXN_APPEND_STREAM at this number, which moves the following
+ * commands up by one, as far as its standard number (54). */
 #define SHIFTED_INSERTION COMMAND_SEND_OFFSETS_TO_TXN
 
 static const char *const command_names[COMMAND_COUNT] = {

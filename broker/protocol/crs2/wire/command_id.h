@@ -1,7 +1,7 @@
-/* CRS2 command numbers and names (crs2-wire 6), and the second numbering (6.1).
+/* CRS2 command numbers and names (CRS2 wire specification, section 6).
  *
- * Inside the program a command always has its number of the first table. A connection that
- * negotiated with command 47 uses the shifted table on the wire, in both directions. */
+ * Internally, commands always have their standard numbers. A connection that negotiated with
+ * command 47 uses the shifted numbering (section 6.1) on the wire, in both directions. */
 #ifndef PGCURSUS_PROTOCOL_CRS2_WIRE_COMMAND_ID_H
 #define PGCURSUS_PROTOCOL_CRS2_WIRE_COMMAND_ID_H
 
@@ -77,16 +77,16 @@ enum command_id {
 
 enum command_numbering { NUMBERING_STANDARD, NUMBERING_SHIFTED };
 
-/* The internal number of a wire number, or 0 when it is unknown in that numbering. */
+/* Converts a wire number to an internal number. Returns 0 if it is unknown. */
 uint16_t command_from_wire(enum command_numbering numbering, uint16_t wire_number);
 
-/* The wire number of an internal one (which must be known in that numbering, else 0). */
+/* Converts an internal number to a wire number. Returns 0 if it is unknown. */
 uint16_t command_to_wire(enum command_numbering numbering, uint16_t command);
 
 /* Upper-case name, or "UNKNOWN". */
 const char *command_name(uint16_t command);
 
-/* The command of a name in any letter case, or 0. */
+/* Looks up a name case-insensitively. Returns 0 if it is unknown. */
 uint16_t command_by_name(struct slice name);
 
 #endif

@@ -1,5 +1,5 @@
-/* CRS2 typed errors: classification, the payload of section 12, and its readable form. Fields
- * always leave sorted by name, so that equal errors are equal bytes. */
+/* Classification, encoding and rendering of CRS2 errors. Fields are always sorted by name, so that
+ * the encoding is canonical. */
 #include "protocol/crs2/wire/error.h"
 
 #include <stdlib.h>
@@ -10,14 +10,14 @@
 #include "base/text.h"
 #include "protocol/crs2/wire/frame.h"
 
-/* The least a field takes: two lengths and a name of one byte. */
+/* Minimum size of a field: two lengths and a one-byte name. */
 #define ERROR_FIELD_MIN_SIZE 9u
 
 static const char cut_short[] = "the error is cut short";
 
 /* ---- classes ---- */
 
-/* The codes that this broker sends and whose class their name does not tell. */
+/* Codes whose class cannot be derived from their name. */
 static const struct {
   const char *code;
   enum error_class error_class;
@@ -82,7 +82,7 @@ static bool ends_with(struct slice code, const char *suffix) {
          strncasecmp((const char *)code.data + code.length - length, suffix, length) == 0;
 }
 
-/* The first rule that fits decides. */
+/* The first matching rule wins. */
 static enum error_class class_of_name(struct slice code) {
   static const struct {
     bool (*fits)(struct slice code, const char *part);
@@ -130,7 +130,7 @@ const char *error_class_name(enum error_class error_class) {
   return is_class((unsigned)error_class) ? class_names[error_class] : "unknown";
 }
 
-/* ---- fields in order ---- */
+/* ---- field order ---- */
 
 static int compare_fields(const void *left, const void *right) {
   struct slice a = (*(const struct error_field *const *)left)->name;
@@ -156,7 +156,7 @@ static const char *check_sorted(const struct error_field *const *sorted, unsigne
 
 /* ---- payload ---- */
 
-/* No part may be longer than a frame, so that the lengths below cannot wrap. */
+/* Limiting each part to the frame size prevents length overflow. */
 static bool fits_a_frame(const struct wire_error *error) {
   size_t longest =
       error->code.length > error->message.length ? error->code.length : error->message.length;

@@ -1,4 +1,4 @@
-/* CRS2 typed errors (crs2-wire 12) and the classes of their codes. */
+/* CRS2 typed errors and their classes (CRS2 wire specification, section 12). */
 #ifndef PGCURSUS_PROTOCOL_CRS2_WIRE_ERROR_H
 #define PGCURSUS_PROTOCOL_CRS2_WIRE_ERROR_H
 
@@ -36,19 +36,18 @@ struct wire_error {
   struct error_field *fields;
 };
 
-/* What every error of a code has, whichever command made it. */
+/* The class and retryable flag depend only on the code. */
 enum error_class error_class_of(struct slice code);
 bool error_is_retryable(enum error_class error_class);
 
 /* "validation", "authorization", ... */
 const char *error_class_name(enum error_class error_class);
 
-/* Appends the payload with its fields sorted by name, bytewise. NULL, or why it cannot be encoded.
- */
+/* Appends the payload, with fields sorted bytewise by name. Returns NULL, or an error. */
 const char *error_encode(const struct wire_error *error, struct buffer *out)
     __attribute__((warn_unused_result));
 
-/* Decodes a payload; slices view it, fields live in `arena`. NULL or why it is refused. */
+/* Decodes a payload. Slices point into it and fields are in `arena`. Returns NULL, or an error. */
 const char *error_decode(struct slice payload, struct arena *arena, struct wire_error *error)
     __attribute__((warn_unused_result));
 

@@ -1,5 +1,4 @@
-/* CRS2 frames. This file knows the 32 header bytes and in which order they are checked; it neither
- * reads sockets nor looks into payloads. */
+/* Encoding and validation of CRS2 frame headers. Payloads are opaque here. */
 #include "protocol/crs2/wire/frame.h"
 
 #include <endian.h>
@@ -14,7 +13,7 @@
 #define FLAG_COMPRESSION_SHIFT 1
 #define FLAG_RESERVED 0xF0u
 
-/* Two versions, a count and four ids: a longer handshake is refused before its payload is read. */
+/* Two versions, a count and four IDs. A longer handshake is rejected before its payload is read. */
 #define NEGOTIATION_REQUEST_MAX 10u
 
 #define FRAME_ROOM_WORTH_KEEPING 65536u
@@ -35,7 +34,7 @@ static const char *check_flags(uint8_t flags, enum compression negotiated,
   return NULL;
 }
 
-/* Section 5: which status and request id go with which kind. */
+/* Section 5: the statuses and request IDs allowed for each kind. */
 static const char *check_meaning(enum frame_kind kind, uint16_t status, uint64_t request_id) {
   bool allowed = false;
   switch (kind) {
@@ -67,7 +66,7 @@ static const char *check_command(const struct frame_header *header,
   return command_from_wire(numbering, header->command) ? NULL : "unknown command";
 }
 
-/* What the lengths alone can give away, so that the payload need not be read. */
+/* Checks that need only the lengths, so that an invalid payload is never read. */
 static const char *check_lengths_agree(const struct frame_header *header) {
   if (header->compression == COMPRESSION_NONE && header->encoded_length != header->decoded_length)
     return "uncompressed, but the two lengths differ";
@@ -146,7 +145,7 @@ static void write_header(uint8_t *at, const struct frame_header *header, struct 
   memcpy(at, &fields, sizeof fields);
 }
 
-/* Negotiation frames come before there is a compression. */
+/* Negotiation frames are never compressed. */
 static enum compression effective_compression(const struct frame_header *header) {
   return is_negotiation(header->kind) ? COMPRESSION_NONE : header->compression;
 }
@@ -167,8 +166,8 @@ size_t frame_begin(struct buffer *out) {
   return start;
 }
 
-/* Compressors need room for the worst case. A frame may wait long in a write queue, so what it does
- * not use goes back; small frames are not worth the call. */
+/* Shrinks a buffer that was sized for worst-case compression, since the frame may stay in a write
+ * queue for a long time. Small buffers are left alone. */
 static void give_back_room(struct buffer *frame) {
   if (frame->capacity < FRAME_ROOM_WORTH_KEEPING || frame->length > frame->capacity / 2) return;
   uint8_t *smaller = memory_resize(frame->data, frame->length);
@@ -177,8 +176,8 @@ static void give_back_room(struct buffer *frame) {
   frame->capacity = frame->length;
 }
 
-/* Replaces the plain payload after the header at `start` by its compressed form. When the frame is
- * all there is in `out`, the new bytes are handed over instead of copied. */
+/* Replaces the payload after the header at `start` with its compressed form. If `out` holds only
+ * this frame, the buffers are swapped instead of copied. */
 static const char *compress_in_place(struct buffer *out, size_t start, enum compression compression,
                                      struct slice plain) {
   struct buffer scratch = {0};

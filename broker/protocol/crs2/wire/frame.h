@@ -1,7 +1,7 @@
-/* CRS2 frames (crs2-wire 2 to 5): a 32-byte header and a payload.
+/* CRS2 frames (CRS2 wire specification, sections 2 to 5): a 32-byte header and a payload.
  *
- * Pure functions over bytes. A decoder returns NULL, or a static text that says why the input is
- * refused; every refusal here closes the connection (section 15). */
+ * All functions are pure. Decoders return NULL, or a static error message; every such error closes
+ * the connection (section 15). */
 #ifndef PGCURSUS_PROTOCOL_CRS2_WIRE_FRAME_H
 #define PGCURSUS_PROTOCOL_CRS2_WIRE_FRAME_H
 
@@ -14,7 +14,7 @@
 
 #define FRAME_HEADER_SIZE 32u
 #define FRAME_MAX_PAYLOAD 67108864u
-/* What always fits, though its compressed form may be larger than the plain one. */
+/* A payload of this size fits even if compression expands it. */
 #define FRAME_SAFE_PAYLOAD (FRAME_MAX_PAYLOAD - (1u << 20))
 #define FRAME_MAGIC 0x43525332u
 #define FRAME_VERSION 2u
@@ -40,9 +40,9 @@ struct frame_header {
   uint32_t crc32c; /* of the encoded payload */
 };
 
-/* Reads and checks a header, in the order of section 5. `negotiated` is the connection's
- * compression (not looked at on negotiation frames) and `numbering` its command table; negotiation
- * frames may carry 46 or 47 whatever the numbering. */
+/* Parses and validates a header, in the order of section 5. `negotiated` is the connection's
+ * compression and `numbering` its command numbering. Negotiation frames ignore both, and may carry
+ * command 46 or 47. */
 const char *frame_decode_header(const uint8_t bytes[FRAME_HEADER_SIZE], enum compression negotiated,
                                 enum command_numbering numbering, struct frame_header *header)
     __attribute__((warn_unused_result));
@@ -58,13 +58,13 @@ const char *frame_decode_payload(const struct frame_header *header, struct slice
  * appends the plain payload to `out` and then calls frame_finish(). */
 size_t frame_begin(struct buffer *out);
 
-/* Compresses the payload written since frame_begin() and fills in the header. `header` gives kind,
- * compression, command (wire number), status and request id; lengths and CRC are computed. On
- * refusal (a length above the limit) `out` is cut back to `start`. */
+/* Compresses the payload written since frame_begin() and fills in the header. `header` supplies
+ * kind, compression, command (wire number), status and request ID; lengths and CRC are computed. On
+ * error, `out` is truncated to `start`. */
 const char *frame_finish(struct buffer *out, size_t start, const struct frame_header *header)
     __attribute__((warn_unused_result));
 
-/* A whole frame from a payload held elsewhere. */
+/* Encodes a complete frame from a separate payload. */
 const char *frame_encode(struct buffer *out, const struct frame_header *header,
                          struct slice payload) __attribute__((warn_unused_result));
 

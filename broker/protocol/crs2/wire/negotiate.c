@@ -1,5 +1,5 @@
-/* The handshake payloads. The client's order of preference decides, because this broker has all
- * four compressions; an unknown one spoils the whole request and is not skipped (crs2-wire 7). */
+/* This broker supports all four compressions, so the client's preference decides. An unknown
+ * compression invalidates the whole request (CRS2 wire specification, section 7). */
 #include "protocol/crs2/wire/negotiate.h"
 
 #include "base/cursor.h"

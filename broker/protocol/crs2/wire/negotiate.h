@@ -1,4 +1,4 @@
-/* The CRS2 handshake payloads (crs2-wire 7). */
+/* CRS2 handshake payloads (CRS2 wire specification, section 7). */
 #ifndef PGCURSUS_PROTOCOL_CRS2_WIRE_NEGOTIATE_H
 #define PGCURSUS_PROTOCOL_CRS2_WIRE_NEGOTIATE_H
 
@@ -15,13 +15,13 @@ struct negotiation_request {
   enum compression compressions[COMPRESSION_COUNT]; /* in the client's order of preference */
 };
 
-/* Decoders return NULL or why the payload is refused. A range without version 2 decodes and is
- * refused by negotiation_select(). */
+/* Decoders return NULL, or an error. A version range that excludes 2 decodes successfully, and is
+ * rejected by negotiation_select(). */
 const char *negotiation_decode_request(struct slice payload, struct negotiation_request *request)
     __attribute__((warn_unused_result));
 void negotiation_encode_request(const struct negotiation_request *request, struct buffer *out);
 
-/* The client's first choice (this broker has all four compressions), or why nothing fits. */
+/* Selects the client's preferred compression. Returns NULL, or an error. */
 const char *negotiation_select(const struct negotiation_request *request,
                                enum compression *compression) __attribute__((warn_unused_result));
 

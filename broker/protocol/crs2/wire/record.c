@@ -1,5 +1,5 @@
-/* CRS2 records. This is the hot path of publish and consume: a record is measured once, the buffer
- * grows once, and the bytes are stored in a straight line. */
+/* CRS2 records. This is the hot path of publish and consume, so a record is measured first and the
+ * buffer grows only once. */
 #include "protocol/crs2/wire/record.h"
 
 #include <endian.h>
@@ -21,7 +21,7 @@ static const char bad_marker[] = "unknown transaction marker";
 static const char bad_control_type[] = "unknown control batch type";
 static const char too_long[] = "the record is larger than 64 MiB";
 
-/* A frame carries no more than this. */
+/* The maximum frame payload. */
 #define RECORD_MAX_SIZE 67108864u
 
 #define IS_TEXT(bytes, text) \
@@ -125,7 +125,7 @@ uint32_t record_canonical_presence(const struct record *record) {
 
 #define SIZE_IF(bit, size) (presence & (bit) ? (size_t)(size) : 0u)
 
-/* Exact: no slice of this process can be long enough to make the sum wrap. */
+/* The exact size. Slices of memory are too short to overflow the sum. */
 static size_t record_size(const struct record *record, uint32_t presence, struct slice topic) {
   size_t size = RECORD_FIXED_SIZE + topic.length + record->payload.length +
                 SIZE_IF(RECORD_HAS_TIMESTAMP, 8) +

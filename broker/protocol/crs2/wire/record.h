@@ -1,4 +1,4 @@
-/* CRS2 records (crs2-wire 11), versions 2 and 3. */
+/* CRS2 records, versions 2 and 3 (CRS2 wire specification, section 11). */
 #ifndef PGCURSUS_PROTOCOL_CRS2_WIRE_RECORD_H
 #define PGCURSUS_PROTOCOL_CRS2_WIRE_RECORD_H
 
@@ -8,7 +8,7 @@
 #include "base/buffer.h"
 #include "base/slice.h"
 
-/* Presence bits, in the order the sections follow. */
+/* Presence bits, in wire order. */
 enum record_presence {
   RECORD_HAS_TIMESTAMP = 1u << 0,
   RECORD_HAS_PRODUCER = 1u << 1,
@@ -58,14 +58,13 @@ struct record {
   struct slice payload_digest;
 };
 
-/* Decodes one record (without its length prefix) of either version. Its topic and partition are
- * returned for the batch to compare. Slices view `bytes`. NULL, or why it is refused. */
+/* Decodes one record of either version, without its length prefix. Slices point into `bytes`. The
+ * topic and partition are returned for comparison with the batch. Returns NULL, or an error. */
 const char *record_decode(struct slice bytes, struct record *record, struct slice *topic,
                           int32_t *partition) __attribute__((warn_unused_result));
 
-/* Appends a record as a batch holds it, behind its length, and in canonical form: version 2, or 3
- * when it has an event id or a payload digest (ruling D1). NULL, or which enumerated value is
- * invalid (`out` is then unchanged). */
+/* Appends a length-prefixed record in canonical form: version 2, or 3 if it has an event ID or a
+ * payload digest (ruling D1). Returns NULL, or an error with `out` unchanged. */
 const char *record_encode(const struct record *record, struct slice topic, int32_t partition,
                           struct buffer *out) __attribute__((warn_unused_result));
 

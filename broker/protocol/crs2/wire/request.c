@@ -1,6 +1,4 @@
-/* CRQ2 requests.
- *
- * A request is either right in every byte or refused; nothing is repaired, trimmed or reordered. */
+/* CRQ2 requests. Decoding is strict: nothing is repaired, trimmed or reordered. */
 #include "protocol/crs2/wire/request.h"
 
 #include <stdlib.h>
@@ -12,7 +10,7 @@
 #define REQUEST_MAGIC 0x43525132u
 #define REQUEST_VERSION 2u
 
-/* The least a positional (length, one byte) and a field (length, one byte, length) take. */
+/* Minimum sizes of a positional (length, one byte) and of a field (length, one byte, length). */
 #define POSITIONAL_MIN_SIZE 5u
 #define FIELD_MIN_SIZE 9u
 

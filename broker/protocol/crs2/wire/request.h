@@ -1,4 +1,4 @@
-/* CRQ2, the field-based request payload (crs2-wire 9). */
+/* CRQ2, the field-based request payload (CRS2 wire specification, section 9). */
 #ifndef PGCURSUS_PROTOCOL_CRS2_WIRE_REQUEST_H
 #define PGCURSUS_PROTOCOL_CRS2_WIRE_REQUEST_H
 
@@ -20,16 +20,15 @@ struct request_fields {
   uint16_t positional_count;
   uint16_t field_count;
   struct slice *positionals;
-  struct request_field *fields; /* in the sender's order; no name twice */
+  struct request_field *fields; /* in wire order; names are unique */
 };
 
-/* Decodes a payload; slices view it and arrays live in `arena`. Returns NULL or why it is refused
- * (which closes the connection, section 15). Cost is O(n log n) in the number of fields. */
+/* Decodes a payload in O(n log n) of its fields. Slices point into it and arrays are in `arena`.
+ * Returns NULL, or an error, which closes the connection (section 15). */
 const char *request_decode(struct slice payload, struct arena *arena,
                            struct request_fields *request) __attribute__((warn_unused_result));
 
-/* Appends the payload. Returns NULL, or why the arguments may not be sent (`out` is then
- * unchanged). */
+/* Appends the payload. Returns NULL, or an error with `out` unchanged. */
 const char *request_encode(const struct request_fields *request, struct buffer *out)
     __attribute__((warn_unused_result));
 

@@ -1,4 +1,4 @@
-/* The errors of Kafka that this broker sends. */
+/* The Kafka error codes that this broker returns. */
 #ifndef PGCURSUS_PROTOCOL_KAFKA_WIRE_ERROR_H
 #define PGCURSUS_PROTOCOL_KAFKA_WIRE_ERROR_H
 

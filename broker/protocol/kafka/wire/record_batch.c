@@ -1,11 +1,11 @@
-/* Layout of a batch: a header of 61 bytes, then the records, compressed as a whole if at all. All
- * numbers inside a record are variable-length ones. */
+/* A batch is a 61-byte header followed by the records, optionally compressed as a whole. Integers
+ * inside a record are zigzag varints. */
 #include "protocol/kafka/wire/record_batch.h"
 
 #include "base/crc32c.h"
 #include "log/record_headers.h"
 
-/* Offsets in the header. */
+/* Byte offsets of header fields. */
 #define BATCH_LENGTH_AT 8u
 #define BATCH_MAGIC_AT 16u
 #define BATCH_CRC_AT 17u
@@ -15,7 +15,7 @@
 
 #define BATCH_MAGIC 2
 
-/* ------------------------------------------------------------------ numbers */
+/* ------------------------------------------------------------------ varints */
 
 static int64_t read_varint(struct cursor *cursor, unsigned max_bytes) {
   uint64_t value = 0;
@@ -50,12 +50,12 @@ static uint8_t *put_varint(uint8_t *at, int64_t value) {
   return at;
 }
 
-/* ------------------------------------------------------------------ from producers */
+/* ------------------------------------------------------------------ decoding */
 
 enum kafka_error record_batch_open(struct slice bytes, int produce_version, size_t max_bytes,
                                    struct record_batch *batch, const char **reason) {
   struct cursor cursor = cursor_over(bytes);
-  *reason = "the records are not one whole batch of the present format";
+  *reason = "records must be exactly one batch in message format v2";
   if (bytes.length < RECORD_BATCH_HEADER_SIZE || bytes.data[BATCH_MAGIC_AT] != BATCH_MAGIC) {
     return KAFKA_INVALID_RECORD;
   }
@@ -66,7 +66,7 @@ enum kafka_error record_batch_open(struct slice bytes, int produce_version, size
   batch->attributes = cursor_u16(&cursor);
   int32_t last_offset_delta = (int32_t)cursor_u32(&cursor);
   batch->base_timestamp = (int64_t)cursor_u64(&cursor);
-  (void)cursor_u64(&cursor); /* the greatest timestamp is looked for among the records */
+  (void)cursor_u64(&cursor); /* max timestamp; recomputed from the records */
   batch->producer_id = (int64_t)cursor_u64(&cursor);
   batch->producer_epoch = (int16_t)cursor_u16(&cursor);
   batch->base_sequence = (int32_t)cursor_u32(&cursor);
@@ -74,18 +74,18 @@ enum kafka_error record_batch_open(struct slice bytes, int produce_version, size
   batch->records = slice_of(cursor.position, cursor_remaining(&cursor));
   if (length != bytes.length - BATCH_LENGTH_AT - 4) return KAFKA_INVALID_RECORD;
   if ((batch->attributes & RECORD_BATCH_CODEC) == COMPRESSION_ZSTD && produce_version < 7) {
-    *reason = "zstd needs version 7 of the request";
+    *reason = "zstd compression requires Produce version 7 or later";
     return KAFKA_UNSUPPORTED_COMPRESSION_TYPE;
   }
   *reason = "the base offset is not 0";
   if (base_offset != 0) return KAFKA_INVALID_RECORD;
   *reason = "the batch is larger than max.message.bytes";
   if (bytes.length > max_bytes) return KAFKA_MESSAGE_TOO_LARGE;
-  *reason = "the checksum is wrong";
+  *reason = "batch checksum mismatch";
   if (crc32c(slice_of(bytes.data + BATCH_SUMMED_AT, bytes.length - BATCH_SUMMED_AT)) != crc) {
     return KAFKA_CORRUPT_MESSAGE;
   }
-  *reason = "the batch contradicts itself";
+  *reason = "batch header has an invalid record count, sequence or control flag";
   if (batch->record_count < 1 || last_offset_delta != batch->record_count - 1 ||
       (batch->attributes & RECORD_BATCH_CONTROL) ||
       (batch->producer_id >= 0 && batch->base_sequence < 0)) {
@@ -113,17 +113,18 @@ void record_batch_read(struct record_batch_reader *reader, const struct record_b
       .batch = batch, .cursor = cursor_over(batch->records), .arena = arena};
 }
 
-/* A length and that many bytes; -1: NULL. */
+/* Reads length-prefixed bytes; a length of -1 means null. */
 static struct slice read_bytes(struct cursor *cursor) {
   int32_t length = read_varint32(cursor);
   if (length < -1) cursor->failed = true;
   return length < 0 || cursor->failed ? slice_of(NULL, 0) : cursor_take(cursor, (size_t)length);
 }
 
-/* Makes a block of log/headers.h of the headers. */
+/* Converts the record headers to the block format of log/headers.h. */
 static void read_headers(struct record_batch_reader *reader, struct cursor *cursor, int32_t count,
                          struct log_record *record) {
-  /* Each takes two bytes or more, and at most eight in the block beside its texts. */
+  /* A header takes at least two bytes on the wire, and eight plus its key and value in the
+   * block. */
   if (count < 0 || (size_t)count > cursor_remaining(cursor) / 2) {
     cursor->failed = true;
     return;
@@ -157,9 +158,9 @@ bool record_batch_next(struct record_batch_reader *reader, struct log_record *re
   if (length < 0) cursor->failed = true;
   struct cursor body = cursor_over(cursor_take(cursor, cursor->failed ? 0 : (size_t)length));
   *record = (struct log_record){0};
-  (void)cursor_u8(&body); /* attributes, of which there are none */
+  (void)cursor_u8(&body); /* attributes; unused */
   int64_t timestamp_delta = read_varint(&body, 10);
-  (void)read_varint32(&body); /* the i-th record gets the i-th offset, whatever it says */
+  (void)read_varint32(&body); /* offset delta; offsets are assigned sequentially */
   record->key = read_bytes(&body);
   record->payload = read_bytes(&body);
   read_headers(reader, &body, read_varint32(&body), record);
@@ -176,7 +177,7 @@ bool record_batch_is_read(const struct record_batch_reader *reader) {
   return reader->index == reader->batch->record_count && cursor_is_finished(&reader->cursor);
 }
 
-/* ------------------------------------------------------------------ to consumers */
+/* ------------------------------------------------------------------ encoding */
 
 static uint8_t *put_bytes(uint8_t *at, struct slice bytes) {
   at = put_varint(at, bytes.data ? (int64_t)bytes.length : -1);
@@ -188,8 +189,7 @@ static size_t bytes_size(struct slice bytes) {
   return bytes.data ? varint_size((int64_t)bytes.length) + bytes.length : 1;
 }
 
-/* The headers of a stored block, in Kafka's encoding: how many, and how long; and then the bytes.
- */
+/* Returns the number of headers in a stored block, and adds their encoded size to `*bytes`. */
 static uint32_t measure_headers(struct slice stored, size_t *bytes) {
   struct cursor block = cursor_over(stored);
   uint32_t count = cursor_u32(&block);
@@ -244,7 +244,7 @@ static void append_marker(const struct log_batch *batch, struct buffer *out) {
   append_record(&record, 0, 0, out);
 }
 
-/* Appends the records between two offsets and counts them; returns the greatest timestamp. */
+/* Appends and counts the records in the offset range. Returns the max timestamp. */
 static int64_t append_records(const struct log_batch *batch, int64_t first_offset,
                               int64_t last_offset, int64_t base_timestamp, int64_t appended_ms,
                               struct buffer *out, uint32_t *count) {
@@ -272,7 +272,7 @@ static int64_t choose_base_timestamp(const struct log_batch *batch) {
 }
 
 void record_batch_encode(const struct log_batch *batch, struct buffer *out) {
-  buffer_reserve(out, batch->memory); /* about what it takes, so that nothing is moved */
+  buffer_reserve(out, batch->memory); /* an estimate, to avoid reallocation */
   record_batch_encode_some(batch, batch->base_offset, batch->last_offset, out);
 }
 
@@ -289,19 +289,19 @@ void record_batch_encode_some(const struct log_batch *batch, int64_t first_offse
   if (first_offset < batch->base_offset) first_offset = batch->base_offset;
   if (last_offset > batch->last_offset) last_offset = batch->last_offset;
   buffer_append_u64(out, (uint64_t)first_offset);
-  buffer_append_u32(out, 0); /* the length, set below, as the checksum */
+  buffer_append_u32(out, 0); /* length; set below, like the CRC */
   buffer_append_u32(out, (uint32_t)batch->log_epoch);
   buffer_append_u8(out, BATCH_MAGIC);
   buffer_append_u32(out, 0);
   buffer_append_u16(out, (uint16_t)attributes);
   buffer_append_u32(out, (uint32_t)(last_offset - first_offset));
   buffer_append_u64(out, (uint64_t)base_timestamp);
-  buffer_append_u64(out, (uint64_t)base_timestamp); /* the greatest, set below */
-  /* Consumers tell transactions apart by this number and by nothing else. */
+  buffer_append_u64(out, (uint64_t)base_timestamp); /* max timestamp; set below */
+  /* Consumers identify transactions only by producer ID, so the transaction ID is sent as that. */
   buffer_append_u64(out, batch->transaction_id ? (uint64_t)batch->transaction_id : UINT64_MAX);
   buffer_append_u16(out, batch->transaction_id ? 0 : UINT16_MAX);
   buffer_append_u32(out, UINT32_MAX); /* sequence */
-  buffer_append_u32(out, 0);          /* the number of records, likewise */
+  buffer_append_u32(out, 0);          /* record count; set below */
   int64_t greatest = base_timestamp;
   uint32_t count = is_marker;
   if (is_marker) {

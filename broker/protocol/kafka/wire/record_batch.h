@@ -1,4 +1,4 @@
-/* Record batches: what producers send, and what consumers get. Pure functions over bytes. */
+/* Codec for Kafka record batches (message format v2, KIP-98). All functions are pure. */
 #ifndef PGCURSUS_PROTOCOL_KAFKA_WIRE_RECORD_BATCH_H
 #define PGCURSUS_PROTOCOL_KAFKA_WIRE_RECORD_BATCH_H
 
@@ -15,12 +15,12 @@
 #include "protocol/kafka/wire/error.h"
 
 #define RECORD_BATCH_HEADER_SIZE 61u
-/* What one batch may hold when it is decompressed. */
+/* Maximum decompressed size of a batch. */
 #define RECORD_BATCH_MAX_PLAIN (64u << 20)
 
 enum record_batch_attribute {
   RECORD_BATCH_CODEC = 0x07,
-  RECORD_BATCH_LOG_TIME = 0x08, /* all records have the batch's greatest timestamp */
+  RECORD_BATCH_LOG_TIME = 0x08, /* all records use the batch's max timestamp */
   RECORD_BATCH_TRANSACTIONAL = 0x10,
   RECORD_BATCH_CONTROL = 0x20,
 };
@@ -28,50 +28,52 @@ enum record_batch_attribute {
 struct record_batch {
   unsigned attributes;
   int64_t base_timestamp;
-  int64_t producer_id; /* -1: none, and then the next two say nothing */
+  int64_t producer_id; /* if -1, the next two fields are unused */
   int16_t producer_epoch;
   int32_t base_sequence;
   int32_t record_count;
-  struct slice records; /* as sent */
+  struct slice records; /* as received, possibly compressed */
 };
 
-/* Reads the header of the one batch that `bytes` must be, and checks all that can be checked
- * without its records. `produce_version` is that of the request; `max_bytes` the topic's limit.
- * `*reason` is static text. */
+/* Parses and validates the header. `bytes` must be exactly one batch. `produce_version` is the
+ * request's version, and `max_bytes` the topic's max.message.bytes. On error, `*reason` is a static
+ * string. */
 enum kafka_error record_batch_open(struct slice bytes, int produce_version, size_t max_bytes,
                                    struct record_batch *batch, const char **reason)
     __attribute__((warn_unused_result));
 
-/* Decompresses the records into the empty buffer `plain`, unless they are plain; the batch is one
- * of plain records then. Refuses, and leaves it, when they have more than `most` bytes. */
+/* Decompresses the records into the empty buffer `plain` and makes the batch refer to it. Does
+ * nothing for an uncompressed batch. Fails without changing the batch if the size limit is
+ * exceeded. */
 enum kafka_error record_batch_decompress(struct record_batch *batch, uint32_t most,
                                          struct buffer *plain, const char **reason)
     __attribute__((warn_unused_result));
 
-/* Walks the records of a decompressed batch. */
+/* Iterator over the records of a decompressed batch. */
 struct record_batch_reader {
   const struct record_batch *batch;
   struct cursor cursor;
   int32_t index;       /* of the next record */
-  size_t record_bytes; /* the encoded size of the record that was read last */
+  size_t record_bytes; /* encoded size of the last record read */
   struct arena *arena;
 };
 
 void record_batch_read(struct record_batch_reader *reader, const struct record_batch *batch,
                        struct arena *arena);
 
-/* The next record, viewing the batch; its headers are in the arena. False: at the end, or when the
- * bytes are no records: see record_batch_is_read(). Producer and sequence are not set. */
+/* Reads the next record, which points into the batch; its headers are allocated in the arena. The
+ * producer and sequence are not set. Returns false at the end or on malformed input;
+ * record_batch_is_read() distinguishes the two. */
 bool record_batch_next(struct record_batch_reader *reader, struct log_record *record);
 
-/* After the last record: they added up to what the batch says. */
+/* Whether exactly record_count records were read and no bytes remain. */
 bool record_batch_is_read(const struct record_batch_reader *reader);
 
-/* Appends a stored batch as consumers get it. */
+/* Encodes a stored batch and appends it to `out`. */
 void record_batch_encode(const struct log_batch *batch, struct buffer *out);
 
-/* The same with only those of its records that lie between two offsets, both included. Some of what
- * is between them lies in the batch. */
+/* Like record_batch_encode(), but only for the inclusive offset range, which must overlap the
+ * batch. */
 void record_batch_encode_some(const struct log_batch *batch, int64_t first_offset,
                               int64_t last_offset, struct buffer *out);
 

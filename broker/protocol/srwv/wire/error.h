@@ -1,4 +1,4 @@
-/* The errors of the Surgewave native protocol that this broker sends. */
+/* The SRWV error codes that this broker returns (SRWV specification, section 5). */
 #ifndef PGCURSUS_PROTOCOL_SRWV_WIRE_ERROR_H
 #define PGCURSUS_PROTOCOL_SRWV_WIRE_ERROR_H
 

@@ -1,4 +1,4 @@
-/* A compressed body is a length and one LZ4 block. */
+/* A compressed payload is the decompressed length followed by one LZ4 block. */
 #include "protocol/srwv/wire/frame.h"
 
 #include <lz4.h>
@@ -6,7 +6,7 @@
 
 #include "base/cursor.h"
 
-/* No byte of an LZ4 block stands for more than this. */
+/* The maximum compression ratio of an LZ4 block. */
 #define LZ4_GREATEST_RATIO 255u
 
 bool srwv_frame_read_header(const uint8_t *bytes, struct srwv_request_header *header) {
@@ -30,7 +30,7 @@ static bool srwv_compress(struct buffer *out, size_t start) {
   size_t plain = out->length - start;
   if (plain < SRWV_COMPRESSION_THRESHOLD || plain > SRWV_MAX_PAYLOAD) return false;
   struct buffer body = {0};
-  /* It must win four bytes for its length, and one. */
+  /* The result, including its four-byte length, must save at least one byte. */
   int room = (int)plain - 5;
   buffer_append_u32(&body, (uint32_t)plain);
   char *block = (char *)buffer_reserve(&body, (size_t)room);

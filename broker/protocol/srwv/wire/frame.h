@@ -1,4 +1,5 @@
-/* Frames: headers and compressed bodies. Pure functions over bytes. */
+/* Codec for frame headers and compressed payloads (SRWV specification, sections 2 and 3). All
+ * functions are pure. */
 #ifndef PGCURSUS_PROTOCOL_SRWV_WIRE_FRAME_H
 #define PGCURSUS_PROTOCOL_SRWV_WIRE_FRAME_H
 
@@ -15,21 +16,21 @@
 #define SRWV_REQUEST_HEADER_SIZE 12u
 #define SRWV_RESPONSE_HEADER_SIZE 14u
 #define SRWV_MAX_PAYLOAD (100u << 20)
-/* Nothing below this size is compressed. */
+/* Smaller payloads are not compressed. */
 #define SRWV_COMPRESSION_THRESHOLD 1024u
 
 enum srwv_flag {
   SRWV_COMPRESSED = 0x01,
-  SRWV_STREAMING = 0x02,   /* a push */
-  SRWV_NO_RESPONSE = 0x08, /* of a request: no answer, whatever comes of it */
+  SRWV_STREAMING = 0x02,   /* a push frame */
+  SRWV_NO_RESPONSE = 0x08, /* send no response, even on error */
   SRWV_LAST_IN_BATCH = 0x10,
 };
 
-/* Opcodes that answers have and requests have not. */
+/* Opcodes of frames that are not built from the opcode table. */
 enum srwv_answer_opcode {
   SRWV_OPCODE_HANDSHAKE = 0x0001,
   SRWV_OPCODE_FETCH_RESPONSE = 0x0201,
-  SRWV_OPCODE_KV_WATCH = 0x1308, /* of a push too */
+  SRWV_OPCODE_KV_WATCH = 0x1308, /* also used for pushes */
   SRWV_OPCODE_ERROR = 0xFF00,
 };
 
@@ -40,8 +41,8 @@ struct srwv_request_header {
   uint32_t payload_length;
 };
 
-/* `bytes` has SRWV_REQUEST_HEADER_SIZE. False: the length is impossible, and so is whatever
- * follows. */
+/* Parses SRWV_REQUEST_HEADER_SIZE bytes. Returns false if the payload length is invalid, in which
+ * case framing is lost. */
 bool srwv_frame_read_header(const uint8_t *bytes, struct srwv_request_header *header)
     __attribute__((warn_unused_result));
 
@@ -52,17 +53,16 @@ struct srwv_response_header {
   enum srwv_error error;
 };
 
-/* Makes room for the header of a frame, whose payload is then appended, and completes it. Returns
- * where it starts. With `compresses` the payload is sent compressed if that makes it smaller. */
+/* srwv_frame_begin() reserves a header and returns its offset. After appending the payload, call
+ * srwv_frame_finish(). With `compresses`, the payload is compressed if that makes it smaller. */
 size_t srwv_frame_begin(struct buffer *out);
 void srwv_frame_finish(struct buffer *out, size_t start, const struct srwv_response_header *header,
                        bool compresses);
 
-/* What a compressed body of that length says that it becomes; 0 when that cannot be true. Looks at
- * its first four bytes. */
+/* Returns the decompressed size declared in the first four bytes, or 0 if it is implausible. */
 size_t srwv_plain_size(const uint8_t *body, size_t body_length);
 
-/* Appends the plain payload. False, with nothing appended, when it is not what it says. */
+/* Appends the decompressed payload. Returns false and appends nothing if it is corrupt. */
 bool srwv_decompress(struct slice body, struct buffer *out) __attribute__((warn_unused_result));
 
 #endif

@@ -1,5 +1,4 @@
-/* Headers travel as they are stored (log/headers.h), so that most records pass through here without
- * a look into them. */
+/* The wire format of headers is the storage format (log/headers.h), so they are copied as is. */
 #include "protocol/srwv/wire/records.h"
 
 #include <endian.h>
@@ -7,15 +6,15 @@
 
 #include "log/record_headers.h"
 
-/* ------------------------------------------------------------------ from producers */
+/* ------------------------------------------------------------------ decoding */
 
-/* A length and that many bytes; below 0: none. */
+/* Reads length-prefixed bytes; a negative length means null. */
 static struct slice read_bytes(struct cursor *cursor) {
   int32_t length = (int32_t)cursor_u32(cursor);
   return length < 0 ? slice_of(NULL, 0) : cursor_take(cursor, (size_t)length);
 }
 
-/* Steps over the headers, and sets the fields that they name. */
+/* Skips the headers, setting the record fields that they carry. */
 static void read_headers(struct cursor *cursor, uint32_t count, struct log_record *record) {
   struct slice key, value;
   for (uint32_t i = 0; i < count && record_header_next(cursor, &key, &value); i++) {
@@ -37,7 +36,7 @@ bool srwv_record_read(struct cursor *cursor, struct log_record *record) {
   return !cursor->failed;
 }
 
-/* ------------------------------------------------------------------ to consumers */
+/* ------------------------------------------------------------------ encoding */
 
 static uint8_t *put_number(uint8_t *at, uint32_t value) {
   uint32_t bytes = htobe32(value);
@@ -63,7 +62,7 @@ static uint8_t *put_start(uint8_t *at, const struct log_record *record, int64_t 
   return put_bytes(at, record->key);
 }
 
-/* Offset, time, and the lengths of key and value. */
+/* Offset, timestamp, key length and value length. */
 #define RECORD_FIXED_SIZE 24u
 
 static size_t headers_size(const struct log_record *record, const struct record_own_headers *own) {

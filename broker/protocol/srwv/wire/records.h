@@ -1,4 +1,4 @@
-/* Records as clients send and get them. Pure functions over bytes. */
+/* Codec for SRWV records (SRWV specification, sections 4.3 and 4.4). All functions are pure. */
 #ifndef PGCURSUS_PROTOCOL_SRWV_WIRE_RECORDS_H
 #define PGCURSUS_PROTOCOL_SRWV_WIRE_RECORDS_H
 
@@ -9,19 +9,19 @@
 #include "base/cursor.h"
 #include "log/record.h"
 
-/* Reads the next record of a Produce, viewing the input. Its cursus-* headers also set their fields
- * (log/record_headers.h). False: the bytes are no record. */
+/* Reads the next record of a Produce request; it points into the input. Its cursus-* headers also
+ * set record fields (log/record_headers.h). Returns false on malformed input. */
 bool srwv_record_read(struct cursor *cursor, struct log_record *record)
     __attribute__((warn_unused_result));
 
-/* Appends a record as Fetch answers it, with `appended_ms` when it has no time of its own. */
+/* Appends a record in Fetch format. `appended_ms` is used if the record has no timestamp. */
 void srwv_record_append(const struct log_record *record, int64_t appended_ms, struct buffer *out);
 
-/* ... and as a subscription gets it: without headers, and with an empty value for none. */
+/* Appends a record in push format: without headers, and with an empty value for a tombstone. */
 void srwv_record_append_pushed(const struct log_record *record, int64_t appended_ms,
                                struct buffer *out);
 
-/* Bytes that a record takes in the first form. */
+/* Returns the size of a record in Fetch format. */
 size_t srwv_record_size(const struct log_record *record);
 
 #endif
