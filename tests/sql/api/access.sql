@@ -76,7 +76,7 @@ RESET SESSION AUTHORIZATION;
 SELECT is(:seen + :lent, 2, 'who_has_logged_in_counts');
 SELECT is(pg_temp.allowed('test_user', 'SELECT public.lent(), %L'), '', 'a_function_does_not_lend_the_rights_of_its_owner');
 SELECT throws_like($$SET LOCAL ROLE test_user; SELECT * FROM pgcursus.read('team', 0)$$,
-                   'the auth_policy acl of topic team denies reading to role test_user', 'the_error_names_the_role');
+                   'the auth_policy acl of topic "team" denies read access to role "test_user"', 'the_error_names_the_role');
 RESET ROLE;
 
 -- A condition that tells what it sees is not shown what its caller may not see.

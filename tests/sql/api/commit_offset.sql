@@ -9,7 +9,7 @@ SELECT lives_ok($$SELECT commit_offset('g', 't', 0, 5)$$, 'a_new_group_is_regist
 SELECT is(pg_temp.committed('g', 't'), 5::bigint, 'and_has_the_offset');
 SELECT lives_ok($$SELECT commit_offset('g', 't', 0, 5)$$, 'again_is_accepted');
 SELECT throws_like($$SELECT commit_offset('g', 't', 0, 4)$$, '%current=5 got=4%', 'it_never_falls');
-SELECT throws_like($$SELECT commit_offset('g', 't', 0, 11)$$, 'offset 11 is beyond the end of partition 0 of topic t, which is 10',
+SELECT throws_like($$SELECT commit_offset('g', 't', 0, 11)$$, 'offset 11 is beyond the end of partition 0 of topic "t" (log end offset 10)',
                    'nothing_beyond_the_end_is_committed');
 SELECT throws_ok(r.statement, r.state::char(5), NULL, r.name)
   FROM (VALUES ($$SELECT commit_offset('g', 'nope', 0, 5)$$, '42704', 'an_unknown_topic_is_refused'),

@@ -71,7 +71,7 @@ SELECT is((SELECT array_agg(t::text) FROM public.totals t), '{"(test_worker,4)"}
 SELECT pg_temp.append('t', '{good,bad}') \g /dev/null
 SELECT throws_ok($$SELECT project('p', 't', 'public.count_record')$$, 'P0001', 'bad record', 'its_error_is_the_caller_s');
 SELECT is(pg_temp.committed('p', 't'), 8::bigint, 'and_leaves_the_group_where_it_was');
-SELECT throws_like($$SET LOCAL ROLE test_mover; SELECT pgcursus.consume('p', 't')$$, 'role test_mover may not read records',
+SELECT throws_like($$SET LOCAL ROLE test_mover; SELECT pgcursus.consume('p', 't')$$, 'role "test_mover" is not allowed to read records',
                    'who_may_not_read_may_not_consume');
 SELECT * FROM finish();
 ROLLBACK;

@@ -27,7 +27,7 @@ SELECT publish_now('t', '', 'v') FROM generate_series(1, 60) \g /dev/null
 SELECT cmp_ok((SELECT count(DISTINCT r.partition) FROM records r WHERE r.topic = 't'), '>', 2::bigint,
               'an_empty_key_is_no_key');
 
-SELECT throws_ok($$SELECT publish_now('nope', 'k', 'v')$$, '42704', 'topic ''nope'' does not exist',
+SELECT throws_ok($$SELECT publish_now('nope', 'k', 'v')$$, '42704', 'topic "nope" does not exist',
                  'an_unknown_topic_is_refused');
 SELECT throws_ok($$SELECT publish_now('__consumer_offsets', 'k', 'v')$$, '42704', NULL,
                  'the_internal_topic_does_not_exist');

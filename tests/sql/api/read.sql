@@ -18,24 +18,24 @@ SELECT is(pg_temp.got(3), '3:d 4:e 5:f', 'from_an_offset_inside_a_batch');
 SELECT is(pg_temp.got(1, 3), '1:b 2:c 3:d', 'no_more_than_max_records');
 SELECT is(pg_temp.got(0, 0), NULL, 'zero_records_are_none');
 SELECT is(pg_temp.got(6), NULL, 'nothing_at_the_end');
-SELECT throws_like($$SELECT pg_temp.got(7)$$, 'offset 7 is beyond the end of partition 0 of topic t, which is 6',
+SELECT throws_like($$SELECT pg_temp.got(7)$$, 'offset 7 is beyond the end of partition 0 of topic "t" (log end offset 6)',
                    'an_offset_beyond_the_end_is_refused');
 SELECT is(pg_temp.got(_partition => 1), NULL, 'nothing_in_an_empty_partition');
 SELECT is((SELECT count(*) FROM read('t', 0)), 6::bigint, 'offset_and_limit_have_defaults');
 SELECT is((SELECT max(r.topic) FROM read(topic => 't', partition => 0, from_offset => 5) r), 't',
           'arguments_may_be_named');
 
-SELECT throws_ok($$SELECT * FROM read('nope', 0)$$, '42704', 'topic ''nope'' does not exist',
+SELECT throws_ok($$SELECT * FROM read('nope', 0)$$, '42704', 'topic "nope" does not exist',
                  'an_unknown_topic_is_an_error');
-SELECT throws_ok($$SELECT * FROM read(NULL, 0)$$, '42704', 'topic NULL does not exist',
+SELECT throws_ok($$SELECT * FROM read(NULL, 0)$$, '42704', 'topic "" does not exist',
                  'no_topic_is_an_error');
 SELECT throws_ok($$SELECT * FROM read('t', 3)$$, '22023',
-                 'topic t has no partition 3: it has 3, counted from 0',
+                 'partition 3 of topic "t" does not exist',
                  'an_unknown_partition_is_an_error');
 SELECT throws_ok($$SELECT * FROM read('t', -1)$$, '22023', NULL, 'a_negative_partition_is_an_error');
 SELECT throws_ok($$SELECT * FROM read('t', NULL)$$, '22023', NULL, 'no_partition_is_an_error');
 SELECT throws_ok($$SELECT * FROM read('t', 0, 0, 10, 'dirty')$$, '22023',
-                 'unknown isolation ''dirty''', 'an_unknown_isolation_is_an_error');
+                 'invalid isolation level "dirty"', 'an_unknown_isolation_is_an_error');
 SELECT throws_ok($$SELECT * FROM read('t', 0, -5)$$, '22023', NULL, 'a_negative_offset_is_an_error');
 SELECT lives_ok($$SELECT * FROM read('t', 0, 0, 10, 'READ_UNCOMMITTED')$$,
                 'isolation_is_named_in_any_case');

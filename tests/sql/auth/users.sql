@@ -14,7 +14,7 @@ $$;
 SELECT ok(pg_temp.set_user('a', '{TOPIC.READ,group,group}'), 'a_new_user_is_new');
 SELECT is((SELECT (l.principal, l.permissions)::text FROM list_users() l), '(a,"{group,topic.read}")',
           'permissions_are_kept_once_and_in_lower_case');
-SELECT throws_ok($$SELECT pg_temp.set_user('a')$$, '23505', 'there is a user a already',
+SELECT throws_ok($$SELECT pg_temp.set_user('a')$$, '23505', 'user "a" already exists',
                  'a_user_is_not_replaced_by_accident');
 SELECT is(pg_temp.set_user('a', '{admin}', true, 2), false, 'a_user_can_be_replaced');
 SELECT is((SELECT (l.permissions, encode(l.hash, 'hex'), l.iterations)::text FROM login_users() l),

@@ -63,7 +63,7 @@ with Session() as first, Session() as second, Session() as observer:
     first.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1 FROM records LIMIT 1")
     second.run("SELECT publish_now('t', NULL, 'f', 0)")
     answer = first.run("SELECT publish_now('t', NULL, 'g', 0)")
-    ok("at the same time" in answer, "publish_with_an_old_snapshot_is_told_to_try_again", answer)
+    ok("concurrently" in answer, "publish_with_an_old_snapshot_is_told_to_try_again", answer)
     first.run("ROLLBACK")
     second.run("BEGIN ISOLATION LEVEL SERIALIZABLE")
     equal(second.run("SELECT publish_now('t', NULL, 'g', 0)"), "8", "publish_works_in_a_serializable_transaction")

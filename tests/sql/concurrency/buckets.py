@@ -20,7 +20,7 @@ with Session() as one, Session() as two, Session() as node:
     one.run("COMMIT")
     equal(two.answer(), "2", "who_waited_gets_the_next_revision")
     ok(
-        "at the same time" in node.run("SELECT pgcursus.kv_put('a', 'k', 'old')"),
+        "concurrently" in node.run("SELECT pgcursus.kv_put('a', 'k', 'old')"),
         "an_old_snapshot_gives_out_no_revision",
     )
     node.run("ROLLBACK")

@@ -106,7 +106,7 @@ with Session() as first, Session() as second, Session() as observer:
     first.send("SELECT pgcursus.acknowledge(:'job')")
     ok(wait_until_blocked(observer, first), "the_first_waits_for_what_becomes_of_that")
     second.run("COMMIT")
-    ok("the lease of the record has ended" in first.answer(), "and_is_told")
+    ok("the lease on the record is no longer held" in first.answer(), "and_is_told")
 
     # A worker settles its jobs in several sessions at once.
     first.run("SELECT array_agg(receipt) AS jobs FROM pgcursus.take('many', 't', 3) \\gset\n")

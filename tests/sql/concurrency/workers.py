@@ -103,7 +103,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     equal(first.run(TAKE), "", "workers_do_not_wait_for_it")
     second.run("COMMIT")
     equal(third.answer(), "4", "and_then_it_has_all_partitions")
-    ok("has members" in first.run(TAKE), "workers_are_refused_while_there_are_members")
+    ok("has active members" in first.run(TAKE), "workers_are_refused_while_there_are_members")
     first.run("BEGIN ISOLATION LEVEL REPEATABLE READ")
     ok("READ COMMITTED" in first.run(TAKE), "an_old_snapshot_is_refused")
 finish()

@@ -46,7 +46,7 @@ SELECT kv_purge('b', 'k') \g /dev/null
 SELECT is(pg_temp.history('b', 'k'), NULL, 'a_purge_takes_the_history');
 SELECT throws_ok($$SELECT kv_put('b', 'k', 'toolong')$$, '22023', NULL, 'a_value_has_its_limit');
 SELECT throws_ok($$SELECT kv_put('b', '', '')$$, '22023', NULL, 'a_key_is_not_empty');
-SELECT throws_ok($$SELECT kv_get('c', 'k')$$, '42704', 'bucket ''c'' does not exist', 'an_unknown_bucket_is_named');
+SELECT throws_ok($$SELECT kv_get('c', 'k')$$, '42704', 'bucket "c" does not exist', 'an_unknown_bucket_is_named');
 
 SELECT create_bucket('view') \g /dev/null
 SELECT kv_put('view', repeat('long', 5000), '{"a": 1}'::jsonb), kv_put('view', repeat('long', 4999), 7), kv_put('view', 'a', E'\\xff'::bytea),

@@ -24,7 +24,7 @@ END
 $$;
 
 SELECT create_object_store('s'), create_object_store('s') \g /dev/null
-SELECT throws_ok($$SELECT object_put('none', 'a', '')$$, '42704', 'object store ''none'' does not exist', 'a_store_must_be_there');
+SELECT throws_ok($$SELECT object_put('none', 'a', '')$$, '42704', 'object store "none" does not exist', 'a_store_must_be_there');
 SELECT is(pg_temp.refusal($$SELECT object_put('s', '', '')$$) ->> 'code', 'object_refused', 'an_object_has_a_name');
 SELECT is(object_put('s', 'a', 'one', 'text/plain'), 3::bigint, 'an_object_has_its_length');
 SELECT is(pg_temp.found('a'), '3 text/plain one', 'it_comes_back');

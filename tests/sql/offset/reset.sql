@@ -49,7 +49,7 @@ SELECT throws_ok(format('SELECT * FROM reset_offset(%L, %L, %L, %L)', r.name, r.
 SELECT pg_temp.join_group('g', 'm', 'orders') \g /dev/null
 SELECT pg_temp.member('g', 'm') AS m, pg_temp.generation('g') AS n \gset
 SELECT is(pg_temp.commit_offsets('g', 'orders', :'m', :n, '{0}', '{40}'), 'committed', 'a_member_reads_on');
-SELECT throws_ok($$SELECT pg_temp.reset('10')$$, '55006', 'group g has members', 'a_group_at_work_is_left_alone');
+SELECT throws_ok($$SELECT pg_temp.reset('10')$$, '55006', 'group "g" has active members', 'a_group_at_work_is_left_alone');
 SELECT is(pg_temp.reset('10', 0, _preview => true), 'P0:40>10', 'but_may_be_looked_at');
 SELECT is(pg_temp.reset('10', 0, _force => true), 'P0:40>10', 'unless_it_is_forced');
 SELECT is(pg_temp.commit_offsets('g', 'orders', :'m', :n, '{0}', '{41}')::jsonb ->> 'code', 'member_not_found',

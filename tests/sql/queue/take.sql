@@ -35,7 +35,7 @@ SELECT lives_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('ann', 0, 1))$$, 
 SELECT is((SELECT (committed, lag)::text FROM group_lag), '(2,6)', 'what_is_done_counts');
 SELECT is(ARRAY[(fetch_offset('g', 't', 0)).next_offset, c], '{2,2}', 'also_over_the_network')
   FROM committed_offsets('{g}', ARRAY[:log], '{0}') c;
-SELECT throws_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('ann', 0))$$, '55000', 'the lease of the record has ended',
+SELECT throws_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('ann', 0))$$, '55000', 'the lease on the record is no longer held',
                  'nothing_is_done_twice');
 
 -- One by one, and in any way.

@@ -22,14 +22,14 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _most   CONSTANT bigint := 2147483647::bigint;
+  _max_count   CONSTANT bigint := 2147483647::bigint;
   _detail text;
 BEGIN
   PERFORM force_synchronous_commit();
   IF if_not_exists AND EXISTS (SELECT FROM topic_definitions t WHERE t.name = create_topic.topic) THEN
     RETURN false;
   END IF;
-  PERFORM save_topic(topic, true, settings || jsonb_build_object('partitions', partitions), 3, 'delete', _most, _most, _most);
+  PERFORM save_topic(topic, true, settings || jsonb_build_object('partitions', partitions), 3, 'delete', _max_count, _max_count, _max_count);
   RETURN true;
 EXCEPTION WHEN SQLSTATE 'PC001' THEN
   GET STACKED DIAGNOSTICS _detail = PG_EXCEPTION_DETAIL;

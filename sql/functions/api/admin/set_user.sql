@@ -27,24 +27,24 @@ DECLARE
 BEGIN
   IF _principal IS NULL OR octet_length(_principal) NOT BETWEEN 1 AND 249
      OR _principal ~ '[[:space:][:cntrl:],]' OR _principal = '*' OR _principal LIKE 'role:%' THEN
-    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE =
-      'a principal is one word of at most 249 bytes, without commas, not *, and does not begin with role:';
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = format('invalid user name "%s"', _principal),
+      HINT = 'Use 1 to 249 bytes without spaces or commas. "*" and the prefix "role:" are reserved.';
   END IF;
   SELECT array_agg(DISTINCT lower(p.name)) INTO _granted FROM unnest(_permissions) AS p(name);
   IF coalesce(cardinality(_granted), 0) = 0
      OR NOT _granted <@ '{admin,topic.read,topic.write,group,transaction,*}'::text[] THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE =
-      'permissions are one or more of admin, topic.read, topic.write, group, transaction and *';
+      'permissions must be one or more of admin, topic.read, topic.write, group, transaction and *';
   END IF;
 
   PERFORM FROM users u WHERE u.principal = _principal FOR UPDATE;
   _is_new := NOT FOUND;
   IF _is_new AND _hash IS NULL THEN
     RAISE EXCEPTION USING ERRCODE = 'no_data_found', MESSAGE =
-      format('there is no user %s whose token could be kept', _principal);
+      format('user "%s" does not exist, so a password is required', _principal);
   ELSIF NOT _is_new AND NOT _replace THEN
     RAISE EXCEPTION USING ERRCODE = 'unique_violation', MESSAGE =
-      format('there is a user %s already', _principal);
+      format('user "%s" already exists', _principal);
   END IF;
 
   IF _is_new THEN

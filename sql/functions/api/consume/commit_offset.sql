@@ -26,7 +26,7 @@ DECLARE
   _topic      topic_definitions;
   _current    group_definitions;
   _fence      commit_fence;
-  _refusal    jsonb;
+  _error    jsonb;
   _is_read_committed CONSTANT boolean := current_setting('transaction_isolation') = 'read committed';
 BEGIN
   PERFORM force_synchronous_commit();
@@ -38,7 +38,7 @@ BEGIN
   PERFORM check_group_name(commit_offset."group");
   IF (commit_offset.member IS NULL) <> (commit_offset.generation IS NULL) THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = 'member and generation go together';
+      MESSAGE = 'member and generation must be specified together';
   END IF;
 
   -- Lock order: the row, then the advisory lock. Above READ COMMITTED the row must be locked, because the snapshot may
@@ -62,8 +62,8 @@ BEGIN
     PERFORM pg_advisory_xact_lock_shared(group_lock_key(commit_offset."group"));
   ELSIF NOT pg_try_advisory_xact_lock_shared(group_lock_key(commit_offset."group")) THEN
     RAISE EXCEPTION USING ERRCODE = 'lock_not_available',
-      MESSAGE = format('group %s is being rebalanced', commit_offset."group"),
-      HINT = 'Run the transaction again.';
+      MESSAGE = format('group "%s" is being rebalanced', commit_offset."group"),
+      HINT = 'Retry the transaction.';
   END IF;
 
   IF commit_offset.member IS NULL THEN
@@ -75,14 +75,14 @@ BEGIN
   IF _fence.code IS NOT NULL THEN
     PERFORM fail_commit(commit_offset."group", _fence);
   END IF;
-  _refusal := apply_offset_commit(_fence, commit_offset."group", _topic.name,
+  _error := apply_offset_commit(_fence, commit_offset."group", _topic.name,
                                   ARRAY[commit_offset.partition], ARRAY[commit_offset.next_offset]);
-  IF _refusal IS NOT NULL THEN
+  IF _error IS NOT NULL THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = coalesce(_refusal #>> '{fields,reason}',
-                         format('offset %s is beyond the end of partition %s of topic %s, which is %s',
+      MESSAGE = coalesce(_error #>> '{fields,reason}',
+                         format('offset %s is beyond the end of partition %s of topic "%s" (log end offset %s)',
                                 commit_offset.next_offset, commit_offset.partition, _topic.name,
-                                _refusal #>> '{fields,latest}'));
+                                _error #>> '{fields,latest}'));
   END IF;
 END
 $$;

@@ -38,7 +38,7 @@ AS $$
 DECLARE
   _topic      topic_definitions := worker_topic(consume.topic);
   _fence      commit_fence;
-  _mine       text;  -- name of the transaction-local setting that holds the caller's partition
+  _setting_name       text;  -- name of the transaction-local setting that holds the caller's partition
   _partition  int;
   _from       bigint;
   _end        bigint;
@@ -48,7 +48,7 @@ DECLARE
 BEGIN
   IF coalesce(consume.max_records, -1) < 0 OR coalesce(consume.max_bytes, -1) < 0 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = 'max_records and max_bytes must be 0 or more';
+      MESSAGE = 'max_records and max_bytes must not be null or negative';
   END IF;
   PERFORM check_group_name(consume."group");
   IF NOT share_group(consume."group", _topic.name) THEN
@@ -59,10 +59,10 @@ BEGIN
     PERFORM fail_commit(consume."group", _fence);
   END IF;
 
-  _mine := format('pgcursus.consumes_%s_%s', _fence.group_id, _fence.log_id);
+  _setting_name := format('pgcursus.consumes_%s_%s', _fence.group_id, _fence.log_id);
   FOR _partition IN
     SELECT w FROM waiting_partitions(_fence.group_id, _fence.log_id,
-                                     nullif(current_setting(_mine, true), '')::int) w
+                                     nullif(current_setting(_setting_name, true), '')::int) w
      WHERE consume.max_records > 0
   LOOP
     SELECT c.from_offset, c.end_offset INTO _from, _end
@@ -101,7 +101,7 @@ BEGIN
       ON CONFLICT DO NOTHING;
     END IF;
     IF _count > 0 THEN
-      PERFORM set_config(_mine, _partition::text, true);
+      PERFORM set_config(_setting_name, _partition::text, true);
       RETURN;
     END IF;
   END LOOP;

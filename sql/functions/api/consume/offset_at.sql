@@ -17,7 +17,7 @@ DECLARE
   _log_id bigint := (readable_topic(offset_at.topic, coalesce(offset_at.partition, -1))).log_id;
 BEGIN
   IF offset_at.since IS NULL THEN
-    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = 'since must be given';
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = 'since must not be null';
   END IF;
   RETURN offset_appended_at(_log_id, offset_at.partition,
                             (SELECT p.earliest_offset FROM partition_states p

@@ -40,13 +40,13 @@ BEGIN
   _committed := lower(read.isolation) = 'read_committed';
   IF lower(read.isolation) IS DISTINCT FROM 'read_uncommitted' AND _committed IS NOT TRUE THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = format('unknown isolation %L', read.isolation),
-      HINT = 'It is read_committed or read_uncommitted.';
+      MESSAGE = format('invalid isolation level "%s"', read.isolation),
+      HINT = 'Use read_committed or read_uncommitted.';
   END IF;
   IF read.partition IS NULL OR coalesce(read.from_offset, -1) < 0
      OR coalesce(read.max_records, -1) < 0 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = 'partition must be given, and from_offset and max_records must be 0 or more';
+      MESSAGE = 'partition, from_offset and max_records must not be null or negative';
   END IF;
   _log_id := (readable_topic(read.topic, read.partition)).log_id;
 
@@ -57,7 +57,7 @@ BEGIN
     FROM partition_tail(_log_id, read.partition) p;
   IF read.from_offset > _end THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = format('offset %s is beyond the end of partition %s of topic %s, which is %s',
+      MESSAGE = format('offset %s is beyond the end of partition %s of topic "%s" (log end offset %s)',
                        read.from_offset, read.partition, read.topic, _end);
   END IF;
   -- The batch that contains the first offset starts at or before it.

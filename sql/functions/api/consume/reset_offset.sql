@@ -32,7 +32,7 @@ DECLARE
 BEGIN
   IF current_setting('transaction_isolation') <> 'read committed' THEN
     RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
-      MESSAGE = 'reset_offset() runs at READ COMMITTED',
+      MESSAGE = 'reset_offset() requires isolation level READ COMMITTED',
       HINT = 'An older snapshot would not show the latest commits.';
   END IF;
   IF reset_offset.target ~ '^[0-9]{1,18}$' THEN
@@ -42,7 +42,7 @@ BEGIN
   ELSIF reset_offset.target ~* ' ago$' THEN
     _time := now() + reset_offset.target::interval;
   ELSIF reset_offset.target IS NULL THEN
-    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = 'target must be given';
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = 'target must not be null';
   ELSIF reset_offset.target NOT IN ('earliest', 'latest') THEN
     _time := reset_offset.target::timestamptz;
   END IF;
@@ -56,18 +56,18 @@ BEGIN
   _topic := topic_with_partition(reset_offset.topic, reset_offset.partition);
   IF _group.registered IS NOT TRUE THEN
     RAISE EXCEPTION USING ERRCODE = 'undefined_object',
-      MESSAGE = format('group %s does not exist', coalesce(quote_literal(reset_offset."group"), 'NULL'));
+      MESSAGE = format('group "%s" does not exist', reset_offset."group");
   ELSIF _topic.name <> ALL (_group.topics) THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = format('group %s does not consume topic %s', _group.name, _topic.name);
+      MESSAGE = format('group "%s" does not consume topic "%s"', _group.name, _topic.name);
   END IF;
   IF NOT reset_offset.preview THEN
     IF reset_offset.force THEN
       DELETE FROM group_members m WHERE m.group_id = _group.group_id;
     ELSIF EXISTS (SELECT FROM group_members m WHERE m.group_id = _group.group_id) THEN
       RAISE EXCEPTION USING ERRCODE = 'object_in_use',
-        MESSAGE = format('group %s has members', _group.name),
-        HINT = 'Stop its consumers first, or force it: they must then join again.';
+        MESSAGE = format('group "%s" has active members', _group.name),
+        HINT = 'Stop its consumers first, or use force to make them rejoin.';
     END IF;
     PERFORM rebalance_group(_group.name);
   END IF;
@@ -90,7 +90,7 @@ BEGIN
       ELSE _offset END;
     IF _reset.next_offset NOT BETWEEN _reset.earliest_offset AND _reset.end_offset THEN
       RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-        MESSAGE = format('offset %s is not in partition %s of topic %s, which has %s to %s', _offset,
+        MESSAGE = format('offset %s is out of range for partition %s of topic "%s" (%s to %s)', _offset,
                          _reset.partition, _topic.name, _reset.earliest_offset, _reset.end_offset);
     END IF;
     IF NOT reset_offset.preview THEN

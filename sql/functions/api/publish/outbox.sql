@@ -39,12 +39,12 @@ DECLARE
 BEGIN
   IF outbox.source IS NULL OR _events = '{}' OR NOT _events <@ ARRAY['insert', 'update', 'delete'] THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = 'source must be a table, and events some of insert, update and delete';
+      MESSAGE = 'source must be a table, and events must be one or more of insert, update and delete';
   END IF;
   IF 'delete' = ANY (_events) AND coalesce(outbox.key, '') = ''
      AND NOT EXISTS (SELECT FROM pg_index i WHERE i.indrelid = outbox.source AND i.indisprimary) THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = format('cannot publish deletes of table %s because it has no primary key', outbox.source),
+      MESSAGE = format('cannot publish deletes of table "%s" because it has no primary key', outbox.source),
       HINT = 'Name a unique column with the argument "key".';
   END IF;
   PERFORM pgcursus.check_outbox(outbox.source, outbox.topic, ARRAY[outbox.key, outbox.payload, outbox.headers]);

@@ -31,7 +31,7 @@ SET jit = off
 AS $$
 #variable_conflict use_column
 DECLARE
-  _patience_ms CONSTANT int := 500;
+  _timeout_ms CONSTANT int := 500;
   _topic    topic_definitions := worker_topic(take.topic);
   _lease_ms bigint := lease_ms(take.lease);
   _holder   text := replace(gen_random_uuid()::text, '-', '');
@@ -40,21 +40,21 @@ DECLARE
 BEGIN
   IF coalesce(take.max_records, 0) < 1 OR coalesce(take.max_bytes, -1) < 0 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = 'max_records must be 1 or more, and max_bytes not negative';
+      MESSAGE = 'max_records must be positive and max_bytes must not be negative';
   END IF;
   PERFORM check_group_name(take."group");
   _group_id := lock_queue(take."group", ARRAY[_topic.name]);
   IF _group_id IS NULL THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = format('group %s is no work queue', take."group"),
-      HINT = 'Its workers call consume(), or join by a protocol. Choose another name.';
+      MESSAGE = format('group "%s" is not a work queue', take."group"),
+      HINT = 'It is a consumer group. Use consume(), or choose another group name.';
   END IF;
   FOR _taken IN
     SELECT t.*
       FROM take_records(_group_id,
                         ARRAY(SELECT _topic.log_id FROM generate_series(1, _topic.partition_count)),
                         ARRAY(SELECT generate_series(0, _topic.partition_count - 1)),
-                        _holder, take.max_records, take.max_bytes, _lease_ms, false, _patience_ms) t
+                        _holder, take.max_records, take.max_bytes, _lease_ms, false, _timeout_ms) t
      WHERE t.partition IS NOT NULL
   LOOP
     RETURN QUERY

@@ -49,7 +49,7 @@ BEGIN
    ORDER BY m.id;
 EXCEPTION WHEN unique_violation THEN
   RAISE EXCEPTION USING ERRCODE = 'serialization_failure',
-    MESSAGE = format('topic %s was changed or appended to at the same time', _found.name),
-    HINT = 'Run the transaction again.';
+    MESSAGE = format('topic "%s" was altered or appended to concurrently', _found.name),
+    HINT = 'Retry the transaction.';
 END
 $$;

@@ -41,8 +41,8 @@ BEGIN
   END LOOP;
   IF _result.status = 2 THEN
     RAISE EXCEPTION USING ERRCODE = 'serialization_failure',
-      MESSAGE = format('topic %s was changed or appended to at the same time', _found.name),
-      HINT = 'Run the transaction again.';
+      MESSAGE = format('topic "%s" was altered or appended to concurrently', _found.name),
+      HINT = 'Retry the transaction.';
   ELSIF _result.status <> 0 THEN
     PERFORM fail_unexpected_status(_found.log_id, _chosen, _result.status);
   END IF;

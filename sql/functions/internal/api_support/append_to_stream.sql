@@ -19,7 +19,7 @@ BEGIN
   _topic := writable_topic(_topic_name, NULL);
   IF NOT _topic.event_sourcing THEN
     RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
-      MESSAGE = format('topic %s has no event streams', _topic.name);
+      MESSAGE = format('topic "%s" does not have event_sourcing enabled', _topic.name);
   END IF;
   _bytes := octet_length(_payload) + octet_length(_key);
   IF coalesce(octet_length(_key), 0) NOT BETWEEN 1 AND 65535
@@ -28,7 +28,7 @@ BEGIN
      OR coalesce(_schema_version, -1) NOT BETWEEN 0 AND 4294967295 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = 'key, expected_version and payload must be given, and schema_version must be 0 to 4294967295',
-      HINT = 'A key has 1 to 65535 bytes.';
+      HINT = 'The key must have 1 to 65535 bytes, and the payload must not be empty.';
   END IF;
   PERFORM check_record_size(_bytes + coalesce(octet_length(_event_type), 0)
                             + coalesce(octet_length(_metadata), 0));
@@ -37,7 +37,7 @@ BEGIN
           OR coalesce(_producer_id, '') = '' OR coalesce(_sequence, 0) < 1
           OR coalesce(_producer_epoch, -1) < 0) THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = format('topic %s wants event_id, producer_id, a sequence of 1 or more and a'
+      MESSAGE = format('topic "%s" requires event_id, producer_id, a sequence of 1 or more and a'
                        ' producer_epoch of 0 or more', _topic.name);
   END IF;
 

@@ -9,7 +9,8 @@ AS $$
 BEGIN
   IF _group IS NULL OR _group !~ '^[^[:space:][:cntrl:]]+$' OR octet_length(_group) > 249 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = 'a group''s name has 1 to 249 bytes and no blanks';
+      MESSAGE = format('invalid group name "%s"', _group),
+      HINT = 'Use 1 to 249 bytes without spaces or control characters.';
   END IF;
 END
 $$;

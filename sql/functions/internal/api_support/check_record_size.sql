@@ -11,7 +11,7 @@ AS $$
 BEGIN
   IF _bytes > 66060288 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = 'a record may have at most 66060288 bytes';
+      MESSAGE = format('record size %s exceeds the maximum of 66060288 bytes', _bytes);
   END IF;
 END
 $$;

@@ -11,39 +11,38 @@ BEGIN
   CASE coalesce(_result.event_statuses[1], _result.status)
     WHEN 9 THEN
       RAISE EXCEPTION USING ERRCODE = 'serialization_failure',
-        MESSAGE = format('version_conflict: the stream is at version %s, so the next is not %s',
+        MESSAGE = format('version_conflict: the stream is at version %s, so version %s cannot be appended',
                          _result.event_values[1], _expected_version),
         DETAIL = jsonb_build_object('current', _result.event_values[1],
                                     'expected', _expected_version)::text,
-        HINT = 'Read the stream and decide again.';
+        HINT = 'Read the stream again and retry with the next version.';
     WHEN 11 THEN
       RAISE EXCEPTION USING ERRCODE = 'unique_violation',
-        MESSAGE = format('another event has version %s', _expected_version);
+        MESSAGE = format('a different event with version %s already exists', _expected_version);
     WHEN 12 THEN
       RAISE EXCEPTION USING ERRCODE = 'unique_violation',
-        MESSAGE = 'another event of the partition has this event id';
+        MESSAGE = 'a different event with this event ID already exists in the partition';
     WHEN 13 THEN
       RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
-        MESSAGE = format('the event with version %s can no longer be read, so nobody knows whether this'
-                         ' is a repeat', _expected_version);
+        MESSAGE = format('cannot check for a duplicate: the event with version %s has been removed', _expected_version);
     WHEN 14 THEN
       RAISE EXCEPTION USING ERRCODE = 'serialization_failure',
         MESSAGE = 'an open transaction has appended to the stream',
-        HINT = 'Run the transaction again when that one has ended.';
+        HINT = 'Retry after that transaction has ended.';
     WHEN 5 THEN
       RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
-        MESSAGE = format('the producer has a later epoch, %s', _result.current_value);
+        MESSAGE = format('producer fenced: the current epoch is %s', _result.current_value);
     WHEN 6, 7 THEN
       RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
-        MESSAGE = format('the producer''s next sequence is %s, got %s', _result.expected_value,
+        MESSAGE = format('out-of-order sequence number: expected %s, got %s', _result.expected_value,
                          _result.current_value);
     WHEN 8 THEN
       RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
-        MESSAGE = 'the producer has used this sequence for another event';
+        MESSAGE = 'the sequence number was already used for a different event';
     ELSE
       RAISE EXCEPTION USING ERRCODE = 'serialization_failure',
-        MESSAGE = format('topic %s was changed or appended to at the same time', _topic),
-        HINT = 'Run the transaction again.';
+        MESSAGE = format('topic "%s" was altered or appended to concurrently', _topic),
+        HINT = 'Retry the transaction.';
   END CASE;
 END
 $$;

@@ -14,10 +14,10 @@ BEGIN
                                ELSE 'object_not_in_prerequisite_state' END,
     MESSAGE = CASE _fence.code
                 WHEN 'topic_not_assigned_to_group' THEN
-                  format('group %s does not consume topic %s', _group, _fence.fields ->> 'actual')
-                WHEN 'group_in_use' THEN format('group %s has members: they alone consume for it', _group)
+                  format('group "%s" does not consume topic "%s"', _group, _fence.fields ->> 'actual')
+                WHEN 'group_in_use' THEN format('group "%s" has active members', _group)
                 WHEN 'group_differs' THEN _fence.fields ->> 'reason'
-                ELSE format('group %s: %s', _group, _fence.code) END,
+                ELSE format('cannot commit offsets for group "%s": %s', _group, _fence.code) END,
     DETAIL = _fence.fields::text;
 END
 $$;

@@ -11,7 +11,8 @@ DECLARE
 BEGIN
   IF _found.aggregate_replay THEN
     RAISE EXCEPTION USING ERRCODE = 'feature_not_supported',
-      MESSAGE = format('topic %s takes events of its streams only', _found.name);
+      MESSAGE = format('cannot publish to aggregate_replay topic "%s"', _found.name),
+      HINT = 'Use append_stream().';
   END IF;
   RETURN _found;
 END

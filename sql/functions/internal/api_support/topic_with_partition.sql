@@ -12,12 +12,12 @@ BEGIN
   SELECT t.* INTO _found FROM topic_definitions t WHERE t.name = _topic;
   IF NOT FOUND THEN
     RAISE EXCEPTION USING ERRCODE = 'undefined_object',
-      MESSAGE = format('topic %s does not exist', coalesce(quote_literal(_topic), 'NULL'));
+      MESSAGE = format('topic "%s" does not exist', _topic);
   END IF;
   IF _partition < 0 OR _partition >= _found.partition_count THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = format('topic %s has no partition %s: it has %s, counted from 0', _topic,
-                       _partition, _found.partition_count);
+      MESSAGE = format('partition %s of topic "%s" does not exist', _partition, _topic),
+      HINT = format('Valid partitions are 0 to %s.', _found.partition_count - 1);
   END IF;
   RETURN _found;
 END

@@ -11,12 +11,12 @@ AS $$
 BEGIN
   IF current_setting('transaction_isolation') <> 'read committed' THEN
     RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
-      MESSAGE = 'consume() and take() run at READ COMMITTED',
-      HINT = 'An older snapshot would not show what others have consumed.';
+      MESSAGE = 'consume() and take() require isolation level READ COMMITTED',
+      HINT = 'An older snapshot would not show the offsets committed by other workers.';
   ELSIF NOT has_function_privilege(sql_role(), 'pgcursus.read(text, int, bigint, int, text)', 'EXECUTE') THEN
     RAISE EXCEPTION USING ERRCODE = 'insufficient_privilege',
-      MESSAGE = format('role %s may not read records', sql_role()),
-      HINT = 'consume() and take() need the privileges of pgcursus_reader beside those of pgcursus_writer.';
+      MESSAGE = format('role "%s" is not allowed to read records', sql_role()),
+      HINT = 'consume() and take() require the privileges of both pgcursus_reader and pgcursus_writer.';
   END IF;
   RETURN readable_topic(_topic, NULL);
 END

@@ -4,7 +4,7 @@
 --            _period_ms  the new validity from now, capped by the maximum lifetime; 0 or less expires it immediately.
 -- Returns:   the expiry time in Unix milliseconds; NULL if the requester has no such token.
 -- Tables:    delegation_tokens (written).
-CREATE OR REPLACE FUNCTION pgcursus.change_delegation_token(_hmac bytea, _asker text, _period_ms bigint)
+CREATE OR REPLACE FUNCTION pgcursus.change_delegation_token(_hmac bytea, _requester text, _period_ms bigint)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
@@ -14,7 +14,7 @@ DECLARE
 BEGIN
   UPDATE delegation_tokens d
      SET expires_at = least(d.ends_at, now() + greatest(0, least(_period_ms, 604800000)) * interval '1 millisecond')
-   WHERE d.hmac = _hmac AND d.expires_at > now() AND (_asker IS NULL OR _asker = d.owner OR _asker = ANY (d.renewers))
+   WHERE d.hmac = _hmac AND d.expires_at > now() AND (_requester IS NULL OR _requester = d.owner OR _requester = ANY (d.renewers))
   RETURNING d.expires_at INTO _expires_at;
   IF FOUND THEN
     PERFORM announce('control', 'users');

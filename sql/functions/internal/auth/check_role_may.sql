@@ -12,8 +12,8 @@ AS $$
 BEGIN
   IF NOT coalesce(acl_permits(_resource, _operation, sql_role()), true) THEN
     RAISE EXCEPTION USING ERRCODE = 'insufficient_privilege',
-      MESSAGE = format('the ACL of %s denies the right to %s to role %s', _shown, _operation, sql_role()),
-      HINT = format('An administrator may allow it to User:role:%s, for the topic %s.', sql_role(), _resource);
+      MESSAGE = format('the ACL of %s denies %s access to role "%s"', _shown, _operation, sql_role()),
+      HINT = format('Add an ACL entry for principal "User:role:%s" on topic "%s".', sql_role(), _resource);
   END IF;
 END
 $$;

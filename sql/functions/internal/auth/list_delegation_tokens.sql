@@ -3,7 +3,7 @@
 -- Arguments: _requester  NULL: an administrator;
 --            _owners     a filter; NULL: all owners.
 -- Tables:    delegation_tokens (read).
-CREATE OR REPLACE FUNCTION pgcursus.list_delegation_tokens(_asker text, _owners text[])
+CREATE OR REPLACE FUNCTION pgcursus.list_delegation_tokens(_requester text, _owners text[])
 RETURNS TABLE (
   token_id text, hmac bytea, owner text, requester text, renewers text[], issued_ms bigint, expires_ms bigint, ends_ms bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
@@ -11,7 +11,7 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT d.token_id, d.hmac, d.owner, d.requester, d.renewers, unix_ms(d.issued_at), unix_ms(d.expires_at), unix_ms(d.ends_at)
     FROM delegation_tokens d
-   WHERE d.expires_at > now() AND (_asker IS NULL OR _asker = d.owner OR _asker = ANY (d.renewers))
+   WHERE d.expires_at > now() AND (_requester IS NULL OR _requester = d.owner OR _requester = ANY (d.renewers))
      AND (_owners IS NULL OR d.owner = ANY (_owners))
    ORDER BY d.issued_at, d.token_id
 $$;

@@ -12,14 +12,14 @@ DECLARE
 BEGIN
   IF NOT sql_may_read(_found.name, _found.auth_policy, _found.read_acl) THEN
     RAISE EXCEPTION USING ERRCODE = 'insufficient_privilege',
-      MESSAGE = format('the %s of topic %s denies reading to role %s',
+      MESSAGE = format('the %s of topic "%s" denies read access to role "%s"',
                        CASE WHEN acl_permits(_found.name, 'read', sql_role()) IS NULL
                             THEN 'auth_policy ' || _found.auth_policy ELSE 'ACL' END, _found.name, sql_role()),
       HINT = CASE
                WHEN acl_permits(_found.name, 'read', sql_role()) IS NOT NULL THEN
-                 format('An administrator may allow it to User:role:%s, by kafka-acls or add_acl_entries().', sql_role())
-               WHEN _found.auth_policy = 'acl' THEN format('An administrator may add role:%s to its read_acl.', sql_role())
-               ELSE 'It denies that to everybody until an administrator changes it.' END;
+                 format('Add an ACL entry for principal "User:role:%s" with kafka-acls or add_acl_entries().', sql_role())
+               WHEN _found.auth_policy = 'acl' THEN format('Add "role:%s" to the topic''s read_acl.', sql_role())
+               ELSE 'The policy applies to all roles. An administrator can change it.' END;
   END IF;
   PERFORM FROM batch_slice_guard;
   RETURN _found;

@@ -14,14 +14,14 @@ BEGIN
   END IF;
   IF NOT role_may_write(_found.name, _found.auth_policy, _found.write_acl, _role) THEN
     RAISE EXCEPTION USING ERRCODE = 'insufficient_privilege',
-      MESSAGE = format('the %s of topic %s denies writing to role %s',
+      MESSAGE = format('the %s of topic "%s" denies write access to role "%s"',
                        CASE WHEN acl_permits(_found.name, 'write', _role) IS NULL
                             THEN 'auth_policy ' || _found.auth_policy ELSE 'ACL' END, _found.name, _role),
       HINT = CASE
                WHEN acl_permits(_found.name, 'write', _role) IS NOT NULL THEN
-                 format('An administrator may allow it to User:role:%s, by kafka-acls or add_acl_entries().', _role)
-               WHEN _found.auth_policy = 'acl' THEN format('An administrator may add role:%s to its write_acl.', _role)
-               ELSE 'It denies that to everybody until an administrator changes it.' END;
+                 format('Add an ACL entry for principal "User:role:%s" with kafka-acls or add_acl_entries().', _role)
+               WHEN _found.auth_policy = 'acl' THEN format('Add "role:%s" to the topic''s write_acl.', _role)
+               ELSE 'The policy applies to all roles. An administrator can change it.' END;
   END IF;
   RETURN _found;
 END

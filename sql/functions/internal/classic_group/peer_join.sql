@@ -24,28 +24,28 @@ AS $$
 DECLARE
   _g        group_definitions := lock_group(_group);
   _m        group_members;
-  _answer   classic_group_response;
+  _result   classic_group_response;
   _replaced text;      -- the previous member ID of a returning static member
-  _news     boolean;   -- the member is new or its protocols have changed
+  _has_changed     boolean;   -- the member is new or its protocols have changed
 BEGIN
   -- A retry after a lost response.
   IF _member = '' AND EXISTS (SELECT FROM group_members m
                                WHERE m.group_id = _g.group_id AND m.member_id = _new_member) THEN
     _member := _new_member;
   END IF;
-  _answer.member_id := _member;
+  _result.member_id := _member;
   IF _g.registered IS NOT TRUE AND _member <> '' THEN
-    _answer.status := 'unknown_member';
-    RETURN _answer;
+    _result.status := 'unknown_member';
+    RETURN _result;
   END IF;
   IF coalesce(_type, '') = '' OR coalesce(cardinality(_protocols), 0) = 0 THEN
-    _answer.status := 'inconsistent';
-    RETURN _answer;
+    _result.status := 'inconsistent';
+    RETURN _result;
   END IF;
   _g := peer_take_group(_g, _group, _format);
   IF _g.name IS NULL OR NOT peer_agrees(_g, _member, _instance, _type, _protocols) THEN
-    _answer.status := 'inconsistent';
-    RETURN _answer;
+    _result.status := 'inconsistent';
+    RETURN _result;
   END IF;
 
   IF _instance IS NOT NULL THEN
@@ -54,8 +54,8 @@ BEGIN
     SELECT m.* INTO _m FROM group_members m WHERE m.group_id = _g.group_id AND m.member_id = _member;
   END IF;
   IF _member <> '' AND _m.member_id IS DISTINCT FROM _member THEN
-    _answer.status := CASE WHEN _m.member_id IS NULL THEN 'unknown_member' ELSE 'fenced_instance' END;
-    RETURN _answer;
+    _result.status := CASE WHEN _m.member_id IS NULL THEN 'unknown_member' ELSE 'fenced_instance' END;
+    RETURN _result;
   END IF;
 
   IF _member = '' AND _m.member_id IS NULL THEN
@@ -73,9 +73,9 @@ BEGIN
       RETURNING g.* INTO _g;
     END IF;
     IF _needs_id AND _instance IS NULL THEN
-      _answer.status := 'id_needed';
-      _answer.member_id := _new_member;
-      RETURN _answer;
+      _result.status := 'id_needed';
+      _result.member_id := _new_member;
+      RETURN _result;
     END IF;
   ELSIF _member = '' THEN
     _replaced := _m.member_id;
@@ -83,7 +83,7 @@ BEGIN
       UPDATE group_definitions g SET leader_id = _new_member WHERE g.name = _group RETURNING g.* INTO _g;
     END IF;
   END IF;
-  _news := _m.protocols IS DISTINCT FROM _protocols OR _m.protocol_metadata IS DISTINCT FROM _metadata;
+  _has_changed := _m.protocols IS DISTINCT FROM _protocols OR _m.protocol_metadata IS DISTINCT FROM _metadata;
   UPDATE group_members m
      SET (member_id, client_id, client_host, session_timeout_ms, rebalance_timeout_ms, protocols, protocol_metadata,
           last_heartbeat) =
@@ -91,25 +91,25 @@ BEGIN
           _rebalance_ms, _protocols, _metadata, clock_timestamp())
    WHERE m.group_id = _g.group_id AND m.member_id = _m.member_id
   RETURNING m.* INTO _m;
-  IF _news THEN
+  IF _has_changed THEN
     _g := peer_note_topics(_g, _topics, _type);
   END IF;
 
   IF _replaced IS NOT NULL AND _g.phase = 'stable' AND peer_protocol(_g.group_id, _g.leader_id) = _g.protocol THEN
     -- The static member resumes without a rebalance. The notification fences its old member ID.
     PERFORM announce('control', 'group ' || _group);
-    _answer := peer_joined(_g, _m);
+    _result := peer_joined(_g, _m);
     IF _g.leader_id = _m.member_id AND NOT _skips THEN
-      _answer.leader_id := _replaced;
-      _answer.members := NULL;
+      _result.leader_id := _replaced;
+      _result.members := NULL;
     END IF;
-    _answer.skips_assignment := _g.leader_id = _m.member_id AND _skips;
-    RETURN _answer;
+    _result.skips_assignment := _g.leader_id = _m.member_id AND _skips;
+    RETURN _result;
   END IF;
 
   IF _g.phase IS NULL THEN
     _g := peer_begin(_g, _first_wait_ms);
-  ELSIF (_g.phase IN ('syncing', 'stable') AND (_news OR _replaced IS NOT NULL))
+  ELSIF (_g.phase IN ('syncing', 'stable') AND (_has_changed OR _replaced IS NOT NULL))
         OR (_g.phase = 'stable' AND _g.leader_id = _m.member_id) THEN
     _g := peer_begin(_g, NULL);
   END IF;

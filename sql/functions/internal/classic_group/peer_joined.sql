@@ -9,25 +9,25 @@ LANGUAGE plpgsql STABLE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _answer classic_group_response;
+  _result classic_group_response;
 BEGIN
-  _answer.member_id := _m.member_id;
+  _result.member_id := _m.member_id;
   IF _m.member_id IS NULL THEN
-    _answer.status := 'unknown_member';
+    _result.status := 'unknown_member';
   ELSIF _g.phase = 'joining' OR _m.joined_generation IS DISTINCT FROM _g.generation THEN
-    _answer.status := 'wait';
-    _answer.wait_ms := peer_wait(_g, _m);
+    _result.status := 'wait';
+    _result.wait_ms := peer_wait(_g, _m);
   ELSE
-    _answer.status := 'done';
-    _answer.group_id := _g.group_id;
-    _answer.generation := _g.generation;
-    _answer.protocol_type := _g.protocol_type;
-    _answer.protocol := _g.protocol;
-    _answer.leader_id := _g.leader_id;
-    _answer.skips_assignment := false;
+    _result.status := 'done';
+    _result.group_id := _g.group_id;
+    _result.generation := _g.generation;
+    _result.protocol_type := _g.protocol_type;
+    _result.protocol := _g.protocol;
+    _result.leader_id := _g.leader_id;
+    _result.skips_assignment := false;
     IF _m.member_id = _g.leader_id THEN
       SELECT array_agg(o.member_id), array_agg(o.instance_id), array_agg(o.metadata)
-        INTO _answer.members, _answer.instances, _answer.metadata
+        INTO _result.members, _result.instances, _result.metadata
         FROM (SELECT o.member_id, o.instance_id,
                      o.protocol_metadata[array_position(o.protocols, _g.protocol)] AS metadata
                 FROM group_members o
@@ -35,6 +35,6 @@ BEGIN
                ORDER BY o.member_id = _g.leader_id DESC, o.joined_at, o.member_id) o;
     END IF;
   END IF;
-  RETURN _answer;
+  RETURN _result;
 END
 $$;

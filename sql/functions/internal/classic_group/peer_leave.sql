@@ -9,29 +9,29 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _g        group_definitions := lock_group(_group);
-  _answers  text[] := '{}'::text[];
-  _answer   text;
+  _results  text[] := '{}'::text[];
+  _result   text;
   _has_left boolean := false;
 BEGIN
-  FOR _place IN 1 .. cardinality(_members) LOOP
-    _answer := CASE WHEN _members[_place] = '' AND _g.selector = 'members' THEN NULL
-                    ELSE peer_refusal(_g, _members[_place], _instances[_place], _g.generation) END;
-    IF _answer IS NULL THEN
+  FOR _index IN 1 .. cardinality(_members) LOOP
+    _result := CASE WHEN _members[_index] = '' AND _g.selector = 'members' THEN NULL
+                    ELSE peer_refusal(_g, _members[_index], _instances[_index], _g.generation) END;
+    IF _result IS NULL THEN
       DELETE FROM group_members m
        WHERE m.group_id = _g.group_id
-         AND CASE WHEN _members[_place] = '' THEN m.instance_id = _instances[_place]
-                  ELSE m.member_id = _members[_place] END;
+         AND CASE WHEN _members[_index] = '' THEN m.instance_id = _instances[_index]
+                  ELSE m.member_id = _members[_index] END;
       IF FOUND THEN
         _has_left := true;
       ELSE
-        _answer := 'unknown_member';
+        _result := 'unknown_member';
       END IF;
     END IF;
-    _answers := array_append(_answers, _answer);
+    _results := array_append(_results, _result);
   END LOOP;
   IF _has_left THEN
     PERFORM peer_go_on(_g);
   END IF;
-  RETURN _answers;
+  RETURN _results;
 END
 $$;

@@ -14,15 +14,15 @@ AS $$
 DECLARE
   _g      group_definitions := lock_group(_group);
   _m      group_members;
-  _answer classic_group_response;
+  _result classic_group_response;
 BEGIN
-  _answer.member_id := _member;
-  _answer.status := peer_refusal(_g, _member, _instance, _generation);
-  IF _answer.status IS NULL AND (_type <> _g.protocol_type OR _protocol <> _g.protocol) THEN
-    _answer.status := 'inconsistent';
+  _result.member_id := _member;
+  _result.status := peer_refusal(_g, _member, _instance, _generation);
+  IF _result.status IS NULL AND (_type <> _g.protocol_type OR _protocol <> _g.protocol) THEN
+    _result.status := 'inconsistent';
   END IF;
-  IF _answer.status IS NOT NULL THEN
-    RETURN _answer;
+  IF _result.status IS NOT NULL THEN
+    RETURN _result;
   END IF;
   UPDATE group_members m SET (last_heartbeat, has_synced) = (clock_timestamp(), true)
    WHERE m.group_id = _g.group_id AND m.member_id = _member;
@@ -38,19 +38,19 @@ BEGIN
     _g := peer_advance(_g);
   END IF;
   SELECT m.* INTO _m FROM group_members m WHERE m.group_id = _g.group_id AND m.member_id = _member;
-  _answer.group_id := _g.group_id;
-  _answer.generation := _g.generation;
-  _answer.protocol_type := _g.protocol_type;
-  _answer.protocol := _g.protocol;
+  _result.group_id := _g.group_id;
+  _result.generation := _g.generation;
+  _result.protocol_type := _g.protocol_type;
+  _result.protocol := _g.protocol;
   IF _g.phase = 'stable' THEN
-    _answer.status := 'done';
-    _answer.assignment := coalesce(_m.assignment, '');
+    _result.status := 'done';
+    _result.assignment := coalesce(_m.assignment, '');
   ELSIF _g.phase = 'syncing' THEN
-    _answer.status := 'wait';
-    _answer.wait_ms := peer_wait(_g, _m);
+    _result.status := 'wait';
+    _result.wait_ms := peer_wait(_g, _m);
   ELSE
-    _answer.status := 'rebalancing';
+    _result.status := 'rebalancing';
   END IF;
-  RETURN _answer;
+  RETURN _result;
 END
 $$;

@@ -13,7 +13,7 @@ AS $$
 DECLARE
   _g      group_definitions := lock_group(_group);
   _m      group_members;
-  _answer classic_group_response;
+  _result classic_group_response;
 BEGIN
   IF _g.phase IS DISTINCT FROM 'joining' OR peer_refusal(_g, _member, _instance, _generation) IS NOT NULL THEN
     RETURN peer_sync(_group, _member, _instance, _generation, _type, _protocol, _members, _assignments);
@@ -27,12 +27,12 @@ BEGIN
   UPDATE group_members m SET last_heartbeat = clock_timestamp()
    WHERE m.group_id = _g.group_id AND m.member_id = _member
   RETURNING m.* INTO _m;
-  _answer.member_id := _member;
-  _answer.group_id := _g.group_id;
-  _answer.generation := _g.generation;
-  _answer.status := CASE WHEN _m.assignment IS NULL THEN 'wait' ELSE 'done' END;
-  _answer.assignment := _m.assignment;
-  _answer.wait_ms := peer_wait(_g, _m);
-  RETURN _answer;
+  _result.member_id := _member;
+  _result.group_id := _g.group_id;
+  _result.generation := _g.generation;
+  _result.status := CASE WHEN _m.assignment IS NULL THEN 'wait' ELSE 'done' END;
+  _result.assignment := _m.assignment;
+  _result.wait_ms := peer_wait(_g, _m);
+  RETURN _result;
 END
 $$;

@@ -30,11 +30,11 @@ BEGIN
   SELECT n.lock_key = ANY (live_node_keys()) INTO _is_alive
     FROM broker_registrations n WHERE n.node_id = _broker;
   IF _is_alive IS NULL THEN
-    _reason := 'no such broker is registered';
+    _reason := 'the broker is not registered';
   ELSIF NOT _is_alive THEN
     _reason := 'the broker is inactive';
   ELSIF _state.leader_epoch <> _leader_epoch THEN
-    _reason := 'the leader epoch has changed meanwhile';
+    _reason := 'the leader epoch was changed concurrently';
   END IF;
   IF _reason IS NOT NULL THEN
     PERFORM refuse('leader_election_rejected',

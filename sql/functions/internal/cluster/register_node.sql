@@ -1,13 +1,13 @@
 -- register_node: makes the calling session a node's; the node is alive as long as the session is.
 --
 -- Arguments: _node_id;
---            _address  host:port that clients are told.
+--            _address  host:port that clients are notified.
 -- Returns:   false when another session holds that node id: the node it belongs to is alive, or its
 --            death has not been noticed yet. Else true; calling again is harmless.
 -- Errors:    none.
 -- Tables:    broker_registrations (read, written), pg_locks (read).
 --
--- The lock is the session's and outlives the transaction. Other nodes are told.
+-- The lock is the session's and outlives the transaction. Other nodes are notified.
 CREATE OR REPLACE FUNCTION pgcursus.register_node(_node_id text, _address text)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER

@@ -4,7 +4,7 @@
 -- Returns:   waits_seconds  the age of the first unread record, or 0;
 --            total          the number of rows without the limit.
 -- Tables:    topic_definitions, record_batches, and as the view group_lag (read).
-CREATE OR REPLACE FUNCTION pgcursus.survey_groups(_most int)
+CREATE OR REPLACE FUNCTION pgcursus.survey_groups(_max_count int)
 RETURNS TABLE ("group" text, topic text, partition int, lag bigint, waits_seconds float8, total bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
@@ -20,7 +20,7 @@ AS $$
     FROM (SELECT g.*, count(*) OVER () AS total
             FROM group_lag g
            ORDER BY g.lag DESC, g."group", g.topic, g.partition
-           LIMIT _most) l
+           LIMIT _max_count) l
     JOIN topic_definitions t ON t.name = l.topic
    ORDER BY l."group", l.topic, l.partition
 $$;

@@ -11,7 +11,7 @@
 --
 -- It scans in chunks. Without a filter it reads no more batches than it needs.
 CREATE OR REPLACE FUNCTION pgcursus.find_to_show(
-  _log_id bigint, _partition int, _from bigint, _to bigint, _is_back boolean, _most int, _key bytea, _text bytea,
+  _log_id bigint, _partition int, _from bigint, _to bigint, _is_back boolean, _max_count int, _key bytea, _text bytea,
   _deadline timestamptz,
   OUT base_offsets bigint[], OUT offsets bigint[], OUT times timestamptz[], OUT reached bigint, OUT searched bigint)
 LANGUAGE plpgsql STABLE
@@ -22,7 +22,7 @@ SET jit = off
 AS $$
 DECLARE
   -- A filter discards most records, so use larger chunks.
-  _stretch int := CASE WHEN _key IS NULL AND _text IS NULL THEN _most ELSE 5000 END;
+  _chunk_size int := CASE WHEN _key IS NULL AND _text IS NULL THEN _max_count ELSE 5000 END;
   _low     bigint;
   _high    bigint;
   _records bigint;
@@ -33,7 +33,7 @@ BEGIN
   times := '{}';
   searched := 0;
   reached := CASE WHEN _is_back THEN _to ELSE _from END;
-  WHILE cardinality(offsets) < _most AND (CASE WHEN _is_back THEN reached > _from ELSE reached < _to END)
+  WHILE cardinality(offsets) < _max_count AND (CASE WHEN _is_back THEN reached > _from ELSE reached < _to END)
         AND (searched = 0 OR clock_timestamp() < _deadline) LOOP
     -- Find the batches of the next chunk. The first may start below the requested offset.
     IF _is_back THEN
@@ -44,8 +44,8 @@ BEGIN
                        WHERE r.log_id = _log_id AND r.partition = _partition AND r.base_offset < reached
                          AND r.last_offset >= _from
                        ORDER BY r.base_offset DESC
-                       LIMIT _stretch) r) b
-       WHERE b.before < _stretch;
+                       LIMIT _chunk_size) r) b
+       WHERE b.before < _chunk_size;
     ELSE
       SELECT min(b.base_offset), max(b.last_offset), sum(b.record_count) INTO _low, _high, _records
         FROM (SELECT r.base_offset, r.last_offset, r.record_count,
@@ -60,8 +60,8 @@ BEGIN
                                                          LIMIT 1), reached)
                          AND r.last_offset >= reached
                        ORDER BY r.base_offset
-                       LIMIT _stretch) r) b
-       WHERE b.before < _stretch;
+                       LIMIT _chunk_size) r) b
+       WHERE b.before < _chunk_size;
     END IF;
     IF _low IS NULL THEN
       reached := CASE WHEN _is_back THEN _from ELSE _to END;
@@ -80,15 +80,15 @@ BEGIN
                AND (_key IS NULL OR r.key = _key)
                AND (_text IS NULL OR position(_text IN r.payload) > 0)
              ORDER BY CASE WHEN _is_back THEN -r."offset" ELSE r."offset" END
-             LIMIT _most - cardinality(offsets)) f;
+             LIMIT _max_count - cardinality(offsets)) f;
     base_offsets := base_offsets || _found.bases;
     offsets := offsets || _found.offsets;
     times := times || _found.times;
     searched := searched + _records;
-    reached := CASE WHEN cardinality(offsets) < _most
+    reached := CASE WHEN cardinality(offsets) < _max_count
                     THEN CASE WHEN _is_back THEN greatest(least(_low, reached), _from) ELSE least(_high + 1, _to) END
-                    WHEN _is_back THEN offsets[_most]
-                    ELSE offsets[_most] + 1 END;
+                    WHEN _is_back THEN offsets[_max_count]
+                    ELSE offsets[_max_count] + 1 END;
   END LOOP;
 END
 $$;

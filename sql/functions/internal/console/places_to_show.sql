@@ -25,7 +25,7 @@ BEGIN
                   ELSE _at::timestamptz END;
   EXCEPTION WHEN data_exception THEN
     PERFORM refuse('offsets_refused', jsonb_build_object('reason', format(
-      '%L is no offset and no time', _at)));
+      'invalid offset or time "%s"', _at)));
   END;
   RETURN (SELECT array_agg(offset_appended_at(_log_id, (p.n - 1)::int, p.earliest, p.latest, _time) ORDER BY p.n)
             FROM unnest(_earliest, _latest) WITH ORDINALITY AS p (earliest, latest, n));

@@ -25,15 +25,15 @@ BEGIN
     FROM jsonb_object_keys(_settings) AS s (name)
    WHERE s.name <> ALL (_configs || _others);
   IF FOUND THEN
-    PERFORM refuse('invalid_topic_policy', jsonb_build_object('reason', format('there is no setting %L', _unknown)));
+    PERFORM refuse('invalid_topic_policy', jsonb_build_object('reason', format('unrecognized topic setting "%s"', _unknown)));
   ELSIF _topic !~ '^[A-Za-z0-9._=-]{1,249}$' OR _topic IN ('.', '..') THEN
     PERFORM refuse('topic_refused', jsonb_build_object(
-      'topic', _topic, 'reason', 'a name has 1 to 249 letters, digits and . _ - ='));
+      'topic', _topic, 'reason', 'a topic name must have 1 to 249 characters from A-Z a-z 0-9 . _ - ='));
   ELSIF _settings ->> 'auth_policy' NOT IN ('open', 'deny_write', 'deny_read', 'acl') THEN
     PERFORM refuse('invalid_topic_policy', jsonb_build_object(
       'reason', 'auth_policy must be open, deny_write, deny_read or acl'));
   ELSIF (_settings ->> 'partitions')::numeric NOT BETWEEN 1 AND 2147483647 THEN
-    PERFORM refuse('topic_refused', jsonb_build_object('topic', _topic, 'reason', 'it needs at least one partition'));
+    PERFORM refuse('topic_refused', jsonb_build_object('topic', _topic, 'reason', 'the number of partitions must be at least 1'));
   END IF;
 
   PERFORM pg_advisory_xact_lock(partition_lock_key(0, 0));  -- as in create_topic()

@@ -6,7 +6,7 @@
 --            total        the number of groups without the limit;
 --            taken        the number of leased records; NULL unless the group is a queue.
 -- Tables:    topic_definitions, record_batches, and as the views groups, group_lag and queues (read).
-CREATE OR REPLACE FUNCTION pgcursus.show_groups(_hidden text, _search text, _most int)
+CREATE OR REPLACE FUNCTION pgcursus.show_groups(_hidden text, _search text, _max_count int)
 RETURNS TABLE (
   "group" text, members bigint, topics json, partitions bigint, lag bigint, waits_since timestamptz,
   committed_at timestamptz, total bigint, taken bigint)
@@ -29,5 +29,5 @@ AS $$
    WHERE (_search IS NULL OR position(lower(_search) IN lower(g."group")) > 0)
      AND (_hidden IS NULL OR NOT g.topics && string_to_array(_hidden, ','))
    ORDER BY l.lag DESC, g."group"
-   LIMIT _most
+   LIMIT _max_count
 $$;

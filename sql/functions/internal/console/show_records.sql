@@ -18,8 +18,8 @@
 -- buffers the whole result, so each field is limited to an equal share of 16 MiB: longer text is truncated and longer
 -- headers are omitted.
 CREATE OR REPLACE FUNCTION pgcursus.show_records(
-  _topic text, _partition int, _at text, _cursor text, _is_back boolean, _most int, _key text, _text text,
-  _most_characters int,
+  _topic text, _partition int, _at text, _cursor text, _is_back boolean, _max_count int, _key text, _text text,
+  _max_characters int,
   OUT records json, OUT older text, OUT newer text, OUT searched bigint, OUT is_end boolean)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
@@ -30,10 +30,10 @@ AS $$
 DECLARE
   _found     topic_definitions;
   _deadline  timestamptz := clock_timestamp() + interval '300 ms';
-  _room      CONSTANT int := 16777216 / _most;
-  _shown     CONSTANT int := least(_most_characters, _room);
+  _capacity      CONSTANT int := 16777216 / _max_count;
+  _shown     CONSTANT int := least(_max_characters, _capacity);
   _starts    bigint[];  -- one offset per partition
-  _places    record;
+  _bounds    record;
 BEGIN
   SELECT t.* INTO _found FROM topic_definitions t WHERE t.name = _topic;
   IF NOT FOUND THEN
@@ -45,29 +45,29 @@ BEGIN
   SELECT array_agg(p.earliest_offset ORDER BY p.partition) AS earliest,
          array_agg(coalesce((SELECT x.first_offset FROM first_undecided(p.log_id, p.partition) x),
                             partition_end(p.log_id, p.partition)) ORDER BY p.partition) AS stable
-    INTO _places
+    INTO _bounds
     FROM partition_states p
    WHERE p.log_id = _found.log_id;
   IF _cursor IS NOT NULL THEN
     IF _cursor !~ '^[0-9]{1,18}(,[0-9]{1,18})*$' THEN
-      PERFORM refuse('offsets_refused', jsonb_build_object('reason', 'the cursor is none that was given out'));
+      PERFORM refuse('offsets_refused', jsonb_build_object('reason', 'invalid cursor'));
     END IF;
     _starts := string_to_array(_cursor, ',')::bigint[];
   ELSE
-    _starts := places_to_show(_found.log_id, _places.earliest, _places.stable, coalesce(_at, 'latest'));
+    _starts := places_to_show(_found.log_id, _bounds.earliest, _bounds.stable, coalesce(_at, 'latest'));
   END IF;
   SELECT array_agg(least(greatest(coalesce(s.start, p.earliest), p.earliest), p.stable) ORDER BY p.n)
     INTO _starts
-    FROM unnest(_places.earliest, _places.stable) WITH ORDINALITY AS p (earliest, stable, n)
+    FROM unnest(_bounds.earliest, _bounds.stable) WITH ORDINALITY AS p (earliest, stable, n)
     LEFT JOIN unnest(_starts) WITH ORDINALITY AS s (start, n) USING (n);
 
   -- Take a full page from each partition, then keep the records nearest in time.
   WITH found AS MATERIALIZED (
     SELECT p.n - 1 AS partition, p.start, f.*
-      FROM unnest(_starts, _places.earliest, _places.stable) WITH ORDINALITY AS p (start, earliest, stable, n)
+      FROM unnest(_starts, _bounds.earliest, _bounds.stable) WITH ORDINALITY AS p (start, earliest, stable, n)
      CROSS JOIN LATERAL find_to_show(
              _found.log_id, (p.n - 1)::int, CASE WHEN _is_back THEN p.earliest ELSE p.start END,
-             CASE WHEN _is_back THEN p.start ELSE p.stable END, _is_back, _most, convert_to(_key, 'UTF8'),
+             CASE WHEN _is_back THEN p.start ELSE p.stable END, _is_back, _max_count, convert_to(_key, 'UTF8'),
              convert_to(_text, 'UTF8'), _deadline) f
      WHERE _partition IS NULL OR p.n - 1 = _partition
   ), candidates AS (
@@ -77,7 +77,7 @@ BEGIN
       FROM found f
      CROSS JOIN LATERAL unnest(f.base_offsets, f.offsets, f.times) AS c (base_offset, "offset", at)
   ), shown AS MATERIALIZED (
-    SELECT * FROM candidates c WHERE c.place <= _most
+    SELECT * FROM candidates c WHERE c.place <= _max_count
   ), reached AS (
     -- The next page starts at the first record of each partition that did not fit.
     SELECT f.partition, f.searched, f.start,
@@ -91,7 +91,7 @@ BEGIN
     SELECT string_agg(coalesce(r.place, p.start)::text, ',' ORDER BY p.n) AS beyond,
            sum(r.searched)::bigint AS searched,
            bool_and(r.place IS NULL OR r.place = CASE WHEN _is_back THEN p.earliest ELSE p.stable END) AS is_end
-      FROM unnest(_starts, _places.earliest, _places.stable) WITH ORDINALITY AS p (start, earliest, stable, n)
+      FROM unnest(_starts, _bounds.earliest, _bounds.stable) WITH ORDINALITY AS p (start, earliest, stable, n)
       LEFT JOIN reached r ON r.partition = p.n - 1
   )
   SELECT CASE WHEN _is_back THEN p.beyond ELSE array_to_string(_starts, ',') END,
@@ -102,9 +102,9 @@ BEGIN
                    'timestamp', to_char(r."timestamp" AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"+00:00"'),
                    'appended_at', r.appended_at, 'key', bytes_to_show(r.key, _shown),
                    'payload', bytes_to_show(r.payload, _shown), 'payload_bytes', octet_length(r.payload),
-                   'headers', CASE WHEN length(r.headers::text) <= _room THEN r.headers END,
-                   'event_type', left(r.event_type, _room), 'schema_version', r.schema_version,
-                   'aggregate_version', r.aggregate_version, 'metadata', left(r.metadata, _room),
+                   'headers', CASE WHEN length(r.headers::text) <= _capacity THEN r.headers END,
+                   'event_type', left(r.event_type, _capacity), 'schema_version', r.schema_version,
+                   'aggregate_version', r.aggregate_version, 'metadata', left(r.metadata, _capacity),
                    'producer_id', r.producer_id,
                    'producer_epoch', r.producer_epoch, 'sequence', r.sequence,
                    'in_transaction', r.transaction_state IS NOT NULL) ORDER BY s.place), '[]')

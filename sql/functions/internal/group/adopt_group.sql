@@ -13,7 +13,7 @@ AS $$
 BEGIN
   IF EXISTS (SELECT FROM group_members m WHERE m.group_id = _group.group_id) THEN
     PERFORM refuse('no_member_id', jsonb_build_object('reason', format(
-      'group %s has members that divide its partitions themselves', _group.name)));
+      'group %s has active members that use the classic group protocol', _group.name)));
   END IF;
   UPDATE group_definitions g
      SET selector = _selector, selector_text = _selector_text, topics = _topics,

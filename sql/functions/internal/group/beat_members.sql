@@ -12,10 +12,10 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 100
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _beat record;
+  _heartbeat record;
 BEGIN
   PERFORM set_config('synchronous_commit', 'off', true);  -- a lost heartbeat is harmless: see overdue_before()
-  FOR _beat IN
+  FOR _heartbeat IN
     SELECT b.group_id, b.member_id,
            (SELECT g.generation
               FROM group_definitions g
@@ -27,10 +27,10 @@ BEGIN
                       FOR NO KEY UPDATE SKIP LOCKED) AS is_free
       FROM unnest(_group_ids, _members) AS b (group_id, member_id)
   LOOP
-    current_generation := _beat.generation;
-    is_written := _beat.is_free AND _beat.generation IS NOT NULL;
+    current_generation := _heartbeat.generation;
+    is_written := _heartbeat.is_free AND _heartbeat.generation IS NOT NULL;
     IF is_written THEN
-      PERFORM store_beat(_beat.group_id, _beat.member_id);
+      PERFORM store_beat(_heartbeat.group_id, _heartbeat.member_id);
     END IF;
     RETURN NEXT;
   END LOOP;

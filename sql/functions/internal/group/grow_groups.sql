@@ -1,6 +1,6 @@
 -- grow_groups: assigns the new partitions of a locked topic to the groups that consume it.
 --
--- Errors:    serialization_failure: try again.
+-- Errors:    serialization_failure.
 -- Tables:    group_definitions, group_members (written).
 --
 -- Groups with members are rebalanced, except classic groups, whose members react to the metadata change themselves.

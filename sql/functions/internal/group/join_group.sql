@@ -5,7 +5,7 @@
 --            _session_timeout_ms  the timeout by which expired members are removed first.
 -- Returns:   the new member's assignment, as assignment_of().
 -- Errors:    PC001 topic_needed, topic_not_assigned_to_group, topic_not_found {topic},
---            no_member_id {reason}, also as adopt_group(); serialization_failure: try again.
+--            no_member_id {reason}, also as adopt_group(); serialization_failure.
 -- Tables:    group_definitions, group_members (written), topic_definitions (locked).
 CREATE OR REPLACE FUNCTION pgcursus.join_group(
   _group text, _member text, _topic text, _session_timeout_ms bigint)

@@ -12,9 +12,9 @@ AS $$
 DECLARE
   _id text;
 BEGIN
-  FOR _draw IN 1..64 LOOP
+  FOR _attempt IN 1..64 LOOP
     -- 3877 is coprime to 10000, so the sequence covers every number.
-    _id := _base || '-' || lpad((((_generation + _draw) % 10000 * 3877 + _group_id % 10000 * 6151) % 10000)::text,
+    _id := _base || '-' || lpad((((_generation + _attempt) % 10000 * 3877 + _group_id % 10000 * 6151) % 10000)::text,
                                 4, '0');
     PERFORM FROM group_members m WHERE m.group_id = _group_id AND m.member_id = _id;
     IF NOT FOUND THEN

@@ -3,7 +3,7 @@
 -- Arguments: _selector  'topic', 'topics' or 'pattern'; _selector_text  its value.
 -- Returns:   the group's topics, comma-separated in bytewise order.
 -- Errors:    PC001 as resolve_subscription() and adopt_group(); group_differs {reason} when the group is
---            registered differently; serialization_failure: try again.
+--            registered differently; serialization_failure.
 -- Tables:    group_definitions (written), topic_definitions (locked).
 CREATE OR REPLACE FUNCTION pgcursus.register_group(_group text, _selector text, _selector_text text)
 RETURNS text
@@ -24,7 +24,7 @@ BEGIN
   ELSIF _current.selector <> _selector OR _current.topics <> _topics
         OR (_selector = 'pattern' AND _current.selector_text <> _selector_text) THEN
     PERFORM refuse('group_differs', jsonb_build_object('reason', format(
-      'group %s is registered already, with %s %s', _group, _current.selector, _current.selector_text)));
+      'group %s is already registered with %s %s', _group, _current.selector, _current.selector_text)));
   END IF;
   RETURN array_to_string(_topics, ',');
 END

@@ -1,6 +1,6 @@
 -- remove_group: deletes an empty group and its offsets.
 --
--- Errors:    PC001 group_not_found {group}, group_in_use {group}: it has members; serialization_failure: try again.
+-- Errors:    PC001 group_not_found {group}, group_in_use {group}: it has members; serialization_failure.
 -- Tables:    group_definitions (written), group_members (read).
 CREATE OR REPLACE FUNCTION pgcursus.remove_group(_group text)
 RETURNS void

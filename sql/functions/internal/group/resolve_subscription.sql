@@ -35,7 +35,7 @@ BEGIN
   END IF;
   IF cardinality(_named) <> (SELECT count(DISTINCT n.name) FROM unnest(_named) AS n (name)) THEN
     PERFORM refuse('group_differs', jsonb_build_object(
-      'reason', format('group %s: a topic is named twice', _group)));
+      'reason', format('the subscription of group %s contains a duplicate topic', _group)));
   END IF;
   RETURN (SELECT array_agg(n.name ORDER BY n.name COLLATE "C") FROM unnest(_named) AS n (name));
 END

@@ -1,6 +1,6 @@
 -- retire_groups: unregisters the groups of a locked topic that is being deleted or truncated.
 --
--- Errors:    serialization_failure: try again.
+-- Errors:    serialization_failure.
 -- Tables:    group_definitions (written).
 --
 -- The caller has checked group_in_use(). Classic groups, and queues with members or other topics, only lose the topic.

@@ -36,6 +36,6 @@ BEGIN
   RETURN _stored;
 EXCEPTION WHEN unique_violation THEN
   RAISE EXCEPTION USING ERRCODE = 'serialization_failure',
-    MESSAGE = format('group %s was registered by another session at the same time', _group);
+    MESSAGE = format('group "%s" was registered concurrently', _group);
 END
 $$;

@@ -1,6 +1,6 @@
 -- sync_group: returns a member's assignment and records a heartbeat. _topic and _generation are checked unless NULL.
 --
--- Errors:    PC001 as refuse_wrong_topic() and check_member(); serialization_failure: try again.
+-- Errors:    PC001 as refuse_wrong_topic() and check_member(); serialization_failure.
 -- Tables:    group_definitions (read), group_members (written).
 CREATE OR REPLACE FUNCTION pgcursus.sync_group(
   _group text, _member text, _topic text, _generation bigint)

@@ -14,9 +14,9 @@ BEGIN
   SELECT b.* INTO _found FROM kv_buckets b WHERE b.name = _bucket;
   IF NOT FOUND THEN
     RAISE EXCEPTION USING ERRCODE = 'undefined_object',
-      MESSAGE = format('bucket %s does not exist', coalesce(quote_literal(_bucket), 'NULL'));
+      MESSAGE = format('bucket "%s" does not exist', _bucket);
   END IF;
-  PERFORM check_role_may('_kv_' || _bucket, _operation, 'bucket ' || _bucket);
+  PERFORM check_role_may('_kv_' || _bucket, _operation, format('bucket "%s"', _bucket));
   RETURN _found;
 END
 $$;

@@ -11,7 +11,7 @@
 -- A broker batches its clients' writes into one call. It runs at READ COMMITTED, so statements after the lock see the
 -- previous holder's changes.
 CREATE OR REPLACE FUNCTION pgcursus.change_bucket(
-  _bucket text, _keys bytea[], _values bytea[], _operations int[], _patience_ms int)
+  _bucket text, _keys bytea[], _values bytea[], _operations int[], _timeout_ms int)
 RETURNS pgcursus.kv_change
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
@@ -27,7 +27,7 @@ BEGIN
   SELECT b.bucket_id INTO _bucket_id FROM kv_buckets b WHERE b.name = _bucket;
   IF _bucket_id IS NULL THEN
     RETURN ROW(1, NULL, NULL, NULL, NULL)::kv_change;
-  ELSIF NOT lock_bucket(_bucket_id, _patience_ms) THEN
+  ELSIF NOT lock_bucket(_bucket_id, _timeout_ms) THEN
     RETURN ROW(2, _bucket_id, NULL, NULL, NULL)::kv_change;
   END IF;
   SELECT b.max_value_bytes, coalesce(t.revision, 0), greatest(clock_timestamp(), t.created_at)

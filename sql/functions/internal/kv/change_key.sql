@@ -16,13 +16,13 @@ DECLARE
   _change kv_change;
 BEGIN
   IF coalesce(_key, '') = '' OR octet_length(_bytes) > 32767 THEN
-    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = 'a key has 1 to 32,767 bytes';
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = 'key must have 1 to 32767 bytes';
   ELSIF _value IS NULL THEN
-    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = 'a value is not NULL',
-      HINT = 'kv_delete() deletes a key.';
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = 'value must not be null',
+      HINT = 'Use kv_delete() to delete a key.';
   ELSIF octet_length(_value) > _found.max_value_bytes THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = format('the value has %s bytes, and one of bucket %s at most %s', octet_length(_value), _bucket,
+      MESSAGE = format('value size %s exceeds max_value_bytes of bucket "%s" (%s)', octet_length(_value), _bucket,
                        _found.max_value_bytes);
   ELSIF _expected IS NOT NULL THEN
     PERFORM lock_bucket(_found.bucket_id, NULL);
@@ -41,11 +41,11 @@ BEGIN
       _change := change_bucket(_bucket, ARRAY[_bytes], ARRAY[_value], ARRAY[_operation], NULL);
     EXCEPTION WHEN unique_violation THEN
       RAISE EXCEPTION USING ERRCODE = 'serialization_failure',
-        MESSAGE = format('bucket %s was changed at the same time', _bucket), HINT = 'Run the transaction again.';
+        MESSAGE = format('bucket "%s" was changed concurrently', _bucket), HINT = 'Retry the transaction.';
     END;
   END IF;
   IF _change.status <> 0 THEN
-    RAISE EXCEPTION USING ERRCODE = 'undefined_object', MESSAGE = format('bucket %L was deleted just now', _bucket);
+    RAISE EXCEPTION USING ERRCODE = 'undefined_object', MESSAGE = format('bucket "%s" was deleted concurrently', _bucket);
   END IF;
   RETURN _change.first_revision;
 END

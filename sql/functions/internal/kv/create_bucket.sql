@@ -24,10 +24,10 @@ DECLARE
 BEGIN
   PERFORM force_synchronous_commit();
   IF octet_length(create_bucket.bucket) NOT BETWEEN 1 AND 1000 OR create_bucket.bucket IS NULL THEN
-    PERFORM refuse('bucket_refused', jsonb_build_object('reason', 'a bucket''s name has 1 to 1,000 bytes'));
+    PERFORM refuse('bucket_refused', jsonb_build_object('reason', 'bucket name must have 1 to 1000 bytes'));
   ELSIF create_bucket.max_history < 1 OR create_bucket.max_value_bytes < 0 OR create_bucket.ttl <= interval '0' THEN
     PERFORM refuse('bucket_refused', jsonb_build_object(
-      'reason', 'a bucket keeps one entry of each key at least, of no less than no bytes, for more than no time'));
+      'reason', 'max_history and ttl must be positive, and max_value_bytes must not be negative'));
   END IF;
   INSERT INTO kv_buckets (name, bucket_id, max_history, max_value_bytes, ttl)
   VALUES (create_bucket.bucket, nextval('log_ids'), create_bucket.max_history,

@@ -11,7 +11,7 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _bucket      record;
-  _patience_ms int := 100;
+  _timeout_ms int := 100;
   _expired     bigint;
   _forgotten   bigint;
   _expires_at  timestamptz;
@@ -28,8 +28,8 @@ BEGIN
        FOR UPDATE OF u SKIP LOCKED
   LOOP
     EXIT WHEN done >= 1000;
-    CONTINUE WHEN NOT lock_bucket(_bucket.bucket_id, _patience_ms);
-    _patience_ms := 0;  -- never wait while holding other buckets' locks
+    CONTINUE WHEN NOT lock_bucket(_bucket.bucket_id, _timeout_ms);
+    _timeout_ms := 0;  -- never wait while holding other buckets' locks
     _expired := coalesce(upkeep_end(_bucket.bucket_id, _bucket.expired_revision, clock_timestamp() - _bucket.ttl, 500),
                          _bucket.expired_revision);
     _forgotten := coalesce(upkeep_end(_bucket.bucket_id, _bucket.forgotten_revision,

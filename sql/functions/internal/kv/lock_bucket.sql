@@ -6,7 +6,7 @@
 --
 -- Brokers hold the lock for milliseconds, but an application holds it for its whole transaction. Brokers therefore wait
 -- only briefly, so that other buckets are not blocked.
-CREATE OR REPLACE FUNCTION pgcursus.lock_bucket(_bucket_id bigint, _patience_ms int)
+CREATE OR REPLACE FUNCTION pgcursus.lock_bucket(_bucket_id bigint, _timeout_ms int)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 AS $$
@@ -15,14 +15,14 @@ DECLARE
 BEGIN
   IF pg_try_advisory_xact_lock(_key) THEN
     RETURN true;
-  ELSIF _patience_ms IS NULL THEN
+  ELSIF _timeout_ms IS NULL THEN
     PERFORM pg_advisory_xact_lock(_key);
     RETURN true;
-  ELSIF _patience_ms = 0 THEN
+  ELSIF _timeout_ms = 0 THEN
     RETURN false;
   END IF;
   BEGIN
-    PERFORM set_config('lock_timeout', _patience_ms::text, true);
+    PERFORM set_config('lock_timeout', _timeout_ms::text, true);
     PERFORM pg_advisory_xact_lock(_key);
     RETURN true;
   EXCEPTION WHEN lock_not_available THEN

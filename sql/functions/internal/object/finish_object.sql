@@ -40,6 +40,6 @@ BEGIN
     END;
   END LOOP;
   RAISE EXCEPTION USING ERRCODE = 'serialization_failure',
-    MESSAGE = format('object %s was replaced at the same time', _version.name), HINT = 'Run the transaction again.';
+    MESSAGE = format('object "%s" was replaced concurrently', _version.name), HINT = 'Retry the transaction.';
 END
 $$;

@@ -11,8 +11,8 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _most      CONSTANT int := 64;  -- limits both objects and chunks (8 MiB)
-  _left      int := _most;
+  _max_count      CONSTANT int := 64;  -- limits both objects and chunks (8 MiB)
+  _left      int := _max_count;
   _count     int;
   _object_id bigint;
 BEGIN
@@ -24,7 +24,7 @@ BEGIN
      WHERE v.state <> 'current'
        AND v.touched_at < clock_timestamp() - CASE v.state WHEN 'replaced' THEN interval '1 minute' ELSE interval '1 hour' END
      ORDER BY v.touched_at
-     LIMIT _most
+     LIMIT _max_count
        FOR UPDATE SKIP LOCKED
   LOOP
     more := true;

@@ -11,9 +11,9 @@ AS $$
 BEGIN
   IF NOT EXISTS (SELECT FROM object_stores s WHERE s.name = _store) THEN
     RAISE EXCEPTION USING ERRCODE = 'undefined_object',
-      MESSAGE = format('object store %s does not exist', coalesce(quote_literal(_store), 'NULL'));
+      MESSAGE = format('object store "%s" does not exist', _store);
   END IF;
-  PERFORM check_role_may('_obj_' || _store, _operation, 'object store ' || _store);
+  PERFORM check_role_may('_obj_' || _store, _operation, format('object store "%s"', _store));
   RETURN _store;
 END
 $$;

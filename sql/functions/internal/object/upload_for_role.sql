@@ -18,8 +18,8 @@ BEGIN
      FOR UPDATE OF v;
   IF NOT FOUND THEN
     RAISE EXCEPTION USING ERRCODE = 'undefined_object',
-      MESSAGE = format('object %s is not being written', coalesce(_upload::text, 'NULL')),
-      HINT = 'object_begin() gives the number. What gets no piece for an hour is removed.';
+      MESSAGE = format('upload %s is not in progress', coalesce(_upload::text, 'NULL')),
+      HINT = 'Pass the ID returned by object_begin(). Uploads expire after an hour of inactivity.';
   END IF;
   PERFORM store_for_role(_store, 'write');
   RETURN coalesce((SELECT c.position + octet_length(c.data)

@@ -13,7 +13,7 @@ DECLARE
   _log_id    bigint := _fence.log_id;
   _partition int := _partitions[1];
   _offset    bigint := _offsets[1];
-  _refusal   jsonb;
+  _error   jsonb;
 BEGIN
   IF cardinality(_partitions) = 1 THEN
     -- Fast path: the offset advances and is within the log.
@@ -28,8 +28,8 @@ BEGIN
       RETURN NULL;
     END IF;
   END IF;
-  _refusal := offset_refusal(_fence, _group, _topic, _partitions, _offsets);
-  IF _refusal IS NULL THEN
+  _error := offset_refusal(_fence, _group, _topic, _partitions, _offsets);
+  IF _error IS NULL THEN
     INSERT INTO offset_commits (group_id, log_id, partition, next_offset)
     SELECT _group_id, _log_id, c.partition, c.next_offset
       FROM unnest(_partitions, _offsets) AS c (partition, next_offset)
@@ -37,6 +37,6 @@ BEGIN
      ORDER BY c.partition
     ON CONFLICT DO NOTHING;
   END IF;
-  RETURN _refusal;
+  RETURN _error;
 END
 $$;

@@ -26,7 +26,7 @@ DECLARE
   _member_id  text;
   _first      int;
   _count      int;
-  _place      int;
+  _index      int;
   _partition  int;
 BEGIN
   IF current_setting('transaction_isolation') <> 'read committed' THEN
@@ -41,15 +41,15 @@ BEGIN
     LEFT JOIN group_members m ON m.group_id = g.group_id AND m.member_id = _member
    WHERE g.name = _group AND g.registered;
 
-  _place := array_position(_topics, _topic);
-  IF _place IS NULL AND group_topic(_topics, _topic) <> _topic THEN
-    _place := 1;
+  _index := array_position(_topics, _topic);
+  IF _index IS NULL AND group_topic(_topics, _topic) <> _topic THEN
+    _index := 1;
     _fence.log_id := (SELECT t.log_id FROM topic_definitions t WHERE t.name = _topics[1]);
   END IF;
   IF _fence.group_id IS NULL THEN
     _fence.code := 'group_not_found';
     _fence.fields := jsonb_build_object('group', _group);
-  ELSIF _place IS NULL THEN
+  ELSIF _index IS NULL THEN
     _fence.code := 'topic_not_assigned_to_group';
     _fence.fields := wrong_topic_fields(_selector, _topics, _topic);
   ELSIF _registration_epoch <> _fence.registration_epoch THEN
@@ -67,11 +67,11 @@ BEGIN
     RETURN _fence;
   END IF;
 
-  IF _place > 1 THEN
-    _first := _first - (SELECT sum(c.n)::int FROM unnest(_counts[:_place - 1]) AS c (n));
+  IF _index > 1 THEN
+    _first := _first - (SELECT sum(c.n)::int FROM unnest(_counts[:_index - 1]) AS c (n));
   END IF;
   FOREACH _partition IN ARRAY _partitions LOOP
-    IF _partition < _first OR _partition >= _first + _count OR _partition >= _counts[_place] THEN
+    IF _partition < _first OR _partition >= _first + _count OR _partition >= _counts[_index] THEN
       _fence.code := 'not_owner';
       _fence.fields := jsonb_build_object('partition', _partition, 'member', _member,
                                           'group', _group, 'generation', _generation);

@@ -24,7 +24,7 @@ BEGIN
     _fence.fields := jsonb_build_object('group', _group);
   ELSIF _current.selector = 'queue' THEN
     _fence.code := 'group_differs';
-    _fence.fields := jsonb_build_object('reason', format('group %s is a work queue: its workers call take()', _group));
+    _fence.fields := jsonb_build_object('reason', format('group "%s" is a work queue: use take()', _group));
   ELSIF _topic <> ALL (_current.topics) THEN
     _fence.code := 'topic_not_assigned_to_group';
     _fence.fields := wrong_topic_fields(_current.selector, _current.topics, _topic);

@@ -5,6 +5,6 @@ RETURNS jsonb
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
 AS $$
   SELECT jsonb_build_object('reason', format(
-           'a committed offset never falls: group=%s topic=%s partition=%s current=%s got=%s', _group,
+           'a committed offset cannot move backward: group=%s topic=%s partition=%s current=%s got=%s', _group,
            _topic, _partition, _current, _offset))
 $$;

@@ -31,39 +31,39 @@ BEGIN
     RETURN NEXT;
     RETURN;
   END IF;
-  WITH looked AS MATERIALIZED (
+  WITH scanned AS MATERIALIZED (
     SELECT c.group_id, c.log_id, c.partition, c.next_offset
       FROM offset_commits c
      WHERE (c.group_id, c.log_id, c.partition, c.next_offset) >=
            (_from.group_id, _from.log_id, _from.partition, _from.next_offset)
      ORDER BY c.group_id, c.log_id, c.partition, c.next_offset
      LIMIT _limit
-  ), judged AS (
+  ), classified AS (
     SELECT l.*,
            lead(l.next_offset) OVER (PARTITION BY l.group_id, l.log_id, l.partition
                                      ORDER BY l.next_offset) IS NOT NULL
              OR NOT EXISTS (SELECT FROM group_definitions g
                              WHERE g.group_id = l.group_id AND g.registered) AS is_dead
-      FROM looked l
+      FROM scanned l
   ), removed AS (
     DELETE FROM offset_commits d
-     USING judged j
+     USING classified j
      WHERE j.is_dead AND d.group_id = j.group_id AND d.log_id = j.log_id
        AND d.partition = j.partition AND d.next_offset = j.next_offset
     RETURNING 1
   )
-  SELECT (SELECT count(*) FROM looked) AS looked_count, (SELECT count(*) FROM removed) AS removed_count,
+  SELECT (SELECT count(*) FROM scanned) AS scanned_count, (SELECT count(*) FROM removed) AS removed_count,
          l.group_id, l.log_id, l.partition, l.next_offset
     INTO _last
     FROM (SELECT) one
-    LEFT JOIN (SELECT k.* FROM looked k
+    LEFT JOIN (SELECT k.* FROM scanned k
                 ORDER BY k.group_id DESC, k.log_id DESC, k.partition DESC, k.next_offset DESC
                 LIMIT 1) l ON true;
   done := _last.removed_count;
   IF done > 0 THEN
     PERFORM set_config('pgcursus.offsets_trimmed_by', xid(pg_current_xact_id())::text, false);
   END IF;
-  more := _last.looked_count = _limit;
+  more := _last.scanned_count = _limit;
   IF more THEN
     UPDATE offset_trim_progress
        SET (group_id, log_id, partition, next_offset) =

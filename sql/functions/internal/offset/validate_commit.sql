@@ -1,7 +1,7 @@
 -- validate_commit: performs the checks of commit_offsets() for one partition, without committing.
 --
 -- Arguments: _offset  NULL: check only the membership.
--- Errors:    PC001 with the error codes of commit_offsets(); serialization_failure: try again.
+-- Errors:    PC001 with the error codes of commit_offsets(); serialization_failure.
 -- Tables:    as check_commit_fence() and offset_refusal().
 CREATE OR REPLACE FUNCTION pgcursus.validate_commit(
   _group text, _topic text, _member text, _generation bigint, _registration_epoch bigint,
@@ -12,16 +12,16 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _fence   commit_fence;
-  _refusal jsonb;
+  _error jsonb;
 BEGIN
   _fence := check_commit_fence(_group, _topic, _member, _generation, ARRAY[_partition],
                                _registration_epoch);
   IF _fence.code IS NOT NULL THEN
     PERFORM refuse(_fence.code, _fence.fields);
   END IF;
-  _refusal := offset_refusal(_fence, _group, _topic, ARRAY[_partition], ARRAY[_offset]);
-  IF _refusal IS NOT NULL THEN
-    PERFORM refuse(_refusal ->> 'code', _refusal -> 'fields');
+  _error := offset_refusal(_fence, _group, _topic, ARRAY[_partition], ARRAY[_offset]);
+  IF _error IS NOT NULL THEN
+    PERFORM refuse(_error ->> 'code', _error -> 'fields');
   END IF;
 END
 $$;

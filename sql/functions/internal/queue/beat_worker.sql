@@ -6,7 +6,7 @@
 --            queue;
 --            epoch   the group epoch;
 --            topics  the member's subscription.
--- Errors:    serialization_failure: try again.
+-- Errors:    serialization_failure.
 -- Tables:    group_definitions, group_members, member_heartbeats, queue_deliveries (written), topic_definitions (read).
 --
 -- Every member may acquire from all partitions of its topics, so there is no assignment to wait for.

@@ -10,7 +10,7 @@
 --
 -- The caller holds lock_queue() and the partition's consumer_lock_key().
 CREATE OR REPLACE FUNCTION pgcursus.hand_out(
-  _group_id bigint, _log_id bigint, _partition int, _holder text, _most bigint, _most_bytes bigint, _until timestamptz,
+  _group_id bigint, _log_id bigint, _partition int, _holder text, _max_count bigint, _max_bytes bigint, _until timestamptz,
   _from_end boolean)
 RETURNS TABLE (offsets int8multirange, delivery_count int, byte_count bigint)
 LANGUAGE plpgsql VOLATILE
@@ -50,17 +50,17 @@ BEGIN
   END IF;
 
   FOR offsets, delivery_count, byte_count IN
-    SELECT a.* FROM hand_out_again(_group_id, _log_id, _partition, _holder, _most, _most_bytes, _until) a
+    SELECT a.* FROM hand_out_again(_group_id, _log_id, _partition, _holder, _max_count, _max_bytes, _until) a
   LOOP
-    _most := _most - count_offsets(offsets);
-    _most_bytes := _most_bytes - byte_count;
+    _max_count := _max_count - count_offsets(offsets);
+    _max_bytes := _max_bytes - byte_count;
     _new.next_expiry := least(_new.next_expiry, _until);
     RETURN NEXT;
   END LOOP;
 
-  IF _most > 0 AND _most_bytes > 0 AND _new.next_offset < _end THEN
+  IF _max_count > 0 AND _max_bytes > 0 AND _new.next_offset < _end THEN
     SELECT v.* INTO _seen
-      FROM visible_offsets(_log_id, _partition, greatest(_new.next_offset, _earliest), _end, _most, _most_bytes) v;
+      FROM visible_offsets(_log_id, _partition, greatest(_new.next_offset, _earliest), _end, _max_count, _max_bytes) v;
     _new.next_offset := _seen.next_offset;
     IF NOT isempty(_seen.offsets) THEN
       _new.next_expiry := least(_new.next_expiry, _until);

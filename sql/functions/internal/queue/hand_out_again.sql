@@ -6,17 +6,17 @@
 -- Records that were delivered five times are dead-lettered instead, a limited number per call, so that they cannot
 -- stall the queue. Records removed by retention or compaction are dropped.
 CREATE OR REPLACE FUNCTION pgcursus.hand_out_again(
-  _group_id bigint, _log_id bigint, _partition int, _holder text, _most bigint, _most_bytes bigint, _until timestamptz)
+  _group_id bigint, _log_id bigint, _partition int, _holder text, _max_count bigint, _max_bytes bigint, _until timestamptz)
 RETURNS TABLE (offsets int8multirange, delivery_count int, byte_count bigint)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 #variable_conflict use_column
 DECLARE
-  _most_deliveries CONSTANT int := 5;
-  _letters      bigint := 1000::bigint;  -- dead-letter limits per call
-  _letter_bytes bigint := 16777216::bigint;
-  _is_over      boolean;
+  _max_deliveries CONSTANT int := 5;
+  _dead_letter_budget      bigint := 1000::bigint;  -- dead-letter limits per call
+  _dead_letter_bytes bigint := 16777216::bigint;
+  _is_exhausted      boolean;
   _row          queue_deliveries;
   _rest         int8multirange;
   _seen         record;
@@ -28,15 +28,15 @@ BEGIN
      ORDER BY d.first_offset
        FOR UPDATE SKIP LOCKED
   LOOP
-    EXIT WHEN _most <= 0 OR _most_bytes <= 0;
-    _is_over := _row.delivery_count >= _most_deliveries;
-    CONTINUE WHEN _is_over AND (_letters <= 0 OR _letter_bytes <= 0);
+    EXIT WHEN _max_count <= 0 OR _max_bytes <= 0;
+    _is_exhausted := _row.delivery_count >= _max_deliveries;
+    CONTINUE WHEN _is_exhausted AND (_dead_letter_budget <= 0 OR _dead_letter_bytes <= 0);
     _rest := _row.offsets;
     LOOP
       SELECT v.offsets * _rest AS offsets, v.next_offset, v.byte_count INTO _seen
         FROM visible_offsets(_log_id, _partition, lower(_rest), upper(_rest),
-                             CASE WHEN _is_over THEN _letters ELSE _most END,
-                             CASE WHEN _is_over THEN _letter_bytes ELSE _most_bytes END) v;
+                             CASE WHEN _is_exhausted THEN _dead_letter_budget ELSE _max_count END,
+                             CASE WHEN _is_exhausted THEN _dead_letter_bytes ELSE _max_bytes END) v;
       _rest := CASE WHEN _seen.next_offset < upper(_rest) AND _seen.next_offset > lower(_rest)
                     THEN _rest * int8multirange(int8range(_seen.next_offset, NULL)) ELSE '{}' END;
       EXIT WHEN NOT isempty(_seen.offsets) OR isempty(_rest);
@@ -49,19 +49,19 @@ BEGIN
     SELECT _log_id, _partition, _group_id, lower(n.offsets), n.delivery_count, n.leased_until, n.holder, n.offsets
       FROM (VALUES (_row.delivery_count + 1, _until, _holder, _seen.offsets),
                    (_row.delivery_count, NULL, _row.holder, _rest)) AS n (delivery_count, leased_until, holder, offsets)
-     WHERE NOT isempty(n.offsets) AND NOT (_is_over AND n.leased_until IS NOT NULL);
+     WHERE NOT isempty(n.offsets) AND NOT (_is_exhausted AND n.leased_until IS NOT NULL);
     CONTINUE WHEN isempty(_seen.offsets);
-    IF _is_over THEN
+    IF _is_exhausted THEN
       PERFORM give_up(_log_id, _partition, _seen.offsets, _row.delivery_count);
-      _letters := _letters - count_offsets(_seen.offsets);
-      _letter_bytes := _letter_bytes - _seen.byte_count;
+      _dead_letter_budget := _dead_letter_budget - count_offsets(_seen.offsets);
+      _dead_letter_bytes := _dead_letter_bytes - _seen.byte_count;
       CONTINUE;
     END IF;
     offsets := _seen.offsets;
     delivery_count := _row.delivery_count + 1;
     byte_count := _seen.byte_count;
-    _most := _most - count_offsets(offsets);
-    _most_bytes := _most_bytes - byte_count;
+    _max_count := _max_count - count_offsets(offsets);
+    _max_bytes := _max_bytes - byte_count;
     RETURN NEXT;
   END LOOP;
 END

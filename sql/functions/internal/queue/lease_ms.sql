@@ -12,6 +12,6 @@ BEGIN
     RETURN _ms::bigint;
   END IF;
   RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-    MESSAGE = 'a lease lasts a millisecond at least, and a year at most';
+    MESSAGE = 'lease must be between 1 millisecond and 365 days';
 END
 $$;

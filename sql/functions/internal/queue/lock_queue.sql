@@ -24,8 +24,8 @@ BEGIN
    WHERE g.name = _group AND g.registered AND g.selector = 'queue' AND g.topics @> _topics;
   IF NOT FOUND THEN
     RAISE EXCEPTION USING ERRCODE = 'serialization_failure',
-      MESSAGE = format('group %s or a topic of it was removed at the same time', _group),
-      HINT = 'Run the transaction again.';
+      MESSAGE = format('group "%s" or one of its topics was deleted concurrently', _group),
+      HINT = 'Retry the transaction.';
   END IF;
   RETURN _group_id;
 END

@@ -13,7 +13,7 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _g     group_definitions;
-  _asked record;
+  _request record;
 BEGIN
   PERFORM FROM topic_definitions t WHERE t.name = ANY (_topics) ORDER BY t.name FOR SHARE;
   _g := lock_group(_group);
@@ -22,7 +22,7 @@ BEGIN
   ELSIF EXISTS (SELECT FROM group_members m WHERE m.group_id = _g.group_id) THEN
     PERFORM refuse('group_in_use', jsonb_build_object('group', _group));
   END IF;
-  FOR _asked IN
+  FOR _request IN
     SELECT a.place, a.topic, a.partition, a.next_offset, t.log_id, t.partition_count, p.earliest_offset,
            partition_end(t.log_id, a.partition) AS end_offset
       FROM unnest(_topics, _partitions, _offsets) WITH ORDINALITY AS a (topic, partition, next_offset, place)
@@ -30,23 +30,23 @@ BEGIN
       LEFT JOIN partition_states p ON p.log_id = t.log_id AND p.partition = a.partition
      ORDER BY a.place
   LOOP
-    place := _asked.place::int;
-    refusal := CASE WHEN _asked.log_id IS NULL THEN 'topic_not_found'
-                    WHEN _asked.partition IS NULL THEN NULL
-                    WHEN _asked.earliest_offset IS NULL THEN 'partition_not_found'
-                    WHEN _asked.next_offset NOT BETWEEN 0 AND _asked.end_offset THEN 'offset_out_of_range' END;
+    place := _request.place::int;
+    refusal := CASE WHEN _request.log_id IS NULL THEN 'topic_not_found'
+                    WHEN _request.partition IS NULL THEN NULL
+                    WHEN _request.earliest_offset IS NULL THEN 'partition_not_found'
+                    WHEN _request.next_offset NOT BETWEEN 0 AND _request.end_offset THEN 'offset_out_of_range' END;
     IF refusal IS NOT NULL THEN
       RETURN NEXT;
-    ELSIF _asked.partition IS NOT NULL THEN
-      PERFORM move_queue(_g.group_id, _asked.log_id, _asked.partition, _asked.next_offset);
-      PERFORM make_queue(_group, ARRAY[_asked.topic]);
+    ELSIF _request.partition IS NOT NULL THEN
+      PERFORM move_queue(_g.group_id, _request.log_id, _request.partition, _request.next_offset);
+      PERFORM make_queue(_group, ARRAY[_request.topic]);
     ELSE
-      PERFORM move_queue(_g.group_id, _asked.log_id, n, NULL) FROM generate_series(0, _asked.partition_count - 1) n;
+      PERFORM move_queue(_g.group_id, _request.log_id, n, NULL) FROM generate_series(0, _request.partition_count - 1) n;
       UPDATE group_definitions g
-         SET topics = array_remove(g.topics, _asked.topic),
-             partition_counts = g.partition_counts[:array_position(g.topics, _asked.topic) - 1]
-                                || g.partition_counts[array_position(g.topics, _asked.topic) + 1:]
-       WHERE g.name = _group AND _asked.topic = ANY (g.topics);  -- otherwise a duplicate
+         SET topics = array_remove(g.topics, _request.topic),
+             partition_counts = g.partition_counts[:array_position(g.topics, _request.topic) - 1]
+                                || g.partition_counts[array_position(g.topics, _request.topic) + 1:]
+       WHERE g.name = _group AND _request.topic = ANY (g.topics);  -- otherwise a duplicate
     END IF;
   END LOOP;
 END

@@ -9,7 +9,7 @@
 --
 -- The count also resets after five minutes without a failure.
 CREATE OR REPLACE FUNCTION pgcursus.nack_record(
-  _log_id bigint, _partition int, _offset bigint, _most int, _suffix text, _headers bytea,
+  _log_id bigint, _partition int, _offset bigint, _max_count int, _suffix text, _headers bytea,
   OUT is_routed boolean, OUT retry_count int)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
@@ -38,7 +38,7 @@ BEGIN
       DO UPDATE SET count = CASE WHEN n.nacked_at < _forgotten THEN 1 ELSE n.count + 1 END,
                     nacked_at = clock_timestamp()
   RETURNING n.count INTO retry_count;
-  is_routed := retry_count > _most;
+  is_routed := retry_count > _max_count;
   IF is_routed THEN
     PERFORM set_config('pgcursus.ends_soon', 'on', true);
     DELETE FROM nack_retries n

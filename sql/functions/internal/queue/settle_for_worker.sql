@@ -14,7 +14,7 @@ AS $$
 #variable_conflict use_column
 DECLARE
   _group_id bigint;
-  _lot      record;
+  _batch      record;
 BEGIN
   PERFORM pg_advisory_xact_lock_shared(group_lock_key(_group));
   SELECT g.group_id INTO _group_id
@@ -24,16 +24,16 @@ BEGIN
     PERFORM refuse('group_not_found', jsonb_build_object('group', _group));
   END IF;
   PERFORM set_config('pgcursus.ends_soon', 'on', true);
-  FOR _lot IN
+  FOR _batch IN
     SELECT s.log_id, s.partition, array_agg(s.first) AS firsts, array_agg(s.last) AS lasts,
            array_agg(s.outcome) AS outcomes
       FROM unnest(_log_ids, _partitions, _firsts, _lasts, _outcomes) AS s (log_id, partition, first, last, outcome)
      GROUP BY s.log_id, s.partition
      ORDER BY s.log_id, s.partition
   LOOP
-    log_id := _lot.log_id;
-    partition := _lot.partition;
-    is_settled := settle_records(_group_id, log_id, partition, _member, _lot.firsts, _lot.lasts, _lot.outcomes,
+    log_id := _batch.log_id;
+    partition := _batch.partition;
+    is_settled := settle_records(_group_id, log_id, partition, _member, _batch.firsts, _batch.lasts, _batch.outcomes,
                                  _lease_ms);
     RETURN NEXT;
   END LOOP;

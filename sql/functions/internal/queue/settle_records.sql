@@ -19,7 +19,7 @@ SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$
 DECLARE
-  _asked   record;
+  _request   record;
   _had     record;
   _all     int8multirange;
   _missing int8multirange;
@@ -32,10 +32,10 @@ BEGIN
          coalesce(range_agg(s.r) FILTER (WHERE s.outcome = 'reject'), '{}') AS rejected,
          coalesce(range_agg(s.r) FILTER (WHERE s.outcome = 'release'), '{}') AS released,
          coalesce(range_agg(s.r) FILTER (WHERE s.outcome = 'extend'), '{}') AS extended
-    INTO _asked
+    INTO _request
     FROM (SELECT int8range(u.first, u.last, '[]') AS r, u.outcome
             FROM unnest(_firsts, _lasts, _outcomes) AS u (first, last, outcome)) s;
-  _all := _asked.held + _asked.done;
+  _all := _request.held + _request.done;
   LOOP
     _rows := ARRAY(
       SELECT d
@@ -55,8 +55,8 @@ BEGIN
       INTO _had
       FROM unnest(_rows) d
      CROSS JOIN unnest(d.offsets) AS o (r);
-    _missing := _asked.held - _had.held;
-    EXIT WHEN isempty(_missing) AND _asked.extended <@ _had.leased;
+    _missing := _request.held - _had.held;
+    EXIT WHEN isempty(_missing) AND _request.extended <@ _had.leased;
     -- Retry if a concurrent acknowledgement by the same worker split a row while this one waited for its lock.
     IF isempty(_missing)
        OR NOT EXISTS (SELECT
@@ -68,11 +68,11 @@ BEGIN
   END LOOP;
 
   FOREACH _row IN ARRAY _rows LOOP
-    IF _row.offsets && _asked.rejected THEN
-      PERFORM give_up(_log_id, _partition, _row.offsets * _asked.rejected, _row.delivery_count);
+    IF _row.offsets && _request.rejected THEN
+      PERFORM give_up(_log_id, _partition, _row.offsets * _request.rejected, _row.delivery_count);
     END IF;
-    _rest := _row.offsets - _asked.done;
-    IF NOT isempty(_rest) AND NOT _rest && (_asked.released + _asked.extended) THEN
+    _rest := _row.offsets - _request.done;
+    IF NOT isempty(_rest) AND NOT _rest && (_request.released + _request.extended) THEN
       UPDATE queue_deliveries d SET offsets = _rest
        WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
          AND d.first_offset = _row.first_offset;
@@ -92,11 +92,11 @@ BEGIN
            CASE WHEN n.outcome <> 'release' THEN _holder END, range_agg(n.r)
       FROM (SELECT p.r, p.outcome,
                    row_number() OVER (ORDER BY p.r) - row_number() OVER (PARTITION BY p.outcome ORDER BY p.r) AS run
-              FROM (SELECT unnest(_rest * _asked.released) AS r, 'release' AS outcome
+              FROM (SELECT unnest(_rest * _request.released) AS r, 'release' AS outcome
                      UNION ALL
-                    SELECT unnest(_rest * _asked.extended - _asked.released), 'extend'
+                    SELECT unnest(_rest * _request.extended - _request.released), 'extend'
                      UNION ALL
-                    SELECT unnest(_rest - _asked.released - _asked.extended), 'keep') p) n
+                    SELECT unnest(_rest - _request.released - _request.extended), 'keep') p) n
      GROUP BY n.outcome, n.run;
   END LOOP;
   RETURN true;

@@ -2,13 +2,13 @@
 --
 -- Arguments: as in take_records(); set_queue() overrides _from_end.
 -- Returns:   one row per offset range, unordered; otherwise as take_records().
--- Errors:    PC001 group_not_found {group}, member_not_found {group, member}; serialization_failure: try again.
+-- Errors:    PC001 group_not_found {group}, member_not_found {group, member}; serialization_failure.
 -- Tables:    group_members, queue_settings (read), and as lock_queue() and take_records().
 --
 -- The commit is asynchronous. If a crash loses the lease, the records are redelivered and the acknowledgement fails.
 CREATE OR REPLACE FUNCTION pgcursus.take_for_worker(
-  _group text, _member text, _log_ids bigint[], _partitions int[], _most int, _most_bytes bigint, _lease_ms bigint,
-  _from_end boolean, _patience_ms int)
+  _group text, _member text, _log_ids bigint[], _partitions int[], _max_count int, _max_bytes bigint, _lease_ms bigint,
+  _from_end boolean, _timeout_ms int)
 RETURNS TABLE (
   log_id bigint, partition int, first_offset bigint, last_offset bigint, delivery_count int, wait_ms bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -31,9 +31,9 @@ BEGIN
   _group_id := lock_queue(_group, ARRAY(SELECT t.name FROM topic_definitions t WHERE t.log_id = ANY (_log_ids)));
   RETURN QUERY
   SELECT t.log_id, t.partition, lower(r.r), upper(r.r) - 1, t.delivery_count, t.wait_ms
-    FROM take_records(_group_id, _log_ids, _partitions, _member, _most, _most_bytes, _lease_ms,
+    FROM take_records(_group_id, _log_ids, _partitions, _member, _max_count, _max_bytes, _lease_ms,
                       coalesce((SELECT s.from_end FROM queue_settings s WHERE s.group_name = _group), _from_end),
-                      _patience_ms) t
+                      _timeout_ms) t
     LEFT JOIN LATERAL unnest(t.offsets) AS r (r) ON true;
 END
 $$;

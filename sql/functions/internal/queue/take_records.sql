@@ -11,8 +11,8 @@
 -- The caller holds lock_queue(), which also keeps the topics' logs from being replaced. Partitions are tried in random
 -- order to reduce contention.
 CREATE OR REPLACE FUNCTION pgcursus.take_records(
-  _group_id bigint, _log_ids bigint[], _partitions int[], _holder text, _most bigint, _most_bytes bigint,
-  _lease_ms bigint, _from_end boolean, _patience_ms int)
+  _group_id bigint, _log_ids bigint[], _partitions int[], _holder text, _max_count bigint, _max_bytes bigint,
+  _lease_ms bigint, _from_end boolean, _timeout_ms int)
 RETURNS TABLE (log_id bigint, partition int, offsets int8multirange, delivery_count int, wait_ms bigint)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
@@ -24,14 +24,14 @@ AS $$
 DECLARE
   _now   timestamptz := clock_timestamp();
   _until timestamptz := _now + _lease_ms * interval '1 millisecond';
-  _place record;
+  _partition_state record;
   _busy  int;  -- array index of a partition that another worker has locked
   _taken boolean := false;
   _bytes bigint;
   _next  timestamptz := timestamptz 'infinity';
 BEGIN
-  _most_bytes := least(greatest(_most_bytes, 1), 1099511627776);  -- prevents overflow
-  FOR _place IN
+  _max_bytes := least(greatest(_max_bytes, 1), 1099511627776);  -- prevents overflow
+  FOR _partition_state IN
     SELECT w.place::int AS place, w.log_id, w.partition, p.next_expiry,
            p.version IS NULL OR p.next_expiry <= _now
              OR p.next_offset < (SELECT e.high_watermark FROM partition_tail(w.log_id, w.partition) e)
@@ -43,20 +43,20 @@ BEGIN
       LEFT JOIN LATERAL queue_position(_group_id, w.log_id, w.partition) p ON true
      ORDER BY random()
   LOOP
-    EXIT WHEN _most <= 0 OR _most_bytes <= 0;
-    _next := least(_next, _place.next_expiry);
-    CONTINUE WHEN NOT _place.has_records;
-    IF NOT pg_try_advisory_xact_lock(consumer_lock_key(_group_id, _place.log_id, _place.partition)) THEN
-      _busy := _place.place;
+    EXIT WHEN _max_count <= 0 OR _max_bytes <= 0;
+    _next := least(_next, _partition_state.next_expiry);
+    CONTINUE WHEN NOT _partition_state.has_records;
+    IF NOT pg_try_advisory_xact_lock(consumer_lock_key(_group_id, _partition_state.log_id, _partition_state.partition)) THEN
+      _busy := _partition_state.place;
       CONTINUE;
     END IF;
-    log_id := _place.log_id;
-    partition := _place.partition;
+    log_id := _partition_state.log_id;
+    partition := _partition_state.partition;
     FOR offsets, delivery_count, _bytes IN
-      SELECT h.* FROM hand_out(_group_id, log_id, partition, _holder, _most, _most_bytes, _until, _from_end) h
+      SELECT h.* FROM hand_out(_group_id, log_id, partition, _holder, _max_count, _max_bytes, _until, _from_end) h
     LOOP
-      _most := _most - count_offsets(offsets);
-      _most_bytes := _most_bytes - _bytes;
+      _max_count := _max_count - count_offsets(offsets);
+      _max_bytes := _max_bytes - _bytes;
       _taken := true;
       RETURN NEXT;
     END LOOP;
@@ -65,12 +65,12 @@ BEGIN
     RETURN;
   END IF;
 
-  IF _busy IS NOT NULL AND await_queue(_group_id, _log_ids[_busy], _partitions[_busy], _patience_ms) THEN
+  IF _busy IS NOT NULL AND await_queue(_group_id, _log_ids[_busy], _partitions[_busy], _timeout_ms) THEN
     log_id := _log_ids[_busy];
     partition := _partitions[_busy];
     FOR offsets, delivery_count IN
       SELECT h.offsets, h.delivery_count
-        FROM hand_out(_group_id, log_id, partition, _holder, _most, _most_bytes, _until, _from_end) h
+        FROM hand_out(_group_id, log_id, partition, _holder, _max_count, _max_bytes, _until, _from_end) h
     LOOP
       _taken := true;
       RETURN NEXT;

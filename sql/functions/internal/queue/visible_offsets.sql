@@ -6,7 +6,7 @@
 --            byte_count   estimated from each batch's average record size.
 -- Tables:    record_batches, partition_states, transaction_states (read); payloads are not read.
 CREATE OR REPLACE FUNCTION pgcursus.visible_offsets(
-  _log_id bigint, _partition int, _from bigint, _end bigint, _most bigint, _most_bytes bigint,
+  _log_id bigint, _partition int, _from bigint, _end bigint, _max_count bigint, _max_bytes bigint,
   OUT offsets int8multirange, OUT next_offset bigint, OUT byte_count bigint)
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus, pg_catalog, pg_temp
@@ -17,7 +17,7 @@ SET enable_sort = off
 AS $$
 DECLARE
   _batch  record;
-  _room   bigint;
+  _capacity   bigint;
   _first  bigint;
   _found  bigint;  -- visible records of the batch within the range
   _deltas int[];
@@ -50,31 +50,31 @@ BEGIN
       EXIT;
     END IF;
     IF _batch.is_visible THEN
-      _room := least(_most - _count, (_most_bytes - byte_count) * _batch.record_count / greatest(_batch.byte_count, 1));
-      EXIT WHEN _room < 1 AND _count > 0;
-      _room := greatest(_room, 1::bigint);
+      _capacity := least(_max_count - _count, (_max_bytes - byte_count) * _batch.record_count / greatest(_batch.byte_count, 1));
+      EXIT WHEN _capacity < 1 AND _count > 0;
+      _capacity := greatest(_capacity, 1::bigint);
       IF _batch.offset_deltas IS NULL THEN
         _first := greatest(_batch.base_offset, _from);
         _found := greatest(least(_batch.base_offset + _batch.record_count, _end) - _first, 0);
-        offsets := offsets + int8multirange(int8range(_first, _first + least(_found, _room)));
+        offsets := offsets + int8multirange(int8range(_first, _first + least(_found, _capacity)));
       ELSE
         _deltas := ARRAY(SELECT d.n FROM unnest(_batch.offset_deltas) AS d (n)
                           WHERE _batch.base_offset + d.n >= _from AND _batch.base_offset + d.n < _end
-                          ORDER BY d.n LIMIT _room + 1);
+                          ORDER BY d.n LIMIT _capacity + 1);
         _found := cardinality(_deltas)::bigint;
         offsets := offsets + coalesce((SELECT range_agg(int8range(_batch.base_offset + d.n,
                                                                   _batch.base_offset + d.n + 1))
-                                         FROM unnest(_deltas[:_room]) AS d (n)), '{}');
+                                         FROM unnest(_deltas[:_capacity]) AS d (n)), '{}');
       END IF;
-      _count := _count + least(_found, _room);
-      byte_count := byte_count + least(_found, _room) * _batch.byte_count / _batch.record_count;
-      IF _found > _room THEN
+      _count := _count + least(_found, _capacity);
+      byte_count := byte_count + least(_found, _capacity) * _batch.byte_count / _batch.record_count;
+      IF _found > _capacity THEN
         next_offset := upper(offsets);
         RETURN;
       END IF;
     END IF;
     next_offset := least(_batch.last_offset + 1, _end);
-    EXIT WHEN _count >= _most;
+    EXIT WHEN _count >= _max_count;
   END LOOP;
   IF _count = 0 THEN
     next_offset := greatest(_from, _end);  -- also skips removed offset ranges
