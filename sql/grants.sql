@@ -39,7 +39,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus.end_transaction, pgcursus.transaction_status, pgcursus.list_transactions, pgcursus.transactional_id_of,
   pgcursus.create_topic, pgcursus.topic_definition, pgcursus.describe_topic, pgcursus.list_topics,
   pgcursus.register_group, pgcursus.register_configured_group, pgcursus.join_group, pgcursus.sync_group, pgcursus.leave_group,
-  pgcursus.check_group_topic, pgcursus.group_topics, pgcursus.describe_group, pgcursus.list_groups, pgcursus.beat_members,
+  pgcursus.check_group_topic, pgcursus.group_topics, pgcursus.describe_group, pgcursus.list_groups, pgcursus.record_heartbeats,
   pgcursus.commit_offsets, pgcursus.validate_commit, pgcursus.committed_offsets, pgcursus.fetch_offset,
   pgcursus.append_events, pgcursus.read_stream_page, pgcursus.stream_version, pgcursus.save_snapshot,
   pgcursus.read_snapshot, pgcursus.aggregate_proof, pgcursus.aggregate_range
@@ -50,8 +50,8 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 '),
 
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus.peer_join, pgcursus.peer_sync, pgcursus.peer_sync_late, pgcursus.peer_beat, pgcursus.peer_leave,
-  pgcursus.peer_groups, pgcursus.group_generation, pgcursus.group_positions,
+  pgcursus.classic_group_join_member, pgcursus.classic_group_sync_member, pgcursus.classic_group_sync_late, pgcursus.classic_group_record_heartbeat, pgcursus.classic_group_remove_members,
+  pgcursus.describe_groups_with_members, pgcursus.group_generation, pgcursus.list_group_offsets,
   pgcursus.find_offsets, pgcursus.make_topic, pgcursus.add_partitions, pgcursus.topic_of_log, pgcursus.record_rules,
   pgcursus.preferred_nodes
 '),
@@ -63,14 +63,14 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 -- Delegation tokens. The node looks at who asks.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus.login_tokens, pgcursus.create_delegation_token, pgcursus.change_delegation_token,
-  pgcursus.list_delegation_tokens, pgcursus.forget_delegation_tokens
+  pgcursus.list_delegation_tokens, pgcursus.expire_delegation_tokens
 '),
 
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus.announce, pgcursus.listen_to_news,
-  pgcursus.register_node, pgcursus.unregister_node, pgcursus.registered_nodes,
+  pgcursus.notify_brokers, pgcursus.listen_for_notifications,
+  pgcursus.register_broker, pgcursus.unregister_broker, pgcursus.registered_brokers,
   pgcursus.cluster_state, pgcursus.cluster_partitions, pgcursus.elect_leader,
-  pgcursus.survey_groups, pgcursus.survey_topics, pgcursus.survey_server
+  pgcursus.group_lag_stats, pgcursus.topic_size_stats, pgcursus.postgresql_stats
 '),
 
 -- What protocols need whose clients divide partitions, number brokers or know configs by name.
@@ -78,7 +78,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus.set_topic_configs, pgcursus.topic_configs, pgcursus.broker_number, pgcursus.cluster_id,
   pgcursus.list_acl_entries, pgcursus.add_acl_entries, pgcursus.remove_acl_entries,
   pgcursus.list_client_quotas, pgcursus.set_client_quota, pgcursus.quota_config, pgcursus.set_quota_config,
-  pgcursus.commit_positions, pgcursus.committed_positions, pgcursus.describe_members, pgcursus.remove_group,
+  pgcursus.commit_group_offsets, pgcursus.fetch_group_offsets, pgcursus.describe_members, pgcursus.remove_group,
   pgcursus.begin_session, pgcursus.begin_next_transaction, pgcursus.end_session_transaction, pgcursus.end_session,
   pgcursus.append_in_transaction, pgcursus.stage_positions,
   pgcursus.list_sessions, pgcursus.describe_sessions, pgcursus.partition_producers,
@@ -98,7 +98,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 
 -- Schemas of records. The node looks at who asks.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus.register_schema, pgcursus.import_schema, pgcursus.referred_schemas, pgcursus.schemas_to_compare, pgcursus.find_schema,
+  pgcursus.register_schema, pgcursus.import_schema, pgcursus.referenced_schemas, pgcursus.schemas_to_compare, pgcursus.find_schema,
   pgcursus.schema_of_id, pgcursus.schema_id_of_guid, pgcursus.list_schemas, pgcursus.list_subjects,
   pgcursus.list_subject_versions, pgcursus.list_schema_referrers,
   pgcursus.delete_subject_versions, pgcursus.read_subject_settings, pgcursus.set_subject_settings
@@ -114,22 +114,22 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 
 -- Work queues.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus.beat_worker, pgcursus.take_for_worker, pgcursus.settle_for_worker, pgcursus.describe_workers,
-  pgcursus.queue_offsets, pgcursus.move_queues, pgcursus.nack_record, pgcursus.set_queue, pgcursus.queue_settings_of,
-  pgcursus.release_for_worker
+  pgcursus.share_member_heartbeat, pgcursus.share_member_acquire, pgcursus.share_member_acknowledge, pgcursus.describe_share_groups,
+  pgcursus.queue_offsets, pgcursus.alter_queue_offsets, pgcursus.nack_record, pgcursus.set_queue_start, pgcursus.queue_settings_of,
+  pgcursus.share_member_release
 '),
 
 -- What the console shows and does. The node looks at who asks.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus.show_topic, pgcursus.show_records, pgcursus.show_groups, pgcursus.show_group, pgcursus.show_server,
-  pgcursus.show_obstacles, pgcursus.topic_ages, pgcursus.save_topic, pgcursus.move_group, pgcursus.session_key
+  pgcursus.show_blockers, pgcursus.topic_ages, pgcursus.save_topic, pgcursus.reset_group_offsets, pgcursus.session_key
 '),
 
 -- Steps of housekeeping.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus.remove_old_logs, pgcursus.expire_group_members, pgcursus.trim_offset_commits,
   pgcursus.abort_overdue_transactions, pgcursus.clean_transactions, pgcursus.wake_listeners,
-  pgcursus.expire_transactional_ids, pgcursus.note_lost_nodes, pgcursus.retain_logs,
+  pgcursus.expire_transactional_ids, pgcursus.expire_dead_brokers, pgcursus.retain_logs,
   pgcursus.compact_logs, pgcursus.forget_producers, pgcursus.forget_published_keys,
   pgcursus.recycle_slices
 '),
@@ -172,7 +172,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus.records, pgcursus.text_of, pgcursus.json_of
 '),
 -- The views call them.
-('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus.registered_nodes, pgcursus.other_headers, pgcursus.sql_may_read'),
+('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus.registered_brokers, pgcursus.other_headers, pgcursus.sql_may_read'),
 
 -- consume() and take() also ask for the right to read().
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '

@@ -32,22 +32,22 @@ static const char *const setup[] = {"SET statement_timeout = '5s'", "SET lock_ti
 enum { CONNECTIONS_COLUMN = 5, NUMBER_COLUMN, CLUSTER_COLUMN };
 
 CONTROL_STATEMENT(nodes_registered,
-                  .sql = "SELECT " NODE_COLUMNS " FROM pgcursus.registered_nodes()",
+                  .sql = "SELECT " NODE_COLUMNS " FROM pgcursus.registered_brokers()",
                   .is_read_only = true);
 
 enum { STATEMENT_REGISTER, STATEMENT_LIST, STATEMENT_LEAVE, STATEMENT_TERMINATE };
 
 static const struct db_statement statements[] = {
-    [STATEMENT_REGISTER] = {"register_node",
-                            "SELECT pgcursus.register_node($1, $2)",
+    [STATEMENT_REGISTER] = {"register_broker",
+                            "SELECT pgcursus.register_broker($1, $2)",
                             {DB_TEXT, DB_TEXT}},
-    [STATEMENT_LIST] = {"registered_nodes",
+    [STATEMENT_LIST] = {"registered_brokers",
                         "SELECT " NODE_COLUMNS ", current_setting('max_connections')::int"
                         " - current_setting('superuser_reserved_connections')::int"
                         ", pgcursus.broker_number(address), pgcursus.cluster_id()"
-                        " FROM pgcursus.registered_nodes()",
+                        " FROM pgcursus.registered_brokers()",
                         {0}},
-    [STATEMENT_LEAVE] = {"unregister_node", "SELECT pgcursus.unregister_node($1)", {DB_TEXT}},
+    [STATEMENT_LEAVE] = {"unregister_broker", "SELECT pgcursus.unregister_broker($1)", {DB_TEXT}},
     /* Once a tick and no more often: it measures time by its calls. */
     [STATEMENT_TERMINATE] =
         {"terminate_stalled_sessions",

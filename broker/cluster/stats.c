@@ -23,27 +23,27 @@
 /* PostgreSQL has this much rest for the time that a survey took. */
 #define REST_FACTOR 20
 
-static CONTROL_STATEMENT(survey_groups,
+static CONTROL_STATEMENT(group_lag_stats,
                          .sql =
                              "SELECT \"group\", topic, partition, lag, waits_seconds, total"
-                             " FROM pgcursus.survey_groups($1)",
+                             " FROM pgcursus.group_lag_stats($1)",
                          .types = {DB_INT4}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-static CONTROL_STATEMENT(survey_topics,
+static CONTROL_STATEMENT(topic_size_stats,
                          .sql =
                              "SELECT topic, partitions, records, bytes, appended, record_bytes,"
                              " cleanup_policy, auth_policy, read_acl, retention_ms, retention_bytes"
-                             " FROM pgcursus.survey_topics()",
+                             " FROM pgcursus.topic_size_stats()",
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 static CONTROL_STATEMENT(stats_server,
                          .sql =
                              "SELECT connections, connections_maximum, database_bytes,"
-                             " standby_delay_seconds, slot_bytes FROM pgcursus.survey_server()",
+                             " standby_delay_seconds, slot_bytes FROM pgcursus.postgresql_stats()",
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 
 enum question { GROUPS, TOPICS, SERVER, QUESTIONS };
 
 static const struct control_statement *const statements[QUESTIONS] = {
-    [GROUPS] = &survey_groups, [TOPICS] = &survey_topics, [SERVER] = &stats_server};
+    [GROUPS] = &group_lag_stats, [TOPICS] = &topic_size_stats, [SERVER] = &stats_server};
 
 struct stats {
   struct control_call call; /* first: callbacks get it */

@@ -30,29 +30,29 @@ enum peer_column {
 static CONTROL_STATEMENT(
     classic_join,
     .sql = "SELECT " PEER_COLUMNS
-           " FROM pgcursus.peer_join($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, "
+           " FROM pgcursus.classic_group_join_member($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, "
            "$15, $16)",
     .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_INT4, DB_INT4, DB_TEXT,
               DB_TEXT, DB_TEXT_ARRAY, DB_BYTEA_ARRAY, DB_TEXT_ARRAY, DB_BOOL, DB_BOOL, DB_INT4},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true);
 static CONTROL_STATEMENT(
     classic_sync,
-    .sql = "SELECT " PEER_COLUMNS " FROM pgcursus.peer_sync($1, $2, $3, $4, $5, $6, $7, $8)",
+    .sql = "SELECT " PEER_COLUMNS " FROM pgcursus.classic_group_sync_member($1, $2, $3, $4, $5, $6, $7, $8)",
     .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_TEXT, DB_TEXT, DB_TEXT_ARRAY, DB_BYTEA_ARRAY},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true);
 static CONTROL_STATEMENT(
-    peer_sync_late,
-    .sql = "SELECT " PEER_COLUMNS " FROM pgcursus.peer_sync_late($1, $2, $3, $4, $5, $6, $7, $8)",
+    classic_group_sync_late,
+    .sql = "SELECT " PEER_COLUMNS " FROM pgcursus.classic_group_sync_late($1, $2, $3, $4, $5, $6, $7, $8)",
     .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_TEXT, DB_TEXT, DB_TEXT_ARRAY, DB_BYTEA_ARRAY},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true);
-static CONTROL_STATEMENT(peer_beat,
+static CONTROL_STATEMENT(classic_group_record_heartbeat,
                          .sql =
                              "SELECT status, group_id, generation FROM "
-                             "pgcursus.peer_beat($1, $2, $3, $4)",
+                             "pgcursus.classic_group_record_heartbeat($1, $2, $3, $4)",
                          .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8},
                          .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true,
                          .skips_standby = true);
-static CONTROL_STATEMENT(peer_leave, .sql = "SELECT pgcursus.peer_leave($1, $2, $3)",
+static CONTROL_STATEMENT(classic_group_remove_members, .sql = "SELECT pgcursus.classic_group_remove_members($1, $2, $3)",
                          .types = {DB_TEXT, DB_TEXT_ARRAY, DB_TEXT_ARRAY},
                          .isolation = CONTROL_READ_COMMITTED, .is_exclusive = true);
 
@@ -60,7 +60,7 @@ CONTROL_STATEMENT(classic_groups_describe,
                   .sql =
                       "SELECT name, state, protocol_type, protocol, member_format, member_id, "
                       "instance_id, client_id, client_host, metadata, assignment, topics, "
-                      "partitions, pgcursus.group_generation(name) FROM pgcursus.peer_groups($1) "
+                      "partitions, pgcursus.group_generation(name) FROM pgcursus.describe_groups_with_members($1) "
                       "ORDER BY name COLLATE \"C\", member_id",
                   .types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 CONTROL_STATEMENT(classic_group_delete, .sql = "SELECT pgcursus.remove_group($1)",
@@ -270,7 +270,7 @@ static void sync_on_answer(struct request *request, const struct control_result 
 
 static void sync_ask(struct request *request) {
   const struct classic_sync *sync = request->state;
-  request_query(request, sync->is_lenient ? &peer_sync_late : &classic_sync,
+  request_query(request, sync->is_lenient ? &classic_group_sync_late : &classic_sync,
                 DB_VALUES(db_text(sync->group), db_text(sync->member), db_text(sync->instance),
                           db_number(sync->generation), db_text(sync->type), db_text(sync->protocol),
                           db_text(sync->members), db_text(sync->parts)),
@@ -295,14 +295,14 @@ void classic_group_sync(struct request *request, struct classic_sync *sync) {
 
 /* ------------------------------------------------------------------ signs of life */
 
-struct peer_beat {
+struct classic_heartbeat {
   uint64_t changes; /* of groups, when PostgreSQL was asked */
   struct slice group, member;
   void (*on_done)(struct request *request, enum classic_status status);
 };
 
 static void beat_on_answer(struct request *request, const struct control_result *result) {
-  const struct peer_beat *beat = request->state;
+  const struct classic_heartbeat *beat = request->state;
   if (result->status != CONTROL_OK) {
     beat->on_done(request, classic_status_of_failure(result));
     return;
@@ -325,18 +325,18 @@ void classic_group_heartbeat(struct request *request, struct slice group, struct
     on_done(request, CLASSIC_OK);
     return;
   }
-  struct peer_beat *beat = arena_allocate(&request->arena, sizeof *beat);
-  *beat = (struct peer_beat){heartbeats_changes(heartbeats), group, member, on_done};
+  struct classic_heartbeat *beat = arena_allocate(&request->arena, sizeof *beat);
+  *beat = (struct classic_heartbeat){heartbeats_changes(heartbeats), group, member, on_done};
   request->state = beat;
   request_query(
-      request, &peer_beat,
+      request, &classic_group_record_heartbeat,
       DB_VALUES(db_text(group), db_text(member), db_text(instance), db_number(generation)),
       beat_on_answer);
 }
 
 /* ------------------------------------------------------------------ leaving */
 
-struct peer_leave {
+struct classic_leave {
   void *state; /* what the request had before */
   uint32_t count;
   void (*on_done)(struct request *request, enum classic_status status,
@@ -344,7 +344,7 @@ struct peer_leave {
 };
 
 static void leave_on_answer(struct request *request, const struct control_result *result) {
-  const struct peer_leave *leave = request->state;
+  const struct classic_leave *leave = request->state;
   request->state = leave->state;
   if (result->status != CONTROL_OK) {
     leave->on_done(request, classic_status_of_failure(result), NULL);
@@ -373,10 +373,10 @@ void classic_group_leave(struct request *request, struct slice group,
       db_array_add_null(&instances);
     }
   }
-  struct peer_leave *leave = arena_allocate(&request->arena, sizeof *leave);
-  *leave = (struct peer_leave){.state = request->state, .count = count, .on_done = on_done};
+  struct classic_leave *leave = arena_allocate(&request->arena, sizeof *leave);
+  *leave = (struct classic_leave){.state = request->state, .count = count, .on_done = on_done};
   request->state = leave;
-  request_query(request, &peer_leave,
+  request_query(request, &classic_group_remove_members,
                 DB_VALUES(db_text(group), db_text(db_array_keep(&ids, &request->arena)),
                           db_text(db_array_keep(&instances, &request->arena))),
                 leave_on_answer);

@@ -15,7 +15,7 @@
 #include "db/connection.h"
 #include "db/database.h"
 
-#define WRITE_SECONDS 1.0 /* overdue_before() in SQL allows for twice this delay */
+#define WRITE_SECONDS 1.0 /* member_expiry_cutoff() in SQL allows for twice this delay */
 
 struct member {
   char *key; /* group, NUL, member */
@@ -49,8 +49,8 @@ struct heartbeats {
 };
 
 static const struct db_statement statements[] = {
-    {"beat_members",
-     "SELECT current_generation, is_written FROM pgcursus.beat_members($1,$2)",
+    {"record_heartbeats",
+     "SELECT current_generation, is_written FROM pgcursus.record_heartbeats($1,$2)",
      {DB_INT8_ARRAY, DB_TEXT_ARRAY}},
 };
 

@@ -8,10 +8,10 @@
 /* Who meets a change of the group comes again so soon. */
 #define RETRY_MS 10
 
-static CONTROL_STATEMENT(commit_positions,
+static CONTROL_STATEMENT(commit_group_offsets,
                          .sql =
                              "SELECT status, refusal FROM "
-                             "pgcursus.commit_positions($1, $2, $3, $4, $5, $6, $7, $8, $9)",
+                             "pgcursus.commit_group_offsets($1, $2, $3, $4, $5, $6, $7, $8, $9)",
                          .types = {DB_TEXT, DB_TEXT, DB_INT8, DB_BOOL, DB_INT8_ARRAY, DB_INT4_ARRAY,
                                    DB_INT8_ARRAY, DB_INT4_ARRAY, DB_TEXT_ARRAY},
                          .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
@@ -51,7 +51,7 @@ static void commit_on_done(struct request *request, const struct control_result 
 static void commit_ask(struct request *request) {
   const struct group_offsets *commit = request->state;
   request_query(
-      request, &commit_positions,
+      request, &commit_group_offsets,
       DB_VALUES(db_text(commit->group), commit->member.length ? db_text(commit->member) : DB_NULL,
                 db_number_if(commit->generation >= 0, commit->generation),
                 db_number(commit->is_forced), db_text(commit->log_ids), db_text(commit->partitions),

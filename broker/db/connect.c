@@ -185,7 +185,7 @@ static const char keep_payloads_out_of_log[] =
  * right when it has grown; and a plan for the values of one call costs more than most calls do.
  * A bitmap scan fetches every old version of a row where the last in the index is wanted.
  * Functions that judge others by their silence look at contact_since: this node must have been in
- * contact for a while itself (sql/functions/internal/group/overdue_before.sql). */
+ * contact for a while itself (sql/functions/internal/group/member_expiry_cutoff.sql). */
 static bool run_common_setup(PGconn *pg, int64_t statement_timeout_ms,
                              const struct db_wait_limit *patience) {
   char sql[640];

@@ -27,7 +27,7 @@
 enum { LISTEN, LOOK, STATEMENT_COUNT };
 
 static const struct db_statement statements[STATEMENT_COUNT] = {
-    [LISTEN] = {"listen", "SELECT pgcursus.listen_to_news()", {0}},
+    [LISTEN] = {"listen", "SELECT pgcursus.listen_for_notifications()", {0}},
     [LOOK] = {"look",
               "SELECT (pg_notification_queue_usage() * 1000000)::int4, pg_backend_pid()",
               {0}},

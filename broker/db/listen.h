@@ -11,7 +11,7 @@ struct listen;
 
 struct listen_options {
   const struct database *database;
-  /* `kind` is what announce() was told (sql/functions/cluster). */
+  /* `kind` is what notify_brokers() was told (sql/functions/cluster). */
   void (*on_notify)(void *owner, const char *kind, const char *payload);
   /* Listening has begun (again): whatever was announced before is unknown. Or it has ended. */
   void (*on_change)(void *owner, bool listening);

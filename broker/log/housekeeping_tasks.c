@@ -82,10 +82,10 @@ const struct housekeeping_task housekeeping_tasks[] = {
      .statement = "SELECT done, more FROM pgcursus.remove_objects()",
      .interval = SETTING(removal_check_interval_ms)},
     {.name = "expired_tokens",
-     .statement = "SELECT done, more FROM pgcursus.forget_delegation_tokens()",
+     .statement = "SELECT done, more FROM pgcursus.expire_delegation_tokens()",
      .interval = SETTING(removal_check_interval_ms)},
     {.name = "lost_nodes",
-     .statement = "SELECT done, more FROM pgcursus.note_lost_nodes($1)",
+     .statement = "SELECT done, more FROM pgcursus.expire_dead_brokers($1)",
      .interval = SETTING(removal_check_interval_ms),
      .parameters = {SETTING(broker_expiration_ms)}},
 };

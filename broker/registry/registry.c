@@ -70,8 +70,8 @@ static CONTROL_STATEMENT(import_schema,
                                    DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_INT4_ARRAY},
                          .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
 enum registered_column { REGISTERED_ID, REGISTERED_VERSION, REGISTERED_GUID };
-static CONTROL_STATEMENT(referred_schemas,
-                         .sql = "SELECT * FROM pgcursus.referred_schemas($1,$2,$3)",
+static CONTROL_STATEMENT(referenced_schemas,
+                         .sql = "SELECT * FROM pgcursus.referenced_schemas($1,$2,$3)",
                          .types = {DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_INT4_ARRAY},
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 static CONTROL_STATEMENT(schemas_to_compare,
@@ -494,7 +494,7 @@ static void registry_begin(struct request *request, struct registry_draft *draft
     registry_parse(request);
   } else {
     const struct reference_arrays refers_to = registry_encode_references(request);
-    request_query(request, &referred_schemas,
+    request_query(request, &referenced_schemas,
                   DB_VALUES(db_text(refers_to.names), db_text(refers_to.subjects),
                             db_text(refers_to.versions)),
                   registry_on_imports);

@@ -56,7 +56,7 @@ CREATE TABLE pgcursus.group_members (
   group_id             bigint      NOT NULL,
   -- Member ID.
   member_id            text        COLLATE "C" NOT NULL,
-  -- When the member last took part in a rebalance. last_heard() also considers member_heartbeats.
+  -- When the member last took part in a rebalance. last_heartbeat_time() also considers member_heartbeats.
   last_heartbeat       timestamptz NOT NULL DEFAULT clock_timestamp(),
   -- Start of the assigned range; see group_definitions.partition_counts.
   first_position       int         NOT NULL DEFAULT 0 CHECK (first_position >= 0),
@@ -154,7 +154,7 @@ CREATE TYPE pgcursus.member_assignment AS (
   partition       int
 );
 
--- The response to a member of a classic group; peer_join() describes the fields.
+-- The response to a member of a classic group; classic_group_join_member() describes the fields.
 CREATE TYPE pgcursus.classic_group_response AS (
   status           text,
   wait_ms          int,
@@ -218,7 +218,7 @@ CREATE INDEX queue_deliveries_waiting
     ON pgcursus.queue_deliveries (log_id, partition, group_id, first_offset)
  WHERE leased_until IS NULL;
 
--- Share group configs, which may be set before the group exists; see set_queue().
+-- Share group configs, which may be set before the group exists; see set_queue_start().
 CREATE TABLE pgcursus.queue_settings (
   group_name text    COLLATE "C" NOT NULL PRIMARY KEY,  -- Group name.
   from_end   boolean NOT NULL                           -- share.auto.offset.reset is latest.

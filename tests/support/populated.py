@@ -150,7 +150,7 @@ def populate(node):
             "SELECT pgcursus.create_bucket('settings'); SELECT pgcursus.kv_put('settings', 'colour', 'red');"
             " SELECT pgcursus.create_object_store('backups'); SELECT pgcursus.object_put('backups', 'notes', 'milk')",
         )
-        sql(node.dsn, "SELECT pgcursus.take('workers', 'numbered', 1, '1 h'), pgcursus.set_queue('workers', false)")
+        sql(node.dsn, "SELECT pgcursus.take('workers', 'numbered', 1, '1 h'), pgcursus.set_queue_start('workers', false)")
         client.call("JOIN_GROUP", topic="plain", group="readers", member="m")
         client.call("COMMIT_OFFSET", partition=0, offset=2, **claim_of(node.dsn, "readers"))
         for name, topic, result in (
@@ -163,7 +163,7 @@ def populate(node):
         sql(
             node.dsn,
             """SET search_path = pgcursus;
-                         SELECT store_beat(group_id, member_id) FROM group_members;
+                         SELECT store_heartbeat(group_id, member_id) FROM group_members;
                          SELECT raise_stable_floor(log_id, 0) FROM topic_definition('plain')""",
         )
         with srwv_wire.Client(node.listen) as waiting:

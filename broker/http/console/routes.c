@@ -18,11 +18,11 @@ static CONTROL_STATEMENT(show_records,
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 static CONTROL_STATEMENT(show_group, .sql = "SELECT * FROM pgcursus.show_group($1)",
                          .types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-static CONTROL_STATEMENT(move_group, .sql = "SELECT * FROM pgcursus.move_group($1,$2,$3,$4,$5,$6)",
+static CONTROL_STATEMENT(reset_group_offsets, .sql = "SELECT * FROM pgcursus.reset_group_offsets($1,$2,$3,$4,$5,$6)",
                          .types = {DB_TEXT, DB_TEXT, DB_INT4, DB_TEXT, DB_BOOL, DB_BOOL},
                          .isolation = CONTROL_READ_COMMITTED);
 static CONTROL_STATEMENT(drop_group, .sql = "SELECT pgcursus.remove_group($1)", .types = {DB_TEXT});
-static CONTROL_STATEMENT(show_obstacles, .sql = "SELECT * FROM pgcursus.show_obstacles()",
+static CONTROL_STATEMENT(show_blockers, .sql = "SELECT * FROM pgcursus.show_blockers()",
                          .isolation = CONTROL_READ_COMMITTED, .is_read_only = true);
 
 /* Required and optional parameters. */
@@ -165,7 +165,7 @@ static const struct api_route api_routes[] = {
       GIVEN("force", "Reset even if the group has active members; they must rejoin",
             .has_default = true),
       GIVEN("preview", "Return the new offsets without changing anything", .has_default = true)},
-     .statement = &move_group,
+     .statement = &reset_group_offsets,
      .list = "partitions"},
     {"DELETE",
      "/groups/{group}",
@@ -178,7 +178,7 @@ static const struct api_route api_routes[] = {
     {"GET", "/blockers", ADMIN,
      "Lists blockers in the database: partition lock holders, open transactions, lock waits, "
      "bloated tables and inactive replication slots.",
-     .statement = &show_obstacles},
+     .statement = &show_blockers},
     {NULL},
 };
 

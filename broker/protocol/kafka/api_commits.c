@@ -212,10 +212,10 @@ void kafka_handle_txn_offset_commit(struct kafka_call *call) {
 
 /* ------------------------------------------------------------------ OffsetFetch */
 
-static CONTROL_STATEMENT(committed_positions,
+static CONTROL_STATEMENT(fetch_group_offsets,
                          .sql =
                              "SELECT topic, log_id, partition, next_offset, leader_epoch, "
-                             "metadata, is_staged FROM pgcursus.committed_positions($1, $2, $3) "
+                             "metadata, is_staged FROM pgcursus.fetch_group_offsets($1, $2, $3) "
                              "ORDER BY topic COLLATE \"C\", partition",
                          .types = {DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY},
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
@@ -421,7 +421,7 @@ static void fetch_offsets_on_topics(struct request *base) {
   }
   struct slice logs = db_array_keep(&log_ids, &call->arena);
   struct slice numbers = db_array_keep(&partitions, &call->arena);
-  request_query(&call->request, &committed_positions,
+  request_query(&call->request, &fetch_group_offsets,
                 DB_VALUES(db_text(wanted->group_id), is_all ? DB_NULL : db_text(logs),
                           is_all ? DB_NULL : db_text(numbers)),
                 fetch_offsets_on_rows);

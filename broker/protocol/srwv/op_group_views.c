@@ -12,10 +12,10 @@
 /* Threshold for groups_with_high_lag, in records. */
 #define HIGH_LAG 1000
 
-static CONTROL_STATEMENT(group_positions,
+static CONTROL_STATEMENT(list_group_offsets,
                          .sql =
                              "SELECT name, state, member_count, topic, partition, committed, "
-                             "earliest_offset, stable_offset FROM pgcursus.group_positions($1)",
+                             "earliest_offset, stable_offset FROM pgcursus.list_group_offsets($1)",
                          .types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT,
                          .is_read_only = true);
 enum group_positions_column {
@@ -217,8 +217,8 @@ static void lag_on_checked(struct request *base, const struct access_result *res
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_get_group_lag_request *request = call->body;
   if (srwv_view_is_refused(call, result)) return;
-  request_query(base, &group_positions, DB_VALUES(db_text(array_of_one(call, request->group_id))),
-                lag_on_rows);
+  request_query(base, &list_group_offsets,
+                DB_VALUES(db_text(array_of_one(call, request->group_id))), lag_on_rows);
 }
 
 void srwv_handle_get_group_lag(struct srwv_call *call) {
@@ -272,5 +272,5 @@ static void summary_on_rows(struct request *request, const struct control_result
 }
 
 void srwv_handle_get_lag_summary(struct srwv_call *call) {
-  request_query(&call->request, &group_positions, DB_VALUES(DB_NULL), summary_on_rows);
+  request_query(&call->request, &list_group_offsets, DB_VALUES(DB_NULL), summary_on_rows);
 }

@@ -18,7 +18,7 @@ SELECT is(change_delegation_token(sha256('2'), 'bob', 9000000) - unix_ms(now()),
 SELECT is(change_delegation_token(sha256('1'), 'eve', 0), NULL, 'strangers_change_nothing');
 SELECT is(change_delegation_token(sha256('1'), NULL, -1), unix_ms(now()), 'who_may_ends_it');
 SELECT is(change_delegation_token(sha256('1'), NULL, 1000), NULL, 'for_good');
-SELECT is((SELECT f.done FROM forget_delegation_tokens() f), 1::bigint, 'and_it_is_forgotten');
+SELECT is((SELECT f.done FROM expire_delegation_tokens() f), 1::bigint, 'and_it_is_forgotten');
 
 -- Whoever has got at a user's own token may have made these with it.
 CREATE FUNCTION pg_temp.after(_change text) RETURNS bigint LANGUAGE plpgsql AS $$

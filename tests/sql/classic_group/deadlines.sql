@@ -55,9 +55,9 @@ SELECT pg_temp.peer('s', m, 'i' || m, _is_new => true) FROM unnest('{x,y}'::text
 SELECT pg_temp.peer('s', 'x', 'ix') \g /dev/null
 SELECT is(pg_temp.phase('s'), 'syncing 2 x y', 'two_named_members');
 SELECT pg_temp.sync('s', m, 2, '{x,y}') FROM unnest('{x,y}'::text[]) m \g /dev/null
-SELECT peer_advance(peer_begin(lock_group('s'), NULL)) \g /dev/null
+SELECT classic_group_advance(classic_group_begin_join(lock_group('s'), NULL)) \g /dev/null
 SELECT pg_temp.pass_deadline('s');
-SELECT peer_advance(lock_group('s')) \g /dev/null
+SELECT classic_group_advance(lock_group('s')) \g /dev/null
 SELECT is(pg_temp.phase('s'), 'joining 2 x y', 'when_nobody_has_come_it_waits_once_more');
 SELECT is(pg_temp.peer('s', 'y', 'iy'), 'wait', 'for_both_of_them');
 SELECT is(pg_temp.peer('s', 'x', 'ix'), 'done 3 led by x: x y', 'who_then_go_on_together');
@@ -66,13 +66,13 @@ SELECT is(pg_temp.peer('s', 'x', 'ix'), 'done 3 led by x: x y', 'who_then_go_on_
 SELECT pg_temp.join_group('moved', 'm', 't') \g /dev/null
 SELECT is(pg_temp.peer('moved', 'a', _is_new => true), 'inconsistent', 'a_group_with_members_stays_as_it_is');
 SELECT leave_group('moved', pg_temp.member('moved', 'm'), 't', NULL) \g /dev/null
-SELECT commit_positions('moved', NULL, NULL, false, ARRAY[log_id], '{0}', '{7}', NULL, NULL) FROM topic_definition('t') \g /dev/null
+SELECT commit_group_offsets('moved', NULL, NULL, false, ARRAY[log_id], '{0}', '{7}', NULL, NULL) FROM topic_definition('t') \g /dev/null
 SELECT matches(pg_temp.peer('moved', 'a', _is_new => true), '^done \d+ led by a: a$', 'an_empty_one_is_taken_over');
 SELECT is(pg_temp.peer('moved', 'z', _is_new => true, _format => 'other'), 'inconsistent', 'by_one_kind_of_members');
-SELECT is((SELECT p.next_offset FROM committed_positions('moved', NULL, NULL) p), 7::bigint, 'with_its_offsets');
+SELECT is((SELECT p.next_offset FROM fetch_group_offsets('moved', NULL, NULL) p), 7::bigint, 'with_its_offsets');
 SELECT is((pg_temp.refusal($$SELECT * FROM join_group('moved', 'm', 't', 30000)$$) ->> 'code') IS NOT NULL, true,
           'it_is_not_taken_back_while_it_has_members');
-SELECT is(peer_leave('moved', '{a}', '{NULL}'), '{NULL}', 'until_they_have_left');
+SELECT is(classic_group_remove_members('moved', '{a}', '{NULL}'), '{NULL}', 'until_they_have_left');
 SELECT matches(pg_temp.join_group('moved', 'm', 't'), 'm: t:P0 t:P1$', 'and_then_it_is');
 SELECT is(pg_temp.committed('moved', 't'), 7::bigint, 'with_its_offsets_again');
 

@@ -10,7 +10,7 @@ CREATE FUNCTION pg_temp.join(_member text) RETURNS text LANGUAGE sql AS $$
 $$;
 CREATE FUNCTION pg_temp.part(_member text, _generation bigint, _members text[] DEFAULT '{}') RETURNS text LANGUAGE sql AS $$
   SELECT concat_ws(' ', a.status, convert_from(a.assignment, 'UTF8'))
-    FROM peer_sync_late('g', _member, NULL, _generation, NULL, NULL, _members,
+    FROM classic_group_sync_late('g', _member, NULL, _generation, NULL, NULL, _members,
                         ARRAY(SELECT convert_to('for ' || m, 'UTF8') FROM unnest(_members) m)) a
 $$;
 
@@ -22,11 +22,11 @@ SELECT is(pg_temp.part('b', 2), 'wait', 'who_does_not_lead_waits_all_the_same');
 SELECT is(pg_temp.part('a', 2, '{a,b}'), 'done for a', 'the_leader_is_not_refused');
 SELECT is(pg_temp.part('b', 2), 'done for b', 'and_the_other_has_its_part');
 SELECT is(pg_temp.part('b', 1), 'wrong_generation', 'of_this_generation_only');
-SELECT is((SELECT status FROM peer_beat('g', 'b', NULL, 2)), 'rebalancing', 'the_next_heartbeat_calls_it_to_join_again');
+SELECT is((SELECT status FROM classic_group_record_heartbeat('g', 'b', NULL, 2)), 'rebalancing', 'the_next_heartbeat_calls_it_to_join_again');
 
-SELECT commit_positions('g', NULL, NULL, true, ARRAY[log_id], '{1}', '{0}', '{NULL}', '{NULL}') FROM topic_definitions \g /dev/null
-SELECT results_eq($$SELECT state, member_count, topic, partition, committed, stable_offset FROM group_positions(NULL)$$,
+SELECT commit_group_offsets('g', NULL, NULL, true, ARRAY[log_id], '{1}', '{0}', '{NULL}', '{NULL}') FROM topic_definitions \g /dev/null
+SELECT results_eq($$SELECT state, member_count, topic, partition, committed, stable_offset FROM list_group_offsets(NULL)$$,
                   $$VALUES ('joining', 3, 't', 1, 0::bigint, 0::bigint)$$, 'only_partitions_with_an_offset_are_listed');
-SELECT is((SELECT count(*) FROM group_positions('{other}')), 0::bigint, 'of_the_groups_that_are_named');
+SELECT is((SELECT count(*) FROM list_group_offsets('{other}')), 0::bigint, 'of_the_groups_that_are_named');
 SELECT * FROM finish();
 ROLLBACK;

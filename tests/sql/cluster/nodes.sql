@@ -3,32 +3,32 @@ BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
 
-SELECT is(pgcursus.live_node_keys(), '{}', 'without_nodes_none_is_alive');
-SELECT ok(pgcursus.register_node('b', 'host:2'), 'a_node_registers');
-SELECT ok(pgcursus.register_node('b', 'host:2'), 'registering_again_is_harmless');
+SELECT is(pgcursus.live_broker_keys(), '{}', 'without_nodes_none_is_alive');
+SELECT ok(pgcursus.register_broker('b', 'host:2'), 'a_node_registers');
+SELECT ok(pgcursus.register_broker('b', 'host:2'), 'registering_again_is_harmless');
 SELECT is((SELECT count(*)::int FROM pg_locks WHERE locktype = 'advisory' AND classid = 1885823844
              AND pid = pg_backend_pid()), 1, 'one_lock_is_held');
 INSERT INTO pgcursus.broker_registrations (node_id, address) VALUES ('a', 'host:1');
-SELECT results_eq('SELECT node_id, address, is_alive FROM pgcursus.registered_nodes()',
+SELECT results_eq('SELECT node_id, address, is_alive FROM pgcursus.registered_brokers()',
                   $$VALUES ('a', 'host:1', false), ('b', 'host:2', true)$$,
                   'nodes_are_listed_by_id_with_whether_they_live');
 SELECT results_eq('SELECT node_id, alive FROM pgcursus.nodes ORDER BY 1', $$VALUES ('a', false), ('b', true)$$,
                   'the_view_shows_the_same');
 
 -- Housekeeping.
-SELECT results_eq('SELECT done, more FROM pgcursus.note_lost_nodes(60000)', 'VALUES (1::bigint, false)',
+SELECT results_eq('SELECT done, more FROM pgcursus.expire_dead_brokers(60000)', 'VALUES (1::bigint, false)',
                   'a_dead_node_is_noted');
-SELECT results_eq('SELECT done, more FROM pgcursus.note_lost_nodes(60000)', 'VALUES (0::bigint, false)',
+SELECT results_eq('SELECT done, more FROM pgcursus.expire_dead_brokers(60000)', 'VALUES (0::bigint, false)',
                   'once');
 SELECT ok((SELECT lost_at IS NULL FROM pgcursus.broker_registrations WHERE node_id = 'b'),
           'a_living_node_is_not_noted');
 UPDATE pgcursus.broker_registrations SET lost_at = clock_timestamp() - interval '30 s' WHERE node_id = 'a';
-SELECT ok((SELECT last_seen < clock_timestamp() - interval '29 s' FROM pgcursus.registered_nodes()
+SELECT ok((SELECT last_seen < clock_timestamp() - interval '29 s' FROM pgcursus.registered_brokers()
             WHERE node_id = 'a'), 'a_dead_node_was_last_seen_when_it_was_noted');
-SELECT results_eq('SELECT done FROM pgcursus.note_lost_nodes(60000)', 'VALUES (0::bigint)', 'it_is_kept_for_a_while');
+SELECT results_eq('SELECT done FROM pgcursus.expire_dead_brokers(60000)', 'VALUES (0::bigint)', 'it_is_kept_for_a_while');
 UPDATE pgcursus.broker_registrations SET lost_at = clock_timestamp() - interval '61 s';
-SELECT results_eq('SELECT done FROM pgcursus.note_lost_nodes(60000)', 'VALUES (1::bigint)', 'and_then_forgotten');
-SELECT results_eq('SELECT node_id FROM pgcursus.registered_nodes()', $$VALUES ('b')$$, 'a_living_node_never_is');
+SELECT results_eq('SELECT done FROM pgcursus.expire_dead_brokers(60000)', 'VALUES (1::bigint)', 'and_then_forgotten');
+SELECT results_eq('SELECT node_id FROM pgcursus.registered_brokers()', $$VALUES ('b')$$, 'a_living_node_never_is');
 
 -- Electing.
 SELECT count(*) FROM pg_temp.create_topic('t', 2) \g /dev/null
@@ -58,8 +58,8 @@ SELECT ok((SELECT wal_position > 0 FROM pgcursus.cluster_state()), 'the_wal_has_
 SELECT is((SELECT leader FROM pgcursus.cluster_state()), NULL, 'nobody_keeps_house');
 
 -- Leaving.
-SELECT lives_ok($$SELECT pgcursus.unregister_node('b')$$, 'a_node_leaves');
-SELECT is((SELECT count(*)::int FROM pgcursus.registered_nodes() WHERE is_alive), 0, 'and_is_gone');
+SELECT lives_ok($$SELECT pgcursus.unregister_broker('b')$$, 'a_node_leaves');
+SELECT is((SELECT count(*)::int FROM pgcursus.registered_brokers() WHERE is_alive), 0, 'and_is_gone');
 
 -- A log that is gone has no end.
 SELECT results_eq($$SELECT w.end_offset FROM pgcursus.partition_ends('{999999}', '{0}') w$$, 'VALUES (NULL::bigint)',

@@ -50,7 +50,7 @@ with Session() as first, Session() as second, Session() as observer:
         "and_the_winner_s_topic_stands",
     )
 
-    second.run("SELECT listen_to_news()")
+    second.run("SELECT listen_for_notifications()")
     second.run("\\set VERBOSITY terse")
     first.run(create_topic("serial", "_retention_hours => 10"))
     answer = second.run("SELECT 1")

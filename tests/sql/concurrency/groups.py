@@ -72,13 +72,13 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     second.run(join("0"))
     group_id = psql("SELECT group_id FROM pgcursus.group_definitions WHERE name = 'g'")
     equal(
-        first.run(f"SELECT current_generation, is_written FROM pgcursus.beat_members(ARRAY[{group_id}], ARRAY['{a}'])"),
+        first.run(f"SELECT current_generation, is_written FROM pgcursus.record_heartbeats(ARRAY[{group_id}], ARRAY['{a}'])"),
         "4|f",
         "a_heartbeat_does_not_wait_for_a_rebalance",
     )
     second.run("ROLLBACK")
     equal(
-        first.run(f"SELECT current_generation, is_written FROM pgcursus.beat_members(ARRAY[{group_id}], ARRAY['{a}'])"),
+        first.run(f"SELECT current_generation, is_written FROM pgcursus.record_heartbeats(ARRAY[{group_id}], ARRAY['{a}'])"),
         "4|t",
         "and_is_written_when_it_comes_again",
     )
@@ -87,7 +87,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     psql(join("z", "late"))
     psql("UPDATE pgcursus.group_members SET last_heartbeat = '2020-01-01' WHERE member_id LIKE 'z-%'")
     first.run(
-        "BEGIN; SELECT beat_members(ARRAY[group_id], ARRAY[member_id]) FROM group_members WHERE member_id LIKE 'z-%'"
+        "BEGIN; SELECT record_heartbeats(ARRAY[group_id], ARRAY[member_id]) FROM group_members WHERE member_id LIKE 'z-%'"
     )
     second.send("BEGIN ISOLATION LEVEL READ COMMITTED; SELECT done FROM pgcursus.expire_group_members(600000); COMMIT")
     ok(wait_until_blocked(observer, second), "a_sweep_waits_for_a_heartbeat_that_is_being_written")

@@ -24,8 +24,8 @@ $$"""
 )
 GROUP, MEMBER = psql("SELECT group_id, member_id FROM pgcursus.group_members").split("|")
 CALLS = {
-    "a_heartbeat": f"beat_members('{{{GROUP}}}', '{{{MEMBER}}}')",
-    "a_workers_heartbeat": "beat_worker('q', 'w', 1, NULL, NULL, NULL, NULL, 600000)",
+    "a_heartbeat": f"record_heartbeats('{{{GROUP}}}', '{{{MEMBER}}}')",
+    "a_workers_heartbeat": "share_member_heartbeat('q', 'w', 1, NULL, NULL, NULL, NULL, 600000)",
     "a_transaction": "end_transaction('tx', s.producer_id, s.producer_epoch, true, NULL, 200) FROM begin_one('tx', 600000) s",
     "a_commit": f"commit_offsets('g', 't', '{MEMBER}', 1, NULL, '{{0}}', ARRAY[partition_end(t.log_id, 0)]) FROM topic_definitions t",
 }
@@ -34,7 +34,7 @@ LOOKS = {
     "the_look_for_overdue_transactions": "abort_overdue_transactions(200)",
     "the_look_for_rested_ids": "expire_transactional_ids(604800000)",
     "the_look_for_superseded_offsets": "trim_offset_commits()",
-    "the_look_for_committed_offsets": "committed_positions('g', ARRAY[t.log_id], '{0}') FROM topic_definitions t",
+    "the_look_for_committed_offsets": "fetch_group_offsets('g', ARRAY[t.log_id], '{0}') FROM topic_definitions t",
     "reading": "read('t', 0, 0, 1)",
     "the_view_partitions": "* FROM partitions",
     "the_view_group_lag": "* FROM group_lag",
@@ -56,7 +56,7 @@ def pages_after(session, rounds):
 with Session() as holder, Session() as node, Session() as other:
     node.run(
         "SET enable_seqscan = off; SET enable_bitmapscan = off; SET jit = off; SET plan_cache_mode = force_generic_plan;"
-        " SELECT beat_worker('q', 'w', 0, '{t}', NULL, NULL, NULL, 600000)"
+        " SELECT share_member_heartbeat('q', 'w', 0, '{t}', NULL, NULL, NULL, 600000)"
     )
     holder.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM topic_definitions")
     early, late = pages_after(node, 500), pages_after(node, 2500)

@@ -151,7 +151,7 @@ with Session() as first, Session() as second, Session() as observer:
     first.run("BEGIN")
     first.run("SELECT FROM pgcursus.take('slow', 't')")
     equal(
-        second.run("SELECT status FROM beat_worker('slow', 'w', 0, '{t}', NULL, '', '', 1000)"),
+        second.run("SELECT status FROM share_member_heartbeat('slow', 'w', 0, '{t}', NULL, '', '', 1000)"),
         "",
         "who_takes_lets_others_join",
     )

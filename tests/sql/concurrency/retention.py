@@ -169,7 +169,7 @@ with Session() as first, Session() as second, Session() as janitor, Session() as
     )
 
     # What the nodes are told.
-    first.run("SELECT listen_to_news()")
+    first.run("SELECT listen_for_notifications()")
     fill("t", 2)
     janitor.run(retain())
     heard = first.run("SELECT 1")

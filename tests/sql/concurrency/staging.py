@@ -150,7 +150,7 @@ with Session() as one, Session() as two, Session() as drainer:
     equal(drainer.run("SELECT let_drainer_rest(true)"), "f", "nor_while_there_is_something_to_move")
     drainer.run(DRAIN)
     one.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
-    equal(drainer.run("SELECT listen_to_news(); SELECT let_drainer_rest(true)").strip(), "t", "else_it_may")
+    equal(drainer.run("SELECT listen_for_notifications(); SELECT let_drainer_rest(true)").strip(), "t", "else_it_may")
     one.run(publish("r2") + "; " + publish("r3") + "; COMMIT")
     equal(drainer.run("SELECT 1").count('"staged"'), 1, "then_a_transaction_tells_it_once")
     equal(drainer.run("SELECT let_drainer_rest(false)"), "f", "until_it_looks_by_itself_again")

@@ -1,4 +1,4 @@
--- beat_members: what is written down, and what a node learns.
+-- record_heartbeats: what is written down, and what a node learns.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -9,17 +9,17 @@ SELECT group_id AS g FROM group_definitions \gset
 SELECT pg_temp.member('g', 'a') AS a, pg_temp.member('g', 'b') AS b \gset
 
 SELECT is((SELECT array_agg(format('%s %s', b.current_generation, b.is_written))
-             FROM beat_members(ARRAY[:g, :g, 999]::bigint[], ARRAY['nobody', :'a', :'a']) b),
+             FROM record_heartbeats(ARRAY[:g, :g, 999]::bigint[], ARRAY['nobody', :'a', :'a']) b),
           '{" f","2 t"," f"}', 'answers_come_in_order_with_the_current_generation');
 SELECT is((SELECT string_agg(m.member_id, ' ') FROM group_members m
-            WHERE last_heard(m) > clock_timestamp() - interval '1 min'), :'a',
+            WHERE last_heartbeat_time(m) > clock_timestamp() - interval '1 min'), :'a',
           'those_who_beat_are_renewed_and_nobody_else');
-SELECT is((SELECT count(*) FROM beat_members('{}', '{}')), 0::bigint, 'no_heartbeats_no_answers');
+SELECT is((SELECT count(*) FROM record_heartbeats('{}', '{}')), 0::bigint, 'no_heartbeats_no_answers');
 SELECT is((SELECT e.done FROM expire_group_members(30000) e), 1::bigint, 'the_silent_one_expires');
 SELECT is((SELECT string_agg(m.member_id, ' ') FROM group_members m), :'a', 'and_who_has_beaten_stays');
 UPDATE member_heartbeats SET heartbeat_at = now() - interval '10 min';
 SELECT is((SELECT e.done FROM expire_group_members(3600000) e), 0::bigint, 'a_heartbeat_counts_for_as_long_as_the_timeout_is');
-SELECT beat_members(ARRAY[:g, :g], ARRAY[:'a', :'a']) \g /dev/null
+SELECT record_heartbeats(ARRAY[:g, :g], ARRAY[:'a', :'a']) \g /dev/null
 SELECT is((SELECT array_agg(heartbeat_at >= now()) FROM member_heartbeats), '{t}', 'a_heartbeat_replaces_the_last_however_old_that_is');
 SELECT leave_group('g', :'a', 't', NULL) \g /dev/null
 SELECT is((SELECT count(*) FROM member_heartbeats), 0::bigint, 'a_heartbeat_goes_with_its_member');

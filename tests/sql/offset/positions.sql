@@ -1,4 +1,4 @@
--- commit_positions(): the last commit counts; who may, and what becomes of the group.
+-- commit_group_offsets(): the last commit counts; who may, and what becomes of the group.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -12,13 +12,13 @@ CREATE FUNCTION pg_temp.commit(_group text, _logs bigint[], _partitions int[], _
 RETURNS text LANGUAGE sql AS $$
   SELECT CASE c.status WHEN 0 THEN concat_ws(' but ', 'committed', c.unknown::text) WHEN 2 THEN 'busy'
                        ELSE c.refusal || ' ' || c.fields END
-    FROM commit_positions(_group, _member, _generation, _force, _logs, _partitions, _offsets, _epochs, _metadata) c
+    FROM commit_group_offsets(_group, _member, _generation, _force, _logs, _partitions, _offsets, _epochs, _metadata) c
 $$;
 -- What a group has: 't/0:5 ...', with epoch and metadata where there are some.
 CREATE FUNCTION pg_temp.positions(_group text, _logs bigint[] DEFAULT NULL, _partitions int[] DEFAULT NULL)
 RETURNS text LANGUAGE sql AS $$
   SELECT string_agg(format('%s/%s:%s', p.topic, p.partition, concat_ws(',', p.next_offset, p.leader_epoch, p.metadata)), ' ')
-    FROM committed_positions(_group, _logs, _partitions) p
+    FROM fetch_group_offsets(_group, _logs, _partitions) p
 $$;
 
 SELECT is(pg_temp.commit('g', ARRAY[:t, :u, :t], '{1,0,0}', '{5,7,9}', '{m,NULL,NULL}', '{3,NULL,NULL}'), 'committed',

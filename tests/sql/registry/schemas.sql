@@ -47,10 +47,10 @@ SELECT set_subject_settings('a', '{"mode": null}') \g /dev/null
 
 SELECT is(pg_temp.register('c', 'refers', '{a 1}'), '6/1', 'a_schema_may_refer_to_others');
 SELECT is(pg_temp.register('d', 'refers', '{c 1,b 1}'), '7/1', 'and_these_to_others');
-SELECT is((SELECT string_agg(r.name || r.schema_text, ' ') FROM referred_schemas('{c 1,b 1}', '{c,b}', '{1,1}') r), 'a 1one b 1two c 1refers',
+SELECT is((SELECT string_agg(r.name || r.schema_text, ' ') FROM referenced_schemas('{c 1,b 1}', '{c,b}', '{1,1}') r), 'a 1one b 1two c 1refers',
           'those_come_first_that_others_need');
 SELECT is((SELECT c.import_texts FROM schemas_to_compare('d', -1, NULL) c), '{one,two,refers}', 'as_they_do_with_what_is_compared');
-SELECT is(pg_temp.refusal($$SELECT referred_schemas('{x}', '{a}', '{9}')$$), '{"code": "reference_not_found", "name": "x", "subject": "a", "version": 9}',
+SELECT is(pg_temp.refusal($$SELECT referenced_schemas('{x}', '{a}', '{9}')$$), '{"code": "reference_not_found", "name": "x", "subject": "a", "version": 9}',
           'a_reference_to_nothing_is_refused');
 SELECT is(array(SELECT list_schema_referrers('a', 1, false)), '{6}', 'it_tells_who_refers_to_a_schema');
 SELECT is(pg_temp.refusal($$SELECT pg_temp.deleted('a')$$) ->> 'code', 'schema_in_use', 'which_keeps_it');

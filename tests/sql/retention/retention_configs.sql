@@ -117,6 +117,6 @@ SELECT is(pg_temp.bounds('crs2'), '1-1', 'also_in_crs2_topics');
 SELECT pg_temp.after('50 years', 'largest'), pg_temp.compacted(0) \g /dev/null
 SELECT is((SELECT count(*) FROM records r WHERE r.topic IN ('largest', 'hours', 'forever')), 12::bigint,
           'the_largest_values_keep_everything');
-SELECT lives_ok($$SELECT survey_topics(), show_topic('hours')$$, 'the_largest_hours_can_be_shown');
+SELECT lives_ok($$SELECT topic_size_stats(), show_topic('hours')$$, 'the_largest_hours_can_be_shown');
 SELECT * FROM finish();
 ROLLBACK;

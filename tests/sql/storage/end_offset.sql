@@ -23,7 +23,7 @@ SELECT is(e.end_offset, 4::bigint, e.source || '_reports_the_end')
                ('fetch_batches', (SELECT end_offset FROM fetch_batches(:log_id, 0, 4, 1, 1))),
                ('describe_topic', (SELECT end_offset FROM describe_topic('t'))),
                ('cluster_partitions', (SELECT end_offset FROM cluster_partitions())),
-               ('survey_topics', (SELECT appended FROM survey_topics())),
+               ('topic_size_stats', (SELECT appended FROM topic_size_stats())),
                ('partitions', (SELECT end_offset FROM partitions)),
                ('group_lag', (SELECT min(end_offset) FROM group_lag))) AS e (source, end_offset);
 

@@ -74,9 +74,9 @@ RETURNS text LANGUAGE sql AS $$
 $$;
 CREATE FUNCTION pg_temp.positions(_group text) RETURNS text LANGUAGE sql AS $$
   SELECT string_agg(format('%s:%s%s%s', p.topic, p.next_offset, p.metadata, CASE WHEN p.is_staged THEN '?' END), ' ')
-    FROM committed_positions(_group, NULL, NULL) p
+    FROM fetch_group_offsets(_group, NULL, NULL) p
 $$;
-SELECT commit_positions('g', NULL, NULL, false, ARRAY[:t]::bigint[], '{0}', '{9}', NULL, NULL) \g /dev/null
+SELECT commit_group_offsets('g', NULL, NULL, false, ARRAY[:t]::bigint[], '{0}', '{9}', NULL, NULL) \g /dev/null
 SELECT is(pg_temp.stage('g', ARRAY[:t, :u, 999], '{5,6,7}'), 'open 2', 'offsets_are_staged_where_there_is_a_partition');
 SELECT is(pg_temp.stage('h', ARRAY[:t], '{3}'), 'open 1', 'of_several_groups');
 SELECT is(pg_temp.stage('g', ARRAY[:t], '{4}'), 'open 1', 'the_last_one_counts');

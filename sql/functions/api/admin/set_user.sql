@@ -63,7 +63,7 @@ BEGIN
   IF _hash IS NOT NULL THEN  -- they may have been created with the old password
     DELETE FROM delegation_tokens d WHERE d.owner = _principal;
   END IF;
-  PERFORM announce('control', 'users');
+  PERFORM notify_brokers('control', 'users');
   RETURN _is_new;
 END
 $$;

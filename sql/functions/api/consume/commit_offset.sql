@@ -67,7 +67,7 @@ BEGIN
   END IF;
 
   IF commit_offset.member IS NULL THEN
-    _fence := check_lone_commit(commit_offset."group", _topic.name);
+    _fence := check_standalone_commit(commit_offset."group", _topic.name);
   ELSE
     _fence := check_commit_fence(commit_offset."group", _topic.name, commit_offset.member,
                                  commit_offset.generation, ARRAY[commit_offset.partition]);

@@ -54,7 +54,7 @@ BEGIN
   IF NOT share_group(consume."group", _topic.name) THEN
     RETURN;
   END IF;
-  _fence := check_lone_commit(consume."group", _topic.name);
+  _fence := check_standalone_commit(consume."group", _topic.name);
   IF _fence.code IS NOT NULL THEN
     PERFORM fail_commit(consume."group", _fence);
   END IF;

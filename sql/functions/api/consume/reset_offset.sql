@@ -95,7 +95,7 @@ BEGIN
     END IF;
     IF NOT reset_offset.preview THEN
       IF _group.selector = 'queue' THEN
-        PERFORM move_queue(_group.group_id, _topic.log_id, _reset.partition, _reset.next_offset);
+        PERFORM reset_queue_partition(_group.group_id, _topic.log_id, _reset.partition, _reset.next_offset);
       ELSE
         PERFORM move_committed_offset(_group.group_id, _topic.log_id, _reset.partition, _reset.next_offset);
       END IF;

@@ -11,5 +11,5 @@ RETURNS void
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
-  SELECT settle_receipts(receipts, 'extend', lease_ms(lease))
+  SELECT acknowledge_receipts(receipts, 'extend', lease_ms(lease))
 $$;

@@ -10,5 +10,5 @@ RETURNS void
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
-  SELECT settle_receipts(receipts, 'reject', NULL)
+  SELECT acknowledge_receipts(receipts, 'reject', NULL)
 $$;

@@ -1,4 +1,4 @@
--- fail_commit: raises the SQL API error for a failed check_lone_commit() or check_commit_fence().
+-- fail_commit: raises the SQL API error for a failed check_standalone_commit() or check_commit_fence().
 --
 -- Errors:    invalid_parameter_value for a topic that the group does not consume; object_in_use if the group has
 --            members and the caller is not one; otherwise object_not_in_prerequisite_state.

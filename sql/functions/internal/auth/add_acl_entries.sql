@@ -21,7 +21,7 @@ BEGIN
   GET DIAGNOSTICS _added = ROW_COUNT;
   IF _added > 0 THEN
     PERFORM check_outboxes_work(_outboxes);
-    PERFORM announce('control', 'acls');
+    PERFORM notify_brokers('control', 'acls');
   END IF;
   RETURN _added;
 END

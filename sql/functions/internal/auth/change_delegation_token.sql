@@ -17,7 +17,7 @@ BEGIN
    WHERE d.hmac = _hmac AND d.expires_at > now() AND (_requester IS NULL OR _requester = d.owner OR _requester = ANY (d.renewers))
   RETURNING d.expires_at INTO _expires_at;
   IF FOUND THEN
-    PERFORM announce('control', 'users');
+    PERFORM notify_brokers('control', 'users');
   END IF;
   RETURN unix_ms(_expires_at);
 END

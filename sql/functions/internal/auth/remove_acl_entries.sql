@@ -22,7 +22,7 @@ BEGIN
   RETURNING r.place::int;
   IF FOUND THEN
     PERFORM check_outboxes_work(_outboxes);
-    PERFORM announce('control', 'acls');
+    PERFORM notify_brokers('control', 'acls');
   END IF;
 END
 $$;

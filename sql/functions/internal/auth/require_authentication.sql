@@ -14,7 +14,7 @@ BEGIN
   IF _by_node THEN
     UPDATE cluster_settings s SET requires_authentication = true WHERE NOT s.requires_authentication;
     IF FOUND THEN
-      PERFORM announce('control', 'users');
+      PERFORM notify_brokers('control', 'users');
     END IF;
   END IF;
   RETURN (SELECT s.requires_authentication FROM cluster_settings s);

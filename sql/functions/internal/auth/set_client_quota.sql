@@ -23,6 +23,6 @@ BEGIN
   IF _quota.producer_byte_rate IS NOT NULL OR _quota.consumer_byte_rate IS NOT NULL THEN
     INSERT INTO client_quotas VALUES (_quota.*);
   END IF;
-  PERFORM announce('control', 'quotas');
+  PERFORM notify_brokers('control', 'quotas');
 END
 $$;

@@ -27,7 +27,7 @@ BEGIN
     RETURN false;
   END IF;
   DELETE FROM delegation_tokens d WHERE d.owner = _principal;
-  PERFORM announce('control', 'users');
+  PERFORM notify_brokers('control', 'users');
   RETURN true;
 END
 $$;

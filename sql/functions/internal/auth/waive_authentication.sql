@@ -11,7 +11,7 @@ AS $$
 BEGIN
   UPDATE cluster_settings s SET requires_authentication = false WHERE s.requires_authentication;
   IF FOUND THEN
-    PERFORM announce('control', 'users');
+    PERFORM notify_brokers('control', 'users');
   END IF;
 END
 $$;

@@ -21,13 +21,13 @@ BEGIN
     FROM topic_definitions t
     JOIN partition_states p ON p.log_id = t.log_id AND p.partition = _partition
     LEFT JOIN broker_registrations n
-      ON n.node_id = p.preferred_node AND n.lock_key = ANY (live_node_keys())
+      ON n.node_id = p.preferred_node AND n.lock_key = ANY (live_broker_keys())
    WHERE t.name = _topic
      FOR UPDATE OF p;
   IF NOT FOUND THEN
-    PERFORM refuse('partition_not_found', jsonb_build_object('topic', _topic, 'partition', _partition));
+    PERFORM raise_error('partition_not_found', jsonb_build_object('topic', _topic, 'partition', _partition));
   END IF;
-  SELECT n.lock_key = ANY (live_node_keys()) INTO _is_alive
+  SELECT n.lock_key = ANY (live_broker_keys()) INTO _is_alive
     FROM broker_registrations n WHERE n.node_id = _broker;
   IF _is_alive IS NULL THEN
     _reason := 'the broker is not registered';
@@ -37,7 +37,7 @@ BEGIN
     _reason := 'the leader epoch was changed concurrently';
   END IF;
   IF _reason IS NOT NULL THEN
-    PERFORM refuse('leader_election_rejected',
+    PERFORM raise_error('leader_election_rejected',
                    jsonb_build_object('topic', _topic, 'partition', _partition, 'broker', _broker,
                                       'reason', _reason));
   END IF;
@@ -50,7 +50,7 @@ BEGIN
      SET preferred_node = _broker, leader_epoch = p.leader_epoch + changed::int
    WHERE p.log_id = _state.log_id AND p.partition = _partition;
   IF changed THEN
-    PERFORM announce('control', 'topic ' || _topic);
+    PERFORM notify_brokers('control', 'topic ' || _topic);
   END IF;
   RETURN NEXT;
 END

@@ -25,24 +25,24 @@ BEGIN
     FROM jsonb_object_keys(_settings) AS s (name)
    WHERE s.name <> ALL (_configs || _others);
   IF FOUND THEN
-    PERFORM refuse('invalid_topic_policy', jsonb_build_object('reason', format('unrecognized topic setting "%s"', _unknown)));
+    PERFORM raise_error('invalid_topic_policy', jsonb_build_object('reason', format('unrecognized topic setting "%s"', _unknown)));
   ELSIF _topic !~ '^[A-Za-z0-9._=-]{1,249}$' OR _topic IN ('.', '..') THEN
-    PERFORM refuse('topic_refused', jsonb_build_object(
+    PERFORM raise_error('topic_refused', jsonb_build_object(
       'topic', _topic, 'reason', 'a topic name must have 1 to 249 characters from A-Z a-z 0-9 . _ - ='));
   ELSIF _settings ->> 'auth_policy' NOT IN ('open', 'deny_write', 'deny_read', 'acl') THEN
-    PERFORM refuse('invalid_topic_policy', jsonb_build_object(
+    PERFORM raise_error('invalid_topic_policy', jsonb_build_object(
       'reason', 'auth_policy must be open, deny_write, deny_read or acl'));
   ELSIF (_settings ->> 'partitions')::numeric NOT BETWEEN 1 AND 2147483647 THEN
-    PERFORM refuse('topic_refused', jsonb_build_object('topic', _topic, 'reason', 'the number of partitions must be at least 1'));
+    PERFORM raise_error('topic_refused', jsonb_build_object('topic', _topic, 'reason', 'the number of partitions must be at least 1'));
   END IF;
 
   PERFORM pg_advisory_xact_lock(partition_lock_key(0, 0));  -- as in create_topic()
   IF EXISTS (SELECT FROM topic_definitions t WHERE t.name = _topic) THEN
     IF _is_new THEN
-      PERFORM refuse('topic_exists', jsonb_build_object('topic', _topic));
+      PERFORM raise_error('topic_exists', jsonb_build_object('topic', _topic));
     END IF;
   ELSIF NOT _is_new THEN
-    PERFORM refuse('topic_not_found', jsonb_build_object('topic', _topic));
+    PERFORM raise_error('topic_not_found', jsonb_build_object('topic', _topic));
   END IF;
   PERFORM FROM create_topic(
     _topic, (_settings ->> 'partitions')::int, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
@@ -56,6 +56,6 @@ BEGIN
   END IF;
   PERFORM set_topic_configs(_topic, _settings - _others, '{}', _default_cleanup_policy, false, false);
 EXCEPTION WHEN data_exception THEN
-  PERFORM refuse('invalid_topic_policy', jsonb_build_object('reason', SQLERRM));
+  PERFORM raise_error('invalid_topic_policy', jsonb_build_object('reason', SQLERRM));
 END
 $$;

@@ -37,9 +37,9 @@ DECLARE
 BEGIN
   SELECT t.* INTO _found FROM topic_definitions t WHERE t.name = _topic;
   IF NOT FOUND THEN
-    PERFORM refuse('topic_not_found', jsonb_build_object('topic', _topic));
+    PERFORM raise_error('topic_not_found', jsonb_build_object('topic', _topic));
   ELSIF _partition NOT BETWEEN 0 AND _found.partition_count - 1 THEN
-    PERFORM refuse('partition_not_found', jsonb_build_object('partition', _partition));
+    PERFORM raise_error('partition_not_found', jsonb_build_object('partition', _partition));
   END IF;
 
   SELECT array_agg(p.earliest_offset ORDER BY p.partition) AS earliest,
@@ -50,11 +50,11 @@ BEGIN
    WHERE p.log_id = _found.log_id;
   IF _cursor IS NOT NULL THEN
     IF _cursor !~ '^[0-9]{1,18}(,[0-9]{1,18})*$' THEN
-      PERFORM refuse('offsets_refused', jsonb_build_object('reason', 'invalid cursor'));
+      PERFORM raise_error('offsets_refused', jsonb_build_object('reason', 'invalid cursor'));
     END IF;
     _starts := string_to_array(_cursor, ',')::bigint[];
   ELSE
-    _starts := places_to_show(_found.log_id, _bounds.earliest, _bounds.stable, coalesce(_at, 'latest'));
+    _starts := resolve_seek_target(_found.log_id, _bounds.earliest, _bounds.stable, coalesce(_at, 'latest'));
   END IF;
   SELECT array_agg(least(greatest(coalesce(s.start, p.earliest), p.earliest), p.stable) ORDER BY p.n)
     INTO _starts
@@ -65,7 +65,7 @@ BEGIN
   WITH found AS MATERIALIZED (
     SELECT p.n - 1 AS partition, p.start, f.*
       FROM unnest(_starts, _bounds.earliest, _bounds.stable) WITH ORDINALITY AS p (start, earliest, stable, n)
-     CROSS JOIN LATERAL find_to_show(
+     CROSS JOIN LATERAL search_partition(
              _found.log_id, (p.n - 1)::int, CASE WHEN _is_back THEN p.earliest ELSE p.start END,
              CASE WHEN _is_back THEN p.start ELSE p.stable END, _is_back, _max_count, convert_to(_key, 'UTF8'),
              convert_to(_text, 'UTF8'), _deadline) f
@@ -100,8 +100,8 @@ BEGIN
                    'partition', r.partition, 'offset', r."offset",
                    -- In UTC: browsers cannot parse the historical offsets of other time zones, which have seconds.
                    'timestamp', to_char(r."timestamp" AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"+00:00"'),
-                   'appended_at', r.appended_at, 'key', bytes_to_show(r.key, _shown),
-                   'payload', bytes_to_show(r.payload, _shown), 'payload_bytes', octet_length(r.payload),
+                   'appended_at', r.appended_at, 'key', bytes_to_json(r.key, _shown),
+                   'payload', bytes_to_json(r.payload, _shown), 'payload_bytes', octet_length(r.payload),
                    'headers', CASE WHEN length(r.headers::text) <= _capacity THEN r.headers END,
                    'event_type', left(r.event_type, _capacity), 'schema_version', r.schema_version,
                    'aggregate_version', r.aggregate_version, 'metadata', left(r.metadata, _capacity),

@@ -12,7 +12,7 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   IF EXISTS (SELECT FROM group_members m WHERE m.group_id = _group.group_id) THEN
-    PERFORM refuse('no_member_id', jsonb_build_object('reason', format(
+    PERFORM raise_error('no_member_id', jsonb_build_object('reason', format(
       'group %s has active members that use the classic group protocol', _group.name)));
   END IF;
   UPDATE group_definitions g

@@ -12,7 +12,7 @@ BEGIN
   SELECT g.group_id, g.generation, m.member_id, g.selector <> 'topic', p.topic, p.partition
     FROM group_definitions g
     JOIN group_members m ON m.group_id = g.group_id
-    LEFT JOIN LATERAL positions_of(g.topics, g.partition_counts, m.first_position, m.position_count) p
+    LEFT JOIN LATERAL partitions_in_range(g.topics, g.partition_counts, m.first_position, m.position_count) p
       ON _topic IS NULL OR p.topic = _topic
    WHERE g.name = _group AND m.member_id = _member;
 END

@@ -27,7 +27,7 @@ BEGIN
            WHERE d.name = _group) m
    WHERE g.name = _group
   RETURNING g.generation INTO STRICT _generation;
-  PERFORM announce('control', 'group ' || _group);
+  PERFORM notify_brokers('control', 'group ' || _group);
   RETURN _generation;
 END
 $$;

@@ -1,6 +1,6 @@
 -- check_group_topic: rejects a request whose topic does not belong to its group.
 --
--- Errors:    PC001 as refuse_wrong_topic().
+-- Errors:    PC001 as require_group_topic().
 -- Tables:    group_definitions (read).
 CREATE OR REPLACE FUNCTION pgcursus.check_group_topic(_group text, _topic text)
 RETURNS void
@@ -11,6 +11,6 @@ DECLARE
   _found group_definitions;
 BEGIN
   SELECT g.* INTO _found FROM group_definitions g WHERE g.name = _group AND g.registered;
-  PERFORM refuse_wrong_topic(_found, group_topic(_found.topics, _topic));
+  PERFORM require_group_topic(_found, group_topic(_found.topics, _topic));
 END
 $$;

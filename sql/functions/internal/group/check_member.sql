@@ -11,14 +11,14 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   IF _group.registered IS NOT TRUE THEN
-    PERFORM refuse('group_not_found', jsonb_build_object('group', _name));
+    PERFORM raise_error('group_not_found', jsonb_build_object('group', _name));
   END IF;
   PERFORM FROM group_members m WHERE m.group_id = _group.group_id AND m.member_id = _member;
   IF NOT FOUND THEN
-    PERFORM refuse('member_not_found', jsonb_build_object('member', _member, 'group', _name));
+    PERFORM raise_error('member_not_found', jsonb_build_object('member', _member, 'group', _name));
   END IF;
   IF _generation <> _group.generation THEN
-    PERFORM refuse('wrong_generation', jsonb_build_object(
+    PERFORM raise_error('wrong_generation', jsonb_build_object(
       'current', _group.generation, 'requested', _generation, 'group', _name,
       'member', _member));
   END IF;

@@ -18,15 +18,15 @@ BEGIN
   SELECT g.selector, g.selector_text, array_to_string(g.topics, ','), g.generation,
          (SELECT count(*) FROM group_members c WHERE c.group_id = g.group_id),
          (SELECT sum(c.n) FROM unnest(g.partition_counts) AS c (n)),
-         g.last_rebalance, m.member_id, last_heard(m), p.topic, p.partition
+         g.last_rebalance, m.member_id, last_heartbeat_time(m), p.topic, p.partition
     FROM group_definitions g
     LEFT JOIN group_members m ON m.group_id = g.group_id
-    LEFT JOIN LATERAL positions_of(g.topics, g.partition_counts, m.first_position, m.position_count) p
+    LEFT JOIN LATERAL partitions_in_range(g.topics, g.partition_counts, m.first_position, m.position_count) p
       ON m.member_id IS NOT NULL
    WHERE g.name = _group AND g.registered
    ORDER BY m.member_id, array_position(g.topics, p.topic), p.partition;
   IF NOT FOUND THEN
-    PERFORM refuse('group_not_found', jsonb_build_object('group', _group));
+    PERFORM raise_error('group_not_found', jsonb_build_object('group', _group));
   END IF;
 END
 $$;

@@ -14,7 +14,7 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _limit    CONSTANT int := 20;
-  _before   timestamptz := overdue_before(_session_timeout_ms);
+  _before   timestamptz := member_expiry_cutoff(_session_timeout_ms);
   _name     text;
   _group    group_definitions;
 BEGIN
@@ -23,13 +23,13 @@ BEGIN
     SELECT DISTINCT g.name
       FROM group_members m
       JOIN group_definitions g ON g.group_id = m.group_id
-     WHERE is_overdue(m, _before)
+     WHERE is_member_expired(m, _before)
      ORDER BY g.name
   LOOP
     SELECT g.* INTO _group FROM group_definitions g WHERE g.name = _name FOR UPDATE SKIP LOCKED;
     CONTINUE WHEN NOT FOUND
                OR (_group.selector <> 'queue' AND NOT pg_try_advisory_xact_lock(group_lock_key(_name)));
-    IF remove_overdue_members(_group.group_id, _session_timeout_ms) > 0 THEN
+    IF remove_expired_members(_group.group_id, _session_timeout_ms) > 0 THEN
       PERFORM rebalance_group(_name);
       done := done + 1;
     END IF;

@@ -20,7 +20,7 @@ DECLARE
   _member_id text;
 BEGIN
   SELECT g.* INTO _current FROM group_definitions g WHERE g.name = _group AND g.selector <> 'members';
-  PERFORM refuse_wrong_topic(_current, _topic);
+  PERFORM require_group_topic(_current, _topic);
   IF _current.registered IS NOT TRUE THEN
     _topics := resolve_subscription(_group, 'topic', _topic);
   END IF;
@@ -28,11 +28,11 @@ BEGIN
   IF _current.registered IS NOT TRUE THEN
     _current := store_group(_current, _group, 'topic', _topic, _topics);
   ELSIF _current.selector = 'queue' THEN
-    PERFORM refuse('no_member_id', jsonb_build_object('reason', format('group %s is a work queue: choose another name', _group)));
+    PERFORM raise_error('no_member_id', jsonb_build_object('reason', format('group %s is a work queue: choose another name', _group)));
   ELSIF _current.selector = 'members' THEN
     _current := adopt_group(_current, 'topic', _topic, _topics);
   END IF;
-  IF remove_overdue_members(_current.group_id, _session_timeout_ms) > 0 THEN
+  IF remove_expired_members(_current.group_id, _session_timeout_ms) > 0 THEN
     _current.generation := rebalance_group(_group);
   END IF;
   _member_id := new_member_id(_current.group_id, _current.generation, _member);

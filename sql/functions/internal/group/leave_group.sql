@@ -1,6 +1,6 @@
 -- leave_group: removes a member and rebalances its group. _topic and _generation are checked unless NULL.
 --
--- Errors:    PC001 as refuse_wrong_topic() and check_member(); serialization_failure.
+-- Errors:    PC001 as require_group_topic() and check_member(); serialization_failure.
 -- Tables:    group_definitions, group_members (written).
 CREATE OR REPLACE FUNCTION pgcursus.leave_group(
   _group text, _member text, _topic text, _generation bigint)
@@ -13,7 +13,7 @@ DECLARE
   _current group_definitions;
 BEGIN
   _current := lock_group(_group);
-  PERFORM refuse_wrong_topic(_current, _topic);
+  PERFORM require_group_topic(_current, _topic);
   PERFORM check_member(_current, _group, _member, _generation);
   DELETE FROM group_members m WHERE m.group_id = _current.group_id AND m.member_id = _member;
   PERFORM rebalance_group(_group);

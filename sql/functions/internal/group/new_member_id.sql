@@ -21,7 +21,7 @@ BEGIN
       RETURN _id;
     END IF;
   END LOOP;
-  PERFORM refuse('no_member_id', jsonb_build_object(
+  PERFORM raise_error('no_member_id', jsonb_build_object(
     'reason', format('no free member id for %s', _base)));
   RETURN NULL;
 END

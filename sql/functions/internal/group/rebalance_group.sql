@@ -42,7 +42,7 @@ BEGIN
      WHERE m.group_id = _group_id AND m.member_id = s.member_id
        AND (m.first_position, m.position_count) <> (s.first_position, s.position_count);
   END IF;
-  PERFORM announce('control', 'group ' || _group);
+  PERFORM notify_brokers('control', 'group ' || _group);
   RETURN _generation;
 END
 $$;

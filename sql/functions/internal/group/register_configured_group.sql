@@ -23,7 +23,7 @@ BEGIN
    ORDER BY e.place
    LIMIT 1;
   IF FOUND THEN
-    PERFORM refuse('group_differs', jsonb_build_object('reason', _reason));
+    PERFORM raise_error('group_differs', jsonb_build_object('reason', _reason));
   END IF;
 END
 $$;

@@ -23,7 +23,7 @@ BEGIN
     PERFORM adopt_group(_current, _selector, _selector_text, _topics);
   ELSIF _current.selector <> _selector OR _current.topics <> _topics
         OR (_selector = 'pattern' AND _current.selector_text <> _selector_text) THEN
-    PERFORM refuse('group_differs', jsonb_build_object('reason', format(
+    PERFORM raise_error('group_differs', jsonb_build_object('reason', format(
       'group %s is already registered with %s %s', _group, _current.selector, _current.selector_text)));
   END IF;
   RETURN array_to_string(_topics, ',');

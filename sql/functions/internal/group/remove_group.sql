@@ -11,9 +11,9 @@ DECLARE
   _current group_definitions := lock_group(_group);
 BEGIN
   IF _current.registered IS NOT TRUE THEN
-    PERFORM refuse('group_not_found', jsonb_build_object('group', _group));
+    PERFORM raise_error('group_not_found', jsonb_build_object('group', _group));
   ELSIF EXISTS (SELECT FROM group_members m WHERE m.group_id = _current.group_id) THEN
-    PERFORM refuse('group_in_use', jsonb_build_object('group', _group));
+    PERFORM raise_error('group_in_use', jsonb_build_object('group', _group));
   END IF;
   PERFORM retire_group(_group);
 END

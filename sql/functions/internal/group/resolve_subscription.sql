@@ -16,7 +16,7 @@ BEGIN
   IF _selector = 'pattern' THEN
     _named := topics_of_pattern(_selector_text);
     IF _named IS NULL THEN
-      PERFORM refuse('invalid_subscription', jsonb_build_object(
+      PERFORM raise_error('invalid_subscription', jsonb_build_object(
         'reason', format('the pattern %s matches no topic', _selector_text)));
     END IF;
   ELSE
@@ -31,10 +31,10 @@ BEGIN
    ORDER BY n.place
    LIMIT 1;
   IF FOUND THEN
-    PERFORM refuse('topic_not_found', jsonb_build_object('topic', _missing));
+    PERFORM raise_error('topic_not_found', jsonb_build_object('topic', _missing));
   END IF;
   IF cardinality(_named) <> (SELECT count(DISTINCT n.name) FROM unnest(_named) AS n (name)) THEN
-    PERFORM refuse('group_differs', jsonb_build_object(
+    PERFORM raise_error('group_differs', jsonb_build_object(
       'reason', format('the subscription of group %s contains a duplicate topic', _group)));
   END IF;
   RETURN (SELECT array_agg(n.name ORDER BY n.name COLLATE "C") FROM unnest(_named) AS n (name));

@@ -17,11 +17,11 @@ BEGIN
    WHERE g.name = _group
   RETURNING g.* INTO _gone;
   IF _gone.selector = 'queue' THEN
-    PERFORM move_queue(_gone.group_id, t.log_id, p.n, NULL)
+    PERFORM reset_queue_partition(_gone.group_id, t.log_id, p.n, NULL)
        FROM topic_definitions t
       CROSS JOIN generate_series(0, t.partition_count - 1) AS p (n)
       WHERE t.name = ANY (_gone.topics);
   END IF;
-  PERFORM announce('control', 'group ' || _group);
+  PERFORM notify_brokers('control', 'group ' || _group);
 END
 $$;

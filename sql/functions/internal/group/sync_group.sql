@@ -1,6 +1,6 @@
 -- sync_group: returns a member's assignment and records a heartbeat. _topic and _generation are checked unless NULL.
 --
--- Errors:    PC001 as refuse_wrong_topic() and check_member(); serialization_failure.
+-- Errors:    PC001 as require_group_topic() and check_member(); serialization_failure.
 -- Tables:    group_definitions (read), group_members (written).
 CREATE OR REPLACE FUNCTION pgcursus.sync_group(
   _group text, _member text, _topic text, _generation bigint)
@@ -14,7 +14,7 @@ DECLARE
 BEGIN
   -- The share lock keeps the generation and members stable at any isolation level.
   SELECT g.* INTO _current FROM group_definitions g WHERE g.name = _group FOR SHARE;
-  PERFORM refuse_wrong_topic(_current, _topic);
+  PERFORM require_group_topic(_current, _topic);
   PERFORM check_member(_current, _group, _member, _generation);
   UPDATE group_members m SET last_heartbeat = clock_timestamp()
    WHERE m.group_id = _current.group_id AND m.member_id = _member;

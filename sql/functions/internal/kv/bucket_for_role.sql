@@ -16,7 +16,7 @@ BEGIN
     RAISE EXCEPTION USING ERRCODE = 'undefined_object',
       MESSAGE = format('bucket "%s" does not exist', _bucket);
   END IF;
-  PERFORM check_role_may('_kv_' || _bucket, _operation, format('bucket "%s"', _bucket));
+  PERFORM check_role_access('_kv_' || _bucket, _operation, format('bucket "%s"', _bucket));
   RETURN _found;
 END
 $$;

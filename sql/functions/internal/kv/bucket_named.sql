@@ -11,7 +11,7 @@ DECLARE
 BEGIN
   SELECT b.* INTO _found FROM kv_buckets b WHERE b.name = _bucket;
   IF NOT FOUND THEN
-    PERFORM refuse('bucket_not_found', jsonb_build_object('bucket', _bucket));
+    PERFORM raise_error('bucket_not_found', jsonb_build_object('bucket', _bucket));
   END IF;
   RETURN _found;
 END

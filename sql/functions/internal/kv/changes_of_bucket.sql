@@ -19,7 +19,7 @@ DECLARE
   _bytes int := 0;
 BEGIN
   IF NOT EXISTS (SELECT FROM kv_buckets b WHERE b.bucket_id = _bucket_id) THEN
-    PERFORM refuse('bucket_not_found', jsonb_build_object('bucket', _bucket_id));
+    PERFORM raise_error('bucket_not_found', jsonb_build_object('bucket', _bucket_id));
   END IF;
   SELECT t.revision INTO _last FROM kv_tail(_bucket_id) t;
   FOR revision, created_at, operation, key, value IN

@@ -24,9 +24,9 @@ DECLARE
 BEGIN
   PERFORM force_synchronous_commit();
   IF octet_length(create_bucket.bucket) NOT BETWEEN 1 AND 1000 OR create_bucket.bucket IS NULL THEN
-    PERFORM refuse('bucket_refused', jsonb_build_object('reason', 'bucket name must have 1 to 1000 bytes'));
+    PERFORM raise_error('bucket_refused', jsonb_build_object('reason', 'bucket name must have 1 to 1000 bytes'));
   ELSIF create_bucket.max_history < 1 OR create_bucket.max_value_bytes < 0 OR create_bucket.ttl <= interval '0' THEN
-    PERFORM refuse('bucket_refused', jsonb_build_object(
+    PERFORM raise_error('bucket_refused', jsonb_build_object(
       'reason', 'max_history and ttl must be positive, and max_value_bytes must not be negative'));
   END IF;
   INSERT INTO kv_buckets (name, bucket_id, max_history, max_value_bytes, ttl)
@@ -38,7 +38,7 @@ BEGIN
   IF _bucket_id IS NOT NULL THEN
     INSERT INTO kv_cleaner_states (bucket_id, expires_at) VALUES (_bucket_id, _expires_at);
   ELSIF NOT create_bucket.if_not_exists THEN
-    PERFORM refuse('bucket_exists', jsonb_build_object('bucket', create_bucket.bucket));
+    PERFORM raise_error('bucket_exists', jsonb_build_object('bucket', create_bucket.bucket));
   END IF;
 END
 $$;

@@ -21,8 +21,8 @@ BEGIN
     DELETE FROM kv_buckets b WHERE b.bucket_id = _bucket_id;
   END IF;
   IF NOT FOUND THEN
-    PERFORM refuse('bucket_not_found', jsonb_build_object('bucket', delete_bucket.bucket));
+    PERFORM raise_error('bucket_not_found', jsonb_build_object('bucket', delete_bucket.bucket));
   END IF;
-  PERFORM announce('control', 'log ' || _bucket_id);
+  PERFORM notify_brokers('control', 'log ' || _bucket_id);
 END
 $$;

@@ -30,15 +30,15 @@ BEGIN
     EXIT WHEN done >= 1000;
     CONTINUE WHEN NOT lock_bucket(_bucket.bucket_id, _timeout_ms);
     _timeout_ms := 0;  -- never wait while holding other buckets' locks
-    _expired := coalesce(upkeep_end(_bucket.bucket_id, _bucket.expired_revision, clock_timestamp() - _bucket.ttl, 500),
+    _expired := coalesce(kv_cleanup_end(_bucket.bucket_id, _bucket.expired_revision, clock_timestamp() - _bucket.ttl, 500),
                          _bucket.expired_revision);
-    _forgotten := coalesce(upkeep_end(_bucket.bucket_id, _bucket.forgotten_revision,
+    _forgotten := coalesce(kv_cleanup_end(_bucket.bucket_id, _bucket.forgotten_revision,
                                       clock_timestamp() - _bucket.deletes_stay, 500),
                            _bucket.forgotten_revision);
     -- Keep the last entry: the next revision is derived from it.
     _forgotten := least(_forgotten, (SELECT t.revision - 1 FROM kv_tail(_bucket.bucket_id) t));
     done := done + expire_bucket(_bucket.bucket_id, _bucket.expired_revision, _expired)
-            + forget_deleted_keys(_bucket.bucket_id, _bucket.forgotten_revision, _forgotten);
+            + remove_deleted_keys(_bucket.bucket_id, _bucket.forgotten_revision, _forgotten);
     _expires_at := least(coalesce((SELECT e.created_at
                                      FROM kv_entries e
                                     WHERE e.bucket_id = _bucket.bucket_id AND e.revision > _expired

@@ -41,7 +41,7 @@ BEGIN
     LOOP
       EXIT WHEN done >= 1000;
       IF _bucket.max_history IS NULL THEN
-        _upto := upkeep_end(_bucket.bucket_id, 0, 'infinity', 1000);
+        _upto := kv_cleanup_end(_bucket.bucket_id, 0, 'infinity', 1000);
         DELETE FROM kv_entries e
          WHERE e.bucket_id = _bucket.bucket_id
            AND e.revision <= coalesce(_upto, (SELECT t.revision FROM kv_tail(_bucket.bucket_id) t));
@@ -49,7 +49,7 @@ BEGIN
         DELETE FROM kv_cleaner_states u WHERE u.bucket_id = _bucket.bucket_id AND _upto IS NULL;
       ELSE
         -- The history is scanned for each key, so a long history needs smaller steps.
-        _upto := upkeep_end(_bucket.bucket_id, _bucket.trimmed_revision, _before,
+        _upto := kv_cleanup_end(_bucket.bucket_id, _bucket.trimmed_revision, _before,
                             greatest(1, least(1000, 100000 / _bucket.max_history)));
         _count := trim_bucket(_bucket.bucket_id, _bucket.max_history, _bucket.trimmed_revision, _upto);
         UPDATE kv_cleaner_states u SET trimmed_revision = _upto WHERE u.bucket_id = _bucket.bucket_id;

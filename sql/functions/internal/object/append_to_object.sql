@@ -12,7 +12,7 @@ DECLARE
 BEGIN
   UPDATE object_versions v SET touched_at = clock_timestamp() WHERE v.object_id = _object_id AND v.state = 'written';
   IF NOT FOUND THEN
-    PERFORM refuse('object_not_found', jsonb_build_object('object', _object_id));
+    PERFORM raise_error('object_not_found', jsonb_build_object('object', _object_id));
   END IF;
   INSERT INTO object_chunks (object_id, position, data)
   SELECT _object_id, _position + c.first, substr(_data, c.first + 1, _chunk)

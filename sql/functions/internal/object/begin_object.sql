@@ -12,7 +12,7 @@ DECLARE
   _object_id bigint;
 BEGIN
   IF coalesce(octet_length(_name), 0) NOT BETWEEN 1 AND 1000 THEN
-    PERFORM refuse('object_refused', jsonb_build_object('reason', 'object name must have 1 to 1000 bytes'));
+    PERFORM raise_error('object_refused', jsonb_build_object('reason', 'object name must have 1 to 1000 bytes'));
   END IF;
   INSERT INTO object_versions (store_id, name, content_type) VALUES (_store_id, _name, _content_type)
   RETURNING object_id INTO _object_id;

@@ -15,7 +15,7 @@ AS $$
 BEGIN
   PERFORM force_synchronous_commit();
   IF coalesce(octet_length(create_object_store.store), 0) NOT BETWEEN 1 AND 1000 THEN
-    PERFORM refuse('object_refused', jsonb_build_object('reason', 'object store name must have 1 to 1000 bytes'));
+    PERFORM raise_error('object_refused', jsonb_build_object('reason', 'object store name must have 1 to 1000 bytes'));
   END IF;
   INSERT INTO object_stores (name) VALUES (create_object_store.store) ON CONFLICT DO NOTHING;
 END

@@ -14,7 +14,7 @@ BEGIN
      SET state = 'replaced', touched_at = clock_timestamp()
    WHERE v.store_id = _store_id AND v.name = _name AND v.state = 'current';
   IF NOT FOUND THEN
-    PERFORM refuse('object_not_found', jsonb_build_object('object', _name));
+    PERFORM raise_error('object_not_found', jsonb_build_object('object', _name));
   END IF;
 END
 $$;

@@ -15,7 +15,7 @@ BEGIN
     FROM object_versions v
    WHERE v.store_id = _store_id AND v.name = _name AND v.state = 'current';
   IF NOT FOUND THEN
-    PERFORM refuse('object_not_found', jsonb_build_object('object', _name));
+    PERFORM raise_error('object_not_found', jsonb_build_object('object', _name));
   END IF;
 END
 $$;

@@ -17,13 +17,13 @@ DECLARE
 BEGIN
   SELECT v.* INTO _version FROM object_versions v WHERE v.object_id = _object_id FOR UPDATE;
   IF NOT FOUND OR _version.state = 'removing' THEN
-    PERFORM refuse('object_not_found', jsonb_build_object('object', _object_id));
+    PERFORM raise_error('object_not_found', jsonb_build_object('object', _object_id));
   ELSIF _version.state <> 'written' THEN
     RETURN _version.touched_at;
   END IF;
   SELECT coalesce(sum(octet_length(c.data)), 0) INTO _stored FROM object_chunks c WHERE c.object_id = _object_id;
   IF _stored <> _byte_count THEN
-    PERFORM refuse('object_refused', jsonb_build_object('reason',
+    PERFORM raise_error('object_refused', jsonb_build_object('reason',
       format('upload of object "%s" is incomplete: %s of %s bytes are stored', _version.name, _stored, _byte_count)));
   END IF;
   FOR _attempt IN 1 .. 10 LOOP

@@ -13,7 +13,7 @@ BEGIN
     RAISE EXCEPTION USING ERRCODE = 'undefined_object',
       MESSAGE = format('object store "%s" does not exist', _store);
   END IF;
-  PERFORM check_role_may('_obj_' || _store, _operation, format('object store "%s"', _store));
+  PERFORM check_role_access('_obj_' || _store, _operation, format('object store "%s"', _store));
   RETURN _store;
 END
 $$;

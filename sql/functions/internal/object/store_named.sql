@@ -11,7 +11,7 @@ DECLARE
 BEGIN
   SELECT s.store_id INTO _store_id FROM object_stores s WHERE s.name = _store;
   IF NOT FOUND THEN
-    PERFORM refuse('store_not_found', jsonb_build_object('store', _store));
+    PERFORM raise_error('store_not_found', jsonb_build_object('store', _store));
   END IF;
   RETURN _store_id;
 END

@@ -1,7 +1,7 @@
 -- apply_offset_commit: atomically stores offsets of distinct partitions after a successful check_commit_fence().
 --
--- Returns:   NULL on success; otherwise the result of offset_refusal(), and nothing is stored.
--- Tables:    offset_commits (written), and as offset_refusal().
+-- Returns:   NULL on success; otherwise the result of offset_commit_error(), and nothing is stored.
+-- Tables:    offset_commits (written), and as offset_commit_error().
 CREATE OR REPLACE FUNCTION pgcursus.apply_offset_commit(
   _fence pgcursus.commit_fence, _group text, _topic text, _partitions int[], _offsets bigint[])
 RETURNS jsonb
@@ -28,7 +28,7 @@ BEGIN
       RETURN NULL;
     END IF;
   END IF;
-  _error := offset_refusal(_fence, _group, _topic, _partitions, _offsets);
+  _error := offset_commit_error(_fence, _group, _topic, _partitions, _offsets);
   IF _error IS NULL THEN
     INSERT INTO offset_commits (group_id, log_id, partition, next_offset)
     SELECT _group_id, _log_id, c.partition, c.next_offset

@@ -14,10 +14,10 @@ DECLARE
 BEGIN
   SELECT g.* INTO _current FROM group_definitions g WHERE g.name = _group AND g.registered;
   IF NOT FOUND THEN
-    PERFORM refuse('group_not_found', jsonb_build_object('group', _group));
+    PERFORM raise_error('group_not_found', jsonb_build_object('group', _group));
   END IF;
   _name := group_topic(_current.topics, _topic);
-  PERFORM refuse_wrong_topic(_current, _name);
+  PERFORM require_group_topic(_current, _name);
   registration_epoch := _current.registration_epoch;
   next_offset := (SELECT CASE _current.selector WHEN 'queue' THEN queue_start(_current.group_id, t.log_id, _partition)
                                                 ELSE committed_offset(_current.group_id, t.log_id, _partition) END

@@ -2,7 +2,7 @@
 --
 -- Arguments: _offset  NULL: check only the membership.
 -- Errors:    PC001 with the error codes of commit_offsets(); serialization_failure.
--- Tables:    as check_commit_fence() and offset_refusal().
+-- Tables:    as check_commit_fence() and offset_commit_error().
 CREATE OR REPLACE FUNCTION pgcursus.validate_commit(
   _group text, _topic text, _member text, _generation bigint, _registration_epoch bigint,
   _partition int, _offset bigint)
@@ -17,11 +17,11 @@ BEGIN
   _fence := check_commit_fence(_group, _topic, _member, _generation, ARRAY[_partition],
                                _registration_epoch);
   IF _fence.code IS NOT NULL THEN
-    PERFORM refuse(_fence.code, _fence.fields);
+    PERFORM raise_error(_fence.code, _fence.fields);
   END IF;
-  _error := offset_refusal(_fence, _group, _topic, ARRAY[_partition], ARRAY[_offset]);
+  _error := offset_commit_error(_fence, _group, _topic, ARRAY[_partition], ARRAY[_offset]);
   IF _error IS NOT NULL THEN
-    PERFORM refuse(_error ->> 'code', _error -> 'fields');
+    PERFORM raise_error(_error ->> 'code', _error -> 'fields');
   END IF;
 END
 $$;

@@ -23,7 +23,7 @@ BEGIN
    ORDER BY 1
    LIMIT 1;
   IF FOUND THEN
-    PERFORM refuse('topic_in_use', jsonb_build_object('topic', _broken.topic, 'reason', format(
+    PERFORM raise_error('topic_in_use', jsonb_build_object('topic', _broken.topic, 'reason', format(
       'writes to table %s would fail because its outbox publishes to topic %s; %scall pgcursus.remove_outbox() first',
       _broken.tables, _broken.topic,
       CASE WHEN EXISTS (SELECT FROM topic_definitions t WHERE t.name = _broken.topic)

@@ -10,7 +10,7 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
   IF coalesce(current_setting('pgcursus.drainer_is_told', true), '') = '' THEN
-    PERFORM announce('control', 'staged');
+    PERFORM notify_brokers('control', 'staged');
     PERFORM set_config('pgcursus.drainer_is_told', 'yes', true);
   END IF;
 END

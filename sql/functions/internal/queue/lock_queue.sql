@@ -2,7 +2,7 @@
 --
 -- Returns:   the group ID; NULL if the group is not a queue.
 -- Errors:    serialization_failure if the group or a topic is removed concurrently.
--- Tables:    group_definitions (read), and as make_queue().
+-- Tables:    group_definitions (read), and as ensure_queue().
 --
 -- It needs READ COMMITTED, so that later statements see the state as of the lock.
 CREATE OR REPLACE FUNCTION pgcursus.lock_queue(_group text, _topics text[])
@@ -15,7 +15,7 @@ DECLARE
 BEGIN
   PERFORM FROM group_definitions g
     WHERE g.name = _group AND g.registered AND g.selector = 'queue' AND g.topics @> _topics;
-  IF NOT FOUND AND (make_queue(_group, _topics)).name IS NULL THEN
+  IF NOT FOUND AND (ensure_queue(_group, _topics)).name IS NULL THEN
     RETURN NULL;
   END IF;
   PERFORM pg_advisory_xact_lock_shared(group_lock_key(_group));

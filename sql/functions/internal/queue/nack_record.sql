@@ -22,7 +22,7 @@ BEGIN
     WHERE p.log_id = _log_id AND p.partition = _partition
       AND _offset >= p.earliest_offset AND _offset < partition_end(_log_id, _partition);
   IF NOT FOUND OR isempty((visible_offsets(_log_id, _partition, _offset, _offset + 1, 1, 1)).offsets) THEN
-    PERFORM refuse('offset_out_of_range', jsonb_build_object('offset', _offset));
+    PERFORM raise_error('offset_out_of_range', jsonb_build_object('offset', _offset));
   END IF;
 
   DELETE FROM nack_retries n

@@ -12,7 +12,7 @@ DECLARE
 BEGIN
   SELECT g.* INTO _g FROM group_definitions g WHERE g.name = _group AND g.registered AND g.selector = 'queue';
   IF NOT FOUND THEN
-    PERFORM refuse('group_not_found', jsonb_build_object('group', _group));
+    PERFORM raise_error('group_not_found', jsonb_build_object('group', _group));
   END IF;
   RETURN QUERY
   SELECT t.name, p.partition, queue_start(_g.group_id, t.log_id, p.partition), log_epoch() + p.leader_epoch, t.log_id,

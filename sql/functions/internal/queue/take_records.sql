@@ -2,11 +2,11 @@
 --
 -- Arguments: _log_ids, _partitions  parallel arrays;
 --            _timeout_ms  how long to wait for a locked partition if no other has records;
---            the others   as in hand_out().
--- Returns:   the rows of hand_out() with their partition. Without records, one row with only wait_ms: the time until a
+--            the others   as in acquire_records().
+-- Returns:   the rows of acquire_records() with their partition. Without records, one row with only wait_ms: the time until a
 --            lease expires or a lock may be free; NULL if only an append can make records available.
--- Errors:    as hand_out().
--- Tables:    as hand_out().
+-- Errors:    as acquire_records().
+-- Tables:    as acquire_records().
 --
 -- The caller holds lock_queue(), which also keeps the topics' logs from being replaced. Partitions are tried in random
 -- order to reduce contention.
@@ -53,7 +53,7 @@ BEGIN
     log_id := _partition_state.log_id;
     partition := _partition_state.partition;
     FOR offsets, delivery_count, _bytes IN
-      SELECT h.* FROM hand_out(_group_id, log_id, partition, _holder, _max_count, _max_bytes, _until, _from_end) h
+      SELECT h.* FROM acquire_records(_group_id, log_id, partition, _holder, _max_count, _max_bytes, _until, _from_end) h
     LOOP
       _max_count := _max_count - count_offsets(offsets);
       _max_bytes := _max_bytes - _bytes;
@@ -65,12 +65,12 @@ BEGIN
     RETURN;
   END IF;
 
-  IF _busy IS NOT NULL AND await_queue(_group_id, _log_ids[_busy], _partitions[_busy], _timeout_ms) THEN
+  IF _busy IS NOT NULL AND await_queue_lock(_group_id, _log_ids[_busy], _partitions[_busy], _timeout_ms) THEN
     log_id := _log_ids[_busy];
     partition := _partitions[_busy];
     FOR offsets, delivery_count IN
       SELECT h.offsets, h.delivery_count
-        FROM hand_out(_group_id, log_id, partition, _holder, _max_count, _max_bytes, _until, _from_end) h
+        FROM acquire_records(_group_id, log_id, partition, _holder, _max_count, _max_bytes, _until, _from_end) h
     LOOP
       _taken := true;
       RETURN NEXT;

@@ -31,19 +31,19 @@ BEGIN
     FROM subject_versions v
    WHERE v.subject = _subject AND v.version = coalesce(_version, v.version);
   IF _chosen IS NULL AND EXISTS (SELECT FROM subject_versions v WHERE v.subject = _subject) THEN
-    PERFORM refuse('version_not_found', _fields);
+    PERFORM raise_error('version_not_found', _fields);
   ELSIF _chosen IS NULL THEN
-    PERFORM refuse('subject_not_found', _fields);
+    PERFORM raise_error('subject_not_found', _fields);
   ELSIF _live IS NULL AND NOT _is_permanent THEN
-    PERFORM refuse('deleted_already', _fields);
+    PERFORM raise_error('deleted_already', _fields);
   ELSIF _live IS NOT NULL AND _is_permanent AND NOT _at_once THEN
-    PERFORM refuse('not_deleted_yet', _fields);
+    PERFORM raise_error('not_deleted_yet', _fields);
   ELSIF EXISTS (SELECT
                   FROM schema_references r
                   JOIN subject_versions v USING (schema_id)
                  WHERE r.subject = _subject AND r.version = ANY (_chosen) AND (_is_permanent OR NOT v.is_deleted)
                    AND NOT (v.subject = _subject AND v.version = ANY (_chosen))) THEN
-    PERFORM refuse('schema_in_use', _fields);
+    PERFORM raise_error('schema_in_use', _fields);
   END IF;
 
   IF _is_permanent THEN

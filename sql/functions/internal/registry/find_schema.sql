@@ -24,10 +24,10 @@ BEGIN
   END IF;
   PERFORM FROM subject_versions v WHERE v.subject = _subject AND (_with_deleted OR NOT v.is_deleted);
   IF NOT FOUND THEN
-    PERFORM refuse('subject_not_found', jsonb_build_object('subject', _subject));
+    PERFORM raise_error('subject_not_found', jsonb_build_object('subject', _subject));
   ELSIF _fingerprint IS NULL THEN
-    PERFORM refuse('version_not_found', jsonb_build_object('subject', _subject, 'version', _version));
+    PERFORM raise_error('version_not_found', jsonb_build_object('subject', _subject, 'version', _version));
   END IF;
-  PERFORM refuse('schema_not_found', jsonb_build_object('subject', _subject));
+  PERFORM raise_error('schema_not_found', jsonb_build_object('subject', _subject));
 END
 $$;

@@ -22,7 +22,7 @@ BEGIN
   IF EXISTS (SELECT FROM schema_texts t WHERE t.schema_id = _schema_id AND t.fingerprint <> _fingerprint)
      OR EXISTS (SELECT FROM subject_versions v
                  WHERE v.subject = _subject AND v.version = import_schema.version AND v.schema_id <> _schema_id) THEN
-    PERFORM refuse('number_taken', jsonb_build_object('subject', _subject, 'schema_id', _schema_id, 'version', version));
+    PERFORM raise_error('number_taken', jsonb_build_object('subject', _subject, 'schema_id', _schema_id, 'version', version));
   END IF;
   schema_id := _schema_id;
   PERFORM store_schema_text(_schema_id, _schema_type, _schema_text, _fingerprint, _names, _subjects, _versions);

@@ -14,7 +14,7 @@ BEGIN
      WHERE v.subject = _subject AND CASE WHEN _only_deleted THEN v.is_deleted ELSE _with_deleted OR NOT v.is_deleted END
      ORDER BY v.version;
   IF NOT FOUND THEN
-    PERFORM refuse('subject_not_found', jsonb_build_object('subject', _subject));
+    PERFORM raise_error('subject_not_found', jsonb_build_object('subject', _subject));
   END IF;
 END
 $$;

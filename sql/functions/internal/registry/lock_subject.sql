@@ -15,7 +15,7 @@ BEGIN
   INSERT INTO subject_settings (subject) VALUES (_subject) ON CONFLICT DO NOTHING;
   SELECT r.* INTO compatibility, mode, revision FROM subject_rules(_subject) r;
   IF mode <> ALL (_modes) THEN
-    PERFORM refuse('mode_forbids', jsonb_build_object('subject', _subject, 'mode', mode));
+    PERFORM raise_error('mode_forbids', jsonb_build_object('subject', _subject, 'mode', mode));
   END IF;
 END
 $$;

@@ -32,9 +32,9 @@ BEGIN
                       WHERE v.subject = r.subject AND v.version = r.version AND NOT v.is_deleted)
    LIMIT 1;
   IF _missing IS NOT NULL THEN
-    PERFORM refuse('reference_not_found', _missing);
+    PERFORM raise_error('reference_not_found', _missing);
   ELSIF _current <> _revision THEN
-    PERFORM refuse('subject_changed', jsonb_build_object('subject', _subject));
+    PERFORM raise_error('subject_changed', jsonb_build_object('subject', _subject));
   END IF;
 
   SELECT min(t.schema_id) INTO schema_id FROM schema_texts t WHERE t.fingerprint = _fingerprint;

@@ -24,7 +24,7 @@ BEGIN
         WHERE u.schema_id = t.schema_id AND (_with_deleted OR NOT u.is_deleted)) v
      WHERE t.schema_id = _schema_id AND s.subject = '';
   IF NOT FOUND THEN
-    PERFORM refuse('schema_not_found', jsonb_build_object('schema_id', _schema_id));
+    PERFORM raise_error('schema_not_found', jsonb_build_object('schema_id', _schema_id));
   END IF;
 END
 $$;

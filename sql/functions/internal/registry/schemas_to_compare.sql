@@ -3,7 +3,7 @@
 -- Arguments: _version  NULL: as the subject's compatibility level requires; otherwise only this one (-1: the latest);
 --            _below    only versions below this one, for paging; NULL: from the latest.
 -- Returns:   newest first, about 1 MiB per call; one row without a version if none remains. import_names and
---            import_texts are the result of referred_schemas().
+--            import_texts are the result of referenced_schemas().
 -- Errors:    PC001 version_not_found {subject, version}.
 -- Tables:    subject_settings, subject_versions, schema_texts, schema_references (read).
 CREATE OR REPLACE FUNCTION pgcursus.schemas_to_compare(_subject text, _version int, _below int)
@@ -19,7 +19,7 @@ BEGIN
   SELECT r.* INTO _rules FROM subject_rules(_subject) r;
   IF _version <> -1 AND NOT EXISTS (SELECT FROM subject_versions v
                                      WHERE v.subject = _subject AND v.version = _version AND NOT v.is_deleted) THEN
-    PERFORM refuse('version_not_found', jsonb_build_object('subject', _subject, 'version', _version));
+    PERFORM raise_error('version_not_found', jsonb_build_object('subject', _subject, 'version', _version));
   END IF;
   RETURN QUERY
     SELECT _rules.compatibility, _rules.revision, c.version, c.schema_type, c.schema_text, i.names, i.texts
@@ -41,7 +41,7 @@ BEGIN
           FROM (SELECT array_agg(r.name) AS names, array_agg(r.subject) AS subjects, array_agg(r.version) AS versions
                   FROM schema_references r
                  WHERE r.schema_id = c.schema_id) r
-         CROSS JOIN referred_schemas(r.names, r.subjects, r.versions) s
+         CROSS JOIN referenced_schemas(r.names, r.subjects, r.versions) s
       ) i ON true
      ORDER BY c.version DESC;
 END

@@ -31,7 +31,7 @@ BEGIN
   -- No session survives the recovery that truncates the table, so no notification is needed then. It could block all
   -- brokers: NOTIFY takes a global lock, which another commit holds while it waits for a standby.
   IF FOUND THEN
-    PERFORM announce('control', 'epoch ' || _new);
+    PERFORM notify_brokers('control', 'epoch ' || _new);
   END IF;
   INSERT INTO log_epoch_marker DEFAULT VALUES;
   RETURN _new;

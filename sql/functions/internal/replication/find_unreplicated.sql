@@ -33,7 +33,7 @@ BEGIN
     more := FOUND;
     EXIT WHEN NOT more;
     IF _row.high_watermark < 9223372036854775807 AND _row.high_watermark < partition_end(_row.log_id, _row.partition) THEN
-      PERFORM announce('control', format('unreplicated %s %s', _row.log_id, _row.partition));
+      PERFORM notify_brokers('control', format('unreplicated %s %s', _row.log_id, _row.partition));
       done := done + 1;
     END IF;
   END LOOP;

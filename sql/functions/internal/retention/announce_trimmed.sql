@@ -9,5 +9,5 @@ RETURNS void
 LANGUAGE sql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
-  SELECT announce('control', format('trimmed %s %s %s', _log_id, _partition, _offset))
+  SELECT notify_brokers('control', format('trimmed %s %s %s', _log_id, _partition, _offset))
 $$;

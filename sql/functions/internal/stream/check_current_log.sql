@@ -11,7 +11,7 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   IF NOT EXISTS (SELECT FROM topic_definitions t WHERE t.log_id = _log_id) THEN
-    PERFORM refuse('stale_log', jsonb_build_object('log', _log_id));
+    PERFORM raise_error('stale_log', jsonb_build_object('log', _log_id));
   END IF;
 END
 $$;

@@ -26,7 +26,7 @@ BEGIN
    LIMIT 1;
   _current := coalesce(_current, 0);
   IF _version > _current THEN
-    PERFORM refuse('snapshot_version_exceeds_stream',
+    PERFORM raise_error('snapshot_version_exceeds_stream',
                    jsonb_build_object('version', _version, 'current', _current));
   END IF;
 
@@ -39,7 +39,7 @@ BEGIN
     SELECT s.version INTO _stored
       FROM stream_snapshots s
      WHERE s.log_id = _log_id AND s.stream_key = short_key(_key);
-    PERFORM refuse('snapshot_outdated', jsonb_build_object('reason', format(
+    PERFORM raise_error('snapshot_outdated', jsonb_build_object('reason', format(
               'snapshot version regression: %s is stored, got %s', _stored, _version)));
   END IF;
   RETURN _partition;

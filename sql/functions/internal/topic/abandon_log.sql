@@ -21,7 +21,7 @@ BEGIN
   UPDATE log_removals r SET total = r.total + 1 RETURNING r.total INTO STRICT _total;
   PERFORM setval('latest_log_removal', _total);  -- for check_log_not_removed()
   PERFORM retire_groups(_topic.name);
-  PERFORM announce('control', 'topic ' || _topic.name);
-  PERFORM announce('control', 'log ' || _topic.log_id);
+  PERFORM notify_brokers('control', 'topic ' || _topic.name);
+  PERFORM notify_brokers('control', 'log ' || _topic.log_id);
 END
 $$;

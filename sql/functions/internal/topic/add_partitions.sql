@@ -16,9 +16,9 @@ DECLARE
 BEGIN
   SELECT t.partition_count INTO _count FROM topic_definitions t WHERE t.name = _topic;
   IF NOT FOUND THEN
-    PERFORM refuse('topic_not_found', jsonb_build_object('topic', _topic));
+    PERFORM raise_error('topic_not_found', jsonb_build_object('topic', _topic));
   ELSIF _partitions <= _count THEN
-    PERFORM refuse('topic_refused', jsonb_build_object(
+    PERFORM raise_error('topic_refused', jsonb_build_object(
       'topic', _topic, 'reason', format('it has %s partitions already', _count)));
   END IF;
   BEGIN

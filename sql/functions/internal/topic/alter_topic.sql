@@ -22,10 +22,10 @@ DECLARE
 BEGIN
   SELECT t.* INTO _current FROM topic_definitions t WHERE t.name = _topic FOR NO KEY UPDATE;
   IF NOT FOUND THEN
-    PERFORM refuse('topic_not_found', jsonb_build_object('topic', _topic));
+    PERFORM raise_error('topic_not_found', jsonb_build_object('topic', _topic));
   END IF;
   IF _min_in_sync_replicas > _current.replication_factor THEN
-    PERFORM refuse('invalid_min_in_sync_replicas', jsonb_build_object(
+    PERFORM raise_error('invalid_min_in_sync_replicas', jsonb_build_object(
       'value', _min_in_sync_replicas,
       'replication_factor', _current.replication_factor));
   END IF;
@@ -33,7 +33,7 @@ BEGIN
     UPDATE topic_definitions t
        SET (min_in_sync_replicas, revision) = (_min_in_sync_replicas::int, t.revision + 1)
      WHERE t.topic_id = _current.topic_id;
-    PERFORM announce('control', 'topic ' || _topic);
+    PERFORM notify_brokers('control', 'topic ' || _topic);
   END IF;
   RETURN QUERY SELECT d.* FROM topic_definition(_topic) d;
 END

@@ -21,7 +21,7 @@ BEGIN
    ORDER BY g.name
    LIMIT 1;
   IF FOUND THEN
-    PERFORM refuse('topic_refused', jsonb_build_object(
+    PERFORM raise_error('topic_refused', jsonb_build_object(
       'topic', _topic, 'reason', format(
         'lifecycle cleanup is pending: group %s belongs to a deleted topic of this name', _group)));
   END IF;

@@ -21,7 +21,7 @@ DECLARE
 BEGIN
   _replicas := _wanted.replication_factor;
   IF _given_minimum > _replicas THEN
-    PERFORM refuse('invalid_min_in_sync_replicas', jsonb_build_object(
+    PERFORM raise_error('invalid_min_in_sync_replicas', jsonb_build_object(
       'value', _given_minimum, 'replication_factor', _replicas));
   END IF;
   IF _current.topic_id IS NULL THEN
@@ -44,23 +44,23 @@ BEGIN
       'partitions of an aggregate_replay topic cannot be changed'
   END;
   IF _reason IS NOT NULL THEN
-    PERFORM refuse('topic_refused',
+    PERFORM raise_error('topic_refused',
                    jsonb_build_object('topic', _wanted.name, 'reason', _reason));
   END IF;
 
   -- Other protocols can set retention_bytes to -1, so an unchanged negative value is allowed.
   IF _wanted.retention_hours < 0
      OR (_wanted.retention_bytes < 0 AND _wanted.retention_bytes IS DISTINCT FROM _current.retention_bytes) THEN
-    PERFORM refuse('invalid_topic_policy', jsonb_build_object('reason', format(
+    PERFORM raise_error('invalid_topic_policy', jsonb_build_object('reason', format(
       '%s must not be negative',
       CASE WHEN _wanted.retention_hours < 0 THEN 'retention_hours' ELSE 'retention_bytes' END)));
   END IF;
   IF _wanted.event_sourcing AND _wanted.cleanup_policy <> 'delete' THEN
-    PERFORM refuse('invalid_topic_policy', jsonb_build_object(
+    PERFORM raise_error('invalid_topic_policy', jsonb_build_object(
       'field', 'cleanup_policy', 'reason', 'an event_sourcing topic cannot be compacted'));
   END IF;
   IF _wanted.aggregate_replay AND NOT (_wanted.event_sourcing AND _wanted.idempotent) THEN
-    PERFORM refuse('topic_refused', jsonb_build_object(
+    PERFORM raise_error('topic_refused', jsonb_build_object(
       'topic', _wanted.name,
       'reason', 'aggregate_replay requires event_sourcing and idempotent'));
   END IF;

@@ -32,7 +32,7 @@ BEGIN
     _reason := format('one more topic exceeds max_topics %s', _max_topics);
   END IF;
   IF _reason IS NOT NULL THEN
-    PERFORM refuse('topic_refused', jsonb_build_object('topic', _topic, 'reason', _reason));
+    PERFORM raise_error('topic_refused', jsonb_build_object('topic', _topic, 'reason', _reason));
   END IF;
 END
 $$;

@@ -14,12 +14,12 @@ DECLARE
   _transaction_id text;
 BEGIN
   IF _group IS NOT NULL THEN
-    PERFORM refuse('topic_in_use', jsonb_build_object(
+    PERFORM raise_error('topic_in_use', jsonb_build_object(
       'topic', _topic, 'reason', format('consumer group %s has active members', _group)));
   END IF;
   _transaction_id := unfinished_transaction(_log_id);
   IF _transaction_id IS NOT NULL THEN
-    PERFORM refuse('topic_in_use', jsonb_build_object(
+    PERFORM raise_error('topic_in_use', jsonb_build_object(
       'topic', _topic, 'reason', format('transaction %s is not finished', _transaction_id)));
   END IF;
 END

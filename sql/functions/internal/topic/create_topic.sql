@@ -34,7 +34,7 @@ DECLARE
   _added   int;
 BEGIN
   IF _topic = '__consumer_offsets' THEN
-    PERFORM refuse('topic_refused', jsonb_build_object(
+    PERFORM raise_error('topic_refused', jsonb_build_object(
       'topic', _topic, 'reason', 'the name is reserved for the broker'));
   END IF;
 
@@ -80,7 +80,7 @@ BEGIN
     IF _added > 0 AND NOT _is_new THEN
       PERFORM grow_groups(_topic, _wanted.partition_count);
     END IF;
-    PERFORM announce('control', 'topic ' || _topic);
+    PERFORM notify_brokers('control', 'topic ' || _topic);
   END IF;
   RETURN QUERY SELECT d.* FROM topic_definition(_topic) d;
 END

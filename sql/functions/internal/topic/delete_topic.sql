@@ -18,7 +18,7 @@ DECLARE
   _outboxes CONSTANT oid[] := working_outboxes();
 BEGIN
   IF _current.topic_id IS NULL AND NOT _if_exists THEN
-    PERFORM refuse('topic_not_found', jsonb_build_object('topic', _topic));
+    PERFORM raise_error('topic_not_found', jsonb_build_object('topic', _topic));
   END IF;
   PERFORM check_topic_unused(_topic, _current.log_id);
   IF _current.topic_id IS NULL THEN

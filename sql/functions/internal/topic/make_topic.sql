@@ -20,7 +20,7 @@ AS $$
 BEGIN
   PERFORM pg_advisory_xact_lock(partition_lock_key(0, 0));  -- as create_topic()
   IF EXISTS (SELECT FROM topic_definitions t WHERE t.name = _topic) THEN
-    PERFORM refuse('topic_exists', jsonb_build_object('topic', _topic));
+    PERFORM raise_error('topic_exists', jsonb_build_object('topic', _topic));
   END IF;
   BEGIN
     PERFORM FROM create_topic(_topic, _partitions, _replication_factor, NULL, NULL, NULL, NULL, NULL, NULL, NULL, 'murmur2',

@@ -45,7 +45,7 @@ BEGIN
   END IF;
   SELECT t.* INTO _current FROM topic_definitions t WHERE t.name = _topic FOR NO KEY UPDATE;
   IF NOT FOUND THEN
-    PERFORM refuse('topic_not_found', jsonb_build_object('topic', _topic));
+    PERFORM raise_error('topic_not_found', jsonb_build_object('topic', _topic));
   END IF;
   IF _replace THEN
     _columns := _defaults || _columns;
@@ -62,7 +62,7 @@ BEGIN
   END IF;
 
   IF _wanted.min_in_sync_replicas NOT BETWEEN 1 AND _wanted.replication_factor THEN
-    PERFORM refuse('invalid_min_in_sync_replicas', jsonb_build_object(
+    PERFORM raise_error('invalid_min_in_sync_replicas', jsonb_build_object(
       'value', _wanted.min_in_sync_replicas, 'replication_factor', _wanted.replication_factor));
   END IF;
   SELECT format('%s must be at least %s, not %s', c.name, c.minimum, c.value) INTO _reason
@@ -90,7 +90,7 @@ BEGIN
          OR EXISTS (SELECT FROM jsonb_object_keys(_configs) AS c (key) WHERE octet_length(c.key) NOT BETWEEN 1 AND 249) THEN
       'configs have names of 1 to 249 bytes, and 64 KiB in all' END;
   IF _reason IS NOT NULL THEN
-    PERFORM refuse('invalid_topic_policy', jsonb_build_object(
+    PERFORM raise_error('invalid_topic_policy', jsonb_build_object(
       'field', split_part(_reason, ' ', 1), 'reason', _reason));
   END IF;
 
@@ -105,6 +105,6 @@ BEGIN
   SELECT _current.topic_id, c.key, c.value FROM jsonb_each_text(_configs) AS c (key, value)
       ON CONFLICT DO NOTHING;
   PERFORM store_topic_definition(_wanted, false);
-  PERFORM announce('control', 'topic ' || _topic);
+  PERFORM notify_brokers('control', 'topic ' || _topic);
 END
 $$;

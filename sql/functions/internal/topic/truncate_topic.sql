@@ -23,10 +23,10 @@ DECLARE
 BEGIN
   PERFORM check_topic_unused(_topic, _current.log_id);
   IF _current.topic_id IS NULL THEN
-    PERFORM refuse('topic_not_found', jsonb_build_object('topic', _topic));
+    PERFORM raise_error('topic_not_found', jsonb_build_object('topic', _topic));
   END IF;
   IF _current.revision <> _expected_revision THEN
-    PERFORM refuse('topic_revision_conflict', jsonb_build_object(
+    PERFORM raise_error('topic_revision_conflict', jsonb_build_object(
       'topic', _topic, 'expected', _expected_revision,
       'reason', format('current revision %s, expected %s', _current.revision, _expected_revision)));
   END IF;

@@ -33,7 +33,7 @@ BEGIN
     _answer.refusal_fields := jsonb_build_object('transactional_id', _transactional_id)::text;
     RETURN _answer;
   ELSIF _transaction.state = 'prepare_commit' THEN
-    PERFORM refuse('transaction_committing', jsonb_build_object('transactional_id', _transactional_id));
+    PERFORM raise_error('transaction_committing', jsonb_build_object('transactional_id', _transactional_id));
   ELSIF _transaction.state IS DISTINCT FROM 'open' THEN
     PERFORM open_transaction(_transactional_id);
   END IF;

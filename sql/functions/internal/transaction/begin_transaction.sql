@@ -27,12 +27,12 @@ BEGIN
                  FROM current_producer(_transactional_id) p
                 WHERE NOT p.expired
                   AND p.producer_id = _producer_id AND p.producer_epoch < _producer_epoch) THEN
-      PERFORM refuse('epoch_not_found', jsonb_build_object('reason',
+      PERFORM raise_error('epoch_not_found', jsonb_build_object('reason',
         format('epoch %s of transactional id %s has not been initialised', _producer_epoch,
                _transactional_id)));
     END IF;
     PERFORM session_transaction(_transactional_id, _producer_id, _producer_epoch);
-    PERFORM refuse('producer_reinitialization_required', jsonb_build_object(
+    PERFORM raise_error('producer_reinitialization_required', jsonb_build_object(
       'transactional_id', _transactional_id, 'epoch', _producer_epoch));
   END IF;
   _answer.more := false;

@@ -65,7 +65,7 @@ BEGIN
        GROUP BY o.group_id
        ORDER BY o.group_id
     LOOP
-      PERFORM store_positions(_staged.group_id, _staged.log_ids, _staged.partitions, _staged.offsets,
+      PERFORM store_group_offsets(_staged.group_id, _staged.log_ids, _staged.partitions, _staged.offsets,
                               _staged.leader_epochs, _staged.metadata);
     END LOOP;
   END IF;

@@ -30,7 +30,7 @@ BEGIN
     IF _transaction.state = 'open' AND _commit THEN
       _failure := check_commit(_transaction, _principal);
       IF _failure IS NOT NULL THEN
-        PERFORM refuse('commit_refused',
+        PERFORM raise_error('commit_refused',
                        jsonb_build_object('state', 'open', 'reason', _failure));
       END IF;
     END IF;

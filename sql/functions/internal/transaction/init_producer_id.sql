@@ -33,9 +33,9 @@ BEGIN
       FROM transaction_states t
      WHERE t.transactional_id = _transactional_id AND t.producer_epoch = _session.producer_epoch;
     IF _transaction.state = 'prepare_commit' THEN
-      PERFORM refuse('transaction_committing', jsonb_build_object('transactional_id', _transactional_id));
+      PERFORM raise_error('transaction_committing', jsonb_build_object('transactional_id', _transactional_id));
     ELSIF _session.producer_epoch >= _max_epoch THEN
-      PERFORM refuse('producer_refused', jsonb_build_object('reason',
+      PERFORM raise_error('producer_refused', jsonb_build_object('reason',
         'the epochs of this transactional id are used up'));
     ELSIF _transaction.state = 'open' THEN
       _answer := force_abort(_transaction, 'init_producer_id', _batch);
@@ -54,7 +54,7 @@ BEGIN
 
   IF _session.expired IS DISTINCT FROM false THEN
     IF (SELECT count(*) FROM producers p WHERE NOT p.expired) >= _max_ids THEN
-      PERFORM refuse('producer_refused', jsonb_build_object('reason',
+      PERFORM raise_error('producer_refused', jsonb_build_object('reason',
         format('there are %s transactional ids already', _max_ids)));
     END IF;
   END IF;

@@ -28,6 +28,6 @@ BEGIN
      AND (_pattern IS NULL OR p.transactional_id ~ ('^(?:' || _pattern || ')$'))
    ORDER BY p.transactional_id;
 EXCEPTION WHEN invalid_regular_expression THEN
-  PERFORM refuse('invalid_pattern', jsonb_build_object('reason', SQLERRM));
+  PERFORM raise_error('invalid_pattern', jsonb_build_object('reason', SQLERRM));
 END
 $$;

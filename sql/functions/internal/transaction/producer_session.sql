@@ -16,12 +16,12 @@ BEGIN
   SELECT p.* INTO _session FROM current_producer(_transactional_id) p WHERE NOT p.expired;
   _session.session_epoch := coalesce(_session.session_epoch, _session.producer_epoch);
   IF producer_number(_session.producer_id, _session.session_epoch) IS DISTINCT FROM _producer THEN
-    PERFORM refuse('producer_not_found', jsonb_build_object('reason', CASE
+    PERFORM raise_error('producer_not_found', jsonb_build_object('reason', CASE
       WHEN _session.producer_id IS NULL THEN format('transactional id %s is not initialised', _transactional_id)
       ELSE format('transactional id %s has another producer', _transactional_id) END));
   END IF;
   IF _session.fenced OR _session.session_epoch % 32768 <> _epoch THEN
-    PERFORM refuse('producer_fenced', jsonb_build_object(
+    PERFORM raise_error('producer_fenced', jsonb_build_object(
       'transactional_id', _transactional_id, 'requested_epoch', _epoch,
       'current_epoch', CASE WHEN _session.fenced THEN next_session_epoch(_session.session_epoch)
                             ELSE _session.session_epoch END % 32768));

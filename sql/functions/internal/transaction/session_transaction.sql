@@ -26,10 +26,10 @@ BEGIN
       FROM current_producer(_transactional_id) p
      WHERE NOT p.expired;
     IF NOT FOUND THEN
-      PERFORM refuse('producer_not_found', jsonb_build_object('reason',
+      PERFORM raise_error('producer_not_found', jsonb_build_object('reason',
         format('transactional id %s is not initialised', _transactional_id)));
     END IF;
-    PERFORM refuse('producer_fenced', jsonb_build_object(
+    PERFORM raise_error('producer_fenced', jsonb_build_object(
       'transactional_id', _transactional_id,
       'current_epoch', _current_epoch,
       'requested_epoch', _producer_epoch));

@@ -6,9 +6,9 @@
 --            _max_offsets  the limit per transaction; _batch  as decide_transaction().
 -- Returns:   offsets  their number; more, while a timed-out transaction is being aborted; or the error offsets_refused
 --            {reason}.
--- Errors:    PC001: those of check_commit_fence(), offset_refusal() and session_transaction().
+-- Errors:    PC001: those of check_commit_fence(), offset_commit_error() and session_transaction().
 -- Tables:    transaction_states, transaction_offsets (read, written), and as check_commit_fence(),
---            offset_refusal() and end_overdue().
+--            offset_commit_error() and end_overdue().
 --
 -- The group, member and offsets are checked again at commit. Ordinary offset commits are not blocked meanwhile.
 CREATE OR REPLACE FUNCTION pgcursus.stage_offsets(
@@ -30,11 +30,11 @@ BEGIN
   PERFORM pg_advisory_xact_lock_shared(group_lock_key(_group));
   _fence := check_commit_fence(_group, _topic, _member, _generation, _partitions);
   IF _fence.code IS NOT NULL THEN
-    PERFORM refuse(_fence.code, _fence.fields);
+    PERFORM raise_error(_fence.code, _fence.fields);
   END IF;
-  _refusal := offset_refusal(_fence, _group, _topic, _partitions, _offsets);
+  _refusal := offset_commit_error(_fence, _group, _topic, _partitions, _offsets);
   IF _refusal IS NOT NULL THEN
-    PERFORM refuse(_refusal ->> 'code', _refusal -> 'fields');
+    PERFORM raise_error(_refusal ->> 'code', _refusal -> 'fields');
   END IF;
 
   _transaction := session_transaction(_transactional_id, _producer_id, _producer_epoch);

@@ -2,12 +2,12 @@
 --
 -- Arguments: _transactional_id, _producer, _epoch  as producer_session(); _may_begin  begin a transaction if none is
 --              open;
---            _group ... _metadata  as commit_positions(); _max_offsets, _batch  as stage_offsets().
+--            _group ... _metadata  as commit_group_offsets(); _max_offsets, _batch  as stage_offsets().
 -- Returns:   offsets  the number added; more, while a timed-out transaction is being aborted; or an error: those of
---            commit_positions() except group_rebalancing, transaction_timed_out {transactional_id}, offsets_refused
+--            commit_group_offsets() except group_rebalancing, transaction_timed_out {transactional_id}, offsets_refused
 --            {reason}.
 -- Errors:    PC001 as producer_session(); lock_not_available while the group is being changed: retry.
--- Tables:    transaction_states, transaction_offsets (read, written), and as check_positions() and end_overdue().
+-- Tables:    transaction_states, transaction_offsets (read, written), and as check_group_offsets() and end_overdue().
 --
 -- Partitions that no longer exist are skipped, here and at commit. Nothing else is rechecked at commit.
 CREATE OR REPLACE FUNCTION pgcursus.stage_positions(
@@ -47,7 +47,7 @@ BEGIN
     RETURN _answer;
   END IF;
 
-  _checked := check_positions(_group, _member, _generation, _force, _log_ids, _partitions);
+  _checked := check_group_offsets(_group, _member, _generation, _force, _log_ids, _partitions);
   IF _checked.status = 2 THEN
     RAISE EXCEPTION USING ERRCODE = 'lock_not_available', MESSAGE = format('group %s is being changed', _group);
   ELSIF _checked.status = 1 THEN
@@ -67,7 +67,7 @@ BEGIN
   GET DIAGNOSTICS _answer.offsets = ROW_COUNT;
   IF (SELECT count(*) FROM transaction_offsets o WHERE o.transaction_id = _transaction.transaction_id)
      > _max_offsets THEN
-    PERFORM refuse('offsets_refused', jsonb_build_object('reason', format(
+    PERFORM raise_error('offsets_refused', jsonb_build_object('reason', format(
       'transaction capacity exceeded: %s offsets', _max_offsets)));
   END IF;
   _answer.state := 'open';

@@ -1,0 +1,17 @@
+-- expire_delegation_tokens: deletes expired delegation tokens and notifies the brokers, which revoke their logins.
+--
+-- Returns:   done  the number of tokens deleted; more  always false.
+-- Tables:    delegation_tokens (written).
+CREATE OR REPLACE FUNCTION pgcursus.expire_delegation_tokens(OUT done bigint, OUT more boolean)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+BEGIN
+  DELETE FROM delegation_tokens d WHERE d.expires_at <= now();
+  GET DIAGNOSTICS done = ROW_COUNT;
+  more := false;
+  IF done > 0 THEN
+    PERFORM notify_brokers('control', 'users');
+  END IF;
+END
+$$;

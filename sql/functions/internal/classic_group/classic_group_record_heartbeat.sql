@@ -1,0 +1,28 @@
+-- classic_group_record_heartbeat: handles a Heartbeat from a classic group member.
+--
+-- Returns:   status  NULL on success; rebalancing if the member must rejoin (the heartbeat still counts); or as
+--            classic_group_member_error().
+-- Tables:    group_definitions (read), group_members (locked), member_heartbeats (written).
+CREATE OR REPLACE FUNCTION pgcursus.classic_group_record_heartbeat(
+  _group text, _member text, _instance text, _generation bigint, OUT status text, OUT group_id bigint,
+  OUT generation bigint)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _g group_definitions;
+BEGIN
+  PERFORM set_config('synchronous_commit', 'off', true);  -- a lost heartbeat is harmless: see member_expiry_cutoff()
+  SELECT g.* INTO _g FROM group_definitions g WHERE g.name = _group;
+  status := classic_group_member_error(_g, _member, _instance, _generation);
+  group_id := _g.group_id;
+  generation := _g.generation;
+  IF status IS NULL THEN
+    PERFORM FROM group_members m WHERE m.group_id = _g.group_id AND m.member_id = _member FOR NO KEY UPDATE;
+    IF FOUND THEN
+      PERFORM store_heartbeat(_g.group_id, _member);
+    END IF;
+    status := CASE WHEN _g.phase = 'joining' THEN 'rebalancing' END;
+  END IF;
+END
+$$;

@@ -1,0 +1,37 @@
+-- classic_group_remove_members: handles LeaveGroup for members identified by member ID or, where that is '', by instance ID.
+--
+-- Returns:   one status per member: NULL on success, unknown_group, unknown_member or fenced_instance.
+-- Tables:    group_definitions, group_members (written).
+CREATE OR REPLACE FUNCTION pgcursus.classic_group_remove_members(_group text, _members text[], _instances text[])
+RETURNS text[]
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _g        group_definitions := lock_group(_group);
+  _results  text[] := '{}'::text[];
+  _result   text;
+  _has_left boolean := false;
+BEGIN
+  FOR _index IN 1 .. cardinality(_members) LOOP
+    _result := CASE WHEN _members[_index] = '' AND _g.selector = 'members' THEN NULL
+                    ELSE classic_group_member_error(_g, _members[_index], _instances[_index], _g.generation) END;
+    IF _result IS NULL THEN
+      DELETE FROM group_members m
+       WHERE m.group_id = _g.group_id
+         AND CASE WHEN _members[_index] = '' THEN m.instance_id = _instances[_index]
+                  ELSE m.member_id = _members[_index] END;
+      IF FOUND THEN
+        _has_left := true;
+      ELSE
+        _result := 'unknown_member';
+      END IF;
+    END IF;
+    _results := array_append(_results, _result);
+  END LOOP;
+  IF _has_left THEN
+    PERFORM classic_group_rebalance(_g);
+  END IF;
+  RETURN _results;
+END
+$$;

@@ -1,0 +1,29 @@
+-- describe_groups_with_members: describes groups of all types with their members, for DescribeGroups and ListGroups.
+--
+-- Arguments: _groups  NULL: all groups, without members.
+-- Returns:   one row per member, in order, or one row without member_id for an empty group. member_format names the
+--            encoding of metadata and assignment. If it is NULL, the broker assigns partitions, and topics and
+--            partitions hold the assignment.
+-- Tables:    group_definitions, group_members (read).
+CREATE OR REPLACE FUNCTION pgcursus.describe_groups_with_members(_groups text[])
+RETURNS TABLE (
+  name text, state text, protocol_type text, protocol text, member_format text, member_id text, instance_id text,
+  client_id text, client_host text, metadata bytea, assignment bytea, topics text[], partitions int[])
+LANGUAGE sql STABLE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+  SELECT g.name, group_state(g),
+         CASE g.selector WHEN 'members' THEN g.protocol_type WHEN 'queue' THEN 'share' ELSE 'consumer' END,
+         CASE g.selector WHEN 'members' THEN g.protocol WHEN 'queue' THEN 'uniform' ELSE 'range' END,
+         g.member_format, m.member_id, m.instance_id, m.client_id, m.client_host,
+         m.protocol_metadata[array_position(m.protocols, g.protocol)], m.assignment, held.topics, held.partitions
+    FROM group_definitions g
+    LEFT JOIN group_members m ON m.group_id = g.group_id AND _groups IS NOT NULL
+    LEFT JOIN LATERAL (
+      SELECT array_agg(p.topic ORDER BY p.topic, p.partition) AS topics,
+             array_agg(p.partition ORDER BY p.topic, p.partition) AS partitions
+        FROM partitions_in_range(g.topics, g.partition_counts, m.first_position, m.position_count) p) held
+      ON m.member_id IS NOT NULL AND g.selector NOT IN ('members', 'queue')
+   WHERE g.registered AND (_groups IS NULL OR g.name = ANY (_groups))
+   ORDER BY g.name, m.member_id
+$$;

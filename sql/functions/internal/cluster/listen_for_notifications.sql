@@ -1,0 +1,18 @@
+-- listen_for_notifications: subscribes the session to the channels of notify_brokers(), whose names end in _KIND.
+--
+-- Tables:    cluster_settings (read).
+--
+-- It is a function so that the secret channel name does not appear in pg_stat_activity.
+CREATE OR REPLACE FUNCTION pgcursus.listen_for_notifications()
+RETURNS void
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _channel text;
+BEGIN
+  SELECT s.channel INTO _channel FROM cluster_settings s;
+  EXECUTE format('LISTEN %I', _channel || '_control');
+  EXECUTE format('LISTEN %I', _channel || '_append');
+END
+$$;

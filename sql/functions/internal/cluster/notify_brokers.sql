@@ -1,0 +1,14 @@
+-- notify_brokers: notifies all brokers when the calling transaction commits.
+--
+-- Arguments: _kind     'control' (an event name and its subject) or 'append' (log end offsets);
+--            _payload  less than 8,000 bytes.
+-- Tables:    cluster_settings (read).
+CREATE OR REPLACE FUNCTION pgcursus.notify_brokers(_kind text, _payload text)
+RETURNS void
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+BEGIN
+  PERFORM pg_notify(s.channel || '_' || _kind, _payload) FROM cluster_settings s;
+END
+$$;

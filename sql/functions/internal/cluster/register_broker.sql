@@ -1,0 +1,41 @@
+-- register_broker: idempotently registers a broker and notifies the others.
+--
+-- Arguments: _address  the advertised host:port.
+-- Returns:   false if another session holds the ID: that broker is alive, or its failure has not been detected yet.
+-- Tables:    broker_registrations (read, written), pg_locks (read).
+--
+-- The broker is alive for as long as this connection holds its session-level advisory lock.
+CREATE OR REPLACE FUNCTION pgcursus.register_broker(_node_id text, _address text)
+RETURNS boolean
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _lock_key int;
+BEGIN
+  INSERT INTO broker_registrations (node_id, address) VALUES (_node_id, _address)
+  ON CONFLICT (node_id) DO NOTHING;
+  -- The row lock keeps housekeeping from deleting the registration meanwhile.
+  SELECT n.lock_key INTO _lock_key FROM broker_registrations n WHERE n.node_id = _node_id FOR UPDATE;
+  IF _lock_key IS NULL THEN
+    RETURN false;
+  END IF;
+  IF EXISTS (SELECT FROM pg_locks l
+              WHERE l.locktype = 'advisory' AND l.classid = 1885823844 AND l.objsubid = 2
+                AND l.objid = _lock_key::oid AND l.granted AND l.pid = pg_backend_pid()) THEN
+    RETURN true;
+  END IF;
+  IF NOT pg_try_advisory_lock(1885823844, _lock_key) THEN
+    RETURN false;
+  END IF;
+  UPDATE broker_registrations n
+     SET address = _address, started_at = clock_timestamp(), lost_at = NULL
+   WHERE n.node_id = _node_id;
+  -- NOTIFY takes a global lock, which another commit keeps while it waits for a standby. Other brokers also poll the list.
+  IF current_setting('synchronous_standby_names') = ''
+     OR NOT EXISTS (SELECT FROM pg_locks l WHERE l.locktype = 'object' AND l.classid = 'pg_database'::regclass AND l.objid = 0) THEN
+    PERFORM notify_brokers('control', 'nodes');
+  END IF;
+  RETURN true;
+END
+$$;

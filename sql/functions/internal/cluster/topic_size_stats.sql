@@ -1,0 +1,35 @@
+-- topic_size_stats: returns the size and settings of every topic, for metrics and the console.
+--
+-- Returns:   records       the offset span, an upper bound;
+--            bytes         the size measured by retention plus an estimate for newer records;
+--            appended      the sum of the log end offsets;
+--            record_bytes  the average size of the latest records;
+--            retention_ms, retention_bytes  NULL: the broker default; negative: unlimited.
+-- Tables:    topic_definitions, partition_states, cleaner_states, record_batches (read).
+--
+-- It reads only the last batch of each partition.
+CREATE OR REPLACE FUNCTION pgcursus.topic_size_stats()
+RETURNS TABLE (
+  topic text, partitions int, records bigint, bytes bigint, appended bigint, record_bytes float8, cleanup_policy text,
+  auth_policy text, read_acl text, retention_ms bigint, retention_bytes bigint)
+LANGUAGE sql STABLE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+SET jit = off
+AS $$
+  SELECT t.name, t.partition_count, s.records, s.bytes, s.appended, s.record_bytes, t.cleanup_policy, t.auth_policy,
+         array_to_string(t.read_acl, ','), coalesce(t.retention_ms, nullif(least(t.retention_hours, 2562047788015), 0) * 3600000),
+         CASE WHEN t.retention_bytes <> 0 OR t.retention_bytes_is_floor THEN t.retention_bytes END
+    FROM topic_definitions t
+   CROSS JOIN LATERAL (
+      SELECT sum(tail.end_offset - p.earliest_offset)::bigint AS records,
+             sum(coalesce(u.closed_bytes + u.active_bytes, 0)
+                 + greatest(tail.end_offset - coalesce(u.measured_offset, p.earliest_offset), 0)
+                   * coalesce(tail.record_bytes, 0))::bigint AS bytes,
+             sum(tail.end_offset)::bigint AS appended,
+             coalesce(avg(tail.record_bytes), 0) AS record_bytes
+        FROM partition_states p
+        LEFT JOIN cleaner_states u USING (log_id, partition)
+       CROSS JOIN LATERAL partition_tail(p.log_id, p.partition) tail
+       WHERE p.log_id = t.log_id) s
+   ORDER BY t.name
+$$;

@@ -1,0 +1,20 @@
+-- reset_group_offsets: calls reset_offset() for a broker and converts its errors to broker errors.
+--
+-- Errors:    PC001 offsets_refused {reason}.
+-- Tables:    as reset_offset().
+CREATE OR REPLACE FUNCTION pgcursus.reset_group_offsets(
+  _group text, _topic text, _partition int, _target text, _force boolean, _preview boolean)
+RETURNS SETOF pgcursus.offset_reset
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _hint text;
+BEGIN
+  RETURN QUERY SELECT r.* FROM reset_offset(_group, _topic, _partition, _target, _force, _preview) r;
+EXCEPTION
+  WHEN undefined_object OR object_in_use OR invalid_parameter_value OR data_exception THEN
+    GET STACKED DIAGNOSTICS _hint = PG_EXCEPTION_HINT;
+    PERFORM raise_error('offsets_refused', jsonb_build_object('reason', concat_ws('. ', SQLERRM, nullif(_hint, ''))));
+END
+$$;

@@ -1,0 +1,67 @@
+-- show_blockers: reports the current blockers in this database, for the console's diagnostics.
+--
+-- Returns:   holders       sessions that hold a partition lock in a transaction older than a second;
+--            transactions  producer transactions open for more than a second, oldest first;
+--            sessions      SQL transactions open for more than ten seconds;
+--            waits         lock waiters and their blockers;
+--            tables        tables with many dead rows;
+--            slots         inactive replication slots that retain WAL;
+--            keeper        the housekeeping leader, as in cluster_state();
+--            removed_logs  the number of deleted or truncated logs that await cleanup.
+-- Tables:    removed_logs, and as the views partition_holders and transactions (read).
+--
+-- It exposes other sessions' queries, so it is for administrators only.
+CREATE OR REPLACE FUNCTION pgcursus.show_blockers(
+  OUT holders json, OUT transactions json, OUT sessions json, OUT waits json, OUT tables json, OUT slots json,
+  OUT keeper text, OUT removed_logs bigint)
+LANGUAGE sql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+SET jit = off
+AS $$
+  SELECT (SELECT coalesce(json_agg(json_build_object(
+                   'topic', h.topic, 'partition', h.partition, 'group', h."group", 'pid', h.pid, 'user', h."user",
+                   'application', h.application, 'address', host(h.address), 'state', h.state, 'since', h.since,
+                   'waiting', h.waiting, 'query', left(h.query, 1000)) ORDER BY h.since, h.topic, h.partition), '[]')
+            FROM (SELECT * FROM partition_holders p
+                   WHERE p.since < clock_timestamp() - interval '1 second'
+                   ORDER BY p.since LIMIT 100) h),
+         (SELECT coalesce(json_agg(json_build_object(
+                   'transactional_id', t.transactional_id, 'producer_id', t.producer_id, 'state', t.state,
+                   'begun_at', t.begun_at, 'deadline', t.deadline, 'touched', t.touched, 'holds_back', t.holds_back)
+                   ORDER BY t.begun_at), '[]')
+            FROM (SELECT * FROM pgcursus.transactions x
+                   WHERE x.state IN ('open', 'prepare_commit', 'prepare_abort')
+                     AND x.begun_at < clock_timestamp() - interval '1 second'
+                   ORDER BY x.begun_at LIMIT 100) t),
+         (SELECT coalesce(json_agg(json_build_object(
+                   'pid', a.pid, 'user', a.usename, 'application', a.application_name, 'address', host(a.client_addr),
+                   'state', a.state, 'since', a.xact_start, 'query', left(a.query, 1000)) ORDER BY a.xact_start), '[]')
+            FROM (SELECT * FROM pg_stat_activity s
+                   WHERE s.datname = current_database() AND s.pid <> pg_backend_pid()
+                     AND s.backend_type = 'client backend' AND s.xact_start < clock_timestamp() - interval '10 seconds'
+                   ORDER BY s.xact_start LIMIT 100) a),
+         (SELECT coalesce(json_agg(json_build_object(
+                   'pid', a.pid, 'user', a.usename, 'application', a.application_name, 'since', w.since,
+                   'kind', w.kind, 'blocked_by', pg_blocking_pids(a.pid), 'query', left(a.query, 1000))
+                   ORDER BY w.since), '[]')
+            FROM (SELECT l.pid, min(l.waitstart) AS since, min(l.locktype) AS kind
+                    FROM pg_locks l
+                   WHERE NOT l.granted AND l.waitstart < clock_timestamp() - interval '1 second'
+                     AND (l.database = 0 OR l.database IS NULL
+                          OR l.database = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database()))
+                   GROUP BY l.pid
+                   ORDER BY since LIMIT 100) w
+            JOIN pg_stat_activity a USING (pid)),
+         (SELECT coalesce(json_agg(json_build_object(
+                   'table', s.relname, 'live', s.n_live_tup, 'dead', s.n_dead_tup,
+                   'vacuumed_at', greatest(s.last_vacuum, s.last_autovacuum)) ORDER BY s.n_dead_tup DESC), '[]')
+            FROM pg_stat_user_tables s
+           WHERE s.schemaname = 'pgcursus' AND s.n_dead_tup > 50000 AND s.n_dead_tup > s.n_live_tup / 2),
+         (SELECT coalesce(json_agg(json_build_object(
+                   'slot', r.slot_name, 'kept_bytes', pg_wal_lsn_diff(pg_current_wal_lsn(), r.restart_lsn))
+                   ORDER BY r.slot_name), '[]')
+            FROM pg_replication_slots r
+           WHERE NOT r.active AND pg_wal_lsn_diff(pg_current_wal_lsn(), r.restart_lsn) > 67108864),
+         (SELECT s.leader FROM cluster_state() s),
+         (SELECT count(*) FROM pgcursus.removed_logs r)
+$$;

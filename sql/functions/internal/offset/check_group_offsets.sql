@@ -1,0 +1,57 @@
+-- check_group_offsets: performs the checks of commit_group_offsets(), whose arguments and results it shares.
+--
+-- Returns:   also the group's phase, and group_id, which is NULL if none of the partitions exists.
+-- Tables:    topic_definitions, group_definitions, group_members (read), and as add_group_topics().
+--
+-- It takes the group's advisory lock in shared mode, so the result stays valid until the transaction ends.
+CREATE OR REPLACE FUNCTION pgcursus.check_group_offsets(
+  _group text, _member text, _generation bigint, _force boolean, _log_ids bigint[], _partitions int[],
+  OUT status int, OUT refusal text, OUT fields text, OUT unknown int[], OUT group_id bigint, OUT phase text)
+LANGUAGE plpgsql VOLATILE
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _current     group_definitions;
+  _has_members boolean;
+  _is_member   boolean;
+  _topics      text[];
+BEGIN
+  status := 2;
+  IF NOT pg_try_advisory_xact_lock_shared(group_lock_key(_group)) THEN
+    RETURN;
+  END IF;
+  SELECT g.* INTO _current FROM group_definitions g WHERE g.name = _group AND g.registered;
+  SELECT count(*) > 0, coalesce(bool_or(m.member_id = _member), false)
+    INTO _has_members, _is_member
+    FROM group_members m
+   WHERE m.group_id = _current.group_id;
+  refusal := CASE
+    WHEN _current.selector = 'queue' THEN 'group_not_found'  -- a queue has no committed offsets
+    WHEN _force THEN NULL
+    WHEN _current.group_id IS NULL AND (_member IS NOT NULL OR _generation IS NOT NULL) THEN 'group_not_found'
+    WHEN CASE WHEN _member IS NULL THEN _has_members ELSE NOT _is_member END THEN 'member_not_found'
+    WHEN _generation <> _current.generation THEN 'wrong_generation' END;
+  IF refusal IS NOT NULL THEN
+    status := 1;
+    fields := jsonb_strip_nulls(jsonb_build_object(
+      'group', _group, 'member', _member, 'requested', _generation, 'current', _current.generation))::text;
+    RETURN;
+  END IF;
+
+  SELECT array_agg(DISTINCT t.name) FILTER (WHERE t.name IS NOT NULL),
+         array_agg(p.place::int ORDER BY p.place) FILTER (WHERE t.name IS NULL)
+    INTO _topics, unknown
+    FROM unnest(_log_ids, _partitions) WITH ORDINALITY AS p (log_id, partition, place)
+    LEFT JOIN topic_definitions t ON t.log_id = p.log_id AND p.partition BETWEEN 0 AND t.partition_count - 1;
+  -- A group with broker-side assignment keeps its topics while it has members.
+  IF NOT _topics <@ coalesce(_current.topics, '{}') AND (_current.selector = 'members' OR NOT _has_members) THEN
+    _current := add_group_topics(_group, _topics);
+    IF _current.group_id IS NULL THEN
+      RETURN;
+    END IF;
+  END IF;
+  status := 0;
+  phase := _current.phase;
+  group_id := CASE WHEN _topics IS NOT NULL THEN _current.group_id END;
+END
+$$;

@@ -1,0 +1,37 @@
+-- commit_group_offsets: commits offsets of several topics with Kafka's semantics, in which an offset may move backward.
+--
+-- Arguments: _group       created if it is unknown;
+--            _member      NULL for a non-member; the group must then be empty;
+--            _generation  checked unless NULL;
+--            _force       skip the membership checks;
+--            _log_ids, _partitions, _offsets, _leader_epochs, _metadata  parallel arrays of distinct partitions; a
+--              negative offset deletes the committed offset.
+-- Returns:   status   0: committed; 1: rejected (group_not_found, member_not_found, wrong_generation or
+--            group_rebalancing, in that order); 2: the group is locked, retry;
+--            unknown  the 1-based array indexes of partitions that do not exist.
+-- Tables:    as check_group_offsets() and store_group_offsets().
+--
+-- Like commit_offsets(), it runs at READ COMMITTED and never waits for a group.
+CREATE OR REPLACE FUNCTION pgcursus.commit_group_offsets(
+  _group text, _member text, _generation bigint, _force boolean, _log_ids bigint[], _partitions int[],
+  _offsets bigint[], _leader_epochs int[], _metadata text[],
+  OUT status int, OUT refusal text, OUT fields text, OUT unknown int[])
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _checked record := check_group_offsets(_group, _member, _generation, _force, _log_ids, _partitions);
+BEGIN
+  status := _checked.status;
+  refusal := _checked.refusal;
+  fields := _checked.fields;
+  unknown := _checked.unknown;
+  IF status = 0 AND _member IS NOT NULL AND _checked.phase = 'syncing' THEN
+    status := 1;
+    refusal := 'group_rebalancing';
+    fields := jsonb_build_object('group', _group)::text;
+  ELSIF _checked.group_id IS NOT NULL THEN
+    PERFORM store_group_offsets(_checked.group_id, _log_ids, _partitions, _offsets, _leader_epochs, _metadata);
+  END IF;
+END
+$$;

@@ -1,0 +1,40 @@
+-- store_group_offsets: stores the offsets of commit_group_offsets(), skipping unknown partitions.
+--
+-- Tables:    offset_commits (written), topic_definitions (read), offset_trim_progress (locked).
+--
+-- Moving an offset backward works as in move_committed_offset(). An unchanged offset is rewritten once a day, so that
+-- expire_groups() sees the group as active.
+CREATE OR REPLACE FUNCTION pgcursus.store_group_offsets(
+  _group_id bigint, _log_ids bigint[], _partitions int[], _offsets bigint[], _leader_epochs int[], _metadata text[])
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+BEGIN
+  PERFORM
+     FROM unnest(_log_ids, _partitions, _offsets) AS p (log_id, partition, next_offset)
+     JOIN offset_commits o
+       ON o.group_id = _group_id AND o.log_id = p.log_id AND o.partition = p.partition
+      AND o.next_offset > p.next_offset
+    LIMIT 1;
+  IF FOUND THEN
+    PERFORM FROM offset_trim_progress FOR SHARE;
+    DELETE FROM offset_commits o
+     USING unnest(_log_ids, _partitions, _offsets) AS p (log_id, partition, next_offset)
+     WHERE o.group_id = _group_id AND o.log_id = p.log_id AND o.partition = p.partition
+       AND o.next_offset > p.next_offset;
+  END IF;
+  INSERT INTO offset_commits AS o (group_id, log_id, partition, next_offset, leader_epoch, metadata)
+  SELECT _group_id, p.log_id, p.partition, p.next_offset, p.leader_epoch, p.metadata
+    FROM unnest(_log_ids, _partitions, _offsets, _leader_epochs, _metadata)
+           AS p (log_id, partition, next_offset, leader_epoch, metadata)
+    JOIN topic_definitions t ON t.log_id = p.log_id AND p.partition BETWEEN 0 AND t.partition_count - 1
+   WHERE p.next_offset >= 0
+   ORDER BY p.log_id, p.partition
+      ON CONFLICT (group_id, log_id, partition, next_offset)
+      DO UPDATE SET leader_epoch = excluded.leader_epoch, metadata = excluded.metadata,
+                    committed_at = excluded.committed_at
+             WHERE (o.leader_epoch, o.metadata) IS DISTINCT FROM (excluded.leader_epoch, excluded.metadata)
+                OR o.committed_at < excluded.committed_at - interval '1 day';
+END
+$$;

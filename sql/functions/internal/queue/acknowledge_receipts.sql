@@ -1,0 +1,49 @@
+-- acknowledge_receipts: applies an outcome of acknowledge_records() to receipts from take().
+--
+-- Errors:    invalid_parameter_value for an invalid receipt; insufficient_privilege if the role may not read the topic;
+--            object_not_in_prerequisite_state if the caller no longer holds a record.
+-- Tables:    topic_definitions, group_definitions (read), and as acknowledge_records().
+CREATE OR REPLACE FUNCTION pgcursus.acknowledge_receipts(_receipts text[], _outcome text, _lease_ms bigint)
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _batch   record;
+  _group text;
+  _topic text;
+BEGIN
+  FOR _batch IN
+    SELECT p.part[1]::bigint AS group_id, p.part[2]::bigint AS log_id, p.part[3]::int AS partition, p.part[5] AS holder,
+           array_agg(p.part[4]::bigint) AS offsets, count(*)::int AS records
+      FROM (SELECT CASE WHEN r.receipt ~ '^[0-9]{1,18}-[0-9]{1,18}-[0-9]{1,9}-[0-9]{1,18}-[0-9a-f]+$'
+                        THEN string_to_array(r.receipt, '-') END AS part
+              FROM unnest(_receipts) AS r (receipt)) p
+     GROUP BY 1, 2, 3, 4
+     ORDER BY 2, 3, 1, 4
+  LOOP
+    IF _batch.holder IS NULL THEN
+      RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = 'invalid receipt',
+        HINT = 'Pass the receipt column returned by take().';
+    END IF;
+    SELECT g.name INTO _group FROM group_definitions g WHERE g.group_id = _batch.group_id;
+    PERFORM pg_advisory_xact_lock_shared(group_lock_key(_group));
+    _topic := topic_of_log(_batch.log_id);
+    IF _topic IS NOT NULL THEN
+      PERFORM readable_topic(_topic, NULL);
+      IF acknowledge_records(_batch.group_id, _batch.log_id, _batch.partition, _batch.holder, _batch.offsets, _batch.offsets,
+                        array_fill(_outcome, ARRAY[_batch.records]), _lease_ms) THEN
+        IF _outcome = 'release' THEN  -- wake waiting share consumers
+          PERFORM notify_brokers('control', 'group ' || _group);
+        END IF;
+        CONTINUE;
+      END IF;
+    END IF;
+    RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
+      MESSAGE = format('the lease on %s is no longer held', CASE _batch.records WHEN 1 THEN 'the record' ELSE 'a record' END),
+      DETAIL = coalesce('topic ' || _topic || ', ', '') || format('partition %s, offset %s', _batch.partition,
+                                                                    array_to_string(_batch.offsets[:10], ', ')),
+      HINT = 'The record was already acknowledged or its lease expired. Roll back the work done for it.';
+  END LOOP;
+END
+$$;

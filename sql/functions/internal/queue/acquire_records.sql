@@ -1,0 +1,80 @@
+-- acquire_records: leases records of one partition to a worker: released and expired records first, then new ones.
+--
+-- Arguments: _holder    the worker;
+--            _max_count, _max_bytes  as in visible_offsets();
+--            _until     the end of the lease;
+--            _from_end  start a new partition at the log end instead of the log start.
+-- Returns:   one row per set of offsets, with its delivery count, including this delivery, and approximate size.
+-- Errors:    as dead_letter_records().
+-- Tables:    queue_positions, queue_deliveries (written), partition_states, record_batches, transaction_states (read).
+--
+-- The caller holds lock_queue() and the partition's consumer_lock_key().
+CREATE OR REPLACE FUNCTION pgcursus.acquire_records(
+  _group_id bigint, _log_id bigint, _partition int, _holder text, _max_count bigint, _max_bytes bigint, _until timestamptz,
+  _from_end boolean)
+RETURNS TABLE (offsets int8multirange, delivery_count int, byte_count bigint)
+LANGUAGE plpgsql VOLATILE
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+#variable_conflict use_column
+DECLARE
+  _now      timestamptz := clock_timestamp();
+  _old      queue_positions;
+  _new      queue_positions;
+  _earliest bigint;
+  _end      bigint;
+  _seen     record;
+BEGIN
+  SELECT q.* INTO _old FROM queue_position(_group_id, _log_id, _partition) q;
+  SELECT t.earliest_offset, t.committed_limit INTO _earliest, _end FROM partition_tail(_log_id, _partition) t;
+  IF NOT FOUND THEN
+    RETURN;  -- the topic was deleted or truncated
+  END IF;
+  _new := _old;
+  IF _old.version IS NULL THEN
+    _new := ROW(_log_id, _partition, _group_id, 0, CASE WHEN _from_end THEN _end ELSE _earliest END, 'infinity',
+                _now)::queue_positions;
+  ELSIF _old.next_expiry <= _now THEN
+    UPDATE queue_deliveries d SET leased_until = NULL
+     WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
+       AND d.first_offset IN (SELECT o.first_offset
+                                FROM queue_deliveries o
+                               WHERE o.log_id = _log_id AND o.partition = _partition AND o.group_id = _group_id
+                                 AND o.leased_until <= _now
+                                 FOR UPDATE SKIP LOCKED);
+    -- Recheck skipped rows in a second: the transaction that is acknowledging them may roll back.
+    SELECT coalesce(min(CASE WHEN d.leased_until <= _now THEN _now + interval '1 second' ELSE d.leased_until END),
+                    'infinity') INTO _new.next_expiry
+      FROM queue_deliveries d
+     WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id;
+  END IF;
+
+  FOR offsets, delivery_count, byte_count IN
+    SELECT a.* FROM reacquire_records(_group_id, _log_id, _partition, _holder, _max_count, _max_bytes, _until) a
+  LOOP
+    _max_count := _max_count - count_offsets(offsets);
+    _max_bytes := _max_bytes - byte_count;
+    _new.next_expiry := least(_new.next_expiry, _until);
+    RETURN NEXT;
+  END LOOP;
+
+  IF _max_count > 0 AND _max_bytes > 0 AND _new.next_offset < _end THEN
+    SELECT v.* INTO _seen
+      FROM visible_offsets(_log_id, _partition, greatest(_new.next_offset, _earliest), _end, _max_count, _max_bytes) v;
+    _new.next_offset := _seen.next_offset;
+    IF NOT isempty(_seen.offsets) THEN
+      _new.next_expiry := least(_new.next_expiry, _until);
+      INSERT INTO queue_deliveries (
+        log_id, partition, group_id, first_offset, delivery_count, leased_until, holder, offsets)
+      VALUES (_log_id, _partition, _group_id, lower(_seen.offsets), 1, _until, _holder, _seen.offsets);
+      offsets := _seen.offsets;
+      delivery_count := 1;
+      byte_count := _seen.byte_count;
+      RETURN NEXT;
+    END IF;
+  END IF;
+  IF _new IS DISTINCT FROM _old THEN
+    PERFORM store_queue_position(_new);
+  END IF;
+END
+$$;

@@ -1,0 +1,53 @@
+-- alter_queue_offsets: sets or deletes the start offsets of a queue without members.
+--
+-- Arguments: _topics, _partitions, _offsets  parallel arrays; a NULL partition removes the topic from the queue.
+-- Returns:   the 1-based index of each failed element, with topic_not_found, partition_not_found or
+--            offset_out_of_range.
+-- Errors:    PC001 group_not_found {group}, group_in_use {group} while it has workers; serialization_failure: try
+--            again.
+-- Tables:    group_definitions, queue_positions, queue_deliveries (written), group_members, partition_states (read).
+CREATE OR REPLACE FUNCTION pgcursus.alter_queue_offsets(_group text, _topics text[], _partitions int[], _offsets bigint[])
+RETURNS TABLE (place int, refusal text)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _g     group_definitions;
+  _request record;
+BEGIN
+  PERFORM FROM topic_definitions t WHERE t.name = ANY (_topics) ORDER BY t.name FOR SHARE;
+  _g := lock_group(_group);
+  IF _g.registered IS NOT TRUE OR _g.selector <> 'queue' THEN
+    PERFORM raise_error('group_not_found', jsonb_build_object('group', _group));
+  ELSIF EXISTS (SELECT FROM group_members m WHERE m.group_id = _g.group_id) THEN
+    PERFORM raise_error('group_in_use', jsonb_build_object('group', _group));
+  END IF;
+  FOR _request IN
+    SELECT a.place, a.topic, a.partition, a.next_offset, t.log_id, t.partition_count, p.earliest_offset,
+           partition_end(t.log_id, a.partition) AS end_offset
+      FROM unnest(_topics, _partitions, _offsets) WITH ORDINALITY AS a (topic, partition, next_offset, place)
+      LEFT JOIN topic_definitions t ON t.name = a.topic AND (a.partition IS NOT NULL OR t.name = ANY (_g.topics))
+      LEFT JOIN partition_states p ON p.log_id = t.log_id AND p.partition = a.partition
+     ORDER BY a.place
+  LOOP
+    place := _request.place::int;
+    refusal := CASE WHEN _request.log_id IS NULL THEN 'topic_not_found'
+                    WHEN _request.partition IS NULL THEN NULL
+                    WHEN _request.earliest_offset IS NULL THEN 'partition_not_found'
+                    WHEN _request.next_offset NOT BETWEEN 0 AND _request.end_offset THEN 'offset_out_of_range' END;
+    IF refusal IS NOT NULL THEN
+      RETURN NEXT;
+    ELSIF _request.partition IS NOT NULL THEN
+      PERFORM reset_queue_partition(_g.group_id, _request.log_id, _request.partition, _request.next_offset);
+      PERFORM ensure_queue(_group, ARRAY[_request.topic]);
+    ELSE
+      PERFORM reset_queue_partition(_g.group_id, _request.log_id, n, NULL) FROM generate_series(0, _request.partition_count - 1) n;
+      UPDATE group_definitions g
+         SET topics = array_remove(g.topics, _request.topic),
+             partition_counts = g.partition_counts[:array_position(g.topics, _request.topic) - 1]
+                                || g.partition_counts[array_position(g.topics, _request.topic) + 1:]
+       WHERE g.name = _group AND _request.topic = ANY (g.topics);  -- otherwise a duplicate
+    END IF;
+  END LOOP;
+END
+$$;

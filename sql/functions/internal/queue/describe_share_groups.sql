@@ -1,0 +1,15 @@
+-- describe_share_groups: lists the members of queues, in order; an empty queue has one row without member_id.
+--
+-- Tables:    group_definitions, group_members (read).
+CREATE OR REPLACE FUNCTION pgcursus.describe_share_groups(_groups text[])
+RETURNS TABLE (name text, member_id text, rack_id text, client_id text, client_host text, topics text[],
+               epoch bigint)
+LANGUAGE sql STABLE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+  SELECT g.name, m.member_id, m.rack_id, m.client_id, m.client_host, m.topics, g.generation
+    FROM group_definitions g
+    LEFT JOIN group_members m USING (group_id)
+   WHERE g.registered AND g.selector = 'queue' AND g.name = ANY (_groups)
+   ORDER BY g.name, m.member_id
+$$;

@@ -1,0 +1,22 @@
+-- reset_queue_partition: sets a queue's start offset in a partition and discards its deliveries.
+--
+-- Arguments: _offset  NULL deletes the partition's state.
+-- Tables:    queue_positions, queue_deliveries (written).
+--
+-- The caller holds lock_group().
+CREATE OR REPLACE FUNCTION pgcursus.reset_queue_partition(_group_id bigint, _log_id bigint, _partition int, _offset bigint)
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _version bigint := (SELECT q.version FROM queue_position(_group_id, _log_id, _partition) q);
+BEGIN
+  DELETE FROM queue_deliveries d WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id;
+  DELETE FROM queue_positions q WHERE q.log_id = _log_id AND q.partition = _partition AND q.group_id = _group_id;
+  IF _offset IS NOT NULL THEN
+    PERFORM store_queue_position(
+      ROW(_log_id, _partition, _group_id, coalesce(_version, 0), _offset, 'infinity', now())::queue_positions);
+  END IF;
+END
+$$;

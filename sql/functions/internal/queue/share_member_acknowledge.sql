@@ -1,0 +1,44 @@
+-- share_member_acknowledge: applies a share consumer's acknowledgements, even if it has left the group.
+--
+-- Arguments: _log_ids, _partitions, _firsts, _lasts, _outcomes  parallel arrays, as in acknowledge_records().
+-- Returns:   one row per partition, in order, with the result of acknowledge_records().
+-- Errors:    PC001 group_not_found {group}; and as acknowledge_records().
+-- Tables:    group_definitions (read), and as acknowledge_records().
+CREATE OR REPLACE FUNCTION pgcursus.share_member_acknowledge(
+  _group text, _member text, _log_ids bigint[], _partitions int[], _firsts bigint[], _lasts bigint[], _outcomes text[],
+  _lease_ms bigint)
+RETURNS TABLE (log_id bigint, partition int, is_settled boolean)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+#variable_conflict use_column
+DECLARE
+  _group_id bigint;
+  _batch      record;
+BEGIN
+  PERFORM pg_advisory_xact_lock_shared(group_lock_key(_group));
+  SELECT g.group_id INTO _group_id
+    FROM group_definitions g
+   WHERE g.name = _group AND g.registered AND g.selector = 'queue';
+  IF NOT FOUND THEN
+    PERFORM raise_error('group_not_found', jsonb_build_object('group', _group));
+  END IF;
+  PERFORM set_config('pgcursus.ends_soon', 'on', true);
+  FOR _batch IN
+    SELECT s.log_id, s.partition, array_agg(s.first) AS firsts, array_agg(s.last) AS lasts,
+           array_agg(s.outcome) AS outcomes
+      FROM unnest(_log_ids, _partitions, _firsts, _lasts, _outcomes) AS s (log_id, partition, first, last, outcome)
+     GROUP BY s.log_id, s.partition
+     ORDER BY s.log_id, s.partition
+  LOOP
+    log_id := _batch.log_id;
+    partition := _batch.partition;
+    is_settled := acknowledge_records(_group_id, log_id, partition, _member, _batch.firsts, _batch.lasts, _batch.outcomes,
+                                 _lease_ms);
+    RETURN NEXT;
+  END LOOP;
+  IF 'release' = ANY (_outcomes) THEN
+    PERFORM notify_brokers('control', 'group ' || _group);  -- wake waiting consumers
+  END IF;
+END
+$$;

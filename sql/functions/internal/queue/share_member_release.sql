@@ -1,0 +1,20 @@
+-- share_member_release: releases all records that a share consumer holds in the given partitions.
+--
+-- Tables:    group_definitions (read), queue_deliveries (written).
+CREATE OR REPLACE FUNCTION pgcursus.share_member_release(
+  _group text, _member text, _log_ids bigint[], _partitions int[])
+RETURNS void
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+BEGIN
+  PERFORM pg_advisory_xact_lock_shared(group_lock_key(_group));
+  UPDATE queue_deliveries d SET (leased_until, holder) = (NULL, NULL)
+    FROM group_definitions g, unnest(_log_ids, _partitions) AS p (log_id, partition)
+   WHERE g.name = _group AND g.registered AND d.group_id = g.group_id AND d.holder = _member
+     AND d.log_id = p.log_id AND d.partition = p.partition;
+  IF FOUND THEN
+    PERFORM notify_brokers('control', 'group ' || _group);  -- wake waiting consumers
+  END IF;
+END
+$$;
