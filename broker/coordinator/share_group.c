@@ -51,7 +51,8 @@ static CONTROL_STATEMENT(queue_settle,
                                    DB_INT8_ARRAY, DB_TEXT_ARRAY, DB_INT8},
                          .isolation = CONTROL_READ_COMMITTED);
 
-static CONTROL_STATEMENT(queue_release, .sql = "SELECT pgcursus.share_member_release($1, $2, $3, $4)",
+static CONTROL_STATEMENT(queue_release,
+                         .sql = "SELECT pgcursus.share_member_release($1, $2, $3, $4)",
                          .types = {DB_TEXT, DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY},
                          .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
 

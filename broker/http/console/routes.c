@@ -18,7 +18,8 @@ static CONTROL_STATEMENT(show_records,
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 static CONTROL_STATEMENT(show_group, .sql = "SELECT * FROM pgcursus.show_group($1)",
                          .types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-static CONTROL_STATEMENT(reset_group_offsets, .sql = "SELECT * FROM pgcursus.reset_group_offsets($1,$2,$3,$4,$5,$6)",
+static CONTROL_STATEMENT(reset_group_offsets,
+                         .sql = "SELECT * FROM pgcursus.reset_group_offsets($1,$2,$3,$4,$5,$6)",
                          .types = {DB_TEXT, DB_TEXT, DB_INT4, DB_TEXT, DB_BOOL, DB_BOOL},
                          .isolation = CONTROL_READ_COMMITTED);
 static CONTROL_STATEMENT(drop_group, .sql = "SELECT pgcursus.remove_group($1)", .types = {DB_TEXT});
