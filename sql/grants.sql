@@ -22,7 +22,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 ('pgcursus_broker', 'SELECT', 'TABLE', 'pgcursus.schema_migrations, pgcursus.schema_files'),
 
 -- The public views call them.
-('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus.partition_end, pgcursus.high_watermark, pgcursus.check_slice_snapshot'),
+('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus.partition_end, pgcursus.high_watermark, pgcursus.check_storage_snapshot'),
 
 -- Leader epochs and high watermarks.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
@@ -31,11 +31,11 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 '),
 
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus.append, pgcursus.note_standbys, pgcursus.fetch_batches, pgcursus.partition_ends, pgcursus.offset_at_time,
+  pgcursus.append, pgcursus.check_standbys, pgcursus.fetch_batches, pgcursus.partition_ends, pgcursus.offset_at_time,
   pgcursus.offset_appended_at,
-  pgcursus.await_partition, pgcursus.keep_partition, pgcursus.free_partitions,
+  pgcursus.await_partition, pgcursus.adopt_partition_lock, pgcursus.free_partitions,
   pgcursus.append_transactional, pgcursus.lock_changes,
-  pgcursus.init_producer_id, pgcursus.begin_transaction, pgcursus.stage_offsets,
+  pgcursus.init_producer_id, pgcursus.begin_transaction, pgcursus.add_crs2_transaction_offsets,
   pgcursus.end_transaction, pgcursus.transaction_status, pgcursus.list_transactions, pgcursus.transactional_id_of,
   pgcursus.create_topic, pgcursus.topic_definition, pgcursus.describe_topic, pgcursus.list_topics,
   pgcursus.register_group, pgcursus.register_configured_group, pgcursus.join_group, pgcursus.sync_group, pgcursus.leave_group,
@@ -52,8 +52,8 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus.classic_group_join_member, pgcursus.classic_group_sync_member, pgcursus.classic_group_sync_late, pgcursus.classic_group_record_heartbeat, pgcursus.classic_group_remove_members,
   pgcursus.describe_groups_with_members, pgcursus.group_generation, pgcursus.list_group_offsets,
-  pgcursus.find_offsets, pgcursus.make_topic, pgcursus.add_partitions, pgcursus.topic_of_log, pgcursus.record_rules,
-  pgcursus.preferred_nodes
+  pgcursus.find_offsets, pgcursus.create_topic_with_configs, pgcursus.add_partitions, pgcursus.topic_of_log, pgcursus.record_rules,
+  pgcursus.preferred_leaders
 '),
 
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
@@ -79,9 +79,9 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus.list_acl_entries, pgcursus.add_acl_entries, pgcursus.remove_acl_entries,
   pgcursus.list_client_quotas, pgcursus.set_client_quota, pgcursus.quota_config, pgcursus.set_quota_config,
   pgcursus.commit_group_offsets, pgcursus.fetch_group_offsets, pgcursus.describe_members, pgcursus.remove_group,
-  pgcursus.begin_session, pgcursus.begin_next_transaction, pgcursus.end_session_transaction, pgcursus.end_session,
-  pgcursus.append_in_transaction, pgcursus.stage_positions,
-  pgcursus.list_sessions, pgcursus.describe_sessions, pgcursus.partition_producers,
+  pgcursus.init_producer_epoch, pgcursus.begin_next_transaction, pgcursus.end_producer_transaction, pgcursus.end_transaction_and_bump,
+  pgcursus.append_in_transaction, pgcursus.add_transaction_offsets,
+  pgcursus.list_transactional_ids, pgcursus.describe_transactional_ids, pgcursus.partition_producers,
   pgcursus.expire_groups, pgcursus.trim_partitions, pgcursus.partition_sizes
 '),
 
@@ -108,8 +108,8 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 
 -- Writes that wait in the database until their client commits them.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus.begin_cross_transaction, pgcursus.add_cross_write, pgcursus.cross_topics, pgcursus.commit_cross_transaction,
-  pgcursus.abort_cross_transaction, pgcursus.forget_cross_transactions
+  pgcursus.begin_srwv_transaction, pgcursus.add_srwv_transaction_write, pgcursus.srwv_transaction_topics, pgcursus.commit_srwv_transaction,
+  pgcursus.abort_srwv_transaction, pgcursus.expire_srwv_transactions
 '),
 
 -- Work queues.
@@ -130,8 +130,8 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus.remove_old_logs, pgcursus.expire_group_members, pgcursus.trim_offset_commits,
   pgcursus.abort_overdue_transactions, pgcursus.clean_transactions, pgcursus.wake_listeners,
   pgcursus.expire_transactional_ids, pgcursus.expire_dead_brokers, pgcursus.retain_logs,
-  pgcursus.compact_logs, pgcursus.forget_producers, pgcursus.forget_published_keys,
-  pgcursus.recycle_slices
+  pgcursus.compact_logs, pgcursus.expire_producers, pgcursus.expire_published_keys,
+  pgcursus.maintain_storage_tables
 '),
 -- Key-value buckets.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
@@ -156,7 +156,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 
 -- Moving what publish() has staged into the log.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus.drain_staged_records, pgcursus.drain_held_records, pgcursus.let_drainer_rest, pgcursus.check_staged_records
+  pgcursus.relay_outbox_records, pgcursus.relay_held_records, pgcursus.set_relay_idle, pgcursus.check_outbox_delay
 '),
 ('pgcursus_broker', 'EXECUTE', 'PROCEDURE', 'pgcursus.drain_outbox'),
 -- At the start of a node.
@@ -183,7 +183,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 '),
 -- Those that take values of any type, or make triggers, run with their caller's rights and call these.
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '
-  pgcursus.bytes_of, pgcursus.bytes_of_each, pgcursus.stage_record, pgcursus.stage_batch, pgcursus.append_now,
+  pgcursus.bytes_of, pgcursus.bytes_of_each, pgcursus.enqueue_record, pgcursus.enqueue_record_batch, pgcursus.append_now,
   pgcursus.append_batch_now, pgcursus.append_to_stream, pgcursus.put_value,
   pgcursus.check_outbox, pgcursus.collect_rows, pgcursus.publish_rows
 ')

@@ -23,7 +23,8 @@ CONTROL_STATEMENT(transaction_begin, .sql = SELECT_ANSWER "begin_transaction($1,
                   .types = {DB_TEXT, DB_TEXT, DB_INT8, DB_INT8},
                   .isolation = CONTROL_READ_COMMITTED, LOCKS(1));
 CONTROL_STATEMENT(transaction_stage_offsets,
-                  .sql = SELECT_ANSWER "stage_offsets($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11)",
+                  .sql = SELECT_ANSWER
+                  "add_crs2_transaction_offsets($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11)",
                   .types = {DB_TEXT, DB_TEXT, DB_INT8, DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8,
                             DB_INT4_ARRAY, DB_INT8_ARRAY, DB_INT8, DB_INT4},
                   .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, LOCKS(1, 0, 4));
@@ -35,7 +36,7 @@ CONTROL_STATEMENT(transaction_status, .sql = SELECT_ANSWER "transaction_status($
                   .is_read_only = true, /* but for ending what is overdue */
                   LOCKS(1));
 
-CONTROL_STATEMENT(session_begin, .sql = SELECT_ANSWER "begin_session($1,$2,$3,$4,$5,$6)",
+CONTROL_STATEMENT(session_begin, .sql = SELECT_ANSWER "init_producer_epoch($1,$2,$3,$4,$5,$6)",
                   .types = {DB_TEXT, DB_INT8, DB_INT8, DB_INT4, DB_INT8, DB_INT4},
                   .isolation = CONTROL_READ_COMMITTED, LOCKS(1, 1));
 CONTROL_STATEMENT(session_begin_transaction,
@@ -44,16 +45,16 @@ CONTROL_STATEMENT(session_begin_transaction,
                   .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, LOCKS(1));
 CONTROL_STATEMENT(session_stage_positions,
                   .sql = SELECT_ANSWER
-                  "stage_positions($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13,$14,$15)",
+                  "add_transaction_offsets($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13,$14,$15)",
                   .types = {DB_TEXT, DB_INT8, DB_INT8, DB_BOOL, DB_TEXT, DB_TEXT, DB_INT8, DB_BOOL,
                             DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY, DB_INT4_ARRAY,
                             DB_TEXT_ARRAY, DB_INT8, DB_INT4},
                   .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, LOCKS(1, 0, 5));
 CONTROL_STATEMENT(session_end_transaction,
-                  .sql = SELECT_ANSWER "end_session_transaction($1,$2,$3,$4,$5,$6)",
+                  .sql = SELECT_ANSWER "end_producer_transaction($1,$2,$3,$4,$5,$6)",
                   .types = {DB_TEXT, DB_INT8, DB_INT8, DB_BOOL, DB_TEXT, DB_INT4},
                   .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, LOCKS(1, 1));
-CONTROL_STATEMENT(session_end, .sql = SELECT_ANSWER "end_session($1,$2,$3,$4,$5,$6)",
+CONTROL_STATEMENT(session_end, .sql = SELECT_ANSWER "end_transaction_and_bump($1,$2,$3,$4,$5,$6)",
                   .types = {DB_TEXT, DB_INT8, DB_INT8, DB_BOOL, DB_TEXT, DB_INT4},
                   .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, LOCKS(1, 1));
 

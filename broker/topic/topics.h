@@ -25,9 +25,9 @@ extern const struct control_statement topic_create, topic_alter, topic_truncate,
   "topic, log_id, partition_count, replication_factor, idempotent, event_sourcing, "           \
   "aggregate_replay, min_in_sync_replicas, cleanup_policy, retention_hours, retention_bytes, " \
   "partitioner, auth_policy, read_acl, write_acl, revision, lifecycle_epoch, "
-#define TOPIC_COLUMNS                                                 \
-  TOPIC_BASE_COLUMNS                                                  \
-  "pgcursus.record_rules(log_id), pgcursus.preferred_nodes(log_id), " \
+#define TOPIC_COLUMNS                                                   \
+  TOPIC_BASE_COLUMNS                                                    \
+  "pgcursus.record_rules(log_id), pgcursus.preferred_leaders(log_id), " \
   "pgcursus.leader_epochs(log_id)"
 /* Omits the arrays, which would be repeated for every partition. Such a topic must not be
  * cached. */
@@ -101,7 +101,7 @@ struct topic {
   int64_t max_behind_ms;       /* maximum age of a record timestamp */
   int64_t max_ahead_ms;        /* maximum lead of a record timestamp */
   bool stamps_on_append;       /* LogAppendTime (KIP-32) */
-  struct buffer preferred;     /* text array, see preferred_nodes.sql; empty: none */
+  struct buffer preferred;     /* text array, see preferred_leaders.sql; empty: none */
   struct buffer leader_epochs; /* an int4 array, by partition */
   bool partitions_by_key;      /* partitioner hash_key or murmur2 */
   bool partitions_by_murmur2;

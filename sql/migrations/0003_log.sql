@@ -70,7 +70,7 @@ CREATE INDEX record_batches_producer
 -- DELETE and VACUUM cost more than the INSERT did, while TRUNCATE is almost free. So appends go to
 -- the newest storage table, and an empty one takes its place when it is large enough. Expired
 -- batches stay in their table until all of it can be truncated. Batches that are retained much
--- longer than the rest move to record_batches itself. recycle_slices() drives the rotation.
+-- longer than the rest move to record_batches itself. maintain_storage_tables() drives the rotation.
 CREATE TABLE pgcursus.storage_tables (
   slice        int         PRIMARY KEY,          -- N in record_batches_N.
   -- In order: empty; newest (receives appends); closed; leaving (live batches are being moved out);
@@ -154,7 +154,7 @@ CREATE TABLE pgcursus.log_epoch_ends (
   log_id     bigint  NOT NULL,  -- Log ID.
   partition  int     NOT NULL,  -- Partition number.
   epoch      int     NOT NULL,  -- See log_epochs.
-  -- Written by note_epoch_end(). Part of the key, so that begin_log_epoch() never waits for an
+  -- Written by record_epoch_end(). Part of the key, so that begin_log_epoch() never waits for an
   -- application's transaction.
   by_append  boolean NOT NULL,
   end_offset bigint  NOT NULL,  -- Log end offset.

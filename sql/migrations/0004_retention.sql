@@ -19,7 +19,7 @@ CREATE TABLE pgcursus.log_segments (
   last_appended_at  timestamptz NOT NULL,            -- Append time of the last batch.
   -- How far the greatest record timestamp is ahead of last_appended_at.
   timestamp_lead_ms bigint      NOT NULL DEFAULT 0,
-  -- When last_appended_at was found to be in the future (note_clock_step()).
+  -- When last_appended_at was found to be in the future (record_clock_step()).
   ahead_since       timestamptz,
   PRIMARY KEY (log_id, partition, base_offset),
   CHECK (base_offset < end_offset)
@@ -86,7 +86,7 @@ CREATE TABLE pgcursus.latest_producers (
 --
 -- A partition that is being written is always due. Once it is idle, retention replaces its row with
 -- the time at which a segment must be rolled or deleted, if any. Anything that brings that time
--- forward, such as the next append, inserts a row with remind_retention(). Only retention deletes
+-- forward, such as the next append, inserts a row with schedule_retention(). Only retention deletes
 -- rows, and only those that it read together with the partition, so no entry is lost and no writer
 -- waits.
 CREATE TABLE pgcursus.retention_schedule (
@@ -120,9 +120,9 @@ CREATE TABLE pgcursus.housekeeping_progress (
   reviewed_at        timestamptz,
   -- Retention: the broker limits that the schedule is based on.
   reviewed_limits    bigint[],
-  -- Rotation: virtual transaction IDs that blocked the last lock_slice_guard().
+  -- Rotation: virtual transaction IDs that blocked the last lock_storage_guard().
   guard_holders      text[],
-  -- Rotation: when lock_slice_guard() last timed out.
+  -- Rotation: when lock_storage_guard() last timed out.
   guard_timed_out_at timestamptz,
   -- Rotation: when enlarging disk_reserve last failed.
   reserve_failed_at  timestamptz

@@ -80,7 +80,7 @@ CREATE TABLE pgcursus.published_key_expiry (
 INSERT INTO pgcursus.published_key_expiry DEFAULT VALUES;
 
 -- The records that a transaction has published for each key of an outbox() table; see
--- stage_row_change(). Only that transaction uses the row, and the relay deletes it with the key's
+-- enqueue_row_change(). Only that transaction uses the row, and the relay deletes it with the key's
 -- records.
 CREATE UNLOGGED TABLE pgcursus.outbox_key_states (
   id           bytea   PRIMARY KEY,             -- Hash of the transaction, table, log and key.
@@ -99,7 +99,7 @@ CREATE TYPE pgcursus.relay_result AS (
   partition       int,
   end_offset      bigint,   -- New log end offset. NULL: nothing was appended.
   record_count    int,      -- Records appended.
-  is_held         boolean,  -- Records remain in the outbox for drain_held_records().
+  is_held         boolean,  -- Records remain in the outbox for relay_held_records().
   more            boolean,  -- More records can be relayed immediately.
   topic           text,
   dropped_count   int,      -- Records dropped because the topic was truncated or deleted.

@@ -276,7 +276,7 @@ class Storage(stateful.RuleBasedStateMachine):
     @stateful.rule(name=logs, batch=batches, transactional_id=st.sampled_from(["x", "y"]))
     def append_transactional(self, name, batch, transactional_id):
         if transactional_id not in self.sessions:
-            session = self.row("SELECT * FROM begin_session(%s, NULL, NULL, 600000, 100, 200)", transactional_id)
+            session = self.row("SELECT * FROM init_producer_epoch(%s, NULL, NULL, 600000, 100, 200)", transactional_id)
             self.sessions[transactional_id] = session.producer_id, session.producer_epoch
         log, (producer_id, epoch) = self.logs[name], self.sessions[transactional_id]
         transaction = self.transactions.setdefault(transactional_id, Transaction())
@@ -292,7 +292,7 @@ class Storage(stateful.RuleBasedStateMachine):
         transactional_id = sorted(self.transactions)[choice % len(self.transactions)]
         producer_id, epoch = self.sessions[transactional_id]
         self.run_to_end(
-            "end_session_transaction(%s, %s, %s, %s, NULL, 200)", transactional_id, int(producer_id), epoch, commits
+            "end_producer_transaction(%s, %s, %s, %s, NULL, 200)", transactional_id, int(producer_id), epoch, commits
         )
         transaction = self.transactions.pop(transactional_id)
         transaction.state = "committed" if commits else "aborted"
@@ -304,7 +304,7 @@ class Storage(stateful.RuleBasedStateMachine):
 
     @stateful.rule()
     def rotate(self):
-        self.counts["rotations"] += self.row("SELECT open_slice(0, _force => true)").open_slice
+        self.counts["rotations"] += self.row("SELECT rotate_storage_table(0, _force => true)").rotate_storage_table
         self.changed = list(self.logs.values())
 
     @stateful.rule(
@@ -347,7 +347,7 @@ class Storage(stateful.RuleBasedStateMachine):
                 " WHERE due_at < 'infinity'",
                 number,
             )
-            self.rows("SELECT FROM recycle_slices(%s, %s, 168, -1, %s, %s)", HUGE, HUGE >> 10, segment_bytes, HUGE)
+            self.rows("SELECT FROM maintain_storage_tables(%s, %s, 168, -1, %s, %s)", HUGE, HUGE >> 10, segment_bytes, HUGE)
             if self.row("SELECT state FROM storage_tables WHERE slice = %s", number).state == "empty":
                 self.counts["truncations"] += 1
                 break
@@ -481,7 +481,7 @@ class Storage(stateful.RuleBasedStateMachine):
         appended_at = chooser.choice([EPOCH] + [r.appended_at for r in log.records])
         found = self.row(
             "SELECT offset_at_time(%(log)s, %(n)s, %(timestamp)s), offset_at(%(topic)s, %(n)s, %(appended_at)s),"
-            " offset_of_latest_time(%(log)s, %(n)s)",
+            " offset_of_max_timestamp(%(log)s, %(n)s)",
             log=log.log_id,
             n=log.partition,
             topic=log.topic,
@@ -498,7 +498,7 @@ class Storage(stateful.RuleBasedStateMachine):
             r for r in log.records if r.appended_at >= appended_at
         ], (log, appended_at)
         latest = {r.offset: (r.timestamp - EPOCH) // MILLISECOND for r in data}
-        assert latest.get(found.offset_of_latest_time) == max(latest.values(), default=None), log
+        assert latest.get(found.offset_of_max_timestamp) == max(latest.values(), default=None), log
 
     def check_producers(self, log, chooser):
         """Sends a retry, a gap or an old epoch. None may append, whatever has been removed."""

@@ -98,7 +98,7 @@ $$;
 -- A topic of one partition as CreateTopics makes it, and a change of its configs.
 CREATE FUNCTION pg_temp.make(_topic text, _columns jsonb DEFAULT '{}') RETURNS void
 LANGUAGE sql AS $$
-  SELECT FROM pgcursus.make_topic(_topic, 1, 1, _columns, '{}', false, 1, 'delete', 1000, 10, 1000)
+  SELECT FROM pgcursus.create_topic_with_configs(_topic, 1, 1, _columns, '{}', false, 1, 'delete', 1000, 10, 1000)
 $$;
 CREATE FUNCTION pg_temp.alter(_topic text, _columns jsonb) RETURNS void
 LANGUAGE sql AS $$ SELECT pgcursus.set_topic_configs(_topic, _columns, '{}', 'delete', false, false) $$;

@@ -368,7 +368,7 @@ static void prepare_setup(struct append *append) {
     *setup++ = append->lock_timeout[kind == APPEND_CONNECTION_LOCK_WAIT];
     *setup++ =
         "SET pgcursus.busy_partition = 'none'"; /* sql/functions/internal/log/lock_partition.sql */
-    /* The others keep the session's default; keep_partition() lowers it for a group. */
+    /* The others keep the session's default; adopt_partition_lock() lowers it for a group. */
     *setup++ = kind == APPEND_CONNECTION_LOCAL ? "SET synchronous_commit = local" : NULL;
   }
 }

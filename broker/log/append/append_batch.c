@@ -48,8 +48,8 @@ const struct db_statement append_statements[APPEND_STATEMENT_COUNT] = {
     [STATEMENT_AWAIT_PARTITION] = {.name = "await_partition",
                                    .sql = "SELECT pgcursus.await_partition($1,$2)",
                                    .types = {DB_INT8, DB_INT4}},
-    [STATEMENT_KEEP_PARTITION] = {.name = "keep_partition",
-                                  .sql = "SELECT pgcursus.keep_partition($1,$2,$3)",
+    [STATEMENT_KEEP_PARTITION] = {.name = "adopt_partition_lock",
+                                  .sql = "SELECT pgcursus.adopt_partition_lock($1,$2,$3)",
                                   .types = {DB_INT8, DB_INT4, DB_BOOL}},
     [STATEMENT_RELEASE_PARTITIONS] = {.name = "release_partitions",
                                       .sql = "SELECT pg_advisory_unlock_all(), "

@@ -27,7 +27,7 @@
 #define CHECK_COST_FACTOR 100 /* a slow check is repeated after this many times its duration */
 #define ERROR_PAUSE_US 1000000
 #define ANSWER_LIMIT_MS 15000
-#define MAX_PARTITIONS 256 /* in one answer, says drain_staged_records() */
+#define MAX_PARTITIONS 256 /* in one answer, says relay_outbox_records() */
 
 /* A session that has been silent for long belongs to a node that is frozen: it loses the lock. */
 static const char *const setup[] = {"SET statement_timeout = '10s'",
@@ -54,15 +54,15 @@ enum column {
 
 static const struct db_statement statements[] = {
     [TAKE_LOCK] = {"outbox_lock", "SELECT pg_try_advisory_lock(1885823843, 4)", {0}},
-    [DRAIN] = {"outbox_drain", "SELECT " COLUMNS " FROM pgcursus.drain_staged_records()", {0}},
+    [DRAIN] = {"outbox_drain", "SELECT " COLUMNS " FROM pgcursus.relay_outbox_records()", {0}},
     [DRAIN_HELD] = {"outbox_drain_held",
-                    "SELECT " COLUMNS " FROM pgcursus.drain_held_records($1, $2)",
+                    "SELECT " COLUMNS " FROM pgcursus.relay_held_records($1, $2)",
                     {DB_INT8, DB_INT4}},
     [CHECK] = {"outbox_check",
-               "SELECT delay_us, was_missed FROM pgcursus.check_staged_records()",
+               "SELECT delay_us, was_missed FROM pgcursus.check_outbox_delay()",
                {0}},
-    [REST] = {"outbox_rest", "SELECT pgcursus.let_drainer_rest(true)", {0}},
-    [WAKE_UP] = {"outbox_wake_up", "SELECT pgcursus.let_drainer_rest(false)", {0}},
+    [REST] = {"outbox_rest", "SELECT pgcursus.set_relay_idle(true)", {0}},
+    [WAKE_UP] = {"outbox_wake_up", "SELECT pgcursus.set_relay_idle(false)", {0}},
 };
 
 /* Records of one partition that were not appended. */

@@ -14,7 +14,7 @@
 #define MOST_WRITES 10000
 #define ID_LENGTH 32
 
-static CONTROL_STATEMENT(cross_begin, .sql = "SELECT pgcursus.begin_cross_transaction($1, $2)",
+static CONTROL_STATEMENT(cross_begin, .sql = "SELECT pgcursus.begin_srwv_transaction($1, $2)",
                          .types = {DB_TEXT, DB_INT8}, .isolation = CONTROL_READ_COMMITTED);
 
 /* Pipelined writes are batched into one database transaction, in order. */
@@ -24,18 +24,19 @@ static CONTROL_STATEMENT(cross_lock, .sql = "SELECT pgcursus.lock_changes($1, $2
 static CONTROL_STATEMENT(cross_write,
                          .sql =
                              "SELECT state, writes FROM "
-                             "pgcursus.add_cross_write($1, $2, $3, $4, $5, $6, $7)",
+                             "pgcursus.add_srwv_transaction_write($1, $2, $3, $4, $5, $6, $7)",
                          .types = {DB_TEXT, DB_INT8, DB_INT4, DB_BYTEA, DB_BYTEA, DB_INT4, DB_INT8},
                          .isolation = CONTROL_READ_COMMITTED, .is_exclusive = true,
                          .lock = &cross_lock, .locks = {1});
 
-static CONTROL_STATEMENT(cross_topics, .sql = "SELECT topic FROM pgcursus.cross_topics($1)",
+static CONTROL_STATEMENT(srwv_transaction_topics,
+                         .sql = "SELECT topic FROM pgcursus.srwv_transaction_topics($1)",
                          .types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 static CONTROL_STATEMENT(cross_commit,
                          .sql =
                              "SELECT state, topics, records, duration_ms, reason, log_ids, "
                              "partitions, end_offsets FROM "
-                             "pgcursus.commit_cross_transaction($1, $2, $3)",
+                             "pgcursus.commit_srwv_transaction($1, $2, $3)",
                          .types = {DB_TEXT, DB_TEXT, DB_INT4}, .isolation = CONTROL_READ_COMMITTED,
                          .is_repeatable = true);
 enum commit_column {
@@ -49,7 +50,7 @@ enum commit_column {
   COMMIT_END_OFFSETS,
 };
 
-static CONTROL_STATEMENT(cross_abort, .sql = "SELECT pgcursus.abort_cross_transaction($1)",
+static CONTROL_STATEMENT(cross_abort, .sql = "SELECT pgcursus.abort_srwv_transaction($1)",
                          .types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
                          .is_repeatable = true);
 
@@ -229,8 +230,8 @@ static void commit_on_names(struct request *request, const struct control_result
 void srwv_handle_cross_topic_txn_commit(struct srwv_call *call) {
   const struct srwv_cross_topic_txn_commit_request *request = call->body;
   if (cross_id_is_possible(request->transaction_id)) {
-    request_query(&call->request, &cross_topics, DB_VALUES(db_text(request->transaction_id)),
-                  commit_on_names);
+    request_query(&call->request, &srwv_transaction_topics,
+                  DB_VALUES(db_text(request->transaction_id)), commit_on_names);
   } else {
     commit_fail(call, SRWV_CROSS_TOPIC_TXN_NOT_FOUND,
                 commit_describe(SRWV_CROSS_TOPIC_TXN_NOT_FOUND));

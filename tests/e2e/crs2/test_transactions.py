@@ -697,7 +697,7 @@ def test_send_offsets_checks_owner_scope_and_order(client, make_topic, member, t
         "SEND_OFFSETS_TO_TXN",
         request | {"offsets": "P0:5,P1:3"},
         "transaction_offsets_failed",
-        reason=Text("fall from 4 to 3"),
+        reason=Text("decrease from 4 to 3"),
     )
     second = Member(client, new_name(), member.topic)
     refused(

@@ -189,7 +189,7 @@ def test_a_transactional_producer_goes_on_when_its_epoch_is_exhausted(libraries,
     wait_until(lambda: producer.poll(0) >= 0 and "requires epoch bump" in caplog.text, what="an abortable error")
     producer.abort_transaction(10 * SLOWNESS)
     write(producer, b"after")
-    assert sql(broker.dsn, f"SELECT epoch FROM pgcursus.describe_sessions(ARRAY['{topic}'])") == [
+    assert sql(broker.dsn, f"SELECT epoch FROM pgcursus.describe_transactional_ids(ARRAY['{topic}'])") == [
         ["0"]
     ], "as the zombie's"
     with pytest.raises(KafkaException):

@@ -296,7 +296,7 @@ def test_small_rows_that_outlive_their_slice_are_merged_and_no_client_can_tell(d
         before = answers(node)
         assert numbers(before[0]) == list(range(7, 30)) and all(before)
         client.publish_batch(Batch("passing", records=[Record(os.urandom(1 << 18)) for _ in range(5)]))
-        wait_until(lambda: sql(database, "SELECT pgcursus.shown_slice()") == [["2"]], what="the next slice")
+        wait_until(lambda: sql(database, "SELECT pgcursus.newest_batches_table()") == [["2"]], what="the next slice")
         client.call("DELETE", topic="passing")
     wait_until(lambda: sql(database, "SELECT record_count FROM pgcursus.record_batches") == [["30"]], what="one row")
     assert answers(start_broker(database)) == before

@@ -58,7 +58,7 @@ def source(primary):
         SELECT FROM consume('consumers', 'kept', 0);
         SELECT FROM take('takers', 'kept', 1);
         SELECT append_stream('kept', 'k', n, 'e', 'x') FROM generate_series(1, 3) n;
-        SELECT open_slice(0);
+        SELECT rotate_storage_table(0);
         UPDATE storage_tables SET (state, needed_bytes) = ('leaving', 1) WHERE slice = 1""",
     )
     return dsn
@@ -67,7 +67,7 @@ def source(primary):
 def recycle(dsn):
     """Runs the steps of slice 1 as far as they go, and returns its state."""
     step = """UPDATE pgcursus.storage_tables SET due_at = '-infinity' WHERE due_at < 'infinity';
-              SELECT FROM pgcursus.recycle_slices(1e9::bigint, 0, 168, -1, 1e9::bigint, 1e9::bigint);"""
+              SELECT FROM pgcursus.maintain_storage_tables(1e9::bigint, 0, 168, -1, 1e9::bigint, 1e9::bigint);"""
     return sql(dsn, step * 10 + "SELECT state FROM pgcursus.storage_tables WHERE slice = 1")[-1][0]
 
 

@@ -482,7 +482,7 @@ def test_records_come_back_after_their_rows_were_moved_merged_and_cut(database, 
         client.publish_batch(
             crs2client.Batch("passing", records=[crs2client.Record(os.urandom(1 << 18)) for _ in range(5)])
         )
-        wait_until(lambda: sql(database, "SELECT pgcursus.shown_slice()") == [["2"]], what="the next slice")
+        wait_until(lambda: sql(database, "SELECT pgcursus.newest_batches_table()") == [["2"]], what="the next slice")
         client.call("DELETE", topic="passing")
     wait_until(
         lambda: sql(database, "SELECT 1 FROM pgcursus.record_batches WHERE append_delays IS NOT NULL"),

@@ -12,16 +12,16 @@ psql(create_topic("t", "_partitions => 2"))
 def write(session, name, partition):
     return session.run(
         f"""SELECT w.state, w.writes FROM topic_definition('t') d,
-                           add_cross_write('{name}', d.log_id, {partition}, NULL, 'x', 100, 100) w"""
+                           add_srwv_transaction_write('{name}', d.log_id, {partition}, NULL, 'x', 100, 100) w"""
     )
 
 
 def commit_of(name):
-    return f"SELECT state, records FROM commit_cross_transaction('{name}', NULL, 1)"
+    return f"SELECT state, records FROM commit_srwv_transaction('{name}', NULL, 1)"
 
 
 with Session() as first, Session() as second, Session() as observer:
-    one, other = (first.run("SELECT begin_cross_transaction(NULL, 60000)") for _ in range(2))
+    one, other = (first.run("SELECT begin_srwv_transaction(NULL, 60000)") for _ in range(2))
     for partition in (0, 1):
         write(first, one, partition)
         write(first, other, 1 - partition)
@@ -34,7 +34,7 @@ with Session() as first, Session() as second, Session() as observer:
     first.run("COMMIT")
     equal(second.answer(), "committed|2", "in_whatever_order_they_were_written_to")
 
-    one = first.run("SELECT begin_cross_transaction(NULL, 60000)")
+    one = first.run("SELECT begin_srwv_transaction(NULL, 60000)")
     write(first, one, 0)
     first.run("BEGIN")
     first.run(commit_of(one))
@@ -44,21 +44,21 @@ with Session() as first, Session() as second, Session() as observer:
     equal(second.answer(), "committed|1", "and_is_told_the_same")
     equal(observer.run("SELECT count(*) FROM records"), "5", "nothing_is_written_twice")
 
-    one = first.run("SELECT begin_cross_transaction(NULL, 60000)")
+    one = first.run("SELECT begin_srwv_transaction(NULL, 60000)")
     first.run("BEGIN")
     first.run(commit_of(one))
-    second.send(f"SELECT state FROM add_cross_write('{one}', 1, 0, NULL, 'x', 100, 100)")
+    second.send(f"SELECT state FROM add_srwv_transaction_write('{one}', 1, 0, NULL, 'x', 100, 100)")
     ok(wait_until_blocked(observer, second), "a_late_write_waits")
     first.run("COMMIT")
     equal(second.answer(), "committed", "and_is_refused_rather_than_lost")
 
-    one = first.run("SELECT begin_cross_transaction(NULL, 60000)")
+    one = first.run("SELECT begin_srwv_transaction(NULL, 60000)")
     write(first, one, 0)
     observer.run("BEGIN; SELECT publish_now('t', NULL::text, 'x', 0)")
     first.send(commit_of(one))
     ok(wait_until_blocked(second, first), "a_commit_waits_for_a_partition")
     second.run(f"UPDATE srwv_transactions SET deadline = now() - interval '1 hour' WHERE transaction_id = '{one}'")
-    second.run("SELECT forget_cross_transactions()")
+    second.run("SELECT expire_srwv_transactions()")
     observer.run("ROLLBACK")
     equal(first.answer(), "committed|1", "cleanup_leaves_its_writes_when_the_clock_steps_forward_meanwhile")
 finish()

@@ -45,7 +45,7 @@ def ask_for(names):
 def held_back(names, expected):
     """What append() says of acks=all when the group has looked at the standbys before."""
     ask_for(names)
-    group = "SET synchronous_commit = local; BEGIN; SELECT pgcursus.note_standbys(); " + APPEND + "; ROLLBACK"
+    group = "SET synchronous_commit = local; BEGIN; SELECT pgcursus.check_standbys(); " + APPEND + "; ROLLBACK"
     return settled(lambda: psql(group.format(topic="t", minimum=1), uri).strip(), expected)
 
 

@@ -97,7 +97,7 @@ with Session() as janitor, Session() as client:
 
     with_pause("changed")
     client.run("BEGIN; " + create_topic("changed", "_partitions => 1; _retention_bytes => 10"))
-    janitor.run(f"SELECT remind_retention({log('changed')}, 0)")
+    janitor.run(f"SELECT schedule_retention({log('changed')}, 0)")
     equal(after_retention("earliest_offset", "changed"), "0", "a_topics_limit_is_being_changed")
     client.run("COMMIT")
     equal(after_retention("earliest_offset", "changed"), "2", "it_counts_although_retention_came_in_between")

@@ -18,9 +18,9 @@ WORK = {
     "view_partitions": "SELECT max(end_offset) FROM partitions",
     "view_group_lag": "SELECT max(lag) FROM group_lag",
 }
-ROTATE = "SET lock_timeout = '100ms'; SELECT open_slice(0, true)"
+ROTATE = "SET lock_timeout = '100ms'; SELECT rotate_storage_table(0, true)"
 TRUNCATE = (
-    "SELECT FROM storage_tables s, empty_slice(s) WHERE s.slice = 8;"
+    "SELECT FROM storage_tables s, truncate_storage_table(s) WHERE s.slice = 8;"
     " SELECT state = 'empty' FROM storage_tables WHERE slice = 8"
 )
 RELEASE = "UPDATE storage_tables SET (state, released_xid, released_at) = ('released', 0, '-infinity') WHERE slice = 8"
@@ -59,7 +59,7 @@ with Session() as first, Session() as second, Session() as janitor, Session() as
         " UPDATE storage_tables SET (state, released_xid, released_at) = ('released', 0, 'infinity') WHERE slice = 7"
     )
     succeeds_beside_workers(
-        "SELECT FROM recycle_slices(0, 0, 168, -1, 1000, 1000000);"
+        "SELECT FROM maintain_storage_tables(0, 0, 168, -1, 1000, 1000000);"
         " SELECT array_agg(state ORDER BY slice) = '{released,empty}' FROM storage_tables WHERE slice IN (7, 8)",
         WORK["read"],
         "the_drain_that_closes_a_slice_also_truncates_only_an_overdue_one",

@@ -82,7 +82,7 @@ BEGIN
   WHILE (SELECT count(*) < 2 FROM public.race WHERE done = -1) LOOP
     PERFORM pgcursus.retain_logs(168, 20000, 2000, 604800000);
     COMMIT;
-    PERFORM pgcursus.recycle_slices(40000, 0, 168, 20000, 2000, 604800000);
+    PERFORM pgcursus.maintain_storage_tables(40000, 0, 168, 20000, 2000, 604800000);
     COMMIT;
     UPDATE pgcursus.storage_tables SET due_at = '-infinity' WHERE due_at < 'infinity';
     IF _n = 0 OR _n % 4 = 0 AND (SELECT min(slice) % 2 = 0 FROM pgcursus.storage_tables WHERE state = 'newest') THEN
@@ -103,7 +103,7 @@ psql(create_topic("kept", "_partitions => 1; _retention_bytes => 1000000000"))
 # No slice is replaced while somebody appends to it, none emptied that somebody reads or has an older snapshot for.
 NEWEST = "SELECT slice FROM storage_tables WHERE state = 'newest'"
 STEPS = (
-    "SELECT FROM recycle_slices(40000, 0, 168, 0, 10, 0)" + "; SELECT FROM recycle_slices(40000, 0, 168, 0, 10, 0)" * 9
+    "SELECT FROM maintain_storage_tables(40000, 0, 168, 0, 10, 0)" + "; SELECT FROM maintain_storage_tables(40000, 0, 168, 0, 10, 0)" * 9
 )
 with Session() as writer, Session() as reader, Session() as janitor:
     psql(create_topic("one", "_partitions => 1"))

@@ -7,7 +7,7 @@ import sys
 from sessions import Session, create_topic, equal, finish, ok, psql, wait_until_blocked
 
 psql(create_topic("t", "_partitions => 2") + ";" + create_topic("u", "_partitions => 1"))
-DRAIN = "SELECT partition, record_count, is_held FROM drain_staged_records() ORDER BY 1"
+DRAIN = "SELECT partition, record_count, is_held FROM relay_outbox_records() ORDER BY 1"
 LOG = (
     "SELECT string_agg(convert_from(payload, 'UTF8'), ' ' ORDER BY \"offset\") FROM records"
     " WHERE topic = '{}' AND partition = 0"
@@ -42,11 +42,11 @@ with Session() as one, Session() as two, Session() as drainer:
     # Much has piled up, in one transaction and many, and an older one commits while it is moved.
     one.run("BEGIN; " + publish("late", "u"))
     two.run("SELECT count(publish('u', NULL, n)) FROM generate_series(1, 5000) n")
-    equal(drainer.run("SELECT record_count, more FROM drain_staged_records()"), "2000|t", "a_step_is_bounded")
+    equal(drainer.run("SELECT record_count, more FROM relay_outbox_records()"), "2000|t", "a_step_is_bounded")
     one.run("COMMIT")
-    equal(drainer.run("SELECT record_count, more FROM drain_staged_records()"), "2000|t", "the_next_goes_on")
+    equal(drainer.run("SELECT record_count, more FROM relay_outbox_records()"), "2000|t", "the_next_goes_on")
     two.run(publish("last", "u"))
-    equal(drainer.run("SELECT record_count, more FROM drain_staged_records()"), "1002|f", "until_nothing_is_left")
+    equal(drainer.run("SELECT record_count, more FROM relay_outbox_records()"), "1002|f", "until_nothing_is_left")
     equal(
         drainer.run(LOG.format("u")).split()[2:],
         [str(n) for n in range(1, 2001)] + ["late"] + [str(n) for n in range(2001, 5001)] + ["last"],
@@ -58,7 +58,7 @@ with Session() as one, Session() as two, Session() as drainer:
     one.run("BEGIN; SELECT publish_now('t', 'k', 'held', 0)")
     two.run(publish("x1") + ";" + publish("y", partition=1))
     equal(drainer.run(DRAIN), "0|0|t\n1|1|f", "a_busy_partition_holds_up_no_other")
-    held = "SELECT partition, record_count, is_held FROM drain_held_records(0, 0)"
+    held = "SELECT partition, record_count, is_held FROM relay_held_records(0, 0)"
     equal(drainer.run(held), "0|0|t", "whoever_waits_for_it_gives_up_soon")
     two.run(publish("x2"))
     one.run("COMMIT")
@@ -103,7 +103,7 @@ with Session() as one, Session() as two, Session() as drainer:
     equal(drainer.run(DRAIN), "", "a_second_drainer_does_nothing")
     one.run("ROLLBACK")
     drainer.run("BEGIN ISOLATION LEVEL REPEATABLE READ")
-    ok("READ COMMITTED only" in drainer.run(DRAIN), "an_old_snapshot_is_refused")
+    ok("requires isolation level READ COMMITTED" in drainer.run(DRAIN), "an_old_snapshot_is_refused")
     drainer.run("ROLLBACK")
     equal(drainer.run(DRAIN), "0|1|f", "what_a_drainer_did_not_commit_the_next_one_does")
 
@@ -145,15 +145,15 @@ with Session() as one, Session() as two, Session() as drainer:
 
     # The drainer rests, and is told. Not while somebody who was not asked to tell has something to commit.
     one.run("BEGIN; " + publish("r1"))
-    equal(drainer.run("SELECT let_drainer_rest(true)"), "f", "a_drainer_does_not_rest_beside_an_open_transaction")
+    equal(drainer.run("SELECT set_relay_idle(true)"), "f", "a_drainer_does_not_rest_beside_an_open_transaction")
     one.run("COMMIT")
-    equal(drainer.run("SELECT let_drainer_rest(true)"), "f", "nor_while_there_is_something_to_move")
+    equal(drainer.run("SELECT set_relay_idle(true)"), "f", "nor_while_there_is_something_to_move")
     drainer.run(DRAIN)
     one.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
-    equal(drainer.run("SELECT listen_for_notifications(); SELECT let_drainer_rest(true)").strip(), "t", "else_it_may")
+    equal(drainer.run("SELECT listen_for_notifications(); SELECT set_relay_idle(true)").strip(), "t", "else_it_may")
     one.run(publish("r2") + "; " + publish("r3") + "; COMMIT")
     equal(drainer.run("SELECT 1").count('"staged"'), 1, "then_a_transaction_tells_it_once")
-    equal(drainer.run("SELECT let_drainer_rest(false)"), "f", "until_it_looks_by_itself_again")
+    equal(drainer.run("SELECT set_relay_idle(false)"), "f", "until_it_looks_by_itself_again")
     one.run(publish("r4"))
     equal(drainer.run("SELECT 1"), "1", "and_nobody_tells")
 finish()

@@ -140,14 +140,14 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     second.send(add("c", epoch, 1, 1, -1))
     ok(wait_until_blocked(observer, second), "the_same_one_elsewhere_waits")
     first.run("COMMIT")
-    ok("just been served" in second.answer(), "and_has_to_try_again")
+    ok("concurrently appended" in second.answer(), "and_has_to_try_again")
     equal(second.run(add("c", epoch, 1, 1, -1)).split("|")[0], "1", "to_find_what_was_done")
 
     # A commit of offsets under a rebalance.
     psql("SELECT FROM pgcursus.join_group('g', 'm', 't', 30000)")
     member = psql("SELECT member_id FROM pgcursus.group_members")
     second.run(
-        f"SELECT refusal FROM stage_offsets('c', '{producer('c')}', {epoch}, 'g', 't', '{member}', 1, '{{0}}', '{{5}}',"
+        f"SELECT refusal FROM add_crs2_transaction_offsets('c', '{producer('c')}', {epoch}, 'g', 't', '{member}', 1, '{{0}}', '{{5}}',"
         " 10000, 200)"
     )
     first.run("BEGIN")

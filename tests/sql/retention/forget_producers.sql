@@ -1,8 +1,8 @@
--- forget_producers(): who numbers the records of one run only is forgotten some time after the last of them.
+-- expire_producers(): who numbers the records of one run only is forgotten some time after the last of them.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
-SELECT is(forget_producers(0)::text, '(0,f)', 'without_producers_there_is_nothing_to_do');
+SELECT is(expire_producers(0)::text, '(0,f)', 'without_producers_there_is_nothing_to_do');
 
 INSERT INTO producer_states (log_id, partition, producer_id, producer_epoch, last_sequence, last_offset, kept_at)
 SELECT l, p, i, 1, 1, 1, now() - a * interval '1 hour'
@@ -16,7 +16,7 @@ DECLARE
   _done bigint := 0;
 BEGIN
   LOOP
-    _step := forget_producers(_ttl_ms);
+    _step := expire_producers(_ttl_ms);
     _done := _done + _step.done;
     EXIT WHEN NOT _step.more;
   END LOOP;
@@ -33,7 +33,7 @@ INSERT INTO producer_states SELECT 3, 0, 'producer ' || n, 1, 1, 1, '-infinity' 
 DO $$
 BEGIN
   FOR _step IN 1 .. 100 LOOP
-    EXIT WHEN NOT (SELECT f.more FROM pgcursus.forget_producers(1800000) f);
+    EXIT WHEN NOT (SELECT f.more FROM pgcursus.expire_producers(1800000) f);
   END LOOP;
 END
 $$;

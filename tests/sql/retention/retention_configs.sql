@@ -93,7 +93,7 @@ SELECT pg_temp.make('rolls'), pg_temp.fill('rolls', 1), pg_temp.after('5 minutes
 SELECT alike(pg_temp.segments('rolls'), '% 0+100', 'a_segment_is_active_for_segment_ms');
 SELECT pg_temp.after('2 minutes', 'rolls') \g /dev/null
 SELECT is(pg_temp.segments('rolls'), '0-1:100 1+0', 'segment_ms_acts_when_set_on_a_quiet_topic');
-SELECT make_topic('jitter', 40, 1, '{"segment_ms": 3600000, "segment_jitter_ms": 1800000}', '{}', false, 1, 'delete', 99, 99, 999) \g /dev/null
+SELECT create_topic_with_configs('jitter', 40, 1, '{"segment_ms": 3600000, "segment_jitter_ms": 1800000}', '{}', false, 1, 'delete', 99, 99, 999) \g /dev/null
 SELECT pg_temp.append('jitter', '{x}', p) FROM generate_series(0, 39) p \g /dev/null
 CREATE FUNCTION pg_temp.rolled_after(_time interval) RETURNS bigint LANGUAGE sql AS $$
   SELECT pg_temp.after(_time, 'jitter');

@@ -33,7 +33,7 @@ SELECT is((SELECT array_agg(p.proname::text) FROM pg_proc p
             WHERE p.pronamespace = 'pgcursus'::regnamespace
               AND has_function_privilege('pgcursus_reader', p.oid, 'EXECUTE')
               AND p.proname NOT IN ('registered_brokers', 'other_headers', 'sql_may_read', 'partition_end',
-                                    'high_watermark', 'check_slice_snapshot')  -- the views call them
+                                    'high_watermark', 'check_storage_snapshot')  -- the views call them
               AND obj_description(p.oid, 'pg_proc') !~ 'Example:'), NULL, 'functions_for_readers_without_an_example');
 SET LOCAL ROLE pgcursus_reader;
 SELECT string_agg(DISTINCT h.name, ' ') AS names FROM pgcursus.help h \gset

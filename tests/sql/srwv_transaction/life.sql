@@ -4,18 +4,18 @@ BEGIN;
 SELECT no_plan();
 SELECT pg_temp.create_topic('t', 2), pg_temp.create_topic('u', 1) \g /dev/null
 CREATE FUNCTION pg_temp.start(_timeout_ms bigint DEFAULT 60000) RETURNS text LANGUAGE sql AS $$
-  SELECT begin_cross_transaction('p', _timeout_ms)
+  SELECT begin_srwv_transaction('p', _timeout_ms)
 $$;
 CREATE FUNCTION pg_temp.add(_id text, _topic text, _partition int, _text text, _most int DEFAULT 1000, _bytes bigint DEFAULT 1000000)
 RETURNS text LANGUAGE sql AS $$
   SELECT format('%s %s', a.state, a.writes)
     FROM topic_definition(_topic) d,
-         add_cross_write(_id, d.log_id, _partition, CASE WHEN _text = 'k' THEN '\x6b'::bytea END, convert_to(_text, 'UTF8'),
+         add_srwv_transaction_write(_id, d.log_id, _partition, CASE WHEN _text = 'k' THEN '\x6b'::bytea END, convert_to(_text, 'UTF8'),
                          _most, _bytes) a
 $$;
 CREATE FUNCTION pg_temp.end(_id text, _refusal text DEFAULT NULL, _min_insync int DEFAULT 1) RETURNS text LANGUAGE sql AS $$
   SELECT concat_ws(' ', c.state, c.topics, c.records, c.reason, c.partitions, c.end_offsets)
-    FROM commit_cross_transaction(_id, _refusal, _min_insync) c
+    FROM commit_srwv_transaction(_id, _refusal, _min_insync) c
 $$;
 CREATE FUNCTION pg_temp.contents() RETURNS text LANGUAGE sql AS $$
   SELECT string_agg(format('%s/%s:%s=%s', r.topic, r.partition, convert_from(r.key, 'UTF8'), left(convert_from(r.payload, 'UTF8'), 3)), ' '
@@ -28,14 +28,14 @@ SELECT is(ARRAY(SELECT pg_temp.add(:'id', v.topic, v.partition, v.text)
                   FROM (VALUES ('u', 0, 'a'), ('t', 1, 'k'), ('t', 0, 'c'), ('u', 0, 'd')) v (topic, partition, text)),
           '{open 1,open 2,open 3,open 4}'::text[], 'writes_are_counted');
 SELECT is(pg_temp.contents(), NULL::text, 'and_are_in_no_topic_yet');
-SELECT is(ARRAY(SELECT c.topic FROM cross_topics(:'id') c ORDER BY 1), '{t,u}'::text[], 'one_is_told_where_they_are_to_go');
+SELECT is(ARRAY(SELECT c.topic FROM srwv_transaction_topics(:'id') c ORDER BY 1), '{t,u}'::text[], 'one_is_told_where_they_are_to_go');
 SELECT is(pg_temp.end(:'id'), 'committed 2 4 {0,1,0} {1,1,2}', 'the_commit_writes_them');
 SELECT is(pg_temp.contents(), 't/0:=c t/1:k=k u/0:=a u/0:=d', 'in_their_order');
 SELECT is(pg_temp.end(:'id'), 'committed 2 4', 'and_says_the_same_again');
 SELECT is(pg_temp.end(:'id', 'no'), 'committed 2 4', 'whatever_has_changed_since');
 SELECT is(pg_temp.contents(), 't/0:=c t/1:k=k u/0:=a u/0:=d', 'without_writing_twice');
 SELECT is(pg_temp.add(:'id', 't', 0, 'e'), 'committed 0', 'nothing_is_added_to_what_has_ended');
-SELECT abort_cross_transaction(:'id') \g /dev/null
+SELECT abort_srwv_transaction(:'id') \g /dev/null
 SELECT is(pg_temp.end(:'id'), 'committed 2 4', 'nor_is_it_aborted');
 
 SELECT pg_temp.start() AS id \gset
@@ -43,7 +43,7 @@ SELECT is(pg_temp.end(:'id'), 'committed 0 0', 'an_empty_one_commits');
 SELECT pg_temp.start() AS id \gset
 SELECT is(ARRAY[pg_temp.add(:'id', 't', 0, 'a', 1), pg_temp.add(:'id', 't', 0, 'b', 1), pg_temp.add(:'id', 't', 0, 'b', 9, 1)],
           '{open 1,full 1,full 1}', 'it_takes_so_many_writes_and_bytes');
-SELECT abort_cross_transaction(:'id') \g /dev/null
+SELECT abort_srwv_transaction(:'id') \g /dev/null
 SELECT is(ARRAY[pg_temp.add(:'id', 't', 0, 'b'), pg_temp.end(:'id'), pg_temp.end('x')], '{aborted 0,aborted,""}',
           'an_aborted_one_is_over_and_another_unknown');
 
@@ -61,8 +61,8 @@ SELECT pg_temp.add(:'id', 't', 0, 'a'), pg_temp.add(:'id', 'u', 0, 'a') \g /dev/
 SELECT throws_ok(format('SELECT pg_temp.end(%L, NULL, 3)', :'id'), '55P03', 'too few replicas are in sync',
                  'it_waits_for_replicas_and_stays_open');
 SELECT count(*) FROM truncate_topic('u', NULL) \g /dev/null
-SELECT is(pg_temp.end(:'id'), 'refused a topic was emptied or deleted after it was written to', 'topics_must_be_what_they_were');
-SELECT is(pg_temp.end(:'id'), 'refused a topic was emptied or deleted after it was written to', 'which_is_the_end');
+SELECT is(pg_temp.end(:'id'), 'refused a topic was truncated or deleted after it was written to', 'topics_must_be_what_they_were');
+SELECT is(pg_temp.end(:'id'), 'refused a topic was truncated or deleted after it was written to', 'which_is_the_end');
 SELECT is((SELECT count(*) FROM srwv_transaction_writes), 0::bigint, 'and_leaves_nothing');
 SELECT pg_temp.start() AS id \gset
 SELECT is(pg_temp.end(:'id', 'not allowed'), 'refused not allowed', 'the_node_may_say_no');
@@ -70,12 +70,12 @@ SELECT is(pg_temp.end(:'id', 'not allowed'), 'refused not allowed', 'the_node_ma
 -- Late ones.
 SELECT pg_temp.start(-1) AS id \gset
 SELECT is(ARRAY[pg_temp.add(:'id', 't', 0, 'a'), pg_temp.end(:'id')], '{timed_out 0,timed_out}', 'a_late_one_hears_so');
-SELECT forget_cross_transactions() \g /dev/null
+SELECT expire_srwv_transactions() \g /dev/null
 SELECT is(pg_temp.end(:'id'), 'timed_out', 'for_some_time');
 SELECT pg_temp.start() AS id \gset
 SELECT pg_temp.add(:'id', 't', 0, 'a') \g /dev/null
 UPDATE srwv_transactions SET deadline = now() - interval '2 minutes';
-SELECT is(forget_cross_transactions()::text, format('(%s,f)', 1 + (SELECT count(*) FROM srwv_transactions)), 'then_it_is_forgotten');
+SELECT is(expire_srwv_transactions()::text, format('(%s,f)', 1 + (SELECT count(*) FROM srwv_transactions)), 'then_it_is_forgotten');
 SELECT is(pg_temp.end(:'id'), '', 'with_its_writes');
 SELECT * FROM finish();
 ROLLBACK;

@@ -10,8 +10,8 @@ SELECT count(*) FROM consume('readers', 't', 0) \g /dev/null
 SELECT count(*) FROM take('workers', 't', 1) \g /dev/null
 
 -- Offset 0 is in slice 1 and offsets 1 to 3 are in slice 2. All are deleted, and slice 2 is truncated first.
-SELECT pg_temp.append('t', '{a}'), open_slice(0) \g /dev/null
-SELECT pg_temp.append('t', '{b,c,d}'), open_slice(0) \g /dev/null
+SELECT pg_temp.append('t', '{a}'), rotate_storage_table(0) \g /dev/null
+SELECT pg_temp.append('t', '{b,c,d}'), rotate_storage_table(0) \g /dev/null
 SELECT trim_partition(:log_id, 0, -1) \g /dev/null
 TRUNCATE ONLY record_batches_2;
 SELECT is(pg_temp.batches('t'), '0-0:1', 'only_the_oldest_row_is_left');

@@ -39,13 +39,13 @@ CREATE VIEW pg_temp.seen AS
 SELECT r.topic, r."offset", to_jsonb(r) - 'batch_offset' AS record, time_of_record(p.log_id, 0, r."offset"),
        (SELECT a.appended_at FROM append_time_at(p.log_id, 0, r."offset") a), p.last_appended_at,
        offset_at(r.topic, 0, r.appended_at) AS at, offset_at(r.topic, 0, r.appended_at + '1 us') AS behind,
-       offset_at_time(p.log_id, 0, r."timestamp"), offset_of_latest_time(p.log_id, 0)
+       offset_at_time(p.log_id, 0, r."timestamp"), offset_of_max_timestamp(p.log_id, 0)
   FROM records r
   JOIN partitions p USING (topic, partition);
 SET jit = off;
 CREATE TEMP TABLE before AS TABLE pg_temp.seen;
 
-SELECT open_slice(0);
+SELECT rotate_storage_table(0);
 UPDATE storage_tables SET state = 'leaving' WHERE slice = 1;
 DO $$ BEGIN LOOP PERFORM move_batches(s) FROM storage_tables s WHERE s.state = 'leaving'; EXIT WHEN NOT FOUND; END LOOP; END $$;
 \o
@@ -70,6 +70,6 @@ SELECT is(pg_temp.outcome(pg_temp.append('numbered', '{c}', 0, 'p', 1, 7)), 'app
 SELECT trim_partition(t.log_id, 0, 3) FROM topic_definition('plain') t \g /dev/null
 SELECT bag_eq($$SELECT * FROM pg_temp.seen WHERE topic = 'plain' AND "offset" < 7$$,
               $$SELECT * FROM before WHERE topic = 'plain' AND "offset" BETWEEN 3 AND 6$$, 'a_merged_row_can_be_cut');
-SELECT ok((SELECT bool_and(batch_is_whole(b)) FROM record_batches b), 'all_rows_are_whole');
+SELECT ok((SELECT bool_and(batch_is_consistent(b)) FROM record_batches b), 'all_rows_are_whole');
 SELECT * FROM finish();
 ROLLBACK;

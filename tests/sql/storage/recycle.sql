@@ -13,7 +13,7 @@ DECLARE
   _sum  bigint[] := '{0,0,0}';
 BEGIN
   FOR _n IN 1 .. 100 LOOP
-    SELECT * INTO _step FROM recycle_slices(_slice_bytes, _retention_ms, 168, -1, 10, 604800000);
+    SELECT * INTO _step FROM maintain_storage_tables(_slice_bytes, _retention_ms, 168, -1, 10, 604800000);
     _sum := ARRAY[_sum[1] + _step.done, _sum[2] + _step.records, _sum[3] + _step.bytes];
     EXIT WHEN NOT _step.more;
   END LOOP;
@@ -83,7 +83,7 @@ SELECT is(pg_temp.outcome(pg_temp.append('short', '{x}', 0, 'p', 1, 5)), 'gap, e
 SELECT is(pg_temp.outcome(pg_temp.append('short', '{x}', 0, 'p', 1, 4)), 'appended 3-3', 'which_go_on');
 
 UPDATE storage_tables SET (state, due_at) = ('released', CASE slice WHEN 7 THEN now() ELSE now() + '1 hour' END) WHERE slice >= 7;
-SELECT recycle_slices(1000000, 0, 168, -1, 10, 604800000) \g /dev/null
+SELECT maintain_storage_tables(1000000, 0, 168, -1, 10, 604800000) \g /dev/null
 SELECT is(pg_temp.slices(), '1 newest', 'one_step_truncates_every_released_slice');
 
 -- The clock steps back by a year while a slice is waiting for its next check.

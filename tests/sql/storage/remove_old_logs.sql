@@ -51,7 +51,7 @@ $$;
 SELECT is(pg_temp.rows_of(:old), '2100 1800 1202 32 3 1200 600 1800 3', 'the_old_log_has_rows_everywhere');
 
 INSERT INTO removed_logs (log_id, partition_count) VALUES (:old, 3);
-SELECT throws_like('SELECT * FROM remove_old_logs()', '%but a topic has it',
+SELECT throws_like('SELECT * FROM remove_old_logs()', '%still belongs to a topic',
                    'the_log_of_a_topic_is_never_removed');
 DELETE FROM topic_definitions t WHERE t.name = 'old';
 

@@ -43,7 +43,7 @@ SELECT is(pg_temp.left_over(), '4 transactions, 8 partitions, 0 requests, 0 offs
 -- Retention has removed the records of the first two: markers at 1 and 3 of each partition.
 CREATE FUNCTION pg_temp.retain(_partition int, _earliest bigint) RETURNS void LANGUAGE sql AS $$
   UPDATE partition_states SET earliest_offset = _earliest WHERE partition = _partition;
-  SELECT remove_retired_batches((lock_upkeep(log_id, _partition)).upkeep, _earliest) FROM topic_definitions;
+  SELECT remove_retired_batches((lock_cleaner_state(log_id, _partition)).cleaner, _earliest) FROM topic_definitions;
 $$;
 SELECT pg_temp.retain(0, 4), pg_temp.retain(1, 4) \g /dev/null
 SELECT is((SELECT (c.done, c.more)::text FROM clean_transactions() c), '(1,f)',

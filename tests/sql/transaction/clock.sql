@@ -24,8 +24,8 @@ $$;
 
 SELECT clean_transactions(), clean_transactions() \g /dev/null
 SELECT pg_temp.step_back('1 day') \g /dev/null
-SELECT stage_positions('offsets', s.producer_id::bigint, 0, true, 'g', NULL, NULL, true, ARRAY[t.log_id], '{0}', '{5}', NULL, NULL, 10, 200)
-  FROM begin_session('offsets', NULL, NULL, 600000, 10, 200) s, topic_definitions t \g /dev/null
+SELECT add_transaction_offsets('offsets', s.producer_id::bigint, 0, true, 'g', NULL, NULL, true, ARRAY[t.log_id], '{0}', '{5}', NULL, NULL, 10, 200)
+  FROM init_producer_epoch('offsets', NULL, NULL, 600000, 10, 200) s, topic_definitions t \g /dev/null
 SELECT is((SELECT is_staged FROM fetch_group_offsets('g', NULL, NULL)), true, 'offsets_staged_after_a_step_back_are_unstable');
 SELECT pg_temp.opened('after', 0) \g /dev/null
 SELECT is(pg_temp.state_after_housekeeping('after'), 'aborted', 'a_transaction_begun_after_a_step_back_times_out');
@@ -45,16 +45,16 @@ SELECT is(pg_temp.state_after_housekeeping('offsets'), 'aborted', 'until_the_tra
 SELECT is((SELECT done FROM expire_groups(60000)), 1::bigint, 'then_the_group_expires');
 
 -- Cross-topic transactions.
-SELECT begin_cross_transaction(NULL, 60000) AS large \gset
-SELECT count(add_cross_write(:'large', t.log_id, 0, NULL, 'x', 10000, 10000)) FROM topic_definitions t, generate_series(1, 1001) \g /dev/null
+SELECT begin_srwv_transaction(NULL, 60000) AS large \gset
+SELECT count(add_srwv_transaction_write(:'large', t.log_id, 0, NULL, 'x', 10000, 10000)) FROM topic_definitions t, generate_series(1, 1001) \g /dev/null
 UPDATE srwv_transactions SET deadline = deadline - interval '1 hour';
-SELECT is(forget_cross_transactions()::text, '(1000,t)', 'the_writes_of_a_late_one_are_removed_in_steps');
+SELECT is(expire_srwv_transactions()::text, '(1000,t)', 'the_writes_of_a_late_one_are_removed_in_steps');
 UPDATE srwv_transactions SET deadline = deadline + interval '1 hour';
-SELECT is((commit_cross_transaction(:'large', NULL, 1)).state, 'timed_out', 'the_rest_cannot_be_committed_after_a_step_back');
-SELECT begin_cross_transaction(NULL, -1) AS late \gset
-SELECT is((add_cross_write(:'late', 1, 0, NULL, 'x', 10, 10)).state, 'timed_out', 'a_write_is_rejected_as_late');
+SELECT is((commit_srwv_transaction(:'large', NULL, 1)).state, 'timed_out', 'the_rest_cannot_be_committed_after_a_step_back');
+SELECT begin_srwv_transaction(NULL, -1) AS late \gset
+SELECT is((add_srwv_transaction_write(:'late', 1, 0, NULL, 'x', 10, 10)).state, 'timed_out', 'a_write_is_rejected_as_late');
 UPDATE srwv_transactions SET deadline = deadline + interval '1 hour';
-SELECT is((commit_cross_transaction(:'late', NULL, 1)).state, 'timed_out', 'its_transaction_stays_timed_out_after_a_step_back');
+SELECT is((commit_srwv_transaction(:'late', NULL, 1)).state, 'timed_out', 'its_transaction_stays_timed_out_after_a_step_back');
 
 -- Queue leases.
 SELECT count(*) FROM pg_temp.create_topic('jobs', 1) \g /dev/null

@@ -20,11 +20,11 @@ END
 $$;
 -- One marker a commit, so that every end takes several steps.
 CREATE FUNCTION pg_temp.init_step(_c pg_temp.client) RETURNS transaction_result LANGUAGE sql AS $$
-  SELECT pg_temp.ask(format('begin_session(%L, %L, %L, 60000, 1000, 1)', _c.id, _c.producer, _c.epoch))
+  SELECT pg_temp.ask(format('init_producer_epoch(%L, %L, %L, 60000, 1000, 1)', _c.id, _c.producer, _c.epoch))
 $$;
 CREATE FUNCTION pg_temp.end_step(_c pg_temp.client, _commit boolean, _version int DEFAULT 2)
 RETURNS transaction_result LANGUAGE sql AS $$
-  SELECT pg_temp.ask(format('%s(%L, %s, %s, %L, NULL, 1)', (ARRAY['end_session_transaction', 'end_session'])[_version],
+  SELECT pg_temp.ask(format('%s(%L, %s, %s, %L, NULL, 1)', (ARRAY['end_producer_transaction', 'end_transaction_and_bump'])[_version],
                             _c.id, _c.producer, _c.epoch, _commit))
 $$;
 CREATE FUNCTION pg_temp.said(_a transaction_result) RETURNS text LANGUAGE sql AS $$
@@ -34,7 +34,7 @@ CREATE FUNCTION pg_temp.next(_id text, _a transaction_result) RETURNS pg_temp.cl
   SELECT _id, _a.producer_id::bigint, _a.producer_epoch
 $$;
 CREATE FUNCTION pg_temp.start(_id text) RETURNS pg_temp.client LANGUAGE sql AS $$
-  SELECT pg_temp.next(_id, begin_session(_id, NULL, NULL, 60000, 1000, 200))
+  SELECT pg_temp.next(_id, init_producer_epoch(_id, NULL, NULL, 60000, 1000, 200))
 $$;
 CREATE FUNCTION pg_temp.put(_c pg_temp.client, _partition int) RETURNS int LANGUAGE sql AS $$
   SELECT a.status
@@ -149,8 +149,8 @@ BEGIN
   RETURN NEXT is(ARRAY[pg_temp.said(pg_temp.init_step((_path, _old.producer, 0)::pg_temp.client)),
                        pg_temp.said(pg_temp.init_step((_path, _new.producer, 32766)::pg_temp.client))],
                  '{producer_not_found,producer_fenced}', _path || '_accepts_no_mix_of_old_and_new');
-  RETURN NEXT is(ARRAY[(SELECT (_path, d.producer, d.epoch)::pg_temp.client FROM describe_sessions(ARRAY[_path]) d),
-                       (SELECT (_path, l.producer, l.epoch)::pg_temp.client FROM list_sessions(NULL, ARRAY[_new.producer], NULL, NULL) l),
+  RETURN NEXT is(ARRAY[(SELECT (_path, d.producer, d.epoch)::pg_temp.client FROM describe_transactional_ids(ARRAY[_path]) d),
+                       (SELECT (_path, l.producer, l.epoch)::pg_temp.client FROM list_transactional_ids(NULL, ARRAY[_new.producer], NULL, NULL) l),
                        (SELECT (_path, p.producer, p.epoch)::pg_temp.client
                           FROM topic_definition('t') d, partition_producers(d.log_id, 0) p WHERE p.producer = _new.producer)],
                  ARRAY[_new, _new, _new], _path || '_shows_the_new_one_to_administrators');

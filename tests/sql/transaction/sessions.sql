@@ -13,16 +13,16 @@ CREATE FUNCTION pg_temp.number(_id text DEFAULT 'tx') RETURNS bigint LANGUAGE sq
   SELECT producer_number(pg_temp.producer(_id), coalesce((SELECT p.session_epoch FROM current_producer(_id) p), 0))
 $$;
 CREATE FUNCTION pg_temp.session(_epoch bigint DEFAULT NULL, _id text DEFAULT 'tx') RETURNS text LANGUAGE sql AS $$
-  SELECT pg_temp.said(begin_session(_id, pg_temp.number(_id), _epoch, 60000, 100, 200))
+  SELECT pg_temp.said(init_producer_epoch(_id, pg_temp.number(_id), _epoch, 60000, 100, 200))
 $$;
 CREATE FUNCTION pg_temp.next(_epoch bigint) RETURNS text LANGUAGE sql AS $$
   SELECT pg_temp.said(begin_next_transaction('tx', pg_temp.number(), _epoch, 200))
 $$;
 CREATE FUNCTION pg_temp.ends(_epoch bigint, _commit boolean) RETURNS text LANGUAGE sql AS $$
-  SELECT pg_temp.said(end_session_transaction('tx', pg_temp.number(), _epoch, _commit, NULL, 200))
+  SELECT pg_temp.said(end_producer_transaction('tx', pg_temp.number(), _epoch, _commit, NULL, 200))
 $$;
 CREATE FUNCTION pg_temp.ends_session(_epoch bigint, _commit boolean) RETURNS text LANGUAGE sql AS $$
-  SELECT pg_temp.said(end_session('tx', pg_temp.number(), _epoch, _commit, NULL, 200))
+  SELECT pg_temp.said(end_transaction_and_bump('tx', pg_temp.number(), _epoch, _commit, NULL, 200))
 $$;
 CREATE FUNCTION pg_temp.epochs() RETURNS text LANGUAGE sql AS $$
   SELECT format('%s of session %s', p.producer_epoch, p.session_epoch) FROM producers p WHERE p.transactional_id = 'tx'
@@ -69,7 +69,7 @@ SELECT (SELECT log_id FROM topic_definition('t')) AS t, (SELECT log_id FROM topi
 CREATE FUNCTION pg_temp.stage(_group text, _logs bigint[], _offsets bigint[], _member text DEFAULT NULL, _max bigint DEFAULT 10,
                               _epoch bigint DEFAULT 0, _may_begin boolean DEFAULT false)
 RETURNS text LANGUAGE sql AS $$
-  SELECT pg_temp.said(stage_positions('tx', pg_temp.number(), _epoch, _may_begin, _group, _member, NULL, false, _logs, array_fill(0, ARRAY[cardinality(_logs)]),
+  SELECT pg_temp.said(add_transaction_offsets('tx', pg_temp.number(), _epoch, _may_begin, _group, _member, NULL, false, _logs, array_fill(0, ARRAY[cardinality(_logs)]),
                                       _offsets, NULL, array_fill('m'::text, ARRAY[cardinality(_logs)]), _max, 200))
 $$;
 CREATE FUNCTION pg_temp.positions(_group text) RETURNS text LANGUAGE sql AS $$
@@ -138,17 +138,17 @@ SELECT is(pg_temp.ends_session(4, true), 'transaction_not_begun', 'nothing_canno
 
 -- Looking.
 SELECT is(pg_temp.put(4, 1, true), 'appended 9-10', 'one_is_open');
-SELECT is((SELECT (d.epoch, d.state, d.topics, d.partitions)::text FROM describe_sessions('{tx,nobody}') d), '(4,open,{t},{0})',
+SELECT is((SELECT (d.epoch, d.state, d.topics, d.partitions)::text FROM describe_transactional_ids('{tx,nobody}') d), '(4,open,{t},{0})',
           'a_session_is_described');
 SELECT results_eq($$SELECT p.producer, p.epoch, p.last_sequence, p.first_offset FROM topic_definition('t') d,
                            partition_producers(d.log_id, 0) p$$, format('VALUES (%s::bigint, 4::bigint, 2::bigint, 9::bigint)', pg_temp.number()),
                   'so_are_the_producers_of_a_partition');
-SELECT is(ARRAY(SELECT l.transactional_id FROM list_sessions(s, p, a, m) l), w, 'sessions_are_found_by_' || n)
+SELECT is(ARRAY(SELECT l.transactional_id FROM list_transactional_ids(s, p, a, m) l), w, 'sessions_are_found_by_' || n)
   FROM (VALUES ('state', '{open}'::text[], NULL::bigint[], NULL::bigint, NULL, '{tx}'::text[]), ('another_state', '{empty}', NULL, NULL, NULL, '{}'),
                ('producer', NULL, ARRAY[pg_temp.number()], NULL, NULL, '{tx}'), ('another', NULL, '{1}', NULL, NULL, '{}'),
                ('age', NULL, NULL, 0, NULL, '{tx}'), ('more_age', NULL, NULL, 60000, NULL, '{}'),
                ('name', NULL, NULL, NULL, 't|tx', '{tx}'), ('another_name', NULL, NULL, NULL, 't', '{}')) v (n, s, p, a, m, w);
-SELECT is(pg_temp.refusal($$SELECT list_sessions(NULL, NULL, NULL, '(')$$) ->> 'code', 'invalid_pattern', 'a_pattern_may_be_wrong');
+SELECT is(pg_temp.refusal($$SELECT list_transactional_ids(NULL, NULL, NULL, '(')$$) ->> 'code', 'invalid_pattern', 'a_pattern_may_be_wrong');
 
 -- Several in a session, each begun by what comes first.
 SELECT pg_temp.session(4) \g /dev/null

@@ -51,7 +51,7 @@ BEGIN
       MESSAGE = 'max_records and max_bytes must not be null or negative';
   END IF;
   PERFORM check_group_name(consume."group");
-  IF NOT share_group(consume."group", _topic.name) THEN
+  IF NOT try_lock_group(consume."group", _topic.name) THEN
     RETURN;
   END IF;
   _fence := check_standalone_commit(consume."group", _topic.name);
@@ -61,7 +61,7 @@ BEGIN
 
   _setting_name := format('pgcursus.consumes_%s_%s', _fence.group_id, _fence.log_id);
   FOR _partition IN
-    SELECT w FROM waiting_partitions(_fence.group_id, _fence.log_id,
+    SELECT w FROM lagging_partitions(_fence.group_id, _fence.log_id,
                                      nullif(current_setting(_setting_name, true), '')::int) w
      WHERE consume.max_records > 0
   LOOP

@@ -51,7 +51,7 @@ BEGIN
   _log_id := (readable_topic(read.topic, read.partition)).log_id;
 
   SELECT greatest(read.from_offset, p.earliest_offset), p.earliest_offset, p.end_offset,
-         CASE WHEN _committed THEN least(p.committed_limit, (SELECT x.first_offset FROM first_undecided(_log_id, read.partition) x))
+         CASE WHEN _committed THEN least(p.committed_limit, (SELECT x.first_offset FROM first_unstable_offset(_log_id, read.partition) x))
               ELSE p.high_watermark END
     INTO _from, _earliest, _end, _stable
     FROM partition_tail(_log_id, read.partition) p;

@@ -14,7 +14,7 @@
 --            or an oversized record; insufficient_privilege if the role may not write to the topic;
 --            feature_not_supported for an aggregate_replay topic; serialization_failure above READ COMMITTED if the
 --            topic was truncated or deleted after the transaction's snapshot.
--- Tables:    as stage_record().
+-- Tables:    as enqueue_record().
 --
 -- It neither blocks nor waits for other publishers, however long the transaction runs. Within a partition, records keep
 -- their order within a transaction, and between transactions if the first committed before the second began to publish.
@@ -27,7 +27,7 @@ RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  RETURN pgcursus.stage_record(topic, pgcursus.bytes_of(key), pgcursus.bytes_of(payload), partition, event_type, metadata,
+  RETURN pgcursus.enqueue_record(topic, pgcursus.bytes_of(key), pgcursus.bytes_of(payload), partition, event_type, metadata,
                                created_at, headers, idempotency_key);
 END
 $$;

@@ -8,7 +8,7 @@
 -- Example:   SELECT pgcursus.publish_batch('orders', keys => array_agg(o.id), payloads => array_agg(to_jsonb(o)))
 --              FROM orders o;
 -- Errors:    as publish(); invalid_parameter_value if the arrays differ in length.
--- Tables:    as stage_records().
+-- Tables:    as enqueue_records().
 CREATE OR REPLACE FUNCTION pgcursus.publish_batch(
   topic text, keys anycompatiblearray, payloads anyarray, partition int DEFAULT NULL, event_types text[] DEFAULT NULL,
   metadata text[] DEFAULT NULL, created_at timestamptz[] DEFAULT NULL, headers jsonb[] DEFAULT NULL,
@@ -17,7 +17,7 @@ RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  RETURN pgcursus.stage_batch(topic, pgcursus.bytes_of_each(keys), pgcursus.bytes_of_each(payloads), partition, event_types,
+  RETURN pgcursus.enqueue_record_batch(topic, pgcursus.bytes_of_each(keys), pgcursus.bytes_of_each(payloads), partition, event_types,
                               metadata, created_at, headers, idempotency_keys);
 END
 $$;

@@ -11,7 +11,7 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _found   CONSTANT topic_definitions := publishable_topic(_topic, _partition, sql_role());
-  _ids     CONSTANT bigint[] := stage_records(_found, _keys, _payloads, _partition, _event_types, _metadata, _created_at,
+  _ids     CONSTANT bigint[] := enqueue_records(_found, _keys, _payloads, _partition, _event_types, _metadata, _created_at,
                                               _headers, NULL);
   _part    record;
   _end     bigint;
@@ -33,7 +33,7 @@ BEGIN
   LOOP
     PERFORM lock_partition(_found.log_id, _part.partition);
     PERFORM check_snapshot(_found.log_id, _part.partition);
-    SELECT max(m.end_offset), max(m.append_status) INTO _end, _status FROM move_staged_records(_part.ids) m;
+    SELECT max(m.end_offset), max(m.append_status) INTO _end, _status FROM append_outbox_records(_part.ids) m;
     IF _status IS NOT NULL THEN
       PERFORM fail_unexpected_status(_found.log_id, _part.partition, _status);
     ELSIF _end IS NULL THEN

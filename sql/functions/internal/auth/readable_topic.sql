@@ -1,6 +1,6 @@
 -- readable_topic: returns the definition of a topic that the calling role may read.
 --
--- Errors:    as topic_with_partition() and check_slice_snapshot(); insufficient_privilege unless sql_may_read().
+-- Errors:    as topic_with_partition() and check_storage_snapshot(); insufficient_privilege unless sql_may_read().
 -- Tables:    topic_definitions, batch_slice_guard (read).
 CREATE OR REPLACE FUNCTION pgcursus.readable_topic(_topic text, _partition int)
 RETURNS pgcursus.topic_definitions

@@ -43,7 +43,7 @@ BEGIN
   END IF;
 
   SELECT array_agg(p.earliest_offset ORDER BY p.partition) AS earliest,
-         array_agg(coalesce((SELECT x.first_offset FROM first_undecided(p.log_id, p.partition) x),
+         array_agg(coalesce((SELECT x.first_offset FROM first_unstable_offset(p.log_id, p.partition) x),
                             partition_end(p.log_id, p.partition)) ORDER BY p.partition) AS stable
     INTO _bounds
     FROM partition_states p

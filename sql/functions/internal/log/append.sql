@@ -7,7 +7,7 @@
 --            _require_isr    reject the batch unless enough replicas are in sync (acks=all);
 --            _min_insync     the broker's min_insync_replicas, used if the topic has none;
 --            _strict         raise instead of returning an error status, for a client batch that spans several rows;
---            _whole          use Kafka's sequence rules, see whole_batch();
+--            _whole          use Kafka's sequence rules, see check_batch_sequence();
 --            _max_timestamp  the maximum of _timestamps if none is NULL; NULL: compute it;
 --            the rest        the columns of record_batches of the same names.
 -- Returns:   status  0 appended: base_offset, last_offset, appended_count, appended_at; current_value is the
@@ -20,7 +20,7 @@
 --                    6 sequence gap: current_value was received instead of expected_value;
 --                    7 the first sequence of an epoch is not 1: current_value, expected_value;
 --                    8 duplicate whose original offset is no longer known;
---                    9 a synchronous standby is unavailable (acks=all, note_standbys()): retry later;
+--                    9 a synchronous standby is unavailable (acks=all, check_standbys()): retry later;
 --                   19 the partition is locked and this session does not wait (lock_partition()). Never raised.
 --            Checks run in the order 19, 2, 3, 4, 9, then 5 to 8.
 -- Errors:    PC002 for any status but 0, 1 and 19 if _strict: MESSAGE = status, DETAIL = JSON {"current", "expected"};
@@ -28,7 +28,7 @@
 --            NULL; as fail_below_log_start() and fail_disk_full().
 -- Tables:    topic_definitions, partition_states, producer_states (read), newest_batches (read, written),
 --            record_batches (read), retention_schedule (written after a pause), and as
---            note_epoch_end() and set_watermark().
+--            record_epoch_end() and set_watermark().
 --
 -- At READ COMMITTED each statement of a VOLATILE function takes a new snapshot, so statements after the partition lock
 -- see the commit of its previous holder. The lock is held until the commit is visible, so offsets are dense and become
@@ -71,7 +71,7 @@ DECLARE
 BEGIN
   IF cardinality(_payloads) IS DISTINCT FROM _record_count OR _record_count < 1 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = format('%s payloads for %s records', cardinality(_payloads), _record_count);
+      MESSAGE = format('payload count %s does not match record count %s', cardinality(_payloads), _record_count);
   END IF;
   -- The common case of lock_partition(), inlined: each transaction initializes every expression that it reaches.
   IF current_setting('pgcursus.busy_partition', true) = 'none'
@@ -80,7 +80,7 @@ BEGIN
   ELSIF lock_partition(_log_id, _partition) IS NOT TRUE THEN
     IF _log_id IS NULL OR _partition IS NULL THEN
       RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-        MESSAGE = 'log and partition must be given';
+        MESSAGE = 'log and partition must not be null';
     END IF;
     RETURN ROW(19, NULL, NULL, 0, NULL, NULL, NULL)::append_result;
   END IF;
@@ -146,8 +146,8 @@ BEGIN
       IF _whole THEN
         SELECT w.status, w.last_offset, _record_count, w.got_value, w.expected_value
           INTO _status, _last_offset, _appended_count, _current_value, _expected_value
-          FROM whole_batch(_log_id, _partition, _producer_id, _producer_epoch, _known_sequence,
-                           _first_sequence, _record_count) w;
+          FROM check_batch_sequence(_log_id, _partition, _producer_id, _producer_epoch, _known_sequence,
+                                    _first_sequence, _record_count) w;
       ELSE
         SELECT c.status, c.keep, c.kept_count, c.got_value, c.expected_value
           INTO _status, _keep, _appended_count, _current_value, _expected_value
@@ -201,15 +201,15 @@ BEGIN
     PERFORM fail_below_log_start(_log_id, _partition, _base_offset, _earliest_offset);
   END IF;
   IF _log_epoch IS NULL THEN
-    PERFORM note_epoch_end(_log_id, _partition, _base_offset);
+    PERFORM record_epoch_end(_log_id, _partition, _base_offset);
   END IF;
   IF current_setting('synchronous_standby_names') <> '' THEN
     _expected_value := set_watermark(_log_id, _partition, _base_offset)::int::bigint;
   END IF;
   _last_offset := _base_offset + _record_count - 1;
   _appended_at := clock_timestamp();
-  IF is_pause(_last_at, _appended_at) THEN
-    PERFORM remind_retention(_log_id, _partition);
+  IF is_partition_idle(_last_at, _appended_at) THEN
+    PERFORM schedule_retention(_log_id, _partition);
   END IF;
   -- LogAppendTime. A broker, which passes a revision, has dropped the timestamps itself: it caches what it sent.
   IF _is_stamped AND _revision IS NULL THEN

@@ -5,8 +5,8 @@
 -- Errors:    lock_not_available after lock_timeout.
 -- Tables:    none.
 --
--- The broker then sends its queued appends in a transaction that starts with keep_partition(). The lock queue is fair,
--- so waiters do not starve. If the broker hangs or is cut off in between, idle_session_timeout releases the lock.
+-- The broker then sends its queued appends in a transaction that starts with adopt_partition_lock(). The lock queue is
+-- fair, so waiters do not starve. If the broker hangs or is cut off in between, idle_session_timeout releases the lock.
 CREATE OR REPLACE FUNCTION pgcursus.await_partition(_log_id bigint, _partition int)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER

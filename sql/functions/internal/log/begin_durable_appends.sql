@@ -2,8 +2,8 @@
 --
 -- Arguments: none.
 -- Returns:   true: the commit will wait for the synchronous standbys, also if all records are duplicates;
---            false: a synchronous standby is missing. The commit will not wait, append() stores nothing, and the broker must
---            acknowledge nothing.
+--            false: a synchronous standby is missing. The commit will not wait, append() stores nothing, and the broker
+--            must acknowledge nothing.
 -- Errors:    none.
 -- Tables:    as force_synchronous_commit().
 --
@@ -17,7 +17,7 @@ BEGIN
   IF current_setting('synchronous_standby_names') = '' THEN
     RETURN true;
   END IF;
-  PERFORM note_standbys();
+  PERFORM check_standbys();
   IF current_setting('pgcursus.standby_is_missing', true) = 'on' THEN
     PERFORM set_config('synchronous_commit', 'local', true);
     RETURN false;

@@ -2,7 +2,8 @@
 --
 -- Arguments: none.
 -- Returns:   nothing. The commit will wait for the synchronous standbys, whatever else the transaction does.
--- Errors:    lock_not_available while a synchronous standby is missing; the broker retries until the request's deadline.
+-- Errors:    lock_not_available while a synchronous standby is missing; the broker retries until the request's
+--            deadline.
 -- Tables:    as force_synchronous_commit().
 --
 -- Without the error the commit would block inside PostgreSQL, holding its locks and a connection that reads and appends
@@ -13,7 +14,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
-  PERFORM note_standbys();
+  PERFORM check_standbys();
   IF current_setting('pgcursus.standby_is_missing', true) = 'on' THEN
     RAISE EXCEPTION USING ERRCODE = 'lock_not_available', MESSAGE = 'a synchronous standby is missing';
   END IF;

@@ -18,7 +18,7 @@
 --            transaction_state  open, committed, aborted or NULL. An outcome that the synchronous standbys may lack is
 --              reported as open, because brokers cache it;
 --            producer_epoch     the transaction's, if the batch has one.
--- Errors:    as check_slice_snapshot().
+-- Errors:    as check_storage_snapshot().
 -- Tables:    topic_definitions, partition_states, newest_batches, record_batches, transaction_states,
 --            transaction_partitions (read).
 --

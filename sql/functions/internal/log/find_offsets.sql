@@ -27,9 +27,9 @@ AS $$
     FROM unnest(_log_ids, _partitions, _times) WITH ORDINALITY AS q (log_id, partition, wanted, place)
     LEFT JOIN partition_states p USING (log_id, partition)
     LEFT JOIN LATERAL partition_tail(q.log_id, q.partition) ends ON true
-    LEFT JOIN LATERAL first_undecided(q.log_id, q.partition) undecided ON true
+    LEFT JOIN LATERAL first_unstable_offset(q.log_id, q.partition) undecided ON true
     LEFT JOIN LATERAL (
-      SELECT CASE WHEN q.wanted = 9223372036854775807 THEN offset_of_latest_time(q.log_id, q.partition)
+      SELECT CASE WHEN q.wanted = 9223372036854775807 THEN offset_of_max_timestamp(q.log_id, q.partition)
                   ELSE offset_at_timestamp(q.log_id, q.partition, q.wanted) END AS found_offset
        WHERE q.wanted IS NOT NULL AND p.log_id IS NOT NULL
       OFFSET 0) found ON true  -- not flattened, which would search once for each use of found_offset

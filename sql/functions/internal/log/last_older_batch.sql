@@ -4,7 +4,7 @@
 -- Arguments: _log_id, _partition.
 -- Returns:   end_offset, peak_timestamp, record_bytes  as partition_tail(); NULL without a row. The row need not be the
 --            end of the partition: a later one may have been truncated with its table.
--- Errors:    on a standby, as check_slice_snapshot().
+-- Errors:    on a standby, as check_storage_snapshot().
 -- Tables:    record_batches (read).
 --
 -- A function rather than a subquery, so that the older tables are locked and scanned only if the newest has no row of

@@ -8,7 +8,7 @@
 -- SQL clients wait for the lock. A broker appends to many partitions in one transaction, where one wait would delay
 -- them all, so it sets pgcursus.busy_partition to 'none'. A locked partition is then skipped and recorded in that
 -- setting, so that a later record cannot overtake the skipped one if the lock becomes free. A broker appends partition
--- by partition, so one value is enough. It does wait briefly for the outbox relay (outlast_drain()).
+-- by partition, so one value is enough. It does wait briefly for the outbox relay (spin_for_partition_lock()).
 --
 -- A single expression without a SET clause, so that PostgreSQL inlines it.
 CREATE OR REPLACE FUNCTION pgcursus.lock_partition(_log_id bigint, _partition int)
@@ -19,7 +19,7 @@ AS $$
            WHEN '' THEN pg_advisory_xact_lock(pgcursus.partition_lock_key(_log_id, _partition)) IS NOT NULL
            WHEN pgcursus.partition_lock_key(_log_id, _partition)::text THEN false
            ELSE pg_try_advisory_xact_lock(pgcursus.partition_lock_key(_log_id, _partition))
-                OR pgcursus.outlast_drain(pgcursus.partition_lock_key(_log_id, _partition))
+                OR pgcursus.spin_for_partition_lock(pgcursus.partition_lock_key(_log_id, _partition))
                 OR set_config('pgcursus.busy_partition',
                               pgcursus.partition_lock_key(_log_id, _partition)::text, true) IS NULL
          END

@@ -2,7 +2,8 @@
 --
 -- Arguments: _source, _topic;
 --            _columns  names of columns; NULL and '' are ignored.
--- Returns:   nothing. The topic cannot be deleted until the transaction ends; from then on delete_topic() sees the outbox.
+-- Returns:   nothing. The topic cannot be deleted until the transaction ends; from then on delete_topic() sees the
+--            outbox.
 -- Errors:    as outbox_topic(); undefined_column.
 -- Tables:    topic_definitions (locked).
 CREATE OR REPLACE FUNCTION pgcursus.check_outbox(_source regclass, _topic text, _columns text[])

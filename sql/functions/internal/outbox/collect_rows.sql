@@ -1,11 +1,11 @@
 -- collect_rows: the first trigger function of outbox(): converts the changed row, or all rows before TRUNCATE, to text.
 --
 -- Arguments: of the trigger: see outbox().
--- Returns:   NULL. It leaves a two-dimensional text array for publish_rows() in a setting. Each change has six elements:
---            old version, old key, new version, new key, payload, headers. A version identifies a tuple as
+-- Returns:   NULL. It leaves a two-dimensional text array for publish_rows() in a setting. Each change has six
+--            elements: old version, old key, new version, new key, payload, headers. A version identifies a tuple as
 --            table/filenode/ctid/xmin. Keys and payloads have the form that column_bytes() takes; headers are JSON.
--- Errors:    serialization_failure if the outbox or the primary key is newer than the transaction's snapshot. For TRUNCATE:
---            insufficient_privilege or feature_not_supported if the transaction cannot read every row.
+-- Errors:    serialization_failure if the outbox or the primary key is newer than the transaction's snapshot. For
+--            TRUNCATE: insufficient_privilege or feature_not_supported if the transaction cannot read every row.
 -- Tables:    the source (read, for TRUNCATE).
 --
 -- Conversion to JSON calls the casts of the columns' types, which can be any user's code. This part therefore runs with

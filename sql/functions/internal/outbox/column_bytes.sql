@@ -1,7 +1,7 @@
 -- column_bytes: the key or payload for a value that collect_rows() has converted.
 --
--- Arguments: _value  a letter followed by the value as JSON: b for bytea, j for json and jsonb, t for other types, r for a
---                    whole row. NULL for NULL.
+-- Arguments: _value  a letter followed by the value as JSON: b for bytea, j for json and jsonb, t for other types, r
+--                    for a whole row. NULL for NULL.
 -- Returns:   the text of a json or jsonb value, and for other types the bytes that bytes_of() gives; NULL for NULL.
 -- Errors:    none.
 -- Tables:    none.

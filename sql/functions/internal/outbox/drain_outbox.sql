@@ -3,26 +3,26 @@
 -- Arguments: none.
 -- Returns:   nothing. It commits after each step to keep locks short, and warns about dropped or rejected records.
 -- Example:   CALL pgcursus.drain_outbox();
--- Errors:    as drain_staged_records(), and invalid_transaction_termination within a transaction.
--- Tables:    as drain_staged_records() and drain_held_records().
+-- Errors:    as relay_outbox_records(), and invalid_transaction_termination within a transaction.
+-- Tables:    as relay_outbox_records() and relay_held_records().
 CREATE OR REPLACE PROCEDURE pgcursus.drain_outbox()
 LANGUAGE plpgsql
 AS $$
 DECLARE
-  _more       boolean := true;  -- drain_staged_records() has more to move
+  _more       boolean := true;  -- relay_outbox_records() has more to move
   _step       pgcursus.relay_result[];
   _result     pgcursus.relay_result;
-  _held       pgcursus.relay_result;  -- the last result of drain_held_records()
+  _held       pgcursus.relay_result;  -- the last result of relay_held_records()
   _first_busy pgcursus.relay_result;  -- the first partition that stayed held
 BEGIN
-  PERFORM pgcursus.check_staged_records();
+  PERFORM pgcursus.check_outbox_delay();
   COMMIT;
   LOOP
     IF _more THEN
-      _step := ARRAY(SELECT d FROM pgcursus.drain_staged_records() d);
+      _step := ARRAY(SELECT d FROM pgcursus.relay_outbox_records() d);
       _more := coalesce(_step[1].more, false);
     ELSE
-      _step := ARRAY(SELECT d FROM pgcursus.drain_held_records(coalesce(_held.log_id, 0), coalesce(_held.partition, 0)) d);
+      _step := ARRAY(SELECT d FROM pgcursus.relay_held_records(coalesce(_held.log_id, 0), coalesce(_held.partition, 0)) d);
       EXIT WHEN cardinality(_step) = 0;
       _held := _step[1];
     END IF;
@@ -33,7 +33,7 @@ BEGIN
       ELSIF _result.duplicate_count > 0 THEN
         RAISE NOTICE 'dropped % published records with duplicate idempotency keys', _result.duplicate_count;
       ELSIF _result.append_status IS NOT NULL THEN
-        RAISE WARNING 'published records for partition % of topic "%" stay staged: append() returned status %',
+        RAISE WARNING 'published records for partition % of topic "%" remain in the outbox: append() returned status %',
           _result.partition, _result.topic, _result.append_status;
       END IF;
     END LOOP;

@@ -25,7 +25,7 @@ BEGIN
   IF NOT has_function_privilege(_owner, 'pgcursus.publish_rows()', 'EXECUTE') THEN
     RAISE EXCEPTION USING ERRCODE = 'insufficient_privilege',
       MESSAGE = format('role %s, which owns table %s, may not publish', _owner, _source),
-      HINT = 'It needs the right to publish(), which writers have.';
+      HINT = 'Grant role pgcursus_writer to the owner.';
   END IF;
   RETURN publishable_topic(_topic, NULL, _owner);
 END

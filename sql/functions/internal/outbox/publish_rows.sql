@@ -4,7 +4,7 @@
 -- Returns:   NULL.
 -- Errors:    insufficient_privilege when the table's owner may not publish; object_not_in_prerequisite_state without
 --            the first trigger; and as publish().
--- Tables:    as stage_row_change().
+-- Tables:    as enqueue_row_change().
 --
 -- It publishes with the rights of the table's owner, regardless of the role that writes the rows.
 CREATE OR REPLACE FUNCTION pgcursus.publish_rows()
@@ -32,8 +32,8 @@ BEGIN
      WHERE t.tgrelid = TG_RELID AND t.tgname = TG_NAME
        AND o.tgenabled IN ('A', CASE current_setting('session_replication_role') WHEN 'replica' THEN 'R' ELSE 'O' END::"char")) THEN
     RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
-      MESSAGE = format('table %s lacks one of the triggers that publish it', TG_RELID::regclass),
-      HINT = 'Call pgcursus.outbox() for it again.';
+      MESSAGE = format('an outbox trigger of table %s is missing or disabled', TG_RELID::regclass),
+      HINT = 'Call pgcursus.outbox() for the table again.';
   END IF;
   PERFORM set_config(_setting, '', true);
   IF _changes = '{}' THEN
@@ -46,17 +46,17 @@ BEGIN
     _new_key := column_bytes(_change[4]);
     _headers := column_headers(_change[6]);
     IF _old_key IS DISTINCT FROM _new_key AND _old_key IS NOT NULL AND 'delete' = ANY (_events) THEN
-      PERFORM stage_row_change(_topic, TG_RELID, _events, _old_key, _change[1], NULL, NULL, _headers);
+      PERFORM enqueue_row_change(_topic, TG_RELID, _events, _old_key, _change[1], NULL, NULL, _headers);
     END IF;
     IF _change[3] IS NOT NULL AND (_new_key IS NULL OR _events = '{insert}') THEN
-      PERFORM stage_outbox_record(_topic, NULL, _new_key, column_bytes(_change[5]), _headers, NULL);
+      PERFORM enqueue_trigger_record(_topic, NULL, _new_key, column_bytes(_change[5]), _headers, NULL);
     ELSIF _change[3] IS NOT NULL THEN
-      PERFORM stage_row_change(_topic, TG_RELID, _events, _new_key, CASE WHEN _old_key = _new_key THEN _change[1] END,
-                               _change[3], column_bytes(_change[5]), _headers);
+      PERFORM enqueue_row_change(_topic, TG_RELID, _events, _new_key, CASE WHEN _old_key = _new_key THEN _change[1] END,
+                                 _change[3], column_bytes(_change[5]), _headers);
     END IF;
   END LOOP;
   IF pg_sequence_last_value('outbox_relay_idle') = 1 THEN
-    PERFORM tell_drainer();
+    PERFORM notify_relay();
   END IF;
   RETURN NULL;
 END

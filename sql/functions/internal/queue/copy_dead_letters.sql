@@ -81,7 +81,7 @@ BEGIN
     END IF;
   END LOOP;
   IF NOT _is_now AND (SELECT r.last_value = 1 FROM outbox_relay_idle r) THEN
-    PERFORM tell_drainer();
+    PERFORM notify_relay();
   END IF;
 END
 $$;

@@ -1,9 +1,10 @@
--- await_replication: the first of two steps that advance high watermarks. It reads the ends of partitions, and makes its
--- transaction wait for the synchronous standbys, which then have every record below those ends.
+-- await_replication: the first of two steps that advance high watermarks. It reads the ends of partitions, and makes
+-- its transaction wait for the synchronous standbys, which then have every record below those ends.
 --
 -- Arguments: _log_ids, _partitions  arrays of one length.
--- Returns:   the arguments for advance_high_watermarks(): the partitions whose high watermark is behind, with the version
---            of the watermark and the end offset. log_ids is NULL when there are none, or a standby is known to be missing.
+-- Returns:   the arguments for advance_high_watermarks(): the partitions whose high watermark is behind, with the
+--            version of the watermark and the end offset. log_ids is NULL when there are none, or a standby is known to
+--            be missing.
 -- Errors:    none.
 -- Tables:    high_watermarks (read), and as partition_tail().
 --

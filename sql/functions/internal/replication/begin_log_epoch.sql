@@ -5,8 +5,8 @@
 -- Errors:    none.
 -- Tables:    log_epochs, log_epoch_ends, log_epoch_marker (written), and as partition_tail().
 --
--- A restore takes the table of epochs back too, so adding one could repeat an epoch that clients have seen. The epoch is
--- therefore at least the number of seconds since 2026, which fits Kafka's int32 until 2089.
+-- A restore takes the table of epochs back too, so adding one could repeat an epoch that clients have seen. The epoch
+-- is therefore at least the number of seconds since 2026, which fits Kafka's int32 until 2089.
 CREATE OR REPLACE FUNCTION pgcursus.begin_log_epoch()
 RETURNS int
 LANGUAGE plpgsql VOLATILE

@@ -1,10 +1,10 @@
--- hold_high_watermarks: keeps consumers from reading the appends of a backend whose wait for the synchronous standbys is
--- about to be cancelled. Cancelling makes its commit visible although no standby may have it.
+-- hold_high_watermarks: keeps consumers from reading the appends of a backend whose wait for the synchronous standbys
+-- is about to be cancelled. Cancelling makes its commit visible although no standby may have it.
 --
 -- Arguments: _pid  the backend. Call this in a transaction of its own, before pg_cancel_backend().
 -- Returns:   nothing.
 -- Errors:    none.
--- Tables:    pg_locks (read), high_watermarks (read, written), and as partition_tail() and first_undecided().
+-- Tables:    pg_locks (read), high_watermarks (read, written), and as partition_tail() and first_unstable_offset().
 --
 -- The backend still holds the locks of its partitions. Its transaction may have lifted their limits with the next
 -- version, so this takes the one after. It may also end transactions, so read_committed consumers keep their limit too.
@@ -22,7 +22,7 @@ BEGIN
    CROSS JOIN LATERAL (SELECT a.key >> 16 & 4294967295 AS log_id, (a.key & 65535)::int AS partition) k
    CROSS JOIN LATERAL partition_tail(k.log_id, k.partition) t
     LEFT JOIN LATERAL latest_watermark(k.log_id, k.partition) w ON true
-    LEFT JOIN LATERAL first_undecided(k.log_id, k.partition) x ON true
+    LEFT JOIN LATERAL first_unstable_offset(k.log_id, k.partition) x ON true
    WHERE l.pid = _pid AND l.locktype = 'advisory' AND l.objsubid = 1 AND l.granted
      AND a.key = partition_lock_key(k.log_id, k.partition)
       ON CONFLICT DO NOTHING;

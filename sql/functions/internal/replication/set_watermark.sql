@@ -7,7 +7,8 @@
 -- Tables:    high_watermarks (read, written).
 --
 -- A transaction that does not wait for the standbys sets a limit before its records, unless there is one already. A
--- transaction that waits lifts the limit: it becomes visible when the standbys have it, and with it all earlier commits.
+-- transaction that waits lifts the limit: it becomes visible when the standbys have it, and with it all earlier
+-- commits.
 CREATE OR REPLACE FUNCTION pgcursus.set_watermark(_log_id bigint, _partition int, _end_offset bigint)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE

@@ -1,17 +1,17 @@
 -- active_expiry: when retention closes the active segment of a partition in order to remove it.
 --
--- Arguments: _upkeep  the state of the partition; the others are the columns of retention_rules().
+-- Arguments: _cleaner  the state of the partition; the others are the columns of retention_rules().
 -- Returns:   the time at which all its records have expired; -infinity under retention.bytes=0; NULL when it is empty,
 --            or the limits do not apply to it.
 -- Errors:    none.
 -- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus.active_expiry(
-  _upkeep pgcursus.cleaner_states, _period interval, _by_record_time boolean, _size_limit bigint, _size_is_floor boolean)
+  _cleaner pgcursus.cleaner_states, _period interval, _by_record_time boolean, _size_limit bigint, _size_is_floor boolean)
 RETURNS timestamptz
 LANGUAGE sql STABLE
 AS $$
-  SELECT CASE WHEN _upkeep.active_since IS NULL THEN NULL
+  SELECT CASE WHEN _cleaner.active_since IS NULL THEN NULL
               WHEN _size_is_floor AND _size_limit = 0 THEN '-infinity'
               WHEN _by_record_time
-              THEN _upkeep.last_appended_at + pgcursus.bounded_interval(_upkeep.timestamp_lead_ms) + _period END
+              THEN _cleaner.last_appended_at + pgcursus.bounded_interval(_cleaner.timestamp_lead_ms) + _period END
 $$;

@@ -1,12 +1,12 @@
 -- compact_batches: compacts the next chunk of rows of a compaction pass.
 --
--- Arguments: _upkeep  the cleaner state from lock_upkeep(), with a pass in progress;
+-- Arguments: _cleaner  from lock_cleaner_state(), with a pass in progress;
 --            _before  tombstones with an earlier deleted_at may be removed.
--- Returns:   upkeep  the new state, without a pass if it has finished;
+-- Returns:   cleaner  the new state, without a pass if it has finished;
 --            done  rows rewritten or deleted; records, bytes  removed.
 -- Errors:    none.
 -- Tables:    record_batches, log_segments, partition_states, latest_keys (written), latest_producers,
---            transaction_states (read), and as keep_producers().
+--            transaction_states (read), and as save_producer_states().
 --
 -- A record whose key index_latest() has indexed is removed if a closed segment has a later record with that key, or if
 -- its transaction was aborted. Each producer's latest record is kept.
@@ -17,38 +17,38 @@
 -- The partition's last record is always kept, so that consumers reach the end offset. A partly compacted row keeps its
 -- offset and sequence ranges, which lookups and duplicate detection depend on.
 CREATE OR REPLACE FUNCTION pgcursus.compact_batches(
-  _upkeep pgcursus.cleaner_states, _before timestamptz, OUT upkeep pgcursus.cleaner_states, OUT done bigint, OUT records bigint,
+  _cleaner pgcursus.cleaner_states, _before timestamptz, OUT cleaner pgcursus.cleaner_states, OUT done bigint, OUT records bigint,
   OUT bytes bigint)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _segment log_segments := segment_at(_upkeep.log_id, _upkeep.partition, _upkeep.pass_offset);
-  _end     bigint := least(_segment.end_offset, _upkeep.pass_end);
-  _to      bigint := coalesce(chunk_end(_upkeep.log_id, _upkeep.partition, _upkeep.pass_offset, _end, 1000), _end);
-  _last    bigint := (SELECT b.base_offset + coalesce(b.offset_deltas[b.record_count], b.record_count - 1)
-                        FROM record_batches b
-                       WHERE b.log_id = _upkeep.log_id AND b.partition = _upkeep.partition
-                       ORDER BY b.base_offset DESC
-                       LIMIT 1);
-  _emptied bigint[] := ARRAY[]::bigint[];
-  _freed   bigint;
-  _batch   record;
+  _segment     log_segments := segment_at(_cleaner.log_id, _cleaner.partition, _cleaner.pass_offset);
+  _end         bigint := least(_segment.end_offset, _cleaner.pass_end);
+  _to          bigint := coalesce(chunk_end(_cleaner.log_id, _cleaner.partition, _cleaner.pass_offset, _end, 1000), _end);
+  _last        bigint := (SELECT b.base_offset + coalesce(b.offset_deltas[b.record_count], b.record_count - 1)
+                            FROM record_batches b
+                           WHERE b.log_id = _cleaner.log_id AND b.partition = _cleaner.partition
+                           ORDER BY b.base_offset DESC
+                           LIMIT 1);
+  _empty_bases bigint[] := ARRAY[]::bigint[];
+  _freed       bigint;
+  _batch       record;
 BEGIN
-  upkeep := _upkeep;
+  cleaner := _cleaner;
   done := 0;
   records := 0;
   bytes := 0;
-  IF coalesce(upkeep.deleted_since, upkeep.last_deleted_at) IS NOT NULL THEN
+  IF coalesce(cleaner.deleted_since, cleaner.last_deleted_at) IS NOT NULL THEN
     UPDATE latest_keys k
        SET deleted_at = clock_timestamp()
       FROM (SELECT short_key(e.key) AS record_key, min(b.base_offset + coalesce(e.offset_delta, e.n - 1)) AS record_offset
               FROM record_batches b
              CROSS JOIN LATERAL unnest(b.keys, b.offset_deltas) WITH ORDINALITY AS e (key, offset_delta, n)
-             WHERE b.log_id = _upkeep.log_id AND b.partition = _upkeep.partition
-               AND b.base_offset >= _upkeep.pass_offset AND b.base_offset < _to AND e.key IS NOT NULL
+             WHERE b.log_id = _cleaner.log_id AND b.partition = _cleaner.partition
+               AND b.base_offset >= _cleaner.pass_offset AND b.base_offset < _to AND e.key IS NOT NULL
              GROUP BY 1) r
-     WHERE k.log_id = _upkeep.log_id AND k.partition = _upkeep.partition AND k.record_key = r.record_key
+     WHERE k.log_id = _cleaner.log_id AND k.partition = _cleaner.partition AND k.record_key = r.record_key
        AND k.deleted_at IS NOT NULL AND k.record_offset > r.record_offset;
   END IF;
   FOR _batch IN
@@ -56,11 +56,11 @@ BEGIN
       FROM record_batches b
       LEFT JOIN transaction_states x USING (transaction_id)
      CROSS JOIN LATERAL (
-           SELECT array_agg(NOT r.goes ORDER BY r.n) AS keep,
-                  count(*) FILTER (WHERE NOT r.goes) AS kept_count,
-                  count(*) FILTER (WHERE r.goes) AS removed_count,
-                  sum(r.byte_count) FILTER (WHERE r.goes) AS removed_bytes,
-                  array_agg(r.record_key) FILTER (WHERE r.goes AND r.is_newest) AS forgotten,
+           SELECT array_agg(NOT r.is_removed ORDER BY r.n) AS keep,
+                  count(*) FILTER (WHERE NOT r.is_removed) AS kept_count,
+                  count(*) FILTER (WHERE r.is_removed) AS removed_count,
+                  sum(r.byte_count) FILTER (WHERE r.is_removed) AS removed_bytes,
+                  array_agg(r.record_key) FILTER (WHERE r.is_removed AND r.is_newest) AS removed_keys,
                   min(r.deleted_at) FILTER (WHERE r.is_newest AND NOT r.is_last AND r.deleted_at >= _before) AS deleted_since,
                   min(r.deleted_at) FILTER (WHERE r.is_newest AND r.is_last) AS last_deleted_at
              FROM (SELECT e.n, coalesce(octet_length(e.payload), 0) + octet_length(e.key) AS byte_count,
@@ -71,75 +71,75 @@ BEGIN
                                    AND (k.record_offset > o.record_offset
                                         OR x.state IN ('prepare_abort', 'aborted')
                                         OR (k.record_offset = o.record_offset AND k.deleted_at < _before
-                                            AND NOT _upkeep.keeps_keys
+                                            AND NOT _cleaner.keeps_keys
                                             AND NOT EXISTS (SELECT  -- an older record is kept
                                                               FROM latest_producers a
                                                              WHERE a.log_id = k.log_id AND a.partition = k.partition
-                                                               AND a.record_key = k.record_key))), false) AS goes
+                                                               AND a.record_key = k.record_key))), false) AS is_removed
                      FROM unnest(b.payloads, b.keys, b.offset_deltas, b.producer_ids)
                           WITH ORDINALITY AS e (payload, key, offset_delta, producer_id, n)
                     CROSS JOIN LATERAL (SELECT b.base_offset + coalesce(e.offset_delta, e.n - 1) AS record_offset) o
                      LEFT JOIN latest_keys k
-                       ON k.log_id = _upkeep.log_id AND k.partition = _upkeep.partition
+                       ON k.log_id = _cleaner.log_id AND k.partition = _cleaner.partition
                       AND k.record_key = short_key(e.key)
                      LEFT JOIN latest_producers p
-                       ON p.log_id = _upkeep.log_id AND p.partition = _upkeep.partition
+                       ON p.log_id = _cleaner.log_id AND p.partition = _cleaner.partition
                       AND p.producer_key = short_key(convert_to(
                             CASE WHEN b.producer_ids IS NULL THEN b.producer_id
                                  ELSE e.producer_id END, 'UTF8'))) r) j
-     WHERE b.log_id = _upkeep.log_id AND b.partition = _upkeep.partition
-       AND b.base_offset >= _upkeep.pass_offset AND b.base_offset < _to
+     WHERE b.log_id = _cleaner.log_id AND b.partition = _cleaner.partition
+       AND b.base_offset >= _cleaner.pass_offset AND b.base_offset < _to
        AND b.kind = 0 AND (b.transaction_id IS NULL OR b.idempotent) AND b.keys IS NOT NULL
        AND (j.removed_count > 0 OR j.deleted_since IS NOT NULL OR j.last_deleted_at IS NOT NULL)
   LOOP
-    upkeep.pass_deleted_since := least(upkeep.pass_deleted_since, _batch.deleted_since);
-    upkeep.last_deleted_at := coalesce(_batch.last_deleted_at, upkeep.last_deleted_at);
+    cleaner.pass_deleted_since := least(cleaner.pass_deleted_since, _batch.deleted_since);
+    cleaner.last_deleted_at := coalesce(_batch.last_deleted_at, cleaner.last_deleted_at);
     CONTINUE WHEN _batch.removed_count = 0;
-    IF _batch.forgotten IS NOT NULL THEN
+    IF _batch.removed_keys IS NOT NULL THEN
       WITH gone AS (
         DELETE FROM latest_keys k
-         WHERE k.log_id = upkeep.log_id AND k.partition = upkeep.partition AND k.record_key = ANY (_batch.forgotten)
+         WHERE k.log_id = cleaner.log_id AND k.partition = cleaner.partition AND k.record_key = ANY (_batch.removed_keys)
         RETURNING k.byte_count)
       SELECT sum(g.byte_count) INTO _freed FROM gone g;
-      upkeep.latest_bytes := upkeep.latest_bytes - _freed;
+      cleaner.latest_bytes := cleaner.latest_bytes - _freed;
     END IF;
     done := done + 1;
     records := records + _batch.removed_count;
     bytes := bytes + _batch.removed_bytes;
     IF _batch.kept_count = 0 THEN
-      _emptied := _emptied || _batch.base_offset;
+      _empty_bases := _empty_bases || _batch.base_offset;
     ELSE
-      PERFORM keep_records(upkeep.log_id, upkeep.partition, _batch.base_offset, _batch.keep,
+      PERFORM keep_records(cleaner.log_id, cleaner.partition, _batch.base_offset, _batch.keep,
                            _batch.removed_bytes);
     END IF;
   END LOOP;
-  IF cardinality(_emptied) > 0 THEN
-    PERFORM keep_producers(upkeep.log_id, upkeep.partition, _emptied);
+  IF cardinality(_empty_bases) > 0 THEN
+    PERFORM save_producer_states(cleaner.log_id, cleaner.partition, _empty_bases);
     DELETE FROM record_batches b
-     WHERE b.log_id = upkeep.log_id AND b.partition = upkeep.partition
-       AND b.base_offset = ANY (_emptied);
+     WHERE b.log_id = cleaner.log_id AND b.partition = cleaner.partition
+       AND b.base_offset = ANY (_empty_bases);
     -- The end offset does not move, but the update lets check_snapshot() detect the deletion.
     UPDATE partition_states p
        SET end_offset = greatest(p.end_offset, _to)
-     WHERE p.log_id = upkeep.log_id AND p.partition = upkeep.partition;
+     WHERE p.log_id = cleaner.log_id AND p.partition = cleaner.partition;
   END IF;
   IF done > 0 THEN
     UPDATE log_segments s
        SET (byte_count, keyed_bytes) = (s.byte_count - bytes, s.keyed_bytes - bytes)
-     WHERE s.log_id = upkeep.log_id AND s.partition = upkeep.partition
+     WHERE s.log_id = cleaner.log_id AND s.partition = cleaner.partition
        AND s.base_offset = _segment.base_offset;
-    upkeep.closed_bytes := upkeep.closed_bytes - bytes;
-    upkeep.keyed_bytes := upkeep.keyed_bytes - bytes;
-    PERFORM announce_trimmed(upkeep.log_id, upkeep.partition, _to);
+    cleaner.closed_bytes := cleaner.closed_bytes - bytes;
+    cleaner.keyed_bytes := cleaner.keyed_bytes - bytes;
+    PERFORM notify_trimmed(cleaner.log_id, cleaner.partition, _to);
   END IF;
-  upkeep.cleaned_offset := greatest(upkeep.cleaned_offset, _to);
-  IF _to < upkeep.pass_end THEN
-    upkeep.pass_offset := _to;
+  cleaner.cleaned_offset := greatest(cleaner.cleaned_offset, _to);
+  IF _to < cleaner.pass_end THEN
+    cleaner.pass_offset := _to;
   ELSE
-    upkeep.pass_offset := NULL;
-    upkeep.pass_end := NULL;
-    upkeep.deleted_since := upkeep.pass_deleted_since;
-    upkeep.pass_deleted_since := NULL;
+    cleaner.pass_offset := NULL;
+    cleaner.pass_end := NULL;
+    cleaner.deleted_since := cleaner.pass_deleted_since;
+    cleaner.pass_deleted_since := NULL;
   END IF;
 END
 $$;

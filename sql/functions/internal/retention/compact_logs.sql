@@ -30,7 +30,7 @@ BEGIN
     RETURN;
   END IF;
   PERFORM set_config('synchronous_commit', 'off', true);
-  PERFORM note_standbys();
+  PERFORM check_standbys();
   IF current_setting('pgcursus.standby_is_missing', true) = 'on' THEN
     RETURN;
   END IF;

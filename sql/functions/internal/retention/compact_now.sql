@@ -20,18 +20,18 @@ SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$
 DECLARE
-  _deadline timestamptz := clock_timestamp() + interval '20 ms';
-  _asked_at timestamptz := clock_timestamp() - _age_ms * interval '1 millisecond';
-  _topic    topic_definitions;
-  _upkeep   cleaner_states;
-  _step     record;
+  _deadline     timestamptz := clock_timestamp() + interval '20 ms';
+  _requested_at timestamptz := clock_timestamp() - _age_ms * interval '1 millisecond';
+  _topic        topic_definitions;
+  _cleaner      cleaner_states;
+  _step         record;
 BEGIN
   next_log_id := _log_id;
   next_partition := _partition;
   records := 0;
   bytes := 0;
   segments := 0;
-  PERFORM note_standbys();
+  PERFORM check_standbys();
   IF current_setting('pgcursus.standby_is_missing', true) = 'on' THEN
     RETURN;
   END IF;
@@ -48,15 +48,15 @@ BEGIN
       next_log_id := _topic.log_id;
       next_partition := 0;
     END IF;
-    SELECT (l.upkeep).* INTO _upkeep FROM lock_upkeep(next_log_id, next_partition) l;
-    EXIT WHEN _upkeep.log_id IS NULL;
-    _step := measure_segments(_topic, _upkeep, _segment_bytes, _roll_ms);
-    _upkeep := _step.upkeep;
-    IF _step.is_complete AND _upkeep.active_since < _asked_at THEN
-      _upkeep := close_segment(_upkeep);
-      PERFORM remind_retention(next_log_id, next_partition);
+    SELECT (l.cleaner).* INTO _cleaner FROM lock_cleaner_state(next_log_id, next_partition) l;
+    EXIT WHEN _cleaner.log_id IS NULL;
+    _step := measure_segments(_topic, _cleaner, _segment_bytes, _roll_ms);
+    _cleaner := _step.cleaner;
+    IF _step.is_complete AND _cleaner.active_since < _requested_at THEN
+      _cleaner := close_segment(_cleaner);
+      PERFORM schedule_retention(next_log_id, next_partition);
     END IF;
-    PERFORM store_upkeep(_upkeep);
+    PERFORM store_cleaner_state(_cleaner);
     _topic.min_cleanable_dirty_ratio := NULL;
     _step := compact_partition(_topic, next_partition, 0, _segment_bytes, _roll_ms);
     records := records + _step.records;

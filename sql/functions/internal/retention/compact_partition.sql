@@ -4,8 +4,8 @@
 -- Returns:   is_finished  no work is left for now, or another session has the partition;
 --            done  rows rewritten or deleted; records, bytes  removed.
 -- Errors:    none.
--- Tables:    partition_states, record_batches, cleaner_states (read, written), transaction_partitions (read), and as the
---            functions it calls.
+-- Tables:    partition_states, record_batches, cleaner_states (read, written), transaction_partitions (read), and as
+--            the functions it calls.
 --
 -- The phases are: roll segments, index their keys, and run a pass if enough can be removed. Rows below the log start
 -- offset are left to retention. Indexing stops at the last stable offset, and at the high watermark: a failover may
@@ -18,13 +18,13 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _log_id   CONSTANT bigint := _topic.log_id;
-  _upkeep   cleaner_states;
-  _now      CONSTANT timestamptz := clock_timestamp();
-  _stays    CONSTANT interval := bounded_interval(coalesce(_topic.delete_retention_ms, 86400000));
-  _stable   bigint;
-  _earliest bigint;
-  _step     record;
+  _log_id           CONSTANT bigint := _topic.log_id;
+  _cleaner          cleaner_states;
+  _now              CONSTANT timestamptz := clock_timestamp();
+  _delete_retention CONSTANT interval := bounded_interval(coalesce(_topic.delete_retention_ms, 86400000));
+  _stable           bigint;
+  _earliest         bigint;
+  _step             record;
 BEGIN
   is_finished := true;
   done := 0;
@@ -47,43 +47,43 @@ BEGIN
   IF NOT FOUND THEN
     RETURN;
   END IF;
-  _step := lock_upkeep(_log_id, _partition);
-  _upkeep := _step.upkeep;
+  _step := lock_cleaner_state(_log_id, _partition);
+  _cleaner := _step.cleaner;
   _earliest := _step.earliest;
-  IF _upkeep.log_id IS NULL OR _upkeep.removed_offset < _earliest THEN
+  IF _cleaner.log_id IS NULL OR _cleaner.removed_offset < _earliest THEN
     RETURN;
   END IF;
 
-  _step := measure_segments(_topic, _upkeep, _segment_bytes, _roll_ms);
-  _upkeep := _step.upkeep;
+  _step := measure_segments(_topic, _cleaner, _segment_bytes, _roll_ms);
+  _cleaner := _step.cleaner;
   is_finished := _step.is_complete;
-  _upkeep.indexed_offset := coalesce(_upkeep.indexed_offset, _earliest);
-  IF _upkeep.pass_end IS NULL THEN
-    _stable := least((SELECT x.first_offset FROM first_undecided(_log_id, _partition) x),
-                     (SELECT t.committed_limit FROM partition_tail(_log_id, _partition) t), _upkeep.active_base);
-    IF _upkeep.indexed_offset < _stable AND is_cleanable(_topic, _partition, _upkeep.indexed_offset) THEN
-      _upkeep := index_latest(_upkeep, _stable);
-      _upkeep.deleted_since := least(_upkeep.deleted_since, _upkeep.last_deleted_at);
-      _upkeep.last_deleted_at := NULL;
+  _cleaner.indexed_offset := coalesce(_cleaner.indexed_offset, _earliest);
+  IF _cleaner.pass_end IS NULL THEN
+    _stable := least((SELECT x.first_offset FROM first_unstable_offset(_log_id, _partition) x),
+                     (SELECT t.committed_limit FROM partition_tail(_log_id, _partition) t), _cleaner.active_base);
+    IF _cleaner.indexed_offset < _stable AND is_cleanable(_topic, _partition, _cleaner.indexed_offset) THEN
+      _cleaner := index_latest(_cleaner, _stable);
+      _cleaner.deleted_since := least(_cleaner.deleted_since, _cleaner.last_deleted_at);
+      _cleaner.last_deleted_at := NULL;
       is_finished := false;
-    ELSIF _earliest < _upkeep.indexed_offset AND is_worth_compacting(_topic, _upkeep, _dirty_ratio) THEN
-      _upkeep.pass_offset := _earliest;
-      _upkeep.pass_end := _upkeep.indexed_offset;
+    ELSIF _earliest < _cleaner.indexed_offset AND is_worth_compacting(_topic, _cleaner, _dirty_ratio) THEN
+      _cleaner.pass_offset := _earliest;
+      _cleaner.pass_end := _cleaner.indexed_offset;
     END IF;
   END IF;
-  IF _upkeep.pass_end IS NOT NULL AND NOT is_cleanable(_topic, _partition, _upkeep.pass_offset) THEN
-    _upkeep.pass_offset := NULL;
-    _upkeep.pass_end := NULL;
-    _upkeep.pass_deleted_since := NULL;
-  ELSIF _upkeep.pass_end IS NOT NULL THEN
-    _step := compact_batches(_upkeep, _now - _stays);
-    _upkeep := _step.upkeep;
+  IF _cleaner.pass_end IS NOT NULL AND NOT is_cleanable(_topic, _partition, _cleaner.pass_offset) THEN
+    _cleaner.pass_offset := NULL;
+    _cleaner.pass_end := NULL;
+    _cleaner.pass_deleted_since := NULL;
+  ELSIF _cleaner.pass_end IS NOT NULL THEN
+    _step := compact_batches(_cleaner, _now - _delete_retention);
+    _cleaner := _step.cleaner;
     done := _step.done;
     records := _step.records;
     bytes := _step.bytes;
     -- Finish after one pass, so that records it could not remove do not trigger another at once.
-    is_finished := _upkeep.pass_end IS NULL;
+    is_finished := _cleaner.pass_end IS NULL;
   END IF;
-  PERFORM store_upkeep(_upkeep);
+  PERFORM store_cleaner_state(_cleaner);
 END
 $$;

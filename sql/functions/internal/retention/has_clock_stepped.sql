@@ -1,4 +1,4 @@
--- has_clock_stepped: whether note_clock_step() has to update a segment.
+-- has_clock_stepped: whether record_clock_step() has to update a segment.
 --
 -- Arguments: _segment; _now.
 -- Returns:   true when its last append is in the future and ahead_since does not say since when, or the reverse.

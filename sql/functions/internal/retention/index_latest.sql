@@ -1,27 +1,27 @@
 -- index_latest: adds the next chunk of a closed segment to the compaction index.
 --
--- Arguments: _upkeep  the cleaner state from lock_upkeep(), with indexed_offset in a closed segment;
+-- Arguments: _cleaner  from lock_cleaner_state(), with indexed_offset in a closed segment;
 --            _stable  the last stable offset.
--- Returns:   the new state, for store_upkeep().
+-- Returns:   the new state, for store_cleaner_state().
 -- Errors:    none.
 -- Tables:    record_batches, transaction_states (read), latest_keys, latest_producers, log_segments (written).
 --
 -- Rows are indexed in offset order, so a new entry always supersedes the existing one. Transactional records are
 -- compacted only if they are idempotent (Kafka's); the others, and markers, are never removed and supersede nothing. A
--- producer whose state keep_producers() preserves for long enough does not need its latest record kept.
-CREATE OR REPLACE FUNCTION pgcursus.index_latest(_upkeep pgcursus.cleaner_states, _stable bigint)
+-- producer whose state save_producer_states() preserves for long enough does not need its latest record kept.
+CREATE OR REPLACE FUNCTION pgcursus.index_latest(_cleaner pgcursus.cleaner_states, _stable bigint)
 RETURNS pgcursus.cleaner_states
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _from    bigint := _upkeep.indexed_offset;
-  _segment log_segments := segment_at(_upkeep.log_id, _upkeep.partition, _upkeep.indexed_offset);
+  _from    bigint := _cleaner.indexed_offset;
+  _segment log_segments := segment_at(_cleaner.log_id, _cleaner.partition, _cleaner.indexed_offset);
   _end     bigint := least(_segment.end_offset, _stable);
-  _to      bigint := chunk_end(_upkeep.log_id, _upkeep.partition, _from, _end, 1000);
+  _to      bigint := chunk_end(_cleaner.log_id, _cleaner.partition, _from, _end, 1000);
   _seen    record;
 BEGIN
-  _upkeep.indexed_offset := coalesce(_to, _end);
+  _cleaner.indexed_offset := coalesce(_to, _end);
   WITH records AS MATERIALIZED (
     SELECT b.base_offset + coalesce(r.offset_delta, r.n - 1) AS record_offset,
            coalesce(octet_length(r.payload), 0) + coalesce(octet_length(r.key), 0) AS byte_count,
@@ -36,8 +36,8 @@ BEGIN
       LEFT JOIN transaction_states x USING (transaction_id)
      CROSS JOIN LATERAL unnest(b.payloads, b.keys, b.offset_deltas, b.producer_ids)
            WITH ORDINALITY AS r (payload, key, offset_delta, producer_id, n)
-     WHERE b.log_id = _upkeep.log_id AND b.partition = _upkeep.partition
-       AND b.base_offset >= _from AND b.base_offset < _upkeep.indexed_offset AND b.kind = 0
+     WHERE b.log_id = _cleaner.log_id AND b.partition = _cleaner.partition
+       AND b.base_offset >= _from AND b.base_offset < _cleaner.indexed_offset AND b.kind = 0
   ), newest AS MATERIALIZED (
     SELECT DISTINCT ON (r.record_key) r.record_key, r.record_offset, r.byte_count,
            CASE WHEN r.is_deletion THEN clock_timestamp() END AS deleted_at
@@ -47,18 +47,18 @@ BEGIN
   ), superseded AS (
     SELECT k.byte_count
       FROM newest n
-      JOIN latest_keys k ON k.log_id = _upkeep.log_id AND k.partition = _upkeep.partition
+      JOIN latest_keys k ON k.log_id = _cleaner.log_id AND k.partition = _cleaner.partition
                         AND k.record_key = n.record_key
   ), stored AS (
     INSERT INTO latest_keys (log_id, partition, byte_count, record_offset, record_key, deleted_at)
-    SELECT _upkeep.log_id, _upkeep.partition, n.byte_count, n.record_offset, n.record_key, n.deleted_at
+    SELECT _cleaner.log_id, _cleaner.partition, n.byte_count, n.record_offset, n.record_key, n.deleted_at
       FROM newest n
         ON CONFLICT (log_id, partition, record_key) DO UPDATE
        SET (byte_count, record_offset, deleted_at) = (excluded.byte_count, excluded.record_offset, excluded.deleted_at)
   ), anchored AS (
     INSERT INTO latest_producers (
       log_id, partition, byte_count, record_offset, producer_key, record_key)
-    SELECT DISTINCT ON (r.producer_key) _upkeep.log_id, _upkeep.partition, r.byte_count,
+    SELECT DISTINCT ON (r.producer_key) _cleaner.log_id, _cleaner.partition, r.byte_count,
            r.record_offset, r.producer_key, r.record_key
       FROM records r
      WHERE r.producer_key IS NOT NULL
@@ -73,14 +73,14 @@ BEGIN
          (SELECT min(n.deleted_at) FROM newest n) AS deleted_since,
          (SELECT coalesce(bool_or(r.stays), false) FROM records r) AS stays
     INTO _seen;
-  _upkeep.keeps_keys := _upkeep.keeps_keys OR _seen.stays;
-  _upkeep.deleted_since := least(_upkeep.deleted_since, _seen.deleted_since);
-  _upkeep.keyed_bytes := _upkeep.keyed_bytes + _seen.keyed;
-  _upkeep.latest_bytes := _upkeep.latest_bytes + _seen.latest - _seen.superseded;
+  _cleaner.keeps_keys := _cleaner.keeps_keys OR _seen.stays;
+  _cleaner.deleted_since := least(_cleaner.deleted_since, _seen.deleted_since);
+  _cleaner.keyed_bytes := _cleaner.keyed_bytes + _seen.keyed;
+  _cleaner.latest_bytes := _cleaner.latest_bytes + _seen.latest - _seen.superseded;
   UPDATE log_segments s
      SET keyed_bytes = s.keyed_bytes + _seen.keyed
-   WHERE s.log_id = _upkeep.log_id AND s.partition = _upkeep.partition
+   WHERE s.log_id = _cleaner.log_id AND s.partition = _cleaner.partition
      AND s.base_offset = _segment.base_offset;
-  RETURN _upkeep;
+  RETURN _cleaner;
 END
 $$;

@@ -1,9 +1,9 @@
 -- is_cleanable: whether min.compaction.lag.ms allows compaction at an offset (KIP-58).
 --
--- Arguments: _topic, _partition; _offset  in a closed segment. The caller holds lock_upkeep().
+-- Arguments: _topic, _partition; _offset  in a closed segment. The caller holds lock_cleaner_state().
 -- Returns:   true when all records of that segment are at least as old as the lag.
 -- Errors:    none.
--- Tables:    log_segments (read), and as note_clock_step().
+-- Tables:    log_segments (read), and as record_clock_step().
 CREATE OR REPLACE FUNCTION pgcursus.is_cleanable(_topic pgcursus.topic_definitions, _partition int, _offset bigint)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
@@ -18,7 +18,7 @@ BEGIN
   END IF;
   _segment := segment_at(_topic.log_id, _partition, _offset);
   IF segment_time(_segment, true, _now) > _now - bounded_interval(_topic.min_compaction_lag_ms) THEN
-    PERFORM note_clock_step(_segment);
+    PERFORM record_clock_step(_segment);
     RETURN false;
   END IF;
   RETURN true;

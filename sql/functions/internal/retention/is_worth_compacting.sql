@@ -1,6 +1,6 @@
 -- is_worth_compacting: whether a compaction pass over the indexed rows of a partition is due.
 --
--- Arguments: _topic; _upkeep  the state of the partition;
+-- Arguments: _topic; _cleaner  the state of the partition;
 --            _dirty_ratio  the broker's, used without min.cleanable.dirty.ratio.
 -- Returns:   true when tombstones are overdue; or when there is something to remove, and either the dirty ratio or
 --            max.compaction.lag.ms is reached.
@@ -10,7 +10,7 @@
 -- As a topic config the ratio is the share of bytes that no pass has seen yet. For the other topics it is the share
 -- of removable bytes: the newest record of each key stays, and so does the newest of each producer.
 CREATE OR REPLACE FUNCTION pgcursus.is_worth_compacting(
-  _topic pgcursus.topic_definitions, _upkeep pgcursus.cleaner_states, _dirty_ratio double precision)
+  _topic pgcursus.topic_definitions, _cleaner pgcursus.cleaner_states, _dirty_ratio double precision)
 RETURNS boolean
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus, pg_catalog, pg_temp
@@ -18,13 +18,13 @@ AS $$
 DECLARE
   _now       CONSTANT timestamptz := clock_timestamp();
   _ratio     CONSTANT double precision := coalesce(_topic.min_cleanable_dirty_ratio, _dirty_ratio);
-  _is_dirty  CONSTANT boolean := _upkeep.cleaned_offset < _upkeep.indexed_offset;
-  _removable bigint := _upkeep.keyed_bytes - _upkeep.latest_bytes;
+  _is_dirty  CONSTANT boolean := _cleaner.cleaned_offset < _cleaner.indexed_offset;
+  _removable bigint := _cleaner.keyed_bytes - _cleaner.latest_bytes;
   _cleanable bigint;
   _dirty     bigint;
 BEGIN
-  IF _upkeep.deleted_since < _now - 2 * bounded_interval(coalesce(_topic.delete_retention_ms, 86400000))
-     AND NOT _upkeep.keeps_keys THEN
+  IF _cleaner.deleted_since < _now - 2 * bounded_interval(coalesce(_topic.delete_retention_ms, 86400000))
+     AND NOT _cleaner.keeps_keys THEN
     RETURN true;
   END IF;
   IF _removable <= 0 THEN
@@ -33,20 +33,20 @@ BEGIN
   IF _is_dirty AND _topic.max_compaction_lag_ms IS NOT NULL
      AND (SELECT b.appended_at NOT BETWEEN _now - bounded_interval(_topic.max_compaction_lag_ms) AND _now
             FROM record_batches b
-           WHERE b.log_id = _upkeep.log_id AND b.partition = _upkeep.partition AND b.base_offset >= _upkeep.cleaned_offset
+           WHERE b.log_id = _cleaner.log_id AND b.partition = _cleaner.partition AND b.base_offset >= _cleaner.cleaned_offset
            ORDER BY b.base_offset
            LIMIT 1) THEN
     RETURN true;
   END IF;
 
-  SELECT _upkeep.closed_bytes - coalesce(sum(s.byte_count), 0)::bigint INTO _cleanable
+  SELECT _cleaner.closed_bytes - coalesce(sum(s.byte_count), 0)::bigint INTO _cleanable
     FROM log_segments s
-   WHERE s.log_id = _upkeep.log_id AND s.partition = _upkeep.partition AND s.base_offset >= _upkeep.indexed_offset;
+   WHERE s.log_id = _cleaner.log_id AND s.partition = _cleaner.partition AND s.base_offset >= _cleaner.indexed_offset;
   IF _topic.uses_configs OR _topic.min_cleanable_dirty_ratio IS NOT NULL THEN
     SELECT coalesce(sum(s.byte_count), 0)::bigint INTO _dirty
       FROM log_segments s
-     WHERE s.log_id = _upkeep.log_id AND s.partition = _upkeep.partition
-       AND _is_dirty AND s.end_offset > _upkeep.cleaned_offset AND s.base_offset < _upkeep.indexed_offset;
+     WHERE s.log_id = _cleaner.log_id AND s.partition = _cleaner.partition
+       AND _is_dirty AND s.end_offset > _cleaner.cleaned_offset AND s.base_offset < _cleaner.indexed_offset;
     RETURN _dirty > _ratio * _cleanable;
   END IF;
   IF _removable < _ratio * _cleanable THEN
@@ -54,10 +54,10 @@ BEGIN
   END IF;
   SELECT _removable - coalesce(sum(p.byte_count), 0) INTO _removable
     FROM latest_producers p
-   WHERE p.log_id = _upkeep.log_id AND p.partition = _upkeep.partition AND p.record_key IS NOT NULL
+   WHERE p.log_id = _cleaner.log_id AND p.partition = _cleaner.partition AND p.record_key IS NOT NULL
      AND EXISTS (SELECT
                    FROM latest_keys k
-                  WHERE k.log_id = _upkeep.log_id AND k.partition = _upkeep.partition
+                  WHERE k.log_id = _cleaner.log_id AND k.partition = _cleaner.partition
                     AND k.record_key = p.record_key AND k.record_offset > p.record_offset);
   RETURN _removable > 0 AND _removable >= _ratio * _cleanable;
 END

@@ -1,10 +1,10 @@
 -- measure_segments: accounts for the rows appended since the last call, and rolls segments.
 --
--- Arguments: _topic; _upkeep  the cleaner state from lock_upkeep();
+-- Arguments: _topic; _cleaner  from lock_cleaner_state();
 --            _segment_bytes  roll before a row that would exceed this size;
 --            _roll_ms  roll a segment whose first row is older, even without new rows. The topic's segment.bytes and
 --              segment.ms override both.
--- Returns:   upkeep  the new state, for store_upkeep(); is_complete  all rows have been measured.
+-- Returns:   cleaner  the new state, for store_cleaner_state(); is_complete  all rows have been measured.
 -- Errors:    none.
 -- Tables:    record_batches (read), log_segments (written).
 --
@@ -13,53 +13,53 @@
 -- A record timestamp counts up to message.timestamp.after.max.ms ahead of its append. Only Kafka producers are held to
 -- that limit, and one wrong timestamp from another client must not block retention.
 CREATE OR REPLACE FUNCTION pgcursus.measure_segments(
-  _topic pgcursus.topic_definitions, _upkeep pgcursus.cleaner_states, _segment_bytes bigint, _roll_ms bigint,
-  OUT upkeep pgcursus.cleaner_states, OUT is_complete boolean)
+  _topic pgcursus.topic_definitions, _cleaner pgcursus.cleaner_states, _segment_bytes bigint, _roll_ms bigint,
+  OUT cleaner pgcursus.cleaner_states, OUT is_complete boolean)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _limit CONSTANT int := 1000;
-  _looked int := 0;
-  _batch  record;
-  _roll_at timestamptz := roll_time(_topic, _upkeep, _roll_ms);
+  _limit   CONSTANT int := 1000;
+  _scanned int := 0;
+  _batch   record;
+  _roll_at timestamptz := roll_time(_topic, _cleaner, _roll_ms);
 BEGIN
-  upkeep := _upkeep;
+  cleaner := _cleaner;
   FOR _batch IN
     SELECT b.last_offset, b.byte_count, b.appended_at,
            CASE WHEN b.timestamps IS NOT NULL AND b.max_timestamp > 0
                 THEN least(b.max_timestamp - (date_part('epoch', b.appended_at) * 1000)::bigint,
                            coalesce(_topic.max_ahead_ms, 3600000)) END AS lead_ms
       FROM record_batches b
-     WHERE b.log_id = upkeep.log_id AND b.partition = upkeep.partition
-       AND b.base_offset >= upkeep.measured_offset
+     WHERE b.log_id = cleaner.log_id AND b.partition = cleaner.partition
+       AND b.base_offset >= cleaner.measured_offset
      ORDER BY b.base_offset
      LIMIT _limit
   LOOP
-    _looked := _looked + 1;
-    IF upkeep.active_bytes + _batch.byte_count > coalesce(_topic.segment_bytes, _segment_bytes)
+    _scanned := _scanned + 1;
+    IF cleaner.active_bytes + _batch.byte_count > coalesce(_topic.segment_bytes, _segment_bytes)
        OR _batch.appended_at >= _roll_at THEN
-      upkeep := close_segment(upkeep);
+      cleaner := close_segment(cleaner);
     END IF;
-    IF upkeep.active_since IS NULL THEN
-      upkeep.active_since := _batch.appended_at;
-      upkeep.last_appended_at := _batch.appended_at;
-      upkeep.timestamp_lead_ms := 0;
-      _roll_at := roll_time(_topic, upkeep, _roll_ms);
+    IF cleaner.active_since IS NULL THEN
+      cleaner.active_since := _batch.appended_at;
+      cleaner.last_appended_at := _batch.appended_at;
+      cleaner.timestamp_lead_ms := 0;
+      _roll_at := roll_time(_topic, cleaner, _roll_ms);
     END IF;
-    upkeep.active_bytes := upkeep.active_bytes + _batch.byte_count;
-    IF upkeep.timestamp_lead_ms > 0 OR _batch.lead_ms > 0 THEN
-      upkeep.timestamp_lead_ms := greatest(
+    cleaner.active_bytes := cleaner.active_bytes + _batch.byte_count;
+    IF cleaner.timestamp_lead_ms > 0 OR _batch.lead_ms > 0 THEN
+      cleaner.timestamp_lead_ms := greatest(
         0, _batch.lead_ms,
-        upkeep.timestamp_lead_ms - greatest(0, unix_ms(_batch.appended_at) - unix_ms(upkeep.last_appended_at)));
+        cleaner.timestamp_lead_ms - greatest(0, unix_ms(_batch.appended_at) - unix_ms(cleaner.last_appended_at)));
     END IF;
-    upkeep.last_appended_at := greatest(upkeep.last_appended_at, _batch.appended_at);
-    upkeep.measured_offset := _batch.last_offset + 1;
+    cleaner.last_appended_at := greatest(cleaner.last_appended_at, _batch.appended_at);
+    cleaner.measured_offset := _batch.last_offset + 1;
   END LOOP;
-  is_complete := _looked < _limit;
-  -- A segment with an append in the future ends here, so that note_clock_step() can deal with it.
-  IF is_complete AND (_roll_at <= clock_timestamp() OR upkeep.last_appended_at > clock_timestamp()) THEN
-    upkeep := close_segment(upkeep);
+  is_complete := _scanned < _limit;
+  -- A segment with an append in the future ends here, so that record_clock_step() can deal with it.
+  IF is_complete AND (_roll_at <= clock_timestamp() OR cleaner.last_appended_at > clock_timestamp()) THEN
+    cleaner := close_segment(cleaner);
   END IF;
 END
 $$;

@@ -1,10 +1,10 @@
 -- remove_retired_batches: deletes the next chunk of rows below a partition's log start offset.
 --
--- Arguments: _upkeep  the cleaner state from lock_upkeep(); _earliest  the log start offset.
--- Returns:   upkeep  the new state; done, records, bytes  rows deleted and their contents; more  whether rows remain.
+-- Arguments: _cleaner  from lock_cleaner_state(); _earliest  the log start offset.
+-- Returns:   cleaner  the new state; done, records, bytes  rows deleted and their contents; more  whether rows remain.
 -- Errors:    none.
--- Tables:    record_batches, removable_transactions (written), storage_tables (read), and as keep_producers() and
---            forget_latest().
+-- Tables:    record_batches, removable_transactions (written), storage_tables (read), and as save_producer_states() and
+--            unindex_latest().
 --
 -- While storage tables rotate, their rows are left for truncation, except in compacted partitions, whose index must be
 -- updated for each removed record.
@@ -12,54 +12,54 @@
 -- The partition's last row is kept, without records, until another follows. Otherwise every lookup of the log end
 -- offset would scan the dead index entries that an old snapshot keeps.
 CREATE OR REPLACE FUNCTION pgcursus.remove_retired_batches(
-  _upkeep pgcursus.cleaner_states, _earliest bigint, OUT upkeep pgcursus.cleaner_states, OUT done bigint,
+  _cleaner pgcursus.cleaner_states, _earliest bigint, OUT cleaner pgcursus.cleaner_states, OUT done bigint,
   OUT records bigint, OUT bytes bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _end   bigint := _earliest;
-  _to    bigint;
-  _last  record;
-  _bases bigint[];
-  _spent bigint[];
+  _end             bigint := _earliest;
+  _to              bigint;
+  _last            record;
+  _bases           bigint[];
+  _transaction_ids bigint[];
 BEGIN
-  upkeep := _upkeep;
+  cleaner := _cleaner;
   done := 0;
   records := 0;
   bytes := 0;
-  IF _upkeep.indexed_offset IS NULL AND removes_by_slice() THEN
+  IF _cleaner.indexed_offset IS NULL AND removes_by_truncation() THEN
     _end := (SELECT b.last_offset + 1
                FROM ONLY record_batches b
-              WHERE b.log_id = _upkeep.log_id AND b.partition = _upkeep.partition AND b.base_offset < _earliest
+              WHERE b.log_id = _cleaner.log_id AND b.partition = _cleaner.partition AND b.base_offset < _earliest
               ORDER BY b.base_offset DESC
               LIMIT 1);
   END IF;
-  _to := chunk_end(_upkeep.log_id, _upkeep.partition, _upkeep.removed_offset, _end, 100000);
+  _to := chunk_end(_cleaner.log_id, _cleaner.partition, _cleaner.removed_offset, _end, 100000);
   more := _to IS NOT NULL;
   IF NOT more THEN
-    upkeep.removed_offset := greatest(_earliest, upkeep.removed_offset);
+    cleaner.removed_offset := greatest(_earliest, cleaner.removed_offset);
     RETURN;
   END IF;
   SELECT b.base_offset, b.record_count, b.byte_count INTO _last
     FROM record_batches b
-   WHERE b.log_id = upkeep.log_id AND b.partition = upkeep.partition
+   WHERE b.log_id = cleaner.log_id AND b.partition = cleaner.partition
    ORDER BY b.base_offset DESC
    LIMIT 1;
-  upkeep := forget_latest(upkeep, upkeep.removed_offset, _to);
+  cleaner := unindex_latest(cleaner, cleaner.removed_offset, _to);
   SELECT array_agg(b.base_offset), count(*), sum(b.record_count), sum(b.byte_count),
          array_agg(DISTINCT b.transaction_id) FILTER (WHERE b.kind <> 0)
-    INTO _bases, done, records, bytes, _spent
+    INTO _bases, done, records, bytes, _transaction_ids
     FROM record_batches b
-   WHERE b.log_id = upkeep.log_id AND b.partition = upkeep.partition
-     AND b.base_offset >= upkeep.removed_offset AND b.base_offset < _to;
-  PERFORM keep_producers(upkeep.log_id, upkeep.partition, _bases);
-  INSERT INTO removable_transactions (transaction_id) SELECT unnest(_spent) ON CONFLICT DO NOTHING;
+   WHERE b.log_id = cleaner.log_id AND b.partition = cleaner.partition
+     AND b.base_offset >= cleaner.removed_offset AND b.base_offset < _to;
+  PERFORM save_producer_states(cleaner.log_id, cleaner.partition, _bases);
+  INSERT INTO removable_transactions (transaction_id) SELECT unnest(_transaction_ids) ON CONFLICT DO NOTHING;
   DELETE FROM record_batches b
-   WHERE b.log_id = upkeep.log_id AND b.partition = upkeep.partition
-     AND b.base_offset >= upkeep.removed_offset AND b.base_offset < _to
+   WHERE b.log_id = cleaner.log_id AND b.partition = cleaner.partition
+     AND b.base_offset >= cleaner.removed_offset AND b.base_offset < _to
      AND b.base_offset <> _last.base_offset;
-  upkeep.removed_offset := _to;
+  cleaner.removed_offset := _to;
   IF _last.base_offset < _to THEN
     UPDATE record_batches b
        SET (record_count, byte_count, payloads, keys, timestamps, offset_deltas, sequences,
@@ -67,9 +67,9 @@ BEGIN
             event_ids, payload_digests, metadata, headers, append_delays, appended_at) =
            (0, 0, '{}', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
             append_time(b.appended_at, b.append_delays[b.record_count]))
-     WHERE b.log_id = upkeep.log_id AND b.partition = upkeep.partition
+     WHERE b.log_id = cleaner.log_id AND b.partition = cleaner.partition
        AND b.base_offset = _last.base_offset AND b.record_count > 0;
-    upkeep.removed_offset := _last.base_offset;
+    cleaner.removed_offset := _last.base_offset;
     more := false;
   END IF;
 END

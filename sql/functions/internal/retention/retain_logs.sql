@@ -4,11 +4,11 @@
 --            _segment_bytes, _roll_ms  when a segment rolls. Topic configs override all four.
 -- Returns:   done, records, bytes  rows deleted and their contents; more  whether the pass continues.
 -- Errors:    none.
--- Tables:    housekeeping_progress (written), topic_definitions (read), and as retention_needs(), retain_partition() and
---            plan_retention().
+-- Tables:    housekeeping_progress (written), topic_definitions (read), and as retention_due(), retain_partition() and
+--            reschedule_retention().
 --
--- A pass visits the partitions that are due in retention_schedule. It visits all partitions when the broker's limits have
--- changed, and once a day in case the clock was set back.
+-- A pass visits the partitions that are due in retention_schedule. It visits all partitions when the broker's limits
+-- have changed, and once a day in case the clock was set back.
 --
 -- A step runs for about 20 ms plus at most one chunk. It takes no lock that appends, reads or offset commits need, and
 -- leaves a locked partition to the next pass. It commits asynchronously: work lost in a crash is repeated.
@@ -29,8 +29,8 @@ DECLARE
   _has_begun boolean := false;  -- a step always makes progress
   _pass      housekeeping_progress;
   _held      bigint[];
-  _places    refcursor;
-  _place     record;
+  _targets   refcursor;
+  _target    record;
   _due_at    timestamptz;
   _topic     topic_definitions;
   _step      record;
@@ -57,31 +57,31 @@ BEGIN
                   WHERE l.locktype = 'advisory'
                     AND l.database = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database()));
   IF _pass.due_at IS NULL THEN
-    OPEN _places NO SCROLL FOR
+    OPEN _targets NO SCROLL FOR
     SELECT NULL::timestamptz AS due_at, p.log_id, p.partition, n.*
-      FROM partition_states p, retention_needs(p.log_id, p.partition, _hours, _bytes, _roll_ms, _now) n
+      FROM partition_states p, retention_due(p.log_id, p.partition, _hours, _bytes, _roll_ms, _now) n
      WHERE (p.log_id, p.partition) >= (_pass.log_id, _pass.partition)
      ORDER BY p.log_id, p.partition;
   ELSE
-    OPEN _places NO SCROLL FOR
+    OPEN _targets NO SCROLL FOR
     SELECT a.due_at, a.log_id, a.partition, n.*
-      FROM retention_schedule a, retention_needs(a.log_id, a.partition, _hours, _bytes, _roll_ms, _now) n
+      FROM retention_schedule a, retention_due(a.log_id, a.partition, _hours, _bytes, _roll_ms, _now) n
      WHERE (a.due_at, a.log_id, a.partition) >= (_pass.due_at, _pass.log_id, _pass.partition) AND a.due_at <= _now
      ORDER BY a.due_at, a.log_id, a.partition;
   END IF;
   <<partitions>>
   LOOP
-    FETCH _places INTO _place;
+    FETCH _targets INTO _target;
     EXIT WHEN NOT FOUND;
-    CONTINUE WHEN _place.due_at > _place.planned[1];  -- already visited
-    _pass.due_at := _place.due_at;
-    _pass.log_id := _place.log_id;
-    _pass.partition := _place.partition;
+    CONTINUE WHEN _target.due_at > _target.planned[1];  -- already visited
+    _pass.due_at := _target.due_at;
+    _pass.log_id := _target.log_id;
+    _pass.partition := _target.partition;
     LOOP
       more := _has_begun AND clock_timestamp() > _now + interval '20 ms';
       EXIT partitions WHEN more;
       _has_begun := true;
-      EXIT WHEN (_place.work_at <= _now) IS NOT TRUE;
+      EXIT WHEN (_target.work_at <= _now) IS NOT TRUE;
       SELECT t.* INTO _topic FROM topic_definitions t WHERE t.log_id = _pass.log_id;
       EXIT WHEN NOT FOUND;
       _step := retain_partition(_topic, _pass.partition, _hours, _bytes, _segment_bytes, _roll_ms);
@@ -90,14 +90,14 @@ BEGIN
       bytes := bytes + _step.bytes;
       EXIT WHEN _step.is_finished;
     END LOOP;
-    _due_at := CASE WHEN _place.work_at <= _now OR NOT is_pause(_place.appended_at, _now)
+    _due_at := CASE WHEN _target.work_at <= _now OR NOT is_partition_idle(_target.appended_at, _now)
                          OR partition_lock_key(_pass.log_id, _pass.partition) = ANY (_held)
-                    THEN '-infinity' ELSE _place.work_at END;
-    IF _place.planned <> array_remove(ARRAY[_due_at], NULL) THEN
-      PERFORM plan_retention(_pass.log_id, _pass.partition, _place.planned, _due_at);
+                    THEN '-infinity' ELSE _target.work_at END;
+    IF _target.planned <> array_remove(ARRAY[_due_at], NULL) THEN
+      PERFORM reschedule_retention(_pass.log_id, _pass.partition, _target.planned, _due_at);
     END IF;
   END LOOP;
-  CLOSE _places;
+  CLOSE _targets;
   PERFORM store_pass(_pass, more);
 END
 $$;

@@ -14,36 +14,36 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _upkeep    cleaner_states;
-  _earliest  bigint;
-  _step      record;
+  _cleaner  cleaner_states;
+  _earliest bigint;
+  _step     record;
 BEGIN
   is_finished := true;
   done := 0;
   records := 0;
   bytes := 0;
-  _step := lock_upkeep(_topic.log_id, _partition);
-  _upkeep := _step.upkeep;
+  _step := lock_cleaner_state(_topic.log_id, _partition);
+  _cleaner := _step.cleaner;
   _earliest := _step.earliest;
-  IF _upkeep.log_id IS NULL THEN
+  IF _cleaner.log_id IS NULL THEN
     RETURN;
   END IF;
 
-  _step := measure_segments(_topic, _upkeep, _segment_bytes, _roll_ms);
-  _upkeep := _step.upkeep;
+  _step := measure_segments(_topic, _cleaner, _segment_bytes, _roll_ms);
+  _cleaner := _step.cleaner;
   is_finished := _step.is_complete;
-  _step := retire_segments(_topic, _upkeep, _earliest, _hours, _bytes, _step.is_complete);
-  _upkeep := _step.upkeep;
+  _step := retire_segments(_topic, _cleaner, _earliest, _hours, _bytes, _step.is_complete);
+  _cleaner := _step.cleaner;
   _earliest := _step.earliest;
   is_finished := is_finished AND NOT _step.more;
-  IF _upkeep.removed_offset < _earliest THEN
-    _step := remove_retired_batches(_upkeep, _earliest);
-    _upkeep := _step.upkeep;
+  IF _cleaner.removed_offset < _earliest THEN
+    _step := remove_retired_batches(_cleaner, _earliest);
+    _cleaner := _step.cleaner;
     done := _step.done;
     records := _step.records;
     bytes := _step.bytes;
     is_finished := is_finished AND NOT _step.more;
   END IF;
-  PERFORM store_upkeep(_upkeep);
+  PERFORM store_cleaner_state(_cleaner);
 END
 $$;

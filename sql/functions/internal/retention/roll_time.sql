@@ -1,6 +1,6 @@
 -- roll_time: when the active segment of a partition is closed because of its age.
 --
--- Arguments: _topic; _upkeep  the partition's cleaner state; _roll_ms  the broker's, used without segment.ms.
+-- Arguments: _topic; _cleaner  the partition's cleaner state; _roll_ms  the broker's, used without segment.ms.
 -- Returns:   the time; NULL when the active segment is empty.
 -- Errors:    none.
 -- Tables:    none.
@@ -8,14 +8,15 @@
 -- In a compacted topic max.compaction.lag.ms also limits the age (KIP-354). The jitter is a hash of the segment's
 -- position, so every caller computes the same time.
 CREATE OR REPLACE FUNCTION pgcursus.roll_time(
-  _topic pgcursus.topic_definitions, _upkeep pgcursus.cleaner_states, _roll_ms bigint)
+  _topic pgcursus.topic_definitions, _cleaner pgcursus.cleaner_states, _roll_ms bigint)
 RETURNS timestamptz
 LANGUAGE sql STABLE
 AS $$
-  SELECT _upkeep.active_since + pgcursus.bounded_interval(least(
+  SELECT _cleaner.active_since + pgcursus.bounded_interval(least(
            coalesce(_topic.segment_ms, _roll_ms)
            - CASE WHEN _topic.segment_jitter_ms > 0
-                  THEN abs(hashint8extended(_upkeep.active_base, pgcursus.partition_lock_key(_upkeep.log_id, _upkeep.partition))
+                  THEN abs(hashint8extended(_cleaner.active_base,
+                                            pgcursus.partition_lock_key(_cleaner.log_id, _cleaner.partition))
                            % least(_topic.segment_jitter_ms, coalesce(_topic.segment_ms, _roll_ms)))
                   ELSE 0 END,
            CASE WHEN _topic.cleanup_policy <> 'delete' THEN _topic.max_compaction_lag_ms END))

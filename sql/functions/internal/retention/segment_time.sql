@@ -6,7 +6,7 @@
 -- Tables:    none.
 --
 -- Kafka uses the greatest record timestamp alone. The later of the two never removes a record earlier than Kafka
--- does, and also keeps a record with an old timestamp for the whole period. See note_clock_step() for ahead_since.
+-- does, and also keeps a record with an old timestamp for the whole period. See record_clock_step() for ahead_since.
 CREATE OR REPLACE FUNCTION pgcursus.segment_time(
   _segment pgcursus.log_segments, _by_record_time boolean, _now timestamptz)
 RETURNS timestamptz

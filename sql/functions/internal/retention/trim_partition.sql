@@ -6,7 +6,7 @@
 --            is_beyond  _offset is beyond the log end offset, and nothing was changed.
 -- Errors:    none.
 -- Tables:    partition_states (locked), topic_definitions, transaction_partitions (read), log_segments, record_batches
---            (written), and as raise_earliest() and the functions it calls.
+--            (written), and as advance_log_start() and the functions it calls.
 --
 -- It never passes the last stable offset, because ending a transaction relies on its records. A split segment's size is
 -- prorated by offsets, which is accurate enough for scheduling retention and compaction.
@@ -18,7 +18,7 @@ AS $$
 DECLARE
   _end     bigint;
   _to      bigint;
-  _upkeep  cleaner_states;
+  _cleaner cleaner_states;
   _segment log_segments;
   _batch   record;
   _share   numeric;
@@ -34,12 +34,12 @@ BEGIN
   _end := partition_end(_log_id, _partition);
   is_beyond := _offset > _end;
   _to := least(CASE WHEN _offset < 0 THEN _end ELSE _offset END,
-               (SELECT x.first_offset FROM first_undecided(_log_id, _partition) x));
+               (SELECT x.first_offset FROM first_unstable_offset(_log_id, _partition) x));
   IF is_beyond OR _to <= earliest_offset THEN
     RETURN;
   END IF;
 
-  _upkeep := (lock_upkeep(_log_id, _partition)).upkeep;
+  _cleaner := (lock_cleaner_state(_log_id, _partition)).cleaner;
   SELECT b.base_offset, b.last_offset INTO _batch
     FROM record_batches b
    WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset < _to
@@ -47,17 +47,17 @@ BEGIN
    LIMIT 1;
   IF _batch.last_offset >= _to THEN
     DECLARE
-      _uncut CONSTANT cleaner_states := _upkeep;
+      _uncut CONSTANT cleaner_states := _cleaner;
     BEGIN
-      _upkeep := forget_latest(_upkeep, _batch.base_offset, _to);
-      PERFORM keep_producers(_log_id, _partition, ARRAY[_batch.base_offset]);
+      _cleaner := unindex_latest(_cleaner, _batch.base_offset, _to);
+      PERFORM save_producer_states(_log_id, _partition, ARRAY[_batch.base_offset]);
       PERFORM cut_batch(_log_id, _partition, _batch.base_offset, _to);
     EXCEPTION WHEN disk_full THEN
       -- Cutting rewrites the row. Deleting the rows before it needs no space, and may free some.
       IF _batch.base_offset <= earliest_offset THEN
         RAISE;
       END IF;
-      _upkeep := _uncut;
+      _cleaner := _uncut;
       _to := _batch.base_offset;
     END;
   END IF;
@@ -69,8 +69,8 @@ BEGIN
        AND s.base_offset >= trim_partition.earliest_offset AND s.base_offset < _to
   LOOP
     _share := least(1, (_to - _segment.base_offset)::numeric / (_segment.end_offset - _segment.base_offset));
-    _upkeep.closed_bytes := _upkeep.closed_bytes - (_share * _segment.byte_count)::bigint;
-    _upkeep.keyed_bytes := _upkeep.keyed_bytes - (_share * _segment.keyed_bytes)::bigint;
+    _cleaner.closed_bytes := _cleaner.closed_bytes - (_share * _segment.byte_count)::bigint;
+    _cleaner.keyed_bytes := _cleaner.keyed_bytes - (_share * _segment.keyed_bytes)::bigint;
     DELETE FROM log_segments s
      WHERE s.log_id = _log_id AND s.partition = _partition AND s.base_offset = _segment.base_offset;
     IF _segment.end_offset > _to THEN
@@ -80,18 +80,18 @@ BEGIN
       INSERT INTO log_segments VALUES (_segment.*);
     END IF;
   END LOOP;
-  IF _upkeep.measured_offset <= _to THEN
-    _upkeep.active_base := _to;
-    _upkeep.measured_offset := _to;
-    _upkeep.active_bytes := 0;
-    _upkeep.active_since := NULL;
-  ELSIF _upkeep.active_base < _to THEN
-    _upkeep.active_bytes := (_upkeep.active_bytes * (_upkeep.measured_offset - _to)::numeric
-                             / (_upkeep.measured_offset - _upkeep.active_base))::bigint;
-    _upkeep.active_base := _to;
+  IF _cleaner.measured_offset <= _to THEN
+    _cleaner.active_base := _to;
+    _cleaner.measured_offset := _to;
+    _cleaner.active_bytes := 0;
+    _cleaner.active_since := NULL;
+  ELSIF _cleaner.active_base < _to THEN
+    _cleaner.active_bytes := (_cleaner.active_bytes * (_cleaner.measured_offset - _to)::numeric
+                              / (_cleaner.measured_offset - _cleaner.active_base))::bigint;
+    _cleaner.active_base := _to;
   END IF;
   earliest_offset := _to;
-  PERFORM store_upkeep(raise_earliest(_upkeep, _to));
-  PERFORM remind_retention(_log_id, _partition);
+  PERFORM store_cleaner_state(advance_log_start(_cleaner, _to));
+  PERFORM schedule_retention(_log_id, _partition);
 END
 $$;

@@ -21,12 +21,12 @@ SET enable_bitmapscan = off
 AS $$
 DECLARE
   _deadline timestamptz := clock_timestamp() + interval '50 ms';
-  _place    record;
+  _target   record;
   _broken   bigint[];
   _from     bigint;
   _to       bigint;
 BEGIN
-  FOR _place IN
+  FOR _target IN
     SELECT t.log_id, t.name, p.partition, p.earliest_offset, u.indexed_offset IS NOT NULL AS has_gaps,
            p.partition = coalesce(_only, t.partition_count - 1) AS is_last
       FROM topic_definitions t
@@ -36,22 +36,22 @@ BEGIN
        AND (_only IS NULL OR p.partition = _only)
      ORDER BY t.log_id, p.partition
   LOOP
-    _from := greatest(_place.earliest_offset,
-                      CASE WHEN (_place.log_id, _place.partition) = (_log_id, _partition) THEN _offset END);
+    _from := greatest(_target.earliest_offset,
+                      CASE WHEN (_target.log_id, _target.partition) = (_log_id, _partition) THEN _offset END);
     LOOP
-      _to := chunk_end(_place.log_id, _place.partition, _from, 9223372036854775807, 10000);
-      _broken := CASE WHEN _to IS NOT NULL THEN broken_batches(_place.log_id, _place.partition, _from, _to) END;
-      SELECT _place.log_id, _place.partition, _to, _place.name, _place.is_last, count(*), coalesce(sum(b.byte_count), 0),
+      _to := chunk_end(_target.log_id, _target.partition, _from, 9223372036854775807, 10000);
+      _broken := CASE WHEN _to IS NOT NULL THEN corrupt_batches(_target.log_id, _target.partition, _from, _to) END;
+      SELECT _target.log_id, _target.partition, _to, _target.name, _target.is_last, count(*), coalesce(sum(b.byte_count), 0),
              array_agg(b.base_offset ORDER BY b.base_offset) FILTER (WHERE b.is_broken),
              array_agg(b.byte_count::bigint ORDER BY b.base_offset) FILTER (WHERE b.is_broken)
         INTO log_id, partition, next_offset, topic, is_last, batch_count, byte_count, broken_offsets, broken_bytes
         FROM (SELECT r.base_offset, r.byte_count,
                      r.base_offset = ANY (_broken) OR r.base_offset < r.expected_offset
-                     OR (r.base_offset > r.expected_offset AND NOT _place.has_gaps) AS is_broken
+                     OR (r.base_offset > r.expected_offset AND NOT _target.has_gaps) AS is_broken
                 FROM (SELECT s.base_offset, s.byte_count,
                              lag(s.last_offset + 1, 1, _from) OVER (ORDER BY s.base_offset) AS expected_offset
                         FROM record_batches s
-                       WHERE s.log_id = _place.log_id AND s.partition = _place.partition
+                       WHERE s.log_id = _target.log_id AND s.partition = _target.partition
                          AND s.base_offset >= _from AND s.base_offset < _to) r) b;
       RETURN NEXT;
       EXIT WHEN _to IS NULL OR clock_timestamp() > _deadline;

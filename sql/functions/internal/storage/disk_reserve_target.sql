@@ -8,6 +8,6 @@ CREATE OR REPLACE FUNCTION pgcursus.disk_reserve_target()
 RETURNS bigint
 LANGUAGE sql VOLATILE
 AS $$
-  SELECT 1::bigint << least(26, floor(log(2, greatest(2097152, max(pgcursus.slice_size(s.slice)) / 16)))::int)
+  SELECT 1::bigint << least(26, floor(log(2, greatest(2097152, max(pgcursus.storage_table_size(s.slice)) / 16)))::int)
     FROM pgcursus.storage_tables s
 $$;

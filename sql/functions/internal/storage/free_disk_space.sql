@@ -1,7 +1,7 @@
 -- free_disk_space: a step of freeing a full disk, and of maintaining the reserve that this needs.
 --
 -- Arguments: none.
--- Returns:   whether recycle_slices() should continue at once.
+-- Returns:   whether maintain_storage_tables() should continue at once.
 -- Errors:    none.
 -- Tables:    storage_tables, housekeeping_progress (written), and as the functions it calls.
 --
@@ -15,15 +15,15 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _min_gain CONSTANT bigint := 262144::bigint;
-  _now      CONSTANT timestamptz := clock_timestamp();
-  _reserve  CONSTANT bigint := pg_relation_size(to_regclass('disk_reserve'));  -- NULL: released
-  _target   CONSTANT bigint := disk_reserve_target();
+  _min_gain   CONSTANT bigint := 262144::bigint;
+  _now        CONSTANT timestamptz := clock_timestamp();
+  _reserve    CONSTANT bigint := pg_relation_size(to_regclass('disk_reserve'));  -- NULL: released
+  _target     CONSTANT bigint := disk_reserve_target();
   _is_pending boolean := EXISTS (SELECT FROM storage_tables s WHERE s.state = 'released');
-  _slice    record;
-  _eighths  int;
+  _storage    record;
+  _eighths    int;
 BEGIN
-  IF _reserve >= _target AND NOT EXISTS (SELECT FROM storage_tables s WHERE slice_size(s.slice) >= _min_gain) THEN
+  IF _reserve >= _target AND NOT EXISTS (SELECT FROM storage_tables s WHERE storage_table_size(s.slice) >= _min_gain) THEN
     RETURN false;
   END IF;
   IF _reserve IS NOT NULL AND NOT is_disk_full() THEN
@@ -47,23 +47,23 @@ BEGIN
     END;
   END IF;
 
-  FOR _slice IN
+  FOR _storage IN
     SELECT s.slice, s.state, l.bytes
       FROM storage_tables s
-     CROSS JOIN LATERAL slice_size(s.slice) AS z (bytes)
-     CROSS JOIN LATERAL live_bytes_of_slice(s.slice, least(disk_reserve_capacity(), z.bytes / 4)) AS l (bytes)
+     CROSS JOIN LATERAL storage_table_size(s.slice) AS z (bytes)
+     CROSS JOIN LATERAL storage_table_live_bytes(s.slice, least(disk_reserve_capacity(), z.bytes / 4)) AS l (bytes)
      WHERE (s.state = 'closed' OR s.state = 'newest' AND EXISTS (SELECT FROM storage_tables e WHERE e.state = 'empty'))
        AND z.bytes >= _min_gain AND l.bytes IS NOT NULL
      ORDER BY l.bytes
   LOOP
     IF release_disk_reserve() THEN
       RETURN true;
-    ELSIF _slice.state = 'closed' THEN
+    ELSIF _storage.state = 'closed' THEN
       UPDATE storage_tables s
-         SET (state, due_at, needed_bytes, scanned_bytes, log_id, partition) = ('leaving', _now, _slice.bytes, 0, 0, -1)
-       WHERE s.slice = _slice.slice;
+         SET (state, due_at, needed_bytes, scanned_bytes, log_id, partition) = ('leaving', _now, _storage.bytes, 0, 0, -1)
+       WHERE s.slice = _storage.slice;
       RETURN true;
-    ELSIF open_slice(0, _force => true) THEN
+    ELSIF rotate_storage_table(0, _force => true) THEN
       RETURN true;
     END IF;
     _is_pending := true;

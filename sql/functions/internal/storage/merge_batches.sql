@@ -16,17 +16,17 @@ RETURNS SETOF pgcursus.record_batches
 LANGUAGE plpgsql STABLE STRICT
 AS $$
 DECLARE
-  _small_bytes CONSTANT int := 4096;
-  _most_bytes  CONSTANT int := 65536;
-  _last        record_batches := _batches[1];
-  _next        record_batches;
-  _run         record_batches[];
-  _run_bytes   int := 0;
-  _bytes       int;
-  _is_fit      boolean;
-  _was_fit     boolean := false;
-  _measured    bigint;    -- NULL: do not merge in this partition
-  _borders     bigint[];  -- segment boundaries
+  _small_bytes   CONSTANT int := 4096;
+  _max_bytes     CONSTANT int := 65536;
+  _last          record_batches := _batches[1];
+  _next          record_batches;
+  _run           record_batches[];
+  _run_bytes     int := 0;
+  _bytes         int;
+  _is_mergeable  boolean;
+  _was_mergeable boolean := false;
+  _measured      bigint;    -- NULL: do not merge in this partition
+  _boundaries    bigint[];  -- segment boundaries
 BEGIN
   -- Consumers get whole rows, so a row must not span the high watermark.
   SELECT least(u.measured_offset, replication_limit(u.log_id, u.partition, false)),
@@ -35,7 +35,7 @@ BEGIN
                                  WHERE s.log_id = u.log_id AND s.partition = u.partition
                                    AND s.base_offset BETWEEN _last.base_offset
                                                          AND (_batches[cardinality(_batches)]).base_offset)
-    INTO _measured, _borders
+    INTO _measured, _boundaries
     FROM cleaner_states u
     JOIN topic_definitions t USING (log_id)
    WHERE u.log_id = _last.log_id AND u.partition = _last.partition
@@ -46,11 +46,11 @@ BEGIN
     _bytes := greatest(pg_column_size(_next),
                        _next.byte_count + coalesce(pg_column_size(_next.headers[:]), 0)
                        + coalesce(pg_column_size(_next.metadata[:]), 0) + coalesce(pg_column_size(_next.event_types[:]), 0));
-    _is_fit := _bytes <= _small_bytes AND _next.last_offset < _measured AND _next.record_count > 0
+    _is_mergeable := _bytes <= _small_bytes AND _next.last_offset < _measured AND _next.record_count > 0
                AND _next.transaction_id IS NULL AND _next.offset_deltas IS NULL AND _next.peak_timestamp IS NOT NULL;
     IF _run IS NOT NULL AND (
-         _was_fit AND _is_fit AND _run_bytes + _bytes <= _most_bytes
-         AND _next.base_offset = _last.last_offset + 1 AND _next.base_offset <> ALL (_borders)
+         _was_mergeable AND _is_mergeable AND _run_bytes + _bytes <= _max_bytes
+         AND _next.base_offset = _last.last_offset + 1 AND _next.base_offset <> ALL (_boundaries)
          AND (_next.base_offset >> 16) = (_last.base_offset >> 16)
          -- Brokers tell batches apart by append time, and clients see whether a batch has timestamps.
          AND _next.appended_at > _last.appended_at AND (_next.timestamps IS NULL) = (_last.timestamps IS NULL)
@@ -64,7 +64,7 @@ BEGIN
     _run := array_append(_run, _next);
     _run_bytes := _run_bytes + _bytes;
     _last := _next;
-    _was_fit := _is_fit;
+    _was_mergeable := _is_mergeable;
   END LOOP;
   RETURN NEXT join_batches(_run);
 END

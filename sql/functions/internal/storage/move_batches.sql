@@ -1,15 +1,15 @@
 -- move_batches: one step of moving the retained rows of a storage table to record_batches.
 --
--- Arguments: _slice  its row of storage_tables, in state leaving.
+-- Arguments: _storage  its row of storage_tables, in state leaving.
 -- Returns:   the number of rows moved.
 -- Errors:    none.
 -- Tables:    storage_tables, topic_definitions, partition_states (locked), the storage table, record_batches (written),
---            and as partitions_of_slice() and merge_batches().
+--            and as storage_table_partitions() and merge_batches().
 --
 -- Every snapshot sees a record in exactly one of the two tables. Compaction and publishers above READ COMMITTED lock
--- the partition's row in partition_states; such a partition is skipped until the next look_at_slice(). The topic's row
--- is locked too, or a concurrent log removal could miss the moved rows.
-CREATE OR REPLACE FUNCTION pgcursus.move_batches(_slice pgcursus.storage_tables)
+-- the partition's row in partition_states; such a partition is skipped until the next assess_storage_table(). The
+-- topic's row is locked too, or a concurrent log removal could miss the moved rows.
+CREATE OR REPLACE FUNCTION pgcursus.move_batches(_storage pgcursus.storage_tables)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
@@ -18,20 +18,20 @@ SET enable_bitmapscan = off
 AS $$
 DECLARE
   _deadline  timestamptz := clock_timestamp() + interval '20 ms';
-  _place     record;
+  _target    record;
   _earliest  bigint;
   _batches   record_batches[];
   _moved     bigint;
   _all_moved bigint := 0::bigint;
 BEGIN
-  _slice.state := 'closed';
-  FOR _place IN SELECT p.* FROM partitions_of_slice(_slice.slice, _slice.log_id, _slice.partition) p LOOP
-    _slice.state := 'leaving';
-    IF _place.needed_bytes > 0 THEN
+  _storage.state := 'closed';
+  FOR _target IN SELECT p.* FROM storage_table_partitions(_storage.slice, _storage.log_id, _storage.partition) p LOOP
+    _storage.state := 'leaving';
+    IF _target.needed_bytes > 0 THEN
       SELECT p.earliest_offset INTO _earliest
         FROM partition_states p
         JOIN topic_definitions t USING (log_id)
-       WHERE p.log_id = _place.log_id AND p.partition = _place.partition
+       WHERE p.log_id = _target.log_id AND p.partition = _target.partition
          FOR NO KEY UPDATE OF p SKIP LOCKED
          FOR KEY SHARE OF t SKIP LOCKED;
       _moved := CASE WHEN FOUND THEN 1 ELSE 0 END::bigint;
@@ -54,27 +54,27 @@ BEGIN
                               LIMIT 500) c
                       WHERE c.bytes - c.byte_count < 2097152)
             RETURNING d.base_offset, d::record_batches AS batch)
-          SELECT array_agg(m.batch ORDER BY m.base_offset) FROM moved m$sql$, format('record_batches_%s', _slice.slice))
+          SELECT array_agg(m.batch ORDER BY m.base_offset) FROM moved m$sql$, format('record_batches_%s', _storage.slice))
           INTO _batches
-          USING _place.log_id, _place.partition, _earliest;
+          USING _target.log_id, _target.partition, _earliest;
         INSERT INTO record_batches SELECT m.* FROM merge_batches(_batches) m;
         _moved := coalesce(cardinality(_batches), 0)::bigint;
         _all_moved := _all_moved + _moved;
         IF clock_timestamp() > _deadline THEN
           -- The next step resumes this partition.
-          PERFORM store_slice(_slice);
+          PERFORM update_storage_table(_storage);
           RETURN _all_moved;
         END IF;
       END LOOP;
     END IF;
-    _slice.log_id := _place.log_id;
-    _slice.partition := _place.partition;
+    _storage.log_id := _target.log_id;
+    _storage.partition := _target.partition;
   END LOOP;
-  IF _slice.state = 'closed' THEN
-    _slice.log_id := 0;
-    _slice.partition := -1;
+  IF _storage.state = 'closed' THEN
+    _storage.log_id := 0;
+    _storage.partition := -1;
   END IF;
-  PERFORM store_slice(_slice);
+  PERFORM update_storage_table(_storage);
   RETURN _all_moved;
 END
 $$;

@@ -3,7 +3,7 @@
 -- Arguments: none.
 -- Returns:   the names of the sequences that were behind, or NULL.
 -- Errors:    none.
--- Tables:    every table with values from a sequence (read), and as show_newest_slice().
+-- Tables:    every table with values from a sequence (read), and as repoint_newest_batches().
 --
 -- Logical replication does not copy sequences. A log or group with a reused id would see another one's records or
 -- offsets.
@@ -17,7 +17,7 @@ DECLARE
   _used   bigint;
   _raised text[];
 BEGIN
-  PERFORM show_newest_slice();
+  PERFORM repoint_newest_batches();
   FOR _use IN
     SELECT u.sequence::regclass AS sequence, u.used_by::regclass AS used_by, u.attribute
       FROM (VALUES ('log_ids', 'topic_definitions', 'log_id'), ('log_ids', 'removed_logs', 'log_id'),

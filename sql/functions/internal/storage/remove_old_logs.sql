@@ -25,7 +25,7 @@ BEGIN
     RETURN;
   END IF;
   IF EXISTS (SELECT FROM topic_definitions t WHERE t.log_id = _log.log_id) THEN
-    RAISE EXCEPTION 'log % is to be removed, but a topic has it', _log.log_id;
+    RAISE EXCEPTION 'cannot remove log %: it still belongs to a topic', _log.log_id;
   END IF;
 
   PERFORM set_config('synchronous_commit', 'off', true);

@@ -46,11 +46,11 @@ AS $$
                               ORDER BY s.base_offset
                               LIMIT 500)
     RETURNING 1
-  ), upkeep AS (
+  ), cleaner AS (
     DELETE FROM cleaner_states u
      WHERE u.log_id = _log_id AND u.partition = _partition
     RETURNING 1
-  ), agenda AS (
+  ), schedule AS (
     DELETE FROM retention_schedule a
      WHERE a.log_id = _log_id AND a.partition = _partition
     RETURNING 1
@@ -95,7 +95,7 @@ AS $$
     RETURNING 1
   )
   SELECT (SELECT count(*) FROM producers) + (SELECT count(*) FROM keys) + (SELECT count(*) FROM anchors)
-         + (SELECT count(*) FROM segments) + (SELECT count(*) FROM upkeep) + (SELECT count(*) FROM positions)
+         + (SELECT count(*) FROM segments) + (SELECT count(*) FROM cleaner) + (SELECT count(*) FROM positions)
          + (SELECT count(*) FROM deliveries) + (SELECT count(*) FROM nacks) + (SELECT count(*) FROM floors)
-         + (SELECT count(*) FROM agenda) + (SELECT count(*) FROM epoch_ends) + (SELECT count(*) FROM watermarks)
+         + (SELECT count(*) FROM schedule) + (SELECT count(*) FROM epoch_ends) + (SELECT count(*) FROM watermarks)
 $$;

@@ -28,7 +28,7 @@ DECLARE
 BEGIN
   PERFORM check_current_log(_log_id);
   SELECT p.earliest_offset,
-         least((SELECT x.first_offset FROM first_undecided(_log_id, _partition) x), p.committed_limit)
+         least((SELECT x.first_offset FROM first_unstable_offset(_log_id, _partition) x), p.committed_limit)
     INTO _earliest, _proof.proof_hwm
     FROM partition_tail(_log_id, _partition) p;
   _proof.event_count := 0;

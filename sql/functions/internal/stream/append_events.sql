@@ -51,12 +51,12 @@ BEGIN
   IF _count IS NULL OR _count < 1 OR cardinality(_payloads) IS DISTINCT FROM _count
      OR cardinality(_event_ids) <> 1 OR (_event_ids IS NOT NULL AND _count <> 1) THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = format('%s payloads for %s keys', cardinality(_payloads), _count);
+      MESSAGE = format('payload count %s does not match key count %s', cardinality(_payloads), _count);
   END IF;
   IF lock_partition(_log_id, _partition) IS NOT TRUE THEN
     IF _log_id IS NULL OR _partition IS NULL THEN
       RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-        MESSAGE = 'log and partition must be given';
+        MESSAGE = 'log and partition must not be null';
     END IF;
     RETURN ROW(19, NULL, NULL, 0, NULL, NULL, NULL, NULL, NULL)::append_events_result;
   END IF;

@@ -1,12 +1,12 @@
 -- add_partitions: increases a topic's partition count.
 --
--- Arguments: _topic; _partitions  the new count; _is_trial  validate only;
+-- Arguments: _topic; _partitions  the new count; _validate_only  validate only;
 --            _max_partitions_per_topic, _max_partitions  the broker's limits.
 -- Returns:   nothing.
 -- Errors:    PC001 topic_not_found {topic}, topic_refused {topic, reason}, and as create_topic().
 -- Tables:    as create_topic().
 CREATE OR REPLACE FUNCTION pgcursus.add_partitions(
-  _topic text, _partitions int, _is_trial boolean, _max_partitions_per_topic bigint, _max_partitions bigint)
+  _topic text, _partitions int, _validate_only boolean, _max_partitions_per_topic bigint, _max_partitions bigint)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
@@ -19,12 +19,12 @@ BEGIN
     PERFORM raise_error('topic_not_found', jsonb_build_object('topic', _topic));
   ELSIF _partitions <= _count THEN
     PERFORM raise_error('topic_refused', jsonb_build_object(
-      'topic', _topic, 'reason', format('it has %s partitions already', _count)));
+      'topic', _topic, 'reason', format('topic already has %s partitions', _count)));
   END IF;
   BEGIN
     PERFORM FROM create_topic(_topic, _partitions, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
                               NULL, 1, 'delete', 9223372036854775807, _max_partitions_per_topic, _max_partitions);
-    IF _is_trial THEN
+    IF _validate_only THEN
       RAISE EXCEPTION USING ERRCODE = 'PC003';  -- rolls back the block
     END IF;
   EXCEPTION WHEN SQLSTATE 'PC003' THEN

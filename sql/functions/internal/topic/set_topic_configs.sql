@@ -14,7 +14,7 @@
 --            _configs  an object of other configs, as strings; null removes one;
 --            _default_cleanup_policy  the broker's;
 --            _replace  reset or remove every config that is not given;
---            _preview  validate only.
+--            _validate_only  validate only.
 -- Returns:   nothing.
 -- Errors:    PC001 topic_not_found {topic}, invalid_min_in_sync_replicas {value, replication_factor},
 --            invalid_topic_policy {field, reason}.
@@ -22,7 +22,7 @@
 --
 -- The revision is incremented, and the brokers are notified, only if something changes.
 CREATE OR REPLACE FUNCTION pgcursus.set_topic_configs(
-  _topic text, _columns jsonb, _configs jsonb, _default_cleanup_policy text, _replace boolean, _preview boolean)
+  _topic text, _columns jsonb, _configs jsonb, _default_cleanup_policy text, _replace boolean, _validate_only boolean)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
@@ -41,7 +41,7 @@ DECLARE
 BEGIN
   IF NOT _defaults ?& ARRAY(SELECT jsonb_object_keys(_columns)) THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = format('%s has other fields than %s', _columns, _defaults);
+      MESSAGE = format('unrecognized field in %s: expected the fields of %s', _columns, _defaults);
   END IF;
   SELECT t.* INTO _current FROM topic_definitions t WHERE t.name = _topic FOR NO KEY UPDATE;
   IF NOT FOUND THEN
@@ -88,7 +88,7 @@ BEGIN
              _wanted.min_compaction_lag_ms, _wanted.max_compaction_lag_ms)
     WHEN octet_length(_configs::text) > 65536
          OR EXISTS (SELECT FROM jsonb_object_keys(_configs) AS c (key) WHERE octet_length(c.key) NOT BETWEEN 1 AND 249) THEN
-      'configs have names of 1 to 249 bytes, and 64 KiB in all' END;
+      'configs must have names of 1 to 249 bytes and a total size of at most 64 KiB' END;
   IF _reason IS NOT NULL THEN
     PERFORM raise_error('invalid_topic_policy', jsonb_build_object(
       'field', split_part(_reason, ' ', 1), 'reason', _reason));
@@ -97,7 +97,7 @@ BEGIN
   SELECT coalesce(jsonb_object_agg(c.key, c.value), '{}') INTO _kept
     FROM topic_configs c WHERE c.topic_id = _current.topic_id;
   _configs := jsonb_strip_nulls(CASE WHEN _replace THEN '{}' ELSE _kept END || _configs);
-  IF _preview OR (_wanted IS NOT DISTINCT FROM _current AND _configs = _kept) THEN
+  IF _validate_only OR (_wanted IS NOT DISTINCT FROM _current AND _configs = _kept) THEN
     RETURN;
   END IF;
   DELETE FROM topic_configs c WHERE c.topic_id = _current.topic_id AND _configs ->> c.key IS DISTINCT FROM c.value;

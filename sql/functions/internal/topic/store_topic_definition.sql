@@ -17,7 +17,7 @@ DECLARE
 BEGIN
   IF NOT _is_new THEN
     _outboxes := working_outboxes();
-    PERFORM remind_retention(t.log_id, p)
+    PERFORM schedule_retention(t.log_id, p)
        FROM topic_definitions t, generate_series(0, t.partition_count - 1) p
       WHERE t.topic_id = _wanted.topic_id
         AND (t.cleanup_policy, t.retention_hours, t.retention_ms, t.retention_bytes, t.retention_bytes_is_floor,
@@ -57,6 +57,6 @@ BEGIN
   RETURN _stored;
 EXCEPTION WHEN unique_violation THEN
   RAISE EXCEPTION USING ERRCODE = 'serialization_failure',
-    MESSAGE = format('topic %s was created by another session at the same time', _wanted.name);
+    MESSAGE = format('topic "%s" was created by a concurrent transaction', _wanted.name);
 END
 $$;

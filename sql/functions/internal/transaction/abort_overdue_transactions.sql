@@ -21,7 +21,7 @@ DECLARE
   _from        transaction_cleanup := (SELECT c FROM latest_cleanup() c);
   _overdue     record;
   _transaction transaction_states;
-  _answer      transaction_result;
+  _result      transaction_result;
 BEGIN
   done := 0;
   more := false;
@@ -54,15 +54,15 @@ BEGIN
       FROM transaction_states t
      WHERE t.transaction_id = _overdue.transaction_id;
     IF _transaction.state = 'prepare_commit' THEN
-      _answer := decide_transaction(_transaction, true, _batch);
+      _result := decide_transaction(_transaction, true, _batch);
     ELSE
-      _answer := end_overdue(_transaction, _batch);
+      _result := end_overdue(_transaction, _batch);
     END IF;
-    IF _answer.state IS NOT NULL THEN
+    IF _result.state IS NOT NULL THEN
       done := 1;
     END IF;
-    aborted_id := _answer.aborted_id;
-    abort_reason := _answer.abort_reason;
+    aborted_id := _result.aborted_id;
+    abort_reason := _result.abort_reason;
   EXCEPTION WHEN lock_not_available THEN
     UPDATE transaction_cleanup SET overdue_after = _overdue.deadline;
   END;

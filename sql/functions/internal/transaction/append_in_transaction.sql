@@ -2,7 +2,7 @@
 --
 -- Arguments: _transactional_id;
 --            _may_begin  begin a transaction if none is open (KIP-890);
---            _producer_id, _producer_epoch  as producer_session(), with the id as text;
+--            _producer_id, _producer_epoch  as check_producer_epoch(), with the id as text;
 --            the rest  as append().
 -- Returns:   as append(), and status
 --            10 unknown transactional id, or wrong producer id;

@@ -23,11 +23,11 @@ DECLARE
   _end_offsets bigint[];
   _paused      int[];  -- array indexes
 BEGIN
-  FOR _place IN 1 .. cardinality(_log_ids) LOOP
-    PERFORM pg_advisory_xact_lock(partition_lock_key(_log_ids[_place], _partitions[_place]));
+  FOR _i IN 1 .. cardinality(_log_ids) LOOP
+    PERFORM pg_advisory_xact_lock(partition_lock_key(_log_ids[_i], _partitions[_i]));
     -- One transaction in 16 is enough. Hashed, because clients may write to partitions round-robin.
     IF hashint8(_transaction.transaction_id) & 15 = 0 THEN
-      PERFORM raise_stable_floor(_log_ids[_place], _partitions[_place]);
+      PERFORM raise_stable_floor(_log_ids[_i], _partitions[_i]);
     END IF;
   END LOOP;
   -- One statement after all locks, so that it sees the commits of their previous holders.
@@ -61,7 +61,7 @@ BEGIN
      WHERE p.transaction_id = _transaction.transaction_id AND p.log_id = e.log_id
        AND p.partition = e.partition)
   SELECT array_agg(e.marker_offset + 1 ORDER BY e.place),
-         array_agg(e.place::int) FILTER (WHERE e.marker_offset >= 0 AND is_pause(e.last_at, e.appended_at))
+         array_agg(e.place::int) FILTER (WHERE e.marker_offset >= 0 AND is_partition_idle(e.last_at, e.appended_at))
     INTO _end_offsets, _paused
     FROM ends e;
   IF current_setting('synchronous_standby_names') <> '' THEN
@@ -70,7 +70,7 @@ BEGIN
       WHERE m.end_offset > 0;
   END IF;
   IF _paused IS NOT NULL THEN
-    PERFORM remind_retention(_log_ids[p], _partitions[p]) FROM unnest(_paused) p;
+    PERFORM schedule_retention(_log_ids[p], _partitions[p]) FROM unnest(_paused) p;
   END IF;
   RETURN _end_offsets;
 END

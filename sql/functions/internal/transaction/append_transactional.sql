@@ -53,7 +53,7 @@ BEGIN
   -- A NULL key would silently take no lock.
   IF _transactional_id IS NULL OR _log_id IS NULL OR _partition IS NULL OR _bytes IS NULL THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = 'the transaction, log, partition and payload must be given';
+      MESSAGE = 'transactional id, log, partition and payload must not be null';
   END IF;
   -- Lock order: transaction, then partition. A broker's connection waits for neither.
   IF coalesce(current_setting('pgcursus.busy_partition', true), '') = '' THEN
@@ -174,8 +174,8 @@ BEGIN
   END IF;
   _offset := _known.end_offset;
   _appended_at := clock_timestamp();
-  IF is_pause(_known.appended_at, _appended_at) THEN
-    PERFORM remind_retention(_log_id, _partition);
+  IF is_partition_idle(_known.appended_at, _appended_at) THEN
+    PERFORM schedule_retention(_log_id, _partition);
   END IF;
   _max_timestamp := max_timestamp_of(NULL, _appended_at);
   INSERT INTO newest_batches (
@@ -197,7 +197,7 @@ BEGIN
   ON CONFLICT (transaction_id, log_id, requested_partition, client_sequence) DO NOTHING;
   IF NOT FOUND THEN
     RAISE EXCEPTION USING ERRCODE = 'serialization_failure',
-      MESSAGE = 'the same request has just been served in another partition';
+      MESSAGE = 'the same request was concurrently appended to another partition';
   END IF;
   IF _aggregate_versions IS NOT NULL THEN
     INSERT INTO stream_reservations (

@@ -2,7 +2,7 @@
 --
 -- Arguments: _transactional_id, _producer_id, _producer_epoch; _timeout_ms  the transaction timeout.
 -- Returns:   state.
--- Errors:    PC001: epoch_not_found {reason} for a future epoch; those of session_transaction();
+-- Errors:    PC001: epoch_not_found {reason} for a future epoch; those of transaction_of_epoch();
 --            producer_reinitialization_required {transactional_id, epoch} if the epoch already has a transaction.
 -- Tables:    producers (read), transaction_states (read, written).
 CREATE OR REPLACE FUNCTION pgcursus.begin_transaction(
@@ -12,7 +12,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _answer transaction_result;
+  _result transaction_result;
 BEGIN
   PERFORM pg_advisory_xact_lock(transaction_lock_key(_transactional_id));
   INSERT INTO transaction_states (transactional_id, producer_id, producer_epoch, session_epoch, state, deadline)
@@ -31,12 +31,12 @@ BEGIN
         format('epoch %s of transactional id %s has not been initialised', _producer_epoch,
                _transactional_id)));
     END IF;
-    PERFORM session_transaction(_transactional_id, _producer_id, _producer_epoch);
+    PERFORM transaction_of_epoch(_transactional_id, _producer_id, _producer_epoch);
     PERFORM raise_error('producer_reinitialization_required', jsonb_build_object(
       'transactional_id', _transactional_id, 'epoch', _producer_epoch));
   END IF;
-  _answer.more := false;
-  _answer.state := 'open';
-  RETURN _answer;
+  _result.more := false;
+  _result.state := 'open';
+  RETURN _result;
 END
 $$;

@@ -4,7 +4,7 @@
 -- Returns:   NULL, or the reason, which starts with an error code.
 -- Errors:    none.
 -- Tables:    transaction_partitions, transaction_offsets, topic_definitions, acl_entries (read), and as
---            check_staged_offsets().
+--            check_pending_offsets().
 --
 -- Only topic policies are rechecked. The broker checked the ACL entries when it accepted the records and offsets.
 CREATE OR REPLACE FUNCTION pgcursus.check_commit(
@@ -41,7 +41,7 @@ BEGIN
      LIMIT 1;
   END IF;
   IF _failure IS NULL AND _transaction.group_id IS NOT NULL THEN
-    _failure := check_staged_offsets(_transaction);
+    _failure := check_pending_offsets(_transaction);
   END IF;
   RETURN _failure;
 END

@@ -4,15 +4,16 @@
 -- Returns:   done  rows deleted; more  whether to continue at once.
 -- Errors:    none.
 -- Tables:    transaction_cleanup, transaction_requests, transaction_offsets, transaction_partitions,
---            transaction_states, removable_transactions (read, written), producers, partition_states, topic_definitions (read).
+--            transaction_states, removable_transactions (read, written), producers, partition_states, topic_definitions
+--            (read).
 --
 -- The first phase deletes requests and pending offsets, in id order up to the first unfinished transaction
 -- (raise_finished_floor()).
 --
 -- The second deletes transactions with no retained records; until then readers need the outcome. A transaction is also
 -- kept while its producer may retry EndTxn: the latest of its id, and the one whose end bumped the epoch
--- (end_session()). Candidates are in removable_transactions, added when a marker is deleted, or by the first phase if they
--- have no marker.
+-- (end_transaction_and_bump()). Candidates are in removable_transactions, added when a marker is deleted, or by the
+-- first phase if they have no marker.
 --
 -- A transaction stays in the view `transactions` for a minute after it began. Only operators depend on that.
 CREATE OR REPLACE FUNCTION pgcursus.clean_transactions(OUT done bigint, OUT more boolean)
@@ -20,10 +21,10 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _limit CONSTANT int := 200;
+  _limit   CONSTANT int := 200;
   _from    transaction_cleanup;
   _next    bigint;
-  _looked  bigint;
+  _scanned bigint;
   _removed bigint;
   _dead    bigint[];
   _alive   bigint[];
@@ -38,7 +39,7 @@ BEGIN
   _from := raise_finished_floor();
 
   SELECT max(l.transaction_id) FILTER (WHERE l.all_old), count(*) FILTER (WHERE l.all_old)
-    INTO _next, _looked
+    INTO _next, _scanned
     FROM (SELECT t.transaction_id,
                  bool_and(t.begun_at NOT BETWEEN clock_timestamp() - interval '1 minute' AND clock_timestamp())
                    OVER (ORDER BY t.transaction_id) AS all_old
@@ -68,13 +69,13 @@ BEGIN
         ON CONFLICT DO NOTHING;
     UPDATE transaction_cleanup SET requests_done = _next WHERE checked_at = _from.checked_at;
     _from.requests_done := _next;
-    more := _looked = _limit;
+    more := _scanned = _limit;
   END IF;
 
   SELECT max(t.transaction_id), count(*),
          array_agg(t.transaction_id) FILTER (WHERE NOT t.has_records AND NOT t.is_latest),
          array_agg(t.transaction_id) FILTER (WHERE t.has_records)
-    INTO _next, _looked, _dead, _alive
+    INTO _next, _scanned, _dead, _alive
     FROM (SELECT s.transaction_id,
                  EXISTS (SELECT
                            FROM transaction_partitions x
@@ -101,8 +102,8 @@ BEGIN
     done := done + _removed;
   END IF;
   DELETE FROM removable_transactions s WHERE s.transaction_id = ANY (_dead || _alive);
-  UPDATE transaction_cleanup SET records_done = CASE WHEN _looked = _limit THEN _next ELSE 0 END
-   WHERE (_looked = _limit OR _from.records_done <> 0) AND checked_at = _from.checked_at;
-  more := more OR _looked = _limit;
+  UPDATE transaction_cleanup SET records_done = CASE WHEN _scanned = _limit THEN _next ELSE 0 END
+   WHERE (_scanned = _limit OR _from.records_done <> 0) AND checked_at = _from.checked_at;
+  more := more OR _scanned = _limit;
 END
 $$;

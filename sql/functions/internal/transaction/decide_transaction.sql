@@ -19,32 +19,32 @@
 -- are written, and the output stays beyond the last stable offset until all of it is readable.
 --
 -- Another caller may finish an abort that takes several steps. So the first step sets timed_out, and the producer can
--- begin no further transaction until it has received the outcome of an abort (end_session_transaction()).
+-- begin no further transaction until it has received the outcome of an abort (end_producer_transaction()).
 CREATE OR REPLACE FUNCTION pgcursus.decide_transaction(
   _transaction pgcursus.transaction_states, _commit boolean, _batch int)
 RETURNS pgcursus.transaction_result
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-  _answer transaction_result;
-  _staged record;
+  _result  transaction_result;
+  _pending record;
 BEGIN
   -- One more than the batch, to know whether there are more.
   SELECT array_agg(u.log_id), array_agg(u.partition)
-    INTO _answer.log_ids, _answer.partitions
+    INTO _result.log_ids, _result.partitions
     FROM (SELECT p.log_id, p.partition
             FROM transaction_partitions p
            WHERE p.transaction_id = _transaction.transaction_id AND p.marker_offset IS NULL
            ORDER BY p.log_id, p.partition
            LIMIT _batch + 1) u;
-  _answer.more := coalesce(cardinality(_answer.log_ids), 0) > _batch;
-  IF _answer.more THEN
-    _answer.log_ids := _answer.log_ids[:_batch];
-    _answer.partitions := _answer.partitions[:_batch];
+  _result.more := coalesce(cardinality(_result.log_ids), 0) > _batch;
+  IF _result.more THEN
+    _result.log_ids := _result.log_ids[:_batch];
+    _result.partitions := _result.partitions[:_batch];
   END IF;
-  IF _answer.log_ids IS NOT NULL THEN
-    _answer.end_offsets := append_markers(_transaction, _answer.log_ids, _answer.partitions, _commit,
-                                          _transaction.state = 'open' AND NOT _answer.more);
+  IF _result.log_ids IS NOT NULL THEN
+    _result.end_offsets := append_markers(_transaction, _result.log_ids, _result.partitions, _commit,
+                                          _transaction.state = 'open' AND NOT _result.more);
   END IF;
 
   IF _commit AND _transaction.state = 'open' AND _transaction.group_id IS NOT NULL THEN
@@ -55,8 +55,8 @@ BEGIN
      WHERE o.transaction_id = _transaction.transaction_id
         ON CONFLICT DO NOTHING;
   ELSIF _commit AND _transaction.state = 'open' THEN
-    -- Offsets from stage_positions().
-    FOR _staged IN
+    -- Offsets from add_transaction_offsets().
+    FOR _pending IN
       SELECT o.group_id, array_agg(o.log_id) AS log_ids, array_agg(o.partition) AS partitions,
              array_agg(o.next_offset) AS offsets, array_agg(o.leader_epoch) AS leader_epochs,
              array_agg(o.metadata) AS metadata
@@ -65,30 +65,30 @@ BEGIN
        GROUP BY o.group_id
        ORDER BY o.group_id
     LOOP
-      PERFORM store_group_offsets(_staged.group_id, _staged.log_ids, _staged.partitions, _staged.offsets,
-                              _staged.leader_epochs, _staged.metadata);
+      PERFORM store_group_offsets(_pending.group_id, _pending.log_ids, _pending.partitions, _pending.offsets,
+                              _pending.leader_epochs, _pending.metadata);
     END LOOP;
   END IF;
-  IF _answer.more THEN
-    _answer.state := CASE WHEN _commit THEN 'prepare_commit' ELSE 'prepare_abort' END;
+  IF _result.more THEN
+    _result.state := CASE WHEN _commit THEN 'prepare_commit' ELSE 'prepare_abort' END;
   ELSE
     IF _transaction.state <> 'open' THEN
       UPDATE transaction_partitions p
          SET resolved = true, outcome = CASE WHEN _commit THEN 'committed' ELSE 'aborted' END
        WHERE p.transaction_id = _transaction.transaction_id AND NOT p.resolved;
       SELECT array_agg(p.log_id), array_agg(p.partition), array_agg(p.marker_offset + 1)
-        INTO _answer.log_ids, _answer.partitions, _answer.end_offsets
+        INTO _result.log_ids, _result.partitions, _result.end_offsets
         FROM transaction_partitions p
        WHERE p.transaction_id = _transaction.transaction_id;
     END IF;
-    _answer.state := CASE WHEN _commit THEN 'committed' ELSE 'aborted' END;
+    _result.state := CASE WHEN _commit THEN 'committed' ELSE 'aborted' END;
     IF EXISTS (SELECT FROM stream_reservations r WHERE r.transaction_id = _transaction.transaction_id) THEN
       PERFORM release_streams(_transaction.transaction_id, _commit);
     END IF;
   END IF;
   UPDATE transaction_states t
-     SET state = _answer.state, changed_at = clock_timestamp(),
-         timed_out = t.timed_out OR _answer.state = 'prepare_abort',
+     SET state = _result.state, changed_at = clock_timestamp(),
+         timed_out = t.timed_out OR _result.state = 'prepare_abort',
          message_count = CASE WHEN t.state <> 'open' THEN t.message_count
                               ELSE (SELECT count(*) FROM transaction_requests r
                                      WHERE r.transaction_id = _transaction.transaction_id) END,
@@ -100,7 +100,7 @@ BEGIN
                                     WHERE o.transaction_id = _transaction.transaction_id) END
    WHERE t.transaction_id = _transaction.transaction_id
   RETURNING t.message_count, t.participant_count, t.offset_count
-       INTO _answer.messages, _answer.participants, _answer.offsets;
-  RETURN _answer;
+       INTO _result.messages, _result.participants, _result.offsets;
+  RETURN _result;
 END
 $$;

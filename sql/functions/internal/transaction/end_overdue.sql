@@ -10,13 +10,13 @@ RETURNS pgcursus.transaction_result
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-  _answer transaction_result;
+  _result transaction_result;
 BEGIN
   IF _transaction.state = 'open' AND _transaction.deadline <= clock_timestamp() THEN
-    _answer := force_abort(_transaction, 'timeout', _batch);
+    _result := force_abort(_transaction, 'timeout', _batch);
   ELSIF _transaction.state = 'prepare_abort' THEN
-    _answer := decide_transaction(_transaction, false, _batch);
+    _result := decide_transaction(_transaction, false, _batch);
   END IF;
-  RETURN _answer;
+  RETURN _result;
 END
 $$;

@@ -17,16 +17,16 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _transaction transaction_states;
-  _answer      transaction_result;
+  _result      transaction_result;
   _failure     text;
 BEGIN
   PERFORM pg_advisory_xact_lock(transaction_lock_key(_transactional_id));
-  _transaction := session_transaction(_transactional_id, _producer_id, _producer_epoch);
-  _answer := end_overdue(_transaction, _batch);
-  IF _answer.more THEN
-    RETURN _answer;
+  _transaction := transaction_of_epoch(_transactional_id, _producer_id, _producer_epoch);
+  _result := end_overdue(_transaction, _batch);
+  IF _result.more THEN
+    RETURN _result;
   END IF;
-  IF _answer.state IS NULL THEN
+  IF _result.state IS NULL THEN
     IF _transaction.state = 'open' AND _commit THEN
       _failure := check_commit(_transaction, _principal);
       IF _failure IS NOT NULL THEN
@@ -37,25 +37,25 @@ BEGIN
     IF _transaction.state = 'open' OR (_transaction.state = 'prepare_commit' AND _commit) THEN
       RETURN decide_transaction(_transaction, _commit, _batch);
     END IF;
-    _answer.more := false;
-    _answer.state := coalesce(_transaction.state, 'aborted');
-    _answer.messages := coalesce(_transaction.message_count, 0);
-    _answer.participants := coalesce(_transaction.participant_count, 0);
-    _answer.offsets := coalesce(_transaction.offset_count, 0);
+    _result.more := false;
+    _result.state := coalesce(_transaction.state, 'aborted');
+    _result.messages := coalesce(_transaction.message_count, 0);
+    _result.participants := coalesce(_transaction.participant_count, 0);
+    _result.offsets := coalesce(_transaction.offset_count, 0);
   END IF;
 
-  IF _answer.state = 'prepare_commit' THEN
-    _answer.refusal := 'transaction_not_abortable';
-    _answer.refusal_fields := jsonb_build_object('transactional_id', _transactional_id,
-                                                 'state', _answer.state)::text;
-  ELSIF _commit AND _answer.state = 'aborted' THEN
-    _answer.refusal := 'transaction_aborted';
-  ELSIF NOT _commit AND _answer.state = 'committed' THEN
-    _answer.refusal := 'transaction_already_committed';
+  IF _result.state = 'prepare_commit' THEN
+    _result.refusal := 'transaction_not_abortable';
+    _result.refusal_fields := jsonb_build_object('transactional_id', _transactional_id,
+                                                 'state', _result.state)::text;
+  ELSIF _commit AND _result.state = 'aborted' THEN
+    _result.refusal := 'transaction_aborted';
+  ELSIF NOT _commit AND _result.state = 'committed' THEN
+    _result.refusal := 'transaction_already_committed';
   END IF;
-  IF _answer.refusal IS NOT NULL AND _answer.refusal_fields IS NULL THEN
-    _answer.refusal_fields := jsonb_build_object('transactional_id', _transactional_id)::text;
+  IF _result.refusal IS NOT NULL AND _result.refusal_fields IS NULL THEN
+    _result.refusal_fields := jsonb_build_object('transactional_id', _transactional_id)::text;
   END IF;
-  RETURN _answer;
+  RETURN _result;
 END
 $$;

@@ -2,8 +2,8 @@
 --
 -- Arguments: _transaction, _batch  as decide_transaction();
 --            _reason  timeout, or init_producer_id.
--- Returns:   as decide_transaction(). If the transaction has records, also aborted_id and abort_reason, which the broker
---            logs and counts.
+-- Returns:   as decide_transaction(). If the transaction has records, also aborted_id and abort_reason, which the
+--            broker logs and counts.
 -- Errors:    none of its own.
 -- Tables:    as decide_transaction().
 CREATE OR REPLACE FUNCTION pgcursus.force_abort(_transaction pgcursus.transaction_states, _reason text, _batch int)
@@ -11,14 +11,14 @@ RETURNS pgcursus.transaction_result
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-  _answer transaction_result;
+  _result transaction_result;
 BEGIN
   UPDATE transaction_states t SET timed_out = true WHERE t.transaction_id = _transaction.transaction_id;
-  _answer := decide_transaction(_transaction, false, _batch);
-  IF _answer.participants > 0 THEN
-    _answer.aborted_id := _transaction.transactional_id;
-    _answer.abort_reason := _reason;
+  _result := decide_transaction(_transaction, false, _batch);
+  IF _result.participants > 0 THEN
+    _result.aborted_id := _transaction.transactional_id;
+    _result.abort_reason := _reason;
   END IF;
-  RETURN _answer;
+  RETURN _result;
 END
 $$;

@@ -16,60 +16,60 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _session     producers;
-  _transaction transaction_states;
-  _answer      transaction_result;
+  _producer_row producers;
+  _transaction  transaction_states;
+  _result       transaction_result;
 BEGIN
   PERFORM pg_advisory_xact_lock(transaction_lock_key(_transactional_id));
-  SELECT p.* INTO _session
+  SELECT p.* INTO _producer_row
     FROM current_producer(_transactional_id) p;
   IF NOT FOUND THEN
-    _session.producer_id :=
+    _producer_row.producer_id :=
       'txn-' || left(encode(sha256(convert_to(_transactional_id, 'UTF8')), 'hex'), 16);
-    _session.producer_epoch := 0;
-    _session.session_epoch := 0;
+    _producer_row.producer_epoch := 0;
+    _producer_row.session_epoch := 0;
   ELSE
     SELECT t.* INTO _transaction
       FROM transaction_states t
-     WHERE t.transactional_id = _transactional_id AND t.producer_epoch = _session.producer_epoch;
+     WHERE t.transactional_id = _transactional_id AND t.producer_epoch = _producer_row.producer_epoch;
     IF _transaction.state = 'prepare_commit' THEN
       PERFORM raise_error('transaction_committing', jsonb_build_object('transactional_id', _transactional_id));
-    ELSIF _session.producer_epoch >= _max_epoch THEN
+    ELSIF _producer_row.producer_epoch >= _max_epoch THEN
       PERFORM raise_error('producer_refused', jsonb_build_object('reason',
-        'the epochs of this transactional id are used up'));
+        'the producer epochs of this transactional id are exhausted'));
     ELSIF _transaction.state = 'open' THEN
-      _answer := force_abort(_transaction, 'init_producer_id', _batch);
+      _result := force_abort(_transaction, 'init_producer_id', _batch);
     ELSIF _transaction.state = 'prepare_abort' THEN
-      _answer := decide_transaction(_transaction, false, _batch);
+      _result := decide_transaction(_transaction, false, _batch);
     END IF;
-    IF _answer.more THEN
+    IF _result.more THEN
       UPDATE producers p
          SET fenced = true, previous_epoch = NULL
-       WHERE p.transactional_id = _transactional_id AND p.producer_epoch = _session.producer_epoch;
-      RETURN _answer;
+       WHERE p.transactional_id = _transactional_id AND p.producer_epoch = _producer_row.producer_epoch;
+      RETURN _result;
     END IF;
-    _session.session_epoch := next_session_epoch(coalesce(_session.session_epoch, _session.producer_epoch));
-    _session.producer_epoch := _session.producer_epoch + 1;
+    _producer_row.session_epoch := next_session_epoch(coalesce(_producer_row.session_epoch, _producer_row.producer_epoch));
+    _producer_row.producer_epoch := _producer_row.producer_epoch + 1;
   END IF;
 
-  IF _session.expired IS DISTINCT FROM false THEN
+  IF _producer_row.expired IS DISTINCT FROM false THEN
     IF (SELECT count(*) FROM producers p WHERE NOT p.expired) >= _max_ids THEN
       PERFORM raise_error('producer_refused', jsonb_build_object('reason',
-        format('there are %s transactional ids already', _max_ids)));
+        format('too many transactional ids: the maximum is %s', _max_ids)));
     END IF;
   END IF;
-  IF _session.producer_epoch = 0 THEN
+  IF _producer_row.producer_epoch = 0 THEN
     INSERT INTO producers (transactional_id, producer_id, producer_epoch, session_epoch)
-    VALUES (_transactional_id, _session.producer_id, _session.producer_epoch, _session.session_epoch);
+    VALUES (_transactional_id, _producer_row.producer_id, _producer_row.producer_epoch, _producer_row.session_epoch);
   ELSE
     UPDATE producers p
-       SET producer_epoch = _session.producer_epoch, session_epoch = _session.session_epoch, previous_epoch = NULL,
+       SET producer_epoch = _producer_row.producer_epoch, session_epoch = _producer_row.session_epoch, previous_epoch = NULL,
            timeout_ms = NULL, changed_at = clock_timestamp(), expired = false, fenced = false
-     WHERE p.transactional_id = _transactional_id AND p.producer_epoch = _session.producer_epoch - 1;
+     WHERE p.transactional_id = _transactional_id AND p.producer_epoch = _producer_row.producer_epoch - 1;
   END IF;
-  _answer.more := false;
-  _answer.producer_id := _session.producer_id;
-  _answer.producer_epoch := _session.producer_epoch;
-  RETURN _answer;
+  _result.more := false;
+  _result.producer_id := _producer_row.producer_id;
+  _result.producer_epoch := _producer_row.producer_epoch;
+  RETURN _result;
 END
 $$;

@@ -44,15 +44,15 @@ BEGIN
            OFFSET 0) p ON true;
   IF cardinality(_partition_keys) > 256 THEN
     RAISE EXCEPTION USING ERRCODE = 'program_limit_exceeded',
-      MESSAGE = format('%s partitions to be locked at once', cardinality(_partition_keys));
+      MESSAGE = format('cannot lock %s partitions at once: the maximum is 256', cardinality(_partition_keys));
   END IF;
   PERFORM pg_advisory_xact_lock_shared(k.key)
      FROM (SELECT unnest(_group_keys) AS key
             UNION
            SELECT group_lock_key(g.name) FROM unnest(_groups) AS g (name)
             ORDER BY key) k;
-  FOR _place IN 1 .. coalesce(cardinality(_partition_keys), 0) LOOP
-    PERFORM pg_advisory_xact_lock(_partition_keys[_place]);
+  FOR _i IN 1 .. coalesce(cardinality(_partition_keys), 0) LOOP
+    PERFORM pg_advisory_xact_lock(_partition_keys[_i]);
   END LOOP;
 END
 $$;

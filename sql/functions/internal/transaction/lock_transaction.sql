@@ -1,6 +1,6 @@
 -- lock_transaction: locks a transaction so that it cannot end while records are appended to it.
 --
--- Arguments: _transactional_id; _log_id, _partition  the target of the append; _alone  lock exclusively.
+-- Arguments: _transactional_id; _log_id, _partition  the target of the append; _exclusive  lock exclusively.
 -- Returns:   true: locked; false: another session holds the lock and this one does not wait.
 -- Errors:    lock_not_available after lock_timeout, in a session that waits.
 -- Tables:    none.
@@ -10,15 +10,15 @@
 --
 -- A single expression without a SET clause, so that PostgreSQL inlines it.
 CREATE OR REPLACE FUNCTION pgcursus.lock_transaction(
-  _transactional_id text, _log_id bigint, _partition int, _alone boolean)
+  _transactional_id text, _log_id bigint, _partition int, _exclusive boolean)
 RETURNS boolean
 LANGUAGE sql VOLATILE
 AS $$
   SELECT CASE WHEN coalesce(current_setting('pgcursus.busy_partition', true), '') = '' THEN
-                CASE WHEN _alone THEN pg_advisory_xact_lock(pgcursus.transaction_lock_key(_transactional_id))
+                CASE WHEN _exclusive THEN pg_advisory_xact_lock(pgcursus.transaction_lock_key(_transactional_id))
                      ELSE pg_advisory_xact_lock_shared(pgcursus.transaction_lock_key(_transactional_id))
                 END IS NOT NULL
-              ELSE CASE WHEN _alone THEN pg_try_advisory_xact_lock(pgcursus.transaction_lock_key(_transactional_id))
+              ELSE CASE WHEN _exclusive THEN pg_try_advisory_xact_lock(pgcursus.transaction_lock_key(_transactional_id))
                         ELSE pg_try_advisory_xact_lock_shared(pgcursus.transaction_lock_key(_transactional_id))
                    END
                    OR set_config('pgcursus.busy_partition',

@@ -1,4 +1,4 @@
--- raise_stable_floor: records a partition's last stable offset as the starting point for first_undecided().
+-- raise_stable_floor: records a partition's last stable offset as the starting point for first_unstable_offset().
 --
 -- Arguments: _log_id, _partition  locked by the caller, which therefore sees every transaction that has appended to it.
 -- Returns:   nothing.
@@ -9,7 +9,7 @@ RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-  _stable bigint := (SELECT u.first_offset FROM first_undecided(_log_id, _partition) u);
+  _stable bigint := (SELECT u.first_offset FROM first_unstable_offset(_log_id, _partition) u);
   _floor  bigint := (SELECT f.stable_offset
                        FROM stable_offset_floors f
                       WHERE f.log_id = _log_id AND f.partition = _partition

@@ -11,18 +11,18 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _session     producers;
-  _transaction transaction_states;
-  _answer      transaction_result;
+  _producer_row producers;
+  _transaction  transaction_states;
+  _result       transaction_result;
 BEGIN
   PERFORM pg_advisory_xact_lock(transaction_lock_key(_transactional_id));
-  SELECT p.* INTO _session
+  SELECT p.* INTO _producer_row
     FROM current_producer(_transactional_id) p;
-  _transaction := session_transaction(_transactional_id, _session.producer_id,
-                                      _session.producer_epoch);
-  _answer := end_overdue(_transaction, _batch);
-  IF _answer.state IS NOT NULL THEN
-    RETURN _answer;
+  _transaction := transaction_of_epoch(_transactional_id, _producer_row.producer_id,
+                                       _producer_row.producer_epoch);
+  _result := end_overdue(_transaction, _batch);
+  IF _result.state IS NOT NULL THEN
+    RETURN _result;
   END IF;
   IF _transaction.state = 'open' THEN
     SELECT (SELECT count(*) FROM transaction_requests r
@@ -31,14 +31,14 @@ BEGIN
              WHERE p.transaction_id = _transaction.transaction_id),
            (SELECT count(*) FROM transaction_offsets o
              WHERE o.transaction_id = _transaction.transaction_id)
-      INTO _answer.messages, _answer.participants, _answer.offsets;
+      INTO _result.messages, _result.participants, _result.offsets;
   ELSE
-    _answer.messages := coalesce(_transaction.message_count, 0);
-    _answer.participants := coalesce(_transaction.participant_count, 0);
-    _answer.offsets := coalesce(_transaction.offset_count, 0);
+    _result.messages := coalesce(_transaction.message_count, 0);
+    _result.participants := coalesce(_transaction.participant_count, 0);
+    _result.offsets := coalesce(_transaction.offset_count, 0);
   END IF;
-  _answer.more := false;
-  _answer.state := coalesce(_transaction.state, 'aborted');
-  RETURN _answer;
+  _result.more := false;
+  _result.state := coalesce(_transaction.state, 'aborted');
+  RETURN _result;
 END
 $$;

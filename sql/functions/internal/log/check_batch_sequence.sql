@@ -1,0 +1,55 @@
+-- check_batch_sequence: classifies an out-of-sequence batch by Kafka's rules: only a whole batch can be a duplicate.
+--
+-- Arguments: _log_id, _partition, _producer_id, _producer_epoch, _record_count;
+--            _known_sequence  the producer's last sequence in this epoch, or 0;
+--            _first_sequence  1 to 2147483648. Client sequences wrap around to 1; stored ones do not.
+-- Returns:   status  0 next in sequence after a wraparound; 1 duplicate, ending at last_offset; 6 a gap or a partial
+--              duplicate; 7 the first sequence of an epoch is not 1;
+--            got_value, expected_value  for 6 and 7, as client sequences.
+-- Errors:    none.
+-- Tables:    record_batches, producer_states (read).
+--
+-- A sequence counts as earlier or as wrapped, whichever is nearer. An earlier batch is a duplicate only if it is found
+-- in the log or in producer_states: an unknown producer may start at any sequence, so earlier ones may never have been
+-- stored.
+CREATE OR REPLACE FUNCTION pgcursus.check_batch_sequence(
+  _log_id bigint, _partition int, _producer_id text, _producer_epoch bigint, _known_sequence bigint,
+  _first_sequence bigint, _record_count int,
+  OUT status int, OUT last_offset bigint, OUT got_value bigint, OUT expected_value bigint)
+LANGUAGE plpgsql STABLE
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _ahead bigint := (_first_sequence - _known_sequence - 1) & 2147483647;
+  _first bigint := _known_sequence + 1 + _ahead - 2147483648;  -- as a stored sequence
+  _last  bigint := _first + _record_count - 1;
+BEGIN
+  IF _ahead = 0 THEN
+    status := 0;
+    RETURN;
+  END IF;
+  IF _ahead > 1073741824 THEN
+    SELECT s.last_offset INTO last_offset
+      FROM ((SELECT b.base_offset + _last - b.first_sequence AS last_offset, b.first_sequence
+               FROM record_batches b
+              WHERE b.log_id = _log_id AND b.partition = _partition AND b.producer_id = _producer_id
+                AND b.producer_epoch = _producer_epoch AND b.last_sequence >= _last AND b.idempotent
+              ORDER BY b.last_sequence
+              LIMIT 1)
+            UNION ALL
+            SELECT p.last_offset, _first
+              FROM producer_states p
+             WHERE p.log_id = _log_id AND p.partition = _partition AND p.producer_id = _producer_id
+               AND p.producer_epoch = _producer_epoch AND p.last_sequence = _last) s
+     WHERE s.first_sequence <= _first
+     LIMIT 1;
+  END IF;
+  IF last_offset IS NOT NULL THEN
+    status := 1;
+  ELSE
+    status := CASE WHEN _known_sequence = 0 THEN 7 ELSE 6 END;
+    got_value := _first_sequence;
+    expected_value := (_known_sequence & 2147483647) + 1;
+  END IF;
+END
+$$;

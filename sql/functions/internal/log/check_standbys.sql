@@ -1,0 +1,29 @@
+-- check_standbys: checks whether this transaction's commit would wait for an unavailable synchronous standby.
+--
+-- Arguments: none.
+-- Returns:   nothing. Sets pgcursus.standby_is_missing to 'on' for the transaction if fewer standbys are streaming than
+--            synchronous_standby_names requires. Does nothing if the owner lacks pg_read_all_stats.
+-- Errors:    none.
+-- Tables:    none.
+--
+-- It runs once per append batch. With a check per row, a producer's second record could be appended after its first was
+-- rejected.
+CREATE OR REPLACE FUNCTION pgcursus.check_standbys()
+RETURNS void
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _names  text := current_setting('synchronous_standby_names');
+  _needed int;
+BEGIN
+  IF _names = '' OR NOT pg_has_role('pg_read_all_stats', 'USAGE') THEN
+    RETURN;
+  END IF;
+  -- 'FIRST 2 (a, b, c)', 'ANY 2 (a, b, c)', '2 (a, b, c)'; a plain list requires one.
+  _needed := coalesce(substring(_names FROM E'^\\s*(?:(?:[Ff][Ii][Rr][Ss][Tt]|[Aa][Nn][Yy])\\s+)?(\\d+)\\s*\\(')::int, 1);
+  IF in_sync_replicas() - 1 < _needed THEN
+    PERFORM set_config('pgcursus.standby_is_missing', 'on', true);
+  END IF;
+END
+$$;

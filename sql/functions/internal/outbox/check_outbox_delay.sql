@@ -1,0 +1,36 @@
+-- check_outbox_delay: measures the age of the oldest outbox record, and makes sure that the relay will find it.
+--
+-- Arguments: none.
+-- Returns:   delay_us    microseconds since the oldest committed record was published; 0 if there is none;
+--            was_missed  the relay's position had passed a record and has been reset. This happens when rows are loaded
+--              into outbox_records with the transaction ids of another server.
+-- Errors:    none.
+-- Tables:    outbox_records (read), outbox_progress (written if was_missed).
+--
+-- It reads the table by id and so does not depend on transaction ids. Unlike the relay, it has to step over every
+-- deleted row that an old snapshot keeps, so the caller limits how often it runs.
+CREATE OR REPLACE FUNCTION pgcursus.check_outbox_delay(OUT delay_us bigint, OUT was_missed boolean)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+AS $$
+DECLARE
+  _from   CONSTANT outbox_progress := relay_position();
+  _oldest record;
+BEGIN
+  SELECT s.id, s.xid, s.is_held, s.staged_at INTO _oldest FROM outbox_records s ORDER BY s.id LIMIT 1;
+  delay_us := greatest((extract(epoch FROM clock_timestamp() - _oldest.staged_at) * 1000000)::bigint, 0);
+  IF _oldest.is_held THEN
+    SELECT s.id, s.xid INTO _oldest FROM outbox_records s WHERE s.id > _oldest.id AND NOT s.is_held ORDER BY s.id LIMIT 1;
+  END IF;
+  -- newly_committed_records() finds the transactions that are visible now and were not visible in `seen`.
+  was_missed := coalesce(_oldest.id <= _from.position
+                         AND (pg_visible_in_snapshot(_oldest.xid, _from.seen)
+                              OR NOT pg_visible_in_snapshot(_oldest.xid, pg_current_snapshot())), false);
+  IF was_missed AND pg_try_advisory_xact_lock(1885823843, 4) THEN
+    PERFORM set_config('synchronous_commit', 'off', true);  -- a lost reset is repeated by the next check
+    UPDATE outbox_progress SET (seen, position) = (pg_current_snapshot(), 0);
+  END IF;
+END
+$$;

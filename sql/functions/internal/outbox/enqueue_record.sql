@@ -1,0 +1,60 @@
+-- enqueue_record: inserts a record into the outbox. The relay appends it after the transaction has committed.
+--
+-- Arguments: as publish(), with key and payload as bytes.
+-- Returns:   the record's id in outbox_records.
+-- Errors:    as publish().
+-- Tables:    topic_definitions, acl_entries, outbox_relay_idle (read), outbox_records (written).
+--
+-- Applications call it once per record, and each statement costs as much as the insert, so it has as few as possible.
+CREATE OR REPLACE FUNCTION pgcursus.enqueue_record(
+  _topic text, _key bytea, _payload bytea, _partition int, _event_type text, _metadata text,
+  _created_at timestamptz, _headers jsonb, _idempotency_key text)
+RETURNS bigint
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _log_id      bigint;
+  _partitioner text;
+  _partitions  int;
+  _block       bytea;
+  _bytes       int;
+  _id          bigint;
+BEGIN
+  -- Fast path for topics without access control. publishable_topic() checks the others and raises the error.
+  SELECT t.log_id, t.partitioner, t.partition_count INTO _log_id, _partitioner, _partitions
+    FROM topic_definitions t
+   WHERE t.name = _topic AND t.auth_policy = 'open' AND NOT t.aggregate_replay AND NOT EXISTS (SELECT FROM acl_entries);
+  IF NOT FOUND OR _partition < 0 OR _partition >= _partitions THEN
+    SELECT t.log_id, t.partitioner, t.partition_count INTO _log_id, _partitioner, _partitions
+      FROM publishable_topic(_topic, _partition, sql_role()) t;
+  END IF;
+  IF current_setting('transaction_isolation') <> 'read committed' THEN
+    PERFORM check_log_not_removed(_log_id, _topic);
+  END IF;
+  IF _headers IS NOT NULL THEN
+    _block := header_block(_headers);
+  END IF;
+  _bytes := coalesce(octet_length(_payload), 0) + coalesce(octet_length(_key), 0)
+            + coalesce(octet_length(_event_type), 0) + coalesce(octet_length(_metadata), 0)
+            + coalesce(octet_length(_block), 0);
+  IF _bytes > 1000000 THEN
+    PERFORM check_record_size(_bytes);
+  END IF;
+  IF octet_length(_idempotency_key) > 255 THEN
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+      MESSAGE = 'idempotency_key must not be longer than 255 bytes';
+  END IF;
+  _partition := choose_partition(_partitioner, _partitions, _partition, _key);
+  INSERT INTO outbox_records (
+    xid, log_id, partition, byte_count, created_at, key, payload, event_type, metadata, headers, idempotency_key, topic)
+  VALUES (
+    pg_current_xact_id(), _log_id, _partition, _bytes, floor(extract(epoch FROM _created_at) * 1000)::bigint, _key,
+    _payload, _event_type, _metadata, _block, _idempotency_key, _topic)
+  RETURNING id INTO _id;
+  IF pg_sequence_last_value('outbox_relay_idle') = 1 THEN
+    PERFORM notify_relay();
+  END IF;
+  RETURN _id;
+END
+$$;

@@ -1,0 +1,21 @@
+-- enqueue_record_batch: the implementation of publish_batch() for bytea keys and payloads.
+--
+-- Arguments: as publish_batch(), none with a default.
+-- Returns:   as publish_batch().
+-- Errors:    as publish_batch().
+-- Tables:    as enqueue_records().
+CREATE OR REPLACE FUNCTION pgcursus.enqueue_record_batch(
+  _topic text, _keys bytea[], _payloads bytea[], _partition int, _event_types text[], _metadata text[],
+  _created_at timestamptz[], _headers jsonb[], _idempotency_keys text[])
+RETURNS bigint
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _ids bigint[] := enqueue_records(publishable_topic(_topic, _partition, sql_role()), _keys, _payloads, _partition,
+                                   _event_types, _metadata, _created_at, _headers, _idempotency_keys);
+BEGIN
+  PERFORM notify_relay();
+  RETURN coalesce(cardinality(_ids), 0)::bigint;
+END
+$$;

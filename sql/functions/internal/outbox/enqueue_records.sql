@@ -1,0 +1,51 @@
+-- enqueue_records: inserts several records into the outbox.
+--
+-- Arguments: _found  the topic's definition; _partition  for all records; NULL: use choose_partition();
+--            the rest  one element per record, or NULL if no record has a value.
+-- Returns:   the ids in outbox_records, in array order; NULL without records.
+-- Errors:    invalid_parameter_value for arrays that differ in length, and as publish().
+-- Tables:    outbox_records (written).
+CREATE OR REPLACE FUNCTION pgcursus.enqueue_records(
+  _found pgcursus.topic_definitions, _keys bytea[], _payloads bytea[], _partition int, _event_types text[],
+  _metadata text[], _created_at timestamptz[], _headers jsonb[], _idempotency_keys text[])
+RETURNS bigint[]
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+  _count       CONSTANT int := coalesce(cardinality(_payloads), 0);
+  _ids         bigint[];
+  _max_size    int;
+  _longest_key int;
+BEGIN
+  IF EXISTS (SELECT FROM unnest(ARRAY[
+               cardinality(_keys), cardinality(_event_types), cardinality(_metadata), cardinality(_created_at),
+               cardinality(_headers), cardinality(_idempotency_keys)]) l WHERE l <> _count) THEN
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+      MESSAGE = format('each array must be null or have the same length as payloads (%s)', _count);
+  END IF;
+  PERFORM check_log_not_removed(_found.log_id, _found.name);
+  WITH staged AS (
+    INSERT INTO outbox_records (
+      xid, log_id, partition, byte_count, created_at, key, payload, event_type, metadata, headers, idempotency_key, topic)
+    SELECT pg_current_xact_id(), _found.log_id,
+           choose_partition(_found.partitioner, _found.partition_count, _partition, r.key),
+           coalesce(octet_length(r.payload), 0) + coalesce(octet_length(r.key), 0)
+             + coalesce(octet_length(r.event_type), 0) + coalesce(octet_length(r.metadata), 0)
+             + coalesce(octet_length(r.block), 0),
+           floor(extract(epoch FROM r.created_at) * 1000)::bigint, r.key, r.payload, r.event_type, r.metadata, r.block,
+           r.idempotency_key, _found.name
+      FROM (SELECT u.*, header_block(u.headers) AS block
+              FROM unnest(_keys, _payloads, _event_types, _metadata, _created_at, _headers, _idempotency_keys)
+                   WITH ORDINALITY AS u (key, payload, event_type, metadata, created_at, headers, idempotency_key, place)
+             ORDER BY u.place) r
+    RETURNING id, byte_count, octet_length(idempotency_key) AS key_length
+  )
+  SELECT array_agg(s.id ORDER BY s.id), max(s.byte_count), max(s.key_length) INTO _ids, _max_size, _longest_key FROM staged s;
+  PERFORM check_record_size(_max_size);
+  IF _longest_key > 255 THEN
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+      MESSAGE = 'idempotency_key must not be longer than 255 bytes';
+  END IF;
+  RETURN _ids;
+END
+$$;

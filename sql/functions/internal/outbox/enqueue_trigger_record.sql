@@ -1,0 +1,32 @@
+-- enqueue_trigger_record: inserts one record of a table's outbox trigger into the outbox.
+--
+-- Arguments: _topic, _key, _payload, _headers;
+--            _id            an id of outbox_records that the caller has reserved; NULL: the next one;
+--            _key_state_id  the row of outbox_key_states that the relay deletes with the record, or NULL.
+-- Returns:   the record's id.
+-- Errors:    as check_record_size().
+-- Tables:    outbox_records (written).
+--
+-- All records of a key go to one partition, even with the round_robin partitioner or an empty key.
+CREATE OR REPLACE FUNCTION pgcursus.enqueue_trigger_record(
+  _topic pgcursus.topic_definitions, _id bigint, _key bytea, _payload bytea, _headers bytea, _key_state_id bytea)
+RETURNS bigint
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+  _bytes     CONSTANT int := coalesce(octet_length(_payload), 0) + coalesce(octet_length(_key), 0)
+                             + coalesce(octet_length(_headers), 0);
+  _partition CONSTANT int := choose_partition(
+    _topic.partitioner, _topic.partition_count,
+    CASE WHEN _topic.partitioner <> 'murmur2' THEN partition_of_key(_key, _topic.partition_count) END, _key);
+BEGIN
+  IF _bytes > 1000000 THEN
+    PERFORM check_record_size(_bytes);
+  END IF;
+  _id := coalesce(_id, nextval('outbox_records_id_seq'));
+  INSERT INTO outbox_records (id, xid, log_id, partition, byte_count, key, payload, headers, topic, key_state_id)
+  OVERRIDING SYSTEM VALUE
+  VALUES (_id, pg_current_xact_id(), _topic.log_id, _partition, _bytes, _key, _payload, _headers, _topic.name, _key_state_id);
+  RETURN _id;
+END
+$$;

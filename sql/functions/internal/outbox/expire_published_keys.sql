@@ -1,0 +1,42 @@
+-- expire_published_keys: a housekeeping step that deletes expired idempotency keys of published records.
+--
+-- Arguments: _ttl_ms  how long a key is kept.
+-- Returns:   done  rows removed; more  whether there are more to remove.
+-- Errors:    none.
+-- Tables:    published_keys, published_key_expiry (written).
+CREATE OR REPLACE FUNCTION pgcursus.expire_published_keys(_ttl_ms bigint, OUT done bigint, OUT more boolean)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+AS $$
+DECLARE
+  _limit  CONSTANT int := 5000;
+  _before timestamptz := clock_timestamp() - least(_ttl_ms, 3153600000000) * interval '1 millisecond';
+  _from   timestamptz;
+  _last   timestamptz;
+BEGIN
+  done := 0;
+  more := false;
+  SELECT e.forgotten_until INTO _from FROM published_key_expiry e FOR UPDATE SKIP LOCKED;
+  IF NOT FOUND THEN
+    RETURN;
+  END IF;
+  PERFORM set_config('synchronous_commit', 'off', true);
+  WITH removed AS (
+    DELETE FROM published_keys k
+     USING (SELECT o.log_id, o.idempotency_key
+              FROM published_keys o
+             WHERE o.published_at >= _from AND o.published_at < _before
+             ORDER BY o.published_at
+             LIMIT _limit) o
+     WHERE k.log_id = o.log_id AND k.idempotency_key = o.idempotency_key
+    RETURNING k.published_at
+  )
+  SELECT count(*), max(r.published_at) INTO done, _last FROM removed r;
+  more := done = _limit;
+  IF more OR _from > '-infinity' THEN
+    UPDATE published_key_expiry SET forgotten_until = CASE WHEN more THEN _last ELSE '-infinity' END;
+  END IF;
+END
+$$;

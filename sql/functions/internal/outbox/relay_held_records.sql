@@ -1,0 +1,67 @@
+-- relay_held_records: waits for one partition that was locked when the relay reached it, and appends its held records.
+--
+-- Arguments: _after_log_id, _after_partition  the partition of the previous call, for round-robin; initially 0, 0.
+-- Returns:   as relay_outbox_records(): one row, or none if no records are held. is_held: the records are still held.
+-- Errors:    as prepare_relay().
+-- Tables:    outbox_records, and as append_outbox_records() (written).
+--
+-- It holds no other partition while it waits, so it blocks no other append. The lock queue is fair, so it gets the lock
+-- even if brokers append continuously.
+CREATE OR REPLACE FUNCTION pgcursus.relay_held_records(_after_log_id bigint, _after_partition int)
+RETURNS SETOF pgcursus.relay_result
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1
+SET search_path = pgcursus, pg_catalog, pg_temp
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+AS $$
+DECLARE
+  _max_records CONSTANT int := 2000;
+  _max_bytes   CONSTANT int := 1048576;
+  _held        record;
+  _ids         bigint[];
+  _is_held     boolean;
+BEGIN
+  SELECT h.log_id, h.partition INTO _held
+    FROM ((SELECT 1 AS turn, s.log_id, s.partition
+             FROM outbox_records s
+            WHERE s.is_held AND (s.log_id, s.partition) > (_after_log_id, _after_partition)
+            ORDER BY s.log_id, s.partition
+            LIMIT 1)
+           UNION ALL
+          (SELECT 2, s.log_id, s.partition
+             FROM outbox_records s
+            WHERE s.is_held
+            ORDER BY s.log_id, s.partition
+            LIMIT 1)) h
+   ORDER BY h.turn
+   LIMIT 1;
+  IF NOT FOUND THEN
+    RETURN;
+  END IF;
+  _is_held := NOT prepare_relay();
+  IF NOT _is_held THEN
+    PERFORM set_config('lock_timeout', '20ms', true);
+    BEGIN
+      PERFORM pg_advisory_xact_lock(partition_lock_key(_held.log_id, _held.partition));
+    EXCEPTION WHEN lock_not_available THEN
+      _is_held := true;
+    END;
+  END IF;
+  IF NOT _is_held THEN
+    PERFORM pg_advisory_xact_lock(1885823843, 5);  -- for spin_for_partition_lock()
+    SELECT array_agg(m.id) INTO _ids
+      FROM (SELECT s.id, sum(s.byte_count) OVER (ORDER BY s.id) - s.byte_count AS bytes_before
+              FROM (SELECT r.id, r.byte_count
+                      FROM outbox_records r
+                     WHERE r.is_held AND r.log_id = _held.log_id AND r.partition = _held.partition
+                     ORDER BY r.id
+                     LIMIT _max_records) s) m
+     WHERE m.bytes_before < _max_bytes;
+  END IF;
+  RETURN QUERY
+  SELECT _held.log_id, _held.partition, max(m.end_offset), coalesce(sum(m.record_count), 0)::int,
+         coalesce(bool_or(m.is_held), _is_held), NOT coalesce(bool_or(m.is_held), _is_held), min(m.topic),
+         coalesce(sum(m.dropped_count), 0)::int, 0, max(m.append_status)
+    FROM append_outbox_records(_ids) m;
+END
+$$;

@@ -1,0 +1,97 @@
+-- relay_outbox_records: one step of the outbox relay: moves committed outbox records to the log.
+--
+-- Arguments: none.
+-- Returns:   a relay_result per partition, and one without a partition for duplicates. is_held without a partition
+--            means that prepare_relay() returned false.
+-- Errors:    as prepare_relay().
+-- Tables:    outbox_progress (written), outbox_records, and as append_outbox_records().
+--
+-- Exactly once: the delete and the append share a transaction, and one session relays at a time. In order: committed
+-- records move in id order, and a transaction that has seen a record publishes with a greater id. The step hardly waits
+-- for locks and is bounded by records, bytes and partitions, so it delays appends only briefly.
+CREATE OR REPLACE FUNCTION pgcursus.relay_outbox_records()
+RETURNS SETOF pgcursus.relay_result
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+-- Use the indexes even if the statistics say that the table is empty.
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+AS $$
+DECLARE
+  _everything     CONSTANT bigint := 9223372036854775807;
+  _max_records    CONSTANT int := 2000;
+  _max_bytes      CONSTANT int := 1048576;
+  _max_partitions CONSTANT int := 256;  -- each is a lock
+  -- A transaction that has written may publish again, behind the position that it would save.
+  _may_save       CONSTANT boolean := pg_current_xact_id_if_assigned() IS NULL;
+  _from           outbox_progress;
+  _poll           record;
+  _chunk          record;
+  _more           boolean;
+BEGIN
+  _from := relay_position();
+  IF _from.position = _everything THEN
+    SELECT pg_current_snapshot() AS seen, EXISTS (SELECT FROM newly_committed_records(_from.seen, _everything)) AS found
+      INTO _poll;
+    IF NOT _poll.found THEN
+      PERFORM set_config('pgcursus.outbox_snapshot', _poll.seen::text, false) WHERE _may_save;
+      RETURN;
+    END IF;
+  END IF;
+  IF NOT prepare_relay() THEN
+    RETURN NEXT ROW(NULL, NULL, NULL, 0, true, false, NULL, 0, 0, NULL)::relay_result;
+    RETURN;
+  ELSIF NOT pg_try_advisory_xact_lock(1885823843, 4) THEN
+    RETURN;
+  END IF;
+  _from := relay_position();  -- reread under the lock
+  LOOP
+    WITH late AS MATERIALIZED (
+      SELECT l.* FROM newly_committed_records(_from.seen, _from.position) l LIMIT _max_records + 1
+    ), found AS (
+      SELECT l.* FROM late l
+       UNION ALL
+      (SELECT s.id, s.log_id, s.partition, s.byte_count
+         FROM outbox_records s
+        WHERE s.id > _from.position AND NOT s.is_held
+        ORDER BY s.id
+        LIMIT _max_records + 1)
+    ), numbered AS (
+      SELECT f.id, f.byte_count,
+             row_number() OVER (PARTITION BY f.log_id, f.partition ORDER BY f.id) = 1 AS is_first
+        FROM found f
+    ), measured AS (
+      SELECT n.id, row_number() OVER w AS place, sum(n.byte_count) OVER w - n.byte_count AS bytes_before,
+             count(*) FILTER (WHERE n.is_first) OVER w AS partitions
+        FROM numbered n
+      WINDOW w AS (ORDER BY n.id)
+    )
+    SELECT pg_current_snapshot() AS seen, (SELECT count(*) FROM late) > _max_records AS has_backlog,
+           count(*) AS found_count, array_agg(m.id) FILTER (WHERE m.is_taken) AS ids,
+           max(m.id) FILTER (WHERE m.is_taken) AS last_id
+      INTO _chunk
+      FROM (SELECT m.id, m.place <= _max_records AND m.bytes_before < _max_bytes
+                         AND m.partitions <= _max_partitions AS is_taken
+              FROM measured m) m;
+    EXIT WHEN NOT _chunk.has_backlog;
+    -- There is a backlog: switch to reading in id order, from the lowest id.
+    SELECT pg_current_snapshot(),
+           (SELECT s.id - 1 FROM outbox_records s WHERE NOT s.is_held ORDER BY s.id LIMIT 1)
+      INTO _from.seen, _from.position;
+  END LOOP;
+
+  PERFORM pg_advisory_xact_lock(1885823843, 5);  -- for spin_for_partition_lock()
+  _more := _chunk.found_count > coalesce(cardinality(_chunk.ids), 0);
+  IF _may_save THEN
+    INSERT INTO outbox_progress (system_id, server_started_at, seen, position)
+    VALUES (_from.system_id, _from.server_started_at, _chunk.seen, CASE WHEN _more THEN _chunk.last_id ELSE _everything END);
+    DELETE FROM outbox_progress p WHERE p.id = _from.id;
+    PERFORM set_config('pgcursus.outbox_snapshot', _chunk.seen::text, false);
+  END IF;
+  RETURN QUERY
+  SELECT m.log_id, m.partition, max(m.end_offset), sum(m.record_count)::int, bool_or(m.is_held), _more,
+         min(m.topic), sum(m.dropped_count)::int, sum(m.duplicate_count)::int, max(m.append_status)
+    FROM append_outbox_records(_chunk.ids, false) m
+   GROUP BY m.log_id, m.partition;
+END
+$$;

@@ -1,0 +1,34 @@
+-- set_relay_idle: switches the outbox relay between polling and waiting for a notification.
+--
+-- Arguments: _idle  true: the relay wants to stop polling.
+-- Returns:   true if publishers will notify it; false if it must keep polling.
+-- Errors:    none.
+-- Tables:    outbox_relay_idle (written), outbox_records (read).
+--
+-- A publisher reads outbox_relay_idle after its insert, and holds a lock on the table until it commits. This function
+-- sets the flag, then checks for that lock, then for committed records, so it misses no publisher. A transaction that
+-- has run NOTIFY cannot be prepared, so the relay always polls if prepared transactions are enabled.
+CREATE OR REPLACE FUNCTION pgcursus.set_relay_idle(_idle boolean)
+RETURNS boolean
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _may_idle boolean := _idle AND current_setting('max_prepared_transactions') = '0';
+BEGIN
+  PERFORM set_config('synchronous_commit', 'off', true);  -- setval() would wait for an unavailable standby
+  IF _may_idle THEN
+    PERFORM setval('outbox_relay_idle', 1);
+    _may_idle := NOT EXISTS (SELECT FROM pg_locks l
+                              WHERE l.relation = 'outbox_records'::regclass AND l.mode = 'RowExclusiveLock'
+                                AND l.database = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database()));
+  END IF;
+  IF _may_idle THEN
+    _may_idle := NOT EXISTS (SELECT FROM newly_committed_records((relay_position()).seen, 9223372036854775807));
+  END IF;
+  IF NOT _may_idle AND (SELECT r.last_value = 1 FROM outbox_relay_idle r) THEN
+    PERFORM setval('outbox_relay_idle', 0);
+  END IF;
+  RETURN _may_idle;
+END
+$$;

@@ -1,0 +1,33 @@
+-- advance_log_start: advances a partition's log start offset.
+--
+-- Arguments: _cleaner  from lock_cleaner_state(), with the segments below already removed;
+--            _earliest  the new log start offset, which must not be inside a row.
+-- Returns:   the new state, for store_cleaner_state().
+-- Errors:    none.
+-- Tables:    partition_states (written).
+--
+-- The rows below are no longer read and are deleted later. end_offset is raised too, so that it survives their
+-- deletion.
+CREATE OR REPLACE FUNCTION pgcursus.advance_log_start(_cleaner pgcursus.cleaner_states, _earliest bigint)
+RETURNS pgcursus.cleaner_states
+LANGUAGE plpgsql VOLATILE
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+BEGIN
+  UPDATE partition_states p
+     SET earliest_offset = _earliest, end_offset = greatest(p.end_offset, _earliest)
+   WHERE p.log_id = _cleaner.log_id AND p.partition = _cleaner.partition;
+  IF _cleaner.indexed_offset < _earliest THEN
+    _cleaner.indexed_offset := _earliest;
+  END IF;
+  _cleaner.cleaned_offset := greatest(_cleaner.cleaned_offset, _earliest);
+  IF _cleaner.pass_end <= _earliest THEN
+    _cleaner.pass_offset := NULL;
+    _cleaner.pass_end := NULL;
+  ELSIF _cleaner.pass_offset < _earliest THEN
+    _cleaner.pass_offset := _earliest;
+  END IF;
+  PERFORM notify_trimmed(_cleaner.log_id, _cleaner.partition, _earliest);
+  RETURN _cleaner;
+END
+$$;

@@ -1,0 +1,60 @@
+-- expire_producers: a housekeeping step that deletes the state of expired producers with generated ids.
+--
+-- Arguments: _ttl_ms  how long the state is kept after the producer's last record was removed.
+-- Returns:   done  rows deleted; more  whether the pass continues.
+-- Errors:    none.
+-- Tables:    housekeeping_progress, producer_states (written).
+--
+-- Generated ids ("producer N" from a broker, and those of pgcursus produce) are never reused. A producer that was idle
+-- for that long must restart its sequence. An id chosen by a client is kept as long as its log, because its sequence
+-- must continue.
+CREATE OR REPLACE FUNCTION pgcursus.expire_producers(_ttl_ms bigint, OUT done bigint, OUT more boolean)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+AS $$
+DECLARE
+  _limit CONSTANT int := 500;
+  _deadline timestamptz := clock_timestamp() + interval '20 ms';
+  _before   timestamptz := clock_timestamp() - least(_ttl_ms, 3153600000000) * interval '1 millisecond';
+  _pass     housekeeping_progress;
+  _removed  bigint;
+BEGIN
+  done := 0;
+  more := false;
+  SELECT p.* INTO _pass FROM housekeeping_progress p WHERE p.task = 'producers' FOR UPDATE SKIP LOCKED;
+  IF NOT FOUND THEN
+    RETURN;
+  END IF;
+  PERFORM set_config('synchronous_commit', 'off', true);
+  LOOP
+    SELECT s.log_id, s.partition INTO _pass.log_id, _pass.partition
+      FROM producer_states s
+     WHERE (s.log_id, s.partition) >= (_pass.log_id, _pass.partition)
+     ORDER BY s.log_id, s.partition
+     LIMIT 1;
+    more := FOUND;
+    EXIT WHEN NOT more;
+    DELETE FROM producer_states d
+     USING (SELECT s.producer_id
+              FROM (VALUES ('producer ', 'producer!'), ('pgcursus-cli-', 'pgcursus-cli.')) AS r (low, high)
+             CROSS JOIN LATERAL (
+                   SELECT p.producer_id
+                     FROM producer_states p
+                    WHERE p.log_id = _pass.log_id AND p.partition = _pass.partition
+                      AND p.producer_id > r.low AND p.producer_id < r.high AND p.kept_at < _before
+                      AND p.producer_id ~ '^(producer [0-9]+|pgcursus-cli-[0-9a-f]{16})$') s
+             LIMIT _limit) o
+     WHERE d.log_id = _pass.log_id AND d.partition = _pass.partition AND d.producer_id = o.producer_id
+       AND d.kept_at < _before;
+    GET DIAGNOSTICS _removed = ROW_COUNT;
+    done := done + _removed;
+    IF _removed < _limit THEN
+      _pass.partition := _pass.partition + 1;
+    END IF;
+    EXIT WHEN clock_timestamp() > _deadline;
+  END LOOP;
+  PERFORM store_pass(_pass, more);
+END
+$$;

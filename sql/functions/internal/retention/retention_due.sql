@@ -1,0 +1,52 @@
+-- retention_due: when retention next has work in a partition, assuming no further appends.
+--
+-- Arguments: _log_id, _partition; _hours, _bytes, _roll_ms  as retain_logs(); _now.
+-- Returns:   one row: work_at  -infinity: now; NULL: never;
+--            appended_at  of the last row; NULL without a row or topic; planned  its times in retention_schedule.
+-- Errors:    none.
+-- Tables:    partition_states, topic_definitions, record_batches, cleaner_states, log_segments, retention_schedule
+--            (read).
+--
+-- Starting a query costs far more than checking a partition, so this function has no SET clause and PostgreSQL inlines
+-- it.
+CREATE OR REPLACE FUNCTION pgcursus.retention_due(
+  _log_id bigint, _partition int, _hours bigint, _bytes bigint, _roll_ms bigint, _now timestamptz)
+RETURNS TABLE (work_at timestamptz, appended_at timestamptz, planned timestamptz[])
+LANGUAGE sql STABLE ROWS 1
+AS $$
+  SELECT min(CASE WHEN u.log_id IS NULL
+                    OR l.last_offset >= u.measured_offset
+                    OR (u.removed_offset < p.earliest_offset AND (l.base_offset > u.removed_offset OR l.record_count > 0))
+                    OR (u.active_since IS NOT NULL AND u.last_appended_at > _now)
+                    OR (oldest.byte_count IS NOT NULL
+                        AND (pgcursus.exceeds_size_limit(u.closed_bytes + u.active_bytes, oldest.byte_count,
+                                                         r.size_limit, r.size_is_floor)
+                             OR pgcursus.has_clock_stepped(oldest.segment, _now)))
+                  THEN '-infinity'
+                  ELSE least(pgcursus.roll_time(t, u, _roll_ms),
+                             pgcursus.active_expiry(u, r.period, r.by_record_time, r.size_limit, r.size_is_floor),
+                             pgcursus.segment_time(oldest.segment, r.by_record_time, _now) + r.period)
+             END),
+         max(l.appended_at),
+         ARRAY(SELECT a.due_at
+                 FROM pgcursus.retention_schedule a
+                WHERE a.log_id = _log_id AND a.partition = _partition
+                ORDER BY a.due_at)
+    FROM pgcursus.partition_states p
+    JOIN pgcursus.topic_definitions t USING (log_id)
+   CROSS JOIN (
+         SELECT b.base_offset, b.last_offset, b.record_count, b.appended_at
+           FROM pgcursus.record_batches b
+          WHERE b.log_id = _log_id AND b.partition = _partition
+          ORDER BY b.base_offset DESC
+          LIMIT 1) l
+    LEFT JOIN pgcursus.cleaner_states u ON u.log_id = _log_id AND u.partition = _partition
+    LEFT JOIN LATERAL pgcursus.retention_rules(t, _hours, _bytes) r ON true
+    LEFT JOIN LATERAL (
+         SELECT s AS segment, s.byte_count
+           FROM pgcursus.log_segments s
+          WHERE s.log_id = _log_id AND s.partition = _partition AND s.base_offset >= p.earliest_offset
+          ORDER BY s.base_offset
+          LIMIT 1) oldest ON t.cleanup_policy <> 'compact'
+   WHERE p.log_id = _log_id AND p.partition = _partition
+$$;

@@ -1,0 +1,43 @@
+-- unindex_latest: removes records that retention is about to delete from the compaction index.
+--
+-- Arguments: _cleaner  the partition's cleaner state;
+--            _from, _to  the range of base offsets to be deleted, excluding _to. No row exists below _from.
+-- Returns:   the new state, for store_cleaner_state().
+-- Errors:    none.
+-- Tables:    record_batches (read), latest_keys, latest_producers (written).
+CREATE OR REPLACE FUNCTION pgcursus.unindex_latest(
+  _cleaner pgcursus.cleaner_states, _from bigint, _to bigint)
+RETURNS pgcursus.cleaner_states
+LANGUAGE plpgsql VOLATILE
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _bytes bigint;
+BEGIN
+  IF _cleaner.indexed_offset IS NULL THEN
+    RETURN _cleaner;
+  END IF;
+  WITH gone AS (
+    DELETE FROM latest_keys k
+     USING (SELECT DISTINCT short_key(e.key) AS record_key
+              FROM record_batches b
+             CROSS JOIN LATERAL unnest(b.keys) AS e (key)
+             WHERE b.log_id = _cleaner.log_id AND b.partition = _cleaner.partition
+               AND b.base_offset >= _from AND b.base_offset < _to AND e.key IS NOT NULL) r
+     WHERE k.log_id = _cleaner.log_id AND k.partition = _cleaner.partition
+       AND k.record_key = r.record_key AND k.record_offset < _to
+    RETURNING k.byte_count
+  )
+  SELECT coalesce(sum(g.byte_count), 0) INTO _bytes FROM gone g;
+  _cleaner.latest_bytes := _cleaner.latest_bytes - _bytes;
+  DELETE FROM latest_producers p
+   USING (SELECT DISTINCT short_key(convert_to(i.producer_id, 'UTF8')) AS producer_key
+            FROM record_batches b
+           CROSS JOIN LATERAL unnest(coalesce(b.producer_ids, ARRAY[b.producer_id])) AS i (producer_id)
+           WHERE b.log_id = _cleaner.log_id AND b.partition = _cleaner.partition
+             AND b.base_offset >= _from AND b.base_offset < _to) r
+   WHERE p.log_id = _cleaner.log_id AND p.partition = _cleaner.partition
+     AND p.producer_key = r.producer_key AND p.record_offset < _to;
+  RETURN _cleaner;
+END
+$$;

@@ -1,0 +1,44 @@
+-- append_srwv_transaction_writes: moves the buffered writes of an SRWV cross-topic transaction to the log.
+--
+-- Arguments: _transaction_id  its partitions exist and are locked; _min_insync  as append().
+-- Returns:   one row per appended batch, in partition and offset order.
+-- Errors:    lock_not_available if not enough replicas are in sync: retry.
+-- Tables:    srwv_transaction_writes, and as append() (written).
+CREATE OR REPLACE FUNCTION pgcursus.append_srwv_transaction_writes(_transaction_id text, _min_insync int)
+RETURNS TABLE (log_id bigint, partition int, end_offset bigint, record_count int)
+LANGUAGE plpgsql VOLATILE
+AS $$
+#variable_conflict use_column
+DECLARE
+  _batch  record;
+  _result append_result;
+BEGIN
+  PERFORM check_standbys();
+  FOR _batch IN
+    WITH taken AS (
+      DELETE FROM srwv_transaction_writes w WHERE w.transaction_id = _transaction_id RETURNING w.*
+    )
+    -- Batches of about 256 KiB, like a broker's.
+    SELECT t.log_id, t.partition, count(*)::int AS record_count, array_agg(t.payload ORDER BY t.number) AS payloads,
+           CASE WHEN count(t.key) > 0 THEN array_agg(t.key ORDER BY t.number) END AS keys
+      FROM taken t
+     GROUP BY t.log_id, t.partition, t.byte_total / 262144
+     ORDER BY t.log_id, t.partition, t.byte_total / 262144
+  LOOP
+    _result := append(
+      _batch.log_id, NULL, _batch.partition, _batch.record_count, byte_count_of(_batch.payloads, _batch.keys), false, true,
+      _min_insync, false, NULL, NULL, NULL, NULL, _batch.payloads, _batch.keys, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
+      NULL, NULL, NULL);
+    IF _result.status IN (4, 9) THEN
+      RAISE EXCEPTION USING ERRCODE = 'lock_not_available', MESSAGE = 'too few replicas are in sync';
+    ELSIF _result.status <> 0 THEN
+      PERFORM fail_unexpected_status(_batch.log_id, _batch.partition, _result.status);
+    END IF;
+    log_id := _batch.log_id;
+    partition := _batch.partition;
+    end_offset := _result.last_offset + 1;
+    record_count := _batch.record_count;
+    RETURN NEXT;
+  END LOOP;
+END
+$$;

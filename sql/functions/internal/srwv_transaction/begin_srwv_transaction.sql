@@ -1,0 +1,15 @@
+-- begin_srwv_transaction: begins an SRWV cross-topic transaction, whose writes are buffered until it commits.
+--
+-- Arguments: _producer  the client's name, or NULL; _timeout_ms  the time within which it must commit.
+-- Returns:   its id: 32 random hexadecimal digits.
+-- Errors:    none.
+-- Tables:    srwv_transactions (written).
+CREATE OR REPLACE FUNCTION pgcursus.begin_srwv_transaction(_producer text, _timeout_ms bigint)
+RETURNS text
+LANGUAGE sql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+  INSERT INTO srwv_transactions (transaction_id, producer, deadline)
+  VALUES (replace(gen_random_uuid()::text, '-', ''), _producer, clock_timestamp() + _timeout_ms * interval '1 millisecond')
+  RETURNING transaction_id
+$$;

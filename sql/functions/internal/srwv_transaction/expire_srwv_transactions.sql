@@ -1,0 +1,52 @@
+-- expire_srwv_transactions: a housekeeping step that deletes expired SRWV cross-topic transactions and their writes.
+--
+-- Arguments: none.
+-- Returns:   done  rows removed; more  whether there may be others.
+-- Errors:    none.
+-- Tables:    srwv_transactions, srwv_transaction_writes (read, written).
+--
+-- It waits a minute past the deadline, so that a late client gets the timeout error. An open transaction is first
+-- marked as timed out, under its lock: a commit that is still running, or that follows a clock step, must not find only
+-- some of its writes.
+CREATE OR REPLACE FUNCTION pgcursus.expire_srwv_transactions(OUT done bigint, OUT more boolean)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _limit     CONSTANT int := 1000;
+  _max_locks CONSTANT int := 50;
+  _over      text[];
+  _id        text;
+  _marked    int := 0;
+  _removed   bigint;
+BEGIN
+  FOR _id IN
+    SELECT t.transaction_id
+      FROM srwv_transactions t
+     WHERE t.deadline < now() - interval '1 minute' AND t.state = 'open'
+     LIMIT _max_locks
+  LOOP
+    CONTINUE WHEN NOT pg_try_advisory_xact_lock(transaction_lock_key(_id));
+    PERFORM srwv_transaction_state(_id);
+    _marked := _marked + 1;
+  END LOOP;
+  _over := ARRAY(SELECT t.transaction_id
+                   FROM srwv_transactions t
+                  WHERE t.deadline < now() - interval '1 minute' AND t.state <> 'open'
+                  ORDER BY t.deadline
+                  LIMIT _limit);
+  DELETE FROM srwv_transaction_writes w
+   WHERE (w.transaction_id, w.number) IN (SELECT o.transaction_id, o.number
+                                            FROM srwv_transaction_writes o
+                                           WHERE o.transaction_id = ANY (_over)
+                                           LIMIT _limit);
+  GET DIAGNOSTICS done = ROW_COUNT;
+  more := done = _limit;
+  IF NOT more THEN
+    DELETE FROM srwv_transactions t WHERE t.transaction_id = ANY (_over);
+    GET DIAGNOSTICS _removed = ROW_COUNT;
+    done := done + _removed;
+    more := _removed = _limit OR _marked = _max_locks;
+  END IF;
+END
+$$;

@@ -1,0 +1,37 @@
+-- check_storage_snapshot: rejects a snapshot whose records were in a storage table that has since been truncated.
+--
+-- Arguments: none.
+-- Returns:   true.
+-- Errors:    serialization_failure.
+-- Tables:    storage_tables, pg_class (read).
+--
+-- Call it through the view batch_slice_guard, whose lock prevents further truncation, also on a standby.
+--
+-- TRUNCATE is not MVCC-safe (PostgreSQL manual, "Caveats" in "Concurrency Control"). truncate_storage_table() waits for
+-- the snapshots that the primary knows. This check covers the others: those on a standby without feedback, and those
+-- that were imported. TRUNCATE gives a table a new file, so the snapshot's pg_class row then names the old one.
+CREATE OR REPLACE FUNCTION pgcursus.check_storage_snapshot()
+RETURNS boolean
+LANGUAGE plpgsql STABLE SECURITY DEFINER PARALLEL RESTRICTED
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _table name;
+BEGIN
+  IF NOT pg_is_in_recovery() AND current_setting('transaction_isolation') = 'read committed' THEN
+    RETURN true;
+  END IF;
+  SELECT c.relname INTO _table
+    FROM pg_class c
+   WHERE c.oid = ANY (ARRAY(SELECT format('record_batches_%s', s.slice)::regclass::oid
+                              FROM storage_tables s
+                             WHERE s.state <> 'released'))
+     AND c.relfilenode <> pg_relation_filenode(c.oid);
+  IF FOUND THEN
+    RAISE EXCEPTION USING ERRCODE = 'serialization_failure',
+      MESSAGE = format('snapshot too old: table "%s" was truncated after the snapshot was taken', _table),
+      HINT = 'Run the transaction again. On a standby, hot_standby_feedback = on makes the primary keep the table.';
+  END IF;
+  RETURN true;
+END
+$$;

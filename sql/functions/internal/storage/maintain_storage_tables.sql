@@ -1,0 +1,96 @@
+-- maintain_storage_tables: a housekeeping step that rotates the storage tables and truncates expired ones.
+--
+-- Arguments: _slice_bytes  the minimum size of the newest table before rotation;
+--            _retention_ms  the interval between retention passes; the rest as retain_logs().
+-- Returns:   done  rows expired with their table or moved out of it; more  whether to continue at once;
+--            records, bytes  the contents of the expired rows.
+-- Errors:    disk_full, when releasing the disk reserve has not made enough room.
+-- Tables:    housekeeping_progress, storage_tables (read, written), and as the functions it calls.
+--
+-- A storage table goes through the states empty, newest and closed. If few of its records are still retained and that
+-- is not changing, they are moved to record_batches (leaving). With none left (spent), its producer and transaction
+-- state is saved. It is then released, and truncated once no older snapshot exists, because TRUNCATE is not MVCC-safe.
+--
+-- Each rotation also triggers a retention pass, so disk usage stays near the retention limits at any write rate.
+--
+-- A step that fails on a full disk releases the disk reserve and is repeated; see free_disk_space(). A move that is too
+-- large for the reserve is postponed instead.
+CREATE OR REPLACE FUNCTION pgcursus.maintain_storage_tables(
+  _slice_bytes bigint, _retention_ms bigint, _hours bigint, _bytes bigint, _segment_bytes bigint, _roll_ms bigint,
+  OUT done bigint, OUT more boolean, OUT records bigint, OUT bytes bigint)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+SET lock_timeout = '100ms'
+AS $$
+DECLARE
+  _storage       storage_tables;
+  _is_large_move boolean;
+BEGIN
+  done := 0;
+  records := 0;
+  bytes := 0;
+  more := false;
+  PERFORM FROM housekeeping_progress p WHERE p.task = 'slices' FOR UPDATE SKIP LOCKED;
+  IF NOT FOUND THEN
+    RETURN;
+  END IF;
+  PERFORM set_config('synchronous_commit', 'off', true);
+  BEGIN
+    IF rotate_storage_table(_slice_bytes) THEN
+      -- Appends wait for this transaction, so it truncates only tables that are overdue.
+      PERFORM truncate_released_tables(interval '10 seconds');
+      more := true;
+      RETURN;
+    END IF;
+
+    -- Moves come last, the smallest first: they need the disk space that the other steps free.
+    SELECT s.* INTO _storage
+      FROM storage_tables s
+     WHERE s.due_at <= clock_timestamp()
+        -- No check is planned more than an hour ahead, so beyond a day the clock has stepped back.
+        OR (s.due_at > clock_timestamp() + interval '1 day' AND isfinite(s.due_at))
+     ORDER BY CASE WHEN s.state = 'leaving' THEN s.needed_bytes END NULLS FIRST, s.due_at
+     LIMIT 1;
+    IF NOT FOUND THEN
+      more := free_disk_space();
+      RETURN;
+    END IF;
+    IF _storage.state = 'closed' AND _storage.needed_bytes IS NULL THEN
+      SELECT r.* INTO done, more, records, bytes FROM retain_logs(_hours, _bytes, _segment_bytes, _roll_ms) r;
+      IF more THEN
+        RETURN;
+      END IF;
+    END IF;
+    _is_large_move := _storage.state = 'leaving' AND _storage.needed_bytes > disk_reserve_capacity();
+    CASE _storage.state
+    WHEN 'closed' THEN
+      PERFORM assess_storage_table(_storage, 2 * _retention_ms * interval '1 millisecond');
+    WHEN 'leaving' THEN
+      IF _is_large_move AND to_regclass('disk_reserve') IS NULL THEN
+        RAISE disk_full USING MESSAGE = 'the disk reserve is too small';
+      END IF;
+      done := move_batches(_storage);
+    WHEN 'spent' THEN
+      SELECT k.done, k.records, k.bytes INTO done, records, bytes FROM release_storage_table(_storage) k;
+    WHEN 'released' THEN
+      PERFORM truncate_storage_table(_storage);
+      PERFORM truncate_released_tables(interval '0');
+    END CASE;
+    more := true;
+  EXCEPTION WHEN disk_full THEN
+    done := 0;
+    records := 0;
+    bytes := 0;
+    more := CASE WHEN _is_large_move THEN false ELSE release_disk_reserve() END;
+    IF more THEN
+      RETURN;
+    ELSIF _storage.state IS DISTINCT FROM 'leaving' THEN
+      RAISE;
+    END IF;
+    RAISE WARNING 'could not move the retained records out of table "record_batches_%": %', _storage.slice, SQLERRM;
+    UPDATE storage_tables s
+       SET (state, due_at, log_id, partition) = ('closed', clock_timestamp() + interval '1 minute', 0, -1)
+     WHERE s.slice = _storage.slice;
+  END;
+END
+$$;

@@ -1,0 +1,19 @@
+-- newest_batches_table: the storage table that the view newest_batches points at.
+--
+-- Arguments: none.
+-- Returns:   its number.
+-- Errors:    none.
+-- Tables:    storage_tables (read).
+CREATE OR REPLACE FUNCTION pgcursus.newest_batches_table()
+RETURNS int
+LANGUAGE sql STABLE
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+  SELECT s.slice
+    FROM storage_tables s
+   WHERE format('record_batches_%s', s.slice)::regclass IN (
+           SELECT d.refobjid
+             FROM pg_rewrite r
+             JOIN pg_depend d ON d.classid = 'pg_rewrite'::regclass AND d.objid = r.oid
+            WHERE r.ev_class = 'newest_batches'::regclass AND d.refclassid = 'pg_class'::regclass)
+$$;

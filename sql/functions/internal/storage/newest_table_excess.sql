@@ -1,0 +1,19 @@
+-- newest_table_excess: how far the newest storage table exceeds its share because no table is empty.
+--
+-- Arguments: none.
+-- Returns:   bytes on disk; 0 while a table is empty.
+-- Errors:    none.
+-- Tables:    storage_tables (read).
+CREATE OR REPLACE FUNCTION pgcursus.newest_table_excess()
+RETURNS bigint
+LANGUAGE sql VOLATILE
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+  SELECT CASE WHEN bool_or(s.state = 'empty') THEN 0
+              ELSE greatest(0, max(n.byte_count) - (sum(s.byte_count) + max(n.byte_count)) / count(*))::bigint
+         END
+    FROM storage_tables s
+   CROSS JOIN (SELECT storage_table_size(w.slice) AS byte_count
+                 FROM storage_tables w
+                WHERE w.state = 'newest') n
+$$;

@@ -1,0 +1,12 @@
+-- storage_table_size: the disk space of a storage table, with its indexes and TOAST table.
+--
+-- Arguments: _storage  its number.
+-- Returns:   bytes.
+-- Errors:    none.
+-- Tables:    none.
+CREATE OR REPLACE FUNCTION pgcursus.storage_table_size(_storage int)
+RETURNS bigint
+LANGUAGE sql VOLATILE
+AS $$
+  SELECT pg_total_relation_size(format('pgcursus.record_batches_%s', _storage)::regclass)
+$$;

@@ -1,0 +1,34 @@
+-- truncate_storage_table: truncates a released storage table, unless a snapshot may still need it or a transaction has
+-- locked it.
+--
+-- Arguments: _storage  its row of storage_tables, in state released.
+-- Returns:   nothing.
+-- Errors:    none.
+-- Tables:    storage_tables (written), the storage table (truncated), and as lock_storage_guard().
+--
+-- The first attempt sets released_xid and released_at. Values restored from a dump may be in this server's future; they
+-- are replaced, or truncation would wait until the server had caught up.
+--
+-- TRUNCATE waits for the brokers' running queries, and blocks new ones, up to the lock_timeout of
+-- maintain_storage_tables(). It is then retried later; pg_dump may hold its locks for hours.
+CREATE OR REPLACE FUNCTION pgcursus.truncate_storage_table(_storage pgcursus.storage_tables)
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+BEGIN
+  _storage.released_xid := least(_storage.released_xid, pg_current_xact_id()::text::bigint);
+  _storage.released_at := least(_storage.released_at, clock_timestamp());
+  IF EXISTS (SELECT FROM old_snapshots(_storage)) THEN
+    PERFORM postpone_truncation(_storage, interval '1 second');
+  ELSIF NOT lock_storage_guard() THEN
+    PERFORM postpone_truncation(_storage, interval '1 second');
+  ELSE
+    EXECUTE format('TRUNCATE ONLY record_batches_%s', _storage.slice);
+    DELETE FROM storage_tables s WHERE s.slice = _storage.slice;
+    INSERT INTO storage_tables (slice) VALUES (_storage.slice);
+  END IF;
+EXCEPTION WHEN lock_not_available THEN
+  PERFORM postpone_truncation(_storage, interval '5 seconds');
+END
+$$;

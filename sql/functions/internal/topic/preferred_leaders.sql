@@ -1,0 +1,17 @@
+-- preferred_leaders: the brokers elected as preferred leaders of a topic's partitions.
+--
+-- Arguments: _log_id  the topic's log.
+-- Returns:   one name per partition, '' if none was elected; NULL if no partition has one.
+-- Errors:    none.
+-- Tables:    partition_states (read).
+--
+-- VOLATILE, so that it sees the partitions that the calling statement has just created.
+CREATE OR REPLACE FUNCTION pgcursus.preferred_leaders(_log_id bigint)
+RETURNS text[]
+LANGUAGE sql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+  SELECT CASE WHEN count(p.preferred_node) > 0 THEN array_agg(coalesce(p.preferred_node, '') ORDER BY p.partition) END
+    FROM partition_states p
+   WHERE p.log_id = _log_id
+$$;

@@ -1,0 +1,31 @@
+-- check_producer_epoch: validates the numeric producer id and epoch of a Kafka or SRWV transactional producer.
+--
+-- Arguments: _transactional_id  locked by the caller; _producer  as producer_number(); _epoch  session_epoch modulo
+--            32768.
+-- Returns:   the row of producers.
+-- Errors:    PC001: producer_not_found {reason}, producer_fenced {transactional_id, current_epoch, requested_epoch}.
+-- Tables:    producers (read).
+CREATE OR REPLACE FUNCTION pgcursus.check_producer_epoch(_transactional_id text, _producer bigint, _epoch bigint)
+RETURNS pgcursus.producers
+LANGUAGE plpgsql STABLE
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _producer_row producers;
+BEGIN
+  SELECT p.* INTO _producer_row FROM current_producer(_transactional_id) p WHERE NOT p.expired;
+  _producer_row.session_epoch := coalesce(_producer_row.session_epoch, _producer_row.producer_epoch);
+  IF producer_number(_producer_row.producer_id, _producer_row.session_epoch) IS DISTINCT FROM _producer THEN
+    PERFORM refuse('producer_not_found', jsonb_build_object('reason', CASE
+      WHEN _producer_row.producer_id IS NULL THEN format('transactional id %s is not initialised', _transactional_id)
+      ELSE format('transactional id %s has a different producer id', _transactional_id) END));
+  END IF;
+  IF _producer_row.fenced OR _producer_row.session_epoch % 32768 <> _epoch THEN
+    PERFORM refuse('producer_fenced', jsonb_build_object(
+      'transactional_id', _transactional_id, 'requested_epoch', _epoch,
+      'current_epoch', CASE WHEN _producer_row.fenced THEN next_session_epoch(_producer_row.session_epoch)
+                            ELSE _producer_row.session_epoch END % 32768));
+  END IF;
+  RETURN _producer_row;
+END
+$$;

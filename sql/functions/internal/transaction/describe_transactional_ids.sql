@@ -1,0 +1,29 @@
+-- describe_transactional_ids: describes transactional producers and their current transactions (Kafka's
+-- DescribeTransactions).
+--
+-- Arguments: _transactional_ids.
+-- Returns:   one row per known id, unordered. producer, epoch, state  as list_transactional_ids(); timeout_ms  NULL:
+--            the broker's default; begun_at  of the current transaction, or NULL; topics, partitions  its unresolved
+--            partitions.
+-- Errors:    none.
+-- Tables:    producers, transaction_states, transaction_partitions, topic_definitions (read).
+CREATE OR REPLACE FUNCTION pgcursus.describe_transactional_ids(_transactional_ids text[])
+RETURNS TABLE (
+  transactional_id text, producer bigint, epoch bigint, state text, timeout_ms int, begun_at timestamptz,
+  topics text[], partitions int[])
+LANGUAGE sql STABLE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+  SELECT p.transactional_id, producer_number(p.producer_id, coalesce(p.session_epoch, p.producer_epoch)),
+         coalesce(p.session_epoch, p.producer_epoch) % 32768,
+         coalesce(t.state, 'empty'), p.timeout_ms, t.begun_at, x.topics, x.partitions
+    FROM producers p
+    LEFT JOIN transaction_states t USING (transactional_id, producer_epoch)
+    LEFT JOIN LATERAL (
+           SELECT array_agg(d.name ORDER BY d.name, q.partition) AS topics,
+                  array_agg(q.partition ORDER BY d.name, q.partition) AS partitions
+             FROM transaction_partitions q
+             JOIN topic_definitions d USING (log_id)
+            WHERE q.transaction_id = t.transaction_id AND NOT q.resolved) x ON true
+   WHERE p.transactional_id = ANY (_transactional_ids) AND NOT p.expired
+$$;

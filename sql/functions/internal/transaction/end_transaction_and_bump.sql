@@ -1,0 +1,63 @@
+-- end_transaction_and_bump: ends a transaction and bumps the producer epoch (EndTxn v5, KIP-890).
+--
+-- Arguments: as end_producer_transaction().
+-- Returns:   the same, with the new producer_id and producer_epoch as init_producer_epoch(). An error leaves the epoch
+--            unchanged.
+-- Errors:    as end_producer_transaction().
+-- Tables:    producers, transaction_states (read, written), and as end_producer_transaction().
+--
+-- With one epoch per transaction, a delayed request cannot join the next one. A retry with the old epoch gets the same
+-- result. If ending takes several commits, the first fences that epoch for everything but such a retry.
+CREATE OR REPLACE FUNCTION pgcursus.end_transaction_and_bump(
+  _transactional_id text, _producer bigint, _epoch bigint, _commit boolean, _principal text, _batch int)
+RETURNS pgcursus.transaction_result
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _producer_row producers;
+  _result       transaction_result;
+BEGIN
+  PERFORM pg_advisory_xact_lock(transaction_lock_key(_transactional_id));
+  SELECT p.* INTO _producer_row FROM find_epoch_bump(_transactional_id, _producer, _epoch) p;
+  IF FOUND AND NOT _producer_row.fenced THEN
+    SELECT t.state INTO _result.state
+      FROM transaction_states t
+     WHERE t.transactional_id = _transactional_id AND t.producer_epoch = _producer_row.producer_epoch - 1
+       AND t.session_epoch = _producer_row.previous_epoch;
+    _result.more := false;
+    _result.state := coalesce(_result.state, 'aborted');
+    IF _commit <> (_result.state = 'committed') THEN
+      _result.refusal := CASE WHEN _commit THEN 'transaction_aborted' ELSE 'transaction_already_committed' END;
+      _result.refusal_fields := jsonb_build_object('transactional_id', _transactional_id)::text;
+      RETURN _result;
+    END IF;
+  ELSE
+    IF _producer_row.fenced THEN
+      _result := end_transaction(_transactional_id, _producer_row.producer_id, _producer_row.producer_epoch, _commit,
+                                 _principal, _batch);
+    ELSE
+      _result := end_producer_transaction(_transactional_id, _producer, _epoch, _commit, _principal, _batch);
+    END IF;
+    IF _result.more THEN
+      UPDATE producers p
+         SET fenced = true, previous_epoch = p.session_epoch
+       WHERE p.transactional_id = _transactional_id AND NOT p.fenced
+         AND p.producer_epoch = (SELECT c.producer_epoch FROM current_producer(_transactional_id) c);
+    END IF;
+    IF _result.more OR _result.refusal IS NOT NULL THEN
+      RETURN _result;
+    END IF;
+    UPDATE producers p
+       SET previous_epoch = coalesce(p.session_epoch, p.producer_epoch), fenced = false,
+           session_epoch = next_session_epoch(coalesce(p.session_epoch, p.producer_epoch)),
+           producer_epoch = p.producer_epoch + 1, changed_at = clock_timestamp()
+     WHERE p.transactional_id = _transactional_id
+       AND p.producer_epoch = (SELECT c.producer_epoch FROM current_producer(_transactional_id) c)
+    RETURNING * INTO _producer_row;
+  END IF;
+  _result.producer_id := producer_number(_producer_row.producer_id, _producer_row.session_epoch)::text;
+  _result.producer_epoch := _producer_row.session_epoch % 32768;
+  RETURN _result;
+END
+$$;

@@ -1,0 +1,18 @@
+-- find_epoch_bump: recognises the retry of a request that bumps the epoch (InitProducerId, EndTxn v5).
+--
+-- Arguments: _transactional_id, _producer, _epoch  as check_producer_epoch().
+-- Returns:   the row of producers, if the latest bump was requested with this producer id and epoch. While `fenced` is
+--            set the bump is not complete.
+-- Errors:    none.
+-- Tables:    producers (read).
+--
+-- Without settings, so that PostgreSQL inlines the query.
+CREATE OR REPLACE FUNCTION pgcursus.find_epoch_bump(_transactional_id text, _producer bigint, _epoch bigint)
+RETURNS SETOF pgcursus.producers
+LANGUAGE sql STABLE ROWS 1
+AS $$
+  SELECT p.*
+    FROM pgcursus.current_producer(_transactional_id) p
+   WHERE NOT p.expired AND p.previous_epoch % 32768 = _epoch
+     AND pgcursus.producer_number(p.producer_id, p.previous_epoch) = _producer
+$$;

@@ -1,0 +1,33 @@
+-- list_transactional_ids: lists transactional producers (Kafka's ListTransactions).
+--
+-- Arguments: filters, each NULL for all: _states; _producers  as producer_number();
+--            _least_age_ms  the minimum age of an unfinished transaction;
+--            _pattern  a regular expression that the whole transactional id must match.
+-- Returns:   producer, epoch  as check_producer_epoch(); state  as in transaction_states, or empty if none has begun.
+-- Errors:    PC001: invalid_pattern {reason}.
+-- Tables:    producers, transaction_states (read).
+CREATE OR REPLACE FUNCTION pgcursus.list_transactional_ids(
+  _states text[], _producers bigint[], _least_age_ms bigint, _pattern text)
+RETURNS TABLE (transactional_id text, producer bigint, state text, epoch bigint)
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pgcursus, pg_catalog, pg_temp
+AS $$
+BEGIN
+  RETURN QUERY
+  SELECT p.transactional_id, producer_number(p.producer_id, coalesce(p.session_epoch, p.producer_epoch)),
+         coalesce(t.state, 'empty'), coalesce(p.session_epoch, p.producer_epoch) % 32768
+    FROM producers p
+    LEFT JOIN transaction_states t USING (transactional_id, producer_epoch)
+   WHERE NOT p.expired
+     AND (_states IS NULL OR coalesce(t.state, 'empty') = ANY (_states))
+     AND (_producers IS NULL
+          OR producer_number(p.producer_id, coalesce(p.session_epoch, p.producer_epoch)) = ANY (_producers))
+     AND (_least_age_ms IS NULL
+          OR (t.state NOT IN ('committed', 'aborted')
+              AND t.begun_at <= clock_timestamp() - least(_least_age_ms, 3153600000000) * interval '1 millisecond'))
+     AND (_pattern IS NULL OR p.transactional_id ~ ('^(?:' || _pattern || ')$'))
+   ORDER BY p.transactional_id;
+EXCEPTION WHEN invalid_regular_expression THEN
+  PERFORM raise_error('invalid_pattern', jsonb_build_object('reason', SQLERRM));
+END
+$$;
