@@ -10,7 +10,7 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
   IF coalesce(current_setting('pgcursus.relay_notified', true), '') = '' THEN
-    PERFORM announce('control', 'staged');
+    PERFORM notify_brokers('control', 'staged');
     PERFORM set_config('pgcursus.relay_notified', 'yes', true);
   END IF;
 END

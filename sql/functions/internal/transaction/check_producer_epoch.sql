@@ -16,12 +16,12 @@ BEGIN
   SELECT p.* INTO _producer_row FROM current_producer(_transactional_id) p WHERE NOT p.expired;
   _producer_row.session_epoch := coalesce(_producer_row.session_epoch, _producer_row.producer_epoch);
   IF producer_number(_producer_row.producer_id, _producer_row.session_epoch) IS DISTINCT FROM _producer THEN
-    PERFORM refuse('producer_not_found', jsonb_build_object('reason', CASE
+    PERFORM raise_error('producer_not_found', jsonb_build_object('reason', CASE
       WHEN _producer_row.producer_id IS NULL THEN format('transactional id %s is not initialised', _transactional_id)
       ELSE format('transactional id %s has a different producer id', _transactional_id) END));
   END IF;
   IF _producer_row.fenced OR _producer_row.session_epoch % 32768 <> _epoch THEN
-    PERFORM refuse('producer_fenced', jsonb_build_object(
+    PERFORM raise_error('producer_fenced', jsonb_build_object(
       'transactional_id', _transactional_id, 'requested_epoch', _epoch,
       'current_epoch', CASE WHEN _producer_row.fenced THEN next_session_epoch(_producer_row.session_epoch)
                             ELSE _producer_row.session_epoch END % 32768));
