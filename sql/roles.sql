@@ -36,14 +36,14 @@ BEGIN
        AND pg_has_role(_owner.oid, r.oid, 'MEMBER')) THEN
     -- The first names that are free or one's own.
     SELECT c.prefix INTO _prefix
-      FROM unnest(ARRAY['pgcursus', _database]) WITH ORDINALITY AS c (prefix, place)
+      FROM unnest(ARRAY['pgcursus', _database]) WITH ORDINALITY AS c (prefix, priority)
      CROSS JOIN LATERAL (
-       SELECT count(*) AS present, bool_and(pg_has_role(current_user, r.oid, 'MEMBER')) AS are_own
+       SELECT count(*) AS present, bool_and(pg_has_role(current_user, r.oid, 'MEMBER')) AS is_member
          FROM pg_roles r
         WHERE r.rolname IN (c.prefix || '_owner', c.prefix || '_broker')) f
-     WHERE CASE WHEN f.present > 0 THEN f.are_own
+     WHERE CASE WHEN f.present > 0 THEN f.is_member
                 ELSE (SELECT r.rolsuper OR r.rolcreaterole FROM pg_roles r WHERE r.rolname = current_user) END
-     ORDER BY c.place
+     ORDER BY c.priority
      LIMIT 1;
     _owner.rolname := coalesce(_prefix || '_owner', current_user);
   END IF;
@@ -58,7 +58,7 @@ BEGIN
           -- Another session was first: one of this user's, or another installation.
           IF _role ~ '_owner$' AND NOT pg_has_role(current_user, _role, 'MEMBER') THEN
             RAISE EXCEPTION USING ERRCODE = 'serialization_failure',
-              MESSAGE = format('role %s was created for somebody else at this moment', _role);
+              MESSAGE = format('role "%s" was created concurrently by another installation', _role);
           END IF;
         END;
       END IF;
@@ -95,7 +95,7 @@ BEGIN
       WHEN unique_violation THEN
         NULL;
       WHEN insufficient_privilege THEN
-        RAISE NOTICE '% has no pg_read_all_stats: standbys are not seen and the in-sync replica count is always 1', _owner.rolname
+        RAISE NOTICE 'role "%" lacks pg_read_all_stats: standbys are invisible and the in-sync replica count is always 1', _owner.rolname
           USING HINT = format('A superuser may run: GRANT pg_read_all_stats TO %I', _owner.rolname);
     END;
   END IF;
@@ -109,8 +109,8 @@ BEGIN
   END IF;
 EXCEPTION WHEN insufficient_privilege THEN
   RAISE EXCEPTION USING ERRCODE = 'insufficient_privilege',
-    MESSAGE = format('role %s may not install or upgrade pgcursus: %s', current_user, SQLERRM),
-    HINT = format('Migrate as a superuser, or as the owner of the database. Where the schema has an owner, a superuser may run: GRANT %I TO %I',
+    MESSAGE = format('role "%s" may not install or upgrade pgcursus: %s', current_user, SQLERRM),
+    HINT = format('Migrate as a superuser, or as the owner of the database. If the schema already has an owner, a superuser may run: GRANT %I TO %I',
                   coalesce(_owner.rolname, 'pgcursus_owner'), current_user);
 END
 $$;

@@ -28,7 +28,7 @@
 #include "db/session_settings.h"
 #include "db/sqlstate.h"
 
-enum { CONNECT_TIMEOUT_MS = 10000, ERROR_SIZE = 2048, TURN_MS = 200 };
+enum { CONNECT_TIMEOUT_MS = 10000, ERROR_SIZE = 2048, LOCK_POLL_MS = 200 };
 
 /* The advisory lock of whoever migrates: (class, object) in the two-integer key space. */
 #define MIGRATION_LOCK "1885823843, 1"
@@ -36,7 +36,7 @@ enum { CONNECT_TIMEOUT_MS = 10000, ERROR_SIZE = 2048, TURN_MS = 200 };
 struct migration {
   PGconn *pg;
   bool apply;
-  bool has_turn;          /* the advisory lock is this session's */
+  bool has_lock;          /* the advisory lock is this session's */
   bool has_lz4;           /* the server was built with it */
   int64_t deadline_us;    /* for waits for others, monotonic */
   struct lock_wait wait;  /* `pg` and whoever is in its way */
@@ -79,11 +79,11 @@ static void log_notice(void *migration, const PGresult *result) {
   const char *severity = PQresultErrorField(result, PG_DIAG_SEVERITY_NONLOCALIZED);
   const char *origin = PQresultErrorField(result, PG_DIAG_SOURCE_FUNCTION);
   bool is_warning = severity && strcmp(severity, "WARNING") == 0;
-  bool is_ours = origin && strcmp(origin, "exec_stmt_raise") == 0;
-  report_event(is_warning ? REPORT_WARN
-               : is_ours  ? REPORT_INFO
-                          : REPORT_DEBUG,
-               "PostgreSQL says while migrating", "reason",
+  bool is_raised = origin && strcmp(origin, "exec_stmt_raise") == 0;
+  report_event(is_warning  ? REPORT_WARN
+               : is_raised ? REPORT_INFO
+                           : REPORT_DEBUG,
+               "message from PostgreSQL during migration", "reason",
                PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY), "hint",
                PQresultErrorField(result, PG_DIAG_MESSAGE_HINT), NULL);
 }
@@ -115,8 +115,8 @@ static PGresult *query(struct migration *migration, const char *sql, const char 
   return NULL;
 }
 
-static bool record(struct migration *migration, const char *sql, const char *const values[],
-                   int count) {
+static bool record_applied(struct migration *migration, const char *sql, const char *const values[],
+                           int count) {
   PGresult *result = PQexecParams(migration->pg, sql, count, NULL, values, NULL, NULL, 0);
   if (PQresultStatus(result) != PGRES_COMMAND_OK) fail_with(migration, values[0], result);
   PQclear(result);
@@ -159,7 +159,7 @@ static const char ownership_sql[] =
     " WHERE n.nspname = 'pgcursus'";
 
 static bool history_read(struct migration *migration, struct history *history) {
-  static const char what[] = "reading the schema's history";
+  static const char what[] = "could not read the schema history";
   history_release(history);
   PGresult *found = query(migration, ownership_sql, what);
   if (!found) return false;
@@ -184,7 +184,7 @@ static const struct embedded_file *find_migration(int version) {
 }
 
 /* Refuses a past that is not this binary's. */
-static bool check_past(struct migration *migration, const struct history *history) {
+static bool check_history(struct migration *migration, const struct history *history) {
   for (int row = 0; row < PQntuples(history->applied); row++) {
     int version = atoi(PQgetvalue(history->applied, row, 0));
     const char *name = PQgetvalue(history->applied, row, 1);
@@ -193,21 +193,20 @@ static bool check_past(struct migration *migration, const struct history *histor
     if (version > schema_newest_version()) {
       const char *newest = PQgetvalue(history->applied, PQntuples(history->applied) - 1, 0);
       return fail(migration,
-                  "the database's schema is version %s, newer than this pgcursusd, which knows "
-                  "version %d: upgrade this node",
+                  "database schema version %s is newer than this pgcursusd, which supports version "
+                  "%d: upgrade this broker",
                   newest, schema_newest_version());
     }
     const struct embedded_file *file = find_migration(version);
     if (!file) {
-      return fail(migration, "the database has migration %s, which this pgcursusd does not know",
-                  name);
+      return fail(migration, "the database has unknown migration \"%s\"", name);
     }
     char checksum[SCHEMA_CHECKSUM_SIZE];
     schema_file_checksum(file, checksum);
     if (strcmp(checksum, PQgetvalue(history->applied, row, 2)) != 0) {
       return fail(migration,
-                  "migration %s was applied to this database with other contents (SHA-256 %s, here "
-                  "%s): a migration that has been released must never be edited",
+                  "checksum mismatch for migration \"%s\" (database %s, this pgcursusd %s): a "
+                  "released migration must not be edited",
                   file->name, PQgetvalue(history->applied, row, 2), checksum);
     }
   }
@@ -253,7 +252,8 @@ static const char *different_file(const struct history *history) {
 /* ---------------------------------------------------------------- applying */
 
 static bool begin(struct migration *migration, const char *limit) {
-  return execute(migration, "BEGIN", "beginning") && execute(migration, limit, "beginning");
+  return execute(migration, "BEGIN", "could not begin a transaction") &&
+         execute(migration, limit, "could not begin a transaction");
 }
 
 /* Roles belong to the whole cluster: others may create them at this moment, and would wait for a
@@ -283,7 +283,7 @@ static bool apply_migration(struct migration *migration, const struct embedded_f
   snprintf(version, sizeof version, "%d", schema_file_version(file));
   const char *const values[] = {file->name, version, checksum};
   return execute_file(migration, file) &&
-         record(
+         record_applied(
              migration,
              "INSERT INTO pgcursus.schema_migrations (name, version, checksum) VALUES ($1, $2, $3)",
              values, 3);
@@ -298,14 +298,14 @@ static bool apply_functions(struct migration *migration) {
   }
   buffer_append_u8(&sql, '\0');
   bool done = PQsendQuery(migration->pg, (const char *)sql.data) == 1 ||
-              fail_with(migration, "sending the functions", NULL);
+              fail_with(migration, "could not send the functions", NULL);
   buffer_release(&sql);
   /* Each file has one statement, and the first that fails is the last to run. */
   PGresult *result;
   for (size_t i = 0; (result = PQgetResult(migration->pg)) != NULL; i++) {
     if (done && PQresultStatus(result) != PGRES_COMMAND_OK) {
       const char *name =
-          i < embedded_function_count ? embedded_functions[i].name : "replacing functions";
+          i < embedded_function_count ? embedded_functions[i].name : "could not replace functions";
       done = fail_with(migration, name, result);
     }
     PQclear(result);
@@ -329,7 +329,7 @@ static bool apply_views(struct migration *migration, const struct history *histo
 
 static bool apply_files(struct migration *migration, const struct history *history,
                         bool all_views) {
-  static const char what[] = "replacing functions and views";
+  static const char what[] = "could not replace functions and views";
   char *applied = schema_current_history();
   bool done = execute(migration, "SET LOCAL check_function_bodies = off", what) &&
               apply_functions(migration) && apply_views(migration, history, all_views) &&
@@ -364,7 +364,7 @@ static bool apply_all(struct migration *migration, const struct history *history
       !execute(migration,
                "SELECT set_config('role', pg_get_userbyid(nspowner), true)"
                "  FROM pg_namespace WHERE nspname = 'pgcursus'",
-               "acting as the schema's owner")) {
+               "could not switch to the schema owner")) {
     return false;
   }
   unsigned missing = 0;
@@ -376,25 +376,26 @@ static bool apply_all(struct migration *migration, const struct history *history
   if ((missing || different_file(history)) && !apply_files(migration, history, missing > 0)) {
     return false;
   }
-  if (!apply_grants(migration) || !execute(migration, "COMMIT", "upgrading the schema")) {
+  if (!apply_grants(migration) ||
+      !execute(migration, "COMMIT", "could not commit the schema upgrade")) {
     return false;
   }
   char count[16];
   snprintf(count, sizeof count, "%u", missing);
-  report_event(REPORT_INFO, "the schema is up to date now", "migrations_applied", count, "newest",
+  report_event(REPORT_INFO, "schema migrated", "migrations_applied", count, "newest",
                embedded_migrations[embedded_migration_count - 1].name, NULL);
   return true;
 }
 
 /* ---------------------------------------------------------------- deciding */
 
-static PGconn *open_session(struct migration *migration, const char *conninfo) {
+static PGconn *open_connection(struct migration *migration, const char *conninfo) {
   char *problem;
   PGconn *pg = db_open_session(conninfo, "pgcursusd migrate", CONNECT_TIMEOUT_MS, &problem);
   if (pg) return pg;
   const char *hint = "";
   if (*conninfo == '\0') {
-    hint = ". Name the database with --database or $PGCURSUS_DATABASE";
+    hint = ". Specify the database with --database or PGCURSUS_DATABASE";
   } else if (strstr(problem, "read-only")) {
     hint = ". The server is a standby, or default_transaction_read_only is on";
   }
@@ -415,8 +416,8 @@ static bool pin_settings(struct migration *migration, PGconn *pg) {
   return migration->error[0] == '\0';
 }
 
-static bool open_sessions(struct migration *migration, const char *conninfo) {
-  migration->pg = migration->wait.session = open_session(migration, conninfo);
+static bool open_connections(struct migration *migration, const char *conninfo) {
+  migration->pg = migration->wait.session = open_connection(migration, conninfo);
   if (migration->pg == NULL) return false;
   char *problem = server_find_problem(migration->pg, conninfo);
   if (problem) {
@@ -433,7 +434,7 @@ static bool open_sessions(struct migration *migration, const char *conninfo) {
             "SET idle_session_timeout = '10s'; SET idle_in_transaction_session_timeout = '10s';"
             "SELECT pg_backend_pid(), 'lz4' = ANY (enumvals)"
             "  FROM pg_settings WHERE name = 'default_toast_compression'",
-            "preparing the session");
+            "could not configure the connection");
   if (process) {
     migration->wait.process = atoi(PQgetvalue(process, 0, 0));
     migration->has_lz4 = PQgetvalue(process, 0, 1)[0] == 't';
@@ -444,87 +445,88 @@ static bool open_sessions(struct migration *migration, const char *conninfo) {
 
 /* Waits until no other session migrates. Asks again and again, as a statement that waits would hold
  * a snapshot, and with it all dead rows of the database, for as long. */
-static bool take_turn(struct migration *migration) {
+static bool acquire_lock(struct migration *migration) {
   for (bool is_first = true;; is_first = false) {
-    PGresult *result =
-        query(migration, "SELECT pg_try_advisory_lock(" MIGRATION_LOCK ")", "locking the schema");
+    PGresult *result = query(migration, "SELECT pg_try_advisory_lock(" MIGRATION_LOCK ")",
+                             "could not acquire the migration lock");
     if (result == NULL) return false;
-    migration->has_turn = PQgetvalue(result, 0, 0)[0] == 't';
+    migration->has_lock = PQgetvalue(result, 0, 0)[0] == 't';
     PQclear(result);
-    if (migration->has_turn) return true;
+    if (migration->has_lock) return true;
     if (clock_monotonic_us() >= migration->deadline_us) {
       return fail(migration,
-                  "another session is migrating this database and was not done within "
-                  "migration_wait_ms; it holds the advisory lock (" MIGRATION_LOCK ") in pg_locks");
+                  "another session is migrating this database and did not finish within "
+                  "migration_wait_ms; see pg_locks for the holder of advisory lock (" MIGRATION_LOCK
+                  ")");
     }
-    if (is_first) report_event(REPORT_INFO, "waiting for another session that migrates", NULL);
-    service_notify_waiting("waiting for another session that migrates the database");
-    poll(NULL, 0, TURN_MS);
+    if (is_first)
+      report_event(REPORT_INFO, "waiting for another session to finish migrating", NULL);
+    service_notify_waiting("waiting for another session to finish migrating the database");
+    poll(NULL, 0, LOCK_POLL_MS);
   }
 }
 
 /* After an attempt that failed: whether to make another one, now that it may go better. */
-static bool may_try_again(struct migration *migration) {
+static bool should_retry(struct migration *migration) {
   if (!lock_wait_was_blocked(migration->sqlstate)) return false;
   PQclear(PQexec(migration->pg, "ROLLBACK"));
-  service_notify_waiting("waiting for a transaction that stands in the way of an upgrade");
+  service_notify_waiting("waiting for a transaction that blocks the schema upgrade");
   lock_wait_pause(&migration->wait, migration->deadline_us);
   if (clock_monotonic_us() >= migration->deadline_us) return false;
   migration->error[0] = migration->sqlstate[0] = '\0';
   return true;
 }
 
-static bool is_exact(const struct history *history) {
+static bool is_current(const struct history *history) {
   return history->exists && history->owned && !next_migration(history) &&
          !different_file(history) && PQntuples(history->grants) == 0;
 }
 
-static bool refuse_difference(struct migration *migration, const struct history *history) {
-  static const char advice[] = "run `pgcursusd migrate`, or start without --no-migrate";
-  if (!history->exists) return fail(migration, "the database has no pgcursus schema: %s", advice);
+static bool reject_outdated(struct migration *migration, const struct history *history) {
+  static const char hint[] = "run `pgcursusd migrate`, or start without --no-migrate";
+  if (!history->exists) return fail(migration, "the database has no pgcursus schema: %s", hint);
   if (!history->owned) {
     return fail(migration,
-                "roles are missing, or something in the schema does not belong to whom it must: %s",
-                advice);
+                "roles are missing, or objects in schema pgcursus have the wrong owner: %s", hint);
   }
   const struct embedded_file *missing = next_migration(history);
   const char *different = missing ? missing->name : different_file(history);
   if (different) {
-    return fail(migration, "the database's schema is not that of this pgcursusd (%s %s): %s",
-                missing ? "it lacks" : "it has another", different, advice);
+    return fail(migration, "the database schema does not match this pgcursusd (%s %s): %s",
+                missing ? "missing migration" : "changed file", different, hint);
   }
-  return fail(migration, "privileges on the schema are not as they must be (%s; ...): %s",
-              PQgetvalue(history->grants, 0, 0), advice);
+  return fail(migration, "privileges on schema pgcursus are incorrect (%s; ...): %s",
+              PQgetvalue(history->grants, 0, 0), hint);
 }
 
 static bool bring_up_to_date(struct migration *migration, const char *conninfo,
                              struct history *history) {
   for (;;) {
-    if (!history_read(migration, history) || !check_past(migration, history)) return false;
-    if (is_exact(history)) return true;
-    if (!migration->apply) return refuse_difference(migration, history);
-    if (!migration->has_turn) {
+    if (!history_read(migration, history) || !check_history(migration, history)) return false;
+    if (is_current(history)) return true;
+    if (!migration->apply) return reject_outdated(migration, history);
+    if (!migration->has_lock) {
       /* What was read before may have been changed by whoever had the turn. */
-      if (!take_turn(migration)) return false;
+      if (!acquire_lock(migration)) return false;
       continue;
     }
     if (migration->wait.observer == NULL) {
-      migration->wait.observer = open_session(migration, conninfo);
+      migration->wait.observer = open_connection(migration, conninfo);
       if (migration->wait.observer == NULL) return false;
       if (!pin_settings(migration, migration->wait.observer)) return false;
     }
     if (apply_all(migration, history)) return true;
-    if (!may_try_again(migration)) return false;
+    if (!should_retry(migration)) return false;
   }
 }
 
 /* Rows that were copied by logical replication come without their sequences. */
 static bool raise_sequences(struct migration *migration) {
   PGresult *raised = query(migration, "SELECT array_to_string(pgcursus.raise_sequences(), ', ')",
-                           "looking at the sequences");
+                           "could not check the sequences");
   if (raised && !PQgetisnull(raised, 0, 0)) {
-    report_event(REPORT_WARN, "sequences were behind the numbers in use and have been raised",
-                 "sequences", PQgetvalue(raised, 0, 0), NULL);
+    report_event(REPORT_WARN, "advanced sequences that were behind the values in use", "sequences",
+                 PQgetvalue(raised, 0, 0), NULL);
   }
   PQclear(raised);
   return raised != NULL;
@@ -535,7 +537,7 @@ static char *migrate_once(const char *conninfo, bool apply, int64_t wait_ms, boo
   struct migration migration = {.apply = apply,
                                 .deadline_us = clock_monotonic_us() + wait_ms * 1000};
   struct history history = {0};
-  bool done = open_sessions(&migration, conninfo) &&
+  bool done = open_connections(&migration, conninfo) &&
               bring_up_to_date(&migration, conninfo, &history) &&
               (!apply || raise_sequences(&migration));
   if (done) server_warn_of_settings(migration.pg);
@@ -552,8 +554,7 @@ char *migrate_run(const char *conninfo, bool apply, int64_t wait_ms) {
   bool was_lost;
   char *error = migrate_once(conninfo, apply, wait_ms, &was_lost);
   if (!was_lost) return error;
-  report_event(REPORT_WARN, "the migration's session was lost; trying again", "reason", error,
-               NULL);
+  report_event(REPORT_WARN, "connection lost during migration; retrying", "reason", error, NULL);
   free(error);
   return migrate_once(conninfo, apply, wait_ms, &was_lost);
 }

@@ -17,14 +17,13 @@
 #define RESET(name, value) "  RESET " name ";\n"
 
 /* clang-format off */
-static const char beginning[] =
-    "-- The schema of pgcursus, version %d: installs it, or upgrades any earlier version.\n"
+static const char prologue[] =
+    "-- Installs the pgcursus schema, version %d, or upgrades an earlier version.\n"
     "--\n"
-    "-- Apply it as a whole, as a superuser or as the owner of the database:\n"
+    "-- Apply it in one transaction, as a superuser or as the owner of the database:\n"
     "--   psql -1 -v ON_ERROR_STOP=1 -f FILE\n"
-    "-- While others hold what it needs, a pg_dump for instance, it fails soon, so that nobody "
-    "waits\n"
-    "-- behind it. Try again then.\n\n"
+    "-- If another session, such as pg_dump, holds a conflicting lock, the script fails after one\n"
+    "-- second so that clients do not queue behind it. Retry later.\n\n"
     "DO " BLOCK_QUOTE "\n"
     "BEGIN\n"
     SESSION_SYNTAX_SETTINGS(SET)
@@ -34,7 +33,7 @@ static const char beginning[] =
     "DO " BLOCK_QUOTE "\n"
     "BEGIN\n"
     SESSION_ENCODING_CHECK
-    "  PERFORM pg_advisory_xact_lock(1885823843, 1);  -- as nodes do that migrate\n"
+    "  PERFORM pg_advisory_xact_lock(1885823843, 1);  -- the migration lock\n"
     "  IF to_regclass('pgcursus.schema_migrations') IS NOT NULL THEN\n"
     "    IF EXISTS (SELECT FROM pgcursus.schema_migrations\n"
     "                WHERE name = '" SCHEMA_PRE_BASELINE_FILE "') THEN\n"
@@ -54,7 +53,7 @@ static const char as_owner[] = "DO " BLOCK_QUOTE
                                "END\n" BLOCK_QUOTE ";\n";
 
 /* One statement, because publishers wait for the upgrade's locks during each round trip. */
-static const char end[] =
+static const char epilogue[] =
     "\nRESET ROLE;\n"
     "DO " BLOCK_QUOTE "\n"
     "BEGIN\n"
@@ -122,7 +121,7 @@ static void print_current_files(FILE *out) {
 
 void schema_script_print(FILE *out) {
   int version = schema_newest_version();
-  fprintf(out, beginning, version, version, version);
+  fprintf(out, prologue, version, version, version);
   print_title(out, &embedded_roles);
   fputs(embedded_roles.text, out);
   fputs(as_owner, out);
@@ -130,5 +129,5 @@ void schema_script_print(FILE *out) {
     print_migration(out, &embedded_migrations[i]);
   print_current_files(out);
   print_grants(out);
-  fputs(end, out);
+  fputs(epilogue, out);
 }

@@ -59,7 +59,7 @@ struct produce_call {
   unsigned part_count;
   unsigned pending;           /* incomplete parts, plus one during submission */
   unsigned unplaced;          /* parts not yet enqueued, plus one likewise */
-  size_t checked_at;          /* bytes decompressed by produce_is_large() */
+  size_t decompressed_bytes;  /* bytes decompressed by produce_is_large() */
   atomic_size_t decompressed; /* total of all parts; updated by workers */
   bool has_failed;
 };
@@ -355,12 +355,12 @@ static bool produce_is_large(struct produced *part) {
   if ((part->batch.attributes & RECORD_BATCH_CODEC) == 0) return false;
   if (part->bytes.length > LARGE_COMPRESSED_BYTES ||
       part->batch.record_count > LARGE_COMPRESSED_RECORDS ||
-      part->of->checked_at > RECORD_BATCH_MAX_PLAIN) {
+      part->of->decompressed_bytes > RECORD_BATCH_MAX_PLAIN) {
     return true;
   }
   enum kafka_error error =
       record_batch_decompress(&part->batch, LARGE_BATCH_BYTES, &part->plain, &reason);
-  part->of->checked_at += part->plain.length;
+  part->of->decompressed_bytes += part->plain.length;
   if (error) buffer_release(&part->plain);
   return error == KAFKA_MESSAGE_TOO_LARGE;
 }

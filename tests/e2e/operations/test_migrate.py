@@ -47,7 +47,7 @@ def test_a_node_that_waits_for_the_schema_stops_at_once_and_reloads_later(start_
         other.run("CREATE SCHEMA pgcursus")
         stopped, reloaded = (start_broker(database, wait=False) for _ in range(2))
         nodes = stopped, reloaded
-        wait_until(lambda: any("another session that migrates" in n.log_text() for n in nodes), what="one that waits")
+        wait_until(lambda: any("to finish migrating" in n.log_text() for n in nodes), what="a waiting broker")
         stopped.terminate()
         assert stopped.process.wait(10 * SLOWNESS) == 0
         reloaded.process.send_signal(signal.SIGHUP)
