@@ -1,18 +1,16 @@
--- Every privilege on the schema, in one place: a query for the statements that are missing.
+-- All privileges on the schema, as a query that returns the missing GRANT and REVOKE statements.
 --
--- A node asks at its start, after functions and views, and runs what comes out as pgcursus_owner; nothing
--- comes out of a database that has them all. So privileges come back after a restore that left them out, and
--- what an administrator has granted to others stays. By hand: psql, and \gexec at the end.
+-- A broker runs the query at startup, after applying functions and views, and executes the result as the schema's
+-- owner. This restores privileges after a restore without them, and keeps the grants that an administrator has made to
+-- other roles. To run it by hand, use psql and append \gexec.
 --
--- A name stands for all functions that have it, as nodes of two versions may call it with different
--- arguments. The names of roles stand for those of this database, which roles.sql explains; what is for a role that
--- does not exist is left out.
+-- A function name stands for all its overloads, because brokers of two versions may call it with different arguments.
+-- Role names stand for this installation's roles (see roles.sql); roles that do not exist are skipped.
 --
--- pgcursus_broker may execute what a node calls, and touches no table; it reads the schema's
--- history, so that a node that may not migrate can tell whether it fits. pgcursus_reader may
--- select from the views and read(). pgcursus_writer may publish(). PUBLIC gets nothing. Users are
--- managed by members of pgcursus_owner, and by those to whom an administrator grants set_user(),
--- remove_user() and list_users(); offsets are reset (reset_offset()) by the same.
+-- pgcursus_broker can execute the functions that brokers call. It has no table privileges, except for reading the
+-- schema history. pgcursus_reader can use the views and the functions that read, pgcursus_writer the functions that
+-- write. PUBLIC has no privileges. set_user(), remove_user(), list_users() and reset_offset() require membership in
+-- pgcursus_owner or an explicit grant.
 
 WITH wanted (role, privilege, kind, names) AS (VALUES
 ('pgcursus_broker', 'USAGE', 'SCHEMA', 'pgcursus'),
@@ -21,7 +19,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 
 ('pgcursus_broker', 'SELECT', 'TABLE', 'pgcursus.schema_migrations, pgcursus.schema_files'),
 
--- The public views call them.
+-- Called by the public views.
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus.partition_end, pgcursus.high_watermark, pgcursus.check_storage_snapshot'),
 
 -- Leader epochs and high watermarks.
@@ -60,7 +58,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus.login_users, pgcursus.require_authentication, pgcursus.salt_secret, pgcursus.set_credential
 '),
 
--- Delegation tokens. The node looks at who asks.
+-- Delegation tokens. The broker authorizes the client.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus.login_tokens, pgcursus.create_delegation_token, pgcursus.change_delegation_token,
   pgcursus.list_delegation_tokens, pgcursus.expire_delegation_tokens
@@ -73,7 +71,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus.group_lag_stats, pgcursus.topic_size_stats, pgcursus.postgresql_stats
 '),
 
--- What protocols need whose clients divide partitions, number brokers or know configs by name.
+-- Configs, ACLs, quotas, offsets and transactions for Kafka and SRWV.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus.set_topic_configs, pgcursus.topic_configs, pgcursus.broker_number, pgcursus.cluster_id,
   pgcursus.list_acl_entries, pgcursus.add_acl_entries, pgcursus.remove_acl_entries,
@@ -85,18 +83,18 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus.expire_groups, pgcursus.trim_partitions, pgcursus.partition_sizes
 '),
 
--- They run with the rights of the broker's own role.
+-- These run with the privileges of the broker's role.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus.terminate_stalled_sessions, pgcursus.broker_sessions'),
 
 -- Transactions that must wait for the synchronous standbys.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus.begin_durable_change, pgcursus.begin_durable_appends'),
 
--- Upkeep that somebody has asked for.
+-- Maintenance on request.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus.compact_now, pgcursus.compaction_status, pgcursus.verify_logs
 '),
 
--- Schemas of records. The node looks at who asks.
+-- Schema registry. The broker authorizes the client.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus.register_schema, pgcursus.import_schema, pgcursus.referenced_schemas, pgcursus.schemas_to_compare, pgcursus.find_schema,
   pgcursus.schema_of_id, pgcursus.schema_id_of_guid, pgcursus.list_schemas, pgcursus.list_subjects,
@@ -106,26 +104,26 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 ('pgcursus_reader', 'SELECT', 'TABLE', 'pgcursus.schemas, pgcursus.subjects'),
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus.schema_id_of'),
 
--- Writes that wait in the database until their client commits them.
+-- SRWV cross-topic transactions.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus.begin_srwv_transaction, pgcursus.add_srwv_transaction_write, pgcursus.srwv_transaction_topics, pgcursus.commit_srwv_transaction,
   pgcursus.abort_srwv_transaction, pgcursus.expire_srwv_transactions
 '),
 
--- Work queues.
+-- Share groups.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus.share_member_heartbeat, pgcursus.share_member_acquire, pgcursus.share_member_acknowledge, pgcursus.describe_share_groups,
   pgcursus.queue_offsets, pgcursus.alter_queue_offsets, pgcursus.nack_record, pgcursus.set_queue_start, pgcursus.queue_settings_of,
   pgcursus.share_member_release
 '),
 
--- What the console shows and does. The node looks at who asks.
+-- The console. The broker authorizes the client.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus.show_topic, pgcursus.show_records, pgcursus.show_groups, pgcursus.show_group, pgcursus.show_server,
   pgcursus.show_blockers, pgcursus.topic_ages, pgcursus.save_topic, pgcursus.reset_group_offsets, pgcursus.session_key
 '),
 
--- Steps of housekeeping.
+-- Housekeeping.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus.remove_old_logs, pgcursus.expire_group_members, pgcursus.trim_offset_commits,
   pgcursus.abort_overdue_transactions, pgcursus.clean_transactions, pgcursus.wake_listeners,
@@ -154,12 +152,12 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus.object_put, pgcursus.object_begin, pgcursus.object_append, pgcursus.object_finish, pgcursus.object_delete
 '),
 
--- Moving what publish() has staged into the log.
+-- The outbox relay.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus.relay_outbox_records, pgcursus.relay_held_records, pgcursus.set_relay_idle, pgcursus.check_outbox_delay
 '),
 ('pgcursus_broker', 'EXECUTE', 'PROCEDURE', 'pgcursus.drain_outbox'),
--- At the start of a node.
+-- Broker startup.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus.raise_sequences'),
 
 ('pgcursus_reader', 'SELECT', 'TABLE', '
@@ -171,17 +169,17 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus.read, pgcursus.read_text, pgcursus.read_json, pgcursus.offset_at, pgcursus.read_stream, pgcursus.listen,
   pgcursus.records, pgcursus.text_of, pgcursus.json_of
 '),
--- The views call them.
+-- Called by the public views.
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus.registered_brokers, pgcursus.other_headers, pgcursus.sql_may_read'),
 
--- consume() and take() also ask for the right to read().
+-- consume() and take() also require the privilege to call read().
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '
   pgcursus.publish, pgcursus.publish_batch, pgcursus.publish_now, pgcursus.publish_batch_now,
   pgcursus.outbox, pgcursus.remove_outbox,
   pgcursus.commit_offset, pgcursus.append_stream, pgcursus.consume, pgcursus.project,
   pgcursus.take, pgcursus.acknowledge, pgcursus.release, pgcursus.reject, pgcursus.extend
 '),
--- Those that take values of any type, or make triggers, run with their caller's rights and call these.
+-- Called by the SECURITY INVOKER functions, which accept any type or create triggers.
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '
   pgcursus.bytes_of, pgcursus.bytes_of_each, pgcursus.enqueue_record, pgcursus.enqueue_record_batch, pgcursus.append_now,
   pgcursus.append_batch_now, pgcursus.append_to_stream, pgcursus.put_value,
@@ -218,7 +216,7 @@ SELECT format('REVOKE ALL ON %s %s FROM PUBLIC', o.kind, o.identity) AS statemen
   FROM objects o
  WHERE EXISTS (SELECT FROM aclexplode(o.acl) a WHERE a.grantee = 0)
  UNION ALL
--- The roles of another installation, whose this one was.
+-- Roles of an installation that this schema used to belong to.
 SELECT DISTINCT format('REVOKE ALL ON %s %s FROM %I', o.kind, o.identity, g.rolname)
   FROM objects o
  CROSS JOIN LATERAL aclexplode(o.acl) a
@@ -229,7 +227,7 @@ SELECT format('GRANT %s ON %s %s TO %I', w.privilege, w.kind, coalesce(o.identit
   FROM wanted w
   JOIN roles r ON r.wanted = w.role
  CROSS JOIN LATERAL regexp_split_to_table(btrim(w.names, E' \n'), '[,[:space:]]+') AS n (name)
-  LEFT JOIN objects o USING (kind, name)  -- without one the statement fails and says so
+  LEFT JOIN objects o USING (kind, name)  -- for an unknown name, the GRANT fails and names it
  WHERE NOT EXISTS (SELECT
                      FROM aclexplode(o.acl) a
                     WHERE a.grantee = to_regrole(quote_ident(r.role)) AND a.privilege_type = w.privilege);

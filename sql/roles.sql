@@ -1,20 +1,17 @@
--- Roles, and the schema with its owner.
+-- Creates the roles and the schema, and assigns ownership. Privileges are in grants.sql.
 --
--- Owns what must exist before any other file can run. Runs first, whenever something is to be applied, as the
--- migrating user: a superuser, or whoever owns the database. What each role may do is in grants.sql and
--- nowhere else.
+-- This file runs before all others, as the migrating user: a superuser or the owner of the database. The schema's owner
+-- owns every object in it, and the owner's name determines the other roles:
 --
--- Who owns the schema owns everything in it, and the owner's name says what the other roles are called:
+-- * pgcursus_owner: the roles are pgcursus_broker, pgcursus_reader and pgcursus_writer.
+-- * pgcursus_DATABASE_owner: the same with the database name. It is used when the plain names belong to another
+--   installation, because roles are cluster-wide and installations must be isolated.
+-- * Any other name: the installing user could not create roles. pgcursus_DATABASE_broker, _reader and _writer are used
+--   if an administrator has created them.
 --
---   pgcursus_owner            the roles are pgcursus_owner, _broker, _reader and _writer;
---   pgcursus_DATABASE_owner   the same with the database's name, where the others are already somebody else's:
---                             roles belong to the whole cluster, and installations must not open each other;
---   anybody else              who could not create roles. Then there are none but those of pgcursus_DATABASE_broker,
---                             _reader and _writer that an administrator has made.
---
--- An owner that was chosen stays, whoever migrates later. A schema that belongs to somebody who could have roles
--- was restored without its owner, and is handed back. migrate.c knows the same rule (ownership_sql), and sees to it
--- that nothing but pg_catalog is searched.
+-- Once chosen, the owner does not change with the migrating user. A schema owned by a user that could have roles was
+-- restored without its owner, and is reassigned. ownership_sql in migrate.c implements the same rule. The migrator
+-- restricts search_path to pg_catalog.
 
 DO $$
 DECLARE
@@ -34,7 +31,7 @@ BEGIN
     SELECT FROM pg_roles r
      WHERE r.rolname IN ('pgcursus_owner', _database || '_owner')
        AND pg_has_role(_owner.oid, r.oid, 'MEMBER')) THEN
-    -- The first names that are free or one's own.
+    -- Use the first prefix whose roles do not exist or are already granted to this user.
     SELECT c.prefix INTO _prefix
       FROM unnest(ARRAY['pgcursus', _database]) WITH ORDINALITY AS c (prefix, priority)
      CROSS JOIN LATERAL (
@@ -55,7 +52,7 @@ BEGIN
         BEGIN
           EXECUTE format('CREATE ROLE %I NOLOGIN', _role);
         EXCEPTION WHEN duplicate_object OR unique_violation THEN
-          -- Another session was first: one of this user's, or another installation.
+          -- A concurrent session created it, for this user or for another installation.
           IF _role ~ '_owner$' AND NOT pg_has_role(current_user, _role, 'MEMBER') THEN
             RAISE EXCEPTION USING ERRCODE = 'serialization_failure',
               MESSAGE = format('role "%s" was created concurrently by another installation', _role);
@@ -64,8 +61,8 @@ BEGIN
       END IF;
     END LOOP;
 
-    -- The installing user acts as owner here and as broker in the daemon. Being a member is not enough:
-    -- since PostgreSQL 16 who creates a role is a member that may not use it.
+    -- The installing user acts as the owner here and as the broker role in the daemon. Membership is not enough: since
+    -- PostgreSQL 16, the creator of a role is a member that cannot use it.
     FOREACH _role IN ARRAY ARRAY[_prefix || '_owner', _prefix || '_broker'] LOOP
       IF NOT pg_has_role(current_user, _role, 'USAGE') OR NOT EXISTS (
         SELECT FROM pg_auth_members m
@@ -79,15 +76,15 @@ BEGIN
         END;
       END IF;
     END LOOP;
-    -- Nodes keep payloads out of PostgreSQL's log, where a superuser lets them.
+    -- Lets brokers keep payloads out of the PostgreSQL log. Only a superuser can grant this.
     IF (SELECT r.rolsuper FROM pg_roles r WHERE r.rolname = current_user)
        AND NOT has_parameter_privilege(_prefix || '_broker', 'log_parameter_max_length', 'SET') THEN
       EXECUTE format('GRANT SET ON PARAMETER log_parameter_max_length TO %I', _prefix || '_broker');
     END IF;
   END IF;
 
-  -- Standbys are visible to this privilege only. Without it the replica count stays at 1, so a
-  -- topic that asks for more in-sync replicas refuses acks=all: safe, but worth knowing.
+  -- Standbys are visible only with pg_read_all_stats. Without it the in-sync replica count is 1, so topics that require
+  -- more reject acks=all.
   IF NOT pg_has_role(_owner.rolname, 'pg_read_all_stats', 'USAGE') THEN
     BEGIN
       EXECUTE format('GRANT pg_read_all_stats TO %I', _owner.rolname);
@@ -100,7 +97,7 @@ BEGIN
     END;
   END IF;
 
-  -- IF NOT EXISTS would ask for CREATE on the database even when there is nothing to create.
+  -- IF NOT EXISTS would require CREATE on the database even if the schema exists.
   IF to_regnamespace('pgcursus') IS NULL THEN
     EXECUTE format('CREATE SCHEMA pgcursus AUTHORIZATION %I', _owner.rolname);
   ELSIF (SELECT pg_get_userbyid(n.nspowner) <> _owner.rolname
@@ -115,8 +112,8 @@ EXCEPTION WHEN insufficient_privilege THEN
 END
 $$;
 
--- A dump restored with --no-owner, or into a cluster that lacked the roles, leaves everything
--- to whoever restored it. Hand it back, else no later file could change it.
+-- After a restore with --no-owner, or into a cluster without the roles, the restoring user owns all objects. Reassign
+-- them so that later files can change them.
 DO $$
 DECLARE
   _owner  CONSTANT oid := (SELECT n.nspowner FROM pg_namespace n WHERE n.nspname = 'pgcursus');

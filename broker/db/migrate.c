@@ -1,11 +1,9 @@
-/* Owns the schema's history: which embedded files a database has, which it lacks, and applying
- * those.
+/* Compares the database's schema history with the embedded files and applies the missing ones.
  *
- * Migrations run once each, in order. Functions, views and grants describe what shall be, and are
- * applied whenever one of them changed. All of it is one transaction, so that nodes of both
- * versions see either the old schema or the new one, and an upgrade that fails has changed nothing.
- * Must never change a migration's recorded past, and must never touch a schema that is newer than
- * this binary. */
+ * Migrations run once each, in order. Functions, views and grants are declarative and are applied
+ * again whenever one of them changes. Everything but roles.sql runs in one transaction, so brokers
+ * see either the old or the new schema, and a failed upgrade changes nothing. The migrator never
+ * rewrites the record of an applied migration and never touches a schema newer than this binary. */
 #include "db/migrate.h"
 
 #include <libpq-fe.h>
@@ -30,24 +28,24 @@
 
 enum { CONNECT_TIMEOUT_MS = 10000, ERROR_SIZE = 2048, LOCK_POLL_MS = 200 };
 
-/* The advisory lock of whoever migrates: (class, object) in the two-integer key space. */
+/* The migrator's advisory lock; see docs/internals/locking.md. */
 #define MIGRATION_LOCK "1885823843, 1"
 
 struct migration {
   PGconn *pg;
   bool apply;
-  bool has_lock;          /* the advisory lock is this session's */
-  bool has_lz4;           /* the server was built with it */
-  int64_t deadline_us;    /* for waits for others, monotonic */
-  struct lock_wait wait;  /* `pg` and whoever is in its way */
-  char error[ERROR_SIZE]; /* empty while all is well */
-  char sqlstate[6];       /* of the error; empty: it is not PostgreSQL's */
+  bool has_lock;          /* this connection holds MIGRATION_LOCK */
+  bool has_lz4;           /* the server supports lz4 compression */
+  int64_t deadline_us;    /* for lock waits; monotonic */
+  struct lock_wait wait;  /* tracks the sessions that block `pg` */
+  char error[ERROR_SIZE]; /* empty if there is no error */
+  char sqlstate[6];       /* empty if the error is not from PostgreSQL */
 };
 
-/* What the database has. */
+/* The state of the schema in the database. */
 struct history {
-  bool exists;       /* the history tables do */
-  bool owned;        /* the schema has a lasting owner, to whom everything in it belongs */
+  bool exists;       /* the history tables exist */
+  bool owned;        /* ownership is as roles.sql would leave it */
   PGresult *applied; /* version, name, checksum by version; NULL unless `exists` */
   PGresult *files;   /* name, checksum; NULL unless `exists` */
   PGresult *grants;  /* statements for missing privileges; NULL unless `exists` and `owned` */
@@ -66,10 +64,10 @@ static bool fail(struct migration *migration, const char *format, ...) {
   return false;
 }
 
-/* ---------------------------------------------------------------- talking to PostgreSQL */
+/* ---------------------------------------------------------------- queries */
 
-/* Warnings, and what the schema's own statements have to say; not what PostgreSQL adds, such as
- * that something is not there to be dropped. */
+/* Logs warnings and the schema's own RAISE messages. PostgreSQL's other notices, such as those of
+ * DROP IF EXISTS, are logged at debug level. */
 static void log_notice(void *migration, const PGresult *result) {
   if (db_is_cancelled_wait(result)) {
     fail(migration,
@@ -94,8 +92,8 @@ static bool fail_with(struct migration *migration, const char *what, const PGres
   return fail(migration, "%s: %s", what, PQerrorMessage(migration->pg));
 }
 
-/* Runs statements without a result that matters; a file may hold none. `what` begins the error
- * text. */
+/* Runs statements and discards their results. `sql` may be empty. `what` prefixes the error
+ * message. */
 static bool execute(struct migration *migration, const char *sql, const char *what) {
   PGresult *result = lock_wait_execute(&migration->wait, sql);
   ExecStatusType status = PQresultStatus(result);
@@ -106,7 +104,7 @@ static bool execute(struct migration *migration, const char *sql, const char *wh
   return migration->error[0] == '\0';
 }
 
-/* Runs one query; NULL when it failed. */
+/* Runs one query. Returns NULL on failure. */
 static PGresult *query(struct migration *migration, const char *sql, const char *what) {
   PGresult *result = PQexec(migration->pg, sql);
   if (PQresultStatus(result) == PGRES_TUPLES_OK) return result;
@@ -132,7 +130,7 @@ static void history_release(struct history *history) {
   *history = (struct history){0};
 }
 
-/* Whether the schema's owner is one that roles.sql leaves there. */
+/* Returns whether the history exists, and whether ownership satisfies the rule in roles.sql. */
 static const char ownership_sql[] =
     "SELECT EXISTS (SELECT FROM pg_class c"
     "                WHERE c.relnamespace = n.oid AND c.relname = 'schema_migrations'),"
@@ -183,7 +181,7 @@ static const struct embedded_file *find_migration(int version) {
   return NULL;
 }
 
-/* Refuses a past that is not this binary's. */
+/* Rejects a database with migrations that this binary does not have, or has with other contents. */
 static bool check_history(struct migration *migration, const struct history *history) {
   for (int row = 0; row < PQntuples(history->applied); row++) {
     int version = atoi(PQgetvalue(history->applied, row, 0));
@@ -232,7 +230,7 @@ static bool file_is_applied(const struct history *history, const struct embedded
   return false;
 }
 
-/* The first migration that is missing; NULL: none. */
+/* Returns the first missing migration, or NULL. */
 static const struct embedded_file *next_migration(const struct history *history) {
   for (size_t i = 0; i < embedded_migration_count; i++) {
     if (!migration_is_applied(history, &embedded_migrations[i])) return &embedded_migrations[i];
@@ -240,12 +238,12 @@ static const struct embedded_file *next_migration(const struct history *history)
   return NULL;
 }
 
-/* The name of a file that is missing, changed or no longer there; NULL: none. */
+/* Returns the name of a file that is missing, changed or obsolete, or NULL. */
 static const char *different_file(const struct history *history) {
   for (size_t i = 0; i < schema_current_count(); i++) {
     if (!file_is_applied(history, schema_current_file(i))) return schema_current_file(i)->name;
   }
-  /* All of ours are there, each once: more rows than that are files of another version. */
+  /* Every embedded file is recorded, so any further row belongs to another version. */
   return (size_t)PQntuples(history->files) == schema_current_count() ? NULL : "schema_files";
 }
 
@@ -256,14 +254,14 @@ static bool begin(struct migration *migration, const char *limit) {
          execute(migration, limit, "could not begin a transaction");
 }
 
-/* Roles belong to the whole cluster: others may create them at this moment, and would wait for a
- * long transaction. */
+/* Roles are cluster-wide, and another installation may be creating the same ones. A separate, short
+ * transaction keeps it from waiting for the whole migration. */
 static bool apply_roles(struct migration *migration, const char *limit) {
   return begin(migration, limit) && execute(migration, embedded_roles.text, embedded_roles.name) &&
          execute(migration, "COMMIT", embedded_roles.name);
 }
 
-/* Runs an embedded file, as far as the server understands it. */
+/* Runs an embedded file, omitting the lz4 clauses if the server does not support them. */
 static bool execute_file(struct migration *migration, const struct embedded_file *file) {
   char *text = memory_copy_text(file->text);
   if (!migration->has_lz4) {
@@ -289,8 +287,9 @@ static bool apply_migration(struct migration *migration, const struct embedded_f
              values, 3);
 }
 
-/* In one query: there are hundreds, and publishers wait for the migrations' locks meanwhile. Not in
- * a pipeline, in the middle of which no timeout would end the session of a frozen migrator. */
+/* Sends all functions in one query, because there are hundreds and publishers are waiting for the
+ * migrations' locks. Pipeline mode is not used: no timeout would terminate the session of a
+ * migrator that freezes in the middle of a pipeline. */
 static bool apply_functions(struct migration *migration) {
   struct buffer sql = {0};
   for (size_t i = 0; i < embedded_function_count; i++) {
@@ -300,7 +299,7 @@ static bool apply_functions(struct migration *migration) {
   bool done = PQsendQuery(migration->pg, (const char *)sql.data) == 1 ||
               fail_with(migration, "could not send the functions", NULL);
   buffer_release(&sql);
-  /* Each file has one statement, and the first that fails is the last to run. */
+  /* Each file has one statement, and execution stops at the first error. */
   PGresult *result;
   for (size_t i = 0; (result = PQgetResult(migration->pg)) != NULL; i++) {
     if (done && PQresultStatus(result) != PGRES_COMMAND_OK) {
@@ -317,7 +316,7 @@ static bool is_view(const struct embedded_file *file) {
   return strncmp(file->name, "views/", 6) == 0;
 }
 
-/* Replacing a view waits for those who read it, a pg_dump for instance: only when it must be. */
+/* Replacing a view waits for its readers, such as pg_dump, so unchanged views are skipped. */
 static bool apply_views(struct migration *migration, const struct history *history, bool all) {
   for (size_t i = 0; i < embedded_view_count; i++) {
     const struct embedded_file *file = &embedded_views[i];
@@ -356,7 +355,7 @@ static bool is_missing(const struct history *history, const struct embedded_file
   return !history->exists || !migration_is_applied(history, file);
 }
 
-/* The role that owns everything creates everything; files name all objects with their schema. */
+/* Creates all objects as the schema's owner. The files qualify every name with the schema. */
 static bool apply_all(struct migration *migration, const struct history *history) {
   const char *limit = lock_wait_limit(&migration->wait);
   lock_wait_release(&migration->wait);
@@ -387,7 +386,7 @@ static bool apply_all(struct migration *migration, const struct history *history
   return true;
 }
 
-/* ---------------------------------------------------------------- deciding */
+/* ---------------------------------------------------------------- main sequence */
 
 static PGconn *open_connection(struct migration *migration, const char *conninfo) {
   char *problem;
@@ -430,7 +429,7 @@ static bool open_connections(struct migration *migration, const char *conninfo) 
   PGresult *process =
       query(migration,
             "SET lock_timeout = '60s'; SET client_min_messages = notice;"
-            /* A migrator that is frozen loses its session, and with it its locks. */
+            /* Terminate the session of a frozen migrator, which releases its locks. */
             "SET idle_session_timeout = '10s'; SET idle_in_transaction_session_timeout = '10s';"
             "SELECT pg_backend_pid(), 'lz4' = ANY (enumvals)"
             "  FROM pg_settings WHERE name = 'default_toast_compression'",
@@ -443,8 +442,8 @@ static bool open_connections(struct migration *migration, const char *conninfo) 
   return process != NULL;
 }
 
-/* Waits until no other session migrates. Asks again and again, as a statement that waits would hold
- * a snapshot, and with it all dead rows of the database, for as long. */
+/* Acquires the migration lock. Polls, because a waiting statement would hold a snapshot and keep
+ * VACUUM from removing dead rows. */
 static bool acquire_lock(struct migration *migration) {
   for (bool is_first = true;; is_first = false) {
     PGresult *result = query(migration, "SELECT pg_try_advisory_lock(" MIGRATION_LOCK ")",
@@ -466,7 +465,7 @@ static bool acquire_lock(struct migration *migration) {
   }
 }
 
-/* After an attempt that failed: whether to make another one, now that it may go better. */
+/* After a failure caused by a lock, waits for the blockers. Returns whether to retry. */
 static bool should_retry(struct migration *migration) {
   if (!lock_wait_was_blocked(migration->sqlstate)) return false;
   PQclear(PQexec(migration->pg, "ROLLBACK"));
@@ -506,7 +505,7 @@ static bool bring_up_to_date(struct migration *migration, const char *conninfo,
     if (is_current(history)) return true;
     if (!migration->apply) return reject_outdated(migration, history);
     if (!migration->has_lock) {
-      /* What was read before may have been changed by whoever had the turn. */
+      /* Read the history again: the previous lock holder may have changed it. */
       if (!acquire_lock(migration)) return false;
       continue;
     }
@@ -520,7 +519,7 @@ static bool bring_up_to_date(struct migration *migration, const char *conninfo,
   }
 }
 
-/* Rows that were copied by logical replication come without their sequences. */
+/* Logical replication copies rows but not sequence values. */
 static bool raise_sequences(struct migration *migration) {
   PGresult *raised = query(migration, "SELECT array_to_string(pgcursus.raise_sequences(), ', ')",
                            "could not check the sequences");
@@ -532,7 +531,7 @@ static bool raise_sequences(struct migration *migration) {
   return raised != NULL;
 }
 
-/* As migrate_run(). Sets `was_lost` if the session ended after it had been set up. */
+/* One attempt of migrate_run(). Sets `was_lost` if an established connection was lost. */
 static char *migrate_once(const char *conninfo, bool apply, int64_t wait_ms, bool *was_lost) {
   struct migration migration = {.apply = apply,
                                 .deadline_us = clock_monotonic_us() + wait_ms * 1000};
@@ -549,7 +548,8 @@ static char *migrate_once(const char *conninfo, bool apply, int64_t wait_ms, boo
   return done ? NULL : memory_copy_text(migration.error);
 }
 
-/* A process that was frozen finds its session ended by a timeout, and starts over once. */
+/* Retries once after a lost connection, since a timeout terminates the session of a process that
+ * was frozen. */
 char *migrate_run(const char *conninfo, bool apply, int64_t wait_ms) {
   bool was_lost;
   char *error = migrate_once(conninfo, apply, wait_ms, &was_lost);

@@ -1,17 +1,18 @@
-/* Bringing a database's schema to what this binary was built with. */
+/* The schema migrator. */
 #ifndef PGCURSUS_DB_MIGRATE_H
 #define PGCURSUS_DB_MIGRATE_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Makes the schema `pgcursus` exactly that of the embedded SQL files and logs what it applied; with
- * `apply` false only checks that it is. Any number of nodes may do so at once, also beside running
- * ones: one applies, the others wait for it. While other transactions hold what an upgrade needs it
- * is tried again, for `wait_ms` at most. A schema that is already exact is not written to. Blocks
- * on the network; call it before the loop starts.
+/* Brings the schema `pgcursus` up to date with the embedded SQL files and logs what it applied.
+ * With `apply` false, only checks that it is up to date. A current schema is not written to.
  *
- * NULL, or a text for a person that says what is wrong and what to do; free() it. */
+ * Several brokers may call this at once, also while others are running: one applies the changes and
+ * the rest wait. An upgrade that is blocked by locks is retried for at most `wait_ms`. Blocks on
+ * the network, so call it before the event loop starts.
+ *
+ * Returns NULL, or an error message that the caller must free(). */
 char *migrate_run(const char *conninfo, bool apply, int64_t wait_ms)
     __attribute__((warn_unused_result));
 

@@ -1,4 +1,4 @@
-/* Names, order and checksums of the embedded files. Looks at nothing but them. */
+/* Names, order and checksums of the embedded files. Does not access the database. */
 #include "db/schema_files.h"
 
 #include <openssl/evp.h>

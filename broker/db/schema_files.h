@@ -1,4 +1,4 @@
-/* The embedded files as the schema's history knows them. */
+/* Versions and checksums of the embedded SQL files. */
 #ifndef PGCURSUS_DB_SCHEMA_FILES_H
 #define PGCURSUS_DB_SCHEMA_FILES_H
 
@@ -8,8 +8,7 @@
 
 enum { SCHEMA_CHECKSUM_SIZE = 65 };
 
-/* What migrations say of columns with large values, and a server that was built without lz4 does
- * not understand: it has to be left out there. */
+/* Migrations use this clause for large columns. It is removed for servers built without lz4. */
 #define SCHEMA_LZ4_CLAUSE " COMPRESSION lz4"
 
 /* Development builds before the baseline recorded this migration. They have no upgrade path. */
@@ -26,12 +25,13 @@ int schema_file_version(const struct embedded_file *file);
 
 int schema_newest_version(void);
 
-/* The files that describe what shall be, in the order of application: roles, functions, views,
+/* The declarative files, in the order in which they are applied: roles, functions, views,
  * grants. */
 size_t schema_current_count(void);
 const struct embedded_file *schema_current_file(size_t index);
 
-/* The statements that note these files as applied. The caller frees them. */
+/* Returns the statements that record the declarative files as applied. The caller frees the
+ * string. */
 char *schema_current_history(void);
 
 #endif

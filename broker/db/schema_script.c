@@ -1,5 +1,5 @@
-/* Writes the embedded files so that they need no migrator: what runs once asks the schema's history
- * first and enters itself there. Must stay plain SQL, and must leave the session as it was. */
+/* Wraps each migration in a block that checks and updates the schema history, so that the script
+ * needs no migrator. The script resets the session settings that it changes. */
 #include "db/schema_script.h"
 
 #include <stdbool.h>
@@ -9,7 +9,7 @@
 #include "db/schema_files.h"
 #include "db/session_settings.h"
 
-/* The tags of dollar quotes that no file uses. */
+/* Dollar-quote tags that no embedded file uses. */
 #define FILE_QUOTE "$pgcursus_file$"
 #define BLOCK_QUOTE "$pgcursus_block$"
 
@@ -93,7 +93,7 @@ static void print_migration(FILE *out, const struct embedded_file *file) {
           version, file->name, checksum);
 }
 
-/* Privileges are the result of a query, a statement a row. */
+/* grants.sql is a query that returns one statement per row. */
 static void print_grants(FILE *out) {
   const char *text = embedded_grants.text;
   int length = (int)(strrchr(text, ';') - text);
@@ -105,7 +105,7 @@ static void print_grants(FILE *out) {
           length, text);
 }
 
-/* In one block, which is one round trip: the migrations' locks are held meanwhile. */
+/* One block takes one round trip, which matters because the migrations' locks are held. */
 static void print_current_files(FILE *out) {
   fputs("\nDO " BLOCK_QUOTE "\nBEGIN\n", out);
   for (size_t i = 0; i < schema_current_count(); i++) {

@@ -1,11 +1,11 @@
-/* The schema as one SQL script, for those who apply it themselves. */
+/* The schema as one SQL script, for `pgcursusd migrate --print`. */
 #ifndef PGCURSUS_DB_SCHEMA_SCRIPT_H
 #define PGCURSUS_DB_SCHEMA_SCRIPT_H
 
 #include <stdio.h>
 
-/* Writes what migrate_run() would apply: plain SQL without commands of psql, that installs the
- * schema in an empty database and upgrades any earlier version. A node finds it exact. */
+/* Prints plain SQL, without psql meta-commands, that installs or upgrades the schema as
+ * migrate_run() would. */
 void schema_script_print(FILE *out);
 
 #endif

@@ -37,7 +37,7 @@ CREATE TABLE pgcursus.cleaner_states (
   active_since       timestamptz,
   last_appended_at   timestamptz,                 -- Append time of the last measured batch.
   closed_bytes       bigint  NOT NULL DEFAULT 0,  -- Sum of log_segments.byte_count.
-  removed_offset     bigint  NOT NULL,            -- Retention has processed the batches below.
+  removed_offset     bigint  NOT NULL,            -- No batch is stored below this offset.
   -- latest_keys and latest_producers cover the batches below. NULL: compaction has not started.
   indexed_offset     bigint,
   keyed_bytes        bigint  NOT NULL DEFAULT 0,  -- Sum of log_segments.keyed_bytes.
@@ -99,7 +99,8 @@ CREATE INDEX retention_schedule_due ON pgcursus.retention_schedule (due_at, log_
 
 -- DeleteRecords inserts into these tables and must work on a full disk. Allocate their first pages,
 -- as for removed_logs.
-INSERT INTO pgcursus.cleaner_states (log_id, partition, active_base, measured_offset, removed_offset)
+INSERT INTO pgcursus.cleaner_states
+       (log_id, partition, active_base, measured_offset, removed_offset)
 VALUES (-1, 0, 0, 0, 0);
 INSERT INTO pgcursus.retention_schedule (log_id, partition, due_at) VALUES (-1, 0, 'infinity');
 DELETE FROM pgcursus.cleaner_states WHERE log_id = -1;
@@ -113,8 +114,8 @@ CREATE TABLE pgcursus.housekeeping_progress (
   log_id             bigint      NOT NULL DEFAULT 0,
   -- Partition at which the next step starts.
   partition          int         NOT NULL DEFAULT 0,
-  -- Retention: position in retention_schedule. NULL during a review, which visits every partition and
-  -- rebuilds the schedule.
+  -- Retention: position in retention_schedule. NULL during a review, which visits every partition
+  -- and rebuilds the schedule.
   due_at             timestamptz DEFAULT '-infinity',
   -- Retention: time of the last review.
   reviewed_at        timestamptz,
