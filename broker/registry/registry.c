@@ -1,8 +1,8 @@
-/* Takes a schema through its steps: what it refers to, what it means, whether its subject has it,
- * what it must get along with, and its numbers. Each step asks PostgreSQL or a worker, and what has
- * changed meanwhile takes it back to the comparison.
+/* Registration runs in steps: load references, parse, look for an identical version, check
+ * compatibility, and store. Each step is a query or a worker job. A concurrent change to the
+ * subject restarts the compatibility check.
  *
- * Must not decide what PostgreSQL decides: a schema counts as registered when that has said so. */
+ * PostgreSQL has the final say: a schema is registered only once it has confirmed that. */
 #include "registry/registry.h"
 
 #include <ctype.h>
@@ -19,7 +19,7 @@
 #include "server/access.h"
 #include "server/request.h"
 
-/* ------------------------------------------------------------------ what PostgreSQL is asked */
+/* ------------------------------------------------------------------ statements */
 
 CONTROL_STATEMENT(find_schema, .sql = "SELECT * FROM pgcursus.find_schema($1,$2,$3,$4)",
                   .types = {DB_TEXT, DB_INT4, DB_BYTEA, DB_BOOL}, .isolation = CONTROL_SNAPSHOT,
@@ -45,7 +45,7 @@ CONTROL_STATEMENT(list_schema_referrers,
                   .is_read_only = true);
 CONTROL_STATEMENT(read_subject_settings, .sql = "SELECT * FROM pgcursus.read_subject_settings($1)",
                   .types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-/* Whoever changes something waits for the others. */
+/* Modifying statements are serialized by a lock. */
 CONTROL_STATEMENT(delete_subject_versions,
                   .sql = "SELECT * FROM pgcursus.delete_subject_versions($1,$2,$3,$4)",
                   .types = {DB_TEXT, DB_INT4, DB_BOOL, DB_BOOL},
@@ -81,7 +81,7 @@ static CONTROL_STATEMENT(schemas_to_compare,
 enum earlier_column {
   EARLIER_COMPATIBILITY,
   EARLIER_REVISION,
-  EARLIER_VERSION, /* NULL: there is none left */
+  EARLIER_VERSION, /* NULL: no more versions */
   EARLIER_TYPE,
   EARLIER_TEXT,
   EARLIER_IMPORT_NAMES,
@@ -159,7 +159,7 @@ bool registry_read_references(struct request *request, struct json_object *list,
   return true;
 }
 
-/* ------------------------------------------------------------------ the end */
+/* ------------------------------------------------------------------ completion */
 
 static struct slice registry_keep(struct request *request, struct buffer *text) {
   const char *copy = arena_copy_text(&request->arena, buffer_slice(text));
@@ -184,12 +184,12 @@ static bool registry_is_refusal(const struct control_result *result, enum db_err
   return result->status == CONTROL_REJECTED && db_error_code_of(slice_text(result->code)) == code;
 }
 
-/* A schema that refers to nothing is none. */
+/* An unresolved reference makes the schema invalid. */
 static void registry_fail(struct request *request, const struct control_result *result) {
   if (registry_is_refusal(result, DB_ERROR_REFERENCE_NOT_FOUND)) {
     const struct db_error refusal = db_error_parse(result->code, result->detail, &request->arena);
     const char *reason =
-        arena_format(&request->arena, "it refers to %.*s, and %.*s has no version %.*s",
+        arena_format(&request->arena, "unresolved reference %.*s: subject %.*s has no version %.*s",
                      SLICE_PRINT(db_error_field(&refusal, "name")),
                      SLICE_PRINT(db_error_field(&refusal, "subject")),
                      SLICE_PRINT(db_error_field(&refusal, "version")));
@@ -237,7 +237,8 @@ static void registry_on_registered(struct request *request, const struct control
   }
 }
 
-/* The compiled form has neither, and is of no use to people. */
+/* Detects a serialized descriptor, which contains neither ';' nor '}' and is not worth storing as
+ * text. */
 static bool registry_is_readable(const struct registry_draft *draft) {
   return draft->type != SCHEMA_PROTOBUF || memchr(draft->text.data, ';', draft->text.length) ||
          memchr(draft->text.data, '}', draft->text.length);
@@ -284,8 +285,7 @@ static struct schema *registry_parse_earlier(const PGresult *rows, int row, stru
                       problem_size);
 }
 
-/* What is there may have been written by the earlier schema, or will be read by it; FULL means
- * both. */
+/* BACKWARD: the new schema reads data of the earlier one. FORWARD: the reverse. FULL: both. */
 static bool registry_fits(const struct schema *schema, const struct schema *earlier,
                           const char *compatibility, struct buffer *reasons) {
   bool is_full = strncmp(compatibility, "FULL", 4) == 0;
@@ -296,7 +296,7 @@ static bool registry_fits(const struct schema *schema, const struct schema *earl
   return reads && is_read;
 }
 
-/* Ends at the first version that it does not get along with. */
+/* Stops at the first incompatible version. */
 static void registry_run_compare(struct worker_job *job) {
   struct request *request = request_of_job(job);
   struct registry_draft *draft = request->state;
@@ -311,7 +311,7 @@ static void registry_run_compare(struct worker_job *job) {
                          compatibility);
     struct schema *earlier = registry_parse_earlier(rows, row, &arena, problem, sizeof problem);
     if (earlier == NULL) {
-      buffer_append_format(&reasons, "it cannot be read any more: %s\n", problem);
+      buffer_append_format(&reasons, "this version can no longer be parsed: %s\n", problem);
     }
     if (earlier == NULL || !registry_fits(draft->schema, earlier, compatibility, &reasons)) {
       draft->reason = registry_keep(request, &reasons);
@@ -335,8 +335,8 @@ static void registry_on_compared(struct worker_job *job) {
   registry_compare_below(request, db_number(below));
 }
 
-/* A page of them at a time, the newest first. What is registered must fit what the first page was
- * seen with. */
+/* Receives the versions a page at a time, newest first. The registration is conditional on the
+ * subject's revision at the first page. */
 static void registry_on_earlier(struct request *request, const struct control_result *result) {
   struct registry_draft *draft = request->state;
   if (result->status != CONTROL_OK) {
@@ -370,7 +370,7 @@ static void registry_begin_to_compare(struct request *request) {
   registry_compare_below(request, DB_NULL);
 }
 
-/* ------------------------------------------------------------------ finding */
+/* ------------------------------------------------------------------ lookup */
 
 static void registry_on_found(struct request *request, const struct control_result *result) {
   const struct registry_draft *draft = request->state;
@@ -380,7 +380,7 @@ static void registry_on_found(struct request *request, const struct control_resu
                                            .version = db_get_int4(result->rows, 0, SCHEMA_VERSION),
                                            .guid = db_get_bytes(result->rows, 0, SCHEMA_GUID),
                                            .result = result});
-  } else if (draft->is_new && result->status == CONTROL_REJECTED) { /* there is none yet */
+  } else if (draft->is_new && result->status == CONTROL_REJECTED) { /* not registered yet */
     registry_begin_to_compare(request);
   } else {
     registry_fail(request, result);
@@ -396,10 +396,10 @@ static void registry_look_for_same(struct request *request) {
                 registry_on_found);
 }
 
-/* ------------------------------------------------------------------ understanding */
+/* ------------------------------------------------------------------ parsing */
 
-/* What the normal form says may depend on what the schema refers to. PostgreSQL keeps fingerprints,
- * so a later release must make the same ones. */
+/* The fingerprint includes the references, because they affect the meaning. Fingerprints are
+ * stored, so this computation must never change. */
 static void registry_take_fingerprint(struct registry_draft *draft) {
   struct buffer all = {0};
   buffer_append_string(&all, slice_text(schema_type_names[draft->type]));
@@ -466,20 +466,20 @@ static void registry_on_imports(struct request *request, const struct control_re
   }
 }
 
-/* NULL, or what is wrong before anybody has looked into it. */
+/* Checks made before parsing. Returns NULL or the error. */
 static const char *registry_find_objection(struct request *request,
                                            const struct registry_draft *draft) {
-  if (!registry_is_storable(draft->text)) return "it is no text in UTF-8";
-  if (draft->reference_count > SCHEMA_MAX_IMPORTS) return "it refers to too many others";
+  if (!registry_is_storable(draft->text)) return "the schema is not valid UTF-8 text";
+  if (draft->reference_count > SCHEMA_MAX_IMPORTS) return "the schema has too many references";
   for (size_t i = 0; i < draft->reference_count && !draft->is_serialized; i++) {
     if (!registry_allows(request, draft->references[i].subject, ACL_DESCRIBE)) {
-      return "it refers to a subject that is not for this client";
+      return "not authorized to access a referenced subject";
     }
   }
   return NULL;
 }
 
-/* Parsed, a schema takes many times the bytes of its text. */
+/* Estimated memory of a parsed schema per byte of text. */
 #define PARSED_WEIGHT 30
 
 static void registry_begin(struct request *request, struct registry_draft *draft,
@@ -501,7 +501,7 @@ static void registry_begin(struct request *request, struct registry_draft *draft
   }
 }
 
-/* ------------------------------------------------------------------ the questions */
+/* ------------------------------------------------------------------ entry points */
 
 void registry_register(struct request *request, struct registry_draft *draft) {
   draft->is_new = true;

@@ -1,10 +1,10 @@
-/* The registry of schemas, whatever the protocol that asks: which schemas there are, under which
- * ids, and whether the next one of a subject gets along with those before it.
+/* The protocol-independent core of the schema registry: registration, lookup and compatibility
+ * checks.
  *
- * PostgreSQL keeps them (sql/functions/registry) and gives the numbers; schemas/ understands them.
- * What takes both is here: a schema is compared on a worker with what PostgreSQL has said, and
- * registered only if that is still so. What takes PostgreSQL alone is asked by the statements
- * below. */
+ * PostgreSQL stores the schemas and assigns IDs and versions, and format/ parses and compares them.
+ * This module combines the two: a worker checks a schema against the stored versions, and the
+ * registration succeeds only if the subject has not changed since. Operations that need only
+ * PostgreSQL use the statements below. */
 #ifndef PGCURSUS_REGISTRY_REGISTRY_H
 #define PGCURSUS_REGISTRY_REGISTRY_H
 
@@ -27,24 +27,24 @@ struct registry_reference {
 
 enum registry_outcome {
   REGISTRY_DONE,
-  REGISTRY_INVALID,      /* it is no schema: `reason` says why */
-  REGISTRY_INCOMPATIBLE, /* `reason` has a line for each */
-  REGISTRY_FAILED,       /* PostgreSQL has refused it, or cannot be asked: see `result` */
+  REGISTRY_INVALID,      /* invalid schema: see `reason` */
+  REGISTRY_INCOMPATIBLE, /* `reason` has one line per incompatibility */
+  REGISTRY_FAILED,       /* the query failed: see `result` */
 };
 
-/* Valid during the callback. */
+/* Valid only during the callback. */
 struct registry_answer {
   enum registry_outcome outcome;
   struct slice reason;
-  struct slice serialized; /* of registry_serialize() */
+  struct slice serialized; /* from registry_serialize() */
   int32_t schema_id, version;
-  struct slice guid;                   /* of registry_register() */
-  const struct control_result *result; /* of registry_find(): a row of enum schema_column */
+  struct slice guid;                   /* from registry_register() */
+  const struct control_result *result; /* from registry_find(); see enum schema_column */
 };
 
-/* A schema that somebody brings along. The caller fills a zeroed struct in the request's arena;
- * texts are valid for PostgreSQL and stay so until the answer. Until then the request's `state` is
- * this struct. */
+/* A schema submitted by a client. The caller fills in a zeroed struct in the request's arena.
+ * Strings must be valid PostgreSQL text and live until `on_done`. Until then, the request's `state`
+ * points to this struct. */
 struct registry_draft {
   struct slice subject;
   enum schema_type type;
@@ -52,9 +52,9 @@ struct registry_draft {
   const struct registry_reference *references;
   size_t reference_count;
   void (*on_done)(struct request *request, const struct registry_answer *answer);
-  bool keeps_normal_form; /* of the text, in its place */
+  bool keeps_normal_form; /* store the normalized text */
   bool with_deleted;      /* for registry_find() */
-  int32_t version;        /* for registry_compare(), and with an id */
+  int32_t version;        /* for registry_compare(), and for imports */
   int32_t schema_id;      /* see registry_register(); 0: none */
 
   /* private to registry.c */
@@ -63,53 +63,54 @@ struct registry_draft {
   struct slice normal_form;
   struct slice serialized;
   uint8_t fingerprint[32];
-  const PGresult *imports; /* what it refers to */
-  const PGresult *earlier; /* those that it is just compared with */
-  struct slice reason;     /* without data: nothing is wrong */
+  const PGresult *imports; /* referenced schemas */
+  const PGresult *earlier; /* current page of versions to compare with */
+  struct slice reason;     /* NULL data: no error */
   int64_t revision;
-  bool is_new;        /* it is to be registered */
-  bool is_serialized; /* likewise */
+  bool is_new;        /* called through registry_register() */
+  bool is_serialized; /* called through registry_serialize() */
 };
 
-/* Reads an array of {name, subject, version} into the arena; NULL is an empty one. False: it is
- * something else. */
+/* Parses an array of {name, subject, version} into the arena. A NULL list is empty. Returns false
+ * for invalid input. */
 bool registry_read_references(struct request *request, struct json_object *list,
                               const struct registry_reference **references, size_t *count);
 
-/* Makes it the subject's next version, unless it is one already: then these numbers are given. With
- * an id it is taken over from another registry: under that id, as `version` or, if that is 0, as
- * the next one, and without a comparison. */
+/* Registers the schema as the subject's next version, or returns the existing ID and version. With
+ * `schema_id`, imports it under that ID as `version` (0: the next), without a compatibility
+ * check. */
 void registry_register(struct request *request, struct registry_draft *draft);
 
-/* Finds the version of the subject that has this schema, however it is written there. */
+/* Finds the subject's version with the same normalized schema. */
 void registry_find(struct request *request, struct registry_draft *draft);
 
-/* Whether it gets along with the subject's schemas: with those that its compatibility names, or
- * with `version` alone if that is not 0; REGISTRY_LATEST is the latest, if there is one. */
+/* Checks compatibility with the versions that the subject's compatibility level selects, or only
+ * with `version` if that is not 0. REGISTRY_LATEST selects the latest version, if any. */
 #define REGISTRY_LATEST (-1)
 void registry_compare(struct request *request, struct registry_draft *draft);
 
-/* Gives a schema that is registered the form that some serialisers ask for
- * (registry/format/schema.h). It takes no subject, and asks for no rights. */
+/* Converts a registered schema with schema_write_serialized(). Needs no subject and does no
+ * authorization. */
 void registry_serialize(struct request *request, struct registry_draft *draft);
 
-/* Whether the client may do something with a subject, which entries know as the topic
- * _schema_SUBJECT. What takes a permission takes that too. */
+/* Checks the ACLs for a subject, which they treat as the topic _schema_SUBJECT. The caller must
+ * also check the operation's permission. */
 bool registry_allows(struct request *request, struct slice subject, enum acl_operation operation);
 
-/* A name that a subject may have. */
+/* Subject names are 1 to 1000 bytes of UTF-8 without NUL. */
 bool registry_name_is_valid(struct slice subject);
 
-/* "AVRO" and so on, in any case; false: there is none of this name. */
+/* Schema type names such as "AVRO". The lookup is case-insensitive and returns false for an unknown
+ * name. */
 extern const char *const schema_type_names[];
 #define SCHEMA_TYPES 3
 bool schema_type_find(struct slice name, enum schema_type *type);
 
-/* The word for a compatibility as PostgreSQL has it, for one in any case, with underscores or
- * without: BACKWARD_TRANSITIVE. NULL: there is none of this name. */
+/* Returns the canonical name of a compatibility level, such as BACKWARD_TRANSITIVE, or NULL. Case
+ * and missing underscores are ignored. */
 const char *registry_find_compatibility(struct slice name);
 
-/* As the functions of these names explain. */
+/* See the SQL functions of the same names. */
 extern const struct control_statement find_schema, schema_of_id, schema_of_guid, list_schemas,
     list_subjects, list_subject_versions, list_schema_referrers, delete_subject_versions,
     read_subject_settings, set_subject_settings;
@@ -119,15 +120,15 @@ enum schema_column {
   SCHEMA_TYPE,
   SCHEMA_TEXT,
   SCHEMA_REFERS_TO, /* a JSON array of {name, subject, version}, or NULL */
-  SCHEMA_GUID,      /* by which some records name it */
-  SCHEMA_SUBJECT,   /* of list_schemas */
+  SCHEMA_GUID,      /* identifies the schema in record headers */
+  SCHEMA_SUBJECT,   /* list_schemas only */
 };
 enum schema_of_id_column {
   MEANING_TYPE,
   MEANING_TEXT,
   MEANING_REFERS_TO,
-  MEANING_SUBJECTS, /* an array, with ... */
-  MEANING_VERSIONS, /* ... that of the versions there */
+  MEANING_SUBJECTS, /* array */
+  MEANING_VERSIONS, /* array, parallel to the subjects */
   MEANING_LAST_ID,
   MEANING_ID,
   MEANING_GUID,

@@ -1,4 +1,4 @@
-/* What the commands of `pgcursus` share: the common options, asking the broker, reporting, exit
+/* Shared by all commands of `pgcursus`: global options, broker requests, error reporting and exit
  * statuses. */
 #ifndef PGCURSUS_CLI_CLI_H
 #define PGCURSUS_CLI_CLI_H
@@ -10,7 +10,7 @@
 #include "options.h"
 #include "pgcursus.h"
 
-/* Exit statuses: a contract with scripts. */
+/* Exit statuses. Scripts depend on them. */
 enum { EXIT_DONE = 0, EXIT_REFUSED = 1, EXIT_UNUSABLE = 2 };
 
 #define CLI_COMMON_OPTIONS 18
@@ -18,15 +18,15 @@ enum { EXIT_DONE = 0, EXIT_REFUSED = 1, EXIT_UNUSABLE = 2 };
 
 struct completion;
 
-/* Values of the options that every command has. Those of the connection may also come from a
- * context or from the environment (settings.h). */
+/* Global options. Connection settings may also come from a context or the environment
+ * (settings.h). */
 struct cli {
   const char *context;
   const char *broker;
   const char *compression;
   const char *user;
   const char *token;
-  const char *private_token; /* `token`, when it does not lie in the arguments */
+  const char *private_token; /* copy of `password` outside argv */
   const char *token_file;
   bool use_tls;
   struct pgcursus_tls tls;
@@ -34,43 +34,44 @@ struct cli {
   int64_t timeout_ms;
   int64_t retry_ms; /* -1: not given */
   bool json, quiet;
-  bool is_complete; /* settings_complete() has been here */
+  bool is_complete; /* settings_complete() has run */
   struct option_spec common[CLI_COMMON_OPTIONS];
 
-  struct pgcursus *client; /* of cli_ask(); NULL: not connected yet */
-  /* CLI_PROBLEM bytes for why cli_connect() failed; NULL: it goes to stderr */
+  struct pgcursus *client; /* shared connection; NULL: not connected yet */
+  /* If set, cli_connect() writes its error here (CLI_PROBLEM bytes) instead of to stderr. */
   char *connect_problem;
-  const struct completion *completion; /* commands tell what may come next, and do nothing */
+  const struct completion *completion; /* if set, commands only print completions */
 };
 
 struct cli_command {
-  const char *family; /* "topic"; NULL for a command of one word */
+  const char *family; /* "topic"; NULL for a one-word command */
   const char *name;
   const char *summary;
   /* argv[0] is the command; returns the exit status */
   int (*run)(struct cli *cli, int argc, char **argv);
 };
 
-/* The table, ended by a row without a name. */
+/* Ends with a row whose name is NULL. */
 extern const struct cli_command cli_commands[];
 
-/* The row for these words; `*used` is how many of them name it. NULL when there is none. */
+/* Finds the command that `words` start with, or NULL. `*used` is the number of words in its
+ * name. */
 const struct cli_command *cli_find_command(int count, char **words, int *used);
 
-/* options_parse() with the common options added; false when the command shall end with `*status`.
- * Wants between `minimum` and `maximum` words (maximum < 0: any number). */
+/* Like options_parse(), with the global options added. Requires `minimum` to `maximum` positional
+ * arguments (maximum < 0: unlimited). Returns false if the command should exit with `*status`. */
 bool cli_parse(struct cli *cli, struct option_usage usage, int argc, char **argv, int minimum,
                int maximum, int *word_count, int *status) __attribute__((warn_unused_result));
 
-/* Takes a token out of the arguments, which everybody on the machine can read. */
+/* Overwrites the password in argv, where other users could read it. */
 void cli_hide_token(struct cli *cli);
 
-/* ---- the broker ------------------------------------------------------------------------------ */
+/* ---- broker requests ------------------------------------------------------------------------- */
 
-/* Connects and authenticates. NULL with the reason reported and `*status` set. */
+/* Connects and authenticates. On failure, reports the error, sets `*status` and returns NULL. */
 struct pgcursus *cli_connect(struct cli *cli, int *status) __attribute__((warn_unused_result));
 
-/* A request of fields whose values are C strings; rows without a value are left out. */
+/* A request field. Fields with a NULL value are omitted. */
 struct cli_field {
   const char *name;
   const char *value;
@@ -79,93 +80,96 @@ enum pgcursus_result cli_call(struct pgcursus *client, const char *command,
                               const struct cli_field *fields, size_t count,
                               struct pgcursus_reply *reply) __attribute__((warn_unused_result));
 
-/* Asks over the connection of simple commands, which is made when it is needed. With --retry-ms it
- * asks again after whatever may pass. Returns the exit status; what went wrong has been reported.
- */
+/* Sends a request on the shared connection, connecting first if necessary. Retries transient
+ * failures for --retry-ms. Reports errors and returns the exit status. */
 int cli_ask(struct cli *cli, const char *command, const struct cli_field *fields, size_t count,
             struct pgcursus_reply *reply) __attribute__((warn_unused_result));
 
-/* The same, but what the broker refuses for good is left to the caller: `*error`, else NULL. */
+/* Like cli_request(), but returns a non-retriable broker error in `*error` (otherwise NULL) without
+ * reporting it. */
 int cli_try(struct cli *cli, const char *command, const struct cli_field *fields, size_t count,
             struct pgcursus_reply *reply, const struct pgcursus_error **error)
     __attribute__((warn_unused_result));
 
-/* Makes that connection, unless it is there. Returns the exit status. */
+/* Opens the shared connection if it is not open. Returns the exit status. */
 int cli_open(struct cli *cli) __attribute__((warn_unused_result));
 
-/* The same for a command that goes on for long: what fails from now on is tried again for a minute,
- * unless --retry-ms says otherwise. (A first connection that fails is mostly a wrong address.) */
+/* cli_open() for long-running commands: later failures are retried for a minute unless --retry-ms
+ * is given. The first attempt is not retried by default, because its failure usually means a wrong
+ * address. */
 #define CLI_RETRY_MS 60000
 int cli_persist(struct cli *cli) __attribute__((warn_unused_result));
 
-/* The connection of simple commands becomes the caller's. NULL with `*status` set when there is
- * none and none can be made. */
+/* Transfers the shared connection to the caller. Returns NULL and sets `*status` if it cannot be
+ * opened. */
 struct pgcursus *cli_take_client(struct cli *cli, int *status) __attribute__((warn_unused_result));
 
-/* The exit status of a result, which is reported on stderr unless it is OK. */
+/* Reports a failed result on stderr. Returns the exit status. */
 int cli_report(struct pgcursus *client, enum pgcursus_result result);
 
-/* Asks and prints the answer: the whole of a simple command. */
+/* Sends a request and prints the response. */
 int cli_run_simple(struct cli *cli, const char *command, const struct cli_field *fields,
                    size_t count);
 
-/* Prints all frames of an answer: text and JSON as they are, batches as a listing; follows a STREAM
- * to its end and reads both frames of a READ_STREAM. With --json, a line of JSON for each frame or
- * record. Returns the exit status. */
+/* Prints all frames of a response: text and JSON unchanged, batches as a listing. Reads a STREAM to
+ * its end, and both frames of a READ_STREAM. With --json, prints one line per frame or record.
+ * Returns the exit status. */
 int cli_print_answer(const struct cli *cli, struct pgcursus *client, struct pgcursus_reply *reply);
 
-/* A number among other text; 0 when there is none. */
+/* Parses a leading decimal number. Returns 0 if there is none. */
 uint64_t cli_read_number(struct pgcursus_bytes digits);
 
-/* What an answer to METADATA says; 0 when it says nothing. */
+/* The partition count in a METADATA response, or 0. */
 int32_t cli_read_partition_count(const struct pgcursus_reply *metadata);
 
-/* earliest, latest and end of one partition. */
+/* The offsets of one partition. */
 struct cli_offsets {
   int32_t partition;
   uint64_t earliest, latest, leo;
-  uint64_t since; /* the first offset of a time, when one was asked for */
+  uint64_t since; /* first offset at or after `since_ms` */
 };
 
-/* LIST_OFFSETS of one partition, or of all (-1); an array for the caller to free, NULL with
- * `*status` set. `since_ms` are Unix milliseconds; 0: no time is asked for. */
+/* Sends LIST_OFFSETS for one partition, or for all (-1). `since_ms` is in Unix milliseconds; 0
+ * skips the timestamp lookup. Returns an array that the caller frees, or NULL with `*status`
+ * set. */
 struct cli_offsets *cli_list_offsets(struct cli *cli, const char *topic, int32_t partition,
                                      int64_t since_ms, size_t *count, int *status)
     __attribute__((warn_unused_result));
 
-/* ---- telling --------------------------------------------------------------------------------- */
+/* ---- messages and output --------------------------------------------------------------------- */
 
-/* "pgcursus: ..." on stderr; returns EXIT_UNUSABLE. */
+/* Prints "pgcursus: ..." on stderr and returns EXIT_UNUSABLE. */
 int cli_complain(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
-/* The same unless --quiet, for what is no failure. */
+/* Prints a notice on stderr, unless --quiet is set. */
 void cli_tell(const struct cli *cli, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-/* What may follow a complaint about a name: ". Did you mean X?", or nothing. Returns `text`. */
+/* Formats ". Did you mean X?", or an empty string, into `text` and returns it. */
 #define CLI_GUESS 300
 const char *cli_guess(const struct text_nearest *nearest, char text[static CLI_GUESS]);
 
-/* Refusals are shown as the broker writes them, too. Set by --verbose. */
+/* Set by --verbose: broker errors are also printed in raw form. */
 extern bool cli_is_verbose;
 
-/* True when `fd` is a terminal and nobody objects to colours (NO_COLOR). */
+/* True if `fd` is a terminal and NO_COLOR is not set. */
 bool cli_has_colours(int fd);
 
-/* True once SIGINT or SIGTERM has come; a second one ends the process at once. */
+/* True after SIGINT or SIGTERM. A second signal terminates the process. */
 bool cli_is_stopping(void);
 void cli_catch_signals(void);
 
-/* Flushes stdout; true when that, or printing before it, has failed. To be asked right after
- * printing, while errno still says why: stdio remembers only that something failed. */
+/* Flushes stdout and returns true if any write has failed. Call it right after printing: stdio
+ * keeps only an error flag, so the cause is taken from errno. */
 bool cli_output_fails(void);
 
-/* Flushes stdout. EXIT_DONE, also when nobody reads any more (a closed pipe); else reported. */
+/* Flushes stdout, reports a write error, and returns the exit status. A closed pipe is not an
+ * error. */
 int cli_finish_output(void);
 
-/* True when somebody watches stderr and does not want quiet. */
+/* True if stderr is a terminal and --quiet is not set. */
 bool cli_shows_progress(const struct cli *cli);
 
-/* One line of progress that the next one overwrites. */
+/* Prints a progress line, overwriting the previous one. */
 void cli_show_progress(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void cli_clear_progress(void);
 

@@ -1,9 +1,9 @@
-/* What fields the commands of the protocol have. The build makes the table of the broker's own, by
- * tools/list_commands.c. */
+/* The field names of each CRS2 command. tools/list_commands.c generates this table from the
+ * broker's. */
 #ifndef PGCURSUS_CLI_COMMAND_FIELDS_H
 #define PGCURSUS_CLI_COMMAND_FIELDS_H
 
-/* Ended by a row without a command. Names are separated by blanks. */
+/* Ends with a row whose command is NULL. Field names are separated by spaces. */
 extern const struct command_fields { const char *command, *fields; } command_fields[];
 
 #endif

@@ -1,4 +1,4 @@
-/* `completion`: what the shells read at their start, and the question they ask at each Tab. */
+/* `completion`: the shell scripts, and the --words mode that they call on each Tab. */
 #include "completion.h"
 
 #include <stdlib.h>
@@ -7,10 +7,10 @@
 #include "base/text.h"
 #include "settings.h"
 
-/* Whoever pressed Tab does not wait for longer. */
+/* Short, because the user is waiting at the prompt. */
 #define LOOK_UP_TIMEOUT_MS 1000
 
-/* The shell's own words are cut at colons, of which addresses have one. */
+/* Splits the line itself, because bash splits COMP_WORDS at the colon of an address. */
 static const char bash_script[] =
     "# bash: source <(pgcursus completion bash)\n"
     "_pgcursus() {\n"
@@ -61,7 +61,7 @@ static void offer_names(struct cli *cli, const char *command, const char *list) 
   struct pgcursus_reply reply;
   int status;
   cli->timeout_ms = LOOK_UP_TIMEOUT_MS;
-  cli->connect_problem = problem; /* which nobody wants to read at a Tab */
+  cli->connect_problem = problem; /* suppresses error output */
   cli->client = cli_connect(cli, &status);
   if (!cli->client || cli_call(cli->client, command, NULL, 0, &reply) != PGCURSUS_OK) return;
   struct pgcursus_bytes names = pgcursus_ok_field(reply.payload, list);
@@ -79,7 +79,7 @@ static void offer_contexts(const struct cli *cli) {
   json_object_put(file);
 }
 
-/* A word that help pages write in capitals tells what stands there. */
+/* Completes a placeholder from the help text, such as TOPIC. */
 static void offer_for(struct cli *cli, struct slice meaning) {
   if (slice_equals_text(meaning, "TOPIC")) offer_names(cli, "LIST", "topics");
   if (slice_equals_text(meaning, "GROUP")) offer_names(cli, "LIST_GROUPS", "groups");
@@ -95,8 +95,8 @@ static void offer_options(const struct completion *completion, const struct opti
   }
 }
 
-/* The word number `place` of a synopsis such as "GROUP [TOPIC] --to WHERE"; its last word with dots
- * behind it goes on for ever. */
+/* Returns the placeholder at `position` in a synopsis such as "GROUP [TOPIC] --to WHERE". A
+ * placeholder followed by "..." repeats. */
 static struct slice meaning_of(const char *synopsis, int place) {
   struct slice rest = slice_text(synopsis), word, last = {0};
   while (place >= 0 && text_take_item(&rest, ' ', &word)) {
@@ -116,9 +116,9 @@ static const struct option_spec *find_option(const struct option_usage *usage, c
   return word[1] && !word[2] ? options_find(usage, NULL, 0, word[1]) : NULL;
 }
 
-/* Goes over complete words, up to the first that is no option if the usage says so. Returns how
- * many those were; counts the ones that are no options; `*open` is the option whose value comes
- * next. What is said of the connection holds for looking names up. */
+/* Scans the finished words, stopping at the first positional argument if `stop_at_word` is set, and
+ * returns the number scanned. Counts positional arguments in `*plain` and sets `*open` to an option
+ * that still needs its value. Connection options are applied, for name lookups. */
 static int scan_words(const struct option_usage *usage, int count, char **words, int *plain,
                       const struct option_spec **open) {
   *open = NULL;
@@ -158,7 +158,7 @@ int completion_answer(struct cli *cli, const struct option_usage *usage) {
 
 /* ---- the command ----------------------------------------------------------------------------- */
 
-/* The first words of commands, or the second ones of a family; each once. */
+/* Offers the top-level commands, or the subcommands of `family`, without duplicates. */
 static void offer_commands(const struct completion *completion, const char *family) {
   const char *last = "";
   for (const struct cli_command *each = cli_commands; each->name; each++) {
@@ -199,7 +199,7 @@ static int complete_words(struct cli *cli, int count, char **words) {
 }
 
 int cmd_completion(struct cli *cli, int argc, char **argv) {
-  /* Anything may follow --words, which is for the scripts. */
+  /* --words is called by the scripts and takes arbitrary arguments. */
   if (argc > 1 && strcmp(argv[1], "--words") == 0) return complete_words(cli, argc - 2, argv + 2);
   static const struct {
     const char *name, *text;

@@ -1,19 +1,19 @@
-/* What may come next on the command line, for the completion of a shell.
+/* Shell completion.
  *
- * There is no second list of commands and options: the command itself is run with `cli->completion`
- * set, and cli_parse() tells what it would take in place of taking it. */
+ * There is no separate list of commands and options. The command runs with `cli->completion` set,
+ * and cli_parse() prints the candidates instead of parsing. */
 #ifndef PGCURSUS_CLI_COMPLETION_H
 #define PGCURSUS_CLI_COMPLETION_H
 
 #include "cli.h"
 
 struct completion {
-  int count; /* of the words before the one to complete, from the command's last word on */
+  int count; /* words from the command name up to the one being completed */
   char **words;
-  const char *begun; /* what has been typed of it */
+  const char *begun; /* the prefix being completed */
 };
 
-/* Prints the candidates, a line each. Returns the exit status. */
+/* Prints one candidate per line. Returns the exit status. */
 int completion_answer(struct cli *cli, const struct option_usage *usage);
 
 #endif

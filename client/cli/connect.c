@@ -1,4 +1,4 @@
-/* Connecting to the broker and logging in, and what a failure most likely means. */
+/* Connects and authenticates, and diagnoses connection failures. */
 #include <errno.h>
 #include <netdb.h>
 #include <poll.h>
@@ -16,13 +16,13 @@
 
 #define HINT_TIMEOUT_MS 2000
 
-/* A broker answers at once. Who does not is looked at before the rest of --timeout-ms is waited
- * for. */
+/* A broker completes the handshake quickly, so a silent server is diagnosed after this time instead
+ * of after the full --timeout-ms. */
 #define FIRST_TIMEOUT_MS 3000
 
-/* ---- what is asked for ----------------------------------------------------------------------- */
+/* ---- options --------------------------------------------------------------------------------- */
 
-/* Cuts HOST:PORT, [v6]:PORT or HOST in place. */
+/* Splits HOST:PORT, [v6]:PORT or HOST in place. */
 static void split_address(char *address, const char **host, const char **port) {
   *host = address;
   *port = "9000";
@@ -51,16 +51,16 @@ static int parse_compressions(const char *names, enum pgcursus_compression *comp
   return count;
 }
 
-/* Whoever names a CA means TLS: to go on without it would send in clear what shall be secret. */
+/* Any TLS option implies --tls, so that a forgotten flag does not send secrets in plaintext. */
 static const struct pgcursus_tls *tls_of(const struct cli *cli) {
   const struct pgcursus_tls *tls = &cli->tls;
   bool is_named = tls->ca_file || tls->cert_file || tls->key_file || tls->server_name;
   return cli->use_tls || is_named || tls->insecure ? tls : NULL;
 }
 
-/* ---- why it failed --------------------------------------------------------------------------- */
+/* ---- diagnosing failures --------------------------------------------------------------------- */
 
-/* What a web server answers to anything that it does not understand. */
+/* Probes whether the port speaks HTTP. */
 static bool speaks_http(const struct pgcursus_options *options) {
   const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
   struct addrinfo *address = NULL;
@@ -79,8 +79,8 @@ static bool speaks_http(const struct pgcursus_options *options) {
   return is_http;
 }
 
-/* Somebody is there and does not talk to us: is it TLS, the lack of it, or another port? Nothing is
- * sent that is secret. */
+/* The server accepted the connection but the handshake failed. Probes for a TLS mismatch or an HTTP
+ * port. No credentials are sent. */
 static const char *find_hint(const struct pgcursus_options *options) {
   static const struct pgcursus_tls any = {.insecure = true};
   struct pgcursus_options other = *options;
@@ -103,14 +103,14 @@ static const char *find_hint(const struct pgcursus_options *options) {
   return "";
 }
 
-/* The exit status of a failure to connect, which is said on stderr or left to the caller. */
+/* Reports a connection failure on stderr or in `connect_problem`. Returns the exit status. */
 static int fail_to_connect(const struct cli *cli, const char *problem, const char *hint) {
   if (!cli->connect_problem) return cli_complain("%s%s", problem, hint);
   snprintf(cli->connect_problem, CLI_PROBLEM, "%s", problem);
   return EXIT_UNUSABLE;
 }
 
-/* Connects without logging in. */
+/* Connects without authenticating. */
 static struct pgcursus *open_client(const struct cli *cli, struct pgcursus_options *options,
                                     int *status) {
   char problem[400];
@@ -132,10 +132,9 @@ static struct pgcursus *open_client(const struct cli *cli, struct pgcursus_optio
   return client;
 }
 
-/* ---- logging in ------------------------------------------------------------------------------ */
+/* ---- authentication -------------------------------------------------------------------------- */
 
-/* The token as the caller gave it; from a file, an allocated first line. NULL when there is none.
- */
+/* Returns an allocated copy of the password, or reports an error and returns NULL. */
 static char *load_token(const struct cli *cli) {
   if (!cli->token_file && cli->token) return strdup(cli->token);
   if (!cli->token_file) {

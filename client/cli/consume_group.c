@@ -1,4 +1,4 @@
-/* The member's side of the group protocol. Reads no records. */
+/* The member's side of the CRS2 group protocol. */
 #include "consume_group.h"
 
 #include <inttypes.h>
@@ -64,7 +64,7 @@ int group_member_join(struct group_member *member, struct cli *cli, const char *
   return join(member);
 }
 
-/* ---- what a refusal means for a member ------------------------------------------------------- */
+/* ---- error handling -------------------------------------------------------------------------- */
 
 static bool is_code(const struct pgcursus_error *error, const char *code) {
   return slice_equals_text(slice_of(error->code.data, error->code.length), code);
@@ -74,8 +74,7 @@ static bool is_expelled(const struct pgcursus_error *error) {
   return is_code(error, "member_not_found") || is_code(error, "group_not_found");
 }
 
-/* Asks for the assignment of the generation that the broker named; the group may move on meanwhile.
- */
+/* Fetches the assignment, retrying while the generation keeps advancing. */
 static int synchronize(struct group_member *member) {
   for (;;) {
     const struct cli_field fields[] = {{"group", member->group},
@@ -98,7 +97,7 @@ static int synchronize(struct group_member *member) {
   }
 }
 
-/* Fenced members come back by themselves; anything else ends the command. */
+/* A fenced member syncs or rejoins. Any other error ends the command. */
 static int settle(struct group_member *member, const struct pgcursus_error *error, bool *changed) {
   *changed = true;
   if (is_code(error, "GEN_MISMATCH")) {
@@ -107,11 +106,11 @@ static int settle(struct group_member *member, const struct pgcursus_error *erro
     return synchronize(member);
   }
   if (is_code(error, "NOT_OWNER")) return synchronize(member);
-  if (is_code(error, "offset_regression")) return EXIT_DONE; /* somebody has been further */
+  if (is_code(error, "offset_regression")) return EXIT_DONE; /* already committed further */
   return is_expelled(error) ? join(member) : cli_report(member->cli->client, PGCURSUS_REFUSED);
 }
 
-/* ---- the life of a member -------------------------------------------------------------------- */
+/* ---- heartbeat, commit, leave ---------------------------------------------------------------- */
 
 int group_member_beat(struct group_member *member, bool *changed) {
   if (clock_monotonic_us() < member->heartbeat_at) return EXIT_DONE;
@@ -144,7 +143,7 @@ void group_member_end(struct group_member *member) {
     const struct cli_field fields[] = {
         {"topic", member->topic}, {"group", member->group}, {"member", member->id}};
     struct pgcursus_reply reply;
-    /* Whoever cannot say goodbye is missed when its session times out. */
+    /* If this fails, the session timeout removes the member. */
     (void)!cli_call(member->cli->client, "LEAVE_GROUP", fields, 3, &reply);
   }
   free(member->partitions);

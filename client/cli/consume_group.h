@@ -1,8 +1,8 @@
-/* `consume -g`: membership of a consumer group, over the connection of cli_ask().
+/* `consume -g`: consumer group membership, over the shared connection.
  *
- * Joins, keeps itself alive, commits, follows rebalances, leaves. What it has is `partitions`; when
- * a call sets `*changed`, the caller looks at them again. Calls wait while the broker is away, as
- * long as --retry-ms says. */
+ * Joins, sends heartbeats, commits, handles rebalances and leaves. When a call sets `*changed`, the
+ * caller must read `partitions` again. Calls block for up to --retry-ms while the broker is
+ * unavailable. */
 #ifndef PGCURSUS_CLI_CONSUME_GROUP_H
 #define PGCURSUS_CLI_CONSUME_GROUP_H
 
@@ -15,27 +15,26 @@ struct group_member {
   char generation[24];
   int32_t *partitions;
   size_t partition_count;
-  int64_t heartbeat_at; /* when the next heartbeat is due; monotonic microseconds */
+  int64_t heartbeat_at; /* next heartbeat, monotonic microseconds */
   bool has_joined;
-  bool is_new; /* joined (again) since the caller last looked: nothing of what it read before counts
-                */
+  bool is_new; /* joined or rejoined: the caller must discard its positions */
 };
 
 /* Joins. Returns the exit status. */
 int group_member_join(struct group_member *member, struct cli *cli, const char *group,
                       const char *topic) __attribute__((warn_unused_result));
 
-/* Sends a heartbeat when one is due. `*changed` is set, never cleared, when the assignment has
- * changed. */
+/* Sends a heartbeat if one is due. Sets `*changed` if the assignment has changed, and never clears
+ * it. */
 int group_member_beat(struct group_member *member, bool *changed)
     __attribute__((warn_unused_result));
 
-/* Commits the next offsets to read: "P0:5,P3:17". When that comes too late because of a rebalance,
- * it is no failure: `*changed` is set and nothing is committed. */
+/* Commits offsets such as "P0:5,P3:17". If a rebalance intervened, commits nothing, sets `*changed`
+ * and succeeds. */
 int group_member_commit(struct group_member *member, const char *offsets, bool *is_committed,
                         bool *changed) __attribute__((warn_unused_result));
 
-/* Leaves, when it has joined. */
+/* Leaves the group if joined. */
 void group_member_end(struct group_member *member);
 
 #endif

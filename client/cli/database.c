@@ -47,8 +47,7 @@ PGconn *database_connect(struct cli *cli, int *status) {
   return NULL;
 }
 
-/* What the functions that brokers call refuse comes as one of the core's words, with JSON that says
- * what it is about. */
+/* Reports SQLSTATE PC001, whose message is a core error code and whose detail is a JSON object. */
 static int report_refusal(const char *word, const char *detail) {
   struct json_object *fields = json_tokener_parse(detail ? detail : "{}"), *group = NULL;
   (void)json_object_object_get_ex(fields, "group", &group);
@@ -71,8 +70,8 @@ int database_report(const PGconn *database, const PGresult *result) {
         "a failover may undo it");
     return EXIT_UNUSABLE;
   }
-  /* Bad arguments, a user that exists, one that does not, an unknown topic or group, a group that
-   * has members, no time. */
+  /* invalid_parameter_value, unique_violation, no_data_found, undefined_object, object_in_use,
+   * invalid_datetime_format */
   static const char refusals[] = "22023 23505 P0002 42704 55006 22007";
   const char *message = PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY);
   const char *hint = PQresultErrorField(result, PG_DIAG_MESSAGE_HINT);

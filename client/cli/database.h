@@ -1,4 +1,4 @@
-/* The commands for administrators that speak to PostgreSQL instead of a broker. */
+/* Direct PostgreSQL access for administrative commands. */
 #ifndef PGCURSUS_CLI_DATABASE_H
 #define PGCURSUS_CLI_DATABASE_H
 
@@ -6,7 +6,7 @@
 
 #include "cli.h"
 
-/* The brokers' database, as --database says. NULL with the reason reported and `*status` set. */
+/* Connects to --database. On failure, reports the error, sets `*status` and returns NULL. */
 PGconn *database_connect(struct cli *cli, int *status) __attribute__((warn_unused_result));
 
 /* PQexecParams() with text results, for a statement that changes something. Returns NULL if the
@@ -15,8 +15,8 @@ PGresult *database_change(PGconn *database, const char *sql, int count, const ch
                           const int lengths[], const int formats[])
     __attribute__((warn_unused_result));
 
-/* Reports what went wrong. The exit status: 1 for what pgcursus' functions refuse, 2 for the rest.
- */
+/* Reports a failed statement. Returns exit status 1 if a pgcursus function rejected the request,
+ * otherwise 2. */
 int database_report(const PGconn *database, const PGresult *result);
 
 #endif

@@ -12,14 +12,14 @@
 #include "base/memory.h"
 #include "format.h"
 
-/* How far records are handed over in advance. */
+/* Limits on buffered output. */
 #define TEXT_MAX (1u << 20)
 #define ENTRIES_MAX 10000u
 
-/* Nothing tells when somebody has read from a pipe. */
+/* Poll interval: there is no event for a pipe being read. */
 #define LOOK_AGAIN_US 20000
 
-/* For the rest of a line that nobody reads. */
+/* How long to wait for room to finish a partly written record. */
 #define STOP_TIMEOUT_MS 1000
 
 void delivery_begin(struct delivery *delivery, const char *format, bool is_member,
@@ -48,7 +48,7 @@ bool delivery_is_idle(const struct delivery *delivery) {
   return unsent(delivery) == 0 && delivery->count == 0 && !runner_is_busy(&delivery->runner);
 }
 
-/* ---- handing over ---------------------------------------------------------------------------- */
+/* ---- queueing -------------------------------------------------------------------------------- */
 
 static void delivery_track(struct delivery *delivery, int32_t partition, uint64_t next_offset) {
   if (delivery->count == delivery->room) {
@@ -73,7 +73,8 @@ int delivery_add(struct delivery *delivery, struct pgcursus_bytes topic, int32_t
   } else {
     format_record(&delivery->text, delivery->format, topic, partition, record);
   }
-  /* A record whose command could not even begin must never count as done with. */
+  /* Track the record only after its command has started, so that a failed start is never
+   * committed. */
   if (delivery->end == DELIVERY_EXECUTED) {
     int status =
         runner_begin(&delivery->runner, buffer_slice(&delivery->text), topic, partition, record);
@@ -84,10 +85,9 @@ int delivery_add(struct delivery *delivery, struct pgcursus_bytes topic, int32_t
   return EXIT_DONE;
 }
 
-/* ---- the other side -------------------------------------------------------------------------- */
+/* ---- output ---------------------------------------------------------------------------------- */
 
-/* Whether stdout takes something now, or within a time. A pipe that nobody reads from any more
- * shows here, too. */
+/* Whether stdout is writable within `wait_ms`. Also detects a closed pipe. */
 static bool can_write(struct delivery *delivery, short events, int wait_ms) {
   struct pollfd entry = {.fd = STDOUT_FILENO, .events = events};
   if (poll(&entry, 1, wait_ms) != 1) return false;
@@ -95,7 +95,8 @@ static bool can_write(struct delivery *delivery, short events, int wait_ms) {
   return (entry.revents & POLLOUT) && !delivery->is_closed;
 }
 
-/* For a member, only as much as cannot block: a pipe that takes anything takes PIPE_BUF bytes. */
+/* In non-blocking mode, writes at most PIPE_BUF bytes at a time, which a writable pipe accepts
+ * without blocking. */
 static int write_text(struct delivery *delivery) {
   if (unsent(delivery) == 0) (void)can_write(delivery, 0, 0);
   while (unsent(delivery) > 0) {
@@ -106,13 +107,13 @@ static int write_text(struct delivery *delivery) {
     if (count < 0 && (errno == EINTR || errno == EAGAIN)) return EXIT_DONE;
     if (count < 0) {
       delivery->is_closed = true;
-      if (errno == EPIPE) return EXIT_DONE; /* nobody wants more */
+      if (errno == EPIPE) return EXIT_DONE; /* the reader has exited */
       return cli_complain("cannot write to standard output: %s", strerror(errno));
     }
     delivery->sent += (size_t)count;
     delivery->written += (uint64_t)count;
   }
-  /* What has been written is moved out of the way now and then. */
+  /* Discard written bytes periodically. */
   if (delivery->sent == delivery->text.length || delivery->sent > TEXT_MAX) {
     buffer_drop_front(&delivery->text, delivery->sent);
     delivery->sent = 0;
@@ -159,10 +160,10 @@ int64_t delivery_due(const struct delivery *delivery, int64_t now) {
   return looks || waits ? now + LOOK_AGAIN_US : INT64_MAX;
 }
 
-/* ---- what is done with ----------------------------------------------------------------------- */
+/* ---- processed records ----------------------------------------------------------------------- */
 
-/* Bytes that have left the pipe on its other side. What several programs write into one pipe counts
- * as ours: then some records are done with a little later. */
+/* Bytes that the reader has taken from the pipe. Unread data from other writers counts as ours,
+ * which only delays commits. */
 static uint64_t bytes_read(const struct delivery *delivery) {
   int waiting = 0;
   if (ioctl(STDOUT_FILENO, FIONREAD, &waiting) != 0) return delivery->written;
@@ -198,7 +199,7 @@ void delivery_forget(struct delivery *delivery) {
   }
 }
 
-/* Writes the rest of the record that has begun, and drops those behind it. */
+/* Finishes the partly written record and drops the later ones. */
 static void finish_line(struct delivery *delivery) {
   size_t kept = 0;
   while (kept < delivery->count) {

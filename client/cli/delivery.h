@@ -1,11 +1,11 @@
-/* `consume`: records on their way to whoever uses them, and which of them are done with.
+/* `consume`: delivers records to stdout or to a command, and tracks which are processed.
  *
- * A record is done with when
- *   - it has been written out;
- *   - for a member of a group that writes into a pipe: when it has been taken out there;
- *   - it has been acknowledged by a line on standard input (--ack);
- *   - the command that was run for it has succeeded (--exec).
- * For a member nothing here waits, so that it stays one however slow the other side is. */
+ * A record counts as processed when:
+ *   - by default, it has been written;
+ *   - for a group member writing to a pipe, it has been read from the pipe;
+ *   - with --ack, a line on standard input has acknowledged it;
+ *   - with --exec, its command has succeeded.
+ * For a group member, delivery never blocks, so that a slow reader cannot delay heartbeats. */
 #ifndef PGCURSUS_CLI_DELIVERY_H
 #define PGCURSUS_CLI_DELIVERY_H
 
@@ -19,60 +19,60 @@
 
 enum delivery_end { DELIVERY_WRITTEN, DELIVERY_READ, DELIVERY_ACKNOWLEDGED, DELIVERY_EXECUTED };
 
-/* A record that has been handed over and is not known to be done with. */
+/* A record that is delivered but not yet known to be processed. */
 struct delivery_entry {
-  int32_t partition; /* -1: nobody wants to know what becomes of it */
+  int32_t partition; /* -1: will not be committed */
   uint64_t next_offset;
-  uint64_t end; /* of its text, among all bytes ever written */
+  uint64_t end; /* end of its text in the output stream */
 };
 
 struct delivery {
-  const char *format; /* a valid one, or "json" */
+  const char *format; /* a valid format string, or "json" */
   enum delivery_end end;
-  bool is_patient; /* for a member: never waits for the other side */
+  bool is_patient; /* set for group members */
   struct runner runner;
 
   struct buffer text; /* text.data[sent ..] has not been written */
   size_t sent;
-  uint64_t written;               /* bytes, ever */
-  struct delivery_entry *entries; /* a ring */
+  uint64_t written;               /* total bytes */
+  struct delivery_entry *entries; /* ring buffer */
   size_t room, first, count;
-  uint64_t acknowledged; /* records, beyond those that are done with */
-  bool is_closed;        /* nobody is on the other side any more */
+  uint64_t acknowledged; /* acknowledgements not yet matched to entries */
+  bool is_closed;        /* the other end has closed */
 };
 
 /* `acknowledges` is --ack; a runner with a command is --exec. */
 void delivery_begin(struct delivery *delivery, const char *format, bool is_member,
                     bool acknowledges, const struct runner *runner);
 
-/* False while the other side has to catch up. */
+/* False while the output is backed up. */
 bool delivery_has_room(const struct delivery *delivery);
 
-/* Takes a copy. Needs room. Returns the exit status. */
+/* Copies a record. Requires delivery_has_room(). Returns the exit status. */
 int delivery_add(struct delivery *delivery, struct pgcursus_bytes topic, int32_t partition,
                  const struct pgcursus_record *record) __attribute__((warn_unused_result));
 
-/* Fills DELIVERY_POLL_ENTRIES entries, of which some may be unused. */
+/* Fills DELIVERY_POLL_ENTRIES poll entries. Some may be unused. */
 void delivery_watch(const struct delivery *delivery, struct pollfd *entries);
 
-/* Writes, looks who has read, reads acknowledgements, runs the command. EXIT_DONE, or the status to
- * end with, reported. */
+/* Writes output, reads acknowledgements or runs the command. Reports errors and returns the exit
+ * status. */
 int delivery_work(struct delivery *delivery, int64_t now) __attribute__((warn_unused_result));
 
-/* When delivery_work() has something to do although nothing happens. */
+/* When delivery_work() must run even without a poll event. */
 int64_t delivery_due(const struct delivery *delivery, int64_t now);
 
-/* The next record that is done with, in the order in which they were handed over. */
+/* Pops the next processed record, in delivery order. */
 bool delivery_take_done(struct delivery *delivery, struct delivery_entry *entry);
 
-/* True when nothing is on its way. */
+/* True when no record is pending. */
 bool delivery_is_idle(const struct delivery *delivery);
 
-/* Whatever becomes of what is on its way, nobody is to be told. */
+/* Excludes the pending records from future commits. */
 void delivery_forget(struct delivery *delivery);
 
-/* After an interruption: what has begun is brought to its end, the line that is half written and
- * the command that runs; the rest is dropped. */
+/* After an interrupt, finishes the partly written record or the running command, and drops the
+ * rest. */
 void delivery_stop(struct delivery *delivery);
 
 void delivery_end(struct delivery *delivery);

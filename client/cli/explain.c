@@ -1,11 +1,12 @@
-/* See explain.h. An error that has no row here is told by its own reason. */
+/* See explain.h. Errors without a template fall back to their own message or reason. */
 #include "explain.h"
 
 #include <string.h>
 
 #include "base/buffer.h"
 
-/* Values of the error's fields stand in braces. A row counts only when all of them are there. */
+/* {name} is replaced by that field of the error. A template applies only if all of its fields are
+ * present. */
 static const struct {
   const char *code, *sentence;
 } sentences[] = {
@@ -57,7 +58,7 @@ static void append(struct buffer *out, struct pgcursus_bytes bytes) {
   buffer_append(out, bytes.data, bytes.length);
 }
 
-/* False, and nothing written, when a value is missing. */
+/* Returns false, and writes nothing, if a field is missing. */
 static bool fill_in(const char *sentence, const struct pgcursus_error *error, struct buffer *out) {
   size_t start = out->length;
   while (*sentence) {
@@ -77,7 +78,7 @@ static bool fill_in(const char *sentence, const struct pgcursus_error *error, st
   return true;
 }
 
-/* "create_topic_failed" is "create topic failed". */
+/* Turns "create_topic_failed" into "create topic failed". */
 static void write_code(struct pgcursus_bytes code, struct buffer *out) {
   const char *letters = code.data;
   for (size_t i = 0; i < code.length; i++) {
@@ -90,7 +91,7 @@ static bool begins_with(struct pgcursus_bytes bytes, const char *start) {
   return bytes.length >= length && memcmp(bytes.data, start, length) == 0;
 }
 
-/* That something "must be a positive integer" leaves open what: the code has it, as in
+/* A reason such as "must be a positive integer" has no subject, so take it from the code, as in
  * "invalid_partitions". */
 static void write_reason(const struct pgcursus_error *error, struct pgcursus_bytes reason,
                          struct buffer *out) {
@@ -105,8 +106,8 @@ static void write_reason(const struct pgcursus_error *error, struct pgcursus_byt
   append(out, reason);
 }
 
-/* Its message, or its reason, or else its code; and the fields that say what it is about, which the
- * name of the command does not. */
+/* Writes the error's message, reason or code, followed by its other fields except the command
+ * name. */
 static void tell_plainly(const struct pgcursus_error *error, struct buffer *out) {
   struct pgcursus_bytes reason = field_of(error, "reason", 6);
   if (error->message.length) {

@@ -1,4 +1,4 @@
-/* Rendering of records. Writes to a buffer and decides nothing. */
+/* See format.h. */
 #include "format.h"
 
 #include <ctype.h>
@@ -90,7 +90,7 @@ static void put_directive(struct buffer *out, char directive, struct pgcursus_by
   }
 }
 
-/* Writes the escape behind the backslash and returns its last character. */
+/* Writes the escape sequence that follows a backslash. Returns a pointer to its last character. */
 static const char *put_escape(struct buffer *out, const char *at) {
   switch (*at) {
     case 'n':
@@ -129,7 +129,7 @@ void format_record(struct buffer *out, const char *format, struct pgcursus_bytes
 
 /* ---- JSON ------------------------------------------------------------------------------------ */
 
-/* A JSON string; bytes outside UTF-8 text are shown as U+00xx, which is only for people to read. */
+/* Writes a JSON string. Bytes of non-UTF-8 data are shown as U+00xx, for display only. */
 static void put_json_string(struct buffer *out, struct pgcursus_bytes bytes) {
   struct slice text = slice_of(bytes.data, bytes.length);
   if (text_is_utf8(text)) {

@@ -57,7 +57,7 @@ static bool group_exists(struct pgcursus *client, const char *name, size_t lengt
          PGCURSUS_OK;
 }
 
-/* The end of the piece that holds the comma number `commas` as its last one, or the end. */
+/* The position of the comma after the first `commas` commas, or `length`. */
 static size_t end_after_commas(const char *text, size_t length, size_t commas) {
   size_t end = 0;
   for (; end < length; end++) {
@@ -66,8 +66,9 @@ static size_t end_after_commas(const char *text, size_t length, size_t commas) {
   return end;
 }
 
-/* Names stand between commas and may hold commas themselves. `surplus` is how many of the commas
- * belong to names, which the answer's count tells: then the broker is asked which name exists. */
+/* Splits a comma-separated list of names that may themselves contain commas. `surplus`, derived
+ * from the response's count, is the number of commas inside names. Ambiguities are resolved by
+ * checking which group exists. */
 static size_t cut_names(struct pgcursus *client, const char *text, size_t length, size_t surplus,
                         char **names) {
   size_t count = 0;
@@ -171,7 +172,7 @@ int group_committed(struct cli *cli, const char *group, const char *topic, int32
   return EXIT_DONE;
 }
 
-/* What never was committed lags by all that is retained. */
+/* Without a committed offset, the lag is all retained records. */
 static int load_topic(struct cli *cli, struct group *group, const char *topic) {
   size_t count;
   int status;

@@ -1,4 +1,4 @@
-/* Consumer groups, as several commands look at them. */
+/* Consumer group queries shared by several commands. */
 #ifndef PGCURSUS_CLI_GROUPS_H
 #define PGCURSUS_CLI_GROUPS_H
 
@@ -6,49 +6,48 @@
 
 #include "cli.h"
 
-/* The names of all groups, each to be freed, as is the array. Returns the exit status. */
+/* Lists all group names. The caller frees each name and the array. Returns the exit status. */
 int groups_list(struct cli *cli, char ***names, size_t *count) __attribute__((warn_unused_result));
 
 struct group_partition {
   char *topic;
   int32_t partition;
-  int64_t committed; /* the next offset to read; -1: nothing was ever committed */
-  uint64_t end, lag; /* the lag counts what is retained */
-  char *member;      /* NULL: nobody */
+  int64_t committed; /* next offset to read; -1: none committed */
+  uint64_t end, lag; /* lag counts only retained records */
+  char *member;      /* NULL: unassigned */
 };
 
 struct group {
-  struct json_object *status; /* the answer to GROUP_STATUS */
+  struct json_object *status; /* the GROUP_STATUS response */
   struct group_partition *partitions;
   size_t partition_count;
-  uint64_t lag; /* of all */
+  uint64_t lag; /* sum over partitions */
 };
 
-/* Asks for a group. A zeroed or failed struct can be released. Returns the exit status. */
+/* Loads a group's status. group_release() is safe after a failure. Returns the exit status. */
 int group_load(struct cli *cli, const char *name, struct group *group)
     __attribute__((warn_unused_result));
 
-/* Then for its partitions, of all topics or of one. */
+/* Loads offsets and lag after group_load(), for one topic or (NULL) for all. */
 int group_load_partitions(struct cli *cli, struct group *group, const char *only_topic)
     __attribute__((warn_unused_result));
 
 void group_release(struct group *group);
 
-/* What a group has committed for one partition; -1: nothing yet. */
+/* Fetches the committed offset of one partition, or -1 if there is none. */
 int group_committed(struct cli *cli, const char *group, const char *topic, int32_t partition,
                     int64_t *committed) __attribute__((warn_unused_result));
 
-/* Members of the broker's JSON: "" and NULL when they are not there. */
+/* Accessors for the broker's JSON. A missing member yields "" or NULL. */
 const char *group_text(struct json_object *object, const char *name);
 struct json_object *group_array(struct json_object *object, const char *name);
 size_t group_length(struct json_object *array);
 
-/* Its state and the time of its last rebalance, for people. The protocol calls a group Dead that
- * has no members just now, and has the year 1 for never. */
+/* Display values. CRS2 reports an empty group as Dead, and year 1 if it has never rebalanced. */
 const char *group_state(const struct group *group);
 const char *group_last_rebalance(const struct group *group);
 
-/* The topics of a group, separated by commas; the caller frees it. */
+/* The group's topics, comma-separated. The caller frees the result. */
 char *group_topics(const struct group *group);
 
 #endif

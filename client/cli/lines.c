@@ -1,4 +1,4 @@
-/* Cutting input into lines. Owns the descriptors and the bytes; knows nothing of records. */
+/* See lines.h. */
 #include "lines.h"
 
 #include <errno.h>
@@ -37,7 +37,7 @@ static void drop_used(struct line_reader *reader) {
   reader->used = 0;
 }
 
-/* The end of one input: completes its last line, and goes on to the next file. */
+/* Terminates the last line of an input and advances to the next file. */
 static void finish_file(struct line_reader *reader) {
   if (reader->bytes.length > reader->used) buffer_append_text(&reader->bytes, "\n");
   if (reader->fd > STDIN_FILENO) close(reader->fd);

@@ -1,4 +1,4 @@
-/* Lines of standard input or of several files, without blocking: the caller polls. */
+/* Reads lines from standard input or a list of files. The caller polls `fd` to avoid blocking. */
 #ifndef PGCURSUS_CLI_LINES_H
 #define PGCURSUS_CLI_LINES_H
 
@@ -9,31 +9,31 @@
 #include "base/slice.h"
 
 struct line_reader {
-  char **files; /* the next ones to open */
+  char **files; /* not yet opened */
   int file_count;
-  const char *name; /* of the one that is read; NULL: standard input */
+  const char *name; /* current file; NULL: standard input */
   int fd;           /* -1 between files and at the end */
   bool ended;
   struct buffer bytes;
-  size_t used, searched; /* bytes given out; bytes known to hold no line feed */
-  uint64_t line;         /* number of the last line given out, over all files */
+  size_t used, searched; /* bytes returned; bytes scanned for a newline */
+  uint64_t line;         /* number of the last line returned, across files */
 };
 
 /* Reads standard input when there are no files. */
 void lines_open(struct line_reader *reader, char **files, int file_count);
 
-/* The next whole line that is in memory, without its line feed, valid until lines_fill(). The last
- * line of a file need not have one. False when there is none yet (or, with `ended`, none any more).
- */
+/* Returns the next complete buffered line without its newline, valid until lines_fill(). A file's
+ * last line needs no newline. Returns false if more input is needed or, with `ended`, at the
+ * end. */
 bool lines_next(struct line_reader *reader, struct slice *line);
 
-/* Reads once; may block unless poll(2) said that `fd` is readable. NULL, or what went wrong. */
+/* Reads once. May block unless `fd` is readable. Returns NULL or an error message. */
 const char *lines_fill(struct line_reader *reader);
 
-/* What is being read, for people. */
+/* The name of the current input, for messages. */
 const char *lines_name(const struct line_reader *reader);
 
-/* Takes what follows as not there. */
+/* Discards the remaining input. */
 void lines_stop(struct line_reader *reader);
 
 void lines_close(struct line_reader *reader);

@@ -6,10 +6,10 @@
 #include "base/clock.h"
 #include "explain.h"
 
-/* Connecting blocks, and others than this link may have something to do. */
+/* Kept short, because connecting blocks the other links. */
 #define CONNECT_TIMEOUT_MS 5000
 
-/* Many connections are mostly lost for one reason, which is told once. */
+/* Connections usually fail together, so the cause is reported once. */
 static bool trouble_is_told;
 
 static int pause_link(struct link *link, const char *reason, int status, int64_t now) {

@@ -1,39 +1,39 @@
-/* A connection that is made again when it is lost, for commands that run for long.
+/* A connection that reconnects automatically, for long-running commands.
  *
- * Nothing here waits: after a failure the link is paused, and the owner comes back when it is due.
- */
+ * It never sleeps: after a failure it is paused, and the owner calls again when the backoff has
+ * passed. */
 #ifndef PGCURSUS_CLI_LINK_H
 #define PGCURSUS_CLI_LINK_H
 
 #include "cli.h"
 #include "retry.h"
 
-/* A zeroed struct with `cli` is a link that is not connected yet. */
+/* Initialize by zeroing and setting `cli`. */
 struct link {
   struct cli *cli;
-  struct pgcursus *client; /* NULL: lost, or never there */
+  struct pgcursus *client; /* NULL: not connected */
   struct retry retry;
-  int64_t paused_until; /* monotonic microseconds; 0: it may be used */
+  int64_t paused_until; /* monotonic microseconds; 0: not paused */
 };
 
-/* Connects when there is no connection and the pause is over. `client` may still be NULL after it
- * returned EXIT_DONE: then not yet. Any other status ends the command, and has been reported. */
+/* Connects if necessary once the backoff has passed. `client` may still be NULL after EXIT_DONE.
+ * Any other status is fatal and has been reported. */
 int link_connect(struct link *link, int64_t now) __attribute__((warn_unused_result));
 
-/* What a result other than OK and AGAIN means for the command: EXIT_DONE when it will be tried
- * again, after a pause and perhaps over a new connection, with everything that was in flight lost.
- * Else the exit status; the reason has been reported. */
+/* Handles a result other than OK and AGAIN. Returns EXIT_DONE if the caller should retry after the
+ * backoff, possibly on a new connection; requests in flight are lost. Otherwise reports the error
+ * and returns the exit status. */
 int link_settle(struct link *link, enum pgcursus_result result, int64_t now)
     __attribute__((warn_unused_result));
 
-/* Drops the connection because of `reason`, as link_settle() does for a result. */
+/* Closes the connection and schedules a retry, like link_handle_error(). */
 int link_lose(struct link *link, const char *reason, int64_t now)
     __attribute__((warn_unused_result));
 
-/* An answer has come: whatever was wrong is over. */
+/* Resets the backoff after a successful response. */
 void link_note_success(struct link *link);
 
-/* True while there is a connection that may be used. */
+/* True if connected and not paused. */
 bool link_is_open(const struct link *link, int64_t now);
 
 void link_close(struct link *link);

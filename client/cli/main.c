@@ -1,7 +1,7 @@
-/* `pgcursus`, the command line: common options, the table of commands, dispatch.
+/* The `pgcursus` command-line client: global options, the command table and dispatch.
  *
- * Data goes to stdout, everything else to stderr. Exit status: 0 done, 1 the broker refused, 2
- * usage or connection. */
+ * Data goes to stdout, everything else to stderr. Exit status: 0 success, 1 rejected by the broker,
+ * 2 usage or connection error. */
 #include <string.h>
 
 #include "base/text.h"
@@ -165,7 +165,7 @@ static bool is_family(const char *word) {
   return false;
 }
 
-/* What other command lines call ours. */
+/* Command names of other tools, for suggestions. */
 static const struct {
   const char *theirs, *ours;
 } synonyms[] = {
@@ -185,7 +185,7 @@ static struct text_nearest guess_command(const char *word) {
   return nearest;
 }
 
-/* A family alone, or with a wrong second word, deserves the list of its members. */
+/* Lists the subcommands if the first word is a family. Otherwise suggests a command. */
 static int refuse_command(char **words, int count, bool wants_help) {
   if (is_family(words[0])) {
     wants_help = wants_help || (count > 1 && strcmp(words[1], "--help") == 0);

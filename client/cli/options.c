@@ -1,6 +1,4 @@
-/* The option parser of the command line and the help it prints.
- *
- * Knows tables and words only; what an option means is its command's business. */
+/* Table-driven option parsing and help output. */
 #include "options.h"
 
 #include <errno.h>
@@ -175,8 +173,7 @@ enum option_outcome options_parse(const struct option_usage *usage, int argc, ch
 #define HELP_WIDTH 100
 #define HELP_INDENT 27
 
-/* Text broken at blanks into lines, each indented; line feeds begin a new line. The cursor stands
- * at `column`. */
+/* Prints word-wrapped, indented text, keeping its newlines. The cursor is at `column`. */
 static void print_wrapped(const char *text, int indent, int column) {
   bool begins = true;
   while (*text) {

@@ -1,4 +1,4 @@
-/* Options of the command line: one table a command drives both parsing and --help. */
+/* Command-line options. One table per command drives both parsing and --help. */
 #ifndef PGCURSUS_CLI_OPTIONS_H
 #define PGCURSUS_CLI_OPTIONS_H
 
@@ -19,11 +19,11 @@ struct option_spec {
   const char *argument; /* as shown in the help; NULL for flags */
   enum option_kind kind;
   void *target;
-  int64_t minimum, maximum; /* of integers; both 0 = any that is not negative */
+  int64_t minimum, maximum; /* for integers; both 0: any non-negative value */
   const char *help;
 };
 
-/* What --help of one command says. */
+/* A command's options and help text. */
 struct option_usage {
   const char *command;     /* "topic create" */
   const char *synopsis;    /* what follows the command */
@@ -31,27 +31,27 @@ struct option_usage {
   const char *examples;    /* may be NULL */
   const struct option_spec *options;
   size_t option_count;
-  const struct option_spec *common; /* options that every command has */
+  const struct option_spec *common; /* global options */
   size_t common_count;
-  bool stop_at_word; /* leave everything from the first word that is no option */
+  bool stop_at_word; /* stop at the first positional argument */
 };
 
 enum option_outcome { OPTIONS_PARSED, OPTIONS_HELP_SHOWN, OPTIONS_WRONG };
 
-/* Parses argv[1 ..]; the words that are no options are moved to argv[0 ..] and counted in
- * `word_count`. `--` ends the options. On OPTIONS_WRONG a sentence has been written to stderr. */
+/* Parses argv[1 ..]. Positional arguments are moved to argv[0 ..] and counted in `word_count`. `--`
+ * ends the options. On OPTIONS_WRONG, an error has been written to stderr. */
 enum option_outcome options_parse(const struct option_usage *usage, int argc, char **argv,
                                   int *word_count) __attribute__((warn_unused_result));
 
-/* Writes the help to stdout. The common options are explained once, by `pgcursus --help`. */
+/* Prints the help on stdout. Global options are described only by `pgcursus --help`. */
 void options_show_help(const struct option_usage *usage);
 void options_show_common(const struct option_usage *usage);
 
-/* The option with this long name, or with this letter (then `name` does not matter); NULL: none. */
+/* Finds an option by letter or, if `letter` is 0, by long name. Returns NULL if there is none. */
 const struct option_spec *options_find(const struct option_usage *usage, const char *name,
                                        size_t length, char letter);
 
-/* Whether a value has to follow. */
+/* Whether the option requires a value. */
 bool options_take_value(const struct option_spec *spec);
 
 #endif

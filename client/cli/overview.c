@@ -12,7 +12,7 @@
 #include "groups.h"
 #include "settings.h"
 
-/* ---- nodes and topics ------------------------------------------------------------------------ */
+/* ---- brokers and topics ---------------------------------------------------------------------- */
 
 static void take_nodes(struct overview *overview, struct json_object *list) {
   size_t count = group_length(list);
@@ -129,7 +129,7 @@ static void take_holders(struct overview *overview, const PGresult *rows) {
   }
 }
 
-/* Brokers have a partition for milliseconds; what is here for a second holds others up. */
+/* Brokers hold a partition lock for milliseconds, so a lock older than a second is a blocker. */
 static int ask_database(struct cli *cli, struct overview *overview) {
   static const char sessions[] =
       "SELECT substr(application_name, 10), count(*), (SELECT count(*) FROM pg_stat_activity"

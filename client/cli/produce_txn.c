@@ -1,5 +1,4 @@
-/* A producer session with one transaction. Knows the commands and nothing of where records come
- * from. */
+/* A transactional producer that runs a single transaction. */
 #include "produce_txn.h"
 
 #include <inttypes.h>

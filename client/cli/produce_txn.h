@@ -1,16 +1,16 @@
-/* The transaction that `produce --transactional-id` puts its records into. */
+/* The transaction of `produce --transactional-id`. */
 #ifndef PGCURSUS_CLI_PRODUCE_TXN_H
 #define PGCURSUS_CLI_PRODUCE_TXN_H
 
 #include "cli.h"
 
 struct produce_txn {
-  const char *id; /* NULL: there is none */
+  const char *id; /* NULL: not transactional */
   char producer[64], epoch[24];
-  uint64_t number; /* of the last request */
+  uint64_t number; /* last sequence number */
 };
 
-/* Starts a session and its transaction; an exit status. */
+/* Initializes the producer and begins a transaction. Returns the exit status. */
 int produce_txn_begin(struct produce_txn *txn, struct pgcursus *client);
 
 /* Queues one record. */
@@ -19,7 +19,7 @@ enum pgcursus_result produce_txn_send(struct produce_txn *txn, struct pgcursus *
                                       struct pgcursus_bytes key, struct pgcursus_bytes payload)
     __attribute__((warn_unused_result));
 
-/* Commits, or aborts; nothing may be in flight. */
+/* Commits or aborts. No request may be in flight. */
 int produce_txn_end(struct produce_txn *txn, struct pgcursus *client, bool commit);
 
 #endif

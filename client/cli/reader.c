@@ -40,16 +40,16 @@ int64_t reader_due(const struct reader *reader) {
   return reader->waits_since + (reader->link.cli->timeout_ms + LONG_POLL_MS) * 1000;
 }
 
-/* ---- trouble --------------------------------------------------------------------------------- */
+/* ---- errors ---------------------------------------------------------------------------------- */
 
-/* What has not been taken comes again, over a new connection or this one. */
+/* Rewinds, so that the records not yet taken are fetched again. */
 static int reader_fail(struct reader *reader, enum pgcursus_result result, int64_t now) {
   reader->is_asked = false;
   reader->wanted = reader->offset;
   return link_settle(&reader->link, result, now);
 }
 
-/* Retention does not wait for slow readers. */
+/* Skips records that retention deleted before they were read. */
 static bool skip_removed(struct reader *reader, const struct pgcursus_error *error) {
   struct slice code = slice_of(error->code.data, error->code.length);
   uint64_t earliest = cli_read_number(pgcursus_error_field(error, "earliest"));
@@ -66,7 +66,7 @@ static bool skip_removed(struct reader *reader, const struct pgcursus_error *err
   return true;
 }
 
-/* A node that stops says so, and others have the records too. */
+/* Reconnects if the stream ended for a transient reason, such as a broker shutdown. */
 static int end_stream(struct reader *reader, struct pgcursus_bytes message, int64_t now) {
   struct pgcursus_bytes reason = pgcursus_ok_field(message, "reason");
   struct slice word = slice_of(reason.data, reason.length);
@@ -84,10 +84,10 @@ static int end_stream(struct reader *reader, struct pgcursus_bytes message, int6
   return link_lose(&reader->link, text, now);
 }
 
-/* ---- asking and receiving -------------------------------------------------------------------- */
+/* ---- fetching -------------------------------------------------------------------------------- */
 
-/* Only queues and writes: records at hand stay valid. A connection that is found broken here shows
- * when something is to be received. */
+/* Only sends, so buffered records stay valid. A broken connection is detected by the next
+ * receive. */
 static int ask(struct reader *reader, int64_t now) {
   const struct read_options *options = reader->options;
   const struct pgcursus_fetch fetch = {
@@ -126,7 +126,7 @@ static int take_answer(struct reader *reader, const struct pgcursus_reply *reply
   reader->is_at_end = count == 0 && options->stop_at_end;
   if (reader->is_asked || reader->is_at_end) return EXIT_DONE;
   status = ask(reader, now);
-  /* A loss shows when the next answer is to be received. */
+  /* A write error is detected by the next receive. */
   if (status == EXIT_DONE) (void)!pgcursus_try_flush(client);
   return status;
 }

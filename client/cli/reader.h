@@ -1,21 +1,20 @@
-/* `consume`: one partition that is read over a connection of its own, which is made again when it
- * is lost.
+/* `consume`: reads one partition over its own reconnecting connection.
  *
- * A reader knows how far it has read, and asks for what follows as soon as it has an answer, so
- * that the broker works while the records are used. Where they go is not its business. */
+ * The reader sends the next fetch as soon as a response arrives, so that the broker works while the
+ * records are processed. */
 #ifndef PGCURSUS_CLI_READER_H
 #define PGCURSUS_CLI_READER_H
 
 #include "link.h"
 
-/* What the readers of a command have in common. */
+/* Shared by all readers of a command. */
 struct read_options {
   const char *topic, *isolation;
-  /* A name under which nobody commits, so that offsets are what the reader says. */
+  /* A group without committed offsets, so that the broker uses the requested offset. */
   const char *group;
-  bool stream;          /* have the broker push (STREAM) */
-  bool stop_at_end;     /* do not wait there */
-  unsigned max_records; /* 0: as many as the broker likes; read at each request */
+  bool stream;          /* use STREAM instead of CONSUME */
+  bool stop_at_end;     /* do not wait for new records */
+  unsigned max_records; /* 0: broker default; may change between requests */
 };
 
 struct reader {
@@ -24,29 +23,27 @@ struct reader {
   int32_t partition;
   uint64_t offset; /* of the next record to take */
 
-  struct pgcursus_batch batch; /* what has come; views of the connection's memory */
-  size_t taken;                /* of the batch */
-  uint64_t wanted;             /* the next offset to ask for, or that a stream will bring */
+  struct pgcursus_batch batch; /* points into the connection's buffer */
+  size_t taken;                /* records taken from the batch */
+  uint64_t wanted;             /* next offset to fetch, or expected on the stream */
   bool is_asked, is_at_end;
-  bool skips_removed; /* goes on at the first record that is left when retention was quicker */
+  bool skips_removed; /* on OFFSET_OUT_OF_RANGE, skip to the log start offset */
   int64_t waits_since;
 
-  /* Of a member of a group: the next offset when everything before is done with, and what of that
-   * has been committed. */
+  /* For a group member: the offset after the last processed record, and the committed offset. */
   uint64_t done, committed;
 };
 
 void reader_begin(struct reader *reader, struct cli *cli, const struct read_options *options,
                   int32_t partition, uint64_t offset);
 
-/* Does everything that can be done without waiting. EXIT_DONE, or the status to end with, reported.
- */
+/* Makes progress without waiting. Reports errors and returns the exit status. */
 int reader_work(struct reader *reader, int64_t now) __attribute__((warn_unused_result));
 
-/* The next record, valid until reader_work(); NULL when there is none now. */
+/* Returns the next buffered record, valid until reader_work(), or NULL. */
 const struct pgcursus_record *reader_take(struct reader *reader);
 
-/* When reader_work() has something to do although nothing comes; monotonic microseconds. */
+/* When reader_work() must run even without input, in monotonic microseconds. */
 int64_t reader_due(const struct reader *reader);
 
 void reader_end(struct reader *reader);

@@ -1,4 +1,4 @@
-/* Asking the broker: one request, one answer, and sentences about what goes wrong. */
+/* Synchronous requests to the broker, with retries and error reporting. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,7 +13,7 @@
 
 /* ---- reporting ------------------------------------------------------------------------------- */
 
-/* What is not there may have been misspelt. (A group whose name holds commas is not found here.) */
+/* Suggests a similar existing name. Group names that contain commas are not matched. */
 static void find_nearest(struct pgcursus *client, const char *command, const char *list,
                          const char *wanted, char guess[static CLI_GUESS]) {
   struct pgcursus_reply reply;
@@ -26,7 +26,7 @@ static void find_nearest(struct pgcursus *client, const char *command, const cha
   (void)cli_guess(&nearest, guess);
 }
 
-/* Asking for names makes the error invalid, so everything is taken from it before. */
+/* Copies everything from the error first, because the name lookup invalidates it. */
 static void report_refusal(struct pgcursus *client) {
   const struct pgcursus_error *error = pgcursus_last_error(client);
   struct slice code = slice_of(error->code.data, error->code.length);
@@ -53,7 +53,7 @@ int cli_report(struct pgcursus *client, enum pgcursus_result result) {
   return EXIT_REFUSED;
 }
 
-/* ---- asking ---------------------------------------------------------------------------------- */
+/* ---- requests -------------------------------------------------------------------------------- */
 
 enum pgcursus_result cli_call(struct pgcursus *client, const char *command,
                               const struct cli_field *fields, size_t count,
@@ -72,11 +72,11 @@ static void sleep_until(int64_t due) {
   int64_t left = due - clock_monotonic_us();
   if (left <= 0 || cli_is_stopping()) return;
   const struct timespec time = {.tv_sec = left / 1000000, .tv_nsec = left % 1000000 * 1000};
-  nanosleep(&time, NULL); /* a signal ends it */
+  nanosleep(&time, NULL); /* interrupted by signals */
 }
 
-/* Once, or until --retry-ms are over. `*error` is a refusal that trying again would not change.
- * Without a command it only connects. */
+/* Retries for up to --retry-ms. `*error` is set to a non-retriable broker error. With a NULL
+ * command, only connects. */
 static int ask_patiently(struct cli *cli, const char *command, const struct cli_field *fields,
                          size_t count, struct pgcursus_reply *reply,
                          const struct pgcursus_error **error) {
@@ -150,7 +150,7 @@ int cli_run_simple(struct cli *cli, const char *command, const struct cli_field 
   return status == EXIT_DONE ? cli_print_answer(cli, cli->client, &reply) : status;
 }
 
-/* ---- answers that several commands read ------------------------------------------------------ */
+/* ---- shared response parsers ----------------------------------------------------------------- */
 
 int32_t cli_read_partition_count(const struct pgcursus_reply *metadata) {
   return (int32_t)cli_read_number(pgcursus_ok_field(metadata->payload, "partitions"));
@@ -163,7 +163,7 @@ uint64_t cli_read_number(struct pgcursus_bytes digits) {
   return strtoull(text, NULL, 10);
 }
 
-/* `P0:earliest=1:latest=5:leo=5:hwm=5`, and `:since=3` when that was asked for. */
+/* Parses `P0:earliest=1:latest=5:leo=5:hwm=5`, with an optional `:since=3`. */
 static bool read_offsets(const char *entry, struct cli_offsets *offsets) {
   *offsets = (struct cli_offsets){0};
   const char *since = strstr(entry, ":since=");

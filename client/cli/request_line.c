@@ -1,7 +1,5 @@
-/* The readable form of a request (crs2-wire 9.1): one line of text to a command and its arguments.
- *
- * Whether the command exists and the names are legal is not decided here: command_by_name() and
- * request_encode() say that. */
+/* See request_line.h. Command and field names are validated later, by command_by_name() and
+ * request_encode(). */
 #include "request_line.h"
 
 #include "base/text.h"
@@ -14,8 +12,7 @@ static struct slice slice_from(struct slice text, size_t start) {
   return slice_of(text.data + start, text.length - start);
 }
 
-/* Where `name=` stands at the start of the text or after white space; the text's length when
- * nowhere. */
+/* Finds `marker` at the start of a word. Returns the text's length if it does not occur. */
 static size_t find_marker(struct slice text, const char *marker) {
   size_t length = strlen(marker);
   for (size_t at = 0; at + length <= text.length; at++) {
@@ -25,8 +22,8 @@ static size_t find_marker(struct slice text, const char *marker) {
   return text.length;
 }
 
-/* Takes a free-text field off the end of `*rest`: its value is all that follows the marker,
- * trimmed. */
+/* Removes a trailing free-text field from `*rest`. Its value is the trimmed text after the
+ * marker. */
 static bool take_tail(struct slice *rest, const char *marker, struct request_field *field) {
   size_t at = find_marker(*rest, marker);
   if (at == rest->length) return false;
@@ -37,7 +34,7 @@ static bool take_tail(struct slice *rest, const char *marker, struct request_fie
   return true;
 }
 
-/* The next word of `*rest`, which loses it; empty at the end. */
+/* Removes and returns the next word of `*rest`. Empty at the end. */
 static struct slice take_word(struct slice *rest) {
   struct slice text = text_trim(*rest);
   size_t end = 0;
@@ -65,7 +62,7 @@ static void parse_words(struct slice rest, struct request_fields *request) {
   }
 }
 
-/* `metadata` takes text to its end only in front of a `message`. Returns how many were taken. */
+/* `metadata` is free text only when `message` follows it. Returns the number of fields taken. */
 static size_t take_tails(struct slice *rest, struct request_field tails[2]) {
   struct request_field last;
   if (take_tail(rest, "message=", &last)) {

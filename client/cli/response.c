@@ -1,4 +1,4 @@
-/* Printing the readable answer of any command, whatever its shape. */
+/* Prints the response to any command. */
 #include <string.h>
 
 #include "base/text.h"
@@ -10,8 +10,8 @@ static bool begins_with(struct pgcursus_bytes bytes, const char *text) {
   return bytes.length >= length && memcmp(bytes.data, text, length) == 0;
 }
 
-/* READ_STREAM reports some failures as JSON in a frame with status OK (crs2-wire 13.5). The
- * document is ours to look at, not to parse: its first or last member is the status. */
+/* READ_STREAM reports some failures as JSON in a frame with status OK (crs2-wire 13.5). A substring
+ * search is enough to recognize them. */
 static bool is_failure_envelope(struct pgcursus_bytes payload) {
   static const char marker[] = "\"status\":\"ERROR\"";
   return begins_with(payload, "{") && payload.length < 4096 &&
@@ -24,8 +24,8 @@ static bool has_two_frames(const struct pgcursus_reply *reply) {
          command == pgcursus_command_by_name("READ_STREAM_HISTORY");
 }
 
-/* "OK name=value name=value" as an object of texts; a value that is itself JSON is the last, and is
- * all there is to show. */
+/* Converts "OK name=value ..." to a JSON object of strings. A value that is itself JSON always
+ * comes last, and is printed alone. */
 static void write_fields(struct slice text, struct buffer *out) {
   struct slice word;
   const char *separator = "{";
@@ -81,7 +81,8 @@ static int print_frame(const struct cli *cli, struct pgcursus *client,
   return status;
 }
 
-/* A STREAM goes on until the broker closes it or the user does. Keepalives come every 5 s. */
+/* Prints a STREAM until the broker closes it or the user interrupts. Keepalives arrive every 5
+ * s. */
 static int follow_stream(const struct cli *cli, struct pgcursus *client,
                          struct pgcursus_reply *reply) {
   while (!reply->is_stream_end && !begins_with(reply->payload, "STREAM_CONTROL type=CLOSE")) {

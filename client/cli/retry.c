@@ -12,7 +12,6 @@ int64_t retry_after(struct retry *retry, int64_t limit_ms, int64_t now) {
     if (retry->pause_us > LONGEST_PAUSE_US) retry->pause_us = LONGEST_PAUSE_US;
   }
   if (now >= retry->give_up_at) return 0;
-  /* Whoever was cut off together shall not come back together; the clock's last digits scatter
-   * them. */
+  /* The clock's low bits provide jitter, so that clients do not reconnect in step. */
   return now + retry->pause_us - retry->pause_us * (now % 256) / 1024;
 }

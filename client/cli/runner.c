@@ -32,13 +32,13 @@ static void say_text(const char *name, struct pgcursus_bytes bytes) {
   free(text);
 }
 
-/* The command reads a file in memory, so nobody has to feed it. */
+/* Standard input is a memfd, so no pipe has to be fed. */
 static int start(struct runner *runner) {
   posix_spawn_file_actions_t files;
   posix_spawnattr_t attributes;
   sigset_t defaults;
   sigemptyset(&defaults);
-  sigaddset(&defaults, SIGPIPE); /* which is ignored here */
+  sigaddset(&defaults, SIGPIPE); /* ignored in this process */
   posix_spawn_file_actions_init(&files);
   posix_spawn_file_actions_adddup2(&files, runner->input, STDIN_FILENO);
   posix_spawnattr_init(&attributes);

@@ -1,4 +1,4 @@
-/* `consume --exec`: a command for each record, one after another. */
+/* `consume --exec`: runs a command for each record, one at a time. */
 #ifndef PGCURSUS_CLI_RUNNER_H
 #define PGCURSUS_CLI_RUNNER_H
 
@@ -10,31 +10,31 @@
 #include "pgcursus.h"
 
 struct runner {
-  const char *command; /* for /bin/sh; NULL: there is none */
-  int64_t attempts;    /* how often it may be run for a record */
+  const char *command; /* for /bin/sh; NULL: no --exec */
+  int64_t attempts;    /* maximum per record */
 
-  pid_t pid; /* 0: it is not running */
+  pid_t pid; /* 0: not running */
   int pidfd;
-  int input; /* what it reads, kept for the next attempt; -1: there is no record */
+  int input; /* its stdin, kept for retries; -1: no record */
   int64_t failures;
   int64_t retry_at;
-  char place[400]; /* of the record, for people */
+  char place[400]; /* identifies the record in messages */
 };
 
-/* Runs the command for a record: `text` is its standard input, $PGCURSUS_TOPIC, _PARTITION,
- * _OFFSET, _KEY and _TIMESTAMP say what it is. Returns the exit status. */
+/* Starts the command with `text` as standard input and with $PGCURSUS_TOPIC, _PARTITION, _OFFSET,
+ * _KEY and _TIMESTAMP set. Returns the exit status. */
 int runner_begin(struct runner *runner, struct slice text, struct pgcursus_bytes topic,
                  int32_t partition, const struct pgcursus_record *record)
     __attribute__((warn_unused_result));
 
-/* True while there is a record for which it has not succeeded. */
+/* True until the command has succeeded for the current record. */
 bool runner_is_busy(const struct runner *runner);
 
-/* Looks how it ended, and runs it again after a failure. Returns the exit status: 1 when it has
- * failed as often as it may, which has been reported. */
+/* Reaps the command and retries it after a failure. When the attempts are exhausted, reports that
+ * and returns exit status 1. */
 int runner_work(struct runner *runner, int64_t now) __attribute__((warn_unused_result));
 
-/* Forgets the record. */
+/* Releases the current record. */
 void runner_end(struct runner *runner);
 
 #endif

@@ -1,4 +1,4 @@
-/* See outbox.h. Knows nothing of where lines come from. */
+/* See send_buffer.h. */
 #include "send_buffer.h"
 
 #include <inttypes.h>
@@ -11,7 +11,7 @@
 
 #define OUTBOX_BYTES (32u * 1024u * 1024u)
 
-/* ---- parcels --------------------------------------------------------------------------------- */
+/* ---- batches --------------------------------------------------------------------------------- */
 
 void parcel_add(struct parcel *parcel, uint64_t line, struct slice key, struct slice payload) {
   if (parcel->count == parcel->room) {
@@ -53,7 +53,7 @@ bool outbox_has_room(const struct outbox *outbox) {
          !outbox->failure.is_noted && outbox->retry_at == 0;
 }
 
-/* Buffers change hands, so that neither side allocates anew for each parcel. */
+/* Swaps buffers with the ring slot, to reuse their allocations. */
 void outbox_add(struct outbox *outbox, struct parcel *parcel) {
   struct parcel *place = outbox_at(outbox, outbox->count++);
   struct parcel emptied = *place;
@@ -71,7 +71,7 @@ static void outbox_drop_first(struct outbox *outbox) {
   outbox->count--;
 }
 
-/* Closes the gaps that stored parcels leave, after which everything has to be sent again. */
+/* Removes stored batches from the ring and marks the rest as unsent. */
 static void outbox_drop_stored(struct outbox *outbox) {
   size_t kept = 0;
   for (size_t i = 0; i < outbox->count; i++) {
@@ -111,11 +111,10 @@ uint64_t outbox_unanswered(const struct outbox *outbox) {
   return records;
 }
 
-/* ---- trouble --------------------------------------------------------------------------------- */
+/* ---- failures -------------------------------------------------------------------------------- */
 
-/* The earliest parcel's reason is the one to go by: those behind it in the same partition are
- * refused only because it is missing. What was never sent may be tried again whether it is numbered
- * or not. */
+/* Keeps the earliest failure, because later batches of the partition fail only from the sequence
+ * gap. A batch that was never sent is retriable even without idempotence. */
 static void outbox_note_failure(struct outbox *outbox, size_t place, bool may_pass, int status,
                                 const char *reason) {
   if (outbox->failure.is_noted && outbox->failure.place <= place) return;
@@ -127,8 +126,8 @@ static void outbox_note_failure(struct outbox *outbox, size_t place, bool may_pa
   snprintf(outbox->failure.reason, sizeof outbox->failure.reason, "%s", reason);
 }
 
-/* Whether the unanswered parcels are stored is unknown; if they are numbered it does not matter.
- * Nothing is known of what went with acks 0, so that cannot go on. */
+/* Batches in flight may or may not be stored, which is harmless if they are idempotent. With acks
+ * 0, any record may have been lost, so the failure is fatal. */
 static void outbox_lose_connection(struct outbox *outbox, const char *reason) {
   bool is_silent = outbox_is_silent(outbox);
   if (outbox->count > 0 || is_silent) {
@@ -150,7 +149,7 @@ static void outbox_report(const struct outbox *outbox, const char *then) {
   }
 }
 
-/* Once all that was sent has been answered, or will never be: goes on later, or gives up. */
+/* Once no more responses are expected, schedules a retry or fails. */
 static int outbox_settle(struct outbox *outbox, int64_t now) {
   if (!outbox->failure.is_noted) return EXIT_DONE;
   if (outbox->client && outbox->answered < outbox->sent) return EXIT_DONE;
@@ -243,7 +242,7 @@ static void outbox_send(struct outbox *outbox, int64_t now) {
   }
 }
 
-/* ---- answers --------------------------------------------------------------------------------- */
+/* ---- responses ------------------------------------------------------------------------------- */
 
 static void note_stored(struct outbox *outbox) {
   struct parcel *parcel = outbox_at(outbox, outbox->answered++);
@@ -258,8 +257,7 @@ static void note_stored(struct outbox *outbox) {
   }
 }
 
-/* Takes the answers that are there. Also asked while none is due: that is how a lost connection
- * shows. */
+/* Reads the available responses. Also called when none is expected, to detect a lost connection. */
 static void outbox_take_answers(struct outbox *outbox, int64_t now) {
   while (outbox->client) {
     struct pgcursus_reply reply;
@@ -292,7 +290,7 @@ int outbox_work(struct outbox *outbox) {
   if (status != EXIT_DONE) return status;
   outbox_send(outbox, now);
   if (outbox->client) {
-    /* Nobody answers acks 0, so only the socket tells when there is too much on its way. */
+    /* With acks 0, a blocking flush is the only backpressure. */
     enum pgcursus_result result = outbox_is_silent(outbox) ? pgcursus_flush(outbox->client)
                                                            : pgcursus_try_flush(outbox->client);
     if (result != PGCURSUS_OK && result != PGCURSUS_AGAIN) {

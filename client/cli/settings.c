@@ -16,7 +16,7 @@
 enum setting_kind { SETTING_TEXT, SETTING_FILE, SETTING_FLAG };
 
 static const struct setting {
-  const char *name; /* in the file of contexts */
+  const char *name; /* key in the context file */
   const char *variable;
   enum setting_kind kind;
   size_t place; /* in struct cli */
@@ -53,13 +53,14 @@ static bool is_true(const char *value) {
   return true;
 }
 
-/* A variable that is set and not empty. */
+/* Returns NULL if the variable is unset or empty. */
 static const char *variable(const char *name) {
   const char *value = getenv(name);
   return value && *value ? value : NULL;
 }
 
-/* Takes from one source what is not set yet. A token and a file with one are the same setting. */
+/* Fills in unset values from one source. The password and the password file count as one
+ * setting. */
 static void take_settings(struct cli *cli,
                           const char *(*look_up)(const void *, const struct setting *),
                           const void *source) {
@@ -89,7 +90,8 @@ static const char *look_up_member(const void *source, const struct setting *sett
 
 /* ---- the file -------------------------------------------------------------------------------- */
 
-/* $XDG_CONFIG_HOME/pgcursus/contexts.json; the caller frees it. NULL: there is no home. */
+/* Returns $XDG_CONFIG_HOME/pgcursus/contexts.json, which the caller frees, or NULL without a home
+ * directory. */
 static char *file_path(void) {
   const char *folder = variable("XDG_CONFIG_HOME");
   const char *home = variable("HOME");
@@ -193,7 +195,7 @@ struct json_object *settings_describe(const struct cli *cli) {
   return context;
 }
 
-/* Takes what the context says; one that was asked for has to exist. */
+/* Applies the selected context. A named context must exist. */
 static int take_context(struct cli *cli) {
   const char *name = cli->context ? cli->context : variable("PGCURSUS_CONTEXT");
   if (!name && (cli->broker || variable("PGCURSUS_BROKER"))) return EXIT_DONE;

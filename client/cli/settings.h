@@ -1,8 +1,9 @@
-/* Where the settings of a connection come from, and the file of saved contexts.
+/* Connection settings and the file of saved contexts.
  *
- * What an option says counts first, then the context, then the environment. The context is the one
- * that --context or $PGCURSUS_CONTEXT names, else the one in use; but the one in use is left out as
- * soon as -b or $PGCURSUS_BROKER names a broker, which must not get the token of another. */
+ * Options take precedence over the context, and the context over the environment. The context is
+ * the one named by --context or $PGCURSUS_CONTEXT, or else the current one. The current context is
+ * ignored if -b or $PGCURSUS_BROKER is set, so that its password is not sent to a different
+ * broker. */
 #ifndef PGCURSUS_CLI_SETTINGS_H
 #define PGCURSUS_CLI_SETTINGS_H
 
@@ -10,24 +11,25 @@
 
 #include "cli.h"
 
-/* Fills in what no option has set, the first time it is called. Returns the exit status. */
+/* Fills in the settings that no option has set. Only the first call has an effect. Returns the exit
+ * status. */
 int settings_complete(struct cli *cli) __attribute__((warn_unused_result));
 
-/* The file: {"current": NAME, "contexts": {NAME: {"broker": "HOST:PORT", ...}}}. An empty document
- * when there is none; NULL with the reason reported when it cannot be read. */
+/* Loads {"current": NAME, "contexts": {NAME: {"broker": "HOST:PORT", ...}}}. Returns an empty
+ * object if the file does not exist. Reports an error and returns NULL if it is unreadable. */
 struct json_object *settings_load_file(void) __attribute__((warn_unused_result));
 
-/* Writes it for its owner only, whole or not at all. Returns the exit status. */
+/* Replaces the file atomically, with mode 0600. Returns the exit status. */
 int settings_store_file(struct json_object *file) __attribute__((warn_unused_result));
 
-/* The object of all contexts. */
+/* The "contexts" object, created if missing. */
 struct json_object *settings_contexts(struct json_object *file);
 
-/* What the options say, as a context. Files are named by their whole paths. NULL with the reason
- * reported when one is not there. */
+/* Builds a context from the options, with absolute file paths. Reports an error and returns NULL if
+ * a file is missing. */
 struct json_object *settings_describe(const struct cli *cli) __attribute__((warn_unused_result));
 
-/* NULL when the file has no such context, which is reported with the nearest name. */
+/* Finds a context. If it does not exist, reports that with a suggestion and returns NULL. */
 struct json_object *settings_find(struct json_object *file, const char *name);
 
 #endif

@@ -1,5 +1,4 @@
-/* Work that every command shares: parsing with the common options, signals, the end of output,
- * telling, progress. */
+/* Shared helpers: signals, output, messages, progress and global options. */
 #include <errno.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -25,8 +24,8 @@ bool cli_is_stopping(void) {
   return stopping != 0;
 }
 
-/* Waits are interrupted (no SA_RESTART) and the second signal has its default effect. A reader of
- * stdout that went away shows as EPIPE, which ends a command quietly. */
+/* Signals interrupt waits (no SA_RESTART), and a second signal has its default effect. SIGPIPE is
+ * ignored, so a closed stdout yields EPIPE and the command ends quietly. */
 void cli_catch_signals(void) {
   struct sigaction action = {.sa_handler = note_signal, .sa_flags = (int)SA_RESETHAND};
   sigemptyset(&action.sa_mask);
@@ -47,7 +46,7 @@ int cli_finish_output(void) {
   return cli_complain("cannot write to standard output: %s", strerror(output_error));
 }
 
-/* ---- telling --------------------------------------------------------------------------------- */
+/* ---- messages -------------------------------------------------------------------------------- */
 
 bool cli_is_verbose;
 
@@ -113,7 +112,7 @@ void cli_clear_progress(void) {
 void cli_hide_token(struct cli *cli) {
   if (!cli->token || cli->token == cli->private_token) return;
   char *copy = memory_copy_text(cli->token);
-  /* The options hand out pointers into the arguments, which are ours to write on. */
+  /* The option points into argv, which is writable. */
   char *shown = (char *)(uintptr_t)cli->token;
   memset(shown, '*', strlen(shown));
   cli->token = cli->private_token = copy;

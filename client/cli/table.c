@@ -1,4 +1,4 @@
-/* See table.h. Knows nothing of what it shows. */
+/* See table.h. */
 #include "table.h"
 
 #include <ctype.h>
@@ -133,7 +133,7 @@ static bool is_right(enum table_kind kind) {
   return kind == TABLE_NUMBER || kind == TABLE_LIMIT;
 }
 
-/* Columns on a terminal, as far as every character takes one. */
+/* Display width, assuming one column per code point. */
 static size_t width_of(const char *text) {
   size_t width = 0;
   for (; *text; text++) width += (*text & 0xc0) != 0x80;
@@ -173,7 +173,7 @@ void table_write(const struct table *table, bool is_bold, struct buffer *out) {
   free(widths);
 }
 
-/* "LAST HEARTBEAT" is a heading; beside its value it is "last heartbeat". */
+/* Titles are printed in lower case beside their values. */
 static void write_properties(const struct table *table, struct buffer *out) {
   size_t width = 0;
   if (table->column_count == 0) return;

@@ -1,7 +1,7 @@
-/* Answers with rows: a table for people, lines of JSON for programs (--json).
+/* Tabular output: aligned text, or JSON lines with --json.
  *
- * Both come from one list of columns. A member of the JSON object is called like its column, in
- * small letters and with _ for a blank, so that what is seen is what can be asked for. */
+ * Both use the same columns. A JSON key is the column title in lower case, with underscores for
+ * spaces. */
 #ifndef PGCURSUS_CLI_TABLE_H
 #define PGCURSUS_CLI_TABLE_H
 
@@ -13,10 +13,10 @@
 
 enum table_kind {
   TABLE_TEXT,
-  TABLE_NUMBER, /* to the right */
-  TABLE_LIMIT,  /* a number; 0 is the broker's default, and called so for people */
-  TABLE_FLAG,   /* "true" or "false"; yes or no for people */
-  TABLE_LIST,   /* texts separated by commas; an array */
+  TABLE_NUMBER, /* right-aligned */
+  TABLE_LIMIT,  /* a number; 0 is displayed as "default" */
+  TABLE_FLAG,   /* "true" or "false"; displayed as yes or no */
+  TABLE_LIST,   /* comma-separated; an array in JSON */
 };
 
 struct table_column {
@@ -29,45 +29,43 @@ struct table_column {
 struct table {
   const struct table_column *columns;
   size_t column_count;
-  char **cells; /* row after row; NULL: there is no value */
+  char **cells; /* row-major; NULL: no value */
   size_t cell_count, room;
 };
 
 #define TABLE(columns_) \
   { .columns = (columns_), .column_count = sizeof(columns_) / sizeof *(columns_) }
 
-/* Appends the next cell, which is copied. NULL and, but for texts, "" are no value: `-`, or null.
- */
+/* Appends a copy of the next cell. NULL, or "" in a non-text column, is printed as `-` or null. */
 void table_add(struct table *table, const char *text);
 void table_add_bytes(struct table *table, struct pgcursus_bytes text);
 void table_add_number(struct table *table, int64_t number);
 void table_add_format(struct table *table, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* Appends a row from an answer "OK name=value ...": each column takes the field of its name. */
+/* Appends a row from a response "OK name=value ...", matching fields to columns by name. */
 void table_add_answer(struct table *table, struct pgcursus_bytes answer);
 
-/* Prints all rows as the common options say, and frees them. Returns the exit status. */
+/* Prints the rows as text or JSON and frees them. Returns the exit status. */
 int table_print(struct table *table, const struct cli *cli) __attribute__((warn_unused_result));
 
-/* The same for one thing with many properties: for people, a line each. */
+/* Like table_print(), but text output has one line per column. */
 int table_print_properties(struct table *table, const struct cli *cli)
     __attribute__((warn_unused_result));
 
-/* Names that stand between commas: one a line, for other programs as they are, or objects with one
- * member. */
+/* Prints comma-separated names one per line, or as single-member objects with --json. */
 int table_print_names(const struct cli *cli, const char *title, struct slice names)
     __attribute__((warn_unused_result));
 
-/* The title in small letters, with `blank` between its words. Returns `text`. */
+/* Writes the title in lower case, with `blank` between words, into `text` and returns it. */
 const char *table_lower_title(const struct table_column *column, char blank,
                               char text[static TABLE_TITLE]);
 
-/* Appends the rows without printing them: lines for people, or one JSON array. */
+/* Append the rows to `out`, as text or as one JSON array. */
 void table_write(const struct table *table, bool is_bold, struct buffer *out);
 void table_write_array(const struct table *table, struct buffer *out);
 
-/* Forgets the rows; the columns stay. */
+/* Frees the rows and keeps the columns. */
 void table_clear(struct table *table);
 
 #endif

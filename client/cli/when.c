@@ -6,10 +6,10 @@
 #include <string.h>
 #include <time.h>
 
-/* "10m", "2 hours ago": the unit is known by its first letter, and is one of these words. */
+/* Parses "10m" or "2 hours ago". */
 static bool parse_ago(const char *text, int64_t now_ms, int64_t *time_ms) {
   static const struct {
-    const char *words; /* each between blanks */
+    const char *words; /* each surrounded by spaces */
     int64_t seconds;
   } units[] = {
       {" s sec second seconds ", 1}, {" m min minute minutes ", 60}, {" h hour hours ", 3600},
@@ -34,7 +34,7 @@ static bool parse_ago(const char *text, int64_t now_ms, int64_t *time_ms) {
   return false;
 }
 
-/* What may follow a time: nothing, which is local time, Z, or +HH:MM. */
+/* Applies the time zone suffix: none (local time), Z, or +HH:MM. */
 static bool finish_time(struct tm *parts, const char *rest, int64_t *time_ms) {
   int64_t seconds;
   while (*rest == ' ') rest++;

@@ -1,4 +1,4 @@
-/* Times as people write them. */
+/* Parses absolute and relative times. */
 #ifndef PGCURSUS_CLI_WHEN_H
 #define PGCURSUS_CLI_WHEN_H
 
@@ -8,8 +8,8 @@
 #define WHEN_FORMS \
   "14:00, '2026-03-01 14:00' (with Z or +02:00 if it is not local time), 10m or '2 hours ago'"
 
-/* Unix milliseconds of a time in one of the forms; false when it is none. `now_ms` is what "ago"
- * and a time without a date go by. */
+/* Parses one of WHEN_FORMS into Unix milliseconds. Relative times and times without a date are
+ * based on `now_ms`. Returns false for invalid input. */
 bool when_parse(const char *text, int64_t now_ms, int64_t *time_ms)
     __attribute__((warn_unused_result));
 

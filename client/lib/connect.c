@@ -1,7 +1,5 @@
-/* Connecting and the handshake (crs2-wire 7), and the life of a handle.
- *
- * Owns everything until the first request can be sent. Must never retry: a failed connect is
- * reported, and what follows is the caller's decision. */
+/* Connection setup, the handshake (crs2-wire 7), and the handle's lifecycle. A failed connect is
+ * never retried here; that is left to the caller. */
 #include <errno.h>
 #include <netdb.h>
 #include <netinet/in.h>
@@ -20,8 +18,8 @@
 #include "protocol/crs2/wire/frame.h"
 #include "protocol/crs2/wire/negotiate.h"
 
-/* A broker gives a request 30 s, and 5 s more to find out what became of it, before it answers with
- * an error that says so. Who waits as long as that learns more than who gives up. */
+/* Exceeds the broker's request timeout (30 s, plus 5 s to resolve the outcome), so that the client
+ * receives the broker's more informative error. */
 #define DEFAULT_TIMEOUT_MS 40000
 
 const char *pgcursus_compression_name(enum pgcursus_compression compression) {
@@ -79,7 +77,7 @@ static int open_socket(const struct addrinfo *address, int64_t deadline, int *er
   return -1;
 }
 
-/* Tries every address of the name in turn; -1 with a sentence in `problem`. */
+/* Tries each resolved address. Returns the socket, or -1 with a message in `problem`. */
 static int connect_tcp(const char *host, const char *port, int64_t deadline, char *problem,
                        size_t size) {
   struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
@@ -136,7 +134,7 @@ static enum pgcursus_result queue_negotiation(struct pgcursus *client,
   return PGCURSUS_OK;
 }
 
-/* Reads until `length` bytes are there. */
+/* Reads until `length` bytes are buffered. */
 static enum pgcursus_result await_input(struct pgcursus *client, size_t length, int64_t deadline) {
   while (client_input(client).length < length) {
     enum pgcursus_result result = client_read_some(client);

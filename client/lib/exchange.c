@@ -1,8 +1,8 @@
-/* Bytes and frames in both directions: queueing, writing, reading, matching answers to requests.
+/* Frame I/O: queueing, writing, reading, and matching responses to requests.
  *
- * A frame from the broker is checked exactly as the broker checks one from a client; anything wrong
- * marks the handle broken for good. Must know nothing of what a command means, beyond that PUBLISH
- * with acks 0 has no answer and that READ_STREAM may have two. */
+ * Frames are validated as strictly as the broker validates them, and any violation marks the handle
+ * permanently broken. The only command-specific knowledge here is that PUBLISH with acks 0 has no
+ * response and READ_STREAM may have two. */
 #include <errno.h>
 #include <poll.h>
 #include <stdarg.h>
@@ -92,9 +92,8 @@ enum pgcursus_result client_write_some(struct pgcursus *client) {
   return PGCURSUS_OK;
 }
 
-/* Makes room at the end of the input by moving what is unread to the front, but only when that is
- * less work than what has been read since: a frame of 64 MiB is not moved for every piece that
- * arrives. */
+/* Moves unread input to the front, but only if it is no larger than the consumed part, so that a 64
+ * MiB frame is not moved on every read. */
 static void compact_input(struct pgcursus *client) {
   size_t unread = client->input.length - client->input_used;
   if (client->input_used == 0 || unread > client->input_used) return;
@@ -102,8 +101,8 @@ static void compact_input(struct pgcursus *client) {
   client->input_used = 0;
 }
 
-/* Reads at least READ_SIZE at a time, and as much again as has arrived for a large frame, so memory
- * follows what was sent and not what a header claims. */
+/* The read size starts at READ_SIZE and doubles with the buffered data, so memory use follows the
+ * bytes received and not the length that a header claims. */
 enum pgcursus_result client_read_some(struct pgcursus *client) {
   if (client->end_of_input) {
     return client_fail(client, PGCURSUS_BROKEN, "the broker closed the connection");
@@ -132,7 +131,7 @@ enum pgcursus_result client_read_some(struct pgcursus *client) {
 
 /* ---- requests -------------------------------------------------------------------------------- */
 
-/* Makes room for one more request whose answer is due; false when there is no memory. */
+/* Reserves a slot for a pending request. Returns false if out of memory. */
 static bool reserve_pending(struct pgcursus *client) {
   if (client->pending_first == client->pending_end) client->pending_first = client->pending_end = 0;
   if (client->pending_end == client->pending_capacity && client->pending_first > 0) {
@@ -194,7 +193,7 @@ enum pgcursus_result pgcursus_send_frame(struct pgcursus *client, uint8_t *frame
   uint64_t id = client->next_request_id;
   uint64_t big_endian = htobe64(id);
   memcpy(frame + REQUEST_ID_POSITION, &big_endian, sizeof big_endian);
-  /* Written directly when nothing waits before it, so that a large frame is not copied. */
+  /* If nothing is queued, write directly to avoid copying a large frame. */
   size_t sent = 0;
   if (client->output.length == 0) {
     ssize_t count = client->transport->write(client->transport, frame, length);
@@ -215,7 +214,7 @@ enum pgcursus_result pgcursus_send_frame(struct pgcursus *client, uint8_t *frame
   return PGCURSUS_OK;
 }
 
-/* acks 0, in any spelling that the broker takes for it. */
+/* Detects acks 0 in any spelling that the broker accepts. */
 static bool is_silent(uint16_t command, const struct pgcursus_field *fields, size_t count) {
   if (command != COMMAND_PUBLISH) return false;
   for (size_t i = 0; i < count; i++) {
@@ -268,7 +267,7 @@ enum pgcursus_result pgcursus_send(struct pgcursus *client, uint16_t command,
   return queue_fields(client, command, fields, field_count, request_id, &silent);
 }
 
-/* ---- answers --------------------------------------------------------------------------------- */
+/* ---- responses ------------------------------------------------------------------------------- */
 
 static enum pgcursus_result decode_error_reply(struct pgcursus *client, struct slice payload) {
   struct wire_error error;
@@ -299,8 +298,8 @@ static enum pgcursus_result decode_error_reply(struct pgcursus *client, struct s
   return PGCURSUS_REFUSED;
 }
 
-/* Answers come in the order of the requests. A request may have several stream frames, so its entry
- * stays until the next request's answer shows that it is over. */
+/* Responses arrive in request order. A request may get several frames, so its entry stays until the
+ * response to the next request arrives. */
 static bool take_pending(struct pgcursus *client, const struct frame_header *header) {
   struct pending_request *first = client->pending + client->pending_first;
   size_t count = client->pending_end - client->pending_first;
@@ -323,7 +322,7 @@ static enum pgcursus_result accept_reply(struct pgcursus *client, const struct f
   if (header->kind != FRAME_RESPONSE && header->kind != FRAME_STREAM) {
     return client_fail(client, PGCURSUS_BROKEN, "the broker sent a frame of kind %d", header->kind);
   }
-  /* First, since an answer that finds no memory has to stay where it is. */
+  /* Decode first, so that the request stays pending if memory runs out. */
   enum pgcursus_result result =
       header->status == FRAME_ERROR ? decode_error_reply(client, payload) : PGCURSUS_OK;
   if (result != PGCURSUS_OK && result != PGCURSUS_REFUSED) return result;
@@ -340,7 +339,7 @@ static enum pgcursus_result accept_reply(struct pgcursus *client, const struct f
   return result;
 }
 
-/* Gives back what the last reply used. */
+/* Releases the previous reply's memory. */
 static void forget_reply(struct pgcursus *client) {
   client->input_used += client->reply_size;
   client->reply_size = 0;
@@ -349,7 +348,7 @@ static void forget_reply(struct pgcursus *client) {
   if (client->scratch.chunks) arena_release(&client->scratch);
 }
 
-/* A reply out of the bytes that are there; AGAIN when they are not a whole frame. */
+/* Parses a reply from the buffered input. Returns AGAIN if the frame is incomplete. */
 static enum pgcursus_result parse_reply(struct pgcursus *client, struct pgcursus_reply *reply) {
   struct slice input = client_input(client);
   if (input.length < FRAME_HEADER_SIZE) return PGCURSUS_AGAIN;
@@ -396,7 +395,7 @@ short pgcursus_poll_events(const struct pgcursus *client) {
   return events;
 }
 
-/* While the broker does not read because its answers are not read, reading is what helps. */
+/* Also reads, because the broker stops reading while its responses are unread. */
 enum pgcursus_result pgcursus_flush(struct pgcursus *client) {
   int64_t deadline = client_deadline(client->timeout_ms);
   forget_reply(client);

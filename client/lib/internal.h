@@ -1,4 +1,4 @@
-/* What the parts of libpgcursus share: the connection's own state. Not installed. */
+/* Internal state of a libpgcursus connection. Not installed. */
 #ifndef PGCURSUS_CLIENT_INTERNAL_H
 #define PGCURSUS_CLIENT_INTERNAL_H
 
@@ -8,11 +8,11 @@
 #include "base/slice.h"
 #include "pgcursus.h"
 
-/* A request whose answer has not been received. */
+/* A request that awaits its response. */
 struct pending_request {
   uint64_t id;
   uint16_t command;
-  bool answered; /* a stream frame has come; more may follow, or the next request's answer */
+  bool answered; /* has received a frame; more may follow */
 };
 
 struct pgcursus {
@@ -24,29 +24,29 @@ struct pgcursus {
   /* Bytes to write: output.data[output_sent ..]. */
   struct buffer output;
   size_t output_sent;
-  /* Bytes read: input.data[input_used ..]; `reply_size` more are in use by the last reply. */
+  /* Unconsumed input: input.data[input_used ..]. Its first `reply_size` bytes hold the last
+   * reply. */
   struct buffer input;
   size_t input_used;
   size_t reply_size;
   bool end_of_input;
   struct buffer plain;             /* the last reply, decompressed */
-  struct arena scratch;            /* what the last reply was decoded into */
+  struct arena scratch;            /* the last reply, decoded */
   struct pending_request *pending; /* pending[pending_first .. pending_end) */
   size_t pending_first, pending_end, pending_capacity;
   struct pgcursus_error error;
   char problem[256];
 };
 
-/* Remembers a sentence and returns `result`; BROKEN also marks the handle. */
+/* Records an error message and returns `result`. BROKEN also marks the handle broken. */
 enum pgcursus_result client_fail(struct pgcursus *client, enum pgcursus_result result,
                                  const char *format, ...) __attribute__((format(printf, 3, 4)));
 
-/* Fails with the reason of a codec after `what`: NO_MEMORY when that is the reason, else `result`.
- */
+/* Records "`what`: `reason`". Returns NO_MEMORY if that is the reason, otherwise `result`. */
 enum pgcursus_result client_fail_codec(struct pgcursus *client, enum pgcursus_result result,
                                        const char *what, const char *reason);
 
-/* Absolute deadline of a wait that begins now, or -1. */
+/* The absolute deadline for a timeout that starts now, or -1 for none. */
 int64_t client_deadline(int timeout_ms);
 
 /* Waits for `events` until the deadline: OK, TIMEOUT or BROKEN. */
@@ -55,25 +55,25 @@ enum pgcursus_result client_wait(struct pgcursus *client, short events, int64_t 
 /* Waits until the socket is ready for `events`: 0, or an errno (ETIMEDOUT after the deadline). */
 int client_await_socket(int fd, short events, int64_t deadline);
 
-/* Does the TLS handshake on a connected socket, which the transport then owns. NULL, with the
- * socket closed and a sentence in `problem`, when it fails. */
+/* Performs the TLS handshake on a connected socket, which the transport then owns. On failure,
+ * closes the socket and returns NULL with a message in `problem`. */
 struct pgcursus_transport *client_tls_connect(int fd, const struct pgcursus_tls *options,
                                               const char *host, int64_t deadline, char *problem,
                                               size_t size);
 
-/* Fails with what the transport says about its last read or write, else with errno. */
+/* Fails with the transport's last error, or with errno. */
 enum pgcursus_result client_fail_transport(struct pgcursus *client);
 
-/* Moves queued bytes out; OK when none is left, AGAIN, BROKEN. */
+/* Writes queued bytes. Returns OK once all are written, AGAIN or BROKEN. */
 enum pgcursus_result client_write_some(struct pgcursus *client);
 
-/* Reads once what has arrived; OK when something came, AGAIN, BROKEN (end of input is BROKEN). */
+/* Reads once. Returns OK if bytes arrived, AGAIN, or BROKEN (also at EOF). */
 enum pgcursus_result client_read_some(struct pgcursus *client);
 
 /* Unread input. */
 struct slice client_input(const struct pgcursus *client);
 
-/* Appends a request frame with this payload and notes the answer it is due. */
+/* Queues a request frame and, if a response is expected, marks it as pending. */
 enum pgcursus_result client_queue(struct pgcursus *client, uint16_t command, struct slice payload,
                                   bool expects_answer, uint64_t *request_id);
 

@@ -1,5 +1,5 @@
-/* Allocation as the library does it: exhaustion is a result, and never the end of the process,
- * which belongs to somebody else. Replaces broker/base/memory.c, see base/memory.h. */
+/* The library's allocator. It returns NULL when memory runs out, because a library must not
+ * terminate its host process. Replaces broker/base/memory.c; see base/memory.h. */
 #include "base/memory.h"
 
 #include <stdlib.h>

@@ -1,8 +1,5 @@
-/* PUBLISH and CONSUME in terms of records: building the requests, reading acknowledgements and
- * batches.
- *
- * Must never touch the socket; it goes through the functions of pgcursus.h like any other caller.
- */
+/* Builds PUBLISH and CONSUME requests and decodes acknowledgements and batches. All I/O goes
+ * through exchange.c. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -20,7 +17,7 @@ struct pgcursus_bytes pgcursus_text(const char *text) {
 
 /* ---- publish --------------------------------------------------------------------------------- */
 
-/* Fields of one request, with room for the numbers among them. */
+/* The fields of one request, with storage for formatted numbers. */
 struct field_list {
   struct pgcursus_field fields[16];
   size_t count;
@@ -48,12 +45,12 @@ static void add_signed(struct field_list *list, const char *name, int64_t value)
   add_text(list, name, place);
 }
 
-/* Values that are the default are left out; `message` goes last, as every SDK sends it. */
+/* Omits default values. `message` goes last, as in the other SDKs. */
 static void list_publish(struct field_list *list, const char *topic, int32_t partition,
                          const char *acks, bool idempotent, const struct pgcursus_record *record) {
   add_text(list, "topic", topic);
   if (partition >= 0) add_signed(list, "partition", partition);
-  /* Only batches may say "none". */
+  /* "none" is valid only in batches. */
   add_text(list, "acks", acks == NULL ? "1" : strcmp(acks, "none") == 0 ? "0" : acks);
   add_bytes(list, "producerId", record->producer_id);
   if (record->sequence) add_unsigned(list, "seqNum", record->sequence);
@@ -76,7 +73,7 @@ enum pgcursus_result pgcursus_send_publish(struct pgcursus *client, const char *
   return pgcursus_send(client, COMMAND_PUBLISH, list.fields, list.count, request_id);
 }
 
-/* The end of the JSON string that begins at `position`, behind its closing quote. */
+/* Returns the position after the JSON string that starts at `position`. */
 static const char *skip_string(const char *position, const char *end) {
   for (position++; position < end && *position != '"'; position++) {
     if (*position == '\\') position++;
@@ -84,8 +81,8 @@ static const char *skip_string(const char *position, const char *end) {
   return position < end ? position + 1 : end;
 }
 
-/* An integer member of a flat JSON object, which is all that an acknowledgement is; a JSON library
- * would be this library's only other dependency. */
+/* Finds an integer member of a flat JSON object. That is enough for acknowledgements and avoids a
+ * dependency on a JSON library. */
 static bool find_integer(struct pgcursus_bytes json, const char *name, int64_t *value) {
   const char *position = json.length ? json.data : "";
   const char *end = position + json.length;
@@ -123,7 +120,7 @@ enum pgcursus_result pgcursus_read_ack(struct pgcursus *client, const struct pgc
   return PGCURSUS_OK;
 }
 
-/* Waits for the one answer outstanding and reads it; with acks 0 only writes. */
+/* Waits for the acknowledgement. With acks 0, only flushes. */
 static enum pgcursus_result finish_publish(struct pgcursus *client, struct pgcursus_ack *ack) {
   *ack = (struct pgcursus_ack){.last_offset = -1};
   if (pgcursus_outstanding(client) == 0) return pgcursus_flush(client);
@@ -189,7 +186,7 @@ enum pgcursus_result pgcursus_send_batch(struct pgcursus *client,
   if (reason) {
     result = client_fail_codec(client, PGCURSUS_INVALID, "the batch cannot be sent", reason);
   } else {
-    /* A batch may also call it "none", which the broker does not answer either. */
+    /* In a batch, "none" is a synonym for acks 0. */
     bool expects_answer =
         !slice_equals_text(wire.acks, "0") && !slice_equals_text(wire.acks, "none");
     result =

@@ -1,7 +1,4 @@
-/* The built-in transport: a connected stream socket, without encryption.
- *
- * Moves bytes and knows nothing of what they mean. TLS is another implementation of the same
- * struct. */
+/* The plaintext socket transport. */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -20,7 +17,7 @@ static ssize_t socket_read(struct pgcursus_transport *transport, void *data, siz
   return count;
 }
 
-/* MSG_NOSIGNAL: a broker that went away is an error to report, not a signal to die of. */
+/* MSG_NOSIGNAL turns a closed connection into an error instead of SIGPIPE. */
 static ssize_t socket_write(struct pgcursus_transport *transport, const void *data, size_t length) {
   ssize_t count;
   do {

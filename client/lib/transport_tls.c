@@ -1,8 +1,7 @@
-/* TLS over a connected socket as a transport, the client's side. The handshake is done by
- * client_tls_connect(), so that what follows only moves bytes.
+/* The TLS transport. client_tls_connect() completes the handshake, so reads and writes only
+ * transfer data.
  *
- * The broker's certificate is verified, and its name or address, unless the caller insists
- * otherwise. */
+ * The broker's certificate and its host name or address are verified unless `insecure` is set. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -31,9 +30,10 @@ static struct tls_transport *tls_of(struct pgcursus_transport *transport) {
   return (struct tls_transport *)transport;
 }
 
-/* ---- moving bytes ---------------------------------------------------------------------------- */
+/* ---- reading and writing --------------------------------------------------------------------- */
 
-/* A certificate that was refused says more than the error that follows from it. */
+/* Prefers the certificate verification error, which is more specific than the resulting TLS
+ * error. */
 static void describe(struct tls_transport *tls) {
   char reason[120];
   tls_describe_error("the broker closed the connection in the handshake", reason, sizeof reason);
@@ -47,7 +47,7 @@ static void describe(struct tls_transport *tls) {
   }
 }
 
-/* After a call that moved nothing: 0 at the end of input, else -1 with errno. */
+/* Maps a failed SSL call to 0 at EOF, or to -1 with errno. */
 static ssize_t outcome(struct tls_transport *tls, int result, short *wants, short usually) {
   int error = SSL_get_error(tls->ssl, result);
   *wants = usually;
@@ -92,7 +92,7 @@ static ssize_t tls_read(struct pgcursus_transport *transport, void *data, size_t
     ERR_clear_error();
     int result = SSL_read_ex(tls->ssl, (uint8_t *)data + total, size - total, &count);
     if (result != 1) {
-      /* What went wrong behind these bytes goes wrong again. */
+      /* Return the bytes read so far. The error recurs on the next call. */
       ssize_t moved = outcome(tls, result, &transport->read_wants, POLLIN);
       return total ? (ssize_t)total : moved;
     }
@@ -126,7 +126,7 @@ static void tls_close(struct pgcursus_transport *transport) {
   free(tls);
 }
 
-/* ---- setting up ------------------------------------------------------------------------------ */
+/* ---- setup ----------------------------------------------------------------------------------- */
 
 static bool fail(char *problem, size_t size, const char *what, const char *path) {
   char reason[120];
@@ -177,7 +177,7 @@ static bool is_address(const char *name) {
   return inet_pton(AF_INET, name, bytes) == 1 || inet_pton(AF_INET6, name, bytes) == 1;
 }
 
-/* Who the certificate must be for; a name is also told to the broker (SNI). */
+/* Sets the identity to verify. A host name is also sent as SNI. */
 static bool expect_name(SSL *ssl, const char *name) {
   if (is_address(name)) return X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), name) == 1;
   SSL_set_hostflags(ssl, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
@@ -216,7 +216,7 @@ static struct tls_transport *make_transport(int fd, const struct pgcursus_tls *o
   return NULL;
 }
 
-/* One step of the handshake: 1 done, 0 wait for `*wants`, -1 failed. */
+/* One handshake step. Returns 1 when done, 0 to wait for `*wants`, or -1 on failure. */
 static int handshake(struct tls_transport *tls, short *wants) {
   ERR_clear_error();
   int result = SSL_do_handshake(tls->ssl);

@@ -1,12 +1,11 @@
-/* What all comparisons need: reasons with their place, limits, and a memory of what was compared.
- */
+/* Shared by all compatibility checks: error paths, work limits and memoization. */
 #include "registry/format/comparison.h"
 
 #include <stdarg.h>
 #include <stdio.h>
 #include <uthash.h>
 
-/* Far more than the schemas of people need. */
+/* Far above the needs of real schemas. */
 #define MAX_STEPS 1000000
 #define MAX_DEPTH 1000
 
@@ -14,17 +13,18 @@
 #define MAX_PATH 500
 #define MAX_REASON 1000
 
-/* A pair that is met again while it is being compared is taken to fit. If it turns out not to, what
- * was concluded from that is void, and another pass begins with that knowledge. */
+/* A pair that is reached again during its own comparison is assumed to be compatible. If that
+ * proves false, the conclusions drawn from it are invalid, and another pass runs with the failure
+ * known. */
 struct compared_pair {
   struct {
     const void *reader, *writer;
   } key;
-  unsigned pass; /* the last that looked at it */
-  bool is_open;  /* it is being compared */
+  unsigned pass; /* last pass that compared it */
+  bool is_open;  /* comparison in progress */
   bool was_taken;
   bool fits;
-  bool is_explained; /* its reasons have been noted */
+  bool is_explained; /* its reasons have been recorded */
   UT_hash_handle hh;
 };
 
@@ -108,7 +108,7 @@ bool comparison_once(struct comparison *comparison, const void *reader, const vo
   }
   if (pair->pass != comparison->pass) pair->is_explained = false;
   bool is_known = pair->pass == comparison->pass || !pair->fits;
-  /* One that failed while nobody wanted the reasons fails again for their sake. */
+  /* A pair that failed silently is compared again to record its reasons. */
   if (is_known && (pair->fits || pair->is_explained || comparison->silent)) return pair->fits;
   pair->pass = comparison->pass;
   pair->is_open = true;

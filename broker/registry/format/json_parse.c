@@ -1,6 +1,5 @@
-/* Parses JSON with json-c, and says where it is wrong. What the library would do silently with what
- * people may send is looked at before: it takes some hundred bytes for each object, and the nearest
- * number that it can hold for a larger one. */
+/* Parses JSON with json-c and reports error positions. A pre-scan guards against two properties of
+ * json-c: each object takes several hundred bytes, and oversized integers are silently clamped. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,7 +9,7 @@
 
 #define MAX_DEPTH 200
 
-/* Objects and arrays of a schema with its imports: some 40 MB when they are parsed. */
+/* Objects and arrays in a schema and its imports; about 40 MB when parsed. */
 #define MAX_CONTAINERS 50000
 
 struct json_document {
@@ -23,7 +22,7 @@ void json_free(struct schema *schema) {
     json_object_put(document->value);
 }
 
-/* Numbers with a fraction or an exponent keep their text. */
+/* Whether json-c preserves the number. Non-integers keep their original text. */
 static bool is_number_kept(struct slice number) {
   char digits[32] = "";
   for (size_t i = 0; i < number.length; i++)
@@ -53,7 +52,7 @@ static size_t string_length(const uint8_t *at, const uint8_t *end) {
 static bool check_content(struct schema *schema, const struct schema_source *source,
                           struct slice text) {
   const uint8_t *at = text.data, *end = at + text.length;
-  if (!text_is_utf8(text)) return schema_refuse(source, "it is not UTF-8");
+  if (!text_is_utf8(text)) return schema_refuse(source, "the schema is not UTF-8");
   while (at < end) {
     size_t length = number_length(at, end);
     if (length && !is_number_kept(slice_of(at, length)))
@@ -86,7 +85,7 @@ struct json_object *json_parse(struct schema *schema, const struct schema_source
   struct json_object *value =
       json_tokener_parse_ex(tokener, (const char *)text.data, (int)text.length);
   size_t offset = json_tokener_get_parse_end(tokener);
-  /* A number or a word might go on. */
+  /* A trailing number or keyword needs a delimiter to end. */
   if (json_tokener_get_error(tokener) == json_tokener_continue)
     value = json_tokener_parse_ex(tokener, " ", 1);
   enum json_tokener_error error = json_tokener_get_error(tokener);
@@ -96,11 +95,11 @@ struct json_object *json_parse(struct schema *schema, const struct schema_source
     *document = (struct json_document){schema->documents, value};
     schema->documents = document;
   } else if (error == json_tokener_success) {
-    schema_refuse(source, "null is no schema");
+    schema_refuse(source, "null is not a valid schema");
   } else {
-    refuse_at(
-        source, text, offset,
-        error == json_tokener_continue ? "it ends too early" : json_tokener_error_desc(error));
+    refuse_at(source, text, offset,
+              error == json_tokener_continue ? "unexpected end of input"
+                                             : json_tokener_error_desc(error));
   }
   return value;
 }

@@ -58,7 +58,7 @@ static void write_object(struct buffer *out, struct json_object *object) {
   size_t start = out->length;
   json_write_members(out, object, none);
   if (out->length == start) buffer_append_u8(out, '{');
-  out->data[start] = '{'; /* where the first comma is */
+  out->data[start] = '{'; /* replaces the leading comma */
   buffer_append_u8(out, '}');
 }
 
@@ -85,7 +85,7 @@ void json_write_sorted(struct buffer *out, struct json_object *value) {
       else
         buffer_append_format(out, "%" PRIu64, json_object_get_uint64(value));
       break;
-    case json_type_double: /* as it was written: the parser keeps that */
+    case json_type_double: /* the parser keeps the original text */
       buffer_append_text(out, json_object_get_userdata(value));
       break;
     case json_type_string:

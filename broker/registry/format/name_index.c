@@ -36,5 +36,5 @@ void *name_index_find(const struct name_index *index, struct slice name) {
   if (index->count == 0) return NULL;
   const struct slice *const *found =
       bsearch(&wanted, index->names, index->count, sizeof *index->names, compare_names);
-  return found ? (void *)*found : NULL; /* as strchr() does it */
+  return found ? (void *)*found : NULL; /* drops const, like strchr() */
 }

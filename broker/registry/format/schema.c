@@ -1,4 +1,4 @@
-/* The languages behind one interface. */
+/* Dispatches to the implementation of each schema type. */
 #include "registry/format/schema.h"
 
 #include <stdarg.h>
@@ -44,7 +44,7 @@ static bool check_sizes(const struct schema_source *source) {
   for (size_t i = 0; i < source->import_count && length <= SCHEMA_MAX_BYTES; i++)
     length += source->imports[i].text.length;
   if (length > SCHEMA_MAX_BYTES)
-    return schema_refuse(source, "the schema and what it refers to are longer than %zu bytes",
+    return schema_refuse(source, "the schema and its references are longer than %zu bytes",
                          SCHEMA_MAX_BYTES);
   if (source->import_count > SCHEMA_MAX_IMPORTS)
     return schema_refuse(source, "the schema has more than %d references", SCHEMA_MAX_IMPORTS);

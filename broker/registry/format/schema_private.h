@@ -1,4 +1,4 @@
-/* What the languages of this folder share. Nobody else includes this. */
+/* Internal interface of the schema formats. Do not include it outside this folder. */
 #ifndef PGCURSUS_REGISTRY_FORMAT_SCHEMA_PRIVATE_H
 #define PGCURSUS_REGISTRY_FORMAT_SCHEMA_PRIVATE_H
 
@@ -6,7 +6,7 @@
 #include "registry/format/comparison.h"
 #include "registry/format/schema.h"
 
-/* What a parser works on: the text, and where to say what is wrong with it. */
+/* A parser's input and error buffer. */
 struct schema_source {
   struct slice text;
   const struct schema_import *imports;
@@ -15,16 +15,16 @@ struct schema_source {
   size_t problem_size;
 };
 
-/* Begins the struct that a language has for its schemas. */
+/* The first member of each format's schema struct. */
 struct schema {
   const struct schema_language *language;
   struct arena arena;
-  struct json_document *documents; /* JSON that the schema was made from, and views */
+  struct json_document *documents; /* parsed JSON that the schema points into */
   unsigned containers;             /* objects and arrays in them */
 };
 
 struct schema_language {
-  size_t size; /* of its struct */
+  size_t size; /* of the format's schema struct */
   bool (*parse)(struct schema *schema, const struct schema_source *source);
   void (*write_normal)(const struct schema *schema, struct buffer *out);
   void (*write_serialized)(const struct schema *schema, struct buffer *out); /* or NULL */
@@ -33,14 +33,14 @@ struct schema_language {
 
 extern const struct schema_language avro_language, json_schema_language, proto_language;
 
-/* Says what is wrong. Returns false, which is what a parser returns then. */
+/* Records a parse error. Always returns false. */
 bool schema_refuse(const struct schema_source *source, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* The same of an import, whose problem has been said. */
+/* Prefixes the recorded error with the import's name. Always returns false. */
 bool schema_refuse_import(const struct schema_source *source, struct slice name);
 
-/* A name without its namespace or package, and these without the dot behind them. */
+/* The parts of a dotted name after and before its last dot. */
 struct slice schema_simple_name(struct slice name);
 struct slice schema_namespace(struct slice name);
 

@@ -1,4 +1,4 @@
-/* `bench append-stream`: events to distinct aggregates, each under its version check. */
+/* `bench append-stream`: appends events to distinct aggregates, with a version check on each. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,11 +7,11 @@
 #include "base/memory.h"
 #include "bench/bench.h"
 
-/* How many events an aggregate gets before the connection goes on to the next one. */
+/* Events per aggregate before a connection moves to the next one. */
 #define EVENTS_PER_AGGREGATE 10
 
 struct append_run {
-  uint64_t run; /* tells the aggregates of two runs apart */
+  uint64_t run; /* makes aggregate keys unique to this run */
   char *payload;
   uint64_t *counts; /* events sent by each connection */
   uint64_t sent;
@@ -41,7 +41,8 @@ static int send_one(struct bench *bench, struct bench_connection *connection) {
   return bench_note_request(connection, result, now, 0);
 }
 
-/* Nobody knows whether the aggregate has the event, so the connection goes on with the next one. */
+/* If the outcome is unknown, so is the aggregate's version. The connection then skips to the next
+ * aggregate. */
 static void take_back(struct bench *bench, struct bench_connection *connection,
                       struct bench_request request, bool is_unknown) {
   struct append_run *run = bench->own;
@@ -57,7 +58,7 @@ static void take_back(struct bench *bench, struct bench_connection *connection,
   bench_resume(bench);
 }
 
-/* One at a time: the next version of an aggregate must find the one before. */
+/* One request at a time, because each version depends on the previous one. */
 static int fill(struct bench *bench, struct bench_connection *connection) {
   return connection->in_flight == 0 ? send_one(bench, connection) : EXIT_DONE;
 }
@@ -112,11 +113,11 @@ int cmd_bench_append_stream(struct cli *cli, int argc, char **argv) {
       {'t', "topic", "TOPIC", OPTION_TEXT, &values.topic, 0, 0,
        "Created with event_sourcing when it does not exist. Default: bench-streams."},
       {'p', "partitions", "N", OPTION_INTEGER, &values.partitions, 1, 100000,
-       "For a topic that is created. Default: 4."},
+       "Partitions of a new topic. Default: 4."},
       {'c', "connections", "N", OPTION_INTEGER, &values.connections, 1, 1000,
-       "Each appends to aggregates of its own, one event at a time. Default: 64."},
+       "Each connection appends to its own aggregates, one event at a time. Default: 64."},
       {0, "size", "BYTES", OPTION_INTEGER, &values.size, 1, 67108864,
-       "Payload of an event. Default: 100."},
+       "Payload size. Default: 100."},
       {'n', "records", "N", OPTION_INTEGER, &values.records, 1, INT64_MAX, "Stop after N events."},
       {'s', "seconds", "N", OPTION_INTEGER, &values.seconds, 1, 86400,
        "Stop after N seconds. Default: 5, unless --records is given."},
@@ -125,8 +126,8 @@ int cmd_bench_append_stream(struct cli *cli, int argc, char **argv) {
       .command = "bench append-stream",
       .synopsis = "[options]",
       .description =
-          "Appends events as fast as answers come and prints events, time, rate and latency. An "
-          "aggregate gets 10 events, then the connection goes on to the next one.",
+          "Appends events as fast as the broker acknowledges them, and prints throughput and "
+          "latency. Each aggregate gets 10 events.",
       .options = options,
       .option_count = sizeof options / sizeof *options,
   };

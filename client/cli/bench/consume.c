@@ -1,4 +1,4 @@
-/* `bench consume`: reads a topic to the end it has when the run starts. */
+/* `bench consume`: reads a topic up to the end offsets at the start of the run. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,7 +9,7 @@
 #include "bench/load.h"
 #include "bench/scan.h"
 
-/* The next sequence expected of one producer in one partition; a small open hash table a reader. */
+/* A producer's next expected sequence. Each reader has an open-addressing hash table of these. */
 struct expectation {
   uint32_t producer;
   bool used;
@@ -53,7 +53,7 @@ static void grow_expectations(struct reader *reader) {
   reader->expectation_capacity = capacity;
 }
 
-/* Every producer's records must be there exactly once and in order, in each partition. */
+/* Each producer's records must appear exactly once and in order within a partition. */
 static void verify_payload(void *own, struct slice payload) {
   struct reader *reader = own;
   uint32_t producer;
@@ -72,7 +72,7 @@ static void verify_payload(void *own, struct slice payload) {
   }
   if (sequence != expectation->next && reader->bench->damaged++ == 0) {
     (void)cli_complain("partition %" PRId32 ", producer %08" PRIx32 ": sequence %" PRIu64
-                       " where %" PRIu64 " was due, at offset %" PRIu64,
+                       " instead of %" PRIu64 ", at offset %" PRIu64,
                        reader->partition, producer, sequence, expectation->next,
                        reader->scan.expected - 1);
   }
@@ -104,7 +104,7 @@ static void take_back(struct bench *bench, struct bench_connection *connection,
   run->readers[request.tag].is_asked = false;
 }
 
-/* One request for each of the connection's readers. */
+/* Sends one fetch for each of the connection's readers. */
 static int fill(struct bench *bench, struct bench_connection *connection) {
   struct consume_run *run = bench->own;
   int status = EXIT_DONE;
@@ -151,14 +151,13 @@ static int take(struct bench *bench, struct bench_connection *connection,
   bench->records += reader->scan.records - records;
   bench->bytes += reader->scan.bytes - bytes;
   bench->gaps += reader->scan.gaps - gaps;
-  /* What lies between the last visible record and the end (markers, aborted records) is not there
-   * for us. */
+  /* An empty batch means that only markers and aborted records remain. */
   if (reader->scan.records == records) reader->end = reader->scan.expected;
   if (all_read(bench)) bench->stopping = true;
   return EXIT_DONE;
 }
 
-/* ---- set-up ---------------------------------------------------------------------------------- */
+/* ---- setup ----------------------------------------------------------------------------------- */
 
 static int prepare_readers(struct bench *bench) {
   struct consume_run *run = bench->own;
@@ -215,29 +214,25 @@ int cmd_bench_consume(struct cli *cli, int argc, char **argv) {
   const struct option_spec options[] = {
       {'t', "topic", "TOPIC", OPTION_TEXT, &values.topic, 0, 0, "Default: bench."},
       {'c', "connections", "N", OPTION_INTEGER, &values.connections, 1, 1000,
-       "Partitions are shared out among them; more connections than partitions read partitions "
-       "several "
-       "times. Default: one a partition."},
+       "Partitions are distributed over the connections. With more connections than partitions, "
+       "partitions are read more than once. Default: one per partition."},
       {0, "batch", "N", OPTION_INTEGER, &values.batch, 1, 8192,
-       "Records asked for at a time. Default: 1000."},
+       "Maximum records per fetch. Default: 1000."},
       {'n', "records", "N", OPTION_INTEGER, &values.records, 1, INT64_MAX,
        "Stop after N records. Default: at the end."},
       {'s', "seconds", "N", OPTION_INTEGER, &values.seconds, 1, 86400, "Stop after N seconds."},
       {0, "verify", NULL, OPTION_FLAG, &values.verify, 0, 0,
-       "Check what bench publish --verify sent: every record of every producer exactly once, in "
-       "order and "
-       "undamaged."},
+       "Verify the output of bench publish --verify: every record must appear exactly once, in "
+       "order and intact."},
       BENCH_PROTOCOL_OPTION(values),
   };
   struct option_usage usage = {
       .command = "bench consume",
       .synopsis = "[options]",
       .description =
-          "Reads TOPIC from its first record to the end it has now, one request in flight for each "
-          "partition, "
-          "and prints records, time, rate and the latency of a request. Checks frames, record "
-          "boundaries and "
-          "that offsets ascend; missing offsets are counted.",
+          "Reads TOPIC from the start to its current end offsets, with one request in flight per "
+          "partition, and prints throughput and request latency. Validates frames, record "
+          "boundaries and offset order, and counts offset gaps.",
       .examples =
           "  pgcursus bench publish -n 1000000 --verify && pgcursus bench consume --verify\n",
       .options = options,

@@ -1,12 +1,11 @@
-/* Text that fills the records of every load, so that what is measured side by side is stored alike.
- */
+/* Payload filler shared by all load generators, so that compared benchmarks store the same data. */
 #ifndef PGCURSUS_CLI_FILLER_H
 #define PGCURSUS_CLI_FILLER_H
 
 #include <stddef.h>
 #include <stdint.h>
 
-/* It compresses like base64, and is the same in every run that begins with the same state. */
+/* Deterministic for a given state. Compresses like base64. */
 static inline void filler_write(uint8_t *place, size_t size, uint64_t *state) {
   static const char alphabet[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
   for (size_t i = 0; i < size; i++) {

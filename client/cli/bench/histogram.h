@@ -1,5 +1,5 @@
-/* A histogram of microseconds in little memory: 64 steps in each power of two, so a percentile is
- * at most 1.6 % too high. Values above 2^40 us count as 2^40. */
+/* A compact histogram of microseconds. Each power of two has 64 buckets, so a percentile is at most
+ * 1.6 % too high. Values are capped at 2^40. */
 #ifndef PGCURSUS_CLI_HISTOGRAM_H
 #define PGCURSUS_CLI_HISTOGRAM_H
 
@@ -18,7 +18,7 @@ struct histogram {
 
 void histogram_add(struct histogram *histogram, int64_t value);
 
-/* The value that `percent` of all values do not exceed; 0 when there is none. */
+/* Returns 0 for an empty histogram. */
 uint64_t histogram_percentile(const struct histogram *histogram, double percent);
 
 double histogram_mean(const struct histogram *histogram);

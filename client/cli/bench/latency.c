@@ -1,7 +1,7 @@
-/* `bench latency`: single records at a fixed rate.
+/* `bench latency`: publishes single records at a fixed rate.
  *
- * A record's time runs from the moment it was due, not from the moment it could be sent, so that a
- * stall of the broker shows in every record it delayed. */
+ * Latency is measured from the scheduled send time, so a broker stall shows in every record that it
+ * delays (no coordinated omission). */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,11 +17,11 @@
 
 struct latency_run {
   struct load load;
-  size_t publishers; /* connections [0, publishers) publish, the others consume a partition each */
+  size_t publishers; /* the first connections publish; the rest consume one partition each */
   struct scan *scans;
-  int64_t next_at;     /* when the next record is due; 0: the run has not begun */
+  int64_t next_at;     /* next scheduled send; 0: not started */
   uint64_t sent, seen; /* records */
-  int64_t *again;      /* when those were due that have to be sent again, the oldest last */
+  int64_t *again;      /* scheduled times of records to retry, oldest last */
   size_t again_count, again_room;
   struct cli consumers; /* for --consume-from */
 };
@@ -39,7 +39,7 @@ static void see_payload(void *own, struct slice payload) {
   uint32_t producer;
   uint64_t stamp;
   if (!load_read_payload(payload, &producer, &stamp)) return;
-  if ((producer & 0xfffff000u) != run->load.run) return; /* somebody else's */
+  if ((producer & 0xfffff000u) != run->load.run) return; /* from another run */
   run->seen++;
   histogram_add(&bench->end_to_end, clock_monotonic_us() - (int64_t)stamp);
 }
@@ -58,7 +58,8 @@ static int poll_partition(struct bench *bench, struct bench_connection *connecti
   return bench_note_request(connection, result, clock_monotonic_us(), 0);
 }
 
-/* A group of this run's own: it has committed nothing, and takes no stream over. */
+/* Uses a group unique to this run, so that it has no committed offset and replaces no other
+ * stream. */
 static int open_stream(struct bench *bench, struct bench_connection *connection) {
   struct latency_run *run = bench->own;
   size_t partition = connection->index - run->publishers;
@@ -70,12 +71,12 @@ static int open_stream(struct bench *bench, struct bench_connection *connection)
       .offset = run->scans[partition].expected,
       .group = group,
   };
-  connection->turn = 1; /* it is open */
+  connection->turn = 1; /* the stream is open */
   enum pgcursus_result result = pgcursus_send_stream(connection->link.client, &fetch, NULL);
   return bench_note_request(connection, result, clock_monotonic_us(), 0);
 }
 
-/* Asks for more: a stream's next frame comes by itself and counts as asked for. */
+/* Requests more records. On an open stream, only tracks the next pushed frame as a request. */
 static int expect_records(struct bench *bench, struct bench_connection *connection) {
   if (!bench->options.stream) return poll_partition(bench, connection);
   if (connection->turn == 0) return open_stream(bench, connection);
@@ -86,7 +87,7 @@ static int take_records(struct bench *bench, struct bench_connection *connection
                         const struct pgcursus_reply *reply) {
   struct latency_run *run = bench->own;
   struct scan *scan = &run->scans[connection->index - run->publishers];
-  /* Behind the end of a stream comes that of the connection, and then another one. */
+  /* After a stream ends, the connection closes and is reopened. */
   if (reply->is_stream && (reply->is_stream_end || reply->payload.length == 0)) return EXIT_DONE;
   if (!scan_batch(slice_of(reply->payload.data, reply->payload.length), scan)) {
     return cli_complain("malformed batch, or offsets out of order");
@@ -96,7 +97,7 @@ static int take_records(struct bench *bench, struct bench_connection *connection
 
 /* ---- publishing ------------------------------------------------------------------------------ */
 
-/* The next one in turn that is not in trouble; NULL when all are. */
+/* Picks a healthy publisher round robin, or returns NULL. */
 static struct bench_connection *choose_publisher(struct bench *bench) {
   const struct latency_run *run = bench->own;
   for (size_t i = 0; i < run->publishers; i++) {
@@ -111,7 +112,7 @@ static int publish_one(struct bench *bench, struct bench_connection *connection,
   int32_t partition = (int32_t)(run->sent % (uint64_t)bench->options.partitions);
   const char *problem;
   struct buffer *frame = load_next(&run->load, connection->index, partition, due_at, &problem);
-  if (!frame) return cli_complain("bench: such a request cannot be made: %s", problem);
+  if (!frame) return cli_complain("bench: cannot build the request: %s", problem);
   enum pgcursus_result result =
       pgcursus_send_frame(connection->link.client, frame->data, frame->length, true);
   int status = bench_note_request(connection, result, due_at, (uint32_t)partition);
@@ -124,7 +125,7 @@ static bool has_finished_sending(const struct bench *bench) {
          run->again_count == 0;
 }
 
-/* When the record that is sent next was due, or will be. */
+/* The scheduled time of the next record to send. */
 static int64_t next_due(const struct latency_run *run) {
   return run->again_count > 0 ? run->again[run->again_count - 1] : run->next_at;
 }
@@ -154,8 +155,8 @@ static int tick(struct bench *bench) {
   return EXIT_DONE;
 }
 
-/* A record that was not acknowledged is sent again, and its time runs on. It may then be stored
- * twice, which does not matter here. */
+/* Retries an unacknowledged record with its original scheduled time. A duplicate is harmless
+ * here. */
 static void take_back(struct bench *bench, struct bench_connection *connection,
                       struct bench_request request, bool is_unknown) {
   struct latency_run *run = bench->own;
@@ -182,13 +183,13 @@ static int fill(struct bench *bench, struct bench_connection *connection) {
   return EXIT_DONE;
 }
 
-/* Whatever was sent and not refused arrives, acknowledged already or not. */
+/* Every record that was not rejected will arrive, whether or not it is acknowledged yet. */
 static bool has_more_to_see(const struct bench *bench) {
   const struct latency_run *run = bench->own;
   return run->seen + bench->errors + run->again_count < run->sent;
 }
 
-/* A stream does not end by itself: once all is acknowledged and seen, no frame is expected. */
+/* A stream never ends by itself, so stop waiting for frames once all records have arrived. */
 static void release_streams(struct bench *bench) {
   const struct latency_run *run = bench->own;
   if (!bench->options.stream || !bench->stopping || has_more_to_see(bench)) return;
@@ -221,7 +222,7 @@ static int take(struct bench *bench, struct bench_connection *connection,
   return EXIT_DONE;
 }
 
-/* ---- set-up ---------------------------------------------------------------------------------- */
+/* ---- setup ----------------------------------------------------------------------------------- */
 
 static int prepare_consumers(struct bench *bench) {
   struct latency_run *run = bench->own;
@@ -280,21 +281,20 @@ int cmd_bench_latency(struct cli *cli, int argc, char **argv) {
       {'t', "topic", "TOPIC", OPTION_TEXT, &values.topic, 0, 0,
        "Created when it does not exist. Default: bench."},
       {'p', "partitions", "N", OPTION_INTEGER, &values.partitions, 1, 100000,
-       "For a topic that is created. Default: 4."},
+       "Partitions of a new topic. Default: 4."},
       {'c', "connections", "N", OPTION_INTEGER, &values.connections, 1, 1000,
-       "Publishing connections, used in turn. Default: 1."},
+       "Publishing connections, used round robin. Default: 1."},
       {'r', "rate", "N", OPTION_INTEGER, &values.rate, 1, 10000000,
-       "Records a second. Default: 1000."},
+       "Records per second. Default: 1000."},
       {0, "size", "BYTES", OPTION_INTEGER, &values.size, LOAD_MIN_VERIFIED_SIZE, 67108864,
-       "Payload of a record. Default: 100."},
+       "Payload size. Default: 100."},
       {'n', "records", "N", OPTION_INTEGER, &values.records, 1, INT64_MAX, "Stop after N records."},
       {'s', "seconds", "N", OPTION_INTEGER, &values.seconds, 1, 86400,
        "Stop after N seconds. Default: 5, unless --records is given."},
       {0, "acks", "A", OPTION_TEXT, &values.acks, 0, 0, "1 or all. Default: 1."},
       {'k', "keyed", NULL, OPTION_FLAG, &values.keyed, 0, 0, "Give every record a key."},
       {'e', "end-to-end", NULL, OPTION_FLAG, &values.end_to_end, 0, 0,
-       "Also consume, one long-polling connection a partition, and measure until a record arrives "
-       "there."},
+       "Also measure end-to-end latency, with one long-polling consumer per partition."},
       {0, "stream", NULL, OPTION_FLAG, &values.stream, 0, 0,
        "Consume by STREAM instead of long polls; implies --end-to-end."},
       {0, "consume-from", "HOST:PORT", OPTION_TEXT, &values.consume_from, 0, 0,
@@ -305,17 +305,18 @@ int cmd_bench_latency(struct cli *cli, int argc, char **argv) {
       .command = "bench latency",
       .synopsis = "[options]",
       .description =
-          "Publishes single records at a fixed rate and prints how long after it was due each one "
-          "was "
-          "acknowledged. A record that could not be sent in time counts from when it should have "
-          "been.",
+          "Publishes single records at a fixed rate and prints the acknowledgement latency. "
+          "Latency is measured from each record's scheduled send time, to avoid coordinated "
+          "omission.",
       .examples = "  pgcursus bench latency -r 500 -s 10 --end-to-end\n",
       .options = options,
       .option_count = sizeof options / sizeof *options,
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 0, 0, &words, &status)) return status;
-  if (strcmp(values.acks, "0") == 0) return cli_complain("bench latency: acks 0 is never answered");
+  if (strcmp(values.acks, "0") == 0)
+    return cli_complain(
+        "bench latency: --acks 0 is not supported, because it has no acknowledgement");
   if (values.stream || values.consume_from) values.end_to_end = true;
   if (values.records == 0 && values.seconds == 0) values.seconds = 5;
   return bench_uses_srwv(&values) ? bench_srwv(cli, "latency", &values)

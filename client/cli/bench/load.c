@@ -1,4 +1,4 @@
-/* Making publish requests. Pure work on bytes: nothing is sent from here. */
+/* See load.h. No I/O happens here. */
 #include "bench/load.h"
 
 #include <inttypes.h>
@@ -18,7 +18,7 @@
 #include "protocol/crs2/wire/request.h"
 
 #define KEY_LENGTH 9u
-#define PRODUCER_LENGTH 18u /* bench-RRRRRRRR-NNN, with the run in hex and the connection */
+#define PRODUCER_LENGTH 18u /* bench-RUN-CONNECTION */
 #define SEQUENCE_DIGITS 20u
 #define PAYLOAD_MAGIC 0x50474256u
 
@@ -38,8 +38,7 @@ static uint32_t get_u32(const uint8_t *place) {
   return be32toh(value);
 }
 
-/* ---- payloads: magic, producer, sequence or stamp, filler, checksum of all before --------------
- */
+/* ---- payloads: magic, producer, sequence or timestamp, filler, CRC --------------------------- */
 
 static void mark_payload(uint8_t *payload, size_t size, uint32_t producer, uint64_t sequence) {
   put_u32(payload, PAYLOAD_MAGIC);
@@ -58,7 +57,7 @@ bool load_read_payload(struct slice payload, uint32_t *producer, uint64_t *seque
   return true;
 }
 
-/* Keys that belong to the partition, as a client that partitions by key would send. */
+/* Generates a key that hashes to the partition. */
 static void make_key(char *key, int32_t partition, int64_t partitions, uint32_t *counter) {
   do {
     snprintf(key, KEY_LENGTH + 1, "k%08" PRIu32, (*counter)++ % 100000000u);
@@ -101,7 +100,7 @@ static const char *build_single(const struct load *load, int32_t partition,
   const char *problem = request_encode(&request, &template->payload);
   free(message);
   if (problem) return problem;
-  /* Where the values ended up: found by reading the request back. */
+  /* Decode the request to find the offsets of the values to patch. */
   struct arena arena = {0};
   problem = request_decode(buffer_slice(&template->payload), &arena, &request);
   if (!problem) {

@@ -1,7 +1,7 @@
-/* Publish requests made in advance, and the payloads that --verify recognises.
+/* Prebuilt publish requests, and the payload format of --verify.
  *
- * A load holds one request per partition. When nothing in it changes between two sends its frame is
- * reused as it is; otherwise only the places that differ are patched and the frame is made anew. */
+ * A load keeps one request template per partition. If nothing changes between sends, the frame is
+ * reused. Otherwise the changed bytes are patched and the frame is encoded again. */
 #ifndef PGCURSUS_CLI_LOAD_H
 #define PGCURSUS_CLI_LOAD_H
 
@@ -17,34 +17,33 @@
 struct load_template {
   struct buffer payload; /* CRQ2 for single records, else CBV2 */
   struct buffer frame;
-  size_t message, producer, stride; /* of the first record; distance to the next */
-  size_t range;                     /* of the batch's first and last sequence */
-  size_t sequence;                  /* of the digits, in a single record */
+  size_t message, producer, stride; /* offsets in the first record; record size */
+  size_t range;                     /* offset of the batch's sequence range */
+  size_t sequence;                  /* offset of a single record's sequence digits */
 };
 
 struct load {
   const struct bench_options *options;
   int compression;
   bool changes;     /* each request differs */
-  uint32_t run;     /* random, so that two runs in one topic are told apart */
+  uint32_t run;     /* random ID of this run */
   uint64_t *counts; /* [connection * partitions + partition]: records sent so far */
   struct load_template *templates;
 };
 
 void load_open(struct load *load, const struct bench_options *options, int compression);
 
-/* The next request of this connection to this partition; valid until the next call. `stamp` is
- * stored in the payload in place of the sequence when it is not 0. NULL, with the reason in
- * `problem`, when such a request cannot be made. */
+/* Returns the connection's next request for a partition, valid until the next call. A nonzero
+ * `stamp` replaces the sequence in the payload. On failure, returns NULL and sets `*problem`. */
 struct buffer *load_next(struct load *load, size_t connection, int32_t partition, int64_t stamp,
                          const char **problem);
 
-/* The last request of this connection to this partition is to be made once more. */
+/* Rewinds the sequence so that the last request is built again. */
 void load_take_back(struct load *load, size_t connection, int32_t partition);
 
 void load_close(struct load *load);
 
-/* Reads a payload made by a load: false when it is damaged or something else. */
+/* Parses a payload written by a load. Returns false if it is corrupt or foreign. */
 bool load_read_payload(struct slice payload, uint32_t *producer, uint64_t *sequence);
 
 #endif

@@ -1,7 +1,7 @@
-/* The load generator's engine: one thread, one epoll, any number of connections.
+/* The load generator's event loop: one thread, one epoll instance, any number of connections.
  *
- * It is as light as it can be because it shares the processors with what it measures. It knows
- * nothing of what is sent; the three benchmarks plug in. */
+ * It is kept lightweight because it shares CPUs with the system under test. The benchmarks supply
+ * the requests through callbacks. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -86,7 +86,7 @@ int bench_prepare_topic(struct bench *bench, bool create) {
   if (status != EXIT_DONE) return status;
   bench->options.partitions = cli_read_partition_count(&reply);
   return bench->options.partitions > 0 ? EXIT_DONE
-                                       : cli_complain("METADATA names no partition count");
+                                       : cli_complain("METADATA response has no partition count");
 }
 
 int bench_note_request(struct bench_connection *connection, enum pgcursus_result result,
@@ -110,7 +110,7 @@ int bench_note_request(struct bench_connection *connection, enum pgcursus_result
   return EXIT_DONE;
 }
 
-/* A stream's frames come without being asked for; what is not expected any more has no request. */
+/* Pops the oldest request. A pushed stream frame may have none. */
 static struct bench_request next_request(struct bench_connection *connection) {
   if (connection->in_flight == 0) return (struct bench_request){0};
   struct bench_request request = connection->requests[connection->first];
@@ -140,7 +140,7 @@ static int serve_timer(struct bench *bench) {
   return bench->tick(bench);
 }
 
-/* ---- trouble --------------------------------------------------------------------------------- */
+/* ---- failures -------------------------------------------------------------------------------- */
 
 void bench_resume(struct bench *bench) {
   bool is_over = cli_is_stopping() || (bench->stop_at && clock_monotonic_us() >= bench->stop_at);
@@ -153,7 +153,7 @@ static void take_back(struct bench *bench, struct bench_connection *connection,
   if (bench->take_back) bench->take_back(bench, connection, request, is_unknown);
 }
 
-/* Does the link's part first: it says whether the run goes on. */
+/* Pauses the connection. The link decides whether the error is fatal. */
 static int note_trouble(struct bench *bench, struct bench_connection *connection,
                         enum pgcursus_result result) {
   int status = link_settle(&connection->link, result, clock_monotonic_us());
@@ -174,7 +174,7 @@ static int lose_connection(struct bench *bench, struct bench_connection *connect
   return status;
 }
 
-/* A refusal that passes, and those that follow from it: a gap in a producer's numbers. */
+/* True for a retriable error, and for the sequence gap errors that follow one. */
 static bool is_passing(const struct bench_connection *connection, enum pgcursus_result result) {
   if (result != PGCURSUS_REFUSED) return false;
   return connection->is_troubled || pgcursus_last_error(connection->link.client)->retryable;
@@ -182,7 +182,7 @@ static bool is_passing(const struct bench_connection *connection, enum pgcursus_
 
 /* ---- traffic --------------------------------------------------------------------------------- */
 
-/* With acks 0 nothing comes back, so being writable is what drives the connection. */
+/* With acks 0 there are no responses, so writability drives the connection. */
 static bool is_silent(const struct bench *bench) {
   return bench->options.acks && strcmp(bench->options.acks, "0") == 0;
 }
@@ -229,7 +229,7 @@ static int serve(struct bench *bench, struct bench_connection *connection) {
   return drive(bench, connection);
 }
 
-/* Connections go on as soon as they are there again and nothing is in flight. */
+/* Resumes paused connections that have reconnected and have nothing in flight. */
 static int mend(struct bench *bench, int64_t now) {
   int status = EXIT_DONE;
   for (size_t i = 0; bench->troubled > 0 && i < bench->connection_count; i++) {
@@ -274,13 +274,14 @@ static void show_progress(struct bench *bench, int64_t now) {
   bench->progress_records = bench->records;
 }
 
-/* Time and signals. False when the broker has been silent for too long. */
+/* Checks the deadline and signals. Returns false if the broker has not responded within the
+ * timeout. */
 static bool check_time(struct bench *bench, int64_t now) {
   if (!bench->stopping && (cli_is_stopping() || (bench->stop_at && now >= bench->stop_at))) {
     bench->stopping = true;
   }
   show_progress(bench, now);
-  if (bench->troubled > 0) bench->last_answer_at = now; /* which has a limit of its own */
+  if (bench->troubled > 0) bench->last_answer_at = now; /* retries have their own deadline */
   return now - bench->last_answer_at <= bench->cli->timeout_ms * 1000 || is_silent(bench);
 }
 
@@ -306,13 +307,13 @@ int bench_run(struct bench *bench) {
     int count = epoll_wait(bench->epoll_fd, events, EVENTS_AT_ONCE, 100);
     if (count < 0 && errno != EINTR) return cli_complain("epoll: %s", strerror(errno));
     int64_t now = clock_monotonic_us();
-    if (!check_time(bench, now)) return cli_complain("no answer in time");
+    if (!check_time(bench, now)) return cli_complain("timed out waiting for a response");
     if (bench->troubled > 0 && !bench->stopping) status = mend(bench, now);
     for (int i = 0; i < count && status == EXIT_DONE; i++) {
       struct bench_connection *connection = events[i].data.ptr;
       status = connection ? serve(bench, connection) : serve_timer(bench);
     }
-    /* Interest in output that only drove acks 0 must not keep the run alive. */
+    /* Drop the write interest used for acks 0, so that the run can end. */
     for (size_t i = 0; bench->stopping && i < bench->connection_count && status == EXIT_DONE; i++) {
       status = bench_flush(bench, &bench->connections[i]);
     }

@@ -1,4 +1,4 @@
-/* `bench publish`: as many records as the broker takes, from prepared requests. */
+/* `bench publish`: measures publish throughput with prebuilt requests. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -6,7 +6,7 @@
 #include "bench/bench.h"
 #include "bench/load.h"
 
-/* How many requests a connection queues before it looks at its socket, when nothing comes back. */
+/* With acks 0, the number of requests queued per writable event. */
 #define SILENT_BURST 4
 
 struct publish_run {
@@ -18,7 +18,7 @@ static bool is_silent(const struct bench *bench) {
   return strcmp(bench->options.acks, "0") == 0;
 }
 
-/* Each connection visits the partitions in turn, and each begins at another one. */
+/* Each connection cycles through the partitions, starting at a different one. */
 static int send_one(struct bench *bench, struct bench_connection *connection) {
   struct publish_run *run = bench->own;
   struct bench_options *options = &bench->options;
@@ -26,7 +26,7 @@ static int send_one(struct bench *bench, struct bench_connection *connection) {
       (int32_t)((connection->index + connection->turn++) % (uint64_t)options->partitions);
   const char *problem;
   struct buffer *frame = load_next(&run->load, connection->index, partition, 0, &problem);
-  if (!frame) return cli_complain("bench: such a request cannot be made: %s", problem);
+  if (!frame) return cli_complain("bench: cannot build the request: %s", problem);
   int64_t now = clock_monotonic_us();
   enum pgcursus_result result =
       pgcursus_send_frame(connection->link.client, frame->data, frame->length, !is_silent(bench));
@@ -44,7 +44,7 @@ static int send_one(struct bench *bench, struct bench_connection *connection) {
   return status;
 }
 
-/* Numbered records can be sent again without being stored twice. */
+/* A request with unknown outcome is retried only if it is idempotent. */
 static void take_back(struct bench *bench, struct bench_connection *connection,
                       struct bench_request request, bool is_unknown) {
   struct publish_run *run = bench->own;
@@ -90,8 +90,8 @@ static int take(struct bench *bench, struct bench_connection *connection,
   return EXIT_DONE;
 }
 
-/* With acks 0 the records are counted when they are sent; a round trip behind them makes sure that
- * they have also been read. */
+/* With acks 0, records are counted when sent. A final round trip confirms that the broker has read
+ * them. */
 static int settle(struct bench *bench) {
   if (!is_silent(bench)) return EXIT_DONE;
   int status = EXIT_DONE;
@@ -143,23 +143,23 @@ int cmd_bench_publish(struct cli *cli, int argc, char **argv) {
       {'t', "topic", "TOPIC", OPTION_TEXT, &values.topic, 0, 0,
        "Created when it does not exist. Default: bench."},
       {'p', "partitions", "N", OPTION_INTEGER, &values.partitions, 1, 100000,
-       "For a topic that is created. Default: 4."},
+       "Partitions of a new topic. Default: 4."},
       {'c', "connections", "N", OPTION_INTEGER, &values.connections, 1, 1000, "Default: 1."},
       {0, "batch", "N", OPTION_INTEGER, &values.batch, 1, 100000,
-       "Records a request; 1 sends single PUBLISH requests rather than batches. Default: 1000."},
+       "Records per request; 1 sends single PUBLISH requests instead of batches. Default: 1000."},
       {0, "size", "BYTES", OPTION_INTEGER, &values.size, 1, 67108864,
-       "Payload of a record. Default: 100."},
+       "Payload size. Default: 100."},
       {'n', "records", "N", OPTION_INTEGER, &values.records, 1, INT64_MAX, "Stop after N records."},
       {'s', "seconds", "N", OPTION_INTEGER, &values.seconds, 1, 86400,
        "Stop after N seconds. Default: 5, unless --records is given."},
       {0, "acks", "A", OPTION_TEXT, &values.acks, 0, 0,
-       "0, 1 or all. Default: 1, with --idempotent all."},
+       "0, 1 or all. Default: 1, or all with --idempotent."},
       {0, "pipeline", "N", OPTION_INTEGER, &values.pipeline, 1, 10000,
        "Requests in flight on each connection. Default: 1."},
       {'k', "keyed", NULL, OPTION_FLAG, &values.keyed, 0, 0,
-       "Give every record a key of 9 bytes that belongs to its partition."},
+       "Give every record a 9-byte key that hashes to its partition."},
       {'i', "idempotent", NULL, OPTION_FLAG, &values.idempotent, 0, 0,
-       "Number the records: a producer of its own for each connection."},
+       "Use an idempotent producer for each connection."},
       {0, "verify", NULL, OPTION_FLAG, &values.verify, 0, 0,
        "Payloads carry producer, sequence and checksum, for bench consume --verify."},
       BENCH_PROTOCOL_OPTION(values),
@@ -168,11 +168,9 @@ int cmd_bench_publish(struct cli *cli, int argc, char **argv) {
       .command = "bench publish",
       .synopsis = "[options]",
       .description =
-          "Publishes as fast as answers come and prints records, time, rate and the latency of a "
-          "request "
-          "from queueing it to its acknowledgement. Requests are made in advance, so the generator "
-          "takes "
-          "little from the broker. Refused requests are counted as errors and give exit status 1.",
+          "Publishes as fast as the broker acknowledges, and prints throughput and request "
+          "latency. Requests are built in advance to keep the generator's CPU use low. Rejected "
+          "requests are counted as errors and cause exit status 1.",
       .examples =
           "  pgcursus bench publish -c 4 --acks all --keyed\n"
           "  pgcursus bench publish -c 64 --batch 1 -s 10 --json\n",

@@ -1,7 +1,6 @@
-/* `bench read-stream`: one long stream, read whole again and again.
+/* `bench read-stream`: repeatedly reads one long stream.
  *
- * What is counted is what a client gets: the events of the batch, each with its boundaries and
- * offset checked. */
+ * Only events that the client receives are counted, after checking their boundaries and offsets. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,14 +13,14 @@
 
 #define KEY_PREFIX "bench-read"
 
-/* Appends on their way at a time while the stream is made. */
+/* Appends in flight while the stream is filled. */
 #define APPENDS_AHEAD 256
 
-/* The two frames of an answer. */
+/* The two frames of a response. */
 enum { FRAME_ENVELOPE, FRAME_EVENTS };
 
 struct read_run {
-  char key[64]; /* one stream for each size of payload and of stream */
+  char key[64]; /* unique per payload size and stream length */
 };
 
 /* ---- the stream ------------------------------------------------------------------------------ */
@@ -52,7 +51,7 @@ static enum pgcursus_result send_event(struct bench *bench, struct pgcursus *cli
                        sizeof fields / sizeof *fields, NULL);
 }
 
-/* Appends what the stream lacks. */
+/* Appends the missing events. */
 static int fill_stream(struct bench *bench, struct pgcursus *client) {
   int64_t sent = 0, answered;
   int status = look_up_version(bench, &sent);
@@ -101,7 +100,7 @@ static int fill(struct bench *bench, struct bench_connection *connection) {
   return status == EXIT_DONE ? bench_note_request(connection, result, now, FRAME_EVENTS) : status;
 }
 
-/* After a refusal no second frame follows. */
+/* An error response has no second frame. */
 static void take_back(struct bench *bench, struct bench_connection *connection,
                       struct bench_request request, bool is_unknown) {
   (void)bench, (void)request, (void)is_unknown;
@@ -123,7 +122,7 @@ static int take(struct bench *bench, struct bench_connection *connection,
     return cli_complain("malformed batch, or offsets out of order");
   }
   if (scan.records < (uint64_t)bench->options.batch) {
-    return cli_complain("%" PRIu64 " events came where %" PRId64 " are due", scan.records,
+    return cli_complain("%" PRIu64 " events received, %" PRId64 " expected", scan.records,
                         bench->options.batch);
   }
   bench->records += scan.records;
@@ -166,13 +165,12 @@ int cmd_bench_read_stream(struct cli *cli, int argc, char **argv) {
       {'t', "topic", "TOPIC", OPTION_TEXT, &values.topic, 0, 0,
        "Created with event_sourcing when it does not exist. Default: bench-streams."},
       {'p', "partitions", "N", OPTION_INTEGER, &values.partitions, 1, 100000,
-       "For a topic that is created. Default: 4."},
+       "Partitions of a new topic. Default: 4."},
       {'c', "connections", "N", OPTION_INTEGER, &values.connections, 1, 1000,
        "Each reads the same stream, one request at a time. Default: 1."},
       {0, "events", "N", OPTION_INTEGER, &values.batch, 1, 100000,
-       "Length of the stream; events that it lacks are appended first. Default: 10000."},
-      {0, "size", "BYTES", OPTION_INTEGER, &values.size, 1, 1048576,
-       "Payload of an event. Default: 100."},
+       "Length of the stream; missing events are appended first. Default: 10000."},
+      {0, "size", "BYTES", OPTION_INTEGER, &values.size, 1, 1048576, "Payload size. Default: 100."},
       {'n', "records", "N", OPTION_INTEGER, &values.records, 1, INT64_MAX,
        "Stop after N events have been read."},
       {'s', "seconds", "N", OPTION_INTEGER, &values.seconds, 1, 86400,
@@ -182,9 +180,8 @@ int cmd_bench_read_stream(struct cli *cli, int argc, char **argv) {
       .command = "bench read-stream",
       .synopsis = "[options]",
       .description =
-          "Reads one stream whole, with READ_STREAM, again and again, and prints events, time, "
-          "rate "
-          "and the latency of a request.",
+          "Repeatedly reads one whole stream with READ_STREAM, and prints throughput and request "
+          "latency.",
       .examples = "  pgcursus bench read-stream --events 10000 -s 10\n",
       .options = options,
       .option_count = sizeof options / sizeof *options,

@@ -1,4 +1,4 @@
-/* The end of a benchmark: a table for people, or one JSON object. */
+/* Prints a benchmark's result as text or JSON. */
 #include <inttypes.h>
 
 #include "base/clock.h"
@@ -8,7 +8,7 @@ static double milliseconds(uint64_t microseconds) {
   return (double)microseconds / 1000.0;
 }
 
-/* To the last answer that counts, so that a drain is included and an idle end is not. */
+/* Measured up to the last counted response, which includes draining but not trailing idle time. */
 static double elapsed(const struct bench *bench) {
   int64_t end = bench->finished_at > bench->started_at ? bench->finished_at : clock_monotonic_us();
   double seconds = (double)(end - bench->started_at) / 1e6;
@@ -39,10 +39,9 @@ static void print_table(const struct bench *bench) {
   print_latency("latency ms", &bench->latency);
   print_latency("end to end ms", &bench->end_to_end);
   printf("%-16s %" PRIu64 "\n", "errors", bench->errors);
-  if (bench->repeated) printf("%-16s %" PRIu64 " requests\n", "sent again", bench->repeated);
+  if (bench->repeated) printf("%-16s %" PRIu64 " requests\n", "retried", bench->repeated);
   if (bench->unanswered) {
-    printf("%-16s %" PRIu64 " records, which may be stored or not\n", "unanswered",
-           bench->unanswered);
+    printf("%-16s %" PRIu64 " records with unknown outcome\n", "unanswered", bench->unanswered);
   }
   if (bench->gaps) printf("%-16s %" PRIu64 "\n", "offset gaps", bench->gaps);
   if (bench->verified > 0) {

@@ -1,12 +1,11 @@
-/* The lean reader of CBV2 batches (crs2-wire 10 and 11). It checks what a load test is about,
- * record boundaries and offsets; the frame's CRC has been checked before. Anything else is the real
- * decoder's business. */
+/* A minimal reader of CBV2 batches (crs2-wire 10 and 11). It checks only record boundaries and
+ * offsets. The frame's CRC has already been verified. */
 #include "bench/scan.h"
 
 #include "base/cursor.h"
 #include "protocol/crs2/wire/batch.h"
 
-/* Up to the payload: version, presence, topic, partition, offset. */
+/* The payload follows version, presence, topic, partition and offset. */
 static bool scan_record(struct cursor *cursor, struct scan *scan) {
   struct cursor record = cursor_over(cursor_bytes(cursor));
   (void)cursor_u16(&record);

@@ -1,4 +1,4 @@
-/* Counting the records of a batch without decoding them: lengths, offsets and payloads only. */
+/* Counts the records of a batch by reading only lengths, offsets and payloads. */
 #ifndef PGCURSUS_CLI_BENCH_SCAN_H
 #define PGCURSUS_CLI_BENCH_SCAN_H
 
@@ -8,8 +8,8 @@
 #include "base/slice.h"
 
 struct scan {
-  uint64_t expected;      /* the offset the next record should have; moved along */
-  uint64_t records, gaps; /* added to; a gap is one missing offset */
+  uint64_t expected;      /* next expected offset; updated */
+  uint64_t records, gaps; /* accumulated; a gap is one missing offset */
   uint64_t bytes;         /* of payload */
   /* Called for each payload unless NULL. */
   void (*see)(void *own, struct slice payload);

@@ -1,6 +1,5 @@
-/* The benchmarks over the native protocol of Surgewave: what `--protocol srwv` runs, and that of
- * key-value buckets. One thread, and one request in flight on each connection. Topics are made over
- * the broker's own protocol, which is on the same port. */
+/* Benchmarks over Surgewave's protocol: `--protocol srwv` and `bench kv`. Single-threaded, with one
+ * request in flight per connection. Topics are created over CRS2 on the same port. */
 #include <errno.h>
 #include <inttypes.h>
 #include <netdb.h>
@@ -28,9 +27,9 @@
 #define KV_GET 0x1303
 #define KV_PUT 0x1304
 
-#define KV_KEYS 1000 /* that are put and got, one after the other */
+#define KV_KEYS 1000 /* used in rotation */
 
-/* What a record takes in an answer beside its payload: offset, time, three lengths. */
+/* Bytes per fetched record besides its payload: offset, timestamp and three lengths. */
 #define RECORD_OVERHEAD 28
 
 struct peer {
@@ -39,7 +38,7 @@ struct peer {
   int64_t sent_at;
   uint64_t offset, end; /* of a consumer */
   struct buffer request, input;
-  uint32_t key; /* the next one */
+  uint32_t key; /* next key index */
 };
 
 struct answer {
@@ -56,7 +55,7 @@ static int dial(const struct cli *cli, struct peer *peer) {
   struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *found;
   snprintf(host, sizeof host, "%.*s", length, cli->broker);
   if (getaddrinfo(host, colon ? colon + 1 : "9000", &hints, &found)) {
-    return cli_complain("cannot find %s", cli->broker);
+    return cli_complain("cannot resolve %s", cli->broker);
   }
   peer->fd = socket(found->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
   int refused = connect(peer->fd, found->ai_addr, found->ai_addrlen);
@@ -76,7 +75,7 @@ static int send_bytes(struct peer *peer, struct slice bytes) {
   return EXIT_DONE;
 }
 
-/* Makes the peer's request: a header and the message. */
+/* Encodes a request into the connection's request buffer. */
 static void make_request(struct peer *peer, uint16_t opcode, const struct message_layout *layout,
                          const void *message) {
   buffer_cut(&peer->request, 0);
@@ -88,7 +87,7 @@ static void make_request(struct peer *peer, uint16_t opcode, const struct messag
   buffer_patch_u32(&peer->request, 8, (uint32_t)peer->request.length - SRWV_REQUEST_HEADER_SIZE);
 }
 
-/* Takes the next frame off the input, whose bytes stay there until take_done(). */
+/* Parses the next buffered frame. Its bytes stay valid until take_done(). */
 static bool take_frame(const struct peer *peer, struct answer *answer) {
   struct cursor cursor = cursor_over(buffer_slice(&peer->input));
   (void)cursor_take(&cursor, 6);
@@ -105,19 +104,19 @@ static void take_done(struct peer *peer, const struct answer *answer) {
 static int read_more(struct peer *peer) {
   uint8_t *room = buffer_reserve(&peer->input, 256 << 10);
   ssize_t count = read(peer->fd, room, 256 << 10);
-  if (count <= 0) return cli_complain("the broker has closed a connection");
+  if (count <= 0) return cli_complain("the broker closed the connection");
   peer->input.length += (size_t)count;
   return EXIT_DONE;
 }
 
-/* Sends the peer's request and waits for its answer, which must be a success. */
+/* Sends the request and waits for a successful response. */
 static int call(struct peer *peer) {
   struct answer answer;
   int status = send_bytes(peer, buffer_slice(&peer->request));
   while (status == EXIT_DONE && !take_frame(peer, &answer)) status = read_more(peer);
   if (status != EXIT_DONE) return status;
   take_done(peer, &answer);
-  return answer.error ? cli_complain("the broker answers with error %u", answer.error) : EXIT_DONE;
+  return answer.error ? cli_complain("the broker returned error %u", answer.error) : EXIT_DONE;
 }
 
 static int greet(const struct cli *cli, struct peer *peer) {
@@ -189,12 +188,12 @@ static void make_kv_request(const struct bench *bench, struct peer *peer, bool i
   }
 }
 
-/* ---- answers --------------------------------------------------------------------------------- */
+/* ---- responses ------------------------------------------------------------------------------- */
 
-/* Counts the records of a Fetch, and moves the peer behind them. */
+/* Counts the records of a Fetch response and advances the offset. */
 static int take_records(struct bench *bench, struct peer *peer, struct slice payload) {
   struct cursor cursor = cursor_over(payload);
-  (void)cursor_u64(&cursor); /* the end */
+  (void)cursor_u64(&cursor); /* end offset */
   for (uint32_t left = cursor_u32(&cursor); left > 0 && !cursor.failed; left--) {
     uint64_t offset = cursor_u64(&cursor);
     (void)cursor_u64(&cursor);
@@ -206,7 +205,7 @@ static int take_records(struct bench *bench, struct peer *peer, struct slice pay
     peer->offset = offset + 1;
     bench->records++;
   }
-  return cursor.failed ? cli_complain("a malformed answer") : EXIT_DONE;
+  return cursor.failed ? cli_complain("malformed response") : EXIT_DONE;
 }
 
 static int take_answer(struct bench *bench, struct peer *peer, const struct answer *answer) {
@@ -232,7 +231,7 @@ static bool is_over(const struct bench *bench) {
          (bench->options.records && bench->records >= (uint64_t)bench->options.records);
 }
 
-/* True while the peer has something to ask for. */
+/* Builds the next request. Returns false if the connection is finished. */
 static bool prepare_next(const struct bench *bench, struct peer *peer) {
   if (is_over(bench)) return false;
   if (strcmp(bench->kind, "publish") == 0) return true;
@@ -256,7 +255,7 @@ static int exchange(struct bench *bench, struct peer *peers, struct pollfd *sock
   }
   while (busy > 0 && status == EXIT_DONE) {
     if (poll(sockets, (nfds_t)count, (int)bench->cli->timeout_ms) == 0) {
-      return cli_complain("no answer in time");
+      return cli_complain("timed out waiting for a response");
     }
     for (size_t i = 0; i < count && status == EXIT_DONE; i++) {
       struct answer answer;
@@ -276,7 +275,7 @@ static int exchange(struct bench *bench, struct peer *peers, struct pollfd *sock
   return status;
 }
 
-/* ---- latency: from sending a record to its push ---------------------------------------------- */
+/* ---- latency from publish to push ------------------------------------------------------------ */
 
 static int subscribe(const struct bench *bench, struct peer *peer) {
   struct srwv_subscribe_request_partitions from = {.partition = 0, .start_offset = -1};
@@ -298,7 +297,7 @@ static int measure(struct bench *bench, struct peer *publisher, struct peer *rea
   int status = subscribe(bench, reader);
   publisher->partition = 0;
   make_produce(bench, publisher);
-  usleep(100000); /* the first push is held back so long */
+  usleep(100000); /* the broker delays the first push this long */
   for (int64_t due = clock_monotonic_us(); !is_over(bench) && status == EXIT_DONE;
        due += interval_us) {
     struct answer push;
@@ -318,7 +317,7 @@ static int measure(struct bench *bench, struct peer *publisher, struct peer *rea
   return status;
 }
 
-/* ---- the whole ------------------------------------------------------------------------------- */
+/* ---- setup ----------------------------------------------------------------------------------- */
 
 static int find_ends(struct bench *bench, struct peer *peers, size_t count) {
   int status;
@@ -333,7 +332,7 @@ static int find_ends(struct bench *bench, struct peer *peers, size_t count) {
   return status;
 }
 
-/* A bucket in which every key has a value. It may be there already. */
+/* Creates the bucket, which may already exist, and writes every key. */
 static int fill_bucket(const struct bench *bench, struct peer *peer) {
   const struct srwv_kv_create_bucket_request request = {
       .name = slice_text(bench->options.topic), .max_history = 1, .max_value_bytes = 1 << 20};
@@ -397,15 +396,15 @@ int cmd_bench_kv(struct cli *cli, int argc, char **argv) {
       {0, "bucket", "BUCKET", OPTION_TEXT, &values.topic, 0, 0,
        "Created when it does not exist. Default: bench."},
       {'c', "connections", "N", OPTION_INTEGER, &values.connections, 1, 1000, "Default: 16."},
-      {0, "size", "BYTES", OPTION_INTEGER, &values.size, 1, 65536, "Of a value. Default: 100."},
+      {0, "size", "BYTES", OPTION_INTEGER, &values.size, 1, 65536, "Value size. Default: 100."},
       {'s', "seconds", "N", OPTION_INTEGER, &values.seconds, 1, 86400, "Default: 5."},
   };
   struct option_usage usage = {
       .command = "bench kv",
       .synopsis = "put|get [options]",
       .description =
-          "Puts or gets 1,000 keys of a key-value bucket in turn as fast as answers "
-          "come, one request in flight on each connection.",
+          "Puts or gets 1,000 keys of a key-value bucket in rotation, with one request in flight "
+          "per connection.",
       .examples =
           "  pgcursus bench kv put -c 16\n"
           "  pgcursus bench kv get -c 16 -s 10 --json\n",
@@ -416,7 +415,7 @@ int cmd_bench_kv(struct cli *cli, int argc, char **argv) {
   if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;
   const char *kind = argv[0];
   if (strcmp(kind, "put") != 0 && strcmp(kind, "get") != 0) {
-    return cli_complain("bench kv: put or get, not %s", kind);
+    return cli_complain("bench kv: unknown operation \"%s\": expected put or get", kind);
   }
   if (values.seconds == 0) values.seconds = 5;
   return bench_srwv(cli, kind, &values);

@@ -1,7 +1,6 @@
-/* `bench transactions`: consume-process-produce without the processing. Each connection runs
- * transactions one after another: a session, a beginning, some records, one offset of a group of
- * its own, and the commit. Only records are sent without waiting for the answer to the one before.
- */
+/* `bench transactions`: a consume-process-produce loop without the processing. Each connection runs
+ * consecutive transactions: init, begin, publish, one offset for its own group, and commit. Only
+ * the publishes are pipelined. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,14 +14,14 @@
 enum step { STEP_INIT, STEP_BEGIN, STEP_PUBLISH, STEP_OFFSETS, STEP_END };
 
 struct producer {
-  char id[64];       /* transactional id, and group */
-  char producer[64]; /* as the broker says */
+  char id[64];       /* transactional ID and group name */
+  char producer[64]; /* assigned by the broker */
   char epoch[24];
   char member[260], generation[24];
   enum step step;
   int64_t sent, published; /* in this transaction */
-  bool failed;             /* it is begun anew once all answers are there */
-  int64_t offset;          /* committed last */
+  bool failed;             /* restart once all responses are in */
+  int64_t offset;          /* last committed */
   int64_t began_at;
 };
 
@@ -73,7 +72,7 @@ static int send_step(struct bench *bench, struct bench_connection *connection) {
       return send(bench, connection, "TXN_PUBLISH", fields, 7);
     }
     case STEP_OFFSETS: {
-      /* Of its own partition, which surely has as many records. */
+      /* Its own partition is guaranteed to have reached this offset. */
       snprintf(number, sizeof number, "P%s:%" PRId64, partition, producer->offset + 1);
       const struct pgcursus_field fields[] = {SESSION(producer),
                                               FIELD("topic", topic),
@@ -106,7 +105,7 @@ static int fill(struct bench *bench, struct bench_connection *connection) {
   return status;
 }
 
-/* ---- answers --------------------------------------------------------------------------------- */
+/* ---- responses ------------------------------------------------------------------------------- */
 
 static void keep_field(const struct pgcursus_reply *reply, const char *name, char *text,
                        size_t size) {
@@ -127,7 +126,7 @@ static void note_transaction(struct bench *bench, struct producer *producer) {
   if (wanted > 0 && bench->records >= (uint64_t)wanted) bench->stopping = true;
 }
 
-/* Once all answers are there, a new session aborts what was begun. */
+/* Once all responses are in, restarts with INIT_PRODUCER_ID, which aborts the open transaction. */
 static void begin_anew(const struct bench_connection *connection, struct producer *producer) {
   producer->failed = connection->in_flight > 0;
   if (producer->failed) return;
@@ -179,7 +178,7 @@ static int take(struct bench *bench, struct bench_connection *connection,
   return EXIT_DONE;
 }
 
-/* ---- set-up ---------------------------------------------------------------------------------- */
+/* ---- setup ----------------------------------------------------------------------------------- */
 
 static int join_group(struct bench *bench, struct bench_connection *connection) {
   struct txn_run *run = bench->own;
@@ -241,14 +240,13 @@ int cmd_bench_transactions(struct cli *cli, int argc, char **argv) {
       {'t', "topic", "TOPIC", OPTION_TEXT, &values.topic, 0, 0,
        "Created when it does not exist. Default: bench."},
       {'p', "partitions", "N", OPTION_INTEGER, &values.partitions, 1, 100000,
-       "For a topic that is created. Default: 4."},
+       "Partitions of a new topic. Default: 4."},
       {'c', "connections", "N", OPTION_INTEGER, &values.connections, 1, 1000, "Default: 16."},
       {0, "batch", "N", OPTION_INTEGER, &values.batch, 1, 10000,
-       "Records a transaction. Default: 10."},
-      {0, "size", "BYTES", OPTION_INTEGER, &values.size, 1, 1048576,
-       "Payload of a record. Default: 100."},
+       "Records per transaction. Default: 10."},
+      {0, "size", "BYTES", OPTION_INTEGER, &values.size, 1, 1048576, "Payload size. Default: 100."},
       {0, "pipeline", "N", OPTION_INTEGER, &values.pipeline, 1, 10000,
-       "Records of a transaction that are in flight at a time. Default: all."},
+       "Maximum records in flight per transaction. Default: all."},
       {'n', "records", "N", OPTION_INTEGER, &values.records, 1, INT64_MAX, "Stop after N records."},
       {'s', "seconds", "N", OPTION_INTEGER, &values.seconds, 1, 86400,
        "Stop after N seconds. Default: 5, unless --records is given."},
@@ -257,11 +255,11 @@ int cmd_bench_transactions(struct cli *cli, int argc, char **argv) {
       .command = "bench transactions",
       .synopsis = "[options]",
       .description =
-          "Runs transactions on each connection, one after another, and prints records, time, rate "
-          "and the latency of a transaction. Each is INIT_PRODUCER_ID, BEGIN_TXN, TXN_PUBLISH for "
-          "every record, SEND_OFFSETS_TO_TXN with one offset, and END_TXN. The records are sent "
-          "without waiting for their answers, as produce does; every other request waits for what "
-          "came before. The topic is also the input of each connection's group.",
+          "Runs consecutive transactions on each connection, and prints throughput and transaction "
+          "latency. A transaction is INIT_PRODUCER_ID, BEGIN_TXN, one TXN_PUBLISH per record, "
+          "SEND_OFFSETS_TO_TXN with one offset, and END_TXN. Records are pipelined, as in produce; "
+          "all other requests are synchronous. The topic is also the input of each connection's "
+          "group.",
       .examples = "  pgcursus bench transactions -c 16 -s 10\n",
       .options = options,
       .option_count = sizeof options / sizeof *options,

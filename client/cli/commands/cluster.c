@@ -1,9 +1,9 @@
-/* `cluster`: the nodes, and what is wrong with them. */
+/* `cluster`: lists the brokers and reports problems. */
 #include <inttypes.h>
 
 #include "overview.h"
 
-/* Connections that are left for people, of those that PostgreSQL allows. */
+/* Warn when fewer PostgreSQL connections than this are free. */
 #define SPARE_SESSIONS 10
 
 static int count_problems(const struct cli *cli, const struct overview *overview) {

@@ -1,7 +1,8 @@
-/* `consume`: reads partitions, each over a connection of its own, and hands their records over.
+/* `consume`: reads each partition over its own connection and delivers the records.
  *
- * Readers (reader.c) know how far they have read, the delivery (delivery.c) what is done with, the
- * membership (consume_group.c) what may be read. This file lets them work by turns, and commits. */
+ * reader.c tracks fetch positions, delivery.c tracks which records are processed, and
+ * consume_group.c tracks the assignment. This file drives them from one poll loop and commits
+ * offsets. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -27,23 +28,24 @@ struct consumer {
   struct cli *cli;
   struct consume_options options;
   struct read_options read;
-  int64_t since_ms; /* where to begin, when it is a time; else 0 */
+  int64_t since_ms; /* start time, or 0 */
   struct reader *readers;
   size_t count;
-  struct pollfd *entries; /* of the readers, then of the delivery */
+  struct pollfd *entries; /* readers first, then the delivery */
   struct delivery delivery;
-  int64_t left;                /* records still wanted; -1 = all */
+  int64_t left;                /* records remaining; -1: unlimited */
   struct group_member *member; /* NULL without -g */
-  bool has_changed;            /* the group has given the member other partitions */
+  bool has_changed;            /* the assignment has changed */
 };
 
-/* ---- where to begin -------------------------------------------------------------------------- */
+/* ---- start offsets --------------------------------------------------------------------------- */
 
 static bool is_number(const char *text) {
   return *text && text[strspn(text, "0123456789")] == '\0';
 }
 
-/* earliest, latest, N, -N for the last N, or a time, which the broker has looked up. */
+/* Resolves -o: earliest, latest, N, -N (the last N records), or @TIME, which the broker has
+ * resolved. */
 static uint64_t start_offset(const char *wanted, const struct cli_offsets *offsets) {
   if (*wanted == '@') return offsets->since;
   if (strcmp(wanted, "earliest") == 0) return offsets->earliest;
@@ -62,7 +64,8 @@ static void take_readers(struct consumer *consumer, struct reader *readers, size
       memory_allocate_zeroed(count + DELIVERY_POLL_ENTRIES, sizeof *consumer->entries);
 }
 
-/* A pattern or a given place needs no look at the offsets, and a pattern allows none. */
+/* An explicit partition and offset need no offset lookup, and a topic pattern does not allow
+ * one. */
 static int begin_alone(struct consumer *consumer) {
   const struct consume_options *options = &consumer->options;
   struct cli_offsets given = {.partition = (int32_t)options->partition};
@@ -90,7 +93,7 @@ static int begin_alone(struct consumer *consumer) {
   return status;
 }
 
-/* ---- as a member ----------------------------------------------------------------------------- */
+/* ---- group membership ------------------------------------------------------------------------ */
 
 static struct reader *find_reader(struct consumer *consumer, int32_t partition) {
   for (size_t i = 0; i < consumer->count; i++) {
@@ -99,9 +102,9 @@ static struct reader *find_reader(struct consumer *consumer, int32_t partition) 
   return NULL;
 }
 
-/* A partition that stays with the member is read on, so that nothing comes twice, unless somebody
- * else has been further meanwhile. Else it begins at what the group has committed, or where -o
- * says. */
+/* A partition that stays assigned keeps its position, to avoid duplicates, unless another member
+ * has committed past it. Otherwise reading starts at the committed offset, or at -o if there is
+ * none. */
 static int begin_partition(struct consumer *consumer, int32_t partition, struct reader *reader) {
   const struct consume_options *options = &consumer->options;
   int64_t committed;
@@ -159,7 +162,7 @@ static bool is_assigned(const struct group_member *member, int32_t partition) {
   return false;
 }
 
-/* What is done with goes to the readers, and from there to the group: "P0:5,P3:17". */
+/* Advances each reader's processed offset, and formats the uncommitted ones as "P0:5,P3:17". */
 static void collect_done(struct consumer *consumer, struct buffer *offsets) {
   struct delivery_entry entry;
   while (delivery_take_done(&consumer->delivery, &entry)) {
@@ -225,7 +228,7 @@ static int work(struct consumer *consumer, int64_t now) {
   return status == EXIT_DONE ? keep_membership(consumer) : status;
 }
 
-/* When everything that is wanted has been read and is done with. */
+/* True once all requested records have been read and processed. */
 static bool is_finished(const struct consumer *consumer) {
   if (consumer->delivery.is_closed) return true;
   if (!delivery_is_idle(&consumer->delivery)) return false;
@@ -233,7 +236,7 @@ static bool is_finished(const struct consumer *consumer) {
   for (size_t i = 0; i < consumer->count; i++) {
     if (!consumer->readers[i].is_at_end) return false;
   }
-  /* A member that has no partition at the moment waits for some. */
+  /* A member without an assignment keeps waiting, unless -e is given. */
   return consumer->options.stop_at_end;
 }
 
@@ -242,7 +245,7 @@ static int wait_for_more(struct consumer *consumer, int64_t now) {
   if (due > now + 1000000) due = now + 1000000; /* heartbeats */
   for (size_t i = 0; i < consumer->count; i++) {
     const struct reader *reader = &consumer->readers[i];
-    /* While the other side catches up, what comes may wait in the socket. */
+    /* Backpressure: leave data in the socket until the current batch is delivered. */
     bool has_records = reader->taken < reader->batch.record_count;
     bool listens = reader->link.client && !has_records && !reader->is_at_end && consumer->left != 0;
     if (has_records && consumer->left != 0 && delivery_has_room(&consumer->delivery)) due = now;
@@ -270,8 +273,8 @@ static int run_consumer(struct consumer *consumer) {
   return status;
 }
 
-/* Whatever ended the run, what is done with by now is committed: after a rebalance once more, but
- * not by somebody who has just become a new member. */
+/* Commits the processed records on any exit. Retries after a rebalance, but not after rejoining as
+ * a new member. */
 static int finish(struct consumer *consumer, int status) {
   delivery_stop(&consumer->delivery);
   int committed = EXIT_DONE;
@@ -303,7 +306,8 @@ static int consume_alone(struct consumer *consumer) {
 }
 
 static int consume(struct cli *cli, const struct consume_options *options, int64_t since_ms) {
-  /* Offsets are ours to say, and no other stream is open under this name. */
+  /* A unique group name, so that no committed offset overrides ours and no other stream
+   * conflicts. */
   char own_group[60];
   snprintf(own_group, sizeof own_group, "pgcursus-cli-%ld-%" PRId64, (long)getpid(),
            clock_monotonic_us());

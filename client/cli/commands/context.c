@@ -1,5 +1,4 @@
-/* The `context` family: connections saved under a name. What is in the file is settings.c's to
- * know. */
+/* `context` commands: named connection settings. settings.c owns the file format. */
 #include <string.h>
 
 #include "cli.h"

@@ -1,4 +1,4 @@
-/* The `group` family, as far as brokers tell about consumer groups. */
+/* `group` commands that query a broker. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -76,7 +76,7 @@ int cmd_group_list(struct cli *cli, int argc, char **argv) {
 
 /* ---- group describe -------------------------------------------------------------------------- */
 
-/* "0,1" of a group with one topic, else "a:0,a:1,b:0". */
+/* "0,1" for a single-topic group, otherwise "a:0,a:1,b:0". */
 static void add_assignment(struct table *table, struct json_object *member) {
   struct json_object *numbers = group_array(member, "assignments");
   struct json_object *pairs = group_array(member, "topic_assignments");

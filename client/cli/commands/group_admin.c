@@ -1,5 +1,5 @@
-/* `group seek` and `group delete`: decisions of an administrator, for which the protocol has no
- * commands. So they go to the database and not to a broker. */
+/* `group seek` and `group delete`. CRS2 has no commands for them, so they connect to the
+ * database. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,7 +19,7 @@ struct seek {
   bool is_dry, is_forced;
 };
 
-/* Where to, as reset_offset() wants it. */
+/* Converts --to into the target argument of reset_offset(). */
 static int read_target(const char *target, char *text, size_t size) {
   bool is_place = strcmp(target, "earliest") == 0 || strcmp(target, "latest") == 0 ||
                   (*target && target[strspn(target, "0123456789")] == '\0');
@@ -51,7 +51,7 @@ static int print_seek(const struct cli *cli, const PGresult *result, bool is_dry
   int64_t again = 0, skipped = 0;
   for (int row = 0; row < PQntuples(result); row++) {
     for (int i = RESET_TOPIC; i <= RESET_END; i++) table_add(&table, PQgetvalue(result, row, i));
-    /* Without a commit nobody knows where the group would have begun. */
+    /* Without a committed offset, the previous position is unknown. */
     bool is_known = !PQgetisnull(result, row, RESET_COMMITTED);
     int64_t change = strtoll(PQgetvalue(result, row, RESET_NEXT), NULL, 10) -
                      strtoll(PQgetvalue(result, row, RESET_COMMITTED), NULL, 10);
@@ -68,7 +68,7 @@ static int print_seek(const struct cli *cli, const PGresult *result, bool is_dry
   return status;
 }
 
-/* Without a topic: all that the group consumes, together or not at all. */
+/* Without a topic, resets all of the group's topics in one transaction. */
 static const char seek_statement[] =
     "SELECT t.topic, r.partition, r.committed, r.next_offset, r.end_offset"
     " FROM unnest(CASE WHEN $2::text IS NULL"

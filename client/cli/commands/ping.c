@@ -1,4 +1,4 @@
-/* `ping`: how long the broker takes to answer. */
+/* `ping`: measures the round-trip time to a broker. */
 #include <unistd.h>
 
 #include "base/clock.h"

@@ -1,8 +1,7 @@
-/* `produce`: lines become records.
+/* `produce`: publishes input lines as records.
  *
- * Lines that have arrived travel together, a batch for each partition, and keep the order of the
- * input in every partition. Owns the input and where a record goes; what becomes of it afterwards
- * is the outbox's. */
+ * Lines are batched per partition and keep their input order within it. This file reads and
+ * partitions the input; send_buffer.c sends and retries. */
 #include <errno.h>
 #include <inttypes.h>
 #include <poll.h>
@@ -22,13 +21,13 @@
 
 struct produce_options {
   const char *topic;
-  int64_t partition; /* -1: by key, else in turn */
+  int64_t partition; /* -1: by key, or round robin */
   const char *key, *separator, *acks, *producer_id, *transactional_id;
   int64_t batch, linger_ms, epoch;
   bool idempotent;
 };
 
-/* The next parcel of a partition. */
+/* The batch being filled for a partition. */
 struct partition_state {
   uint64_t next_sequence;
   struct parcel open;
@@ -39,19 +38,19 @@ struct producer {
   struct produce_options options;
   struct line_reader input;
   struct outbox outbox;
-  struct partition_state *partitions; /* one, when it is given or the broker's choice */
+  struct partition_state *partitions; /* one entry if -p is given or the broker chooses */
   int32_t partition_count;
   int32_t turn;
-  bool is_placed; /* the partition is given or chosen here, so lines may travel together */
+  bool is_placed; /* the client knows the partition, so it can batch */
   bool partitions_by_key, is_compacted;
-  char own_id[64];      /* of this run alone */
-  int64_t linger_until; /* when the open parcels leave; 0 = there are none */
+  char own_id[64];      /* unique to this run */
+  int64_t linger_until; /* when open batches are sent; 0: none are open */
   int64_t started_at, progress_at;
 };
 
 /* ---- records --------------------------------------------------------------------------------- */
 
-/* Cuts a line at the separator; without one, or without a match, the whole line is the payload. */
+/* Splits a line into key and payload. If there is no separator, the whole line is the payload. */
 static void split_line(const struct produce_options *options, struct slice line, struct slice *key,
                        struct slice *payload) {
   *key = slice_text(options->key);
@@ -85,7 +84,7 @@ static void close_parcel(struct producer *producer, struct partition_state *stat
   outbox_add(&producer->outbox, &state->open);
 }
 
-/* Takes the lines that are in memory, as far as the outbox has room. */
+/* Batches the buffered lines while the send buffer has room. */
 static void take_lines(struct producer *producer) {
   struct slice line, key, payload;
   while (outbox_has_room(&producer->outbox) && lines_next(&producer->input, &line)) {
@@ -101,8 +100,7 @@ static void take_lines(struct producer *producer) {
   }
 }
 
-/* Sends the parcels that are not full. Those for which there is no room yet stay for the next
- * round. */
+/* Queues the partial batches. Those that do not fit wait for the next iteration. */
 static void close_parcels(struct producer *producer) {
   for (int32_t i = 0; i < producer->partition_count; i++) {
     if (producer->partitions[i].open.count == 0) continue;
@@ -112,8 +110,8 @@ static void close_parcels(struct producer *producer) {
   producer->linger_until = 0;
 }
 
-/* Parcels that are not full leave when nothing else is on its way: while it is, more lines come and
- * join them. So a slow input is sent line by line and a fast one in large batches. */
+/* Partial batches are sent only when nothing is in flight, and grow in the meantime. Slow input is
+ * therefore sent line by line and fast input in large batches. */
 static bool waits_for_the_clock(const struct producer *producer) {
   return producer->linger_until && producer->outbox.count == 0;
 }
@@ -128,8 +126,8 @@ static void show_progress(struct producer *producer, int64_t now) {
   cli_show_progress("%" PRIu64 " records, %.0f/s", count, (double)count / seconds);
 }
 
-/* How long poll(2) may wait: until the linger, the next attempt or the next line of progress is
- * due. */
+/* The poll(2) timeout: the earliest of the linger deadline, the next retry and the next progress
+ * update. */
 static int wait_limit(const struct producer *producer, int64_t now) {
   int64_t until = now + 500000;
   int64_t due = outbox_due(&producer->outbox);
@@ -140,7 +138,7 @@ static int wait_limit(const struct producer *producer, int64_t now) {
   return until <= now ? 0 : (int)((until - now) / 1000 + 1);
 }
 
-/* Waits for room, answers or input, and reads input. */
+/* Polls the socket and the input, and reads available input. */
 static int wait_for_more(struct producer *producer, bool input_pending) {
   int64_t now = clock_monotonic_us();
   show_progress(producer, now);
@@ -182,15 +180,15 @@ static int run_producer(struct producer *producer) {
   }
 }
 
-/* ---- set-up ---------------------------------------------------------------------------------- */
+/* ---- setup ----------------------------------------------------------------------------------- */
 
 static bool has_word(const struct pgcursus_reply *reply, const char *field, const char *word) {
   struct pgcursus_bytes value = pgcursus_ok_field(reply->payload, field);
   return value.length > 0 && memmem(value.data, value.length, word, strlen(word)) != NULL;
 }
 
-/* Learns the topic's partitions and policies. Who may write a topic and not read it is not told
- * them: then the broker chooses a partition for each line, unless one is given. */
+/* Loads the topic's partition count and policies. A client with only write access cannot get them;
+ * the broker then partitions each record, unless -p is given. */
 static int look_up_topic(struct producer *producer) {
   const struct produce_options *options = &producer->options;
   const struct cli_field fields[] = {{"topic", options->topic}};
@@ -211,10 +209,10 @@ static int look_up_topic(struct producer *producer) {
   return producer->is_placed ? EXIT_DONE : cli_complain("METADATA response has no partition count");
 }
 
-/* Records are numbered under an id that nobody else has, unless the caller gives one: what came
- * under that before is not known here, so only --idempotent says that the numbers begin at 1.
- * Compaction keeps the last record of each producer, so in a compacted topic an id for each run
- * would leave records behind that never go. */
+/* By default, records get sequence numbers under a random producer ID. With --producer-id the
+ * previous sequence is unknown, so they are numbered from 1 only if --idempotent is given.
+ * Compacted topics get no random ID: compaction keeps each producer's last record, so every run
+ * would leave one behind permanently. */
 static int prepare_numbering(struct producer *producer) {
   const struct produce_options *options = &producer->options;
   struct outbox *outbox = &producer->outbox;
@@ -228,7 +226,7 @@ static int prepare_numbering(struct producer *producer) {
   if (getrandom(&random, sizeof random, 0) != sizeof random) {
     return cli_complain("cannot generate a random number: %s", strerror(errno));
   }
-  /* Many short runs without keys shall not all begin with the first partition. */
+  /* Start at a random partition, so that short runs spread evenly. */
   producer->turn = (int32_t)(random % (uint64_t)producer->partition_count);
   if (!outbox->is_numbered) return EXIT_DONE;
   snprintf(producer->own_id, sizeof producer->own_id, OWN_ID "-%016" PRIx64, random);
@@ -262,7 +260,7 @@ static void release_producer(struct producer *producer) {
   lines_close(&producer->input);
 }
 
-/* The first line that is not known to be stored; 0 when there is none that was read. */
+/* The first line read that is not known to be stored, or 0. */
 static uint64_t first_line_left(const struct producer *producer) {
   uint64_t first = outbox_first_line(&producer->outbox);
   for (int32_t i = 0; producer->partitions && i < producer->partition_count; i++) {
@@ -272,7 +270,7 @@ static uint64_t first_line_left(const struct producer *producer) {
   return first;
 }
 
-/* How far it came, so that the rest can be sent later. */
+/* Reports how far publishing got, so that the user can resume. */
 static void report_stop(const struct producer *producer) {
   const struct outbox *outbox = &producer->outbox;
   if (outbox_is_silent(outbox)) {
@@ -296,7 +294,8 @@ static void report_stop(const struct producer *producer) {
                      before + 1, before, later, unknown);
 }
 
-/* All of the input or nothing: one refused record, or a stop half-way, aborts the whole. */
+/* Commits only if all input was published. A rejected record or an interrupt aborts the
+ * transaction. */
 static int end_transaction(struct producer *producer, int status) {
   struct outbox *outbox = &producer->outbox;
   bool commit = status == EXIT_DONE && !cli_is_stopping();
@@ -342,7 +341,7 @@ static int produce(struct cli *cli, const struct produce_options *options, char 
   return status;
 }
 
-/* Combinations that make no sense, before anything is sent. */
+/* Rejects conflicting options and fills in defaults. */
 static int check_options(struct produce_options *options) {
   if (options->key && options->separator)
     return cli_complain("produce: -k and -K cannot be used together");

@@ -11,7 +11,7 @@
 #include "command_fields.h"
 #include "request_line.h"
 
-/* Brokers ignore fields that they do not know, so somebody has to tell of a slip. */
+/* Warns about unknown fields, because the broker silently ignores them. */
 static void check_fields(const char *command, const struct request_fields *request) {
   const struct command_fields *known = command_fields;
   while (known->command && strcasecmp(known->command, command) != 0) known++;
@@ -78,8 +78,7 @@ static int send_line(struct cli *cli, struct slice line) {
   return status;
 }
 
-/* Words that the shell has already cut apart: each is one field, whatever blanks its value holds.
- */
+/* Treats each argument as one field, even if its value contains whitespace. */
 static int send_words(struct cli *cli, int count, char **words) {
   struct arena arena = {0};
   struct request_fields request = {0};
@@ -100,7 +99,8 @@ static int send_words(struct cli *cli, int count, char **words) {
   return status;
 }
 
-/* Quoting is honoured as soon as somebody used it. */
+/* An argument that contains whitespace must have been quoted, which selects one field per
+ * argument. */
 static int send_arguments(struct cli *cli, int count, char **words) {
   bool quoted = false;
   for (int i = 1; i < count; i++) quoted = quoted || strpbrk(words[i], " \t\r\n") != NULL;
@@ -115,8 +115,8 @@ static int send_arguments(struct cli *cli, int count, char **words) {
   return status;
 }
 
-/* One request a line, all on one connection; goes on after a refusal and reports the worst status.
- */
+/* Sends one request per line on one connection. Continues after broker errors and returns the worst
+ * status. */
 static int send_standard_input(struct cli *cli) {
   char *line = NULL;
   size_t size = 0;

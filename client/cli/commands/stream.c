@@ -1,4 +1,4 @@
-/* The `stream` family: an aggregate's events (event-sourced topics). */
+/* `stream` commands: the event streams of aggregates in event-sourced topics. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,7 +12,7 @@ struct append_options {
       *epoch;
 };
 
-/* What an event or a snapshot has become. */
+/* Prints the version, offset and partition of a stored event or snapshot. */
 static int print_place(const struct cli *cli, struct pgcursus_bytes answer) {
   static const struct table_column columns[] = {
       {"VERSION", TABLE_NUMBER}, {"OFFSET", TABLE_NUMBER}, {"PARTITION", TABLE_NUMBER}};
@@ -21,7 +21,7 @@ static int print_place(const struct cli *cli, struct pgcursus_bytes answer) {
   return table_print(&table, cli);
 }
 
-/* The document that is the answer's only value, as it is. */
+/* Prints the value of the response's only field. */
 static int print_document(struct pgcursus_bytes answer) {
   const char *text = answer.data;
   const char *value = memchr(text, '=', answer.length);
@@ -30,7 +30,7 @@ static int print_document(struct pgcursus_bytes answer) {
   return cli_finish_output();
 }
 
-/* All of stdin. The caller frees it; NULL when it cannot be read. */
+/* Reads all of stdin. The caller frees the result. Returns NULL on failure. */
 static char *read_standard_input(size_t *length) {
   char *text = NULL;
   FILE *memory = open_memstream(&text, length);
@@ -46,7 +46,7 @@ static char *read_standard_input(size_t *length) {
   return text;
 }
 
-/* The version after the current one, for a caller who does not insist on one. */
+/* Looks up the next version when --version is not given. */
 static int look_up_next_version(struct cli *cli, const char *topic, const char *key, char *version,
                                 size_t size) {
   const struct cli_field fields[] = {{"topic", topic}, {"key", key}};
@@ -141,7 +141,7 @@ int cmd_stream_append(struct cli *cli, int argc, char **argv) {
   return status;
 }
 
-/* The envelope, which holds the snapshot if there is one that helps, then the events. */
+/* Prints the envelope, which may contain a snapshot, then the events. */
 static int print_stream(const struct cli *cli, struct pgcursus_reply *reply) {
   static const char failure[] = "\"status\":\"ERROR\"";
   struct pgcursus_bytes envelope = reply->payload;

@@ -1,4 +1,4 @@
-/* `top`: nodes, topics and groups, again and again, with what has changed between two looks. */
+/* `top`: a refreshing view of brokers, topics and groups, with rates between samples. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,7 +10,7 @@
 #include "base/memory.h"
 #include "overview.h"
 
-/* Rows of each table, on a screen that has room. */
+/* The assumed screen height when stdout is not a terminal. */
 #define ROWS_MAX 1000
 
 /* ---- tables ---------------------------------------------------------------------------------- */
@@ -30,7 +30,7 @@ static const struct table_column holder_columns[] = {
     {"STATE", TABLE_TEXT},
 };
 
-/* Records a second between two looks. */
+/* Records per second between two samples. */
 static double rate_of(int64_t now, int64_t before, const struct overview *new,
                       const struct overview *old) {
   double seconds = (double)(new->taken_at - old->taken_at) / 1e6;
@@ -43,7 +43,7 @@ struct ranked {
   int64_t weight;
 };
 
-/* The busiest first, then the largest. */
+/* Orders by rate, then by weight, both descending. */
 static int compare_ranked(const void *a, const void *b) {
   const struct ranked *left = a, *right = b;
   if (left->rate != right->rate) return left->rate < right->rate ? 1 : -1;
@@ -108,9 +108,9 @@ static void add_holders(struct table *table, const struct overview *overview) {
   }
 }
 
-/* ---- showing --------------------------------------------------------------------------------- */
+/* ---- output ---------------------------------------------------------------------------------- */
 
-/* Everything on a page, whose last lines are cut off when it does not fit. */
+/* Renders all tables. The caller cuts off lines that do not fit the screen. */
 static void write_page(const struct overview *new, const struct overview *old, bool is_bold,
                        size_t lines, struct buffer *out) {
   struct table tables[] = {TABLE(overview_node_columns), TABLE(topic_columns), TABLE(group_columns),
@@ -158,8 +158,7 @@ static void write_json(const struct overview *new, const struct overview *old, s
   buffer_append_text(out, "}\n");
 }
 
-#define BEGIN_SCREEN \
-  "\033[?1049h\033[?25l\033[?7l" /* another page, no cursor, long lines are cut */
+#define BEGIN_SCREEN "\033[?1049h\033[?25l\033[?7l" /* alternate screen, no cursor, no wrapping */
 #define END_SCREEN "\033[?7h\033[?25h\033[?1049l"
 
 static int show(const struct cli *cli, const struct overview *new, const struct overview *old,
@@ -190,7 +189,7 @@ static int watch(struct cli *cli, int64_t interval_ms, bool once) {
   if (status == EXIT_DONE && is_screen) fputs(BEGIN_SCREEN, stdout);
   if (status == EXIT_DONE && !once) status = show(cli, &old, &old, is_screen);
   while (status == EXIT_DONE && !cli_is_stopping() && !cli_output_fails()) {
-    usleep((useconds_t)(interval_ms * 1000)); /* a signal ends it */
+    usleep((useconds_t)(interval_ms * 1000)); /* interrupted by signals */
     if (cli_is_stopping()) break;
     status = overview_take(cli, true, &new);
     if (status == EXIT_DONE) status = show(cli, &new, &old, is_screen);

@@ -1,6 +1,6 @@
-/* The `topic` family: CREATE, ALTER_TOPIC_CONFIG, DESCRIBE, LIST, DELETE, TRUNCATE.
+/* `topic` commands: CREATE, ALTER_TOPIC_CONFIG, DESCRIBE, LIST, DELETE, TRUNCATE.
  *
- * Values go to the broker as typed; it knows what is valid and says so. */
+ * Option values are passed through unchanged and validated by the broker. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -76,7 +76,7 @@ static int ask_create(struct cli *cli, const char *topic, const struct topic_fie
   return cli_ask(cli, "CREATE", fields, sizeof fields / sizeof *fields, reply);
 }
 
-/* A topic's definition, as CREATE and METADATA tell it. */
+/* The topic configuration in CREATE and METADATA responses. */
 static const struct table_column definition_columns[] = {
     {"TOPIC", TABLE_TEXT},
     {"PARTITIONS", TABLE_NUMBER},
@@ -93,7 +93,7 @@ static const struct table_column definition_columns[] = {
     {"REPLICATION FACTOR", TABLE_NUMBER},
 };
 
-/* What is like this goes without saying, and so do the columns behind the last ACL. */
+/* The summary omits default values, and the columns after the ACLs. */
 static bool is_usual(const char *value) {
   static const char *const usual[] = {"delete", "0", "hash_key", "false", "open", ""};
   for (size_t i = 0; value && i < sizeof usual / sizeof *usual; i++) {
@@ -158,8 +158,8 @@ static int ask_metadata(struct cli *cli, const char *topic, struct pgcursus_repl
   return cli_ask(cli, "METADATA", fields, 1, reply);
 }
 
-/* CREATE patches a topic that exists, and would make one that does not: hence the METADATA first.
- * The minimum of in-sync replicas has a command of its own, which also knows `default`. */
+/* CREATE updates an existing topic but would also create a missing one, so check with METADATA
+ * first. min_in_sync_replicas has its own command, which also accepts `default`. */
 static int alter_topic(struct cli *cli, const char *topic, const struct topic_fields *values) {
   struct pgcursus_reply reply;
   int status = ask_metadata(cli, topic, &reply);
@@ -249,8 +249,7 @@ int cmd_topic_describe(struct cli *cli, int argc, char **argv) {
   return status;
 }
 
-/* Two questions a topic: there is no command that tells all of all topics to who may not
- * administrate. */
+/* Needs two requests per topic, because only administrators can get all topics in one. */
 static int print_topics(struct cli *cli, struct slice names) {
   static const struct table_column columns[] = {
       {"TOPIC", TABLE_TEXT},
@@ -313,7 +312,7 @@ int cmd_topic_list(struct cli *cli, int argc, char **argv) {
 
 /* ---- delete and truncate --------------------------------------------------------------------- */
 
-/* A sentence for people, the answer's fields for programs. */
+/* Prints a sentence, or the response fields with --json. */
 static int print_outcome(const struct cli *cli, const struct table_column *columns, size_t count,
                          struct pgcursus_bytes answer, const char *sentence) {
   if (cli->json) {

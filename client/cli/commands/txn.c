@@ -1,4 +1,4 @@
-/* The `txn` family: looking at transactions, and ending one that hangs. */
+/* `txn` commands: inspecting transactions and aborting a hanging one. */
 #include <json-c/json.h>
 #include <stdlib.h>
 #include <string.h>
@@ -89,8 +89,8 @@ int cmd_txn_list(struct cli *cli, int argc, char **argv) {
 
 /* ---- txn abort ------------------------------------------------------------------------------- */
 
-/* A new session aborts what the last one left open. An id that was never known is not made known
- * by this. */
+/* INIT_PRODUCER_ID bumps the producer epoch, which aborts the open transaction. TXN_STATUS comes
+ * first so that an unknown ID is not created. */
 int cmd_txn_abort(struct cli *cli, int argc, char **argv) {
   struct option_usage usage = {
       .command = "txn abort",

@@ -1,6 +1,6 @@
-/* The `user` family: principals of the database's table, for administrators.
+/* `user` commands: manage the users stored in the database.
  *
- * A token is hashed here: neither the server nor its log ever sees it. */
+ * Passwords are hashed on the client, so they never reach the server or its log. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,7 +15,7 @@
 
 enum { TOKEN_LENGTH = 43, TOKEN_TYPED_MAX = 4096, TOKEN_SHORT = 20 };
 
-/* ---- where a token comes from ---------------------------------------------------------------- */
+/* ---- password input -------------------------------------------------------------------------- */
 
 static bool read_line(FILE *file, char *line, size_t size) {
   if (!fgets(line, (int)size, file)) return false;
@@ -31,7 +31,7 @@ static int read_token_file(const char *path, char *token, size_t size) {
   return read && *token ? EXIT_DONE : cli_complain("no password found in %s", path);
 }
 
-/* Asks on the terminal, without showing what is typed. */
+/* Prompts on the terminal with echo disabled. */
 static bool ask(FILE *terminal, const char *question, char *answer, size_t size) {
   struct termios shown, hidden;
   bool is_terminal = tcgetattr(fileno(terminal), &shown) == 0;
@@ -59,7 +59,7 @@ static int ask_token(char *token, size_t size) {
   return same ? EXIT_DONE : cli_complain("the passwords do not match");
 }
 
-/* 258 random bits in the letters of base64url. */
+/* Generates 258 random bits in base64url. */
 static void make_token(char token[TOKEN_LENGTH + 1]) {
   static const char letters[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
   uint8_t bytes[TOKEN_LENGTH];
@@ -98,7 +98,7 @@ static int choose_token(const struct cli *cli, const struct user_add *add, bool 
   return status;
 }
 
-/* "a,b" as the literal of an array; the function says what is wrong with a name. */
+/* Converts "a,b" to an array literal. set_user() validates the names. */
 static struct buffer array_literal(const char *names) {
   struct buffer literal = {0};
   buffer_append_text(&literal, "{");
@@ -115,7 +115,7 @@ static struct buffer array_literal(const char *names) {
   return literal;
 }
 
-/* `token` NULL keeps the one there is. */
+/* A NULL `password` keeps the current one. */
 static PGresult *store_user(PGconn *database, const char *principal, const struct user_add *add,
                             const char *token) {
   uint8_t salt[TOKEN_SALT_SIZE], hash[TOKEN_HASH_SIZE + TOKEN_SHA512_SIZE];
@@ -144,7 +144,7 @@ static PGresult *store_user(PGconn *database, const char *principal, const struc
   return result;
 }
 
-/* The token alone is data, so that it can go into a file. */
+/* Only the password goes to stdout, so that it can be redirected to a file. */
 static int print_user(const struct cli *cli, const char *principal, const char *token) {
   static const struct table_column columns[] = {{"PRINCIPAL", TABLE_TEXT},
                                                 {"PASSWORD", TABLE_TEXT}};

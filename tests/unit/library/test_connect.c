@@ -74,7 +74,7 @@ static void a_silent_broker_times_out(void **state) {
   (void)state;
   struct client_fixture fixture;
   client_fixture_open(&fixture);
-  assert_fails(&fixture, "in time");
+  assert_fails(&fixture, "timed out");
 }
 
 static void something_else_is_no_broker(void **state) {

@@ -29,19 +29,19 @@ enum avro_kind {
 extern const char *const avro_kind_names[AVRO_KINDS];
 
 struct avro_type {
-  struct slice name; /* with its namespace; what a union tells its branches apart by */
+  struct slice name; /* full name; distinguishes union branches */
   enum avro_kind kind;
-  const struct slice *aliases; /* with their namespaces */
+  const struct slice *aliases; /* full names */
   size_t alias_count;
-  /* Those of the text itself are numbered from 1 in the order of their definitions; 0: an import
-   * has it, or it has no name. */
+  /* Named types of the main schema are numbered from 1 in definition order. Imported and unnamed
+   * types have 0. */
   unsigned number;
-  struct json_object *definition; /* NULL: there is no more to know than the kind */
+  struct json_object *definition; /* NULL: no attributes */
   union {
-    const struct avro_type *items; /* of an array, or a map's values */
+    const struct avro_type *items; /* array items or map values */
     struct {
       const struct avro_type **branches;
-      struct slice *branch_names; /* in the same places */
+      struct slice *branch_names; /* parallel to `branches` */
       size_t branch_count;
       struct name_index branch_index;
     };
@@ -66,7 +66,7 @@ struct avro_field {
   const struct slice *aliases;
   size_t alias_count;
   bool has_default;
-  const char *order; /* NULL: ascending, as it is when nothing is said */
+  const char *order; /* NULL: ascending, the default */
   struct json_object *definition;
 };
 
@@ -75,11 +75,12 @@ struct avro_schema {
   const struct avro_type *top;
 };
 
-/* The arguments of "%s%.*s": what messages call a type. */
+/* Arguments for "%s%.*s" that print a type in messages. */
 #define AVRO_PRINT(type) avro_kind_prefix((type)->kind), SLICE_PRINT((type)->name)
 const char *avro_kind_prefix(enum avro_kind kind);
 
-/* Whether JSON can be a default of that type. `steps` is what was done so far, and begins at 0. */
+/* Whether `value` is a valid default for the type. `*steps` counts the work done and starts at
+ * 0. */
 bool avro_is_value(const struct avro_type *type, struct json_object *value, unsigned *steps);
 
 bool avro_parse(struct schema *schema, const struct schema_source *source);

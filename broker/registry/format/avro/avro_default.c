@@ -1,9 +1,8 @@
-/* Defaults, which are values written as JSON. */
+/* Validation of Avro default values. */
 #include "registry/format/avro/avro.h"
 #include "registry/format/json_text.h"
 
-/* Unions within unions can make a check take any time. No default that people write needs so much.
- */
+/* Bounds the check, which nested unions can make exponential. */
 #define MAX_STEPS 1000000
 
 static bool are_items(const struct avro_type *type, struct json_object *array, unsigned *steps) {
@@ -22,14 +21,14 @@ static bool is_map(const struct avro_type *type, struct json_object *object, uns
   return true;
 }
 
-/* A field that is left out has its own default, which is looked at by itself. A record that is not
- * complete yet would have a default within itself, and that one within itself again. */
+/* An omitted field needs its own default, which is validated separately. A record that is still
+ * being parsed is rejected, because its default would be infinitely recursive. */
 static bool is_record(const struct avro_type *type, struct json_object *object, unsigned *steps) {
   if (!json_object_is_type(object, json_type_object) || !type->fields) return false;
   for (size_t i = 0; i < type->field_count; i++) {
     const struct avro_field *field = &type->fields[i];
     struct json_object *value = NULL;
-    /* The name is a whole JSON string, so a NUL follows it. */
+    /* The name is a complete JSON string, so it is NUL-terminated. */
     if (json_object_object_get_ex(object, (const char *)field->name.data, &value)) {
       if (!avro_is_value(field->type, value, steps)) return false;
     } else if (!field->has_default) {
@@ -47,12 +46,12 @@ static bool is_of_branch(const struct avro_type *type, struct json_object *value
 
 static bool is_integer(struct json_object *value, int64_t smallest, int64_t largest) {
   if (!json_object_is_type(value, json_type_int)) return false;
-  int64_t number = json_object_get_int64(value); /* the largest, for what is above it */
+  int64_t number = json_object_get_int64(value); /* saturates at INT64_MAX */
   return number >= smallest && number <= largest &&
          (number != INT64_MAX || json_object_get_uint64(value) == INT64_MAX);
 }
 
-/* JSON has no way to write some. */
+/* NaN and the infinities are written as strings. */
 static bool is_number(struct json_object *value) {
   struct slice word = json_string(value);
   return json_object_is_type(value, json_type_int) ||
@@ -82,7 +81,7 @@ bool avro_is_value(const struct avro_type *type, struct json_object *value, unsi
       return is_of_branch(type, value, steps);
     case AVRO_RECORD:
       return is_record(type, value, steps);
-    default: /* bytes are written as text, too */
+    default: /* bytes are strings too */
       return json_object_is_type(value, json_type_string);
   }
 }

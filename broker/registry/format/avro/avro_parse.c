@@ -1,5 +1,5 @@
-/* From JSON to types. A name stands for what was defined before it, in the text or in an import;
- * imports are parsed when a name needs them, so their order does not matter. */
+/* Parses Avro JSON into types. A name refers to an earlier definition in the schema or to one in an
+ * import. Imports are parsed on demand, so their order does not matter. */
 #include <stdarg.h>
 #include <stdio.h>
 #include <uthash.h>
@@ -8,7 +8,7 @@
 #include "registry/format/avro/avro.h"
 #include "registry/format/json_text.h"
 
-/* All of a schema and its imports. What asks for more is no schema that somebody works with. */
+/* For a schema and its imports together; far above any real schema. */
 #define MAX_NAMED_TYPES 20000
 
 struct named_type {
@@ -22,15 +22,15 @@ struct parser {
   struct named_type *named;
   bool *is_import_used; /* for each import */
   bool is_in_import;
-  unsigned defined;           /* types of the text itself */
-  struct slice record, field; /* what is being parsed, for messages */
+  unsigned defined;           /* named types in the main schema */
+  struct slice record, field; /* current location, for messages */
   unsigned default_steps;
 };
 
 static const struct avro_type *parse_type(struct parser *parser, struct json_object *value,
                                           struct slice space);
 
-/* Says what is wrong, and where. */
+/* Records an error with its location. Returns NULL. */
 static void *refuse(struct parser *parser, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
@@ -48,7 +48,7 @@ static void *refuse(struct parser *parser, const char *format, ...) {
   return NULL;
 }
 
-/* Primitives without attributes are the same everywhere. */
+/* Primitives without attributes are shared constants. */
 static const struct avro_type *find_primitive(struct slice name) {
 #define PRIMITIVE(number, text) \
   [number] = {.kind = number, .name = {(const uint8_t *)(text), sizeof(text) - 1} }
@@ -64,7 +64,7 @@ static const struct avro_type *find_primitive(struct slice name) {
   return NULL;
 }
 
-/* A letter or underscore, then also digits. */
+/* Matches [A-Za-z_][A-Za-z0-9_]*. */
 static bool is_name(struct slice name) {
   for (size_t i = 0; i < name.length; i++) {
     uint8_t byte = name.data[i], letter = (uint8_t)(byte | 0x20);
@@ -74,7 +74,7 @@ static bool is_name(struct slice name) {
   return name.length > 0;
 }
 
-/* What other systems call a field may be anything. */
+/* A field alias may be any string. */
 static bool is_text(struct slice name) {
   return name.data != NULL;
 }
@@ -101,7 +101,7 @@ static const struct avro_type *find_defined(const struct parser *parser, struct 
   return found ? found->type : NULL;
 }
 
-/* Parses one import, where names stand for what they mean at the top. */
+/* Parses one import in the null namespace. */
 static bool parse_import(struct parser *parser, size_t number) {
   const struct schema_import *import = &parser->source->imports[number];
   struct parser outer = *parser;
@@ -116,7 +116,7 @@ static bool parse_import(struct parser *parser, size_t number) {
   return is_parsed || schema_refuse_import(parser->source, import->name);
 }
 
-/* Parses imports until one has defined the name: first that which is called like it. */
+/* Parses imports until one defines the name, starting with the import of that name. */
 static bool parse_imports_for(struct parser *parser, struct slice name) {
   const struct schema_source *source = parser->source;
   for (int any = 0; any < 2; any++) {
@@ -130,13 +130,12 @@ static bool parse_imports_for(struct parser *parser, struct slice name) {
   return true;
 }
 
-/* What a name without a dot stands for is looked for in the namespace around it, then in none. */
+/* An unqualified name is looked up in the enclosing namespace, then in the null namespace. */
 static const struct avro_type *find_type(struct parser *parser, struct slice name,
                                          struct slice space) {
   const struct avro_type *type = find_primitive(name);
   if (type) return type;
-  if (!is_full_name(name))
-    return refuse(parser, "\"%.*s\" is no name of a type", SLICE_PRINT(name));
+  if (!is_full_name(name)) return refuse(parser, "invalid type name \"%.*s\"", SLICE_PRINT(name));
   struct slice full = join_name(parser, space, name);
   type = find_defined(parser, full);
   if (!type) type = find_defined(parser, name);
@@ -156,7 +155,7 @@ static struct avro_type *new_type(struct parser *parser, enum avro_kind kind,
   return type;
 }
 
-/* An array of names. False: it is something else. None are fine. */
+/* Parses an optional array of names. Returns false if it is invalid. */
 static bool parse_names(struct parser *parser, struct json_object *array,
                         bool (*is_valid)(struct slice), struct slice **names, size_t *count) {
   if (!array) return true;
@@ -170,7 +169,7 @@ static bool parse_names(struct parser *parser, struct json_object *array,
   return true;
 }
 
-/* The name, the aliases and the number of a type that can be referred to. */
+/* Registers a named type with its name, aliases and number. */
 static bool define_type(struct parser *parser, struct avro_type *type, struct slice space) {
   struct json_object *own_space = json_member(type->definition, "namespace");
   struct slice name = json_string(json_member(type->definition, "name")), *aliases = NULL;
@@ -181,11 +180,12 @@ static bool define_type(struct parser *parser, struct avro_type *type, struct sl
   if (find_defined(parser, type->name))
     return refuse(parser, "the type \"%.*s\" is defined twice", SLICE_PRINT(type->name));
   if (HASH_COUNT(parser->named) >= MAX_NAMED_TYPES)
-    return refuse(parser, "there are more than %d types with names", MAX_NAMED_TYPES);
+    return refuse(parser, "the schema has more than %d named types", MAX_NAMED_TYPES);
 
   if (!parse_names(parser, json_member(type->definition, "aliases"), is_full_name, &aliases,
                    &type->alias_count))
-    return refuse(parser, "the aliases of \"%.*s\" are no array of names", SLICE_PRINT(type->name));
+    return refuse(parser, "the aliases of \"%.*s\" must be an array of names",
+                  SLICE_PRINT(type->name));
   for (size_t i = 0; i < type->alias_count; i++)
     aliases[i] = join_name(parser, schema_namespace(type->name), aliases[i]);
   type->aliases = aliases;
@@ -202,7 +202,7 @@ static bool parse_enum(struct parser *parser, struct avro_type *type) {
   struct json_object *other = json_member(type->definition, "default");
   struct slice *names = NULL;
   if (!symbols || !parse_names(parser, symbols, is_name, &names, &type->symbol_count))
-    return refuse(parser, "the symbols of enum \"%.*s\" are no array of names",
+    return refuse(parser, "the symbols of enum \"%.*s\" must be an array of names",
                   SLICE_PRINT(type->name));
   type->symbols = names;
   const struct slice *twice = name_index_build(&type->symbol_index, &parser->schema->arena, names,
@@ -212,7 +212,7 @@ static bool parse_enum(struct parser *parser, struct avro_type *type) {
                   SLICE_PRINT(*twice));
   type->has_default = other != NULL;
   if (other && !name_index_find(&type->symbol_index, json_string(other)))
-    return refuse(parser, "the default of enum \"%.*s\" is none of its symbols",
+    return refuse(parser, "the default of enum \"%.*s\" is not one of its symbols",
                   SLICE_PRINT(type->name));
   return true;
 }
@@ -222,11 +222,11 @@ static bool parse_size(struct parser *parser, struct avro_type *type) {
   type->size = json_object_get_int64(size);
   if (json_object_is_type(size, json_type_int) && type->size >= 0 && type->size <= INT32_MAX)
     return true;
-  return refuse(parser, "the size of fixed \"%.*s\" is no number of bytes",
+  return refuse(parser, "the size of fixed \"%.*s\" must be a non-negative integer",
                 SLICE_PRINT(type->name));
 }
 
-/* Letters may be of any size. */
+/* Case-insensitive. */
 static bool parse_order(struct json_object *order, struct avro_field *field) {
   static const char *const others[] = {"descending", "ignore"};
   struct slice word = json_string(order);
@@ -246,18 +246,18 @@ static bool parse_field(struct parser *parser, struct json_object *value, struct
     return refuse(parser, "record \"%.*s\" has a field without a valid name",
                   SLICE_PRINT(parser->record));
   parser->field = field->name;
-  if (!type) return refuse(parser, "it has no type");
+  if (!type) return refuse(parser, "missing type");
   if (!parse_names(parser, json_member(value, "aliases"), is_text, &aliases, &field->alias_count))
-    return refuse(parser, "its aliases are no array of names");
+    return refuse(parser, "aliases must be an array of names");
   field->aliases = aliases;
   if (!parse_order(json_member(value, "order"), field))
-    return refuse(parser, "its order is none of ascending, descending and ignore");
+    return refuse(parser, "order must be ascending, descending or ignore");
   field->type = parse_type(parser, type, space);
   if (!field->type) return false;
   struct json_object *other = NULL;
   field->has_default = json_object_object_get_ex(value, "default", &other);
   if (!field->has_default || avro_is_value(field->type, other, &parser->default_steps)) return true;
-  return refuse(parser, "its default is no value of its type, %s%.*s", AVRO_PRINT(field->type));
+  return refuse(parser, "invalid default for type %s%.*s", AVRO_PRINT(field->type));
 }
 
 static bool parse_record(struct parser *parser, struct avro_type *type) {
@@ -316,7 +316,7 @@ static const struct avro_type *parse_container(struct parser *parser, struct avr
 static const struct avro_type *parse_object(struct parser *parser, struct json_object *object,
                                             struct slice space) {
   struct slice name = json_string(json_member(object, "type"));
-  if (!name.data) return refuse(parser, "a type's \"type\" is no name");
+  if (!name.data) return refuse(parser, "\"type\" must be a string");
   if (slice_equals_text(name, "array"))
     return parse_container(parser, new_type(parser, AVRO_ARRAY, object), "items", space);
   if (slice_equals_text(name, "map"))
@@ -352,7 +352,7 @@ static const struct avro_type *parse_type(struct parser *parser, struct json_obj
     case json_type_object:
       return parse_object(parser, value, space);
     default:
-      return refuse(parser, "a type is a name, an object or an array");
+      return refuse(parser, "a type must be a name, an object or an array");
   }
 }
 

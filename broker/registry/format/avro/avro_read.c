@@ -1,12 +1,12 @@
-/* Avro's schema resolution, without data: can every value of the writer's type be read as the
- * reader's? Names are compared as registries do it: a namespace may change, since data do not have
- * it. */
+/* Avro compatibility, following "Schema Resolution" in the Avro specification: can every value of
+ * the writer's type be read as the reader's type? As in other registries, namespaces are ignored
+ * because the encoded data does not contain them. */
 #include "registry/format/avro/avro.h"
 
 static bool types_fit(struct comparison *comparison, const struct avro_type *reader,
                       const struct avro_type *writer);
 
-/* What a writer's primitive may be read as, besides itself. */
+/* Allowed promotions, by the writer's type. */
 static const unsigned promotions[AVRO_KINDS] = {
     [AVRO_INT] = 1u << AVRO_LONG | 1u << AVRO_FLOAT | 1u << AVRO_DOUBLE,
     [AVRO_LONG] = 1u << AVRO_FLOAT | 1u << AVRO_DOUBLE,
@@ -71,7 +71,7 @@ static bool named_fit(struct comparison *comparison, const struct avro_type *rea
                       const struct avro_type *writer) {
   if (!names_fit(reader, writer))
     return comparison_refuse(comparison,
-                             "the writer's %s%.*s has another name than the reader's %s%.*s",
+                             "the writer's %s%.*s has a different name than the reader's %s%.*s",
                              AVRO_PRINT(writer), AVRO_PRINT(reader));
   switch (reader->kind) {
     case AVRO_RECORD:
@@ -85,7 +85,7 @@ static bool named_fit(struct comparison *comparison, const struct avro_type *rea
   }
 }
 
-/* Every branch that data may have. */
+/* Every branch of the writer must be readable. */
 static bool writer_union_fits(struct comparison *comparison, const struct avro_type *reader,
                               const struct avro_type *writer) {
   bool fits = true;
@@ -104,8 +104,8 @@ static bool any_branch_fits(struct comparison *comparison, const struct avro_typ
   return false;
 }
 
-/* Any branch will do, most likely that with the same name. When none does, the reason lies there.
- */
+/* Any reader branch may match. The one with the same name is tried first, and supplies the error if
+ * none matches. */
 static bool reader_union_fits(struct comparison *comparison, const struct avro_type *reader,
                               const struct avro_type *writer) {
   const struct slice *name = name_index_find(&reader->branch_index, writer->name);

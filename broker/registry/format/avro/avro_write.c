@@ -1,12 +1,12 @@
-/* Avro schemas in one form: every name as short as its place allows, attributes in a fixed order,
- * and what users have added kept. */
+/* Normalizes an Avro schema: minimal namespaces and attributes in a fixed order. Custom attributes
+ * are kept. */
 #include "base/text.h"
 #include "registry/format/avro/avro.h"
 #include "registry/format/json_text.h"
 
 struct writer {
   struct buffer *out;
-  unsigned defined; /* of the types with a number, whose definitions come in its order */
+  unsigned defined; /* number of the last named type written */
 };
 
 static void write_type(struct writer *writer, const struct avro_type *type, struct slice space);
@@ -50,8 +50,8 @@ static void write_name(struct buffer *out, const struct avro_type *type, struct 
   if (type->alias_count) write_texts(out, "aliases", type->aliases, type->alias_count);
 }
 
-/* A type's object: what it is, what that takes, and all other attributes. A primitive's name will
- * do where there are none. */
+/* Writes a type's object with all its attributes. A primitive without attributes is written as its
+ * name. */
 static void write_definition(struct writer *writer, const struct avro_type *type,
                              struct slice space) {
   static const char *const written[] = {"type",    "name",  "namespace", "aliases", "fields",

@@ -3,11 +3,11 @@
 
 #include <pcre2.h>
 
-/* Steps of one match, and KiB that it may take: some 100 us. */
+/* Steps and KiB per match; about 100 us. */
 #define MATCH_LIMIT 5000
 #define HEAP_LIMIT 256
 
-/* The arena frees it. */
+/* Freed with the arena. */
 static void *allocate(PCRE2_SIZE size, void *arena) {
   return arena_allocate(arena, size);
 }

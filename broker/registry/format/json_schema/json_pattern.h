@@ -1,4 +1,4 @@
-/* Regular expressions, as patternProperties have them. Whatever they are, a match ends soon. */
+/* Regular expressions for patternProperties, with bounded matching time. */
 #ifndef PGCURSUS_REGISTRY_FORMAT_JSON_SCHEMA_JSON_PATTERN_H
 #define PGCURSUS_REGISTRY_FORMAT_JSON_SCHEMA_JSON_PATTERN_H
 
@@ -9,10 +9,10 @@
 
 struct json_pattern;
 
-/* In the arena. NULL: it is none. */
+/* Compiles into the arena. Returns NULL for an invalid pattern. */
 struct json_pattern *json_pattern_parse(struct arena *arena, struct slice text);
 
-/* Anywhere in the text. False also when finding out would take too long. */
+/* Unanchored match. Also returns false if the match limit is reached. */
 bool json_pattern_matches(const struct json_pattern *pattern, struct slice text);
 
 #endif

@@ -7,7 +7,7 @@
 #include "base/text.h"
 #include "registry/format/json_text.h"
 
-/* More than that nobody gives a name. */
+/* Far above the number of IDs and anchors in a real schema. */
 #define MAX_ADDRESSES 10000
 
 struct json_address {
@@ -29,8 +29,7 @@ static struct slice without_start(struct slice text, size_t length) {
   return length ? slice_of(text.data + length, text.length - length) : text;
 }
 
-/* The URI that a reference means within a resource (RFC 3986, section 5.2, as far as schemas use
- * it). */
+/* Resolves a relative URI (the subset of RFC 3986, section 5.2, that schemas use). */
 static struct slice join_uri(struct arena *arena, struct slice base, struct slice reference) {
   bool has_scheme = text_before(reference, ':').length < text_before(reference, '/').length;
   if (has_scheme) return reference;
@@ -57,7 +56,7 @@ static struct json_address *find_address(const struct json_library *library, str
   return address;
 }
 
-/* The first that has an address keeps it. */
+/* The first definition of a URI wins. */
 static void add_address(struct json_library *library, struct slice uri, struct json_place place) {
   if (uri.length == 0 || find_address(library, uri) ||
       HASH_COUNT(library->addresses) >= MAX_ADDRESSES)
@@ -72,7 +71,7 @@ static struct slice id_of(struct json_object *value, enum json_draft draft) {
   return starts_with(id, "#") ? id : text_before(id, '#');
 }
 
-/* Notes every id and anchor below a place. */
+/* Indexes every ID and anchor in a subtree. */
 static void add_addresses(struct json_library *library, struct json_place place) {
   static const char *const anchors[] = {"$anchor", "$dynamicAnchor"};
   struct arena *arena = &library->schema->arena;
@@ -125,7 +124,7 @@ static enum json_draft draft_of(struct json_object *value, enum json_draft usual
   return usual;
 }
 
-/* `uri` is what others call the text, and its own id another name for it. */
+/* Indexes a document under both `uri` and its own ID. */
 static struct json_place add_text(struct json_library *library, struct json_object *value,
                                   struct slice uri, enum json_draft usual) {
   struct arena *arena = &library->schema->arena;
@@ -162,7 +161,7 @@ struct json_place json_step(const struct json_library *library, struct json_plac
   return address && address->place.value == value ? address->place : place;
 }
 
-/* An import is called as the reference is, or as the URI that it means. */
+/* An import's name matches either the reference as written or its resolved URI. */
 static bool load_import(struct json_library *library, struct slice reference, struct slice uri,
                         enum json_draft usual, struct json_place *place) {
   const struct schema_source *source = library->source;
@@ -177,11 +176,11 @@ static bool load_import(struct json_library *library, struct slice reference, st
     *place = add_text(library, value, uri, usual);
     return true;
   }
-  return schema_refuse(source, "the $ref \"%.*s\" leads to no schema and no reference",
+  return schema_refuse(source, "the $ref \"%.*s\" matches no schema or reference",
                        SLICE_PRINT(reference));
 }
 
-/* A part of a pointer as the member's name that it stands for (RFC 6901, and 3986 for the %). */
+/* Unescapes a JSON Pointer token (RFC 6901, and RFC 3986 for percent-encoding). */
 static char *decode_part(struct arena *arena, struct slice part) {
   char *name = arena_copy_text(arena, part), *end = name;
   for (const char *at = name; *at; at++) {
@@ -204,7 +203,7 @@ static char *decode_part(struct arena *arena, struct slice part) {
   return name;
 }
 
-/* `definitions` and `$defs` are one: drafts differ in it, and schemas are moved between them. */
+/* Treats `definitions` and `$defs` as synonyms, because schemas are ported between drafts. */
 static struct json_object *find_part(struct json_object *value, const char *name) {
   if (json_object_is_type(value, json_type_array)) {
     char *end;
@@ -249,5 +248,6 @@ bool json_resolve(struct json_library *library, struct json_place from, struct s
     if (address) *found = address->place;
     if (address) return true;
   }
-  return schema_refuse(library->source, "the $ref \"%.*s\" leads nowhere", SLICE_PRINT(reference));
+  return schema_refuse(library->source, "the $ref \"%.*s\" cannot be resolved",
+                       SLICE_PRINT(reference));
 }

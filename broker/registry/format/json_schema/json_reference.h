@@ -1,4 +1,4 @@
-/* Where a $ref leads: to a place in the same text, to an import, or to a schema with an id. */
+/* Resolves a $ref to a location in the same document, to an import, or to a schema with an $id. */
 #ifndef PGCURSUS_REGISTRY_FORMAT_JSON_SCHEMA_JSON_REFERENCE_H
 #define PGCURSUS_REGISTRY_FORMAT_JSON_SCHEMA_JSON_REFERENCE_H
 
@@ -8,7 +8,7 @@
 
 enum json_draft { JSON_DRAFT_4, JSON_DRAFT_6, JSON_DRAFT_7, JSON_DRAFT_2019, JSON_DRAFT_2020 };
 
-/* A schema with a URI of its own, to which the references in it are relative. */
+/* A schema with its own base URI. */
 struct json_resource {
   struct slice uri;
   struct json_object *root;
@@ -17,25 +17,25 @@ struct json_resource {
 
 struct json_place {
   struct json_object *value;
-  const struct json_resource *resource; /* around it, or begun by it */
+  const struct json_resource *resource; /* the enclosing resource, or its own */
 };
 
 struct json_library {
   struct schema *schema;
   const struct schema_source *source;
-  struct json_address *addresses; /* by URI, or by URI, # and anchor */
+  struct json_address *addresses; /* keyed by URI or URI#anchor */
 };
 
-/* Parses the text itself. False, after schema_refuse(): it is no JSON. */
+/* Parses the main document. Records an error and returns false if it is not JSON. */
 bool json_library_open(struct json_library *library, struct schema *schema,
                        const struct schema_source *source, struct json_place *top);
 void json_library_close(struct json_library *library);
 
-/* A member or element of a place. */
+/* Descends to a member or element, entering its resource if it has an $id. */
 struct json_place json_step(const struct json_library *library, struct json_place place,
                             struct json_object *value);
 
-/* False, after schema_refuse(): nowhere. */
+/* Records an error and returns false if the reference cannot be resolved. */
 bool json_resolve(struct json_library *library, struct json_place from, struct slice reference,
                   struct json_place *found);
 

@@ -1,5 +1,5 @@
-/* JSON Schema, from draft 4 to 2020-12, as a graph. Every node says one thing: a schema that says
- * several is a list of them, of which all must hold. */
+/* JSON Schema, drafts 4 to 2020-12, as a graph. Each node is a single constraint, and a schema with
+ * several becomes an implied allOf. */
 #ifndef PGCURSUS_REGISTRY_FORMAT_JSON_SCHEMA_JSON_SCHEMA_H
 #define PGCURSUS_REGISTRY_FORMAT_JSON_SCHEMA_JSON_SCHEMA_H
 
@@ -14,7 +14,7 @@ enum json_kind {
   JSON_NOTHING,
   JSON_NULL,
   JSON_BOOLEAN,
-  JSON_NUMBER, /* also of integers */
+  JSON_NUMBER, /* includes integers */
   JSON_STRING,
   JSON_ARRAY,
   JSON_OBJECT,
@@ -30,7 +30,7 @@ enum json_kind {
 };
 
 struct json_part {
-  struct slice name; /* of a property, or a pattern; empty in lists */
+  struct slice name; /* property name or pattern; empty in lists */
   const struct json_schema *schema;
   struct json_pattern *pattern;
   bool has_default;
@@ -44,17 +44,16 @@ struct json_parts {
 
 struct json_schema {
   enum json_kind kind;
-  bool is_integer;                 /* a number without a fraction */
-  bool is_implied;                 /* a list that stands for several keywords, or types */
-  struct json_object *source;      /* has limits and other simple values */
-  const struct json_schema *inner; /* of `not`, of a reference, and of all items of an array */
-  struct json_parts parts;         /* alternatives, properties, or an array's first items */
+  bool is_integer;                 /* the type is "integer" */
+  bool is_implied;                 /* synthesized from several keywords or types */
+  struct json_object *source;      /* holds limits and other scalar keywords */
+  const struct json_schema *inner; /* `not` operand, $ref target, or array items */
+  struct json_parts parts;         /* subschemas, properties, or prefix items */
   struct json_parts patterns;      /* patternProperties */
-  struct json_parts dependencies;  /* schemas that a property brings with it */
+  struct json_parts dependencies;  /* dependent schemas */
   struct name_index required;
-  struct name_index values; /* of an enum, as texts */
-  /* What there may be besides; NULL stands for anything. The second is about what nothing else,
-   * anywhere, says something of. */
+  struct name_index values; /* enum values, serialized */
+  /* Schemas for additional and unevaluated properties or items. NULL allows anything. */
   const struct json_schema *additional, *unevaluated;
 };
 

@@ -1,5 +1,5 @@
-/* From JSON to the graph. What is named in a $ref is parsed later, one after the other, however
- * long a chain of them is. */
+/* Parses JSON Schema into the graph. $ref targets are queued and parsed iteratively, so a long
+ * chain cannot overflow the stack. */
 #include <stdarg.h>
 #include <stdio.h>
 #include <uthash.h>
@@ -25,17 +25,17 @@ struct parser {
   struct arena *arena;
   struct parsed *parsed;
   struct pending *pending;
-  struct buffer path; /* from the text's or a reference's top, for messages */
+  struct buffer path; /* from the document or $ref root, for messages */
 };
 
 static const struct json_schema anything = {.kind = JSON_ANYTHING},
                                 nothing = {.kind = JSON_NOTHING};
 
-/* By what a keyword speaks of, and what its value has to be. */
+/* Keywords, with the instance type they apply to and the required type of their value. */
 static const struct keyword {
   const char *name;
-  enum json_kind subject; /* JSON_ANYTHING: of any value */
-  enum json_type type;    /* json_type_null: any, or looked at elsewhere */
+  enum json_kind subject; /* JSON_ANYTHING: any instance */
+  enum json_type type;    /* json_type_null: not checked here */
   enum json_draft since;
 } keywords[] = {
     {"minimum", JSON_NUMBER, json_type_double, JSON_DRAFT_4},
@@ -91,7 +91,7 @@ static void *refuse(struct parser *parser, const char *format, ...) {
 
 static const struct json_schema *parse_place(struct parser *parser, struct json_place place);
 
-/* A schema below another one: the value of a keyword, or in it under a name. */
+/* Parses a subschema: a keyword's value, or its member `name`. */
 static const struct json_schema *parse_below(struct parser *parser, struct json_place place,
                                              const char *keyword, struct slice name,
                                              struct json_object *value) {
@@ -116,7 +116,7 @@ static struct json_parts new_parts(struct parser *parser, size_t count) {
       .items = arena_allocate_zeroed(parser->arena, (count + 1) * sizeof(struct json_part))};
 }
 
-/* The schemas in an array. */
+/* Parses an array of subschemas. */
 static bool parse_list(struct parser *parser, struct json_place place, const char *keyword,
                        struct json_parts *parts) {
   struct json_object *array = json_member(place.value, keyword);
@@ -133,8 +133,8 @@ static bool parse_list(struct parser *parser, struct json_place place, const cha
   return true;
 }
 
-/* The schemas in an object by their names, but for what is an array: names of properties, which are
- * looked at where they are needed. */
+/* Parses an object of named subschemas. Array values are lists of property names, and are read
+ * during the comparison. */
 static bool parse_members(struct parser *parser, struct json_place place, const char *keyword,
                           struct json_parts *parts) {
   struct json_object *object = json_member(place.value, keyword);
@@ -155,7 +155,7 @@ static bool parse_members(struct parser *parser, struct json_place place, const 
   return true;
 }
 
-/* One schema, if it is there. One that all values fit is as good as none. */
+/* Parses an optional subschema. One that accepts everything is stored as NULL. */
 static bool parse_one(struct parser *parser, struct json_place place, const char *keyword,
                       const struct json_schema **schema) {
   struct json_object *value = NULL;
@@ -171,7 +171,7 @@ static bool parse_names(struct parser *parser, struct json_object *array,
   struct slice *names = arena_allocate(parser->arena, (count + 1) * sizeof *names);
   for (size_t i = 0; i < count; i++) {
     names[i] = json_string(json_object_array_get_idx(array, i));
-    if (!names[i].data) return refuse(parser, "\"required\" has something else than names");
+    if (!names[i].data) return refuse(parser, "\"required\" must contain only strings");
   }
   (void)name_index_build(index, parser->arena, names, count, sizeof *names);
   return true;
@@ -181,7 +181,7 @@ static bool parse_patterns(struct parser *parser, struct json_parts *patterns) {
   for (size_t i = 0; i < patterns->count; i++) {
     struct json_part *part = &patterns->items[i];
     part->pattern = json_pattern_parse(parser->arena, part->name);
-    if (!part->pattern) return refuse(parser, "\"%.*s\" is no pattern", SLICE_PRINT(part->name));
+    if (!part->pattern) return refuse(parser, "invalid pattern \"%.*s\"", SLICE_PRINT(part->name));
   }
   return true;
 }
@@ -198,7 +198,7 @@ static bool parse_object(struct parser *parser, struct json_place place, struct 
          (!is_modern || parse_one(parser, place, "unevaluatedProperties", &node->unevaluated));
 }
 
-/* Drafts before 2020-12 have the first items and those behind them in other keywords. */
+/* Before 2020-12, tuples use items and additionalItems instead of prefixItems and items. */
 static bool parse_array(struct parser *parser, struct json_place place, struct json_schema *node) {
   bool has_prefix = place.resource->draft >= JSON_DRAFT_2020;
   struct json_object *items = json_member(place.value, "items");
@@ -212,7 +212,7 @@ static bool parse_array(struct parser *parser, struct json_place place, struct j
           parse_one(parser, place, "unevaluatedItems", &node->unevaluated));
 }
 
-/* What a schema says of the values of one type. */
+/* Parses the constraints for one instance type. */
 static const struct json_schema *parse_type(struct parser *parser, struct json_place place,
                                             enum json_kind kind, bool is_integer) {
   struct json_schema *node = new_node(parser, kind, place.value);
@@ -222,11 +222,11 @@ static const struct json_schema *parse_type(struct parser *parser, struct json_p
   return node;
 }
 
-/* What a schema says, one thing a part. */
+/* The constraints of one schema. */
 struct statements {
   struct json_part items[24];
   size_t count;
-  unsigned types; /* of which something has been said: bits by their kinds */
+  unsigned types; /* bit set of the kinds already constrained */
 };
 
 static bool add(struct statements *statements, const struct json_schema *schema) {
@@ -234,7 +234,7 @@ static bool add(struct statements *statements, const struct json_schema *schema)
   return schema != NULL;
 }
 
-/* All of these, or any of these: as a node of its own, unless there is only one. */
+/* Combines constraints into an allOf or anyOf node, unless there are fewer than two. */
 static const struct json_schema *join(struct parser *parser, enum json_kind kind,
                                       struct json_object *source,
                                       const struct statements *statements) {
@@ -264,7 +264,7 @@ static bool add_type(struct parser *parser, struct json_place place, struct json
     return add(statements,
                parse_type(parser, place, types[i].kind, slice_equals_text(wanted, "integer")));
   }
-  return refuse(parser, "there is no type \"%.*s\"", SLICE_PRINT(wanted));
+  return refuse(parser, "unknown type \"%.*s\"", SLICE_PRINT(wanted));
 }
 
 /* `type` may be a name, or an array of them. */
@@ -286,7 +286,7 @@ static bool has_type(struct json_object *value, enum json_type type) {
          (type == json_type_double && json_object_is_type(value, json_type_int));
 }
 
-/* In a draft that knows it. */
+/* Whether the keyword is present and defined in the schema's draft. */
 static bool has_keyword(struct json_place place, const struct keyword *keyword,
                         struct json_object **value) {
   return place.resource->draft >= keyword->since &&
@@ -297,13 +297,12 @@ static bool check_keywords(struct parser *parser, struct json_place place) {
   for (size_t i = 0; i < sizeof keywords / sizeof *keywords; i++) {
     struct json_object *value = NULL;
     if (has_keyword(place, &keywords[i], &value) && !has_type(value, keywords[i].type))
-      return refuse(parser, "\"%s\" has a value of another type than it can have",
-                    keywords[i].name);
+      return refuse(parser, "\"%s\" has a value of the wrong type", keywords[i].name);
   }
   return true;
 }
 
-/* What is said of types that `type` has not named holds for their values if they come. */
+/* Keywords for a type that `type` does not name still apply to instances of that type. */
 static bool add_other_types(struct parser *parser, struct json_place place,
                             struct statements *statements) {
   for (size_t i = 0; i < sizeof keywords / sizeof *keywords; i++) {
@@ -318,7 +317,7 @@ static bool add_other_types(struct parser *parser, struct json_place place,
   return true;
 }
 
-/* Values can be told apart by their texts. */
+/* Indexes an array's values by their normalized JSON text. */
 static const struct slice *index_values(struct arena *arena, struct json_object *array,
                                         struct name_index *index) {
   size_t count = json_object_array_length(array);
@@ -333,7 +332,7 @@ static const struct slice *index_values(struct arena *arena, struct json_object 
   return texts;
 }
 
-/* Keeps one of alternatives that are the same: that which the index leads to. */
+/* Removes duplicate subschemas. */
 static void drop_twins(struct json_object *array, struct json_parts *parts) {
   struct arena arena = {0};
   struct name_index index;
@@ -380,7 +379,7 @@ static bool add_values(struct parser *parser, struct json_place place,
   return node->inner && add(statements, node);
 }
 
-/* Schemas of schemas are known to everybody, and nobody's records are any. */
+/* References to the standard meta-schemas are ignored; they do not describe records. */
 static bool is_meta_schema(struct slice reference) {
   static const char host[] = "://json-schema.org/";
   return reference.length && memmem(reference.data, reference.length, host, sizeof host - 1);
@@ -405,7 +404,7 @@ static bool add_reference(struct parser *parser, struct json_place place,
 static const struct json_schema *parse_statements(struct parser *parser, struct json_place place) {
   struct statements statements = {0};
   if (!add_reference(parser, place, &statements)) return NULL;
-  /* Up to draft 7 a reference is alone, whatever is beside it. */
+  /* Up to draft 7, keywords beside $ref are ignored. */
   if (statements.count && place.resource->draft < JSON_DRAFT_2019)
     return statements.items[0].schema;
   if (!check_keywords(parser, place) || !add_values(parser, place, &statements) ||
@@ -419,7 +418,7 @@ static const struct json_schema *parse_place(struct parser *parser, struct json_
   if (json_object_is_type(place.value, json_type_boolean))
     return json_object_get_boolean(place.value) ? &anything : &nothing;
   if (!json_object_is_type(place.value, json_type_object))
-    return refuse(parser, "a schema is an object, true or false");
+    return refuse(parser, "a schema must be an object or a boolean");
   struct parsed *parsed = NULL;
   HASH_FIND_PTR(parser->parsed, &place.value, parsed);
   if (parsed) return parsed->schema;

@@ -1,5 +1,5 @@
-/* Whether every value that fits the writer's schema fits the reader's. As registries have it, this
- * is decided keyword by keyword, and in doubt the answer is no. */
+/* JSON Schema compatibility: does the reader accept every value that the writer allows? As in other
+ * registries, the check goes keyword by keyword and is conservative. */
 #include <math.h>
 #include <stdio.h>
 
@@ -12,30 +12,20 @@ static bool schemas_fit(struct comparison *comparison, const struct json_schema 
 static const struct json_schema anything = {.kind = JSON_ANYTHING},
                                 nothing = {.kind = JSON_NOTHING};
 
-/* What messages call them. */
+/* Names for messages. */
 static const char *const kind_names[JSON_KINDS] = {
-    [JSON_ANYTHING] = "any value",
-    [JSON_NOTHING] = "no value",
-    [JSON_NULL] = "null",
-    [JSON_BOOLEAN] = "a boolean",
-    [JSON_NUMBER] = "a number",
-    [JSON_STRING] = "a string",
-    [JSON_ARRAY] = "an array",
-    [JSON_OBJECT] = "an object",
-    [JSON_ENUM] = "an enum",
-    [JSON_CONST] = "a constant",
-    [JSON_NOT] = "what is not something",
-    [JSON_CONDITION] = "a condition",
-    [JSON_ALL_OF] = "allOf",
-    [JSON_ANY_OF] = "anyOf",
-    [JSON_ONE_OF] = "oneOf",
+    [JSON_ANYTHING] = "any value", [JSON_NOTHING] = "no value", [JSON_NULL] = "null",
+    [JSON_BOOLEAN] = "a boolean",  [JSON_NUMBER] = "a number",  [JSON_STRING] = "a string",
+    [JSON_ARRAY] = "an array",     [JSON_OBJECT] = "an object", [JSON_ENUM] = "an enum",
+    [JSON_CONST] = "a constant",   [JSON_NOT] = "a negation",   [JSON_CONDITION] = "a condition",
+    [JSON_ALL_OF] = "allOf",       [JSON_ANY_OF] = "anyOf",     [JSON_ONE_OF] = "oneOf",
     [JSON_REFERENCE] = "itself",
 };
 
-/* What a match costs in comparison with other steps. */
+/* The cost of a regular expression match, in steps. */
 #define MATCH_STEPS 100
 
-/* More references than that lead in a circle. */
+/* A longer chain of references is treated as a cycle. */
 #define MAX_REFERENCES 100
 
 static const struct json_schema *follow(const struct json_schema *schema) {
@@ -51,7 +41,7 @@ static bool fits_silently(struct comparison *comparison, const struct json_schem
   return fits;
 }
 
-/* A step into what a keyword says, or to what has a name there. */
+/* Compares two subschemas, extending the path by a keyword and a name. */
 static bool part_fits(struct comparison *comparison, const char *keyword, struct slice name,
                       const struct json_schema *reader, const struct json_schema *writer) {
   size_t mark = comparison_enter(comparison, keyword, name);
@@ -60,21 +50,20 @@ static bool part_fits(struct comparison *comparison, const char *keyword, struct
   return fits;
 }
 
-/* A schema that may be absent, which says nothing then. */
+/* Compares optional subschemas. An absent one allows anything. */
 static bool rest_fits(struct comparison *comparison, const char *keyword,
                       const struct json_schema *reader, const struct json_schema *writer) {
   static const struct slice none;
   return !reader || part_fits(comparison, keyword, none, reader, writer ? writer : &anything);
 }
 
-/* Limits that a reader may only widen: 1 for those that values must not exceed, -1 for those that
- * they must reach. */
+/* A bound that the reader may only relax. `direction` is 1 for a maximum and -1 for a minimum. */
 struct limit {
   const char *keyword;
   int direction;
 };
 
-/* Draft 4 has true and false for some. */
+/* Ignores the boolean exclusiveMinimum and exclusiveMaximum of draft 4. */
 static struct json_object *number_of(const struct json_schema *schema, const char *keyword) {
   struct json_object *value = json_member(schema->source, keyword);
   return json_object_is_type(value, json_type_boolean) ? NULL : value;
@@ -115,14 +104,15 @@ static bool numbers_fit(struct comparison *comparison, const struct json_schema 
   struct json_object *written = number_of(writer, "multipleOf");
   bool fits = limits_fit(comparison, reader, writer, limits);
   if (reader->is_integer && !writer->is_integer)
-    fits = comparison_refuse(comparison, "the reader takes integers, the writer any numbers");
+    fits = comparison_refuse(comparison,
+                             "the reader accepts only integers, but the writer allows any number");
   if (!read) return fits;
   double times = written ? json_object_get_double(written) / json_object_get_double(read) : NAN;
   if (fabs(times - round(times)) <= 1e-9 * fabs(times)) return fits;
   return comparison_refuse(comparison, "the reader's multipleOf is stricter than the writer's");
 }
 
-/* What a property has to be that is not listed, or an item behind the last. */
+/* The schema for an unlisted property, or for an item past the prefix. */
 static const struct json_schema *rest_of(struct comparison *comparison,
                                          const struct json_schema *schema, struct slice name) {
   for (size_t i = 0; i < schema->patterns.count; i++) {
@@ -140,7 +130,7 @@ static bool requires(const struct json_schema *object, struct slice name) {
   return name_index_find(&object->required, name) != NULL;
 }
 
-/* `read` or `written` may be NULL: then what counts is what the other may have there. */
+/* If `read` or `written` is NULL, that side's schema for unlisted properties is used. */
 static bool property_fits(struct comparison *comparison, const struct json_schema *reader,
                           const struct json_schema *writer, const struct json_part *read,
                           const struct json_part *written) {
@@ -180,7 +170,7 @@ static bool has_name(struct comparison *comparison, struct json_object *names, s
   return false;
 }
 
-/* Properties that must come with another one. */
+/* Compares the lists of properties that another property requires. */
 static bool companions_fit(struct comparison *comparison, const struct json_schema *reader,
                            const struct json_schema *writer, const char *keyword) {
   struct json_object *read = json_member(reader->source, keyword),
@@ -247,7 +237,8 @@ static bool arrays_fit(struct comparison *comparison, const struct json_schema *
   fits &= rest_fits(comparison, "/unevaluatedItems", reader->unevaluated, writer->unevaluated);
   if (json_object_get_boolean(json_member(reader->source, "uniqueItems")) &&
       !json_object_get_boolean(json_member(writer->source, "uniqueItems")))
-    fits = comparison_refuse(comparison, "the reader's items must be unique, the writer's not");
+    fits =
+        comparison_refuse(comparison, "the reader requires unique items, but the writer does not");
   return limits_fit(comparison, reader, writer, limits) && fits;
 }
 
@@ -267,19 +258,19 @@ static bool constants_fit(struct comparison *comparison, const struct json_schem
                           const struct json_schema *writer) {
   return json_object_equal(json_member(reader->source, "const"),
                            json_member(writer->source, "const")) ||
-         comparison_refuse(comparison, "the reader has another constant than the writer");
+         comparison_refuse(comparison, "the reader's constant differs from the writer's");
 }
 
-/* How the alternatives of two schemas go together, each of one side with one of the other. */
+/* A bipartite matching between the subschemas of reader and writer. */
 struct matching {
   struct comparison *comparison;
   const struct json_parts *read, *written;
-  size_t *partners; /* of the reader's: the writer's, from 1 */
+  size_t *partners; /* per reader subschema: writer index + 1, or 0 */
   bool *was_tried;
 };
 
-/* Finds a partner for one of the writer's, for whom others may have to change theirs. Most are
- * where they were. */
+/* Searches an augmenting path for one writer subschema, starting at the same index, where the match
+ * usually is. */
 static bool find_partner(struct matching *matching, size_t number) {
   const struct json_parts *read = matching->read;
   static const struct slice none;
@@ -299,8 +290,8 @@ static bool find_partner(struct matching *matching, size_t number) {
   return is_found;
 }
 
-/* Whether the shorter list finds partners for all. Otherwise says which of the writer's have none.
- */
+/* Whether every subschema of the shorter list is matched. Marks the writer's unmatched ones in
+ * `is_unmatched`. */
 static bool match_parts(struct comparison *comparison, const struct json_parts *read,
                         const struct json_parts *written, bool *is_lonely) {
   struct arena *arena = &comparison->arena;
@@ -316,8 +307,8 @@ static bool match_parts(struct comparison *comparison, const struct json_parts *
   return pairs == (read->count < written->count ? read->count : written->count);
 }
 
-/* The reason probably lies in what stands in the same place; unless that is just being compared,
- * and was found not to fit before. */
+/* Explains a failed matching by comparing subschemas at the same index. Falls back to a generic
+ * reason if that yields none, as for a pair that is still being compared. */
 static bool refuse_parts(struct comparison *comparison, const struct json_schema *reader,
                          const struct json_schema *writer, const bool *is_lonely) {
   unsigned known = comparison->reason_count;
@@ -329,8 +320,9 @@ static bool refuse_parts(struct comparison *comparison, const struct json_schema
                     writer->parts.items[i].schema);
     if (comparison->silent || comparison->reason_count > known) return false;
   }
-  return comparison_refuse(comparison, "the writer's %s do not fit the reader's, each another one",
-                           kind_names[writer->kind]);
+  return comparison_refuse(
+      comparison, "the writer's %s subschemas cannot be matched one-to-one with the reader's",
+      kind_names[writer->kind]);
 }
 
 static bool alternatives_fit(struct comparison *comparison, const struct json_schema *reader,
@@ -343,7 +335,7 @@ static bool alternatives_fit(struct comparison *comparison, const struct json_sc
     return comparison_refuse(comparison, "the writer has %s, the reader %s",
                              kind_names[writer->kind], kind_names[reader->kind]);
   if (written < read && reader->kind == JSON_ALL_OF)
-    return comparison_refuse(comparison, "the reader demands more at once than the writer");
+    return comparison_refuse(comparison, "the reader has more allOf constraints than the writer");
   if (written > read && writer->kind != JSON_ALL_OF)
     return comparison_refuse(comparison, "the writer has more alternatives than the reader");
   bool *is_lonely = arena_allocate_zeroed(&comparison->arena, written);
@@ -351,7 +343,7 @@ static bool alternatives_fit(struct comparison *comparison, const struct json_sc
          refuse_parts(comparison, reader, writer, is_lonely);
 }
 
-/* One schema against a list of them: one that it fits, or that is enough, will do. */
+/* Compares a single schema with a combination. One matching subschema suffices. */
 static bool any_fits(struct comparison *comparison, const struct json_schema *reader,
                      const struct json_schema *writer) {
   bool is_reader =
@@ -389,7 +381,7 @@ static bool pair_fits(struct comparison *comparison, const void *reader_schema,
       return enums_fit(comparison, reader, writer);
     case JSON_CONST:
       return constants_fit(comparison, reader, writer);
-    case JSON_NOT: /* what the reader excludes, the writer must exclude as well */
+    case JSON_NOT: /* the writer must exclude all that the reader does */
       return fits_silently(comparison, writer->inner, reader->inner) ||
              comparison_refuse(comparison, "the reader excludes more than the writer");
     default:

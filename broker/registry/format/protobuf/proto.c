@@ -67,8 +67,8 @@ static bool parse_text(struct proto_schema *schema, const struct schema_source *
   return true;
 }
 
-/* A descriptor may say what the language cannot. So it is written in the language, and counts as
- * what that means. */
+/* A descriptor can express things that .proto syntax cannot, so it is converted to text and parsed
+ * again. */
 static bool parse(struct schema *schema, const struct schema_source *source) {
   struct proto_schema *result = (struct proto_schema *)schema;
   if (!parse_text(result, source, source->text)) return false;

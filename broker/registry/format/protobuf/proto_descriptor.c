@@ -1,5 +1,4 @@
-/* Schemas in Protobuf's own binary form, which some serialisers send and ask for, in base64. What
- * each message of descriptor.proto has in it is a table here. */
+/* Table-driven codec for base64 FileDescriptorProto, which some serializers send and request. */
 #include <openssl/evp.h>
 #include <stddef.h>
 
@@ -9,11 +8,11 @@
 #define MAX_DEPTH 60
 
 enum member_type {
-  MEMBER_TEXT,   /* struct slice; also messages that are kept as bytes */
+  MEMBER_TEXT,   /* struct slice; also undecoded messages */
   MEMBER_NUMBER, /* int32_t */
-  MEMBER_PLACE,  /* the same, but kept with 1 added: 0 says that there is none */
+  MEMBER_PLACE,  /* int32_t stored as value + 1; 0: absent */
   MEMBER_FLAG,   /* bool */
-  MEMBER_TEXTS,  /* lists of these */
+  MEMBER_TEXTS,  /* repeated variants */
   MEMBER_NUMBERS,
   MEMBER_STRUCTS,
 };
@@ -107,7 +106,7 @@ static const struct member service_members[] = {
     {3, MEMBER_TEXT, offsetof(struct proto_service, options.bytes), NULL}};
 static const struct layout service_layout = LAYOUT(proto_service, service_members);
 
-/* Without its path, which is what others call it, and comments. */
+/* Omits the file name and source info. */
 #define FILE_MEMBER(number, type, member, layout) \
   { number, type, offsetof(struct proto_file, member), layout }
 static const struct member file_members[] = {
@@ -213,7 +212,7 @@ static void write_struct(const struct layout *layout, const void *source, struct
   }
 }
 
-/* No text of the language is only letters and digits. */
+/* Valid .proto text is never valid base64, so the formats cannot be confused. */
 static bool decode_base64(struct arena *arena, struct slice text, struct slice *bytes) {
   if (text.length < 4 || text.length % 4 || text.length > INT32_MAX) return false;
   uint8_t *decoded = arena_allocate(arena, text.length);
@@ -231,7 +230,7 @@ bool proto_parse_file(struct arena *arena, const struct schema_source *source, s
   struct slice copy = slice_of(arena_copy_text(arena, text), text.length);
   if (!decode_base64(arena, copy, &bytes)) return proto_parse_text(arena, source, copy, file);
   if (!read_struct(arena, &file_layout, bytes, file, 0))
-    return schema_refuse(source, "it is base64, but no FileDescriptorProto");
+    return schema_refuse(source, "the base64 data is not a valid FileDescriptorProto");
   file->was_serialized = true;
   return true;
 }

@@ -1,6 +1,5 @@
-/* The files that every schema may import without bringing them: what Protobuf's users take for
- * granted, reduced to what their types are. Of descriptor.proto editions and what compilers keep
- * for themselves are left out. */
+/* Well-known imports that schemas may use without a reference, reduced to their type definitions.
+ * descriptor.proto omits editions and compiler-internal fields. */
 #include "registry/format/protobuf/proto.h"
 
 static const struct {

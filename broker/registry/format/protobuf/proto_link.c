@@ -1,14 +1,12 @@
-/* Finds what the names in a file stand for, in it and in what it imports, and checks what the
- * language demands of names and numbers. */
+/* Resolves type names across a file and its imports, and validates names and field numbers. */
 #include <stdlib.h>
 
 #include "registry/format/protobuf/proto_option.h"
 
-/* Bytes of scopes in which names are looked for, each of which may cost a look: some tenths of a
- * second. */
+/* Bounds name resolution to a few tenths of a second. A lookup costs the length of its scope. */
 #define MAX_STEPS 4000000
 
-/* They are gone through for each option that is one of them. */
+/* Enum values are searched linearly for each enum-valued option. */
 #define MAX_ENUM_VALUES 5000
 
 struct linker {
@@ -19,7 +17,7 @@ struct linker {
   unsigned steps;
 };
 
-/* An import that nobody has brought is missed when one of its types is. */
+/* A missing import is an error only if one of its types is used. */
 static struct slice find_import(const struct linker *linker, struct slice path) {
   for (size_t i = 0; i < linker->source->import_count; i++)
     if (slice_equals(linker->source->imports[i].name, path)) return linker->source->imports[i].text;
@@ -42,7 +40,7 @@ static bool load_file(struct linker *linker, struct slice path) {
          schema_refuse_import(linker->source, path);
 }
 
-/* The list grows while it is gone through. */
+/* The list grows during the iteration. */
 static bool load_imports(struct linker *linker) {
   for (uint32_t i = 0; i < linker->schema->files.count; i++) {
     const struct proto_file *file = linker->schema->files.items[i];
@@ -55,8 +53,7 @@ static bool load_imports(struct linker *linker) {
 static bool join_name(struct linker *linker, struct slice scope, struct slice name,
                       struct slice *full) {
   if (scope.length + name.length + 2 > PROTO_MAX_NAME)
-    return schema_refuse(linker->source,
-                         "a name with all packages and messages around it is longer than %d bytes",
+    return schema_refuse(linker->source, "a fully qualified name is longer than %d bytes",
                          PROTO_MAX_NAME);
   *full = scope.length ? slice_text(arena_format(linker->arena, "%.*s.%.*s", SLICE_PRINT(scope),
                                                  SLICE_PRINT(name)))
@@ -64,7 +61,7 @@ static bool join_name(struct linker *linker, struct slice scope, struct slice na
   return true;
 }
 
-/* The language has no such thing, but descriptors may. */
+/* Only a descriptor can contain an empty name. */
 static bool refuse_unnamed(const struct linker *linker) {
   return schema_refuse(linker->source, "a type or a field has no name");
 }
@@ -104,7 +101,7 @@ static bool define_all(struct linker *linker) {
          schema_refuse(linker->source, "the type \"%.*s\" is defined twice", SLICE_PRINT(*twice));
 }
 
-/* Puts the full name in place of the other. */
+/* Resolves `*name` and replaces it with the fully qualified name. */
 static struct proto_type *find_type(struct linker *linker, struct slice scope, struct slice *name) {
   linker->steps += (unsigned)scope.length + 1;
   if (linker->steps > MAX_STEPS) {
@@ -125,7 +122,8 @@ static bool link_field(struct linker *linker, struct slice scope, struct proto_f
   field->full_name = field->name;
   if (field->name.length == 0) return refuse_unnamed(linker);
   if (field->kind < 0 || field->kind >= PROTO_KINDS)
-    return schema_refuse(linker->source, "the type of \"%.*s\" is none", SLICE_PRINT(field->name));
+    return schema_refuse(linker->source, "field \"%.*s\" has an invalid type",
+                         SLICE_PRINT(field->name));
   if (field->kind && proto_kind_names[field->kind]) {
     field->type_name = slice_of(NULL, 0);
     return true;
@@ -148,7 +146,7 @@ static bool has_name_of(struct linker *linker, const struct proto_field *field,
   return slice_equals(type->name, proto_entry_name(linker->arena, name));
 }
 
-/* The types that the language defines within a field: a map's pairs, and groups. */
+/* Marks the types that are defined inline by a field: map entries and groups. */
 static bool own_types(struct linker *linker, struct slice scope, const struct proto_list *fields) {
   for (uint32_t i = 0; i < fields->count; i++) {
     struct proto_field *field = fields->items[i];
@@ -203,7 +201,7 @@ static bool link_oneofs(struct linker *linker, const struct proto_message *messa
     struct proto_field *field = message->by_number[i];
     if (field->oneof == 0) continue;
     if (field->oneof < 0 || (uint32_t)field->oneof > message->oneofs.count)
-      return schema_refuse(linker->source, "field \"%.*s\" is in a oneof that is not there",
+      return schema_refuse(linker->source, "field \"%.*s\" belongs to an undefined oneof",
                            SLICE_PRINT(field->name));
     struct proto_oneof *oneof = message->oneofs.items[field->oneof - 1];
     proto_append(&oneof->fields, linker->arena, field);
@@ -217,7 +215,7 @@ static bool link_oneofs(struct linker *linker, const struct proto_message *messa
   return true;
 }
 
-/* Also where the language was given what it means by a map. */
+/* Also recognizes an explicit `option map_entry = true`. */
 static bool is_map_entry(const struct proto_options *options) {
   struct cursor cursor = cursor_over(options->bytes);
   struct proto_entry entry;
@@ -231,7 +229,7 @@ static bool is_map_entry(const struct proto_options *options) {
   return is_entry;
 }
 
-/* A key is an integer, a bool or a string. */
+/* A map key must be an integer, bool or string. */
 static bool check_map_entry(struct linker *linker, struct proto_message *message) {
   static const unsigned other = 1u << PROTO_DOUBLE | 1u << PROTO_FLOAT | 1u << PROTO_GROUP |
                                 1u << PROTO_MESSAGE | 1u << PROTO_BYTES | 1u << PROTO_ENUM;
@@ -240,7 +238,7 @@ static bool check_map_entry(struct linker *linker, struct proto_message *message
   if (message->fields.count == 2 && message->by_number[0]->number == 1 &&
       message->by_number[1]->number == 2 && !(other & 1u << message->by_number[0]->kind))
     return true;
-  return schema_refuse(linker->source, "map \"%.*s\": its key is no integer, bool or string",
+  return schema_refuse(linker->source, "map \"%.*s\": the key must be an integer, bool or string",
                        SLICE_PRINT(message->full_name));
 }
 
@@ -285,7 +283,7 @@ static bool link_services(struct linker *linker, const struct proto_file *file) 
 
 bool proto_link(struct proto_schema *schema, const struct schema_source *source) {
   struct linker linker = {.schema = schema, .source = source, .arena = &schema->arena};
-  /* It says what options there are. */
+  /* descriptor.proto defines the options. */
   if (!slice_equals_text(schema->file->package, "google.protobuf") &&
       !load_file(&linker, slice_text("google/protobuf/descriptor.proto")))
     return false;

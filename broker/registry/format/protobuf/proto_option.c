@@ -1,4 +1,4 @@
-/* From names and values to the messages that options are. */
+/* Encodes options from their text form into messages. */
 #include "registry/format/protobuf/proto_option.h"
 
 #include <ctype.h>
@@ -121,7 +121,7 @@ static bool take_real(struct proto_scanner *scan, double *value) {
   return end != digits && (*end == 0 || strcmp(end, "f") == 0);
 }
 
-/* A number's bits as they travel. */
+/* Parses a number into its wire representation. */
 static bool take_number(struct proto_scanner *scan, const struct proto_field *field,
                         uint64_t *bits) {
   bool is_negative;
@@ -188,7 +188,7 @@ static bool put_value(struct reader *reader, struct proto_scanner *scan,
   return true;
 }
 
-/* The first part of `(an.extension).field.field`. */
+/* Takes the first component of `(an.extension).field.field`. */
 static struct slice take_part(struct slice *name) {
   if (name->length && name->data[0] == '.') *name = slice_of(name->data + 1, name->length - 1);
   char border = name->length && name->data[0] == '(' ? ')' : '.';
@@ -249,8 +249,8 @@ static void put_packed(const struct proto_field *field, struct slice values, str
 static void put_in_order(struct reader *reader, const struct proto_message *message,
                          struct slice bytes, struct buffer *out);
 
-/* All entries of one field: parts of a message may have been said one by one, and a later value
- * takes the place of an earlier one. */
+/* Merges all entries of one field. Message values are combined, and otherwise the last value of a
+ * singular field wins. */
 static void put_field(struct reader *reader, const struct proto_field *field,
                       const struct proto_entry *entries, size_t count, struct buffer *out) {
   struct buffer whole = {0}, ordered = {0};
@@ -274,7 +274,7 @@ static void put_field(struct reader *reader, const struct proto_field *field,
   buffer_release(&ordered);
 }
 
-/* The fields in the order of their numbers. */
+/* Writes a message with its fields sorted by number. */
 static void put_in_order(struct reader *reader, const struct proto_message *message,
                          struct slice bytes, struct buffer *out) {
   if (reader->depth == PROTO_MAX_VALUE_DEPTH) return;
@@ -291,7 +291,7 @@ static void put_in_order(struct reader *reader, const struct proto_message *mess
   reader->depth--;
 }
 
-/* Takes the options whose meaning is known to the others, which came as bytes. */
+/* Encodes the options whose definitions are known and merges them into `bytes`. */
 static void read_options(struct reader *reader, struct proto_options *options, const char *type) {
   const struct proto_message *message = proto_options_type(reader->schema, type);
   struct buffer known = {0}, ordered = {0};
@@ -312,7 +312,7 @@ static void read_options(struct reader *reader, struct proto_options *options, c
   buffer_release(&ordered);
 }
 
-/* As descriptors have it: a string as it is, and anything else as the language writes it. */
+/* Stores a default as descriptors do: a string unescaped, anything else in .proto syntax. */
 static bool read_default(struct reader *reader, struct proto_field *field,
                          struct proto_scanner *scan) {
   if (field->kind == PROTO_STRING)
@@ -334,7 +334,7 @@ static bool read_default(struct reader *reader, struct proto_field *field,
   return is_known;
 }
 
-/* foo_bar is fooBar. */
+/* The default JSON name of foo_bar is fooBar. */
 static bool is_usual_json_name(const struct proto_field *field) {
   struct slice name = field->name, json_name = field->json_name;
   size_t length = 0;
@@ -347,7 +347,7 @@ static bool is_usual_json_name(const struct proto_field *field) {
   return length == json_name.length;
 }
 
-/* Two that are written like options but are none. The usual name in JSON is not worth saying. */
+/* Handles the pseudo-options json_name and default. A json_name equal to the default is dropped. */
 static void read_field_words(struct reader *reader, struct proto_field *field) {
   struct proto_list *options = &field->options.unknown;
   uint32_t kept = 0;

@@ -1,5 +1,4 @@
-/* From the language to descriptors. What it writes shorter than these is written out here: maps,
- * groups, and fields of proto3 whose presence counts. */
+/* Parses .proto text into descriptors, expanding maps, groups and proto3 optional fields. */
 #include <ctype.h>
 #include <stdio.h>
 
@@ -20,7 +19,7 @@ static bool parse_message(struct parser *parser, struct proto_list *messages);
 static bool parse_enum(struct parser *parser, struct proto_list *enums);
 static bool parse_message_body(struct parser *parser, struct proto_message *message);
 
-/* The one word that a definition gives. */
+/* Takes an unqualified name. */
 static bool take_name(struct parser *parser, struct slice *name) {
   struct slice written = parser->scan.written;
   if (written.length && memchr(written.data, '.', written.length))
@@ -41,7 +40,7 @@ static bool take_number(struct parser *parser, int32_t smallest, int32_t largest
   return proto_fail(&before, expected);
 }
 
-/* A value up to its end, whatever it means: that depends on types which may come later. */
+/* Captures a value without interpreting it, because its type may be defined later. */
 static bool skip_value(struct parser *parser, struct slice *value) {
   struct proto_scanner *scan = &parser->scan;
   const uint8_t *start = scan->written.data;
@@ -84,7 +83,7 @@ static bool parse_option_list(struct parser *parser, struct proto_options *optio
   return proto_expect(&parser->scan, "]");
 }
 
-/* After the word `option`. */
+/* After the keyword `option`. */
 static bool parse_option_line(struct parser *parser, struct proto_options *options) {
   return parse_option(parser, options) && proto_expect(&parser->scan, ";");
 }
@@ -108,7 +107,7 @@ static bool parse_field_end(struct parser *parser, struct proto_field *field) {
          parse_option_list(parser, &field->options);
 }
 
-/* After the word `map`: a list of messages with a key and a value. */
+/* After the keyword `map`. Expands to a repeated entry message. */
 static bool parse_map(struct parser *parser, struct proto_message *message) {
   struct arena *arena = parser->arena;
   struct proto_field *field = proto_add(&message->fields, arena, sizeof *field);
@@ -128,7 +127,7 @@ static bool parse_map(struct parser *parser, struct proto_message *message) {
   return proto_expect(&parser->scan, ";");
 }
 
-/* After the word `group`: a message, and a field that is called like it. */
+/* After the keyword `group`. Expands to a message and a field of the same name. */
 static bool parse_group(struct parser *parser, struct proto_field *field,
                         struct proto_list *messages) {
   struct proto_message *message = proto_add(messages, parser->arena, sizeof *message);
@@ -152,8 +151,8 @@ static bool parse_field(struct parser *parser, struct proto_list *fields,
   for (int32_t label = PROTO_OPTIONAL; !oneof && label <= PROTO_REPEATED; label++)
     if (!field->label && proto_accept(scan, labels[label])) field->label = label;
   if (is_proto3 ? field->label == PROTO_REQUIRED : !oneof && !field->label)
-    return proto_fail(scan,
-                      is_proto3 ? "optional or repeated before" : "optional, required or repeated");
+    return proto_fail(scan, is_proto3 ? "optional or repeated instead of required before"
+                                      : "optional, required or repeated");
   field->has_label = field->label;
   field->is_proto3_optional = is_proto3 && field->label == PROTO_OPTIONAL;
   if (!field->label) field->label = PROTO_OPTIONAL;
@@ -176,7 +175,7 @@ static bool parse_oneof(struct parser *parser, struct proto_message *message) {
   return true;
 }
 
-/* `1, 5 to 9, 20 to max`. Of messages the end is the first number behind. */
+/* `1, 5 to 9, 20 to max`. In messages, the stored end is exclusive. */
 static bool parse_ranges(struct parser *parser, struct proto_list *ranges, bool is_enum) {
   int32_t smallest = is_enum ? INT32_MIN : 1,
           largest = is_enum ? INT32_MAX : PROTO_MAX_FIELD_NUMBER;
@@ -195,7 +194,7 @@ static bool parse_ranges(struct parser *parser, struct proto_list *ranges, bool 
   return true;
 }
 
-/* After the word `reserved`: numbers or names. */
+/* After the keyword `reserved`: numbers or names. */
 static bool parse_reserved(struct parser *parser, struct proto_list *ranges,
                            struct proto_list *names, bool is_enum) {
   if (parser->scan.token != PROTO_TOKEN_TEXT)
@@ -207,7 +206,7 @@ static bool parse_reserved(struct parser *parser, struct proto_list *ranges,
   return proto_expect(&parser->scan, ";");
 }
 
-/* After the word `extensions`. */
+/* After the keyword `extensions`. */
 static bool parse_extension_ranges(struct parser *parser, struct proto_message *message) {
   uint32_t first = message->extension_ranges.count;
   struct proto_options options = {0};
@@ -219,7 +218,7 @@ static bool parse_extension_ranges(struct parser *parser, struct proto_message *
   return proto_expect(&parser->scan, ";");
 }
 
-/* After the word `extend`: fields of another message. */
+/* After the keyword `extend`. */
 static bool parse_extend(struct parser *parser, struct proto_list *extensions,
                          struct proto_list *messages) {
   struct slice extendee;
@@ -234,7 +233,7 @@ static bool parse_extend(struct parser *parser, struct proto_list *extensions,
   return true;
 }
 
-/* Some words begin a statement, and may also be the type of a field. */
+/* Keywords take precedence over field types of the same name. */
 static bool parse_message_statement(struct parser *parser, struct proto_message *message) {
   struct proto_scanner *scan = &parser->scan;
   if (proto_accept(scan, ";")) return true;
@@ -251,7 +250,7 @@ static bool parse_message_statement(struct parser *parser, struct proto_message 
   return parse_field(parser, &message->fields, &message->messages, 0);
 }
 
-/* What proto3 calls optional is the only field of a oneof that nobody wrote. These come last. */
+/* Each proto3 optional field gets a synthetic oneof, after the explicit ones. */
 static void add_hidden_oneofs(struct parser *parser, struct proto_message *message) {
   for (uint32_t i = 0; i < message->fields.count; i++) {
     struct proto_field *field = message->fields.items[i];
@@ -309,7 +308,7 @@ static bool parse_method_type(struct parser *parser, struct slice *type, bool *i
          proto_expect(&parser->scan, ")");
 }
 
-/* After the word `rpc`. */
+/* After the keyword `rpc`. */
 static bool parse_method(struct parser *parser, struct proto_service *service) {
   struct proto_scanner *scan = &parser->scan;
   struct proto_method *method = proto_add(&service->methods, parser->arena, sizeof *method);
@@ -353,7 +352,7 @@ static bool parse_import(struct parser *parser) {
   return proto_take_text(&parser->scan, parser->arena, path) && proto_expect(&parser->scan, ";");
 }
 
-/* The first statement, if it is there; without it a file is of proto2. */
+/* The optional first statement. The default is proto2. */
 static bool parse_syntax(struct parser *parser) {
   struct proto_scanner *scan = &parser->scan;
   bool is_edition = proto_is(scan, "edition");
@@ -385,7 +384,7 @@ static bool parse_statement(struct parser *parser) {
 bool proto_parse_text(struct arena *arena, const struct schema_source *source, struct slice text,
                       struct proto_file *file) {
   if (!text_is_utf8(text) || (text.length && memchr(text.data, 0, text.length)))
-    return schema_refuse(source, "it is not UTF-8, or has a NUL");
+    return schema_refuse(source, "the schema is not UTF-8 or contains a NUL byte");
   struct parser parser = {.scan = proto_scan(text, source), .arena = arena, .file = file};
   if (!parse_syntax(&parser)) return false;
   while (parser.scan.token != PROTO_TOKEN_END)

@@ -1,9 +1,9 @@
-/* What Protobuf's readers make of other writers' data. Fields are known by their numbers, and their
- * types may change as far as the bytes mean the same. Types keep their names, since a record says
- * by its place in the schema which message it is. */
+/* Protobuf compatibility. Fields are matched by number, and may change between wire-compatible
+ * types. Messages must keep their names, because a record identifies its message type by position
+ * in the schema. */
 #include "registry/format/protobuf/proto.h"
 
-/* Numbers that travel alike, and may be read as one another. */
+/* Groups of wire-compatible types. */
 enum family { NUMBER, SIGNED_NUMBER, TEXT, FIXED_32, FIXED_64, SINGLE, REAL, MESSAGE, GROUP, MAP };
 
 static const enum family families[PROTO_KINDS] = {
@@ -26,7 +26,7 @@ static enum family family_of(const struct proto_field *field) {
   return map_entry(field) ? MAP : families[field->kind];
 }
 
-/* What messages call a field's type. */
+/* A field's type, for messages. */
 static const char *type_name(const struct proto_field *field) {
   if (map_entry(field)) return "a map";
   const char *name = proto_kind_names[field->kind];
@@ -36,7 +36,7 @@ static const char *type_name(const struct proto_field *field) {
                                       : "a message";
 }
 
-/* Without the package, which imports may change. */
+/* The name without its package, which may change in imports. */
 static struct slice local_name(const struct proto_type *type) {
   size_t package = type->file->package.length ? type->file->package.length + 1 : 0;
   return slice_of(type->full_name.data + package, type->full_name.length - package);
@@ -61,8 +61,8 @@ static bool types_fit(struct comparison *comparison, const struct proto_field *r
   return comparison_once(comparison, reader->type, writer->type, messages_fit);
 }
 
-/* Texts and messages may become lists and back. Lists of numbers are packed, so who reads a single
- * one finds none. */
+/* Strings, bytes and messages may change between singular and repeated. Repeated numbers are
+ * packed, so a singular reader cannot read them. */
 static bool labels_fit(struct comparison *comparison, const struct proto_field *reader,
                        const struct proto_field *writer) {
   enum family family = family_of(writer);
@@ -76,7 +76,7 @@ static bool labels_fit(struct comparison *comparison, const struct proto_field *
                            "a number cannot change between optional, required and repeated");
 }
 
-/* The oneof that the language shows, from 1; 0: none. */
+/* The explicit oneof's index + 1, or 0. */
 static int32_t oneof_of(const struct proto_field *field) {
   return field->is_proto3_optional ? 0 : field->oneof;
 }
@@ -94,7 +94,8 @@ static const struct proto_field *find_number(const struct proto_message *message
   return is_found ? message->by_number[first] : NULL;
 }
 
-/* Fields of a oneof exclude each other. Those that did not before may both be in the data. */
+/* Fields that share a oneof in the reader must share one in the writer, or the data may contain
+ * both. */
 static bool oneofs_fit(struct comparison *comparison, const struct proto_message *reader,
                        const struct proto_message *writer) {
   bool fits = true;
@@ -116,7 +117,7 @@ static bool oneofs_fit(struct comparison *comparison, const struct proto_message
   return fits;
 }
 
-/* A oneof may go as a whole. */
+/* Removing an entire oneof is allowed. */
 static bool is_oneof_gone(const struct proto_message *reader, const struct proto_oneof *oneof) {
   for (uint32_t i = 0; i < reader->oneofs.count; i++)
     if (slice_equals(((const struct proto_oneof *)reader->oneofs.items[i])->name, oneof->name))
@@ -164,8 +165,8 @@ static bool fields_fit(struct comparison *comparison, const struct proto_message
   return fits;
 }
 
-/* Every message that the writer has must still be there: a record may be one. `scope` is the full
- * name around the reader's. */
+/* Every message of the writer must exist in the reader, because any of them can be a record's type.
+ * `scope` is the reader's enclosing name. */
 static bool definitions_fit(struct comparison *comparison, struct slice scope,
                             const struct proto_list *written) {
   const struct proto_schema *schema = (const struct proto_schema *)comparison->reader;

@@ -37,7 +37,7 @@ bool proto_fail(struct proto_scanner *scanner, const char *expected) {
                        expected, SLICE_PRINT(found));
 }
 
-/* Past white space and comments. */
+/* Skips whitespace and comments. */
 static size_t skip_space(const struct proto_scanner *scanner, size_t at) {
   struct slice text = scanner->text;
   while (at < text.length) {
@@ -60,7 +60,7 @@ static size_t skip_space(const struct proto_scanner *scanner, size_t at) {
   return at;
 }
 
-/* How long a number is, with its fraction and exponent. */
+/* The length of a number, including fraction and exponent. */
 static size_t number_length(const struct proto_scanner *scanner, size_t at) {
   size_t start = at;
   while (is_word_byte(byte_at(scanner, at)) ||
@@ -70,7 +70,7 @@ static size_t number_length(const struct proto_scanner *scanner, size_t at) {
   return at - start;
 }
 
-/* With both quotes, or 0: it does not end on its line. */
+/* The length including both quotes, or 0 if the string is unterminated on its line. */
 static size_t quoted_length(const struct proto_scanner *scanner, size_t at) {
   size_t start = at;
   uint8_t quote = byte_at(scanner, at++);
@@ -105,7 +105,7 @@ void proto_next(struct proto_scanner *scanner) {
     scanner->token = PROTO_TOKEN_END;
     scanner->written.length = 1;
     scanner->next = scanner->text.length;
-    proto_fail(scanner, "a text that ends on its line");
+    proto_fail(scanner, "a closing quote on the same line");
   }
 }
 
@@ -136,7 +136,7 @@ bool proto_take_word(struct proto_scanner *scanner, const char *what, struct sli
   return true;
 }
 
-/* Of at most `most` digits to a base of at most 16. */
+/* Reads up to `max` digits in a base of at most 16. */
 static uint32_t read_digits(struct slice *rest, unsigned base, unsigned most) {
   uint32_t value = 0;
   while (rest->length && most--) {
@@ -162,7 +162,7 @@ static void append_utf8(struct buffer *out, uint32_t point) {
   while (more--) buffer_append_u8(out, (uint8_t)(0x80 | (point >> 6 * more & 0x3F)));
 }
 
-/* What follows a backslash. */
+/* Decodes the escape sequence after a backslash. */
 static void append_escaped(struct buffer *out, struct slice *rest) {
   static const char letters[] = "n\nt\tr\ra\ab\bf\fv\v";
   uint8_t byte = rest->data[0];
@@ -183,7 +183,7 @@ static void append_escaped(struct buffer *out, struct slice *rest) {
 }
 
 bool proto_take_text(struct proto_scanner *scanner, struct arena *arena, struct slice *text) {
-  if (scanner->token != PROTO_TOKEN_TEXT) return proto_fail(scanner, "a text in quotes");
+  if (scanner->token != PROTO_TOKEN_TEXT) return proto_fail(scanner, "a quoted string");
   struct buffer out = {0};
   for (; scanner->token == PROTO_TOKEN_TEXT; proto_next(scanner)) {
     struct slice rest = slice_of(scanner->written.data + 1, scanner->written.length - 2);

@@ -13,7 +13,7 @@ static uint64_t take_varint(struct cursor *cursor) {
   return 0;
 }
 
-/* Both have the lowest byte first. */
+/* Little-endian. */
 static uint64_t take_fixed(struct cursor *cursor, size_t size) {
   struct slice bytes = cursor_take(cursor, size);
   uint64_t value = 0;
@@ -37,7 +37,7 @@ bool proto_take_packed(struct cursor *cursor, enum proto_wire wire, struct proto
     case PROTO_LENGTH:
       entry->bytes = cursor_take(cursor, take_varint(cursor));
       break;
-    default: /* groups, which descriptors do not have */
+    default: /* groups do not occur in descriptors */
       cursor->failed = true;
   }
   return !cursor->failed;
@@ -50,7 +50,7 @@ bool proto_take_entry(struct cursor *cursor, struct proto_entry *entry) {
   *entry = (struct proto_entry){.number = (uint32_t)(tag >> 3)};
   if (tag >> 3 == 0 || tag >> 3 > 536870911) cursor->failed = true;
   if (cursor->failed) return false;
-  /* What is empty ends here, and nothing else does. */
+  /* A tag must be followed by a value. */
   if (!proto_take_packed(cursor, (enum proto_wire)(tag & 7), entry)) {
     cursor->failed = true;
     return false;

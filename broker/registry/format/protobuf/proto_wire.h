@@ -1,4 +1,4 @@
-/* Protobuf's binary form, an entry at a time. */
+/* Protobuf wire format, one field at a time. */
 #ifndef PGCURSUS_REGISTRY_FORMAT_PROTOBUF_PROTO_WIRE_H
 #define PGCURSUS_REGISTRY_FORMAT_PROTOBUF_PROTO_WIRE_H
 
@@ -10,15 +10,15 @@ enum proto_wire { PROTO_VARINT = 0, PROTO_64_BITS = 1, PROTO_LENGTH = 2, PROTO_3
 struct proto_entry {
   uint32_t number;
   enum proto_wire wire;
-  uint64_t value;       /* but for PROTO_LENGTH */
-  struct slice bytes;   /* of PROTO_LENGTH */
+  uint64_t value;       /* except for PROTO_LENGTH */
+  struct slice bytes;   /* for PROTO_LENGTH */
   struct slice written; /* the whole entry */
 };
 
-/* False at the end, and when it is not well-formed: then the cursor has failed. */
+/* Returns false at the end. Malformed input also marks the cursor as failed. */
 bool proto_take_entry(struct cursor *cursor, struct proto_entry *entry);
 
-/* One of several values that are packed behind one another: without a number before it. */
+/* Reads one value without a tag, as in a packed field. */
 bool proto_take_packed(struct cursor *cursor, enum proto_wire wire, struct proto_entry *entry);
 
 void proto_put_number(struct buffer *out, uint32_t number, enum proto_wire wire, uint64_t value);

@@ -1,5 +1,5 @@
-/* Protobuf's language in one form: a statement a line, full names of types, numbers in decimals,
- * and options in the order of their numbers. */
+/* Normalizes a Protobuf schema: one statement per line, fully qualified type names, decimal
+ * numbers, and options sorted by number. */
 #include <inttypes.h>
 #include <math.h>
 #include <stdio.h>
@@ -15,8 +15,8 @@ struct writer {
   unsigned depth;
 };
 
-/* Whatever the bytes are, the text is UTF-8. Those of `bytes` are all escaped, as in descriptors.
- */
+/* The output is always valid UTF-8. For `bytes`, all non-ASCII bytes are escaped, as in
+ * descriptors. */
 static void write_quoted(struct buffer *out, struct slice text, bool is_bytes) {
   static const char letters[] = "\nn\tt\rr\"\"\\\\";
   buffer_append_u8(out, '"');
@@ -36,7 +36,7 @@ static void write_quoted(struct buffer *out, struct slice text, bool is_bytes) {
   buffer_append_u8(out, '"');
 }
 
-/* With as few digits as tell it from its neighbours. */
+/* Uses the fewest digits that round-trip. */
 static void write_real(struct buffer *out, double value, bool is_single) {
   char text[40];
   int digits = is_single ? 6 : 15, most = is_single ? 9 : 17;
@@ -126,7 +126,7 @@ static void begin_line(struct writer *writer) {
   buffer_append_format(writer->out, "%*s", (int)writer->depth * 2, "");
 }
 
-/* A value that nobody could read, without comments. */
+/* Writes an uninterpreted option without its comments. */
 static void write_unknown(struct buffer *out, const struct proto_option *option) {
   struct proto_scanner scan = proto_scan(option->value, NULL);
   buffer_append_format(out, "%.*s =", SLICE_PRINT(option->name));
@@ -134,7 +134,7 @@ static void write_unknown(struct buffer *out, const struct proto_option *option)
     buffer_append_format(out, " %.*s", SLICE_PRINT(scan.written));
 }
 
-/* `[a = 1, b = 2]` behind something, after what the brackets already have, or a line for each. */
+/* Starts an option, either as a statement or as the next item of `[a = 1, b = 2]`. */
 static void begin_option(struct writer *writer, bool is_line, bool *has_some) {
   if (is_line) begin_line(writer);
   buffer_append_text(writer->out, is_line ? "option " : *has_some ? ", " : " [");
@@ -229,8 +229,8 @@ static void write_field(struct writer *writer, const struct proto_field *field) 
     buffer_append_text(out, ";\n");
 }
 
-/* The definitions up to a place. That of a map or group is in its field, which is written then: so
- * the messages keep their order, by which records say what they are. */
+/* Writes the messages before index `end`. Maps and groups are written with their fields, and
+ * interleaving preserves the message order, on which the message indexes in records depend. */
 static void write_messages_before(struct writer *writer, const struct proto_list *messages,
                                   uint32_t *next, uint32_t end) {
   for (; *next < end; ++*next) {
@@ -262,8 +262,8 @@ static void write_oneof(struct writer *writer, const struct proto_oneof *oneof) 
   end_block(writer);
 }
 
-/* By their numbers, and a oneof with its first: the language says nothing by their order, and not
- * all programs that write it keep that. */
+/* Sorted by number, with each oneof at its first field. Field order is insignificant, and not all
+ * tools preserve it. */
 static void write_fields(struct writer *writer, const struct proto_message *message,
                          uint32_t *next_message) {
   for (uint32_t i = 0; i < message->fields.count; i++) {
@@ -280,7 +280,7 @@ static void write_fields(struct writer *writer, const struct proto_message *mess
   }
 }
 
-/* Of messages the end is the first number behind, but not of enums. */
+/* `end` is exclusive in messages and inclusive in enums. */
 static void write_range(struct writer *writer, const char *word, const struct proto_range *range,
                         bool is_enum) {
   int32_t last = range->end - !is_enum, largest = is_enum ? INT32_MAX : PROTO_MAX_FIELD_NUMBER;
@@ -325,7 +325,7 @@ static void write_enums(struct writer *writer, const struct proto_list *enums) {
   }
 }
 
-/* Those that extend the same message share a block when they follow one another. */
+/* Consecutive extensions of the same message share a block. */
 static void write_extensions(struct writer *writer, const struct proto_list *extensions) {
   for (uint32_t i = 0; i < extensions->count;) {
     struct slice extendee = ((const struct proto_field *)extensions->items[i])->extendee;
