@@ -53,7 +53,7 @@ static void print_usage(const struct command *command) {
   command_describe_fields(command, &fields);
   printf("\n`%s%s%.*s`\nanswers `", command->name, fields.length ? " " : "", (int)fields.length,
          (const char *)buffer_slice(&fields).data);
-  for (const char *at = command->answer; *at; at++) putchar(*at == '\'' ? '"' : *at);
+  for (const char *at = command->example; *at; at++) putchar(*at == '\'' ? '"' : *at);
   puts("`");
   buffer_release(&fields);
 }

@@ -21,7 +21,7 @@ static void aggregate_load_topic(struct aggregate *aggregate) {
 
 /* ------------------------------------------------------------------ query */
 
-static void aggregate_on_answer(struct request *request, const struct control_result *result) {
+static void aggregate_on_result(struct request *request, const struct control_result *result) {
   struct aggregate *aggregate = request->state;
   struct call *call = aggregate->call;
   if (result->status == CONTROL_REJECTED &&
@@ -35,7 +35,7 @@ static void aggregate_on_answer(struct request *request, const struct control_re
   } else if (result->status != CONTROL_OK) {
     call_fail_control(call, result);
   } else {
-    aggregate->answer(aggregate, result->rows);
+    aggregate->on_rows(aggregate, result->rows);
   }
 }
 
@@ -49,7 +49,7 @@ static void aggregate_submit(struct aggregate *aggregate, const struct topic *to
   if (needs_replay(aggregate)) *next++ = db_number(aggregate->partition);
   *next++ = db_text(aggregate->call->arguments.key);
   if (aggregate->set_values && !aggregate->set_values(aggregate, next)) return;
-  request_query(&aggregate->call->request, aggregate->statement, values, aggregate_on_answer);
+  request_query(&aggregate->call->request, aggregate->statement, values, aggregate_on_result);
 }
 
 /* ------------------------------------------------------------------ topic lookup */
@@ -63,7 +63,7 @@ static void aggregate_take_topic(struct aggregate *aggregate, const struct topic
       aggregate_load_topic(aggregate);
       return;
     }
-    call->is_refused = true;
+    call->is_rejected = true;
     call_fail(call, is_replay ? "aggregate_replay_not_enabled" : "event_sourcing_not_enabled",
               FIELD_SLICE("topic", call->arguments.topic));
     return;
@@ -71,11 +71,11 @@ static void aggregate_take_topic(struct aggregate *aggregate, const struct topic
   uint64_t hash = hash_fnv1a64(call->arguments.key);
   aggregate->partition = (int32_t)(hash % (uint64_t)topic->partition_count);
   if (wanted != ABSENT && wanted != aggregate->partition) {
-    call->is_refused = true;
+    call->is_rejected = true;
     call_fail(call, "aggregate_partition_mismatch",
               FIELD_NUMBER(call, "expected", aggregate->partition),
               FIELD_SLICE("got", call_field(call, "partition")));
-  } else if (command_check_rest(call, AFTER_TOPIC)) {
+  } else if (command_check_deferred(call, AFTER_TOPIC)) {
     aggregate_submit(aggregate, topic);
   }
 }
@@ -94,15 +94,15 @@ static void aggregate_on_topic(struct topic_load *load, enum control_status stat
   }
 }
 
-void aggregate_ask(struct call *call, size_t size, const struct control_statement *statement,
-                   bool (*set_values)(struct aggregate *aggregate, struct db_value *values),
-                   void (*answer)(struct aggregate *aggregate, const PGresult *rows)) {
+void aggregate_query(struct call *call, size_t size, const struct control_statement *statement,
+                     bool (*set_values)(struct aggregate *aggregate, struct db_value *values),
+                     void (*on_rows)(struct aggregate *aggregate, const PGresult *rows)) {
   struct aggregate *aggregate = arena_allocate_zeroed(&call->arena, size);
   call->state = aggregate;
   aggregate->call = call;
   aggregate->statement = statement;
   aggregate->set_values = set_values;
-  aggregate->answer = answer;
+  aggregate->on_rows = on_rows;
   aggregate->load.on_done = aggregate_on_topic;
   struct topic *topic = topics_find(call->crs2->topics, call->arguments.topic);
   if (topic) {

@@ -17,7 +17,7 @@ struct aggregate {
   int32_t partition; /* of the key, by the current partition count */
   const struct control_statement *statement;
   bool (*set_values)(struct aggregate *aggregate, struct db_value *values);
-  void (*answer)(struct aggregate *aggregate, const PGresult *rows);
+  void (*on_rows)(struct aggregate *aggregate, const PGresult *rows);
   unsigned attempts;
   bool is_fresh; /* the topic was loaded for this call */
 };
@@ -29,8 +29,8 @@ struct aggregate {
  * The statement's first parameters are log ID and key, or log ID, partition and key for proofs and
  * ranges. `set_values`, if not NULL, supplies the remaining ones. It returns false if it has
  * rejected the call. */
-void aggregate_ask(struct call *call, size_t size, const struct control_statement *statement,
-                   bool (*set_values)(struct aggregate *aggregate, struct db_value *values),
-                   void (*answer)(struct aggregate *aggregate, const PGresult *rows));
+void aggregate_query(struct call *call, size_t size, const struct control_statement *statement,
+                     bool (*set_values)(struct aggregate *aggregate, struct db_value *values),
+                     void (*on_rows)(struct aggregate *aggregate, const PGresult *rows));
 
 #endif

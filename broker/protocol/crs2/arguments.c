@@ -33,18 +33,18 @@ static bool is_word(struct slice text, struct slice word) {
 }
 
 static const char *read_word(const struct field *field, struct slice text, struct arena *arena,
-                             struct slice *place) {
+                             struct slice *target) {
   struct slice words = slice_text(field->words);
   for (struct slice word; text_take_item(&words, ' ', &word);) {
     if (!is_word(text, word)) continue;
-    *place = word;
+    *target = word;
     return NULL;
   }
   return arena_format(arena, "must be one of: %s", field->words);
 }
 
 static const char *read_words(const struct field *field, struct slice text, struct arena *arena,
-                              struct slice *place) {
+                              struct slice *target) {
   struct slice words = slice_text(field->words), items = field_canonical_csv(arena, text);
   char *out = arena_allocate(arena, words.length + 1);
   size_t length = 0, unknown = 0;
@@ -59,7 +59,7 @@ static const char *read_words(const struct field *field, struct slice text, stru
     length += word.length;
     unknown -= found;
   }
-  *place = slice_of(out, length);
+  *target = slice_of(out, length);
   return length && unknown == 0 ? NULL : arena_format(arena, "must be some of: %s", field->words);
 }
 
@@ -78,8 +78,8 @@ static const char *check_text(const struct field *field, struct slice text, stru
   return arena_format(arena, "must have at most %lld bytes", (long long)field->maximum);
 }
 
-static int64_t *place_of_number(struct arguments *arguments, uint16_t place) {
-  return (int64_t *)((char *)arguments + place);
+static int64_t *number_at(struct arguments *arguments, uint16_t offset) {
+  return (int64_t *)((char *)arguments + offset);
 }
 
 uint64_t field_maximum(const struct field *field, const struct arguments *arguments) {
@@ -97,34 +97,33 @@ static const char *describe_range(const struct field *field, struct arena *arena
 
 static const char *read_number(const struct field *field, struct slice text, struct arena *arena,
                                struct arguments *arguments, bool *is_above) {
-  int64_t *place = place_of_number(arguments, field->place);
-  const int64_t *minimum =
-      field->floor ? place_of_number(arguments, field->floor) : &field->minimum;
+  int64_t *target = number_at(arguments, field->offset);
+  const int64_t *minimum = field->floor ? number_at(arguments, field->floor) : &field->minimum;
   uint64_t maximum = field_maximum(field, arguments), number = 0;
   bool is_number, is_below;
   if (field->words && is_word(text, slice_text(field->words))) {
-    *place = field->otherwise;
+    *target = field->otherwise;
     return NULL;
   }
   if (field->rule == IS_UNSIGNED) {
     is_number = field_parse_u64(text, &number);
     is_below = number < (uint64_t)*minimum;
-    *place = (int64_t)number;
+    *target = (int64_t)number;
     *is_above = is_number && number > maximum;
   } else {
-    is_number = field_parse_int(text, place);
-    is_below = is_number && *place < *minimum;
-    *is_above = is_number && *place > (int64_t)maximum;
+    is_number = field_parse_int(text, target);
+    is_below = is_number && *target < *minimum;
+    *is_above = is_number && *target > (int64_t)maximum;
   }
   if (is_number && !is_below && !*is_above) return NULL;
-  *place = -1;
+  *target = -1;
   return describe_range(field, arena, *is_above, maximum);
 }
 
 /* Returns NULL, or the reason why the value is invalid. `sent` is the untrimmed text. */
 static const char *read_value(const struct field *field, struct slice sent, struct slice text,
                               struct arena *arena, struct arguments *arguments, bool *is_above) {
-  void *place = (char *)arguments + field->place;
+  void *target = (char *)arguments + field->offset;
   bool flag = false;
   struct offset_list *list;
   switch (field->rule) {
@@ -138,27 +137,27 @@ static const char *read_value(const struct field *field, struct slice sent, stru
     case IS_BYTES:
     case IS_TEXT:
     case IS_PATTERN:
-      *(struct slice *)place = text;
+      *(struct slice *)target = text;
       return check_text(field, text, arena);
     case IS_IDENTIFIER:
-      *(struct slice *)place = text;
+      *(struct slice *)target = text;
       return field_is_identifier(text) ? NULL : "is no identifier";
     case IS_TOPIC:
-      *(struct slice *)place = text;
+      *(struct slice *)target = text;
       return field_check_topic_name(sent);
     case IS_LIST:
-      *(struct slice *)place = field_canonical_csv(arena, text);
+      *(struct slice *)target = field_canonical_csv(arena, text);
       return check_text(field, text, arena);
     case IS_WORD:
-      return read_word(field, text, arena, place);
+      return read_word(field, text, arena, target);
     case IS_WORDS:
-      return read_words(field, text, arena, place);
+      return read_words(field, text, arena, target);
     case IS_OFFSETS:
-      *(struct offset_list **)place = list = arena_allocate(arena, sizeof *list);
+      *(struct offset_list **)target = list = arena_allocate(arena, sizeof *list);
       return offset_list_parse(text, list);
     case IS_BOOLEAN:
       if (!field_parse_bool(text, &flag)) return "must be true or false";
-      *(int64_t *)place = flag;
+      *(int64_t *)target = flag;
       return NULL;
     case IS_INTEGER:
     case IS_UNSIGNED:
@@ -167,12 +166,12 @@ static const char *read_value(const struct field *field, struct slice sent, stru
   return read_number(field, text, arena, arguments, is_above);
 }
 
-bool arguments_read(const struct field *fields, unsigned turns,
+bool arguments_read(const struct field *fields, unsigned phases,
                     const struct request_fields *request, struct arena *arena,
-                    struct arguments *arguments, struct field_refusal *refusal) {
+                    struct arguments *arguments, struct field_error *failure) {
   for (const struct field *field = fields; field->names; field++) {
-    bool is_late = field->turn & (AFTER_TOPIC | AFTER_REPLAY_TOPIC);
-    if (turns == AT_ONCE ? is_late : !(field->turn & turns)) continue;
+    bool is_late = field->phase & (AFTER_TOPIC | AFTER_REPLAY_TOPIC);
+    if (phases == AT_ONCE ? is_late : !(field->phase & phases)) continue;
     unsigned given;
     bool is_above = false;
     struct slice sent = field_find(field, request, &given);
@@ -185,7 +184,7 @@ bool arguments_read(const struct field *fields, unsigned turns,
       if (field->rule >= IS_BOOLEAN) {
         uint64_t maximum = field_maximum(field, arguments);
         bool is_above_ceiling = field->ceiling && (uint64_t)field->otherwise > maximum;
-        *place_of_number(arguments, field->place) =
+        *number_at(arguments, field->offset) =
             is_above_ceiling ? (int64_t)maximum : field->otherwise;
       }
     } else if (given > 1 && field->rule == IS_ONLY_ONE) {
@@ -196,7 +195,7 @@ bool arguments_read(const struct field *fields, unsigned turns,
       if (reason) error = is_above && field->above ? field->above : field->invalid;
     }
     if (error == NULL) continue;
-    *refusal = (struct field_refusal){field, error, reason, sent};
+    *failure = (struct field_error){field, error, reason, sent};
     return false;
   }
   return true;

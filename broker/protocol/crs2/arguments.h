@@ -57,7 +57,7 @@ enum field_rule {
 };
 
 /* When a rule is checked. */
-enum field_turn {
+enum field_phase {
   AT_ONCE,                /* before the handler runs */
   AFTER_TOPIC = 1,        /* after the handler has found the topic */
   AFTER_REPLAY_TOPIC = 2, /* the same, and only if the topic has aggregate_replay */
@@ -69,10 +69,10 @@ enum field_turn {
  * failure is reported, so their order must match the specification.
  *
  * Errors are written as in the specification: `code {field, field}`. The name of an error field
- * determines its value; see command_refuse(). */
+ * determines its value; see command_reject(). */
 struct field {
   const char *names; /* space-separated aliases; the first with a value wins */
-  uint16_t place;    /* offset in struct arguments */
+  uint16_t offset;   /* offset in struct arguments */
   enum field_rule rule;
   const char *invalid; /* error for a bad value; if NULL, that becomes -1, false or absent */
   const char *missing; /* error for a missing value; NULL if optional */
@@ -85,7 +85,7 @@ struct field {
   const char *words; /* space-separated; for a number, selects the default */
   bool is_trimmed;   /* surrounding white space is ignored */
   bool may_be_empty; /* empty is treated as omitted */
-  enum field_turn turn;
+  enum field_phase phase;
   unsigned permissions; /* replace the command's, if this is the first field given */
 };
 
@@ -97,7 +97,7 @@ struct slice field_find(const struct field *field, const struct request_fields *
 /* Returns the maximum that a rule allows. */
 uint64_t field_maximum(const struct field *field, const struct arguments *arguments);
 
-struct field_refusal {
+struct field_error {
   const struct field *field;
   const char *error;
   const char *reason;
@@ -107,9 +107,9 @@ struct field_refusal {
 /* Applies the rules of the given phases, or with AT_ONCE all rules that precede the handler.
  * `fields` ends with an entry whose names are NULL. On failure, returns false and describes the
  * error in the last argument. */
-bool arguments_read(const struct field *fields, unsigned turns,
+bool arguments_read(const struct field *fields, unsigned phases,
                     const struct request_fields *request, struct arena *arena,
-                    struct arguments *arguments, struct field_refusal *refusal)
+                    struct arguments *arguments, struct field_error *failure)
     __attribute__((warn_unused_result));
 
 #endif

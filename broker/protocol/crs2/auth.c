@@ -89,7 +89,7 @@ static bool auth_claim_selection(struct call *call, struct access_claim *claim) 
 static void auth_claim_transaction(const struct call *call, struct access_claim *claim) {
   unsigned given;
   for (const struct field *field = call->command->fields; field->names; field++) {
-    if (field->place == offsetof(struct arguments, transactional_id)) {
+    if (field->offset == offsetof(struct arguments, transactional_id)) {
       claim->transactional_id = field_find(field, &call->fields, &given);
     }
   }

@@ -36,26 +36,26 @@ bool call_has_field(const struct call *call, const char *name) {
   return request_find(&call->fields, name) != NULL;
 }
 
-void call_on_answer(struct request *request, const struct control_result *result) {
+void call_on_result(struct request *request, const struct control_result *result) {
   struct call *call = (struct call *)request;
   call->rows = result->rows;
   if (result->status == CONTROL_OK) {
-    call->answer_rows(call, result->rows);
+    call->on_rows(call, result->rows);
   } else {
     call_fail_control(call, result);
   }
 }
 
-void call_ask_with(struct call *call, const struct control_statement *statement,
-                   void (*answer)(struct call *call, const PGresult *rows),
-                   const struct db_value *values) {
-  call->answer_rows = answer;
-  request_query(&call->request, statement, values, call_on_answer);
+void call_query_with(struct call *call, const struct control_statement *statement,
+                     void (*on_rows)(struct call *call, const PGresult *rows),
+                     const struct db_value *values) {
+  call->on_rows = on_rows;
+  request_query(&call->request, statement, values, call_on_result);
 }
 
 /* ------------------------------------------------------------------ responses */
 
-static struct frame_header answer_header(const struct call *call, enum frame_status status) {
+static struct frame_header response_header(const struct call *call, enum frame_status status) {
   return (struct frame_header){.kind = call->command->is_streamed ? FRAME_STREAM : FRAME_RESPONSE,
                                .compression = call->header.compression,
                                .command = call->header.command,
@@ -76,13 +76,13 @@ static void finish(struct call *call) {
 }
 
 static void encode_small(struct call *call, enum frame_status status, struct slice payload) {
-  if (call->wants_no_answer || call->session == NULL) return;
-  struct frame_header header = answer_header(call, status);
+  if (call->wants_no_response || call->session == NULL) return;
+  struct frame_header header = response_header(call, status);
   call->cut_off = frame_encode(&call->output, &header, payload);
 }
 
 static void build_frames(struct call *call) {
-  struct frame_header header = answer_header(call, FRAME_OK);
+  struct frame_header header = response_header(call, FRAME_OK);
   header.kind = call->frame_kind;
   for (call->frame_index = 0; call->frame_index < call->frame_count; call->frame_index++) {
     size_t start = frame_begin(&call->output);
@@ -113,7 +113,7 @@ static void reply_built(struct call *call, size_t expected_bytes,
     worker_pool_submit(call->crs2->workers, &call->job);
     return;
   }
-  if (call->session != NULL && !call->wants_no_answer) build_frames(call);
+  if (call->session != NULL && !call->wants_no_response) build_frames(call);
   build_done(&call->job);
 }
 
@@ -165,8 +165,8 @@ void call_fail_with(struct call *call, const char *code, const struct error_fiel
   error.retryable = error_is_retryable(error.error_class);
   /* The specification classifies some client errors as internal. Metrics must distinguish them from
    * real faults. */
-  bool is_refusal = call->is_refused && error.error_class == ERROR_INTERNAL;
-  call->outcome = is_refusal ? "rejected" : error_class_name(error.error_class);
+  bool is_client_error = call->is_rejected && error.error_class == ERROR_INTERNAL;
+  call->outcome = is_client_error ? "rejected" : error_class_name(error.error_class);
   struct error_field *copies = NULL;
   if (field_count) {
     copies = arena_allocate(&call->arena, field_count * sizeof *copies);

@@ -38,12 +38,12 @@ struct call {
   bool is_batch;              /* the payload is a CBV2 batch */
   struct batch batch;
   struct arena batch_arena; /* the batch's records; freed with the payload */
-  const char *refusal;      /* why the payload could not be decoded */
-  bool is_refused_batch;    /* a malformed batch: respond, do not disconnect */
-  bool wants_no_answer;     /* acks=0: never send a frame */
-  bool is_refused;          /* a client error, whatever its error class */
+  const char *decode_error; /* why the payload could not be decoded */
+  bool is_malformed_batch;  /* a malformed batch: respond, do not disconnect */
+  bool wants_no_response;   /* acks=0: never send a frame */
+  bool is_rejected;         /* a client error, whatever its error class */
   /* The callback and the result of the last query. */
-  void (*answer_rows)(struct call *call, const PGresult *rows);
+  void (*on_rows)(struct call *call, const PGresult *rows);
   const PGresult *rows;
   /* Called once at the end of the call, to free handler state outside the arena. */
   void (*on_free)(struct call *call);
@@ -101,14 +101,14 @@ void call_fail_command(struct call *call, const char *code);
 
 /* Runs a statement, with one struct db_value per parameter. The callback gets the rows, which live
  * as long as the call. On failure, an error is sent instead (protocol/crs2/errors.c). */
-#define call_ask(call, statement, answer, ...) \
-  call_ask_with((call), (statement), (answer), DB_VALUES(__VA_ARGS__))
-void call_ask_with(struct call *call, const struct control_statement *statement,
-                   void (*answer)(struct call *call, const PGresult *rows),
-                   const struct db_value *values);
+#define call_query(call, statement, on_rows, ...) \
+  call_query_with((call), (statement), (on_rows), DB_VALUES(__VA_ARGS__))
+void call_query_with(struct call *call, const struct control_statement *statement,
+                     void (*on_rows)(struct call *call, const PGresult *rows),
+                     const struct db_value *values);
 
 /* The default result handler, for callers that submit a query with their own callback. */
-void call_on_answer(struct request *request, const struct control_result *result);
+void call_on_result(struct request *request, const struct control_result *result);
 
 /* Returns the value of a request field, or a null slice if it is absent. */
 struct slice call_field(const struct call *call, const char *name);

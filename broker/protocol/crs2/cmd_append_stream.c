@@ -16,20 +16,20 @@
 static CONTROL_STATEMENT(transactional_id_of, .sql = "SELECT pgcursus.transactional_id_of($1)",
                          .types = {DB_INT8}, .is_read_only = true);
 
-static void answer_reserved(struct call *call, const PGresult *rows) {
+static void respond_reserved(struct call *call, const PGresult *rows) {
   const struct publish *publish = call->state;
   call_fail(call, "stream_version_reserved", FIELD_SLICE("topic", publish->produce.item.topic),
             FIELD_SLICE("key", publish->produce.item.stream_key),
             FIELD_SLICE("transactional_id", db_get_bytes(rows, 0, 0)));
 }
 
-static bool answer_append(struct publish *publish, const struct append_result *result) {
+static bool respond_append(struct publish *publish, const struct append_result *result) {
   if (result->status == APPEND_OK || result->status == APPEND_DUPLICATE) {
     call_reply_format(publish->call, "OK version=%lld offset=%lld partition=%d",
                       (long long)publish->record.aggregate_version, (long long)result->last_offset,
                       publish->produce.item.partition);
   } else if (result->status == APPEND_RESERVED) {
-    call_ask(publish->call, &transactional_id_of, answer_reserved, db_number(result->current));
+    call_query(publish->call, &transactional_id_of, respond_reserved, db_number(result->current));
   } else {
     return false;
   }
@@ -38,7 +38,7 @@ static bool answer_append(struct publish *publish, const struct append_result *r
 
 /* ------------------------------------------------------------------ topic checks */
 
-static void place_by_key(struct publish *publish, const struct topic *topic) {
+static void partition_by_key(struct publish *publish, const struct topic *topic) {
   publish->produce.item.partition = (int32_t)(publish->key_hash % (uint64_t)topic->partition_count);
 }
 
@@ -47,13 +47,13 @@ static void place_by_key(struct publish *publish, const struct topic *topic) {
 static enum produce_verdict check_append(struct publish *publish, const struct topic *topic) {
   struct call *call = publish->call;
   if (!topic->event_sourcing) {
-    PUBLISH_REFUSE(publish, "event_sourcing_not_enabled",
+    PUBLISH_REJECT(publish, "event_sourcing_not_enabled",
                    FIELD_SLICE("topic", publish->produce.item.topic));
   }
   publish->is_idempotent = topic->aggregate_replay;
   if (publish->produce.item.rows == NULL) {
-    unsigned turns = AFTER_TOPIC | (topic->aggregate_replay ? AFTER_REPLAY_TOPIC : 0);
-    if (!command_check_rest(call, turns)) return PRODUCE_REJECTED;
+    unsigned phases = AFTER_TOPIC | (topic->aggregate_replay ? AFTER_REPLAY_TOPIC : 0);
+    if (!command_check_deferred(call, phases)) return PRODUCE_REJECTED;
     publish->producer_id = publish_keep(call, call->arguments.producer_id);
     call->arguments.event_id = publish_keep(call, call->arguments.event_id);
     if (!publish_take_record(publish)) return PRODUCE_REJECTED;
@@ -61,24 +61,24 @@ static enum produce_verdict check_append(struct publish *publish, const struct t
     call_fail_control_status(call, CONTROL_UNAVAILABLE, "the topic has just been created anew");
     return PRODUCE_REJECTED;
   }
-  place_by_key(publish, topic);
+  partition_by_key(publish, topic);
   return PRODUCE_PASSED;
 }
 
 static enum produce_verdict check_in_transaction(struct publish *publish,
                                                  const struct topic *topic) {
   if (!topic->event_sourcing) {
-    PUBLISH_REFUSE(publish, "event_sourcing_not_enabled",
+    PUBLISH_REJECT(publish, "event_sourcing_not_enabled",
                    FIELD_SLICE("topic", publish->produce.item.topic));
   }
   enum produce_verdict verdict = publish_check_replay_topic(publish, topic);
   if (verdict == PRODUCE_PASSED) verdict = publish_check_write_access(publish, topic);
   if (verdict != PRODUCE_PASSED) return verdict;
   if (publish->produce.item.rows == NULL &&
-      (!command_check_rest(publish->call, AFTER_TOPIC) || !publish_take_record(publish))) {
+      (!command_check_deferred(publish->call, AFTER_TOPIC) || !publish_take_record(publish))) {
     return PRODUCE_REJECTED;
   }
-  place_by_key(publish, topic);
+  partition_by_key(publish, topic);
   return PRODUCE_PASSED;
 }
 
@@ -100,9 +100,9 @@ static const char *build_event(struct publish *publish) {
     }
     record->payload_digest = slice_of(text, sizeof text);
   }
-  const char *refusal = publish_build_row(publish);
+  const char *reason = publish_build_row(publish);
   record->payload_digest = slice_of(NULL, 0);
-  return refusal;
+  return reason;
 }
 
 void handle_append_stream(struct call *call) {
@@ -113,13 +113,13 @@ void handle_append_stream(struct call *call) {
   item->wait_for_replicas = true;
   publish->check = check_append;
   publish->build = build_event;
-  publish->answer = answer_append;
+  publish->respond = respond_append;
   publish_run(publish);
 }
 
 void handle_txn_append_stream(struct call *call) {
   struct publish *publish = txn_publish_create(call);
   publish->check = check_in_transaction;
-  publish->answer = txn_publish_answer;
+  publish->respond = txn_publish_respond;
   publish_run(publish);
 }

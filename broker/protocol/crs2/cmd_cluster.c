@@ -62,7 +62,7 @@ static struct json_object *utc_json(int64_t microseconds) {
   return json_object_new_string(text);
 }
 
-static void answer_list(struct call *call, const PGresult *rows) {
+static void respond_list(struct call *call, const PGresult *rows) {
   struct node_list nodes = node_list_read(rows, &call->arena);
   struct json_object *list = json_object_new_array();
   struct buffer out = {0};
@@ -83,7 +83,7 @@ static void answer_list(struct call *call, const PGresult *rows) {
 }
 
 void handle_list_cluster(struct call *call) {
-  call_ask(call, &nodes_registered, answer_list);
+  call_query(call, &nodes_registered, respond_list);
 }
 
 /* ------------------------------------------------------------------ CLUSTER_STATUS */
@@ -199,7 +199,7 @@ static void build_status(struct call *call, struct buffer *out) {
   buffer_release(&status);
 }
 
-static void answer_status(struct call *call, const PGresult *rows) {
+static void respond_status(struct call *call, const PGresult *rows) {
   const struct cluster *cluster = call->state;
   size_t size_of_each = STATUS_PARTITION_BYTES + 2 * STATUS_REPLICA_BYTES * cluster->nodes.count;
   size_t expected = (size_t)PQntuples(rows) * size_of_each;
@@ -210,23 +210,23 @@ static void answer_status(struct call *call, const PGresult *rows) {
 static void status_nodes_read(struct call *call, const PGresult *rows) {
   struct cluster *cluster = call->state;
   cluster->nodes = node_list_read(rows, &call->arena);
-  call_ask(call, &cluster_partitions, answer_status);
+  call_query(call, &cluster_partitions, respond_status);
 }
 
 static void status_state_read(struct call *call, const PGresult *rows) {
   struct cluster *cluster = call->state = arena_allocate_zeroed(&call->arena, sizeof *cluster);
   cluster->wal_position = db_get_int8(rows, 0, 0);
   cluster->leader = db_get_bytes(rows, 0, 1);
-  call_ask(call, &nodes_registered, status_nodes_read);
+  call_query(call, &nodes_registered, status_nodes_read);
 }
 
 void handle_cluster_status(struct call *call) {
-  call_ask(call, &cluster_state, status_state_read);
+  call_query(call, &cluster_state, status_state_read);
 }
 
 /* ------------------------------------------------------------------ ELECT_LEADER */
 
-static void answer_election(struct call *call, const PGresult *rows) {
+static void respond_election(struct call *call, const PGresult *rows) {
   const struct arguments *given = &call->arguments;
   call_reply_format(call,
                     "OK topic=%.*s partition=%lld previous_leader=%.*s leader=%.*s "
@@ -248,20 +248,21 @@ static void election_partition_read(struct call *call, const PGresult *rows) {
   const struct node_entry *leader =
       placement_leader(nodes->entries, nodes->count, given->topic, (int32_t)given->partition,
                        db_get_bytes(rows, 0, TOPIC_PREFERRED_NODE));
-  call_ask(call, &elect_leader, answer_election, db_text(given->topic), db_number(given->partition),
-           db_text(given->broker), db_text(slice_text(leader ? leader->id : NULL)),
-           db_number(db_get_int8(rows, 0, TOPIC_LEADER_EPOCH)));
+  call_query(call, &elect_leader, respond_election, db_text(given->topic),
+             db_number(given->partition), db_text(given->broker),
+             db_text(slice_text(leader ? leader->id : NULL)),
+             db_number(db_get_int8(rows, 0, TOPIC_LEADER_EPOCH)));
 }
 
 static void election_nodes_read(struct call *call, const PGresult *rows) {
   struct node_list *nodes = call->state = arena_allocate(&call->arena, sizeof *nodes);
   *nodes = node_list_read(rows, &call->arena);
-  call_ask(call, &topic_describe, election_partition_read, db_text(call->arguments.topic),
-           db_number(call->arguments.partition));
+  call_query(call, &topic_describe, election_partition_read, db_text(call->arguments.topic),
+             db_number(call->arguments.partition));
 }
 
 void handle_elect_leader(struct call *call) {
-  call_ask(call, &nodes_registered, election_nodes_read);
+  call_query(call, &nodes_registered, election_nodes_read);
 }
 
 /* ------------------------------------------------------------------ FIND_COORDINATOR */

@@ -4,28 +4,28 @@
 #include "protocol/crs2/commands.h"
 #include "protocol/crs2/handlers.h"
 
-static void answer_login(struct call *call) {
+static void respond_login(struct call *call) {
   call_reply_format(call, "OK principal=%.*s authenticated=true",
                     SLICE_PRINT(call->arguments.principal));
 }
 
 void handle_auth(struct call *call) {
-  auth_login(call, call->arguments.principal, call->arguments.token, answer_login);
+  auth_login(call, call->arguments.principal, call->arguments.token, respond_login);
 }
 
 void handle_help(struct call *call) {
-  struct buffer answer = {0};
+  struct buffer response = {0};
   size_t count;
   const struct command *commands = command_table(&count);
   const char *separator = "OK commands=";
   for (size_t i = 0; i < count; i++) {
     if (commands[i].handle == NULL || commands[i].is_unlisted) continue;
-    buffer_append_text(&answer, separator);
-    buffer_append_text(&answer, commands[i].name);
+    buffer_append_text(&response, separator);
+    buffer_append_text(&response, commands[i].name);
     separator = ",";
   }
-  call_reply_bytes(call, buffer_slice(&answer));
-  buffer_release(&answer);
+  call_reply_bytes(call, buffer_slice(&response));
+  buffer_release(&response);
 }
 
 void handle_exit(struct call *call) {

@@ -32,7 +32,7 @@ static struct position_key position_key(const struct reading *reading, unsigned 
 }
 
 /* Skips records that this connection has already delivered beyond the committed offset. */
-static void begin_behind_positions(struct reading *reading) {
+static void resume_from_positions(struct reading *reading) {
   if (reading->call->session == NULL) return;
   const struct positions *positions = session_positions(reading->call->session);
   for (unsigned i = 0; i < reading->fetcher.source_count; i++) {
@@ -76,11 +76,11 @@ static void rewind_lost_positions(struct reading *reading) {
 
 /* ------------------------------------------------------------------ response */
 
-static void consume_build_answer(struct call *call, struct buffer *out) {
+static void consume_build_response(struct call *call, struct buffer *out) {
   struct consume *consume = call->state;
   struct reading *reading = &consume->reading;
-  consume->rest = consume_answer_build(&reading->fetcher, call->arguments.topic,
-                                       (int32_t)call->arguments.partition, INT64_MAX, out);
+  consume->rest = consume_response_build(&reading->fetcher, call->arguments.topic,
+                                         (int32_t)call->arguments.partition, INT64_MAX, out);
   consume->is_built = true;
 }
 
@@ -95,7 +95,7 @@ static void consume_on_ready(struct fetcher *fetcher) {
   rewind_lost_positions(reading);
   if (!reading_is_done(reading)) return;
   reading_charge(reading, 1);
-  call_reply_built(reading->call, fetcher->bytes, consume_build_answer, consume_on_built);
+  call_reply_built(reading->call, fetcher->bytes, consume_build_response, consume_on_built);
 }
 
 /* Stops waiting when the client disconnects or the broker shuts down. */
@@ -105,7 +105,7 @@ static void consume_on_cancel(struct request *request) {
 }
 
 static void consume_on_found(struct reading *reading) {
-  begin_behind_positions(reading);
+  resume_from_positions(reading);
   fetcher_begin(&reading->fetcher, session_principal(reading->call->session),
                 client_peer(reading->call->client));
 }

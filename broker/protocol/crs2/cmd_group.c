@@ -50,22 +50,22 @@ static struct db_value generation_value(const struct arguments *given) {
 
 /* ------------------------------------------------------------------ deferred field errors */
 
-static void refuse_field(struct call *call, const PGresult *rows) {
+static void reject_field(struct call *call, const PGresult *rows) {
   (void)rows;
-  command_refuse(call, call->state);
+  command_reject(call, call->state);
 }
 
-void group_refuse_after_topic(struct call *call, const struct field_refusal *refusal) {
-  struct field_refusal *late = arena_allocate(&call->arena, sizeof *late);
-  *late = *refusal;
+void group_reject_after_topic(struct call *call, const struct field_error *failure) {
+  struct field_error *late = arena_allocate(&call->arena, sizeof *late);
+  *late = *failure;
   call->state = late;
-  call_ask(call, &check_group_topic, refuse_field, db_text(call->arguments.group),
-           topic_value(&call->arguments));
+  call_query(call, &check_group_topic, reject_field, db_text(call->arguments.group),
+             topic_value(&call->arguments));
 }
 
 /* ------------------------------------------------------------------ REGISTER_GROUP */
 
-static void answer_register(struct call *call, const PGresult *rows) {
+static void respond_register(struct call *call, const PGresult *rows) {
   const struct arguments *given = &call->arguments;
   struct buffer out = {0};
   buffer_append_text(&out, "OK group=");
@@ -92,8 +92,8 @@ void handle_register_group(struct call *call) {
   struct slice text = given->topic.length    ? given->topic
                       : given->topics.length ? given->topics
                                              : given->pattern;
-  call_ask(call, &register_group, answer_register, db_text(given->group),
-           db_text(slice_text(selector)), db_text(text));
+  call_query(call, &register_group, respond_register, db_text(given->group),
+             db_text(slice_text(selector)), db_text(text));
 }
 
 /* ------------------------------------------------------------------ assignments */
@@ -119,14 +119,15 @@ static void append_assignment(struct buffer *out, const struct call *call, const
 /* ------------------------------------------------------------------ JOIN_GROUP */
 
 /* The query shared by SYNC_GROUP, HEARTBEAT and a resuming JOIN_GROUP. */
-static void ask_sync(struct call *call, void (*answer)(struct call *call, const PGresult *rows)) {
+static void query_sync(struct call *call,
+                       void (*on_rows)(struct call *call, const PGresult *rows)) {
   const struct arguments *given = &call->arguments;
-  call_ask(call, &sync_group, answer, db_text(given->group), db_text(given->member),
-           topic_value(given), generation_value(given));
+  call_query(call, &sync_group, on_rows, db_text(given->group), db_text(given->member),
+             topic_value(given), generation_value(given));
 }
 
 /* A request with a generation resumes an existing membership. */
-static void answer_join(struct call *call, const PGresult *rows) {
+static void respond_join(struct call *call, const PGresult *rows) {
   bool is_resume = call->arguments.generation >= 0;
   struct buffer out = {0};
   if (!is_resume) heartbeats_forget_group(call->crs2->heartbeats, call->arguments.group);
@@ -143,18 +144,18 @@ static void answer_join(struct call *call, const PGresult *rows) {
 void handle_join_group(struct call *call) {
   const struct arguments *given = &call->arguments;
   if (given->generation >= 0) {
-    ask_sync(call, answer_join);
+    query_sync(call, respond_join);
   } else if (given->member.length > MAX_ID_LENGTH - ID_SUFFIX_LENGTH) {
     call_fail_command(call, "invalid_member");
   } else {
-    call_ask(call, &join_group, answer_join, db_text(given->group), db_text(given->member),
-             topic_value(given), db_number(call->config->consumer_session_timeout_ms));
+    call_query(call, &join_group, respond_join, db_text(given->group), db_text(given->member),
+               topic_value(given), db_number(call->config->consumer_session_timeout_ms));
   }
 }
 
 /* ------------------------------------------------------------------ SYNC_GROUP */
 
-static void answer_sync(struct call *call, const PGresult *rows) {
+static void respond_sync(struct call *call, const PGresult *rows) {
   struct buffer out = {0};
   buffer_append_text(&out, "OK ");
   append_assignment(&out, call, rows);
@@ -163,12 +164,12 @@ static void answer_sync(struct call *call, const PGresult *rows) {
 }
 
 void handle_sync_group(struct call *call) {
-  ask_sync(call, answer_sync);
+  query_sync(call, respond_sync);
 }
 
 /* ------------------------------------------------------------------ LEAVE_GROUP and HEARTBEAT */
 
-static void answer_leave(struct call *call, const PGresult *rows) {
+static void respond_leave(struct call *call, const PGresult *rows) {
   const struct arguments *given = &call->arguments;
   (void)rows;
   heartbeats_forget_group(call->crs2->heartbeats, given->group);
@@ -178,8 +179,8 @@ static void answer_leave(struct call *call, const PGresult *rows) {
 
 void handle_leave_group(struct call *call) {
   const struct arguments *given = &call->arguments;
-  call_ask(call, &leave_group, answer_leave, db_text(given->group), db_text(given->member),
-           topic_value(given), generation_value(given));
+  call_query(call, &leave_group, respond_leave, db_text(given->group), db_text(given->member),
+             topic_value(given), generation_value(given));
 }
 
 static void reply_heartbeat(struct call *call, int64_t generation) {
@@ -187,7 +188,7 @@ static void reply_heartbeat(struct call *call, int64_t generation) {
                     (long long)generation);
 }
 
-static void answer_heartbeat(struct call *call, const PGresult *rows) {
+static void respond_heartbeat(struct call *call, const PGresult *rows) {
   const struct arguments *given = &call->arguments;
   const uint64_t *changes = call->state;
   int64_t generation = db_get_int8(rows, 0, ASSIGNMENT_GENERATION);
@@ -207,5 +208,5 @@ void handle_heartbeat(struct call *call) {
   }
   uint64_t *changes = call->state = arena_allocate(&call->arena, sizeof *changes);
   *changes = heartbeats_changes(heartbeats);
-  ask_sync(call, answer_heartbeat);
+  query_sync(call, respond_heartbeat);
 }

@@ -58,19 +58,19 @@ static bool is_selector(const PGresult *rows, const char *selector) {
 }
 
 /* topic_name is the pattern or the only topic, and is empty for several topics. */
-static void add_topics(struct json_object *answer, const PGresult *rows) {
+static void add_topics(struct json_object *response, const PGresult *rows) {
   struct slice topics = db_get_bytes(rows, 0, GROUP_TOPICS);
   bool is_single = is_selector(rows, "topic"), is_pattern = is_selector(rows, "pattern");
   bool has_one = topics.length == 0 || memchr(topics.data, ',', topics.length) == NULL;
   if (is_pattern) {
-    add_column(answer, "topic_name", rows, 0, GROUP_SELECTOR_TEXT);
+    add_column(response, "topic_name", rows, 0, GROUP_SELECTOR_TEXT);
   } else if (has_one) {
-    add_column(answer, "topic_name", rows, 0, GROUP_TOPICS);
+    add_column(response, "topic_name", rows, 0, GROUP_TOPICS);
   } else {
-    json_add_text(answer, "topic_name", "");
+    json_add_text(response, "topic_name", "");
   }
-  if (!is_single) json_object_object_add(answer, "topics", json_list_of_csv(topics));
-  if (is_pattern) add_column(answer, "topic_pattern", rows, 0, GROUP_SELECTOR_TEXT);
+  if (!is_single) json_object_object_add(response, "topics", json_list_of_csv(topics));
+  if (is_pattern) add_column(response, "topic_pattern", rows, 0, GROUP_SELECTOR_TEXT);
 }
 
 static bool is_same_member(const PGresult *rows, int row, int first) {
@@ -115,30 +115,30 @@ static struct json_object *members_json(const PGresult *rows) {
   return members;
 }
 
-static void answer_status(struct call *call, const PGresult *rows) {
-  struct json_object *answer = json_object_new_object();
+static void respond_status(struct call *call, const PGresult *rows) {
+  struct json_object *response = json_object_new_object();
   int64_t member_count = db_get_int8(rows, 0, GROUP_MEMBER_COUNT);
-  json_add_text(answer, "status", "OK");
-  json_add_slice(answer, "group_name", call->arguments.group);
-  add_topics(answer, rows);
-  json_add_text(answer, "state", member_count ? "Stable" : "Dead");
-  json_add_number(answer, "generation", db_get_int8(rows, 0, GROUP_GENERATION));
-  json_add_number(answer, "member_count", member_count);
-  json_add_number(answer, "partition_count", db_get_int8(rows, 0, GROUP_PARTITION_COUNT));
-  json_object_object_add(answer, "members", members_json(rows));
+  json_add_text(response, "status", "OK");
+  json_add_slice(response, "group_name", call->arguments.group);
+  add_topics(response, rows);
+  json_add_text(response, "state", member_count ? "Stable" : "Dead");
+  json_add_number(response, "generation", db_get_int8(rows, 0, GROUP_GENERATION));
+  json_add_number(response, "member_count", member_count);
+  json_add_number(response, "partition_count", db_get_int8(rows, 0, GROUP_PARTITION_COUNT));
+  json_object_object_add(response, "members", members_json(rows));
   if (db_is_null(rows, 0, GROUP_LAST_REBALANCE)) {
-    json_add_text(answer, "last_rebalance", NEVER);
+    json_add_text(response, "last_rebalance", NEVER);
   } else {
-    add_time(answer, "last_rebalance", db_get_int8(rows, 0, GROUP_LAST_REBALANCE));
+    add_time(response, "last_rebalance", db_get_int8(rows, 0, GROUP_LAST_REBALANCE));
   }
-  json_reply(call, answer);
+  json_reply(call, response);
 }
 
 void handle_group_status(struct call *call) {
-  call_ask(call, &describe_group, answer_status, db_text(call->arguments.group));
+  call_query(call, &describe_group, respond_status, db_text(call->arguments.group));
 }
 
-static void answer_list(struct call *call, const PGresult *rows) {
+static void respond_list(struct call *call, const PGresult *rows) {
   struct buffer names = {0}, out = {0};
   unsigned count = 0;
   for (int row = 0; row < PQntuples(rows); row++) {
@@ -155,5 +155,5 @@ static void answer_list(struct call *call, const PGresult *rows) {
 }
 
 void handle_list_groups(struct call *call) {
-  call_ask(call, &list_groups, answer_list);
+  call_query(call, &list_groups, respond_list);
 }

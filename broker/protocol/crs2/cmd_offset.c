@@ -20,7 +20,7 @@ static CONTROL_STATEMENT(
     .types = {DB_TEXT, DB_TEXT, DB_INT4}, .is_read_only = true);
 enum fetch_offset_column { FETCH_NEXT_OFFSET, FETCH_REGISTRATION_EPOCH };
 
-static void answer_fetch(struct call *call, const PGresult *rows) {
+static void respond_fetch(struct call *call, const PGresult *rows) {
   bool is_found = !db_is_null(rows, 0, FETCH_NEXT_OFFSET);
   struct buffer out = {0};
   buffer_append_format(&out, "OK offset=%lld", (long long)db_get_int8(rows, 0, FETCH_NEXT_OFFSET));
@@ -37,8 +37,8 @@ static void answer_fetch(struct call *call, const PGresult *rows) {
 
 void handle_fetch_offset(struct call *call) {
   const struct arguments *given = &call->arguments;
-  call_ask(call, &fetch_offset, answer_fetch, db_text(given->group), db_text(given->topic),
-           db_number(given->partition));
+  call_query(call, &fetch_offset, respond_fetch, db_text(given->group), db_text(given->topic),
+             db_number(given->partition));
 }
 
 /* ------------------------------------------------------------------ committing */
@@ -52,7 +52,7 @@ struct commit {
 };
 
 /* Advances the group's streams on this broker to the committed offsets. */
-static void tell_pushes(const struct commit *commit) {
+static void advance_pushes(const struct commit *commit) {
   struct crs2 *crs2 = commit->call->crs2;
   if (crs2->pushes == NULL) return;
   const struct topic *topic = topics_find(crs2->topics, commit->item.topic);
@@ -69,7 +69,7 @@ static void commit_on_done(struct offset_commit *item, const struct control_resu
     call_fail_control(call, result);
     return;
   }
-  tell_pushes(commit);
+  advance_pushes(commit);
   if (call->arguments.offsets) {
     call_reply_format(call, "OK batched=%u", commit->entry_count);
   } else {
@@ -102,7 +102,7 @@ static CONTROL_STATEMENT(validate_commit,
                          .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_INT8, DB_INT4, DB_INT8},
                          .is_repeatable = true, .skips_standby = true);
 
-static void answer_validated(struct call *call, const PGresult *rows) {
+static void respond_validated(struct call *call, const PGresult *rows) {
   (void)rows;
   call_reply_bytes(call, slice_text("OK validated=true"));
 }
@@ -111,9 +111,10 @@ void handle_commit_offset(struct call *call) {
   const struct arguments *given = &call->arguments;
   if (given->validate_only) { /* dry run */
     int64_t epoch = given->registration_epoch;
-    call_ask(call, &validate_commit, answer_validated, db_text(given->group), db_text(given->topic),
-             db_text(given->member), db_number(given->generation), db_number_if(epoch != 0, epoch),
-             db_number(given->partition), db_number_if(!given->ownership_only, given->offset));
+    call_query(call, &validate_commit, respond_validated, db_text(given->group),
+               db_text(given->topic), db_text(given->member), db_number(given->generation),
+               db_number_if(epoch != 0, epoch), db_number(given->partition),
+               db_number_if(!given->ownership_only, given->offset));
     return;
   }
   int32_t *partition = arena_allocate(&call->arena, sizeof *partition);

@@ -67,7 +67,7 @@ static void publish_acknowledge(struct publish *publish, int64_t last_offset) {
 
 static void publish_on_appended(struct append_item *item, const struct append_result *result) {
   struct publish *publish = (struct publish *)item;
-  if (publish->answer && publish->answer(publish, result)) return;
+  if (publish->respond && publish->respond(publish, result)) return;
   if (result->status == APPEND_OK || result->status == APPEND_DUPLICATE) {
     publish_acknowledge(publish, result->last_offset);
   } else {
@@ -82,25 +82,25 @@ enum produce_verdict publish_check_write_access(struct publish *publish,
   if (access_allows(&publish->call->request, TOPIC_WRITE_ACCESS, topic)) {
     return PRODUCE_PASSED;
   }
-  PUBLISH_REFUSE(publish, "NOT_AUTHORIZED_FOR_TOPIC", FIELD_TEXT("operation", "write"),
+  PUBLISH_REJECT(publish, "NOT_AUTHORIZED_FOR_TOPIC", FIELD_TEXT("operation", "write"),
                  FIELD_SLICE("topic", publish->produce.item.topic));
 }
 
 enum produce_verdict publish_check_replay_topic(struct publish *publish,
                                                 const struct topic *topic) {
   if (!topic->aggregate_replay) return PRODUCE_PASSED;
-  PUBLISH_REFUSE(publish, "aggregate_publish_requires_append_stream",
+  PUBLISH_REJECT(publish, "aggregate_publish_requires_append_stream",
                  FIELD_SLICE("topic", publish->produce.item.topic));
 }
 
 enum produce_verdict publish_check_idempotent_acks(struct publish *publish) {
   if (!publish->is_idempotent || publish->produce.item.wait_for_replicas) return PRODUCE_PASSED;
-  PUBLISH_REFUSE(publish, "invalid_acks",
+  PUBLISH_REJECT(publish, "invalid_acks",
                  FIELD_TEXT("reason", "idempotent publish requires acks=all or acks=-1"));
 }
 
 enum produce_verdict publish_fail_partition(struct publish *publish, int64_t partition) {
-  PUBLISH_REFUSE(publish, "partition_not_found",
+  PUBLISH_REJECT(publish, "partition_not_found",
                  FIELD_NUMBER(publish->call, "partition", partition));
 }
 
@@ -126,8 +126,8 @@ static enum produce_verdict publish_check_topic(struct produce *produce,
 
 static void publish_build_rows(struct produce *produce) {
   struct publish *publish = (struct publish *)produce;
-  publish->refusal_reason = publish->build(publish);
-  if (publish->refusal_reason == NULL && payload_memory(publish->call) > KEEP_PAYLOAD_BYTES) {
+  publish->error_reason = publish->build(publish);
+  if (publish->error_reason == NULL && payload_memory(publish->call) > KEEP_PAYLOAD_BYTES) {
     call_release_payload(publish->call);
   }
 }
@@ -135,8 +135,8 @@ static void publish_build_rows(struct produce *produce) {
 static bool publish_on_built(struct produce *produce) {
   struct publish *publish = (struct publish *)produce;
   struct call *call = publish->call;
-  if (publish->refusal_reason) {
-    call_fail(call, publish->refusal, FIELD_TEXT("reason", publish->refusal_reason));
+  if (publish->error_reason) {
+    call_fail(call, publish->error_code, FIELD_TEXT("reason", publish->error_reason));
     return false;
   }
   call_set_charge(call, payload_memory(call) + call->arena.allocated + call->batch_arena.allocated +
@@ -201,7 +201,7 @@ bool publish_take_record(struct publish *publish) {
                                         .metadata = given->metadata,
                                         .event_id = given->event_id};
   if (publish_fits_frame(&publish->record)) return true;
-  call->is_refused = true;
+  call->is_rejected = true;
   call_fail(call, "broker_error", FIELD_TEXT("reason", publish_too_large));
   return false;
 }
@@ -220,7 +220,7 @@ static int32_t choose_partition(const struct publish *publish, const struct topi
   int64_t wanted = publish->call->arguments.partition;
   if (wanted >= 0) return (int32_t)wanted;
   if (topic->partitions_by_key && publish->record.key.length) {
-    return publish_place_by_key(publish, topic);
+    return publish_partition_by_key(publish, topic);
   }
   /* On a recheck after a topic change, keep the round-robin choice. */
   if (item->rows && item->partition < topic->partition_count) return item->partition;

@@ -44,8 +44,8 @@ static enum produce_verdict batch_check_topic(struct publish *publish, const str
   return publish_check_transaction_fields(publish);
 }
 
-static const char *batch_refuse(struct publish *publish, const char *code, const char *reason) {
-  publish->refusal = code;
+static const char *batch_reject(struct publish *publish, const char *code, const char *reason) {
+  publish->error_code = code;
   return reason;
 }
 
@@ -53,17 +53,17 @@ static const char *batch_refuse(struct publish *publish, const char *code, const
 static const char *convert_record(struct publish *publish, const struct record *record,
                                   struct log_record *out) {
   if (record->sequence > INT64_MAX) {
-    return batch_refuse(publish, "invalid_seq_num",
+    return batch_reject(publish, "invalid_seq_num",
                         "a sequence number is above 9223372036854775807");
   }
   if (record->aggregate_version > INT64_MAX) {
-    return batch_refuse(publish, "invalid_aggregate_version",
+    return batch_reject(publish, "invalid_aggregate_version",
                         "an aggregate version is above 9223372036854775807");
   }
   if (!field_is_text(record->producer_id) || !field_is_text(record->event_type) ||
       !field_is_text(record->metadata) || !field_is_text(record->event_id) ||
       !field_is_text(record->payload_digest)) {
-    return batch_refuse(publish, "batch_decode_failed",
+    return batch_reject(publish, "batch_decode_failed",
                         "a text of a record is not UTF-8 or contains NUL");
   }
   *out = (struct log_record){.payload = record->payload,
@@ -80,7 +80,7 @@ static const char *convert_record(struct publish *publish, const struct record *
                              .event_id = record->event_id,
                              .payload_digest = record->payload_digest};
   if (publish_fits_frame(out)) return NULL;
-  return batch_refuse(publish, "broker_error", publish_too_large);
+  return batch_reject(publish, "broker_error", publish_too_large);
 }
 
 /* Rows are limited by size. An idempotent row has a single producer and epoch, because its producer
@@ -105,7 +105,7 @@ static const char *batch_build_rows(struct publish *publish) {
     bool deduplicate =
         publish->is_idempotent && record.sequence >= 1 && record.producer_id.length > 0;
     if (deduplicate && record.producer_id.length > MAX_IDEMPOTENT_PRODUCER_BYTES) {
-      return batch_refuse(publish, "batch_decode_failed",
+      return batch_reject(publish, "batch_decode_failed",
                           "the producer id of an idempotent record is longer than 1024 bytes");
     }
     if (starts_new_row(row, &record, deduplicate)) {

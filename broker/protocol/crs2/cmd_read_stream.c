@@ -101,12 +101,12 @@ static void build_batch(const struct read_stream *read, struct buffer *out) {
   batch_writer_begin(&writer, out, read->aggregate.call->arguments.topic, read->partition);
   struct stream_page_iterator iterator;
   struct log_record record;
-  bool goes_on = true;
+  bool has_room = true;
   stream_page_begin(&iterator, &read->page);
-  while (goes_on && stream_page_next(&iterator, &record)) {
-    struct record wire = consume_answer_convert(&record);
+  while (has_room && stream_page_next(&iterator, &record)) {
+    struct record wire = consume_response_convert(&record);
     wire.key = read->aggregate.call->arguments.key; /* the same for all events */
-    goes_on = batch_writer_add(&writer, &wire) == NULL;
+    has_room = batch_writer_add(&writer, &wire) == NULL;
   }
   batch_writer_finish(&writer);
 }
@@ -146,12 +146,12 @@ static bool check_page(struct read_stream *read) {
   const struct stream_page *page = &read->page;
   bool is_cut = page->last_version < page->head_version;
   if (page->next_bytes && read->is_paged) {
-    call->is_refused = true;
+    call->is_rejected = true;
     call_fail(call, "event_exceeds_page_budget", FIELD_NUMBER(call, "version", page->first_version),
               FIELD_NUMBER(call, "bytes", page->next_bytes),
               FIELD_NUMBER(call, "maximum", call->arguments.max_bytes));
   } else if ((is_cut && !read->is_paged) || wire_size(read) > FRAME_SAFE_PAYLOAD) {
-    call->is_refused = true;
+    call->is_rejected = true;
     call_fail_plain(call, "stream_requires_pagination");
   } else if (page->event_count != page->last_version - page->first_version + 1) {
     fail_stream_index(read);
@@ -176,7 +176,7 @@ static bool check_history(struct read_stream *read) {
   return false;
 }
 
-static void read_stream_answer(struct aggregate *aggregate, const PGresult *rows) {
+static void read_stream_respond(struct aggregate *aggregate, const PGresult *rows) {
   struct read_stream *read = (struct read_stream *)aggregate;
   struct call *call = aggregate->call;
   if (!stream_page_read(rows, &call->arena, &read->page)) {
@@ -217,6 +217,6 @@ static bool set_page(struct aggregate *aggregate, struct db_value *values) {
 }
 
 void handle_read_stream(struct call *call) {
-  aggregate_ask(call, sizeof(struct read_stream), &stream_page_statement, set_page,
-                read_stream_answer);
+  aggregate_query(call, sizeof(struct read_stream), &stream_page_statement, set_page,
+                  read_stream_respond);
 }

@@ -101,7 +101,7 @@ static bool is_complete(const PGresult *rows) {
   return slice_equals_text(db_get_bytes(rows, 0, PROOF_STATUS), "complete");
 }
 
-static void answer_proof(struct aggregate *aggregate, const PGresult *rows) {
+static void respond_proof(struct aggregate *aggregate, const PGresult *rows) {
   if (!is_complete(rows)) {
     fail_unproven(aggregate, rows, "proof");
     return;
@@ -149,7 +149,7 @@ static int64_t wanted_events(const struct arguments *given) {
   return span >= given->max_records ? given->max_records : span + 1;
 }
 
-static void answer_range(struct aggregate *aggregate, const PGresult *rows) {
+static void respond_range(struct aggregate *aggregate, const PGresult *rows) {
   struct call *call = aggregate->call;
   if (!is_complete(rows)) {
     fail_unproven(aggregate, rows, "range");
@@ -183,7 +183,7 @@ static bool set_expected(struct aggregate *aggregate, struct db_value *values) {
 }
 
 void handle_aggregate_replay_proof(struct call *call) {
-  aggregate_ask(call, sizeof(struct aggregate), &aggregate_proof, set_expected, answer_proof);
+  aggregate_query(call, sizeof(struct aggregate), &aggregate_proof, set_expected, respond_proof);
 }
 
 static bool set_range(struct aggregate *aggregate, struct db_value *values) {
@@ -198,5 +198,5 @@ static bool set_range(struct aggregate *aggregate, struct db_value *values) {
 }
 
 void handle_aggregate_event_range_read(struct call *call) {
-  aggregate_ask(call, sizeof(struct aggregate), &aggregate_range, set_range, answer_range);
+  aggregate_query(call, sizeof(struct aggregate), &aggregate_range, set_range, respond_range);
 }

@@ -7,7 +7,7 @@
 
 /* ------------------------------------------------------------------ STREAM_VERSION */
 
-static void answer_version(struct aggregate *aggregate, const PGresult *rows) {
+static void respond_version(struct aggregate *aggregate, const PGresult *rows) {
   call_reply_format(aggregate->call, "OK version=%lld", (long long)db_get_int8(rows, 0, 0));
 }
 
@@ -16,12 +16,12 @@ static CONTROL_STATEMENT(stream_version, .sql = "SELECT pgcursus.stream_version(
                          .is_read_only = true);
 
 void handle_stream_version(struct call *call) {
-  aggregate_ask(call, sizeof(struct aggregate), &stream_version, NULL, answer_version);
+  aggregate_query(call, sizeof(struct aggregate), &stream_version, NULL, respond_version);
 }
 
 /* ------------------------------------------------------------------ SAVE_SNAPSHOT */
 
-static void answer_saved(struct aggregate *aggregate, const PGresult *rows) {
+static void respond_saved(struct aggregate *aggregate, const PGresult *rows) {
   int32_t partition = db_is_null(rows, 0, 0) ? aggregate->partition : db_get_int4(rows, 0, 0);
   call_reply_format(aggregate->call, "OK version=%lld partition=%d",
                     (long long)aggregate->call->arguments.version, partition);
@@ -54,7 +54,7 @@ static bool set_snapshot(struct aggregate *aggregate, struct db_value *values) {
 }
 
 void handle_save_snapshot(struct call *call) {
-  aggregate_ask(call, sizeof(struct aggregate), &save_snapshot, set_snapshot, answer_saved);
+  aggregate_query(call, sizeof(struct aggregate), &save_snapshot, set_snapshot, respond_saved);
 }
 
 /* ------------------------------------------------------------------ READ_SNAPSHOT */
@@ -64,7 +64,7 @@ static CONTROL_STATEMENT(read_snapshot,
                          .types = {DB_INT8, DB_BYTEA}, .isolation = CONTROL_SNAPSHOT,
                          .is_read_only = true);
 
-static void answer_snapshot(struct aggregate *aggregate, const PGresult *rows) {
+static void respond_snapshot(struct aggregate *aggregate, const PGresult *rows) {
   if (PQntuples(rows) == 0) {
     call_reply_format(aggregate->call, "OK snapshot=null");
     return;
@@ -79,5 +79,5 @@ static void answer_snapshot(struct aggregate *aggregate, const PGresult *rows) {
 }
 
 void handle_read_snapshot(struct call *call) {
-  aggregate_ask(call, sizeof(struct aggregate), &read_snapshot, NULL, answer_snapshot);
+  aggregate_query(call, sizeof(struct aggregate), &read_snapshot, NULL, respond_snapshot);
 }

@@ -35,7 +35,7 @@ static void reply_partitions(struct call *call, const PGresult *rows,
 
 /* ------------------------------------------------------------------ LIST */
 
-static void answer_list(struct call *call, const PGresult *rows) {
+static void respond_list(struct call *call, const PGresult *rows) {
   struct buffer names = {0};
   unsigned count = 0;
   for (int row = 0; row < PQntuples(rows); row++) {
@@ -52,7 +52,7 @@ static void answer_list(struct call *call, const PGresult *rows) {
 }
 
 void handle_list(struct call *call) {
-  call_ask(call, &topic_list, answer_list);
+  call_query(call, &topic_list, respond_list);
 }
 
 /* ------------------------------------------------------------------ DESCRIBE */
@@ -105,17 +105,17 @@ static const char *leader_address(const struct call *call, int row) {
 static void build_describe(struct call *call, struct buffer *out) {
   const PGresult *rows = call->rows;
   struct topic *topic = topic_from_row(rows, 0);
-  struct json_object *answer = json_object_new_object();
-  json_add_text(answer, "status", "OK");
-  json_add_text(answer, "topic", topic->name);
-  json_object_object_add(answer, "definition", definition_json(topic));
+  struct json_object *response = json_object_new_object();
+  json_add_text(response, "status", "OK");
+  json_add_text(response, "topic", topic->name);
+  json_object_object_add(response, "definition", definition_json(topic));
   topic_release(topic);
   struct buffer replicas = {0};
   const struct node_list alone = {
       1, &(struct node_entry){.id = call->crs2->node_id, .is_alive = true}};
   const struct node_list *nodes = call->state;
   append_replicas(&replicas, nodes->count ? nodes : &alone);
-  json_append_open(out, answer);
+  json_append_open(out, response);
   buffer_append_text(out, ",\"partitions\":[");
   for (int row = 0; row < PQntuples(rows); row++) {
     long long end = (long long)db_get_int8(rows, row, TOPIC_END_OFFSET);
@@ -130,12 +130,12 @@ static void build_describe(struct call *call, struct buffer *out) {
   buffer_release(&replicas);
 }
 
-static void answer_describe(struct call *call, const PGresult *rows) {
+static void respond_describe(struct call *call, const PGresult *rows) {
   reply_partitions(call, rows, build_describe);
 }
 
 void handle_describe(struct call *call) {
-  call_ask(call, &topic_describe, answer_describe, db_text(call->arguments.topic), DB_NULL);
+  call_query(call, &topic_describe, respond_describe, db_text(call->arguments.topic), DB_NULL);
 }
 
 /* ------------------------------------------------------------------ METADATA */
@@ -170,12 +170,12 @@ static void build_metadata(struct call *call, struct buffer *out) {
   topic_release(topic);
 }
 
-static void answer_metadata(struct call *call, const PGresult *rows) {
+static void respond_metadata(struct call *call, const PGresult *rows) {
   reply_partitions(call, rows, build_metadata);
 }
 
 void handle_metadata(struct call *call) {
-  call_ask(call, &topic_describe, answer_metadata, db_text(call->arguments.topic), DB_NULL);
+  call_query(call, &topic_describe, respond_metadata, db_text(call->arguments.topic), DB_NULL);
 }
 
 /* ------------------------------------------------------------------ LIST_OFFSETS */
@@ -207,7 +207,7 @@ static void build_offsets(struct call *call, struct buffer *out) {
 }
 
 /* Topic and authorization errors take precedence over partition errors. */
-static void answer_list_offsets(struct call *call, const PGresult *rows) {
+static void respond_list_offsets(struct call *call, const PGresult *rows) {
   if (PQntuples(rows) > 0) {
     struct topic *topic = topic_from_row(rows, 0);
     bool allowed = access_allows(&call->request, TOPIC_READ_ACCESS, topic);
@@ -218,7 +218,7 @@ static void answer_list_offsets(struct call *call, const PGresult *rows) {
                 FIELD_SLICE("topic", call->arguments.topic));
       return;
     }
-    if (!command_check_rest(call, AFTER_TOPIC)) return;
+    if (!command_check_deferred(call, AFTER_TOPIC)) return;
     int64_t partition = call->arguments.partition;
     if (partition != ABSENT && (partition < 0 || partition >= partition_count)) {
       call_fail(call, "partition_not_found", FIELD_NUMBER(call, "partition", partition));
@@ -231,10 +231,10 @@ static void answer_list_offsets(struct call *call, const PGresult *rows) {
 void handle_list_offsets(struct call *call) {
   int64_t partition = call->arguments.partition, since = call->arguments.since;
   if (since != ABSENT) {
-    call_ask(call, &topic_describe_since, answer_list_offsets, db_text(call->arguments.topic),
-             db_number_if(partition >= 0, partition), db_number(since));
+    call_query(call, &topic_describe_since, respond_list_offsets, db_text(call->arguments.topic),
+               db_number_if(partition >= 0, partition), db_number(since));
     return;
   }
-  call_ask(call, &topic_describe, answer_list_offsets, db_text(call->arguments.topic),
-           db_number_if(partition >= 0, partition));
+  call_query(call, &topic_describe, respond_list_offsets, db_text(call->arguments.topic),
+             db_number_if(partition >= 0, partition));
 }

@@ -13,13 +13,13 @@
  * concurrent change may already have superseded it. */
 static void topic_on_changed(struct request *request, const struct control_result *result) {
   topics_forget(request->front_end->topics, ((struct call *)request)->arguments.topic);
-  call_on_answer(request, result);
+  call_on_result(request, result);
 }
 
 static void topic_change(struct call *call, const struct control_statement *statement,
-                         void (*answer)(struct call *call, const PGresult *rows),
+                         void (*on_rows)(struct call *call, const PGresult *rows),
                          const struct db_value *values) {
-  call->answer_rows = answer;
+  call->on_rows = on_rows;
   request_query(&call->request, statement, values, topic_on_changed);
 }
 
@@ -43,7 +43,7 @@ static struct db_value number(int64_t given) {
   return db_number_if(given != ABSENT, given);
 }
 
-static void answer_create(struct call *call, const PGresult *rows) {
+static void respond_create(struct call *call, const PGresult *rows) {
   struct topic *topic = topic_from_row(rows, 0);
   int64_t effective = topic_effective_min_in_sync(topic, call->crs2->config->min_insync_replicas);
   const char *own = topic->min_in_sync_replicas
@@ -68,7 +68,7 @@ void handle_create(struct call *call) {
   const struct arguments *given = &call->arguments;
   const struct config *config = call->config;
   topic_change(
-      call, &topic_create, answer_create,
+      call, &topic_create, respond_create,
       DB_VALUES(db_text(given->topic), number(given->partitions), number(given->replication_factor),
                 number(given->idempotent), number(given->event_sourcing),
                 number(given->aggregate_replay), number(given->min_in_sync_replicas),
@@ -82,7 +82,7 @@ void handle_create(struct call *call) {
 
 /* ------------------------------------------------------------------ ALTER_TOPIC_CONFIG */
 
-static void answer_alter(struct call *call, const PGresult *rows) {
+static void respond_alter(struct call *call, const PGresult *rows) {
   struct topic *topic = topic_from_row(rows, 0);
   int64_t effective = topic_effective_min_in_sync(topic, call->crs2->config->min_insync_replicas);
   if (topic->min_in_sync_replicas) {
@@ -99,26 +99,26 @@ static void answer_alter(struct call *call, const PGresult *rows) {
 
 void handle_alter_topic_config(struct call *call) {
   const struct arguments *given = &call->arguments; /* ABSENT resets the minimum */
-  topic_change(call, &topic_alter, answer_alter,
+  topic_change(call, &topic_alter, respond_alter,
                DB_VALUES(db_text(given->topic), number(given->min_in_sync_replicas)));
 }
 
 /* ------------------------------------------------------------------ DELETE */
 
-static void answer_delete(struct call *call, const PGresult *rows) {
+static void respond_delete(struct call *call, const PGresult *rows) {
   call_reply_format(call, "OK topic=%.*s deleted=%s", SLICE_PRINT(call->arguments.topic),
                     db_get_bool(rows, 0, 0) ? "true" : "false");
 }
 
 void handle_delete(struct call *call) {
   const struct arguments *given = &call->arguments;
-  topic_change(call, &topic_delete, answer_delete,
+  topic_change(call, &topic_delete, respond_delete,
                DB_VALUES(db_text(given->topic), db_number(given->if_exists)));
 }
 
 /* ------------------------------------------------------------------ TRUNCATE */
 
-static void answer_truncate(struct call *call, const PGresult *rows) {
+static void respond_truncate(struct call *call, const PGresult *rows) {
   struct topic *topic = topic_from_row(rows, 0);
   call_reply_format(call,
                     "OK topic=%s truncated=true revision=%lld lifecycle_epoch=%lld leo=0 hwm=0",
@@ -131,6 +131,6 @@ void handle_truncate(struct call *call) {
   /* Passed as text, because it may exceed a bigint. */
   const char *revision =
       arena_format(&call->arena, "%llu", (unsigned long long)given->expected_revision);
-  topic_change(call, &topic_truncate, answer_truncate,
+  topic_change(call, &topic_truncate, respond_truncate,
                DB_VALUES(db_text(given->topic), db_text(slice_text(revision))));
 }

@@ -15,7 +15,7 @@
 
 /* ------------------------------------------------------------------ INIT_PRODUCER_ID */
 
-static void answer_init(struct call *call, const PGresult *rows) {
+static void respond_init(struct call *call, const PGresult *rows) {
   call_reply_format(call, "OK transactional_id=%.*s producerId=%.*s epoch=%lld",
                     SLICE_PRINT(call->arguments.transactional_id),
                     SLICE_PRINT(db_get_bytes(rows, 0, TRANSACTION_PRODUCER_ID)),
@@ -23,13 +23,14 @@ static void answer_init(struct call *call, const PGresult *rows) {
 }
 
 void handle_init_producer_id(struct call *call) {
-  call_ask(call, &transaction_init_producer, answer_init, db_text(call->arguments.transactional_id),
-           db_number(TRANSACTION_MAX_IDS), db_number(TRANSACTION_MARKER_BATCH));
+  call_query(call, &transaction_init_producer, respond_init,
+             db_text(call->arguments.transactional_id), db_number(TRANSACTION_MAX_IDS),
+             db_number(TRANSACTION_MARKER_BATCH));
 }
 
 /* ------------------------------------------------------------------ BEGIN_TXN */
 
-static void answer_begin(struct call *call, const PGresult *rows) {
+static void respond_begin(struct call *call, const PGresult *rows) {
   (void)rows;
   call_reply_format(call, "OK transactional_id=%.*s state=open producerId=%.*s epoch=%lld",
                     SLICE_PRINT(call->arguments.transactional_id),
@@ -38,14 +39,14 @@ static void answer_begin(struct call *call, const PGresult *rows) {
 
 void handle_begin_txn(struct call *call) {
   const struct arguments *given = &call->arguments;
-  call_ask(call, &transaction_begin, answer_begin, db_text(given->transactional_id),
-           db_text(given->producer_id), db_number(given->epoch),
-           db_number(call->config->transaction_timeout_ms));
+  call_query(call, &transaction_begin, respond_begin, db_text(given->transactional_id),
+             db_text(given->producer_id), db_number(given->epoch),
+             db_number(call->config->transaction_timeout_ms));
 }
 
 /* ------------------------------------------------------------------ SEND_OFFSETS_TO_TXN */
 
-static void answer_staged(struct call *call, const PGresult *rows) {
+static void respond_staged(struct call *call, const PGresult *rows) {
   call_reply_format(call, "OK transactional_id=%.*s staged_offsets=%lld",
                     SLICE_PRINT(call->arguments.transactional_id),
                     (long long)db_get_int8(rows, 0, TRANSACTION_OFFSETS));
@@ -60,17 +61,17 @@ void handle_send_offsets_to_txn(struct call *call) {
     db_array_add_int4(&partitions, given->offsets->partitions[i]);
     db_array_add_int8(&offsets, given->offsets->offsets[i]);
   }
-  call_ask(call, &transaction_stage_offsets, answer_staged, db_text(given->transactional_id),
-           db_text(given->producer_id), db_number(given->epoch), db_text(given->group),
-           db_text(given->topic), db_text(given->member), db_number(given->generation),
-           db_text(db_array_keep(&partitions, &call->arena)),
-           db_text(db_array_keep(&offsets, &call->arena)), db_number(TRANSACTION_MAX_OFFSETS),
-           db_number(TRANSACTION_MARKER_BATCH));
+  call_query(call, &transaction_stage_offsets, respond_staged, db_text(given->transactional_id),
+             db_text(given->producer_id), db_number(given->epoch), db_text(given->group),
+             db_text(given->topic), db_text(given->member), db_number(given->generation),
+             db_text(db_array_keep(&partitions, &call->arena)),
+             db_text(db_array_keep(&offsets, &call->arena)), db_number(TRANSACTION_MAX_OFFSETS),
+             db_number(TRANSACTION_MARKER_BATCH));
 }
 
 /* ------------------------------------------------------------------ END_TXN */
 
-static void answer_end(struct call *call, const PGresult *rows) {
+static void respond_end(struct call *call, const PGresult *rows) {
   call_reply_format(call, "OK transactional_id=%.*s state=%.*s messages=%lld offsets=%lld",
                     SLICE_PRINT(call->arguments.transactional_id),
                     SLICE_PRINT(db_get_bytes(rows, 0, TRANSACTION_STATE)),
@@ -86,15 +87,15 @@ void handle_end_txn(struct call *call) {
   if (principal.data) {
     principal = slice_of(arena_copy_text(&call->arena, principal), principal.length);
   }
-  call_ask(call, &transaction_end, answer_end, db_text(given->transactional_id),
-           db_text(given->producer_id), db_number(given->epoch),
-           db_number(slice_equals_text(given->result, "commit")), db_text(principal),
-           db_number(TRANSACTION_MARKER_BATCH));
+  call_query(call, &transaction_end, respond_end, db_text(given->transactional_id),
+             db_text(given->producer_id), db_number(given->epoch),
+             db_number(slice_equals_text(given->result, "commit")), db_text(principal),
+             db_number(TRANSACTION_MARKER_BATCH));
 }
 
 /* ------------------------------------------------------------------ TXN_STATUS */
 
-static void answer_status(struct call *call, const PGresult *rows) {
+static void respond_status(struct call *call, const PGresult *rows) {
   call_reply_format(
       call,
       "OK transactional_id=%.*s mode=exactly_once state=%.*s messages=%lld participants=%lld "
@@ -146,7 +147,7 @@ static struct json_object *list_row(const PGresult *rows, int row) {
   return object;
 }
 
-static void answer_list(struct call *call, const PGresult *rows) {
+static void respond_list(struct call *call, const PGresult *rows) {
   struct json_object *list = json_object_new_array();
   for (int row = 0; row < PQntuples(rows); row++) json_object_array_add(list, list_row(rows, row));
   json_reply(call, list);
@@ -156,10 +157,10 @@ static void answer_list(struct call *call, const PGresult *rows) {
 void handle_txn_status(struct call *call) {
   const struct arguments *given = &call->arguments;
   if (given->transactional_id.length) {
-    call_ask(call, &transaction_status, answer_status, db_text(given->transactional_id),
-             db_number(TRANSACTION_MARKER_BATCH));
+    call_query(call, &transaction_status, respond_status, db_text(given->transactional_id),
+               db_number(TRANSACTION_MARKER_BATCH));
   } else if (given->list) {
-    call_ask(call, &list_transactions, answer_list, db_number(LIST_DEFAULT));
+    call_query(call, &list_transactions, respond_list, db_number(LIST_DEFAULT));
   } else {
     call_fail_command(call, "missing_transactional_id");
   }

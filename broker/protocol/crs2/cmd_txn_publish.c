@@ -11,7 +11,7 @@
 
 /* ------------------------------------------------------------------ responses */
 
-static void answer_overdue(struct call *call, const PGresult *rows) {
+static void respond_overdue(struct call *call, const PGresult *rows) {
   (void)rows;
   publish_fail(call->state,
                &(struct append_result){.status = APPEND_NOT_OPEN, .current = TRANSACTION_ABORTED});
@@ -19,11 +19,11 @@ static void answer_overdue(struct call *call, const PGresult *rows) {
 
 /* Any access to a timed-out transaction aborts it, so a status query is enough. */
 static void end_overdue(struct publish *publish) {
-  call_ask(publish->call, &transaction_status, answer_overdue,
-           db_text(publish->transaction.transactional_id), db_number(TRANSACTION_MARKER_BATCH));
+  call_query(publish->call, &transaction_status, respond_overdue,
+             db_text(publish->transaction.transactional_id), db_number(TRANSACTION_MARKER_BATCH));
 }
 
-static void answer_appended(struct publish *publish, const struct append_result *result) {
+static void respond_appended(struct publish *publish, const struct append_result *result) {
   struct call *call = publish->call;
   const char *version = publish->record.aggregate_version
                             ? arena_format(&call->arena, " version=%lld",
@@ -35,9 +35,9 @@ static void answer_appended(struct publish *publish, const struct append_result 
                     SLICE_PRINT(publish->produce.item.topic), (int)result->partition, version);
 }
 
-bool txn_publish_answer(struct publish *publish, const struct append_result *result) {
+bool txn_publish_respond(struct publish *publish, const struct append_result *result) {
   if (result->status == APPEND_OK || result->status == APPEND_DUPLICATE) {
-    answer_appended(publish, result);
+    respond_appended(publish, result);
   } else if (result->status == APPEND_OVERDUE) {
     end_overdue(publish);
   } else {
@@ -54,11 +54,12 @@ static int32_t choose_partition(const struct publish *publish, const struct topi
   const struct append_transaction *transaction = &publish->transaction;
   if (transaction->requested_partition >= 0) return transaction->requested_partition;
   if (topic->partitions_by_key && publish->record.key.length) {
-    return publish_place_by_key(publish, topic);
+    return publish_partition_by_key(publish, topic);
   }
-  uint64_t turn = (uint64_t)transaction->client_sequence - 1 + (uint64_t)publish->producer_epoch +
-                  hash_fnv1a64(transaction->transactional_id);
-  return (int32_t)(turn % (uint64_t)topic->partition_count);
+  uint64_t counter = (uint64_t)transaction->client_sequence - 1 +
+                     (uint64_t)publish->producer_epoch +
+                     hash_fnv1a64(transaction->transactional_id);
+  return (int32_t)(counter % (uint64_t)topic->partition_count);
 }
 
 static enum produce_verdict txn_publish_check_topic(struct publish *publish,
@@ -91,7 +92,7 @@ void handle_txn_publish(struct call *call) {
   int64_t partition = call->arguments.partition;
   publish->transaction.requested_partition = partition > INT32_MAX ? INT32_MAX : (int32_t)partition;
   publish->check = txn_publish_check_topic;
-  publish->answer = txn_publish_answer;
+  publish->respond = txn_publish_respond;
   if (!publish_take_record(publish)) return;
   publish_run(publish);
 }

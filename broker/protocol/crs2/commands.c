@@ -25,8 +25,8 @@
   { COMMAND(name, 0, NULL), "internal to Cursus brokers" }
 
 /* FIELD has the name of its argument. NAMED has a different name, or aliases. */
-#define FIELD(argument) .names = #argument, .place = offsetof(struct arguments, argument)
-#define NAMED(names_, argument) .names = names_, .place = offsetof(struct arguments, argument)
+#define FIELD(argument) .names = #argument, .offset = offsetof(struct arguments, argument)
+#define NAMED(names_, argument) .names = names_, .offset = offsetof(struct arguments, argument)
 
 /* Rules shared by several commands. */
 #define MISSING(names_, error) .names = names_, .rule = IS_THERE, .missing = error
@@ -204,7 +204,7 @@ static const struct command commands[] = {
          {GROUP_ID},
          {MEMBER_ID},
          {TOPIC_TEXT},
-         {GENERATION, .may_be_empty = true, .turn = AFTER_GROUP},
+         {GENERATION, .may_be_empty = true, .phase = AFTER_GROUP},
      },
      .concerns = COMMAND_CONCERNS_GROUP},
     {COMMAND(SYNC_GROUP, GROUP, handle_sync_group),
@@ -216,7 +216,7 @@ static const struct command commands[] = {
          {GROUP_ID},
          {MEMBER_ID},
          {TOPIC_TEXT},
-         {GENERATION, .missing = "missing_generation {command}", .turn = AFTER_GROUP},
+         {GENERATION, .missing = "missing_generation {command}", .phase = AFTER_GROUP},
      },
      .concerns = COMMAND_CONCERNS_GROUP},
     {COMMAND(LEAVE_GROUP, GROUP, handle_leave_group),
@@ -225,9 +225,9 @@ static const struct command commands[] = {
      {
          {MISSING("topic group", "missing_topic {command}")},
          {GROUP_ID},
-         {MEMBER_ID, .turn = AFTER_GROUP_ALONE},
+         {MEMBER_ID, .phase = AFTER_GROUP_ALONE},
          {TOPIC_TEXT},
-         {GENERATION, .may_be_empty = true, .turn = AFTER_GROUP_ALONE},
+         {GENERATION, .may_be_empty = true, .phase = AFTER_GROUP_ALONE},
      },
      .concerns = COMMAND_CONCERNS_GROUP},
     {COMMAND(HEARTBEAT, GROUP, handle_heartbeat),
@@ -236,9 +236,9 @@ static const struct command commands[] = {
      {
          {MISSING("topic group", "missing_topic {command}")},
          {GROUP_ID},
-         {MEMBER_ID, .turn = AFTER_GROUP_ALONE},
+         {MEMBER_ID, .phase = AFTER_GROUP_ALONE},
          {TOPIC_TEXT},
-         {GENERATION, .may_be_empty = true, .turn = AFTER_GROUP},
+         {GENERATION, .may_be_empty = true, .phase = AFTER_GROUP},
      },
      .concerns = COMMAND_CONCERNS_GROUP},
     {COMMAND(COMMIT_OFFSET, GROUP, handle_commit_offset),
@@ -250,8 +250,8 @@ static const struct command commands[] = {
          {GROUP_ID},
          {FIELD(offset), IS_UNSIGNED, "invalid_offset", "missing_offset {command}"},
          {TOPIC_TEXT},
-         {MEMBER_ID, .turn = AFTER_GROUP},
-         {GENERATION, .missing = "missing_generation {command}", .turn = AFTER_GROUP},
+         {MEMBER_ID, .phase = AFTER_GROUP},
+         {GENERATION, .missing = "missing_generation {command}", .phase = AFTER_GROUP},
          {FIELD(registration_epoch), IS_INTEGER, .minimum = 1, .may_be_empty = true},
          {FIELD(validate_only), IS_BOOLEAN},
          {FIELD(ownership_only), IS_BOOLEAN},
@@ -269,7 +269,7 @@ static const struct command commands[] = {
          {GENERATION, .missing = "missing_generation {command}"},
          {TOPIC_TEXT},
          {FIELD(offsets), IS_OFFSETS, "invalid_batch_commit_entry {reason}",
-          "invalid_batch_commit_entry {reason}", .turn = AFTER_GROUP},
+          "invalid_batch_commit_entry {reason}", .phase = AFTER_GROUP},
          {FIELD(registration_epoch), IS_INTEGER, .minimum = 1, .may_be_empty = true},
      }},
     {COMMAND(FETCH_OFFSET, GROUP, handle_fetch_offset),
@@ -293,7 +293,7 @@ static const struct command commands[] = {
           .otherwise = ABSENT},
          {FIELD(partition), IS_INTEGER, .otherwise = ABSENT, .may_be_empty = true},
          {FIELD(partition), IS_INTEGER, "invalid_partition {command}", .minimum = INT64_MIN,
-          .otherwise = ABSENT, .may_be_empty = true, .turn = AFTER_TOPIC},
+          .otherwise = ABSENT, .may_be_empty = true, .phase = AFTER_TOPIC},
      }},
     {COMMAND(INIT_PRODUCER_ID, TRANSACTION, handle_init_producer_id),
      "Returns a producer ID and a new epoch",
@@ -340,7 +340,7 @@ static const struct command commands[] = {
          {EVENT_METADATA},
          {TOPIC},
          {NOT_INTERNAL("internal_topic_write_forbidden {topic}")},
-         {SCHEMA_VERSION, .turn = AFTER_TOPIC},
+         {SCHEMA_VERSION, .phase = AFTER_TOPIC},
      },
      .append_failure = "transaction_stream_failed"},
     {COMMAND(SEND_OFFSETS_TO_TXN, TRANSACTION | GROUP, handle_send_offsets_to_txn),
@@ -356,7 +356,7 @@ static const struct command commands[] = {
          {GENERATION, .missing = "missing_generation {command}"},
          {TOPIC_TEXT},
          {FIELD(offsets), IS_OFFSETS, "invalid_txn_offsets {reason}",
-          "invalid_txn_offsets {reason}", .turn = AFTER_GROUP},
+          "invalid_txn_offsets {reason}", .phase = AFTER_GROUP},
      }},
     {COMMAND(END_TXN, TRANSACTION, handle_end_txn),
      "Commits or aborts a transaction",
@@ -415,20 +415,20 @@ static const struct command commands[] = {
          {STREAM_TOPIC},
          {STREAM_KEY},
          {KNOWN_TOPIC},
-         {FIELD(version), IS_UNSIGNED, "invalid_version", "missing_version", .turn = AFTER_TOPIC},
-         {FIELD(message), IS_BYTES, .missing = "missing_message", .turn = AFTER_TOPIC},
-         {FIELD(event_id), IS_BYTES, .missing = "missing_event_id", .turn = AFTER_REPLAY_TOPIC},
+         {FIELD(version), IS_UNSIGNED, "invalid_version", "missing_version", .phase = AFTER_TOPIC},
+         {FIELD(message), IS_BYTES, .missing = "missing_message", .phase = AFTER_TOPIC},
+         {FIELD(event_id), IS_BYTES, .missing = "missing_event_id", .phase = AFTER_REPLAY_TOPIC},
          {NAMED("producerId", producer_id), IS_IDENTIFIER, "invalid_producer_id {command}",
-          "missing_producer_id", .turn = AFTER_REPLAY_TOPIC},
+          "missing_producer_id", .phase = AFTER_REPLAY_TOPIC},
          {NAMED("seqNum", sequence), IS_UNSIGNED, "invalid_producer_sequence",
-          "invalid_producer_sequence", .minimum = 1, .turn = AFTER_REPLAY_TOPIC},
-         {FIELD(epoch), IS_UNSIGNED, "invalid_producer_epoch", .turn = AFTER_REPLAY_TOPIC},
+          "invalid_producer_sequence", .minimum = 1, .phase = AFTER_REPLAY_TOPIC},
+         {FIELD(epoch), IS_UNSIGNED, "invalid_producer_epoch", .phase = AFTER_REPLAY_TOPIC},
          {FIELD(event_id), IS_TEXT, "invalid_event_id {reason}", .maximum = ARGUMENTS_MAX_KEY,
-          .turn = AFTER_REPLAY_TOPIC},
-         {SCHEMA_VERSION, .turn = AFTER_TOPIC},
-         {EVENT_TYPE, .turn = AFTER_TOPIC},
-         {EVENT_METADATA, .turn = AFTER_TOPIC},
-         {EVENT_KEY, .turn = AFTER_TOPIC},
+          .phase = AFTER_REPLAY_TOPIC},
+         {SCHEMA_VERSION, .phase = AFTER_TOPIC},
+         {EVENT_TYPE, .phase = AFTER_TOPIC},
+         {EVENT_METADATA, .phase = AFTER_TOPIC},
+         {EVENT_KEY, .phase = AFTER_TOPIC},
      },
      .append_failure = "append_stream_failed"},
     {COMMAND(READ_STREAM, READ, handle_read_stream),
@@ -438,11 +438,11 @@ static const struct command commands[] = {
          {STREAM_TOPIC},
          {STREAM_KEY},
          {KNOWN_TOPIC},
-         {FROM_VERSION, .turn = AFTER_TOPIC},
+         {FROM_VERSION, .phase = AFTER_TOPIC},
          {NAMED("max_events", max_records), IS_UNSIGNED, "invalid_max_events", .minimum = 1,
-          .maximum = 4096, .otherwise = ABSENT, .turn = AFTER_TOPIC},
+          .maximum = 4096, .otherwise = ABSENT, .phase = AFTER_TOPIC},
          {FIELD(max_bytes), IS_UNSIGNED, "invalid_max_bytes", .minimum = 1024, .maximum = 33554432,
-          .otherwise = ABSENT, .turn = AFTER_TOPIC},
+          .otherwise = ABSENT, .phase = AFTER_TOPIC},
      }},
     {COMMAND(SAVE_SNAPSHOT, WRITE, handle_save_snapshot),
      "Stores an aggregate's snapshot",
@@ -451,8 +451,8 @@ static const struct command commands[] = {
          {STREAM_TOPIC},
          {STREAM_KEY},
          {KNOWN_TOPIC},
-         {FIELD(version), IS_UNSIGNED, "invalid_version", "missing_version", .turn = AFTER_TOPIC},
-         {FIELD(message), IS_BYTES, .missing = "missing_message", .turn = AFTER_TOPIC},
+         {FIELD(version), IS_UNSIGNED, "invalid_version", "missing_version", .phase = AFTER_TOPIC},
+         {FIELD(message), IS_BYTES, .missing = "missing_message", .phase = AFTER_TOPIC},
      }},
     {COMMAND(READ_SNAPSHOT, READ, handle_read_snapshot),
      "Reads an aggregate's snapshot",
@@ -523,7 +523,7 @@ static const struct command commands[] = {
          {KNOWN_TOPIC},
          {FIELD(partition), IS_INTEGER, .otherwise = ABSENT},
          {NAMED("expected_last_sequence", sequence), IS_UNSIGNED, "invalid_expected_last_sequence",
-          .minimum = 1, .otherwise = ABSENT, .turn = AFTER_TOPIC},
+          .minimum = 1, .otherwise = ABSENT, .phase = AFTER_TOPIC},
      }},
     {COMMAND(AGGREGATE_EVENT_RANGE_READ, READ, handle_aggregate_event_range_read),
      "Reads a range of an aggregate's events",
@@ -534,11 +534,11 @@ static const struct command commands[] = {
          {KNOWN_TOPIC},
          {FIELD(partition), IS_INTEGER, .otherwise = ABSENT},
          {NAMED("from_sequence", from), IS_UNSIGNED, "invalid_from_sequence",
-          "invalid_from_sequence", .minimum = 1, .turn = AFTER_TOPIC},
+          "invalid_from_sequence", .minimum = 1, .phase = AFTER_TOPIC},
          {NAMED("to_sequence", to), IS_UNSIGNED, "invalid_to_sequence", "invalid_to_sequence",
-          .floor = offsetof(struct arguments, from), .turn = AFTER_TOPIC},
+          .floor = offsetof(struct arguments, from), .phase = AFTER_TOPIC},
          {FIELD(max_records), IS_UNSIGNED, "invalid_max_records", .minimum = 1, .otherwise = 1000,
-          .turn = AFTER_TOPIC},
+          .phase = AFTER_TOPIC},
      }},
     {COMMAND(BROWSE_MESSAGES, READ, handle_browse_messages),
      "Reads a page of committed records without committing an offset",
@@ -567,13 +567,13 @@ static const struct command commands[] = {
          {FIELD(topic), IS_BYTES, .missing = "missing_topic_or_key {json}"},
          {FIELD(key), IS_BYTES, .missing = "missing_topic_or_key {json}"},
          {KNOWN_TOPIC},
-         {FROM_VERSION, .turn = AFTER_TOPIC},
+         {FROM_VERSION, .phase = AFTER_TOPIC},
          {NAMED("to_version", to), IS_UNSIGNED, "invalid_to_version {json}",
-          .floor = offsetof(struct arguments, from), .otherwise = ABSENT, .turn = AFTER_TOPIC},
+          .floor = offsetof(struct arguments, from), .otherwise = ABSENT, .phase = AFTER_TOPIC},
          {FIELD(max_records), IS_UNSIGNED, "invalid_max_records {json}", .minimum = 1,
-          .maximum = 1000, .otherwise = 100, .turn = AFTER_TOPIC},
+          .maximum = 1000, .otherwise = 100, .phase = AFTER_TOPIC},
          {FIELD(max_bytes), IS_UNSIGNED, "invalid_max_bytes {json}", .minimum = 1,
-          .maximum = 4 << 20, .otherwise = 1 << 20, .turn = AFTER_TOPIC},
+          .maximum = 4 << 20, .otherwise = 1 << 20, .phase = AFTER_TOPIC},
      }},
     {COMMAND(AUTH, 0, handle_auth),
      "Authenticates the connection",
@@ -648,13 +648,13 @@ void command_describe_fields(const struct command *command, struct buffer *out) 
 #define MAX_ERROR_FIELDS 4 /* of the errors in the table */
 
 /* Returns the value of an error field, by name. A name that matches a request field echoes it. */
-static struct slice refusal_detail(struct call *call, const struct field_refusal *refusal,
+static struct slice failure_detail(struct call *call, const struct field_error *failure,
                                    const char *name) {
-  const struct field *field = refusal->field;
+  const struct field *field = failure->field;
   if (strcmp(name, "command") == 0) return slice_text(call->command->name);
-  if (strcmp(name, "reason") == 0) return slice_text(refusal->reason);
+  if (strcmp(name, "reason") == 0) return slice_text(failure->reason);
   if (strcmp(name, "field") == 0) return slice_of(field->names, strcspn(field->names, " "));
-  if (strcmp(name, "value") == 0 || strcmp(name, "requested") == 0) return refusal->sent;
+  if (strcmp(name, "value") == 0 || strcmp(name, "requested") == 0) return failure->sent;
   if (strcmp(name, "maximum") == 0) {
     unsigned long long maximum = field_maximum(field, &call->arguments);
     return slice_text(arena_format(&call->arena, "%llu", maximum));
@@ -668,7 +668,7 @@ static struct slice refusal_detail(struct call *call, const struct field_refusal
     return slice_text(text);
   }
   struct slice value = call_field(call, name);
-  return value.length ? value : refusal->sent;
+  return value.length ? value : failure->sent;
 }
 
 static void build_envelope(struct call *call, struct buffer *out) {
@@ -680,67 +680,67 @@ void command_fail_in_envelope(struct call *call, const char *error) {
   call_reply_stream_frames(call, 1, 0, build_envelope, NULL);
 }
 
-void command_refuse(struct call *call, const struct field_refusal *refusal) {
+void command_reject(struct call *call, const struct field_error *failure) {
   struct error_field fields[MAX_ERROR_FIELDS];
   size_t count = 0;
-  char *rest = arena_copy_text(&call->arena, slice_text(refusal->error));
+  char *rest = arena_copy_text(&call->arena, slice_text(failure->error));
   const char *code = strtok_r(rest, " {,}", &rest);
   for (char *name; (name = strtok_r(NULL, " {,}", &rest)) != NULL;) {
     if (strcmp(name, "json") == 0) {
       command_fail_in_envelope(call, code);
       return;
     }
-    fields[count++] = (struct error_field){slice_text(name), refusal_detail(call, refusal, name)};
+    fields[count++] = (struct error_field){slice_text(name), failure_detail(call, failure, name)};
   }
   call_fail_with(call, code, fields, count, NULL);
 }
 
-bool command_check_rest(struct call *call, unsigned turns) {
-  struct field_refusal refusal;
-  if (arguments_read(call->command->fields, turns, &call->fields, &call->arena, &call->arguments,
-                     &refusal)) {
+bool command_check_deferred(struct call *call, unsigned phases) {
+  struct field_error failure;
+  if (arguments_read(call->command->fields, phases, &call->fields, &call->arena, &call->arguments,
+                     &failure)) {
     return true;
   }
-  command_refuse(call, &refusal);
+  command_reject(call, &failure);
   return false;
 }
 
 /* ------------------------------------------------------------------ dispatch */
 
 /* acks=0 suppresses even error responses, so it is checked first. */
-static void note_silence(struct call *call) {
-  if (call->command->id != COMMAND_PUBLISH || call->is_refused_batch) return;
+static void note_no_response(struct call *call) {
+  if (call->command->id != COMMAND_PUBLISH || call->is_malformed_batch) return;
   struct slice acks = call->is_batch ? call->batch.acks : call_field(call, "acks");
-  call->wants_no_answer = publish_acks_are_none(acks, call->is_batch);
+  call->wants_no_response = publish_acks_are_none(acks, call->is_batch);
 }
 
 /* Validates the fields and calls the handler. */
 static void run_handler(struct call *call) {
   const struct command *command = call->command;
   const struct config *config = call->crs2->config;
-  struct field_refusal refusal;
+  struct field_error failure;
   call->arguments.browse_max_records = config->browse_max_records;
   call->arguments.browse_max_bytes = (int64_t)config->browse_max_bytes;
   unsigned alone = call_field(call, "topic").length ? 0 : AFTER_GROUP_ALONE;
   if (command->standalone && !config->enabled_distribution) {
-    refusal = (struct field_refusal){.error = command->standalone};
-    command_refuse(call, &refusal);
+    failure = (struct field_error){.error = command->standalone};
+    command_reject(call, &failure);
   } else if (call->is_batch || arguments_read(command->fields, AT_ONCE, &call->fields, &call->arena,
-                                              &call->arguments, &refusal)) {
+                                              &call->arguments, &failure)) {
     command->handle(call);
-  } else if (refusal.field->turn & (AFTER_GROUP | alone)) {
-    group_refuse_after_topic(call, &refusal);
+  } else if (failure.field->phase & (AFTER_GROUP | alone)) {
+    group_reject_after_topic(call, &failure);
   } else {
-    command_refuse(call, &refusal);
+    command_reject(call, &failure);
   }
 }
 
 void command_dispatch(struct call *call) {
-  note_silence(call);
+  note_no_response(call);
   if (call->command->handle == NULL) {
     call_fail_command(call, "internal_command_unauthorized");
-  } else if (call->is_refused_batch) {
-    call_fail(call, "batch_decode_failed", FIELD_TEXT("reason", call->refusal));
+  } else if (call->is_malformed_batch) {
+    call_fail(call, "batch_decode_failed", FIELD_TEXT("reason", call->decode_error));
   } else if (call->is_batch && slice_equals_text(call->batch.topic, INTERNAL_TOPIC)) {
     /* For a batch, this check precedes authorization. */
     call_fail(call, "internal_topic_write_forbidden", FIELD_SLICE("topic", call->batch.topic));

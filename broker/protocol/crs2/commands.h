@@ -28,7 +28,7 @@ struct command {
   unsigned permissions;              /* set of enum config_permission; all required */
   void (*handle)(struct call *call); /* NULL for Cursus's inter-broker commands */
   const char *summary;
-  const char *answer; /* an example, with ' for " and optional parts in brackets */
+  const char *example; /* an example, with ' for " and optional parts in brackets */
   struct field fields[COMMAND_MAX_FIELDS]; /* terminated by NULL names */
   const char *append_failure;              /* fallback error code for a failed append */
   const char *standalone;                  /* error if distribution is required but disabled */
@@ -52,10 +52,10 @@ unsigned command_permissions(const struct call *call);
 
 /* Applies the field rules that are deferred until the topic is known. On failure, responds and
  * returns false. */
-bool command_check_rest(struct call *call, unsigned turns) __attribute__((warn_unused_result));
+bool command_check_deferred(struct call *call, unsigned phases) __attribute__((warn_unused_result));
 
 /* Responds with the error of a field rule. */
-void command_refuse(struct call *call, const struct field_refusal *refusal);
+void command_reject(struct call *call, const struct field_error *failure);
 
 /* Responds with an error as JSON in an OK frame (CRS2 wire specification, section 13.5). */
 void command_fail_in_envelope(struct call *call, const char *error);

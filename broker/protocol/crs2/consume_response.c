@@ -47,7 +47,7 @@ static struct slice metadata_of(const struct log_record *record, struct buffer *
   return fits ? buffer_slice(json) : record->metadata;
 }
 
-struct record consume_answer_convert(const struct log_record *record) {
+struct record consume_response_convert(const struct log_record *record) {
   return (struct record){.offset = (uint64_t)record->offset,
                          .payload = record->payload,
                          .timestamp = record->timestamp,
@@ -73,7 +73,7 @@ static int64_t add_source(struct batch_writer *writer, const struct fetcher *fet
     if (writer->count >= fetcher->max_records || record.offset >= end_offset) return record.offset;
     const struct batch_writer saved = *writer;
     size_t length = writer->out->length;
-    struct record wire = consume_answer_convert(&record);
+    struct record wire = consume_response_convert(&record);
     if (record.headers.length) wire.metadata = metadata_of(&record, json);
     uint8_t control[10];
     const struct log_batch *batch = iterator.records.batch;
@@ -90,9 +90,9 @@ static int64_t add_source(struct batch_writer *writer, const struct fetcher *fet
   return -1;
 }
 
-struct fetcher_position consume_answer_build(const struct fetcher *fetcher, struct slice topic,
-                                             int32_t partition, int64_t end_offset,
-                                             struct buffer *out) {
+struct fetcher_position consume_response_build(const struct fetcher *fetcher, struct slice topic,
+                                               int32_t partition, int64_t end_offset,
+                                               struct buffer *out) {
   struct batch_writer writer;
   batch_writer_begin(&writer, out, topic, partition);
   struct fetcher_position rest = {.offset = -1};

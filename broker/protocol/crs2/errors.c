@@ -62,7 +62,7 @@ static void fail_as(struct call *call, const char *error, const struct values *v
 
 /* ------------------------------------------------------------------ rejections */
 
-static const char *const refusals[DB_ERROR_COUNT] = {
+static const char *const rejections[DB_ERROR_COUNT] = {
     [DB_ERROR_UNKNOWN] = "command_failed|reason",
     [DB_ERROR_TOPIC_NOT_FOUND] = "topic_not_found|topic",
     [DB_ERROR_TOPIC_REFUSED] = "create_topic_failed|topic|reason",
@@ -111,7 +111,7 @@ static const char *const refusals[DB_ERROR_COUNT] = {
 
 /* Per-command overrides. */
 static const struct {
-  enum db_error_code refusal;
+  enum db_error_code rejection;
   enum command_id command;
   const char *error;
 } exceptions[] = {
@@ -125,25 +125,27 @@ static struct slice translate_cause(struct call *call, struct slice reason) {
   size_t length = strspn((const char *)reason.data, "abcdefghijklmnopqrstuvwxyz_");
   enum db_error_code cause = db_error_code_of(slice_of(reason.data, length));
   if (cause == DB_ERROR_UNKNOWN) return reason;
-  return slice_text(arena_format(&call->arena, "%.*s%s", (int)strcspn(refusals[cause], "|"),
-                                 refusals[cause], reason.data + length));
+  return slice_text(arena_format(&call->arena, "%.*s%s", (int)strcspn(rejections[cause], "|"),
+                                 rejections[cause], reason.data + length));
 }
 
-static void fail_refusal(struct call *call, const char *word, const char *detail) {
-  struct db_error refusal = db_error_parse(word, detail, &call->arena);
+static void fail_rejected(struct call *call, const char *word, const char *detail) {
+  struct db_error rejection = db_error_parse(word, detail, &call->arena);
   struct values values = {.list = {FIELD_TEXT("command", call->command->name)}, .count = 1};
-  for (unsigned i = 0; i < refusal.field_count; i++) {
-    struct slice name = refusal.fields[i].name, value = refusal.fields[i].value;
-    bool names_cause = refusal.code == DB_ERROR_COMMIT_REFUSED && slice_equals_text(name, "reason");
+  for (unsigned i = 0; i < rejection.field_count; i++) {
+    struct slice name = rejection.fields[i].name, value = rejection.fields[i].value;
+    bool names_cause =
+        rejection.code == DB_ERROR_COMMIT_REFUSED && slice_equals_text(name, "reason");
     if (names_cause) value = translate_cause(call, value);
     values.list[values.count++] = (struct error_field){.name = name, .value = value};
   }
-  const char *error = refusals[refusal.code];
+  const char *error = rejections[rejection.code];
   for (size_t i = 0; i < sizeof exceptions / sizeof *exceptions; i++) {
-    bool fits = exceptions[i].refusal == refusal.code && exceptions[i].command == call->command->id;
+    bool fits =
+        exceptions[i].rejection == rejection.code && exceptions[i].command == call->command->id;
     if (fits) error = exceptions[i].error;
   }
-  call->is_refused = true;
+  call->is_rejected = true;
   fail_as(call, error, &values, NULL);
 }
 
@@ -160,21 +162,21 @@ static const char *const statuses[] = {
 
 /* Per-command overrides: one for permanent failures, and one for a database outage or an unknown
  * outcome. */
-#define COORDINATOR_AWAY "coordinator_not_available|reason"
-#define COORDINATOR "coordinator_error|reason", COORDINATOR_AWAY
+#define COORDINATOR_UNAVAILABLE "coordinator_not_available|reason"
+#define COORDINATOR "coordinator_error|reason", COORDINATOR_UNAVAILABLE
 #define SYNC_FAILED "transaction_sync_failed|reason"
 
 static const struct failure {
   enum command_id command;
-  const char *failed, *away;
+  const char *failed, *unavailable;
 } failures[] = {
     {COMMAND_CREATE, "create_topic_failed|topic|reason", NULL},
     {COMMAND_ALTER_TOPIC_CONFIG, "alter_topic_config_failed|reason", NULL},
     {COMMAND_DELETE, "delete_topic_failed|topic|reason", NULL},
     {COMMAND_TRUNCATE, "truncate_topic_failed|topic|reason", NULL},
-    {COMMAND_REGISTER_GROUP, "register_group_failed|reason", COORDINATOR_AWAY},
-    {COMMAND_JOIN_GROUP, "join_group_failed|reason", COORDINATOR_AWAY},
-    {COMMAND_GROUP_STATUS, "group_status_failed|reason", COORDINATOR_AWAY},
+    {COMMAND_REGISTER_GROUP, "register_group_failed|reason", COORDINATOR_UNAVAILABLE},
+    {COMMAND_JOIN_GROUP, "join_group_failed|reason", COORDINATOR_UNAVAILABLE},
+    {COMMAND_GROUP_STATUS, "group_status_failed|reason", COORDINATOR_UNAVAILABLE},
     {COMMAND_SYNC_GROUP, COORDINATOR},
     {COMMAND_LEAVE_GROUP, COORDINATOR},
     {COMMAND_HEARTBEAT, COORDINATOR},
@@ -200,10 +202,10 @@ static const char *error_of_failure(const struct call *call, enum control_status
   while (failure < end && failure->command != call->command->id) failure++;
   if (failure == end || status == CONTROL_TIMED_OUT) return NULL;
   if (status == CONTROL_FAILED) return failure->failed;
-  if (status == CONTROL_EXHAUSTED && !failure->away) return failure->failed;
+  if (status == CONTROL_EXHAUSTED && !failure->unavailable) return failure->failed;
   /* These templates have no reason field to say that the change may have been applied. */
   if (status == CONTROL_UNKNOWN && !failure->failed) return NULL;
-  return failure->away;
+  return failure->unavailable;
 }
 
 static void fail_control(struct call *call, const char *error, enum control_status status,
@@ -226,7 +228,7 @@ void call_fail_control_status(struct call *call, enum control_status status, con
 
 void call_fail_control(struct call *call, const struct control_result *result) {
   if (result->status == CONTROL_REJECTED) {
-    fail_refusal(call, result->code, result->detail);
+    fail_rejected(call, result->code, result->detail);
   } else {
     fail_control(call, error_of_failure(call, result->status), result->status, result->code);
   }
@@ -308,6 +310,6 @@ void publish_fail(struct publish *publish, const struct append_result *result) {
   if (*error == '|') {
     error = arena_format(&call->arena, "%s%s", call->command->append_failure, error);
   }
-  call->is_refused = result->status < APPEND_UNAVAILABLE;
+  call->is_rejected = result->status < APPEND_UNAVAILABLE;
   fail_as(call, error, &values, result->status == APPEND_UNAVAILABLE ? result->reason : NULL);
 }

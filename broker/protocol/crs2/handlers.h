@@ -7,7 +7,7 @@
 
 struct buffer;
 struct call;
-struct field_refusal;
+struct field_error;
 struct node_list;
 
 /* cmd_connection.c */
@@ -58,7 +58,7 @@ void handle_leave_group(struct call *call);
 void handle_heartbeat(struct call *call);
 
 /* cmd_group.c: reports a field error, unless a group or topic error takes precedence */
-void group_refuse_after_topic(struct call *call, const struct field_refusal *refusal);
+void group_reject_after_topic(struct call *call, const struct field_error *failure);
 
 /* cmd_group_status.c */
 void handle_group_status(struct call *call);

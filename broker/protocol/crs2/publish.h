@@ -19,10 +19,10 @@ struct publish {
   /* Builds the rows. Returns NULL, or a reason after setting the error code below. May run on a
    * worker thread, so it touches only this struct and the call's payload. */
   const char *(*build)(struct publish *publish);
-  const char *refusal; /* the code that goes with build's reason */
-  const char *refusal_reason;
+  const char *error_code; /* the code that goes with build's reason */
+  const char *error_reason;
   /* Optional. Handles the result and returns true, or returns false for the default response. */
-  bool (*answer)(struct publish *publish, const struct append_result *result);
+  bool (*respond)(struct publish *publish, const struct append_result *result);
   /* for the acknowledgement */
   struct slice producer_id;
   int64_t producer_epoch;
@@ -48,8 +48,8 @@ static inline struct slice publish_keep(struct call *call, struct slice text) {
 bool publish_take_record(struct publish *publish) __attribute__((warn_unused_result));
 
 /* Applies the topic's partitioner to the key. */
-static inline int32_t publish_place_by_key(const struct publish *publish,
-                                           const struct topic *topic) {
+static inline int32_t publish_partition_by_key(const struct publish *publish,
+                                               const struct topic *topic) {
   uint64_t hash = topic->partitions_by_murmur2 ? publish->key_murmur2 : publish->key_hash;
   return (int32_t)(hash % (uint64_t)topic->partition_count);
 }
@@ -68,10 +68,10 @@ bool publish_fits_frame(const struct log_record *record);
 extern const char publish_too_large[]; /* the reason for broker_error otherwise */
 
 /* Rejects the call, or requests a reload first if the topic definition came from the cache. */
-#define PUBLISH_REFUSE(publish, ...)                               \
+#define PUBLISH_REJECT(publish, ...)                               \
   do {                                                             \
     if (!(publish)->produce.is_fresh) return PRODUCE_RELOAD_TOPIC; \
-    (publish)->call->is_refused = true;                            \
+    (publish)->call->is_rejected = true;                           \
     call_fail((publish)->call, __VA_ARGS__);                       \
     return PRODUCE_REJECTED;                                       \
   } while (0)
@@ -89,7 +89,7 @@ void publish_fail(struct publish *publish, const struct append_result *result);
 void handle_publish_batch(struct call *call);
 
 /* The result callback and the constructor for transactional commands (cmd_txn_publish.c). */
-bool txn_publish_answer(struct publish *publish, const struct append_result *result);
+bool txn_publish_respond(struct publish *publish, const struct append_result *result);
 struct publish *txn_publish_create(struct call *call);
 
 #endif

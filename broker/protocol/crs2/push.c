@@ -35,7 +35,7 @@
 #define WRITE_GRACE_MS 10000
 
 /* A push starts anyway if its own notification has not arrived by then. */
-#define ANNOUNCED_WITHIN_US 500000
+#define NOTIFY_TIMEOUT_US 500000
 
 /* Target frame size. The smaller one applies while over half of the memory budget is in use. */
 #define FRAME_BYTES (256u << 10)
@@ -45,8 +45,8 @@
 #define LARGE_FRAME_BYTES (1u << 20)
 
 enum push_step {
-  STEP_ANNOUNCING, /* until older pushes of the group have been notified */
-  STEP_FOLLOWING,
+  STEP_NOTIFYING, /* until older pushes of the group have been notified */
+  STEP_FETCHING,
   STEP_BUILDING, /* encoding a frame */
   STEP_WRITING,  /* until the frame is sent */
 };
@@ -67,7 +67,7 @@ struct push {
   struct worker_job job;
   struct buffer frame;
   struct fetcher_position rest; /* first record not in the frame */
-  const char *encode_refusal;
+  const char *encode_error;
 
   struct ev_timer timer;
   int64_t sent_at_us;     /* when a frame was last queued */
@@ -78,7 +78,7 @@ struct push {
 /* ------------------------------------------------------------------ teardown */
 
 static void push_free_when_idle(struct push *push) {
-  if (push->client || push->step == STEP_FOLLOWING || push->step == STEP_BUILDING) return;
+  if (push->client || push->step == STEP_FETCHING || push->step == STEP_BUILDING) return;
   push->crs2->unfinished--;
   fetcher_end(&push->fetcher);
   buffer_release(&push->frame);
@@ -116,10 +116,9 @@ static void push_close(struct push *push, const char *reason) {
   }
   report_event(REPORT_DEBUG, "closing a stream", "peer", client_peer(client), "topic",
                source->topic->name, "reason", reason, NULL);
-  const char *refusal = push_encode(push, FRAME_STREAM_END, buffer_slice(&text), &frame);
+  const char *error = push_encode(push, FRAME_STREAM_END, buffer_slice(&text), &frame);
   buffer_release(&text);
-  if (refusal)
-    report_event(REPORT_ERROR, "could not encode a close frame", "reason", refusal, NULL);
+  if (error) report_event(REPORT_ERROR, "could not encode a close frame", "reason", error, NULL);
   push_detach(push);
   client_end_take_over(client, &frame, CLOSE_GRACE_MS, "end of stream");
   buffer_release(&frame);
@@ -155,7 +154,7 @@ static void push_limit_frame(struct push *push) {
 static void push_on_drained(struct push *push) {
   push->progress_at_us = clock_monotonic_us();
   if (push->step != STEP_WRITING) return; /* only a keepalive was sent */
-  push->step = STEP_FOLLOWING;
+  push->step = STEP_FETCHING;
   push_limit_frame(push);
   fetcher_next(&push->fetcher);
 }
@@ -170,9 +169,9 @@ static void push_build_frame(struct worker_job *job) {
   struct frame_header header = push->header;
   header.status = FRAME_OK;
   size_t start = frame_begin(&push->frame);
-  push->rest = consume_answer_build(&push->fetcher, slice_text(push->source.topic->name),
-                                    push->source.partition, INT64_MAX, &push->frame);
-  push->encode_refusal = frame_finish(&push->frame, start, &header);
+  push->rest = consume_response_build(&push->fetcher, slice_text(push->source.topic->name),
+                                      push->source.partition, INT64_MAX, &push->frame);
+  push->encode_error = frame_finish(&push->frame, start, &header);
 }
 
 static void push_on_built(struct worker_job *job) {
@@ -180,8 +179,8 @@ static void push_on_built(struct worker_job *job) {
   push->step = STEP_WRITING;
   if (push->client == NULL) {
     push_free_when_idle(push);
-  } else if (push->encode_refusal) {
-    push_fail(push, push->encode_refusal);
+  } else if (push->encode_error) {
+    push_fail(push, push->encode_error);
   } else {
     fetcher_advance(&push->fetcher, push->rest);
     push_send_frame(push, &push->frame);
@@ -226,8 +225,8 @@ static void push_on_ready(struct fetcher *fetcher) {
   }
 }
 
-static void push_start_following(struct push *push) {
-  push->step = STEP_FOLLOWING;
+static void push_start_fetching(struct push *push) {
+  push->step = STEP_FETCHING;
   push_limit_frame(push);
   push->source.epoch_rule = EPOCH_VALIDATE;
   push->source.leader_epoch = topic_leader_epoch(push->source.topic, push->source.partition);
@@ -257,9 +256,9 @@ static void push_on_event(struct client_push *client_push, enum push_event event
 /* Returns false if the push has ended, in which case it may have been freed. */
 static bool push_send_keepalive(struct push *push) {
   struct buffer frame = {0};
-  const char *refusal = push_encode(push, FRAME_OK, slice_of(NULL, 0), &frame);
-  if (refusal) {
-    push_fail(push, refusal);
+  const char *error = push_encode(push, FRAME_OK, slice_of(NULL, 0), &frame);
+  if (error) {
+    push_fail(push, error);
     return false;
   }
   push_send_frame(push, &frame);
@@ -271,7 +270,7 @@ static void push_arm_timer(struct push *push, bool is_writing) {
   int64_t timeout_us = push->crs2->config->stream_timeout * 1000;
   int64_t due = now + (timeout_us < KEEPALIVE_US ? timeout_us : KEEPALIVE_US);
   if (!is_writing && push->sent_at_us + KEEPALIVE_US < due) due = push->sent_at_us + KEEPALIVE_US;
-  if (push->step == STEP_ANNOUNCING) due = push->begun_at_us + ANNOUNCED_WITHIN_US;
+  if (push->step == STEP_NOTIFYING) due = push->begun_at_us + NOTIFY_TIMEOUT_US;
   double seconds = due > now ? (double)(due - now) / 1e6 : 0.;
   ev_timer_stop(push->crs2->loop, &push->timer);
   ev_timer_set(&push->timer, seconds, 0.);
@@ -291,8 +290,8 @@ static void push_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
     return;
   }
   if (pending == 0 && now - push->sent_at_us >= KEEPALIVE_US && !push_send_keepalive(push)) return;
-  if (push->step == STEP_ANNOUNCING && now - push->begun_at_us >= ANNOUNCED_WITHIN_US) {
-    push_start_following(push);
+  if (push->step == STEP_NOTIFYING && now - push->begun_at_us >= NOTIFY_TIMEOUT_US) {
+    push_start_fetching(push);
   }
   push_arm_timer(push, pending > 0);
 }
@@ -306,20 +305,20 @@ static bool push_is_of(const struct push *push, struct slice topic, int64_t part
 }
 
 /* Tells other brokers to close their older pushes. Starts at once if no notification is sent. */
-static void push_announce(struct push *push) {
+static void push_notify(struct push *push) {
   static uint64_t last_serial;
   push->serial = ++last_serial;
   struct buffer text = {0};
-  buffer_append_format(&text, PUSH_ANNOUNCEMENT "%s %llu %d %s %s",
+  buffer_append_format(&text, PUSH_NOTIFICATION_PREFIX "%s %llu %d %s %s",
                        notifier_sender(push->crs2->notifier), (unsigned long long)push->serial,
                        push->source.partition, push->source.topic->name, push->group);
   buffer_append_u8(&text, 0);
-  bool is_heard = notify_control(push->crs2->notifier, (const char *)text.data);
+  bool is_sent = notify_control(push->crs2->notifier, (const char *)text.data);
   buffer_release(&text);
-  if (!is_heard) push_start_following(push);
+  if (!is_sent) push_start_fetching(push);
 }
 
-void push_hear(void *front_end, const char *text) {
+void push_on_notification(void *front_end, const char *text) {
   struct crs2 *crs2 = front_end;
   enum { SENDER, SERIAL, PARTITION, TOPIC, GROUP, WORDS };
   struct slice rest = slice_text(text), words[WORDS];
@@ -332,8 +331,8 @@ void push_hear(void *front_end, const char *text) {
   struct push *push, *next;
   DL_FOREACH_SAFE(crs2->pushes, push, next) {
     if (is_own) {
-      if (push->serial == serial && push->step == STEP_ANNOUNCING) push_start_following(push);
-    } else if (push->step != STEP_ANNOUNCING &&
+      if (push->serial == serial && push->step == STEP_NOTIFYING) push_start_fetching(push);
+    } else if (push->step != STEP_NOTIFYING &&
                push_is_of(push, words[TOPIC], partition, words[GROUP])) {
       push_close(push, "removed");
     }
@@ -377,7 +376,7 @@ static void push_begin(struct reading *reading) {
   DL_APPEND(crs2->pushes, push);
   crs2->open_push_count++;
   crs2->unfinished++;
-  push_announce(push);
+  push_notify(push);
   push_arm_timer(push, false);
   call_count(call);
   client_take_over(&call->request, &push->client_push,

@@ -16,8 +16,8 @@ struct crs2;
  * push for the same topic, partition and group is closed as "removed". All brokers receive
  * notifications in the same order, including their own, so they agree on which of two concurrent
  * pushes survives. */
-#define PUSH_ANNOUNCEMENT "stream "
-void push_hear(void *front_end, const char *text);
+#define PUSH_NOTIFICATION_PREFIX "stream "
+void push_on_notification(void *front_end, const char *text);
 
 /* Advances the group's push to the committed offset `next_offset`, if it is behind. */
 void push_note_commit(struct crs2 *crs2, struct slice group, int64_t log_id, int32_t partition,

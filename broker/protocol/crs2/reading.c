@@ -62,7 +62,7 @@ static void reading_fail_unavailable(struct call *call, bool is_late, bool is_fi
   }
 }
 
-static void reading_look_again(struct reading *reading) {
+static void reading_restart(struct reading *reading) {
   fetcher_end(&reading->fetcher);
   if (++reading->rounds > MAX_ROUNDS) {
     reading_fail_unavailable(reading->call, false, false, "the topic keeps changing");
@@ -80,7 +80,7 @@ bool reading_is_done(struct reading *reading) {
   if (i == fetcher->source_count) return true;
   const struct fetcher_source *source = &fetcher->sources[i];
   if (source->status == FETCHER_TOPIC_GONE) {
-    reading_look_again(reading);
+    reading_restart(reading);
   } else if (source->status == FETCHER_DENIED) {
     reading_fail_denied(reading);
   } else if (source->status == FETCHER_OUT_OF_RANGE || source->status == FETCHER_TRUNCATED) {

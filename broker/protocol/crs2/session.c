@@ -36,7 +36,7 @@ static void session_free(struct client *client) {
 
 /* ------------------------------------------------------------------ handshake */
 
-static void session_look_at_handshake(struct session *session, struct next_request *next) {
+static void session_peek_handshake(struct session *session, struct next_request *next) {
   struct slice input = connection_input(session->connection);
   next->length = FRAME_HEADER_SIZE;
   if (input.length < FRAME_HEADER_SIZE) return;
@@ -55,7 +55,7 @@ static void session_look_at_handshake(struct session *session, struct next_reque
 static const char *session_negotiate(struct session *session, struct slice encoded,
                                      struct buffer *out) {
   const struct frame_header *header = &session->header;
-  struct buffer storage = {0}, answer = {0};
+  struct buffer storage = {0}, body = {0};
   struct slice payload;
   struct negotiation_request request;
   const char *reason = frame_decode_payload(header, encoded, &storage, &payload);
@@ -70,36 +70,36 @@ static const char *session_negotiate(struct session *session, struct slice encod
                                         .command = header->command,
                                         .status = FRAME_OK,
                                         .request_id = header->request_id};
-  negotiation_encode_response(session->compression, &answer);
-  reason = frame_encode(out, &response, buffer_slice(&answer));
-  buffer_release(&answer);
+  negotiation_encode_response(session->compression, &body);
+  reason = frame_encode(out, &response, buffer_slice(&body));
+  buffer_release(&body);
   return reason;
 }
 
 static void session_take_handshake(struct session *session) {
   size_t length = session->header.encoded_length;
   const uint8_t *encoded = connection_input(session->connection).data + FRAME_HEADER_SIZE;
-  struct buffer answer = {0};
-  const char *reason = session_negotiate(session, slice_of(encoded, length), &answer);
+  struct buffer response = {0};
+  const char *reason = session_negotiate(session, slice_of(encoded, length), &response);
   if (reason) {
     client_disconnect((struct client *)session, reason);
   } else {
     connection_consume(session->connection, FRAME_HEADER_SIZE + length);
-    connection_write(session->connection, &answer);
+    connection_write(session->connection, &response);
     client_handshake_done((struct client *)session);
   }
-  buffer_release(&answer);
+  buffer_release(&response);
 }
 
 /* ------------------------------------------------------------------ requests */
 
 /* Consumes the header, so that the payload is alone in its input block and can be taken without
  * copying. */
-static void session_look(struct client *client, struct next_request *next) {
+static void session_peek(struct client *client, struct next_request *next) {
   struct session *session = (struct session *)client;
   struct frame_header *header = &session->header;
   if (session->state == CLIENT_HANDSHAKE) {
-    session_look_at_handshake(session, next);
+    session_peek_handshake(session, next);
     return;
   }
   if (session->command == NULL) {
@@ -126,28 +126,28 @@ static void session_look(struct client *client, struct next_request *next) {
 /* Verifies, decompresses and decodes the payload. Runs on a worker thread for large payloads, so it
  * touches only the call. */
 static void session_read_payload(struct call *call) {
-  call->refusal = frame_decode_payload(&call->header, buffer_slice(&call->encoded), &call->decoded,
-                                       &call->payload);
-  if (call->refusal) return;
+  call->decode_error = frame_decode_payload(&call->header, buffer_slice(&call->encoded),
+                                            &call->decoded, &call->payload);
+  if (call->decode_error) return;
   if (call->decoded.length) buffer_release(&call->encoded);
   if (batch_is_batch(call->payload)) {
     call->is_batch = true;
     if (call->command->id != COMMAND_PUBLISH) {
-      call->refusal = "a batch with a command other than PUBLISH";
+      call->decode_error = "a batch with a command other than PUBLISH";
       return;
     }
-    call->refusal = batch_decode(call->payload, &call->batch_arena, &call->batch);
-    call->is_refused_batch = call->refusal != NULL;
+    call->decode_error = batch_decode(call->payload, &call->batch_arena, &call->batch);
+    call->is_malformed_batch = call->decode_error != NULL;
     return;
   }
-  call->refusal = request_decode(call->payload, &call->arena, &call->fields);
+  call->decode_error = request_decode(call->payload, &call->arena, &call->fields);
 }
 
 static void session_dispatch(struct call *call) {
   call_set_charge(call, call->encoded.capacity + call->decoded.capacity + call->arena.allocated +
                             call->batch_arena.allocated);
-  if (call->refusal && !call->is_refused_batch) {
-    call->cut_off = call->refusal; /* earlier requests still get responses */
+  if (call->decode_error && !call->is_malformed_batch) {
+    call->cut_off = call->decode_error; /* earlier requests still get responses */
     request_finish(&call->request);
     return;
   }
@@ -191,15 +191,15 @@ static void session_begin(struct client *client) {
 
 /* ------------------------------------------------------------------ protocol interface */
 
-static const struct notification_handler crs2_news[] = {{PUSH_ANNOUNCEMENT, push_hear},
-                                                        {NULL, NULL}};
+static const struct notification_handler crs2_notifications[] = {
+    {PUSH_NOTIFICATION_PREFIX, push_on_notification}, {NULL, NULL}};
 
 const struct protocol crs2_protocol = {
     .magic = "CRS2",
     .front_end_size = sizeof(struct crs2),
     .client_size = sizeof(struct session),
-    .notifications = crs2_news,
-    .peek = session_look,
+    .notifications = crs2_notifications,
+    .peek = session_peek,
     .begin = session_begin,
     .free_client = session_free,
     .free_request = call_free_request,

@@ -41,18 +41,18 @@ static enum kafka_error acls_failure(const struct control_result *result) {
 /* Returns the reason for a rejected change, or a null slice for any other failure. */
 static struct slice acls_reason(struct kafka_call *call, const struct control_result *result) {
   if (result->status != CONTROL_REJECTED) return slice_of(NULL, 0);
-  const struct db_error refusal = db_error_parse(result->code, result->detail, &call->arena);
-  return db_error_field(&refusal, "reason");
+  const struct db_error db_error = db_error_parse(result->code, result->detail, &call->arena);
+  return db_error_field(&db_error, "reason");
 }
 
 /* ------------------------------------------------------------------ DescribeAcls */
 
-static void describe_acls_refuse(struct kafka_call *call, enum kafka_error error,
+static void describe_acls_reject(struct kafka_call *call, enum kafka_error error,
                                  const char *reason) {
   struct describe_acls_response *response = call->response;
   response->error_code = (int16_t)error;
   response->error_message = slice_text(reason);
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 static bool is_same_resource(const PGresult *rows, int a, int b) {
@@ -68,7 +68,7 @@ static void describe_acls_on_rows(struct request *base, const struct control_res
   struct describe_acls_response *response = call->response;
   const struct acl_filter *filter = call->state;
   if (result->status != CONTROL_OK) {
-    describe_acls_refuse(call, acls_failure(result), "could not read ACLs from the database");
+    describe_acls_reject(call, acls_failure(result), "could not read ACLs from the database");
     return;
   }
   const PGresult *rows = result->rows;
@@ -97,7 +97,7 @@ static void describe_acls_on_rows(struct request *base, const struct control_res
     acl->operation = shown.operation;
     acl->permission_type = shown.permission;
   }
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 void kafka_handle_describe_acls(struct kafka_call *call) {
@@ -113,9 +113,9 @@ void kafka_handle_describe_acls(struct kafka_call *call) {
   const char *reason;
   enum kafka_error error = acls_check(call, &reason);
   if (error) {
-    describe_acls_refuse(call, error, reason);
+    describe_acls_reject(call, error, reason);
   } else if (!filter_read(filter, &wanted)) {
-    describe_acls_refuse(
+    describe_acls_reject(
         call, KAFKA_INVALID_REQUEST,
         "ACL filter has an unknown resource type, pattern type, operation or permission type");
   } else {
@@ -134,15 +134,15 @@ static void create_acls_on_done(struct request *request, const struct control_re
     response->results.items[i].error_code = (int16_t)acls_failure(result);
     response->results.items[i].error_message = acls_reason(call, result);
   }
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 void kafka_handle_create_acls(struct kafka_call *call) {
   const struct create_acls_request *request = call->body;
   struct create_acls_response *response = call->response;
   struct acl_change *change = acl_change_begin(&call->request);
-  const char *refusal;
-  enum kafka_error error = acls_check(call, &refusal);
+  const char *denial;
+  enum kafka_error error = acls_check(call, &denial);
   KAFKA_ARRAY(call, response->results, create_acls_response_results, request->creations.count);
   for (int32_t i = 0; i < request->creations.count; i++) {
     const struct create_acls_request_creations *wanted = &request->creations.items[i];
@@ -154,7 +154,7 @@ void kafka_handle_create_acls(struct kafka_call *call) {
                                       .host = wanted->host,
                                       .operation = wanted->operation,
                                       .permission = wanted->permission_type};
-    const char *reason = error ? refusal : acl_change_add(change, &acl_numbers, &entry);
+    const char *reason = error ? denial : acl_change_add(change, &acl_numbers, &entry);
     if (reason == NULL) continue;
     row->error_code = error ? (int16_t)error : KAFKA_INVALID_REQUEST;
     row->error_message = slice_text(reason);
@@ -172,21 +172,20 @@ static void delete_acls_on_done(struct request *request, const struct control_re
     response->filter_results.items[i].error_message = acls_reason(call, result);
     response->filter_results.items[i].matching_acls.count = 0;
   }
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 static void delete_acls_list(struct kafka_call *call, const PGresult *rows,
                              const struct acl_filter *filter, struct acl_change *change,
-                             struct delete_acls_response_filter_results *answer) {
+                             struct delete_acls_response_filter_results *out) {
   int count = PQntuples(rows), fitting = 0;
   for (int row = 0; row < count; row++) fitting += acl_filter_matches(filter, rows, row);
-  KAFKA_ARRAY(call, answer->matching_acls, delete_acls_response_filter_results_matching_acls,
-              fitting);
-  answer->matching_acls.count = 0;
+  KAFKA_ARRAY(call, out->matching_acls, delete_acls_response_filter_results_matching_acls, fitting);
+  out->matching_acls.count = 0;
   for (int row = 0; row < count; row++) {
     if (!acl_filter_matches(filter, rows, row)) continue;
     const struct acl_message shown = acl_entry_show(&acl_numbers, rows, row);
-    answer->matching_acls.items[answer->matching_acls.count++] =
+    out->matching_acls.items[out->matching_acls.count++] =
         (struct delete_acls_response_filter_results_matching_acls){
             .resource_type = shown.resource,
             .resource_name = shown.name,
@@ -210,7 +209,7 @@ static void delete_acls_on_rows(struct request *base, const struct control_resul
   struct acl_change *change = acl_change_begin(base);
   for (int32_t i = 0; i < request->filters.count; i++) {
     const struct delete_acls_request_filters *filter = &request->filters.items[i];
-    struct delete_acls_response_filter_results *answer = &response->filter_results.items[i];
+    struct delete_acls_response_filter_results *out = &response->filter_results.items[i];
     struct acl_message wanted = {.resource = filter->resource_type_filter,
                                  .name = filter->resource_name_filter,
                                  .pattern = filter->pattern_type_filter,
@@ -220,10 +219,10 @@ static void delete_acls_on_rows(struct request *base, const struct control_resul
                                  .permission = filter->permission_type};
     struct acl_filter wanted_entries;
     if (filter_read(&wanted_entries, &wanted)) {
-      delete_acls_list(call, result->rows, &wanted_entries, change, answer);
+      delete_acls_list(call, result->rows, &wanted_entries, change, out);
     } else {
-      answer->error_code = KAFKA_INVALID_REQUEST;
-      answer->error_message = slice_text(
+      out->error_code = KAFKA_INVALID_REQUEST;
+      out->error_message = slice_text(
           "ACL filter has an unknown resource type, pattern type, operation or permission type");
     }
   }
@@ -245,5 +244,5 @@ void kafka_handle_delete_acls(struct kafka_call *call) {
     response->filter_results.items[i].error_code = (int16_t)error;
     response->filter_results.items[i].error_message = slice_text(reason);
   }
-  kafka_answer(call);
+  kafka_respond(call);
 }

@@ -12,11 +12,11 @@
 #include "protocol/kafka/transaction_error.h"
 #include "server/brokers.h"
 
-#define MOST_METADATA 4096u
+#define MAX_METADATA 4096u
 
 /* First versions of OffsetCommit and OffsetFetch, and of TxnOffsetCommit, that use topic IDs. */
 #define NAMES_BY_ID 10
-#define STAGES_BY_ID 6
+#define TXN_NAMES_BY_ID 6
 /* Since TxnOffsetCommit v5 (KIP-890), clients skip AddOffsetsToTxn and the first offsets start the
  * transaction. */
 #define BEGINS_TRANSACTIONS 5
@@ -31,7 +31,7 @@ static enum kafka_error commits_check_group(const struct kafka_call *call, struc
 struct commit_call {
   struct group_offsets; /* first */
   /* For TxnOffsetCommit, else NULL. The offsets take effect when the transaction commits. */
-  const struct txn_offset_commit_request *staged;
+  const struct txn_offset_commit_request *txn_request;
   struct topic_set set;
 };
 
@@ -40,28 +40,28 @@ static void commit_free(struct kafka_call *call) {
 }
 
 /* Converts the OffsetCommit response to a TxnOffsetCommit response. */
-static void *commit_staged_response(struct kafka_call *call) {
+static void *commit_txn_response(struct kafka_call *call) {
   const struct offset_commit_response *given = call->response;
   struct txn_offset_commit_response *response =
       message_allocate(&call->arena, &txn_offset_commit_response_layout, 1);
   KAFKA_ARRAY(call, response->topics, txn_offset_commit_response_topics, given->topics.count);
   for (int32_t t = 0; t < given->topics.count; t++) {
     const struct offset_commit_response_topics *topic = &given->topics.items[t];
-    struct txn_offset_commit_response_topics *answer = &response->topics.items[t];
-    answer->name = topic->name;
-    answer->topic_id = topic->topic_id;
-    KAFKA_ARRAY(call, answer->partitions, txn_offset_commit_response_topics_partitions,
+    struct txn_offset_commit_response_topics *out = &response->topics.items[t];
+    out->name = topic->name;
+    out->topic_id = topic->topic_id;
+    KAFKA_ARRAY(call, out->partitions, txn_offset_commit_response_topics_partitions,
                 topic->partitions.count);
     for (int32_t p = 0; p < topic->partitions.count; p++) {
-      answer->partitions.items[p].partition_index = topic->partitions.items[p].partition_index;
-      answer->partitions.items[p].error_code = topic->partitions.items[p].error_code;
+      out->partitions.items[p].partition_index = topic->partitions.items[p].partition_index;
+      out->partitions.items[p].error_code = topic->partitions.items[p].error_code;
     }
   }
   return response;
 }
 
 /* Responds, setting `error` on every partition that has no error yet. */
-static void commit_answer(struct kafka_call *call, enum kafka_error error) {
+static void commit_respond(struct kafka_call *call, enum kafka_error error) {
   struct offset_commit_response *response = call->response;
   for (int32_t t = 0; t < response->topics.count; t++) {
     for (int32_t p = 0; p < response->topics.items[t].partitions.count; p++) {
@@ -70,33 +70,33 @@ static void commit_answer(struct kafka_call *call, enum kafka_error error) {
       if (row->error_code == KAFKA_NONE) row->error_code = (int16_t)error;
     }
   }
-  if (((struct commit_call *)call->state)->staged) call->response = commit_staged_response(call);
-  kafka_answer(call);
+  if (((struct commit_call *)call->state)->txn_request) call->response = commit_txn_response(call);
+  kafka_respond(call);
 }
 
 static void commit_on_done(struct request *request, enum classic_status status) {
   struct kafka_call *call = (struct kafka_call *)request;
   if (status == CLASSIC_UNKNOWN_GROUP) {
-    commit_answer(call, call->version >= 9 ? KAFKA_GROUP_ID_NOT_FOUND : KAFKA_ILLEGAL_GENERATION);
+    commit_respond(call, call->version >= 9 ? KAFKA_GROUP_ID_NOT_FOUND : KAFKA_ILLEGAL_GENERATION);
   } else {
-    commit_answer(call, kafka_group_error(status));
+    commit_respond(call, kafka_group_error(status));
   }
 }
 
-static void commit_on_staged(struct request *request, const struct control_result *result) {
+static void commit_on_txn_result(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
   parked_end(call->state);
-  commit_answer(call, kafka_transaction_error(call, result));
+  commit_respond(call, kafka_transaction_error(call, result));
 }
 
-static void commit_stage(struct request *base) {
+static void commit_in_transaction(struct request *base) {
   struct kafka_call *call = (struct kafka_call *)base;
   const struct commit_call *commit = call->state;
-  const struct txn_offset_commit_request *request = commit->staged;
+  const struct txn_offset_commit_request *request = commit->txn_request;
   const struct txn_producer session = {request->transactional_id, request->producer_id,
                                        request->producer_epoch};
   txn_producer_add_offsets(base, &session, call->version >= BEGINS_TRANSACTIONS,
-                           (const struct group_offsets *)commit, commit_on_staged);
+                           (const struct group_offsets *)commit, commit_on_txn_result);
 }
 
 static enum kafka_error commit_add(struct commit_call *commit, const struct topic_set_item *topic,
@@ -105,7 +105,7 @@ static enum kafka_error commit_add(struct commit_call *commit, const struct topi
   if (row->partition_index < 0 || row->partition_index >= topic->topic->partition_count) {
     return KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
   }
-  if (row->committed_metadata.length > MOST_METADATA) return KAFKA_OFFSET_METADATA_TOO_LARGE;
+  if (row->committed_metadata.length > MAX_METADATA) return KAFKA_OFFSET_METADATA_TOO_LARGE;
   if (!kafka_text_is_storable(row->committed_metadata)) return KAFKA_INVALID_REQUEST;
   group_offsets_add((struct group_offsets *)commit, topic->topic->log_id, row->partition_index,
                     row->committed_offset, row->committed_leader_epoch, row->committed_metadata);
@@ -129,7 +129,7 @@ static void commit_on_topics(struct request *base) {
 }
 
 static void commit_begin(struct kafka_call *call, bool by_id,
-                         const struct txn_offset_commit_request *staged) {
+                         const struct txn_offset_commit_request *txn_request) {
   const struct offset_commit_request *request = call->body;
   struct offset_commit_response *response = call->response;
   struct commit_call *commit = arena_allocate_zeroed(&call->arena, sizeof *commit);
@@ -139,22 +139,22 @@ static void commit_begin(struct kafka_call *call, bool by_id,
   commit->member = request->member_id;
   commit->generation = request->generation_id_or_member_epoch;
   commit->on_done = commit_on_done;
-  commit->staged = staged;
-  if (staged) commit->query = commit_stage;
+  commit->txn_request = txn_request;
+  if (txn_request) commit->query = commit_in_transaction;
   kafka_topics_begin(&commit->set, call, USE_READ, request->topics.count);
   commit->set.on_done = commit_on_topics;
   commit->set.error_if_unavailable = KAFKA_COORDINATOR_NOT_AVAILABLE;
   KAFKA_ARRAY(call, response->topics, offset_commit_response_topics, request->topics.count);
   for (int32_t t = 0; t < request->topics.count; t++) {
     const struct offset_commit_request_topics *topic = &request->topics.items[t];
-    struct offset_commit_response_topics *answer = &response->topics.items[t];
-    answer->name = commit->set.items[t].name = topic->name;
-    answer->topic_id = topic->topic_id;
+    struct offset_commit_response_topics *out = &response->topics.items[t];
+    out->name = commit->set.items[t].name = topic->name;
+    out->topic_id = topic->topic_id;
     if (by_id) commit->set.items[t].id = &topic->topic_id;
-    KAFKA_ARRAY(call, answer->partitions, offset_commit_response_topics_partitions,
+    KAFKA_ARRAY(call, out->partitions, offset_commit_response_topics_partitions,
                 topic->partitions.count);
     for (int32_t p = 0; p < topic->partitions.count; p++) {
-      answer->partitions.items[p].partition_index = topic->partitions.items[p].partition_index;
+      out->partitions.items[p].partition_index = topic->partitions.items[p].partition_index;
     }
   }
   enum kafka_error error = commits_check_group(call, request->group_id);
@@ -162,12 +162,12 @@ static void commit_begin(struct kafka_call *call, bool by_id,
                                kafka_text_is_valid(request->group_instance_id))) {
     error = KAFKA_UNKNOWN_MEMBER_ID;
   }
-  if (staged && !(kafka_may_use_transaction(call, staged->transactional_id, ACL_WRITE) &&
-                  kafka_text_is_valid(staged->transactional_id))) {
+  if (txn_request && !(kafka_may_use_transaction(call, txn_request->transactional_id, ACL_WRITE) &&
+                       kafka_text_is_valid(txn_request->transactional_id))) {
     error = KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
   }
   if (error) {
-    commit_answer(call, error);
+    commit_respond(call, error);
   } else {
     topic_set_find(&commit->set);
   }
@@ -207,7 +207,7 @@ void kafka_handle_txn_offset_commit(struct kafka_call *call) {
   }
   call->body = commit;
   call->response = message_allocate(&call->arena, &offset_commit_response_layout, 1);
-  commit_begin(call, call->version >= STAGES_BY_ID, request);
+  commit_begin(call, call->version >= TXN_NAMES_BY_ID, request);
 }
 
 /* ------------------------------------------------------------------ OffsetFetch */
@@ -235,7 +235,7 @@ struct fetch_offsets {
   struct topic_set set; /* first; topics of the current group */
   int32_t group;
   const struct offset_fetch_request_groups *wanted;
-  struct offset_fetch_response_groups *answers;
+  struct offset_fetch_response_groups *results;
   int32_t count;
   const PGresult *rows; /* all committed offsets of the group */
 };
@@ -247,27 +247,27 @@ static void fetch_offsets_free(struct kafka_call *call) {
 }
 
 static void fetch_offsets_fill(struct kafka_call *call, const PGresult *rows, int row,
-                               struct offset_fetch_response_groups_topics_partitions *answer) {
+                               struct offset_fetch_response_groups_topics_partitions *out) {
   const struct offset_fetch_request *request = call->body;
   if (request->require_stable && db_get_bool(rows, row, POSITION_IS_STAGED)) {
-    answer->error_code = KAFKA_UNSTABLE_OFFSET_COMMIT;
+    out->error_code = KAFKA_UNSTABLE_OFFSET_COMMIT;
     return;
   }
   if (PQgetisnull(rows, row, POSITION_OFFSET)) return;
-  answer->committed_offset = db_get_int8(rows, row, POSITION_OFFSET);
+  out->committed_offset = db_get_int8(rows, row, POSITION_OFFSET);
   if (!PQgetisnull(rows, row, POSITION_EPOCH)) {
-    answer->committed_leader_epoch = db_get_int4(rows, row, POSITION_EPOCH);
+    out->committed_leader_epoch = db_get_int4(rows, row, POSITION_EPOCH);
   }
   if (!PQgetisnull(rows, row, POSITION_METADATA)) {
-    answer->metadata = db_get_bytes(rows, row, POSITION_METADATA);
+    out->metadata = db_get_bytes(rows, row, POSITION_METADATA);
   }
 }
 
-static void fetch_offsets_clear(struct offset_fetch_response_groups_topics_partitions *answer,
+static void fetch_offsets_clear(struct offset_fetch_response_groups_topics_partitions *out,
                                 int32_t partition) {
-  answer->partition_index = partition;
-  answer->committed_offset = -1;
-  answer->metadata = slice_text("");
+  out->partition_index = partition;
+  out->committed_offset = -1;
+  out->metadata = slice_text("");
 }
 
 static int fetch_offsets_skip_topic(const PGresult *rows, int row) {
@@ -287,19 +287,18 @@ static void fetch_offsets_end_group(struct kafka_call *call) {
 static void fetch_offsets_take_all(struct request *base) {
   struct kafka_call *call = (struct kafka_call *)base;
   struct fetch_offsets *fetch = call->state;
-  struct offset_fetch_response_groups *answer = &fetch->answers[fetch->group];
+  struct offset_fetch_response_groups *out = &fetch->results[fetch->group];
   const PGresult *rows = fetch->rows;
-  KAFKA_ARRAY(call, answer->topics, offset_fetch_response_groups_topics, fetch->set.count);
-  answer->topics.count = 0;
-  for (int row = 0, place = 0; row < PQntuples(rows); place++) {
+  KAFKA_ARRAY(call, out->topics, offset_fetch_response_groups_topics, fetch->set.count);
+  out->topics.count = 0;
+  for (int row = 0, index = 0; row < PQntuples(rows); index++) {
     int first = row;
     row = fetch_offsets_skip_topic(rows, row);
-    int error = fetch->set.items[place].error;
+    int error = fetch->set.items[index].error;
     /* Omitting the topic silently would make the client reset its offsets. */
-    if (error == KAFKA_COORDINATOR_NOT_AVAILABLE) answer->error_code = (int16_t)error;
+    if (error == KAFKA_COORDINATOR_NOT_AVAILABLE) out->error_code = (int16_t)error;
     if (error) continue;
-    struct offset_fetch_response_groups_topics *topic =
-        &answer->topics.items[answer->topics.count++];
+    struct offset_fetch_response_groups_topics *topic = &out->topics.items[out->topics.count++];
     topic->name = db_get_bytes(rows, first, POSITION_TOPIC);
     topic->topic_id = brokers_topic_id(&call->request, db_get_int8(rows, first, POSITION_LOG_ID));
     KAFKA_ARRAY(call, topic->partitions, offset_fetch_response_groups_topics_partitions,
@@ -314,7 +313,7 @@ static void fetch_offsets_take_all(struct request *base) {
 }
 
 /* Rows are sorted by topic. */
-static void fetch_offsets_look_at_all(struct kafka_call *call, const PGresult *rows) {
+static void fetch_offsets_authorize_all(struct kafka_call *call, const PGresult *rows) {
   struct fetch_offsets *fetch = call->state;
   int32_t count = 0;
   for (int row = 0; row < PQntuples(rows); count++) row = fetch_offsets_skip_topic(rows, row);
@@ -322,8 +321,8 @@ static void fetch_offsets_look_at_all(struct kafka_call *call, const PGresult *r
   kafka_topics_begin(&fetch->set, call, USE_READ, count);
   fetch->set.on_done = fetch_offsets_take_all;
   fetch->set.error_if_unavailable = KAFKA_COORDINATOR_NOT_AVAILABLE;
-  for (int row = 0, place = 0; place < count; place++) {
-    fetch->set.items[place].name = db_get_bytes(rows, row, POSITION_TOPIC);
+  for (int row = 0, index = 0; index < count; index++) {
+    fetch->set.items[index].name = db_get_bytes(rows, row, POSITION_TOPIC);
     row = fetch_offsets_skip_topic(rows, row);
   }
   topic_set_find(&fetch->set);
@@ -346,10 +345,10 @@ static int fetch_offsets_find(const PGresult *rows, struct db_rows of_topic, int
 /* Fills in the committed offsets of the partitions listed by fetch_offsets_list(). */
 static void fetch_offsets_take(struct kafka_call *call, const PGresult *rows,
                                const struct topic_set *set,
-                               struct offset_fetch_response_groups *answer) {
-  for (int32_t t = 0; t < answer->topics.count; t++) {
+                               struct offset_fetch_response_groups *out) {
+  for (int32_t t = 0; t < out->topics.count; t++) {
     if (set->items[t].topic == NULL || set->items[t].error) continue;
-    struct offset_fetch_response_groups_topics *topic = &answer->topics.items[t];
+    struct offset_fetch_response_groups_topics *topic = &out->topics.items[t];
     struct db_rows found = db_find_rows(rows, POSITION_TOPIC, set->items[t].name);
     for (int32_t p = 0; p < topic->partitions.count; p++) {
       int row = fetch_offsets_find(rows, found, topic->partitions.items[p].partition_index);
@@ -361,14 +360,14 @@ static void fetch_offsets_take(struct kafka_call *call, const PGresult *rows,
 static void fetch_offsets_on_rows(struct request *base, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)base;
   struct fetch_offsets *fetch = call->state;
-  struct offset_fetch_response_groups *answer = &fetch->answers[fetch->group];
+  struct offset_fetch_response_groups *out = &fetch->results[fetch->group];
   if (result->status != CONTROL_OK) {
-    answer->error_code = (int16_t)kafka_group_failure(result);
+    out->error_code = (int16_t)kafka_group_failure(result);
   } else if (fetch->wanted[fetch->group].topics.count < 0) {
-    fetch_offsets_look_at_all(call, result->rows);
+    fetch_offsets_authorize_all(call, result->rows);
     return;
   } else {
-    fetch_offsets_take(call, result->rows, &fetch->set, answer);
+    fetch_offsets_take(call, result->rows, &fetch->set, out);
   }
   fetch_offsets_end_group(call);
 }
@@ -383,12 +382,12 @@ static enum kafka_error fetch_offsets_error(const struct topic_set_item *topic) 
 /* Adds every requested partition to the response, with offset -1. */
 static void fetch_offsets_list(struct kafka_call *call,
                                const struct offset_fetch_request_groups *wanted,
-                               struct offset_fetch_response_groups *answer) {
+                               struct offset_fetch_response_groups *out) {
   if (wanted->topics.count < 0) return;
-  KAFKA_ARRAY(call, answer->topics, offset_fetch_response_groups_topics, wanted->topics.count);
+  KAFKA_ARRAY(call, out->topics, offset_fetch_response_groups_topics, wanted->topics.count);
   for (int32_t t = 0; t < wanted->topics.count; t++) {
     const struct offset_fetch_request_groups_topics *topic = &wanted->topics.items[t];
-    struct offset_fetch_response_groups_topics *row = &answer->topics.items[t];
+    struct offset_fetch_response_groups_topics *row = &out->topics.items[t];
     row->name = topic->name;
     row->topic_id = topic->topic_id;
     KAFKA_ARRAY(call, row->partitions, offset_fetch_response_groups_topics_partitions,
@@ -403,7 +402,7 @@ static void fetch_offsets_on_topics(struct request *base) {
   struct kafka_call *call = (struct kafka_call *)base;
   struct fetch_offsets *fetch = call->state;
   const struct offset_fetch_request_groups *wanted = &fetch->wanted[fetch->group];
-  struct offset_fetch_response_groups *answer = &fetch->answers[fetch->group];
+  struct offset_fetch_response_groups *out = &fetch->results[fetch->group];
   struct db_array log_ids = {0}, partitions = {0};
   db_array_begin(&log_ids, DB_INT8);
   db_array_begin(&partitions, DB_INT4);
@@ -411,7 +410,7 @@ static void fetch_offsets_on_topics(struct request *base) {
   for (int32_t t = 0; t < wanted->topics.count; t++) {
     const struct offset_fetch_request_groups_topics *topic = &wanted->topics.items[t];
     const struct topic_set_item *found = &fetch->set.items[t];
-    struct offset_fetch_response_groups_topics *row = &answer->topics.items[t];
+    struct offset_fetch_response_groups_topics *row = &out->topics.items[t];
     for (int32_t p = 0; p < topic->partition_indexes.count; p++) {
       row->partitions.items[p].error_code = (int16_t)fetch_offsets_error(found);
       if (found->error) continue;
@@ -427,13 +426,13 @@ static void fetch_offsets_on_topics(struct request *base) {
                 fetch_offsets_on_rows);
 }
 
-static void fetch_offsets_answer_old(struct kafka_call *call,
-                                     const struct offset_fetch_response_groups *answer) {
+static void fetch_offsets_respond_old(struct kafka_call *call,
+                                      const struct offset_fetch_response_groups *out) {
   struct offset_fetch_response *response = call->response;
-  response->error_code = answer->error_code;
-  KAFKA_ARRAY(call, response->topics, offset_fetch_response_topics, answer->topics.count);
+  response->error_code = out->error_code;
+  KAFKA_ARRAY(call, response->topics, offset_fetch_response_topics, out->topics.count);
   for (int32_t t = 0; t < response->topics.count; t++) {
-    const struct offset_fetch_response_groups_topics *from = &answer->topics.items[t];
+    const struct offset_fetch_response_groups_topics *from = &out->topics.items[t];
     struct offset_fetch_response_topics *topic = &response->topics.items[t];
     topic->name = from->name;
     KAFKA_ARRAY(call, topic->partitions, offset_fetch_response_topics_partitions,
@@ -447,8 +446,8 @@ static void fetch_offsets_answer_old(struct kafka_call *call,
           .error_code = from->partitions.items[p].error_code,
       };
       /* v1 has no top-level error code. Without an error the client would reset its offsets. */
-      if (call->version < 2 && answer->error_code) {
-        topic->partitions.items[p].error_code = answer->error_code;
+      if (call->version < 2 && out->error_code) {
+        topic->partitions.items[p].error_code = out->error_code;
       }
     }
   }
@@ -459,11 +458,11 @@ static void fetch_offsets_next(struct kafka_call *call) {
   struct fetch_offsets *fetch = call->state;
   for (; fetch->group < fetch->count; fetch->group++) {
     const struct offset_fetch_request_groups *wanted = &fetch->wanted[fetch->group];
-    struct offset_fetch_response_groups *answer = &fetch->answers[fetch->group];
-    answer->group_id = wanted->group_id;
-    answer->error_code = (int16_t)commits_check_group(call, wanted->group_id);
-    fetch_offsets_list(call, wanted, answer);
-    if (answer->error_code) continue;
+    struct offset_fetch_response_groups *out = &fetch->results[fetch->group];
+    out->group_id = wanted->group_id;
+    out->error_code = (int16_t)commits_check_group(call, wanted->group_id);
+    fetch_offsets_list(call, wanted, out);
+    if (out->error_code) continue;
     kafka_topics_begin(&fetch->set, call, USE_READ, wanted->topics.count);
     fetch->set.on_done = fetch_offsets_on_topics;
     fetch->set.error_if_unavailable = KAFKA_COORDINATOR_NOT_AVAILABLE;
@@ -477,12 +476,12 @@ static void fetch_offsets_next(struct kafka_call *call) {
     return;
   }
   if (call->version >= 8) {
-    response->groups.items = fetch->answers;
+    response->groups.items = fetch->results;
     response->groups.count = fetch->count;
   } else {
-    fetch_offsets_answer_old(call, fetch->answers);
+    fetch_offsets_respond_old(call, fetch->results);
   }
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 /* Converts a request before v8 to a v8 request with one group. */
@@ -516,7 +515,7 @@ void kafka_handle_offset_fetch(struct kafka_call *call) {
   } else {
     fetch_offsets_take_old(call, fetch);
   }
-  fetch->answers =
+  fetch->results =
       message_allocate(&call->arena, &offset_fetch_response_groups_layout, fetch->count);
   fetch_offsets_next(call);
 }

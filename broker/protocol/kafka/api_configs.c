@@ -225,7 +225,7 @@ static void describe_on_groups(struct request *base, const struct control_result
     result->resource_name = resource->resource_name;
     describe_resource(call, resource, result);
   }
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 static void describe_on_topics(struct request *base, const struct control_result *settings) {
@@ -277,7 +277,7 @@ struct alter_call {
   const PGresult *settings; /* current values, for APPEND and SUBTRACT */
 };
 
-static void alter_answer(struct kafka_call *call) {
+static void alter_respond(struct kafka_call *call) {
   const struct alter_call *alter = call->state;
   if (alter->replaces) {
     struct alter_configs_response *response = call->response;
@@ -293,7 +293,7 @@ static void alter_answer(struct kafka_call *call) {
                                                     .resource_name = row->resource_name};
     }
   }
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 /* Returns the new value of a list config after APPEND or SUBTRACT. */
@@ -376,7 +376,7 @@ static void alter_on_done(struct request *request, const struct control_result *
     row->error_code = (int16_t)kafka_topic_failure(call, result, &reason);
     row->error_message = slice_text(reason);
   }
-  changes_go_on(&call->request);
+  changes_continue(&call->request);
 }
 
 static void alter_on_group_done(struct request *request, const struct control_result *result) {
@@ -389,7 +389,7 @@ static void alter_on_group_done(struct request *request, const struct control_re
     row->error_code = (int16_t)kafka_topic_failure(call, result, &reason);
     row->error_message = slice_text(reason);
   }
-  changes_go_on(&call->request);
+  changes_continue(&call->request);
 }
 
 static bool alter_begin_group(struct kafka_call *call,
@@ -432,12 +432,12 @@ static bool alter_begin_group(struct kafka_call *call,
 }
 
 /* Applies the changes to one resource atomically. */
-static bool alter_begin(struct kafka_call *call, int32_t place) {
+static bool alter_begin(struct kafka_call *call, int32_t index) {
   const struct alter_call *alter = call->state;
   const struct incremental_alter_configs_request_resources *resource =
-      &alter->request->resources.items[place];
+      &alter->request->resources.items[index];
   struct incremental_alter_configs_response_responses *row =
-      &alter->response->responses.items[place];
+      &alter->response->responses.items[index];
   const char *reason;
   row->resource_type = resource->resource_type;
   row->resource_name = resource->resource_name;
@@ -470,7 +470,7 @@ static void alter_on_settings(struct request *request, const struct control_resu
   const char *reason;
   if (result->status == CONTROL_OK) {
     alter->settings = result->rows;
-    changes_go_on(&call->request);
+    changes_continue(&call->request);
     return;
   }
   enum kafka_error error = kafka_topic_failure(call, result, &reason);
@@ -478,7 +478,7 @@ static void alter_on_settings(struct request *request, const struct control_resu
     alter->response->responses.items[i].error_code = (int16_t)error;
     alter->response->responses.items[i].error_message = slice_text(reason);
   }
-  alter_answer(call);
+  alter_respond(call);
 }
 
 static struct alter_call *alter_create(struct kafka_call *call,
@@ -486,7 +486,7 @@ static struct alter_call *alter_create(struct kafka_call *call,
                                        struct incremental_alter_configs_response *response) {
   struct alter_call *alter =
       changes_create(call, sizeof *alter, request->resources.count, alter_begin);
-  alter->on_done = alter_answer;
+  alter->on_done = alter_respond;
   alter->request = request;
   alter->response = response;
   KAFKA_ARRAY(call, response->responses, incremental_alter_configs_response_responses,
@@ -516,7 +516,7 @@ void kafka_handle_incremental_alter_configs(struct kafka_call *call) {
     request_query(&call->request, &topic_configs_read, DB_VALUES(db_text(names)),
                   alter_on_settings);
   } else {
-    changes_go_on(&call->request);
+    changes_continue(&call->request);
   }
 }
 
@@ -542,5 +542,5 @@ void kafka_handle_alter_configs(struct kafka_call *call) {
   struct alter_call *alter = alter_create(
       call, later, message_allocate(&call->arena, &incremental_alter_configs_response_layout, 1));
   alter->replaces = true;
-  changes_go_on(&call->request);
+  changes_continue(&call->request);
 }

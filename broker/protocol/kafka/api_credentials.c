@@ -10,7 +10,7 @@
 enum scram_mechanism { SCRAM_SHA256 = 1, SCRAM_SHA512 = 2 };
 
 /* Kafka clients reject lower iteration counts. */
-#define LEAST_ITERATIONS 4096
+#define MIN_ITERATIONS 4096
 
 /* ------------------------------------------------------------ DescribeUserScramCredentials */
 
@@ -44,7 +44,7 @@ static void credentials_on_rows(struct request *base, const struct control_resul
   if (result->status != CONTROL_OK) {
     response->error_code = KAFKA_REQUEST_TIMED_OUT;
     response->error_message = slice_text(arena_copy_text(&call->arena, slice_text(result->code)));
-    kafka_answer(call);
+    kafka_respond(call);
     return;
   }
   bool is_all = request->users.count <= 0;
@@ -64,7 +64,7 @@ static void credentials_on_rows(struct request *base, const struct control_resul
           &call->arena, "user \"%.*s\" does not exist in the database", SLICE_PRINT(row->user)));
     }
   }
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 void kafka_handle_describe_user_scram_credentials(struct kafka_call *call) {
@@ -72,7 +72,7 @@ void kafka_handle_describe_user_scram_credentials(struct kafka_call *call) {
   struct describe_user_scram_credentials_response *response = call->response;
   if (!kafka_permits(call, CONFIG_PERMISSION_ADMIN)) {
     response->error_code = KAFKA_CLUSTER_AUTHORIZATION_FAILED;
-    kafka_answer(call);
+    kafka_respond(call);
     return;
   }
   struct db_array names = {0};
@@ -96,10 +96,10 @@ static CONTROL_STATEMENT(set_credential,
                          .is_repeatable = true);
 
 /* Sets one result. The results list the deletions first, then the upsertions. */
-static void credential_answer(struct kafka_call *call, int32_t place, enum kafka_error error,
-                              const char *reason) {
+static void credential_respond(struct kafka_call *call, int32_t index, enum kafka_error error,
+                               const char *reason) {
   struct alter_user_scram_credentials_response *response = call->response;
-  struct alter_user_scram_credentials_response_results *row = &response->results.items[place];
+  struct alter_user_scram_credentials_response_results *row = &response->results.items[index];
   row->error_code = (int16_t)error;
   if (reason) row->error_message = slice_text(reason);
 }
@@ -107,48 +107,48 @@ static void credential_answer(struct kafka_call *call, int32_t place, enum kafka
 static void credential_on_set(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct alter_user_scram_credentials_response *response = call->response;
-  int32_t place = ((struct changes *)call->state)->next++;
+  int32_t index = ((struct changes *)call->state)->next++;
   if (result->status != CONTROL_OK) {
     bool has_failed = result->status == CONTROL_FAILED;
-    credential_answer(call, place,
-                      has_failed ? KAFKA_UNACCEPTABLE_CREDENTIAL : KAFKA_REQUEST_TIMED_OUT,
-                      arena_copy_text(&call->arena, slice_text(result->code)));
+    credential_respond(call, index,
+                       has_failed ? KAFKA_UNACCEPTABLE_CREDENTIAL : KAFKA_REQUEST_TIMED_OUT,
+                       arena_copy_text(&call->arena, slice_text(result->code)));
   } else if (!db_get_bool(result->rows, 0, 0)) {
-    credential_answer(
-        call, place, KAFKA_RESOURCE_NOT_FOUND,
+    credential_respond(
+        call, index, KAFKA_RESOURCE_NOT_FOUND,
         arena_format(&call->arena, "user \"%.*s\" does not exist; create it with \"pgcursus user\"",
-                     SLICE_PRINT(response->results.items[place].user)));
+                     SLICE_PRINT(response->results.items[index].user)));
   }
-  changes_go_on(request);
+  changes_continue(request);
 }
 
-static bool credential_begin(struct kafka_call *call, int32_t place) {
+static bool credential_begin(struct kafka_call *call, int32_t index) {
   const struct alter_user_scram_credentials_request *request = call->body;
   struct alter_user_scram_credentials_response *response = call->response;
-  if (place < request->deletions.count) {
-    response->results.items[place].user = request->deletions.items[place].name;
-    credential_answer(
-        call, place, KAFKA_INVALID_REQUEST,
+  if (index < request->deletions.count) {
+    response->results.items[index].user = request->deletions.items[index].name;
+    credential_respond(
+        call, index, KAFKA_INVALID_REQUEST,
         "cannot delete a single credential; remove the user with \"pgcursus user remove\"");
     return false;
   }
   const struct alter_user_scram_credentials_request_upsertions *wanted =
-      &request->upsertions.items[place - request->deletions.count];
+      &request->upsertions.items[index - request->deletions.count];
   bool is_sha512 = wanted->mechanism == SCRAM_SHA512;
   size_t size = is_sha512 ? 64 : 32;
-  response->results.items[place].user = wanted->name;
+  response->results.items[index].user = wanted->name;
   if (wanted->mechanism != SCRAM_SHA256 && !is_sha512) {
-    credential_answer(
-        call, place, KAFKA_UNSUPPORTED_SASL_MECHANISM,
+    credential_respond(
+        call, index, KAFKA_UNSUPPORTED_SASL_MECHANISM,
         arena_format(&call->arena, "unsupported SCRAM mechanism %d", wanted->mechanism));
   } else if (!kafka_text_is_valid(wanted->name)) {
-    credential_answer(call, place, KAFKA_UNACCEPTABLE_CREDENTIAL,
-                      "invalid user name: expected at most 1000 bytes of UTF-8");
-  } else if (wanted->iterations < LEAST_ITERATIONS || wanted->iterations > 2000000 ||
+    credential_respond(call, index, KAFKA_UNACCEPTABLE_CREDENTIAL,
+                       "invalid user name: expected at most 1000 bytes of UTF-8");
+  } else if (wanted->iterations < MIN_ITERATIONS || wanted->iterations > 2000000 ||
              wanted->salted_password.length != size || wanted->salt.length < 16 ||
              wanted->salt.length > 64) {
-    credential_answer(
-        call, place, KAFKA_UNACCEPTABLE_CREDENTIAL,
+    credential_respond(
+        call, index, KAFKA_UNACCEPTABLE_CREDENTIAL,
         arena_format(&call->arena,
                      "invalid credential with %d iterations, a %zu-byte salt and a %zu-byte hash: "
                      "expected 4096 to 2000000 iterations, 16 to 64 bytes and %zu bytes",
@@ -171,14 +171,14 @@ void kafka_handle_alter_user_scram_credentials(struct kafka_call *call) {
   KAFKA_ARRAY(call, response->results, alter_user_scram_credentials_response_results, count);
   if (kafka_permits(call, CONFIG_PERMISSION_ADMIN)) {
     changes_create(call, sizeof(struct changes), count, credential_begin);
-    changes_go_on(&call->request);
+    changes_continue(&call->request);
     return;
   }
   for (int32_t i = 0; i < count; i++) {
     response->results.items[i].user =
         i < request->deletions.count ? request->deletions.items[i].name
                                      : request->upsertions.items[i - request->deletions.count].name;
-    credential_answer(call, i, KAFKA_CLUSTER_AUTHORIZATION_FAILED, NULL);
+    credential_respond(call, i, KAFKA_CLUSTER_AUTHORIZATION_FAILED, NULL);
   }
-  kafka_answer(call);
+  kafka_respond(call);
 }

@@ -18,20 +18,20 @@
 #include "protocol/kafka/wire/record_batch.h"
 
 /* Caps the records in a response regardless of max_bytes, since copying blocks the event loop. */
-#define MOST_BYTES (16 << 20)
+#define MAX_BYTES (16 << 20)
 /* Larger responses are encoded on a worker thread. */
 #define LARGE_BYTES (1u << 20)
 /* Estimated size of a response without its records. */
-#define BYTES_BESIDE 1000
+#define RESPONSE_OVERHEAD 1000
 /* First version that uses topic IDs (KIP-516). */
 #define NAMES_BY_ID 13
 #define KNOWS_STORAGE_ERROR 6
 
-struct kafka_following {
+struct kafka_fetcher {
   struct fetcher; /* first */
   struct kafka_call *call;
-  struct fetcher_source *places;
-  unsigned place_count;
+  struct fetcher_source *partitions;
+  unsigned partition_count;
 };
 
 /* A record batch of the response. */
@@ -42,7 +42,7 @@ struct fetch_batch {
 
 struct fetch_call {
   struct topic_set set; /* first */
-  struct kafka_following *following;
+  struct kafka_fetcher *fetcher;
   /* Response partitions, in the order of the fetcher's sources. */
   struct fetch_response_responses_partitions **rows;
   unsigned row_count;
@@ -52,16 +52,16 @@ struct fetch_call {
   bool is_hurried;
 };
 
-static void following_free(struct kafka_following *following) {
-  if (following == NULL) return;
-  fetcher_end((struct fetcher *)following);
-  free(following->places);
-  free(following);
+static void cached_fetcher_free(struct kafka_fetcher *fetcher) {
+  if (fetcher == NULL) return;
+  fetcher_end((struct fetcher *)fetcher);
+  free(fetcher->partitions);
+  free(fetcher);
 }
 
-void kafka_end_following(struct kafka_client *client) {
-  following_free(client->following);
-  client->following = NULL;
+void kafka_end_fetcher(struct kafka_client *client) {
+  cached_fetcher_free(client->fetcher);
+  client->fetcher = NULL;
 }
 
 static void fetch_free(struct kafka_call *call) {
@@ -103,7 +103,7 @@ static void fetch_fail(struct fetch_response_responses_partitions *row, enum kaf
   row->aborted_transactions.count = -1;
 }
 
-#define ABORTED_LOOKED_AT 32
+#define ABORTED_DEDUP_WINDOW 32
 
 /* Lists the aborted transactions, whose records the consumer discards. There may be thousands and
  * duplicates are harmless, so only the last few entries are checked for duplicates. */
@@ -118,7 +118,7 @@ static void fetch_list_aborted(struct kafka_call *call, const struct visible *vi
         batch->decision != TRANSACTION_DECIDED_ABORT) {
       continue;
     }
-    int32_t known = count > ABORTED_LOOKED_AT ? count - ABORTED_LOOKED_AT : 0;
+    int32_t known = count > ABORTED_DEDUP_WINDOW ? count - ABORTED_DEDUP_WINDOW : 0;
     while (known < count &&
            row->aborted_transactions.items[known].producer_id != batch->transaction_id) {
       known++;
@@ -154,8 +154,8 @@ static void fetch_fill(struct kafka_call *call, const struct fetcher_source *sou
   row->records = (struct message_pieces){pieces, (int32_t)source->visible.part_count};
   /* If the response filled up before this partition was read, its high watermark is unknown. Report
    * at least the fetch offset plus one, so that the client does not assume end of partition. */
-  int64_t least = source->next_offset + !source->was_read;
-  row->high_watermark = greater(fetcher_known_end(source), least);
+  int64_t min_end = source->next_offset + !source->was_read;
+  row->high_watermark = greater(fetcher_known_end(source), min_end);
   row->last_stable_offset = source->end_offset ? greater(source->stable_offset, source->next_offset)
                                                : row->high_watermark;
   row->log_start_offset = source->end_offset ? source->earliest_offset : -1;
@@ -168,54 +168,54 @@ static void fetch_fill(struct kafka_call *call, const struct fetcher_source *sou
 
 /* Caches the fetcher in the connection, unless it failed or was cancelled. A fetcher that did not
  * wait is not cached either, because it is not subscribed to notifications. */
-static void fetch_keep(struct kafka_call *call, struct kafka_following *following) {
+static void fetch_keep(struct kafka_call *call, struct kafka_fetcher *fetcher) {
   struct kafka_client *client = (struct kafka_client *)call->client;
-  bool is_good =
-      client != NULL && following->until_us != 0 && !((struct fetch_call *)call->state)->is_hurried;
-  for (unsigned i = 0; i < following->place_count; i++) {
-    if (following->places[i].status != FETCHER_OK) is_good = false;
+  bool is_reusable =
+      client != NULL && fetcher->until_us != 0 && !((struct fetch_call *)call->state)->is_hurried;
+  for (unsigned i = 0; i < fetcher->partition_count; i++) {
+    if (fetcher->partitions[i].status != FETCHER_OK) is_reusable = false;
   }
-  if (is_good) {
-    fetcher_advance((struct fetcher *)following,
-                    (struct fetcher_position){.source = following->place_count});
-    client->following = following;
+  if (is_reusable) {
+    fetcher_advance((struct fetcher *)fetcher,
+                    (struct fetcher_position){.source = fetcher->partition_count});
+    client->fetcher = fetcher;
   } else {
-    following_free(following);
+    cached_fetcher_free(fetcher);
   }
 }
 
 static void fetch_rows(struct kafka_call *call) {
   struct fetch_call *fetch = call->state;
   struct fetch_response *response = call->response;
-  struct kafka_following *following = fetch->following;
+  struct kafka_fetcher *fetcher = fetch->fetcher;
   const struct slice *pieces = fetch->pieces;
   size_t bytes = 0;
   for (unsigned i = 0; i < fetch->batch_count; i++) bytes += pieces[i].length;
   for (unsigned i = 0; i < fetch->row_count; i++) {
-    fetch_fill(call, &following->places[i], pieces, fetch->rows[i]);
-    pieces += following->places[i].visible.part_count;
+    fetch_fill(call, &fetcher->partitions[i], pieces, fetch->rows[i]);
+    pieces += fetcher->partitions[i].visible.part_count;
   }
   response->throttle_time_ms = request_charge_quota(&call->request, QUOTA_FETCHED, bytes);
-  buffer_reserve(&call->output, bytes + BYTES_BESIDE);
-  fetch_keep(call, following);
-  kafka_answer(call);
+  buffer_reserve(&call->output, bytes + RESPONSE_OVERHEAD);
+  fetch_keep(call, fetcher);
+  kafka_respond(call);
 }
 
 /* ------------------------------------------------------------------ encoding */
 
 /* Retains the batches of the fetch result. Returns the number of bytes that still need encoding. */
-static size_t fetch_gather(struct kafka_call *call) {
+static size_t fetch_collect_batches(struct kafka_call *call) {
   struct fetch_call *fetch = call->state;
-  const struct kafka_following *following = fetch->following;
+  const struct kafka_fetcher *fetcher = fetch->fetcher;
   unsigned count = 0;
   size_t bytes = 0;
-  for (unsigned i = 0; i < following->place_count; i++) {
-    count += following->places[i].visible.part_count;
+  for (unsigned i = 0; i < fetcher->partition_count; i++) {
+    count += fetcher->partitions[i].visible.part_count;
   }
   fetch->batches = arena_allocate_zeroed(&call->arena, count * sizeof *fetch->batches);
   fetch->pieces = arena_allocate_zeroed(&call->arena, count * sizeof *fetch->pieces);
-  for (unsigned i = 0; i < following->place_count; i++) {
-    const struct visible *visible = &following->places[i].visible;
+  for (unsigned i = 0; i < fetcher->partition_count; i++) {
+    const struct visible *visible = &fetcher->partitions[i].visible;
     for (unsigned k = 0; k < visible->part_count; k++) {
       struct log_batch *batch = log_batch_retain(visible->parts[k].batch);
       bool is_encoded = batch->renderer == &kafka_protocol;
@@ -250,12 +250,12 @@ static void fetch_on_encoded(struct worker_job *job) {
 }
 
 static void fetch_on_ready(struct fetcher *fetcher) {
-  struct kafka_call *call = ((struct kafka_following *)fetcher)->call;
+  struct kafka_call *call = ((struct kafka_fetcher *)fetcher)->call;
   call->on_cancel = NULL;
   call->waited_us = fetcher->waited_us;
   call->job.run = fetch_encode;
   call->job.done = fetch_on_encoded;
-  if (fetch_gather(call) > LARGE_BYTES) {
+  if (fetch_collect_batches(call) > LARGE_BYTES) {
     /* Charge both the fetch result and the response to the memory budget. */
     request_set_charge(&call->request, call->charged + 2 * fetcher->bytes);
     worker_pool_submit(call->front_end->workers, &call->job);
@@ -268,52 +268,53 @@ static void fetch_on_ready(struct fetcher *fetcher) {
 static void fetch_on_cancel(struct request *request) {
   struct fetch_call *fetch = ((struct kafka_call *)request)->state;
   fetch->is_hurried = true;
-  fetcher_stop_waiting((struct fetcher *)fetch->following);
+  fetcher_stop_waiting((struct fetcher *)fetch->fetcher);
 }
 
 /* ------------------------------------------------------------------ delayed fetch */
 
 /* Whether the cached fetcher has the same partitions, offsets and epochs as the request. */
-static bool following_fits(const struct kafka_following *following,
-                           const struct fetcher_source *wanted, unsigned count, bool below_stable) {
-  if (following == NULL || following->place_count != count ||
-      following->below_stable != below_stable) {
+static bool cached_fetcher_matches(const struct kafka_fetcher *fetcher,
+                                   const struct fetcher_source *wanted, unsigned count,
+                                   bool below_stable) {
+  if (fetcher == NULL || fetcher->partition_count != count ||
+      fetcher->below_stable != below_stable) {
     return false;
   }
   for (unsigned i = 0; i < count; i++) {
-    const struct fetcher_source *place = &following->places[i];
-    if (place->topic->log_id != wanted[i].topic->log_id ||
-        place->partition != wanted[i].partition || place->next_offset != wanted[i].offset ||
-        place->epoch_rule != wanted[i].epoch_rule ||
-        place->leader_epoch != wanted[i].leader_epoch) {
+    const struct fetcher_source *source = &fetcher->partitions[i];
+    if (source->topic->log_id != wanted[i].topic->log_id ||
+        source->partition != wanted[i].partition || source->next_offset != wanted[i].offset ||
+        source->epoch_rule != wanted[i].epoch_rule ||
+        source->leader_epoch != wanted[i].leader_epoch) {
       return false;
     }
   }
   return true;
 }
 
-static struct kafka_following *following_begin(struct kafka_call *call,
-                                               const struct fetcher_source *wanted, unsigned count,
-                                               bool below_stable) {
-  struct kafka_following *following = memory_allocate_zeroed(1, sizeof *following);
-  following->places = memory_allocate_zeroed(count, sizeof *following->places);
-  following->place_count = count;
+static struct kafka_fetcher *cached_fetcher_create(struct kafka_call *call,
+                                                   const struct fetcher_source *wanted,
+                                                   unsigned count, bool below_stable) {
+  struct kafka_fetcher *fetcher = memory_allocate_zeroed(1, sizeof *fetcher);
+  fetcher->partitions = memory_allocate_zeroed(count, sizeof *fetcher->partitions);
+  fetcher->partition_count = count;
   for (unsigned i = 0; i < count; i++) {
-    following->places[i] = wanted[i];
+    fetcher->partitions[i] = wanted[i];
     topic_retain(wanted[i].topic);
   }
-  following->node = call->front_end->fetcher;
-  following->sources = following->places;
-  following->source_count = count;
-  following->below_stable = below_stable;
-  following->max_records = INT64_MAX;
-  following->on_ready = fetch_on_ready;
-  return following;
+  fetcher->node = call->front_end->fetcher;
+  fetcher->sources = fetcher->partitions;
+  fetcher->source_count = count;
+  fetcher->below_stable = below_stable;
+  fetcher->max_records = INT64_MAX;
+  fetcher->on_ready = fetch_on_ready;
+  return fetcher;
 }
 
 /* Reads the valid partitions. `may_wait` is false if another partition has an error to report. */
-static void fetch_follow(struct kafka_call *call, const struct fetcher_source *wanted,
-                         unsigned count, bool may_wait) {
+static void fetch_read(struct kafka_call *call, const struct fetcher_source *wanted, unsigned count,
+                       bool may_wait) {
   const struct fetch_request *request = call->body;
   struct kafka_client *client = (struct kafka_client *)call->client;
   struct fetch_call *fetch = call->state;
@@ -324,24 +325,25 @@ static void fetch_follow(struct kafka_call *call, const struct fetcher_source *w
     if (until_us > call->deadline_us) until_us = call->deadline_us;
   }
   /* A request that does not wait needs the current state, which a cached fetcher may lag behind. */
-  bool goes_on = until_us != 0 && following_fits(client->following, wanted, count, below_stable);
-  if (!goes_on) kafka_end_following(client);
-  struct kafka_following *following =
-      goes_on ? client->following : following_begin(call, wanted, count, below_stable);
-  client->following = NULL;
-  fetch->following = following;
-  following->call = call;
-  following->max_bytes = request->max_bytes < MOST_BYTES && request->max_bytes > 0
-                             ? (size_t)request->max_bytes
-                             : MOST_BYTES;
-  following->min_bytes = request->min_bytes > 0 ? (size_t)request->min_bytes : 0;
-  following->deadline_us = call->deadline_us;
-  following->until_us = until_us;
+  bool resumes =
+      until_us != 0 && cached_fetcher_matches(client->fetcher, wanted, count, below_stable);
+  if (!resumes) kafka_end_fetcher(client);
+  struct kafka_fetcher *fetcher =
+      resumes ? client->fetcher : cached_fetcher_create(call, wanted, count, below_stable);
+  client->fetcher = NULL;
+  fetch->fetcher = fetcher;
+  fetcher->call = call;
+  fetcher->max_bytes = request->max_bytes < MAX_BYTES && request->max_bytes > 0
+                           ? (size_t)request->max_bytes
+                           : MAX_BYTES;
+  fetcher->min_bytes = request->min_bytes > 0 ? (size_t)request->min_bytes : 0;
+  fetcher->deadline_us = call->deadline_us;
+  fetcher->until_us = until_us;
   call->on_cancel = fetch_on_cancel;
-  if (goes_on) {
-    fetcher_next((struct fetcher *)following);
+  if (resumes) {
+    fetcher_next((struct fetcher *)fetcher);
   } else {
-    fetcher_begin((struct fetcher *)following, client->principal, client_peer(call->client));
+    fetcher_begin((struct fetcher *)fetcher, client->principal, client_peer(call->client));
   }
 }
 
@@ -405,28 +407,28 @@ static void fetch_on_topics(struct request *base) {
     kafka_finish_silently(call);
     return;
   }
-  unsigned most = 0, count = 0;
+  unsigned capacity = 0, count = 0;
   for (int32_t t = 0; t < request->topics.count; t++) {
-    most += (unsigned)request->topics.items[t].partitions.count;
+    capacity += (unsigned)request->topics.items[t].partitions.count;
   }
-  struct fetcher_source *wanted = arena_allocate_zeroed(&call->arena, most * sizeof *wanted);
-  fetch->rows = arena_allocate(&call->arena, most * sizeof *fetch->rows);
+  struct fetcher_source *wanted = arena_allocate_zeroed(&call->arena, capacity * sizeof *wanted);
+  fetch->rows = arena_allocate(&call->arena, capacity * sizeof *fetch->rows);
   bool may_wait = true;
   for (int32_t t = 0; t < request->topics.count; t++) {
     const struct fetch_request_topics *topic = &request->topics.items[t];
-    struct fetch_response_responses *answer = &response->responses.items[t];
-    answer->topic = topic->topic;
-    answer->topic_id = topic->topic_id;
-    KAFKA_ARRAY(call, answer->partitions, fetch_response_responses_partitions,
+    struct fetch_response_responses *out = &response->responses.items[t];
+    out->topic = topic->topic;
+    out->topic_id = topic->topic_id;
+    KAFKA_ARRAY(call, out->partitions, fetch_response_responses_partitions,
                 topic->partitions.count);
-    answer->partitions.count = 0;
+    out->partitions.count = 0;
     const int32_t *last = fetch_find_last(call, &fetch->set.items[t], topic);
     for (int32_t p = 0; p < topic->partitions.count; p++) {
       const struct fetch_request_topics_partitions *partition = &topic->partitions.items[p];
       enum kafka_error error = fetch_check(call, &fetch->set.items[t], partition);
       if (error == KAFKA_NONE && last[partition->partition] != p) continue;
       struct fetch_response_responses_partitions *row =
-          &answer->partitions.items[answer->partitions.count++];
+          &out->partitions.items[out->partitions.count++];
       row->partition_index = partition->partition;
       if (error) {
         fetch_fail(row, error);
@@ -439,9 +441,9 @@ static void fetch_on_topics(struct request *base) {
   }
   fetch->row_count = count;
   if (count == 0) {
-    kafka_answer(call);
+    kafka_respond(call);
   } else {
-    fetch_follow(call, wanted, count, may_wait);
+    fetch_read(call, wanted, count, may_wait);
   }
 }
 
@@ -452,7 +454,7 @@ void kafka_handle_fetch(struct kafka_call *call) {
    * another broker. This error makes clients fall back to full fetch requests. */
   if (request->session_epoch > 0) {
     response->error_code = KAFKA_FETCH_SESSION_ID_NOT_FOUND;
-    kafka_answer(call);
+    kafka_respond(call);
     return;
   }
   struct fetch_call *fetch = arena_allocate_zeroed(&call->arena, sizeof *fetch);

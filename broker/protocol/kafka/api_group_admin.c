@@ -34,7 +34,7 @@ static void remove_on_done(struct request *request, const struct control_result 
   struct delete_groups_response *response = call->response;
   struct changes *changes = call->state;
   response->results.items[changes->next++].error_code = (int16_t)remove_error(result);
-  changes_go_on(&call->request);
+  changes_continue(&call->request);
 }
 
 /* Deleting a group resets its consumers, so it requires read access to the topics it consumes. */
@@ -51,14 +51,14 @@ static void remove_on_checked(struct request *request, const struct access_resul
   changes->next++;
   row->error_code = result->outcome == ACCESS_UNDECIDED ? KAFKA_COORDINATOR_NOT_AVAILABLE
                                                         : KAFKA_GROUP_AUTHORIZATION_FAILED;
-  changes_go_on(request);
+  changes_continue(request);
 }
 
-static bool remove_begin(struct kafka_call *call, int32_t place) {
+static bool remove_begin(struct kafka_call *call, int32_t index) {
   const struct delete_groups_request *request = call->body;
   struct delete_groups_response *response = call->response;
-  struct slice group = request->groups_names.items[place];
-  struct delete_groups_response_results *row = &response->results.items[place];
+  struct slice group = request->groups_names.items[index];
+  struct delete_groups_response_results *row = &response->results.items[index];
   row->group_id = group;
   row->error_code = (int16_t)admin_check_group(call, group);
   if (row->error_code) return false;
@@ -73,7 +73,7 @@ void kafka_handle_delete_groups(struct kafka_call *call) {
   struct delete_groups_response *response = call->response;
   KAFKA_ARRAY(call, response->results, delete_groups_response_results, request->groups_names.count);
   changes_create(call, sizeof(struct changes), request->groups_names.count, remove_begin);
-  changes_go_on(&call->request);
+  changes_continue(&call->request);
 }
 
 /* ------------------------------------------------------------------ OffsetDelete */
@@ -101,30 +101,30 @@ static CONTROL_STATEMENT(
     .types = {DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY}, .isolation = CONTROL_READ_COMMITTED,
     .is_repeatable = true);
 
-static void forget_free(struct kafka_call *call) {
+static void offset_delete_free(struct kafka_call *call) {
   topic_set_release(call->state);
 }
 
-static void forget_refuse(struct kafka_call *call, enum kafka_error error) {
+static void offset_delete_reject(struct kafka_call *call, enum kafka_error error) {
   struct offset_delete_response *response = call->response;
   response->error_code = (int16_t)error;
   response->topics.count = 0;
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
-static void forget_on_done(struct request *request, const struct control_result *result) {
+static void offset_delete_on_done(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
   if (result->status != CONTROL_OK) {
-    forget_refuse(call, kafka_group_failure(result));
+    offset_delete_reject(call, kafka_group_failure(result));
   } else if (db_get_int4(result->rows, 0, 0) != 0) { /* concurrent change to the group */
-    forget_refuse(call, KAFKA_COORDINATOR_NOT_AVAILABLE);
+    offset_delete_reject(call, KAFKA_COORDINATOR_NOT_AVAILABLE);
   } else {
-    kafka_answer(call);
+    kafka_respond(call);
   }
 }
 
 /* Marks the topics that a member subscribes to. Their offsets cannot be deleted. */
-static void forget_spare(struct kafka_call *call, struct slice subscription) {
+static void offset_delete_mark_subscribed(struct kafka_call *call, struct slice subscription) {
   struct topic_set *set = call->state;
   struct consumer_protocol_subscription consumer = {0};
   struct cursor cursor = cursor_over(subscription);
@@ -144,7 +144,7 @@ static void forget_spare(struct kafka_call *call, struct slice subscription) {
 }
 
 /* Subscriptions can be decoded only for classic members with the "consumer" protocol type. */
-static enum kafka_error forget_look_at_members(struct kafka_call *call, const PGresult *rows) {
+static enum kafka_error offset_delete_check_members(struct kafka_call *call, const PGresult *rows) {
   int count = PQntuples(rows);
   if (count == 0) return KAFKA_GROUP_ID_NOT_FOUND;
   for (int row = 0; row < count; row++) {
@@ -153,20 +153,21 @@ static enum kafka_error forget_look_at_members(struct kafka_call *call, const PG
         !slice_equals_text(db_get_bytes(rows, row, SUBSCRIPTION_TYPE), "consumer")) {
       return KAFKA_NON_EMPTY_GROUP;
     }
-    forget_spare(call, db_get_bytes(rows, row, SUBSCRIPTION_METADATA));
+    offset_delete_mark_subscribed(call, db_get_bytes(rows, row, SUBSCRIPTION_METADATA));
   }
   return KAFKA_NONE;
 }
 
-static void forget_on_members(struct request *base, const struct control_result *result) {
+static void offset_delete_on_members(struct request *base, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)base;
   const struct offset_delete_request *request = call->body;
   struct offset_delete_response *response = call->response;
   const struct topic_set *set = call->state;
-  enum kafka_error error = result->status == CONTROL_OK ? forget_look_at_members(call, result->rows)
-                                                        : kafka_group_failure(result);
+  enum kafka_error error = result->status == CONTROL_OK
+                               ? offset_delete_check_members(call, result->rows)
+                               : kafka_group_failure(result);
   if (error) {
-    forget_refuse(call, error);
+    offset_delete_reject(call, error);
     return;
   }
   struct db_array log_ids = {0}, partitions = {0};
@@ -190,19 +191,19 @@ static void forget_on_members(struct request *base, const struct control_result 
   struct slice logs = db_array_keep(&log_ids, &call->arena);
   struct slice numbers = db_array_keep(&partitions, &call->arena);
   if (is_empty) {
-    kafka_answer(call);
+    kafka_respond(call);
   } else {
     request_query(&call->request, &remove_offsets,
                   DB_VALUES(db_text(request->group_id), db_text(logs), db_text(numbers)),
-                  forget_on_done);
+                  offset_delete_on_done);
   }
 }
 
-static void forget_on_topics(struct request *base) {
+static void offset_delete_on_topics(struct request *base) {
   struct kafka_call *call = (struct kafka_call *)base;
   const struct offset_delete_request *request = call->body;
   request_query(&call->request, &group_subscriptions, DB_VALUES(db_text(request->group_id)),
-                forget_on_members);
+                offset_delete_on_members);
 }
 
 void kafka_handle_offset_delete(struct kafka_call *call) {
@@ -210,14 +211,14 @@ void kafka_handle_offset_delete(struct kafka_call *call) {
   struct offset_delete_response *response = call->response;
   struct topic_set *set = arena_allocate_zeroed(&call->arena, sizeof *set);
   call->state = set;
-  call->on_free = forget_free;
+  call->on_free = offset_delete_free;
   enum kafka_error error = admin_check_group(call, request->group_id);
   if (error) {
-    forget_refuse(call, error);
+    offset_delete_reject(call, error);
     return;
   }
   kafka_topics_begin(set, call, USE_READ, request->topics.count);
-  set->on_done = forget_on_topics;
+  set->on_done = offset_delete_on_topics;
   set->error_if_unavailable = KAFKA_COORDINATOR_NOT_AVAILABLE;
   KAFKA_ARRAY(call, response->topics, offset_delete_response_topics, request->topics.count);
   for (int32_t t = 0; t < request->topics.count; t++) {

@@ -29,7 +29,7 @@ static void list_on_rows(struct request *base, const struct control_result *resu
   struct list_groups_response *response = call->response;
   if (result->status != CONTROL_OK) {
     response->error_code = (int16_t)kafka_group_failure(result);
-    kafka_answer(call);
+    kafka_respond(call);
     return;
   }
   int rows = PQntuples(result->rows);
@@ -55,14 +55,14 @@ static void list_on_rows(struct request *base, const struct control_result *resu
     group->group_type = slice_text(type);
   }
   response->groups.count = count;
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 void kafka_handle_list_groups(struct kafka_call *call) {
   struct list_groups_response *response = call->response;
   if (!kafka_permits(call, CONFIG_PERMISSION_GROUP)) {
     response->error_code = KAFKA_CLUSTER_AUTHORIZATION_FAILED;
-    kafka_answer(call);
+    kafka_respond(call);
     return;
   }
   request_query(&call->request, &classic_groups_describe, DB_VALUES(DB_NULL), list_on_rows);
@@ -159,7 +159,7 @@ static void describe_on_rows(struct request *base, const struct control_result *
       group->authorized_operations = kafka_group_operations(call);
     }
   }
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 void kafka_handle_describe_groups(struct kafka_call *call) {

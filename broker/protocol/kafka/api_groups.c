@@ -50,38 +50,38 @@ static enum kafka_error group_check(const struct kafka_call *call, struct slice 
 
 /* ------------------------------------------------------------------ JoinGroup */
 
-#define LEAST_SESSION_MS 1000
-#define MOST_SESSION_MS 1800000
+#define MIN_SESSION_MS 1000
+#define MAX_SESSION_MS 1800000
 
-static void join_refuse(struct kafka_call *call, enum kafka_error error, struct slice member_id) {
+static void join_reject(struct kafka_call *call, enum kafka_error error, struct slice member_id) {
   struct join_group_response *response = call->response;
   response->error_code = (int16_t)error;
   response->generation_id = -1;
   response->member_id = member_id;
   if (call->version < 7) response->protocol_name = slice_text("");
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
-static void join_on_done(struct request *request, const struct classic_result *answer) {
+static void join_on_done(struct request *request, const struct classic_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct join_group_response *response = call->response;
-  if (answer->status != CLASSIC_OK) {
-    join_refuse(call, kafka_group_error(answer->status), answer->member_id);
+  if (result->status != CLASSIC_OK) {
+    join_reject(call, kafka_group_error(result->status), result->member_id);
     return;
   }
-  response->generation_id = (int32_t)answer->generation;
-  response->protocol_type = answer->protocol_type;
-  response->protocol_name = answer->protocol;
-  response->leader = answer->leader_id;
-  response->member_id = answer->member_id;
-  response->skip_assignment = answer->skips_assignment;
-  KAFKA_ARRAY(call, response->members, join_group_response_members, answer->member_count);
-  for (uint32_t i = 0; i < answer->member_count; i++) {
-    response->members.items[i].member_id = answer->members[i].id;
-    response->members.items[i].group_instance_id = answer->members[i].instance;
-    response->members.items[i].metadata = answer->members[i].metadata;
+  response->generation_id = (int32_t)result->generation;
+  response->protocol_type = result->protocol_type;
+  response->protocol_name = result->protocol;
+  response->leader = result->leader_id;
+  response->member_id = result->member_id;
+  response->skip_assignment = result->skips_assignment;
+  KAFKA_ARRAY(call, response->members, join_group_response_members, result->member_count);
+  for (uint32_t i = 0; i < result->member_count; i++) {
+    response->members.items[i].member_id = result->members[i].id;
+    response->members.items[i].group_instance_id = result->members[i].instance;
+    response->members.items[i].metadata = result->members[i].metadata;
   }
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 /* Extracts the subscribed topics from a ConsumerProtocolSubscription, for group descriptions. */
@@ -107,8 +107,8 @@ static enum kafka_error join_check(const struct kafka_call *call) {
   enum kafka_error error =
       group_check(call, request->group_id, request->member_id, request->group_instance_id);
   if (error) return error;
-  if (request->session_timeout_ms < LEAST_SESSION_MS ||
-      request->session_timeout_ms > MOST_SESSION_MS) {
+  if (request->session_timeout_ms < MIN_SESSION_MS ||
+      request->session_timeout_ms > MAX_SESSION_MS) {
     return KAFKA_INVALID_SESSION_TIMEOUT;
   }
   if (!kafka_text_is_valid(request->protocol_type)) return KAFKA_INCONSISTENT_GROUP_PROTOCOL;
@@ -124,7 +124,7 @@ void kafka_handle_join_group(struct kafka_call *call) {
   const struct join_group_request *request = call->body;
   enum kafka_error error = join_check(call);
   if (error) {
-    join_refuse(call, error, request->member_id);
+    join_reject(call, error, request->member_id);
     return;
   }
   bool has_instance = request->group_instance_id.data != NULL;
@@ -156,24 +156,24 @@ void kafka_handle_join_group(struct kafka_call *call) {
 
 /* ------------------------------------------------------------------ SyncGroup */
 
-static void sync_refuse(struct kafka_call *call, enum kafka_error error) {
+static void sync_reject(struct kafka_call *call, enum kafka_error error) {
   struct sync_group_response *response = call->response;
   response->error_code = (int16_t)error;
   response->assignment = slice_text("");
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
-static void sync_on_done(struct request *request, const struct classic_result *answer) {
+static void sync_on_done(struct request *request, const struct classic_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct sync_group_response *response = call->response;
-  if (answer->status != CLASSIC_OK) {
-    sync_refuse(call, kafka_group_error(answer->status));
+  if (result->status != CLASSIC_OK) {
+    sync_reject(call, kafka_group_error(result->status));
     return;
   }
-  response->protocol_type = answer->protocol_type;
-  response->protocol_name = answer->protocol;
-  response->assignment = answer->assignment;
-  kafka_answer(call);
+  response->protocol_type = result->protocol_type;
+  response->protocol_name = result->protocol;
+  response->assignment = result->assignment;
+  kafka_respond(call);
 }
 
 void kafka_handle_sync_group(struct kafka_call *call) {
@@ -185,7 +185,7 @@ void kafka_handle_sync_group(struct kafka_call *call) {
     error = KAFKA_INCONSISTENT_GROUP_PROTOCOL;
   }
   if (error) {
-    sync_refuse(call, error);
+    sync_reject(call, error);
     return;
   }
   struct classic_sync *sync = arena_allocate_zeroed(&call->arena, sizeof *sync);
@@ -207,14 +207,14 @@ void kafka_handle_sync_group(struct kafka_call *call) {
 
 /* ------------------------------------------------------------------ Heartbeat */
 
-static void beat_answer(struct kafka_call *call, enum kafka_error error) {
+static void heartbeat_respond(struct kafka_call *call, enum kafka_error error) {
   struct heartbeat_response *response = call->response;
   response->error_code = (int16_t)error;
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
-static void beat_on_done(struct request *request, enum classic_status status) {
-  beat_answer((struct kafka_call *)request, kafka_group_error(status));
+static void heartbeat_on_done(struct request *request, enum classic_status status) {
+  heartbeat_respond((struct kafka_call *)request, kafka_group_error(status));
 }
 
 void kafka_handle_heartbeat(struct kafka_call *call) {
@@ -222,10 +222,10 @@ void kafka_handle_heartbeat(struct kafka_call *call) {
   enum kafka_error error =
       group_check(call, request->group_id, request->member_id, request->group_instance_id);
   if (error) {
-    beat_answer(call, error);
+    heartbeat_respond(call, error);
   } else {
     classic_group_heartbeat(&call->request, request->group_id, request->member_id,
-                            request->group_instance_id, request->generation_id, beat_on_done);
+                            request->group_instance_id, request->generation_id, heartbeat_on_done);
   }
 }
 
@@ -247,7 +247,7 @@ static void leave_on_done(struct request *base, enum classic_status status,
       response->members.items[i].error_code = (int16_t)kafka_group_error(of_members[i]);
     }
   }
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 void kafka_handle_leave_group(struct kafka_call *call) {
@@ -266,7 +266,7 @@ void kafka_handle_leave_group(struct kafka_call *call) {
   }
   if (error) {
     response->error_code = (int16_t)error;
-    kafka_answer(call);
+    kafka_respond(call);
   } else {
     classic_group_leave(&call->request, request->group_id, members, count, leave_on_done);
   }

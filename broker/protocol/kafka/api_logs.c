@@ -38,7 +38,7 @@ static void trim_on_done(struct request *request, const struct control_result *r
       row->low_watermark = db_get_int8(result->rows, (int)i, TRIM_EARLIEST);
     }
   }
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 static int trim_check(const struct topic_set_item *topic, int32_t partition, int64_t offset) {
@@ -77,7 +77,7 @@ static void trim_on_topics(struct request *base) {
   struct slice partitions = db_array_keep(&trim->partitions, &call->arena);
   struct slice offsets = db_array_keep(&trim->offsets, &call->arena);
   if (trim->count == 0) {
-    kafka_answer(call);
+    kafka_respond(call);
   } else {
     request_query(&call->request, &partition_trim,
                   DB_VALUES(db_text(log_ids), db_text(partitions), db_text(offsets)), trim_on_done);
@@ -96,16 +96,16 @@ void kafka_handle_delete_records(struct kafka_call *call) {
   kafka_topics_begin(&trim->set, call, USE_CHANGE, request->topics.count);
   trim->set.on_done = trim_on_topics;
   trim->set.error_if_unavailable = KAFKA_REQUEST_TIMED_OUT;
-  unsigned most = 0;
+  unsigned capacity = 0;
   KAFKA_ARRAY(call, response->topics, delete_records_response_topics, request->topics.count);
   for (int32_t t = 0; t < request->topics.count; t++) {
     const struct delete_records_request_topics *topic = &request->topics.items[t];
     response->topics.items[t].name = trim->set.items[t].name = topic->name;
     KAFKA_ARRAY(call, response->topics.items[t].partitions,
                 delete_records_response_topics_partitions, topic->partitions.count);
-    most += (unsigned)topic->partitions.count;
+    capacity += (unsigned)topic->partitions.count;
   }
-  trim->rows = arena_allocate(&call->arena, most * sizeof *trim->rows);
+  trim->rows = arena_allocate(&call->arena, capacity * sizeof *trim->rows);
   topic_set_find(&trim->set);
 }
 
@@ -182,7 +182,7 @@ static void sizes_on_rows(struct request *base, const struct control_result *res
   } else {
     sizes_list_wanted(call, result->rows, directory);
   }
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 /* Every broker reports PostgreSQL as its only log directory. */
@@ -191,7 +191,7 @@ void kafka_handle_describe_log_dirs(struct kafka_call *call) {
   struct describe_log_dirs_response *response = call->response;
   if (!kafka_permits(call, CONFIG_PERMISSION_ADMIN)) {
     response->error_code = KAFKA_CLUSTER_AUTHORIZATION_FAILED;
-    kafka_answer(call);
+    kafka_respond(call);
     return;
   }
   struct db_array names = {0};

@@ -9,8 +9,8 @@
 /* First versions in which only a null array means all topics, that have allow_auto_topic_creation,
  * and that accept topic IDs. */
 #define ALL_TOPICS_ARE_NULL 1
-#define CREATION_IS_ASKED_FOR 4
-#define ASKS_BY_ID 12
+#define HAS_AUTO_CREATE_FLAG 4
+#define NAMES_BY_ID 12
 
 struct metadata {
   struct topic_set set; /* first */
@@ -40,7 +40,7 @@ static void metadata_describe(struct kafka_call *call, const struct broker_list 
   }
 }
 
-static void metadata_answer(struct request *base) {
+static void metadata_respond(struct request *base) {
   struct kafka_call *call = (struct kafka_call *)base;
   const struct metadata_request *request = call->body;
   struct metadata_response *response = call->response;
@@ -70,7 +70,7 @@ static void metadata_answer(struct request *base) {
     if (item->error == KAFKA_NONE) metadata_describe(call, cluster, item->topic, row);
   }
   response->topics.count = count;
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 /* ------------------------------------------------------------------ topic lookup */
@@ -80,7 +80,7 @@ static void metadata_on_list(struct request *request, const struct control_resul
   struct metadata *metadata = call->state;
   if (result->status != CONTROL_OK) {
     /* An empty topic list would make consumers drop their assignments. */
-    kafka_cut_off(call, "could not list topics");
+    kafka_disconnect(call, "could not list topics");
     return;
   }
   int count = PQntuples(result->rows);
@@ -100,18 +100,18 @@ static void metadata_on_list(struct request *request, const struct control_resul
     item->error =
         kafka_may(call, USE_SEE, item->topic) ? KAFKA_NONE : KAFKA_TOPIC_AUTHORIZATION_FAILED;
   }
-  metadata_answer(&call->request);
+  metadata_respond(&call->request);
 }
 
 static void metadata_on_found(struct request *base) {
   struct kafka_call *call = (struct kafka_call *)base;
   const struct metadata_request *request = call->body;
   struct metadata *metadata = call->state;
-  bool creates = call->version < CREATION_IS_ASKED_FOR || request->allow_auto_topic_creation;
+  bool creates = call->version < HAS_AUTO_CREATE_FLAG || request->allow_auto_topic_creation;
   if (creates && call->config->auto_create_topics) {
-    topic_set_create_missing(&metadata->set, metadata_answer);
+    topic_set_create_missing(&metadata->set, metadata_respond);
   } else {
-    metadata_answer(&call->request);
+    metadata_respond(&call->request);
   }
 }
 
@@ -139,7 +139,7 @@ void kafka_handle_metadata(struct kafka_call *call) {
     item->name = topic->name;
     if (topic->name.data) continue;
     item->id = &topic->topic_id;
-    if (call->version < ASKS_BY_ID) item->error = KAFKA_INVALID_REQUEST;
+    if (call->version < NAMES_BY_ID) item->error = KAFKA_INVALID_REQUEST;
   }
   topic_set_find(&metadata->set);
 }
@@ -156,7 +156,7 @@ void kafka_handle_describe_cluster(struct kafka_call *call) {
     response->error_message = slice_text(
         arena_format(&call->arena, "unsupported endpoint type %d: this is a broker endpoint",
                      request->endpoint_type));
-    kafka_answer(call);
+    kafka_respond(call);
     return;
   }
   response->cluster_id = brokers_cluster_id(&call->request);
@@ -170,7 +170,7 @@ void kafka_handle_describe_cluster(struct kafka_call *call) {
   if (request->include_cluster_authorized_operations) {
     response->cluster_authorized_operations = kafka_cluster_operations(call);
   }
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 /* ------------------------------------------------------------------ FindCoordinator */
@@ -215,5 +215,5 @@ void kafka_handle_find_coordinator(struct kafka_call *call) {
     response->host = row.host;
     response->port = row.port;
   }
-  kafka_answer(call);
+  kafka_respond(call);
 }

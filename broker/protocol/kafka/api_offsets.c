@@ -35,7 +35,7 @@ struct offsets_call {
   int since; /* first version that supports KAFKA_STORAGE_ERROR */
 };
 
-static enum kafka_error offsets_error_while_away(const struct kafka_call *call) {
+static enum kafka_error offsets_unavailable_error(const struct kafka_call *call) {
   const struct offsets_call *offsets = call->state;
   return call->version < offsets->since ? KAFKA_NOT_LEADER_OR_FOLLOWER : KAFKA_STORAGE_ERROR;
 }
@@ -52,7 +52,7 @@ static struct offsets_call *offsets_begin(struct kafka_call *call, int32_t topic
   kafka_topics_begin(&offsets->set, call, USE_READ, topics);
   offsets->set.on_done = on_topics;
   offsets->since = since;
-  offsets->set.error_if_unavailable = offsets_error_while_away(call);
+  offsets->set.error_if_unavailable = offsets_unavailable_error(call);
   db_array_begin(&offsets->log_ids, DB_INT8);
   db_array_begin(&offsets->partitions, DB_INT4);
   db_array_begin(&offsets->times, DB_INT8);
@@ -73,14 +73,14 @@ static void offsets_add(struct offsets_call *offsets, const struct topic *topic,
   offsets->rows[offsets->count++] = row;
 }
 
-static void offsets_ask(struct kafka_call *call, const struct control_statement *statement,
-                        void (*on_found)(struct request *, const struct control_result *)) {
+static void offsets_query(struct kafka_call *call, const struct control_statement *statement,
+                          void (*on_found)(struct request *, const struct control_result *)) {
   struct offsets_call *offsets = call->state;
   struct slice log_ids = db_array_keep(&offsets->log_ids, &call->arena);
   struct slice partitions = db_array_keep(&offsets->partitions, &call->arena);
   struct slice times = db_array_keep(&offsets->times, &call->arena);
   if (offsets->count == 0) {
-    kafka_answer(call);
+    kafka_respond(call);
     return;
   }
   request_query(&call->request, statement,
@@ -91,7 +91,7 @@ static void offsets_ask(struct kafka_call *call, const struct control_statement 
 static enum kafka_error offsets_error(const struct kafka_call *call,
                                       const struct control_result *result) {
   bool has_failed = result->status == CONTROL_FAILED || result->status == CONTROL_REJECTED;
-  return has_failed ? KAFKA_UNKNOWN_SERVER_ERROR : offsets_error_while_away(call);
+  return has_failed ? KAFKA_UNKNOWN_SERVER_ERROR : offsets_unavailable_error(call);
 }
 
 static enum kafka_error offsets_check(const struct topic_set_item *topic, int32_t partition) {
@@ -104,30 +104,30 @@ static enum kafka_error offsets_check(const struct topic_set_item *topic, int32_
 
 static void list_offsets_fill(const struct kafka_call *call, const PGresult *rows, int row,
                               int64_t wanted, int32_t requested_epoch,
-                              struct list_offsets_response_topics_partitions *answer) {
+                              struct list_offsets_response_topics_partitions *out) {
   const struct list_offsets_request *request = call->body;
   bool is_committed = request->isolation_level != 0;
   int64_t end = db_get_int8(rows, row, is_committed ? BOUNDS_STABLE : BOUNDS_END);
   int32_t leader_epoch = db_get_int4(rows, row, BOUNDS_LEADER_EPOCH);
-  answer->error_code = (int16_t)(PQgetisnull(rows, row, BOUNDS_END)
-                                     ? KAFKA_UNKNOWN_TOPIC_OR_PARTITION
-                                     : kafka_check_leader_epoch(requested_epoch, leader_epoch));
-  if (answer->error_code) return;
+  out->error_code = (int16_t)(PQgetisnull(rows, row, BOUNDS_END)
+                                  ? KAFKA_UNKNOWN_TOPIC_OR_PARTITION
+                                  : kafka_check_leader_epoch(requested_epoch, leader_epoch));
+  if (out->error_code) return;
   if (wanted == WANTED_LATEST && db_get_bool(rows, row, BOUNDS_IS_CATCHING_UP)) { /* KIP-207 */
-    answer->error_code = call->version >= KNOWS_OFFSET_NOT_AVAILABLE ? KAFKA_OFFSET_NOT_AVAILABLE
-                                                                     : KAFKA_LEADER_NOT_AVAILABLE;
+    out->error_code = call->version >= KNOWS_OFFSET_NOT_AVAILABLE ? KAFKA_OFFSET_NOT_AVAILABLE
+                                                                  : KAFKA_LEADER_NOT_AVAILABLE;
   } else if (wanted == WANTED_LATEST) {
-    answer->offset = end;
+    out->offset = end;
   } else if (wanted == WANTED_EARLIEST || wanted == WANTED_EARLIEST_LOCAL) {
-    answer->offset = db_get_int8(rows, row, BOUNDS_EARLIEST);
+    out->offset = db_get_int8(rows, row, BOUNDS_EARLIEST);
   } else if (!PQgetisnull(rows, row, BOUNDS_OFFSET) &&
              db_get_int8(rows, row, BOUNDS_OFFSET) < end &&
              (wanted == WANTED_GREATEST_TIME || db_get_int8(rows, row, BOUNDS_TIME) >= wanted)) {
-    answer->offset = db_get_int8(rows, row, BOUNDS_OFFSET);
-    answer->timestamp = db_get_int8(rows, row, BOUNDS_TIME);
+    out->offset = db_get_int8(rows, row, BOUNDS_OFFSET);
+    out->timestamp = db_get_int8(rows, row, BOUNDS_TIME);
   }
-  if (answer->offset < 0) return;
-  answer->leader_epoch =
+  if (out->offset < 0) return;
+  out->leader_epoch =
       wanted == WANTED_LATEST ? leader_epoch : db_get_int4(rows, row, BOUNDS_OFFSET_EPOCH);
 }
 
@@ -145,7 +145,7 @@ static void list_offsets_on_found(struct request *request, const struct control_
       row->error_code = (int16_t)offsets_error(call, result);
     }
   }
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 static void list_offsets_on_topics(struct request *base) {
@@ -175,7 +175,7 @@ static void list_offsets_on_topics(struct request *base) {
       offsets_add(offsets, topic->topic, wanted->partition_index, time >= 0 ? &time : NULL, row);
     }
   }
-  offsets_ask(call, &partition_bounds, list_offsets_on_found);
+  offsets_query(call, &partition_bounds, list_offsets_on_found);
 }
 
 void kafka_handle_list_offsets(struct kafka_call *call) {
@@ -183,16 +183,16 @@ void kafka_handle_list_offsets(struct kafka_call *call) {
   struct list_offsets_response *response = call->response;
   struct offsets_call *offsets =
       offsets_begin(call, request->topics.count, 6, list_offsets_on_topics);
-  unsigned most = 0;
+  unsigned capacity = 0;
   KAFKA_ARRAY(call, response->topics, list_offsets_response_topics, request->topics.count);
   for (int32_t t = 0; t < request->topics.count; t++) {
     const struct list_offsets_request_topics *topic = &request->topics.items[t];
     response->topics.items[t].name = offsets->set.items[t].name = topic->name;
     KAFKA_ARRAY(call, response->topics.items[t].partitions, list_offsets_response_topics_partitions,
                 topic->partitions.count);
-    most += (unsigned)topic->partitions.count;
+    capacity += (unsigned)topic->partitions.count;
   }
-  offsets->rows = arena_allocate(&call->arena, most * sizeof *offsets->rows);
+  offsets->rows = arena_allocate(&call->arena, capacity * sizeof *offsets->rows);
   topic_set_find(&offsets->set);
 }
 
@@ -219,7 +219,7 @@ static void epochs_on_found(struct request *request, const struct control_result
     row->leader_epoch = db_get_int4(result->rows, (int)i, EPOCH_END_LEADER_EPOCH);
     row->end_offset = db_get_int8(result->rows, (int)i, EPOCH_END_OFFSET);
   }
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 static void epochs_on_topics(struct request *base) {
@@ -242,14 +242,14 @@ static void epochs_on_topics(struct request *base) {
       offsets_add(offsets, topic->topic, wanted->partition, &(int64_t){wanted->leader_epoch}, row);
     }
   }
-  offsets_ask(call, &partition_epoch_ends, epochs_on_found);
+  offsets_query(call, &partition_epoch_ends, epochs_on_found);
 }
 
 void kafka_handle_offset_for_leader_epoch(struct kafka_call *call) {
   const struct offset_for_leader_epoch_request *request = call->body;
   struct offset_for_leader_epoch_response *response = call->response;
   struct offsets_call *offsets = offsets_begin(call, request->topics.count, 3, epochs_on_topics);
-  unsigned most = 0;
+  unsigned capacity = 0;
   KAFKA_ARRAY(call, response->topics, offset_for_leader_epoch_response_topics,
               request->topics.count);
   for (int32_t t = 0; t < request->topics.count; t++) {
@@ -257,8 +257,8 @@ void kafka_handle_offset_for_leader_epoch(struct kafka_call *call) {
     response->topics.items[t].topic = offsets->set.items[t].name = topic->topic;
     KAFKA_ARRAY(call, response->topics.items[t].partitions,
                 offset_for_leader_epoch_response_topics_partitions, topic->partitions.count);
-    most += (unsigned)topic->partitions.count;
+    capacity += (unsigned)topic->partitions.count;
   }
-  offsets->rows = arena_allocate(&call->arena, most * sizeof *offsets->rows);
+  offsets->rows = arena_allocate(&call->arena, capacity * sizeof *offsets->rows);
   topic_set_find(&offsets->set);
 }

@@ -41,14 +41,14 @@ struct produced {
   struct produce_response_responses_partition_responses *row;
   struct slice bytes;
   struct record_batch batch;
-  struct arena arena;       /* used by one thread at a time */
-  struct buffer plain;      /* decompressed records; likewise */
-  bool needs_keys;          /* the topic is compacted */
-  size_t max_record_bytes;  /* max.decompressed.message.bytes */
-  int64_t earliest_time;    /* minimum record timestamp, in ms */
-  int64_t latest_time;      /* maximum record timestamp, in ms */
-  bool is_stamped;          /* message.timestamp.type is LogAppendTime */
-  enum kafka_error refusal; /* set by produce_build() */
+  struct arena arena;           /* used by one thread at a time */
+  struct buffer plain;          /* decompressed records; likewise */
+  bool needs_keys;              /* the topic is compacted */
+  size_t max_record_bytes;      /* max.decompressed.message.bytes */
+  int64_t earliest_time;        /* minimum record timestamp, in ms */
+  int64_t latest_time;          /* maximum record timestamp, in ms */
+  bool is_stamped;              /* message.timestamp.type is LogAppendTime */
+  enum kafka_error build_error; /* set by produce_build() */
   const char *reason;
 };
 
@@ -58,7 +58,7 @@ struct produce_call {
   struct produced *parts;
   unsigned part_count;
   unsigned pending;           /* incomplete parts, plus one during submission */
-  unsigned unplaced;          /* parts not yet enqueued, plus one likewise */
+  unsigned unenqueued;        /* parts not yet enqueued, plus one likewise */
   size_t decompressed_bytes;  /* bytes decompressed by produce_is_large() */
   atomic_size_t decompressed; /* total of all parts; updated by workers */
   bool has_failed;
@@ -66,17 +66,17 @@ struct produce_call {
 
 /* ------------------------------------------------------------------ response */
 
-static void produce_settle(struct produce_call *produce) {
+static void produce_part_done(struct produce_call *produce) {
   if (--produce->pending > 0) return;
   const struct produce_request *request = produce->call->body;
   if (request->acks != 0) {
     struct produce_response *response = produce->call->response;
     response->throttle_time_ms =
         request_charge_quota(&produce->call->request, QUOTA_SENT, produce->call->received);
-    kafka_answer(produce->call);
+    kafka_respond(produce->call);
   } else if (produce->has_failed) {
     /* acks=0 has no response. Disconnecting makes the client refresh its metadata. */
-    kafka_cut_off(produce->call, "could not append a batch sent with acks=0");
+    kafka_disconnect(produce->call, "could not append a batch sent with acks=0");
   } else {
     kafka_finish_silently(produce->call);
   }
@@ -110,16 +110,16 @@ static void produce_fail(struct produced *part, enum kafka_error error, const ch
 }
 
 /* Once all parts are enqueued their order is fixed, and the connection's next request may start. */
-static void produce_place(struct produce_call *produce) {
-  if (--produce->unplaced == 0) produce->call->is_enqueued = true;
+static void produce_part_enqueued(struct produce_call *produce) {
+  if (--produce->unenqueued == 0) produce->call->is_enqueued = true;
 }
 
 /* Fails a part that has not been enqueued. */
-static void produce_refuse(struct produced *part, enum kafka_error error, const char *reason) {
+static void produce_reject(struct produced *part, enum kafka_error error, const char *reason) {
   struct produce_call *produce = part->of;
   produce_fail(part, error, reason);
-  produce_place(produce);
-  produce_settle(produce);
+  produce_part_enqueued(produce);
+  produce_part_done(produce);
 }
 
 static enum kafka_error produce_error(const struct kafka_call *call, enum append_status status) {
@@ -167,7 +167,7 @@ static void produce_on_appended(struct append_item *item, const struct append_re
       part->row->log_append_time_ms = result->appended_at / 1000;
     }
   }
-  produce_settle(part->of);
+  produce_part_done(part->of);
 }
 
 /* ------------------------------------------------------------------ one partition */
@@ -201,9 +201,9 @@ static enum produce_verdict produce_check(struct produce *produce, const struct 
   if (!part->is_fresh) return PRODUCE_RELOAD_TOPIC;
   if (part->item.rows) { /* already enqueued; the topic has changed since */
     produce_fail(part, error, reason);
-    produce_settle(part->of);
+    produce_part_done(part->of);
   } else {
-    produce_refuse(part, error, reason);
+    produce_reject(part, error, reason);
   }
   return PRODUCE_REJECTED;
 }
@@ -216,15 +216,15 @@ static void produce_on_no_topic(struct produce *produce, enum control_status sta
   if (status == CONTROL_OK) reason = "topic does not exist";
   if (part->item.rows) {
     produce_fail(part, error, reason);
-    produce_settle(part->of);
+    produce_part_done(part->of);
   } else {
-    produce_refuse(part, error, reason);
+    produce_reject(part, error, reason);
   }
 }
 
 /* Validates one record. Each invalid record is reported (KIP-467), and the batch is rejected. */
-static void produce_judge(struct produced *part, int32_t index, const struct log_record *record,
-                          size_t encoded_bytes) {
+static void produce_validate_record(struct produced *part, int32_t index,
+                                    const struct log_record *record, size_t encoded_bytes) {
   const char *text = NULL;
   enum kafka_error error = KAFKA_NONE;
   if (part->needs_keys && record->key.data == NULL) {
@@ -242,12 +242,12 @@ static void produce_judge(struct produced *part, int32_t index, const struct log
     text = "the decompressed record is larger than max.decompressed.message.bytes";
   }
   if (error == KAFKA_NONE) return;
-  if (part->refusal == KAFKA_NONE) {
+  if (part->build_error == KAFKA_NONE) {
     KAFKA_ARRAY(part, part->row->record_errors,
                 produce_response_responses_partition_responses_record_errors,
                 part->batch.record_count);
     part->row->record_errors.count = 0;
-    part->refusal = error;
+    part->build_error = error;
     part->reason = text;
   }
   struct produce_response_responses_partition_responses_record_errors *row =
@@ -281,13 +281,13 @@ static void produce_read_records(struct produced *part) {
       record.sequence = ((batch->base_sequence + (int64_t)reader.index - 1) & INT32_MAX) + 1;
     }
     if (part->is_stamped) record.has_timestamp = false;
-    produce_judge(part, reader.index - 1, &record, reader.record_bytes);
+    produce_validate_record(part, reader.index - 1, &record, reader.record_bytes);
     if (*last && !columns_have_room(*last, log_record_bytes(&record))) last = &(*last)->next;
     if (*last == NULL) *last = produce_begin_row(part);
     columns_add(*last, &record);
   }
   if (!record_batch_is_read(&reader)) {
-    part->refusal = KAFKA_INVALID_RECORD;
+    part->build_error = KAFKA_INVALID_RECORD;
     part->reason = "records are malformed or do not match the batch's record count";
   }
 }
@@ -297,43 +297,43 @@ static void produce_read_records(struct produced *part) {
  * memory. */
 static void produce_build(struct produce *produce) {
   struct produced *part = (struct produced *)produce;
-  part->refusal =
+  part->build_error =
       record_batch_decompress(&part->batch, RECORD_BATCH_MAX_PLAIN, &part->plain, &part->reason);
   size_t before = atomic_fetch_add(&part->of->decompressed, part->plain.length);
-  if (part->refusal == KAFKA_NONE && before + part->plain.length > RECORD_BATCH_MAX_PLAIN) {
-    part->refusal = KAFKA_MESSAGE_TOO_LARGE;
+  if (part->build_error == KAFKA_NONE && before + part->plain.length > RECORD_BATCH_MAX_PLAIN) {
+    part->build_error = KAFKA_MESSAGE_TOO_LARGE;
     part->reason = "decompressed size of the request exceeds 64 MiB";
   }
-  if (part->refusal == KAFKA_NONE) produce_read_records(part);
+  if (part->build_error == KAFKA_NONE) produce_read_records(part);
   buffer_release(&part->plain);
 }
 
 static bool produce_on_built(struct produce *produce) {
   struct produced *part = (struct produced *)produce;
-  if (part->refusal) {
-    produce_refuse(part, part->refusal, part->reason);
+  if (part->build_error) {
+    produce_reject(part, part->build_error, part->reason);
     return false;
   }
   struct request *request = &part->of->call->request;
   request_set_charge(request, request->charged + part->item.bytes);
   part->item.may_repeat = part->batch.producer_id >= 0;
-  produce_place(part->of);
+  produce_part_enqueued(part->of);
   return true;
 }
 
 /* Validates the batch header and the request-level fields. */
-static enum kafka_error produce_look(struct produced *part, const struct topic *topic,
-                                     const char **reason) {
+static enum kafka_error produce_validate_batch(struct produced *part, const struct topic *topic,
+                                               const char **reason) {
   struct kafka_call *call = part->of->call;
   const struct produce_request *request = call->body;
   if (request->acks < -1 || request->acks > 1) {
     *reason = arena_format(&call->arena, "invalid acks %d: expected -1, 0 or 1", request->acks);
     return KAFKA_INVALID_REQUIRED_ACKS;
   }
-  size_t most = topic && topic->max_batch_bytes >= 0 ? (size_t)topic->max_batch_bytes
-                                                     : DEFAULT_MAX_BATCH_BYTES;
+  size_t max_bytes = topic && topic->max_batch_bytes >= 0 ? (size_t)topic->max_batch_bytes
+                                                          : DEFAULT_MAX_BATCH_BYTES;
   enum kafka_error error =
-      record_batch_open(part->bytes, call->version, most, &part->batch, reason);
+      record_batch_open(part->bytes, call->version, max_bytes, &part->batch, reason);
   if (error) return error;
   if (!(part->batch.attributes & RECORD_BATCH_TRANSACTIONAL)) return KAFKA_NONE;
   if (request->transactional_id.length == 0 || !kafka_text_is_valid(request->transactional_id)) {
@@ -370,9 +370,9 @@ static void produce_begin_part(struct produced *part, const struct topic_set_ite
   struct kafka_call *call = part->of->call;
   const char *reason = "topic does not exist";
   enum kafka_error error = topic->error;
-  if (error == KAFKA_NONE) error = produce_look(part, topic->topic, &reason);
+  if (error == KAFKA_NONE) error = produce_validate_batch(part, topic->topic, &reason);
   if (error) {
-    produce_refuse(part, error, reason);
+    produce_reject(part, error, reason);
     return;
   }
   *(struct produce *)part = (struct produce){
@@ -406,7 +406,7 @@ static void produce_on_topics(struct request *base) {
   struct produce_response *response = call->response;
   struct produce_call *produce = call->state;
   struct produced *part = produce->parts;
-  produce->pending = produce->unplaced = produce->part_count + 1;
+  produce->pending = produce->unenqueued = produce->part_count + 1;
   for (int32_t t = 0; t < request->topic_data.count; t++) {
     const struct produce_request_topic_data *topic = &request->topic_data.items[t];
     for (int32_t p = 0; p < topic->partition_data.count; p++, part++) {
@@ -417,8 +417,8 @@ static void produce_on_topics(struct request *base) {
       produce_begin_part(part, &produce->set.items[t]);
     }
   }
-  produce_place(produce);
-  produce_settle(produce);
+  produce_part_enqueued(produce);
+  produce_part_done(produce);
 }
 
 static void produce_free(struct kafka_call *call) {
@@ -447,12 +447,12 @@ void kafka_handle_produce(struct kafka_call *call) {
   KAFKA_ARRAY(call, response->responses, produce_response_responses, count);
   for (int32_t t = 0; t < count; t++) {
     const struct produce_request_topic_data *topic = &request->topic_data.items[t];
-    struct produce_response_responses *answer = &response->responses.items[t];
-    answer->name = topic->name;
-    answer->topic_id = topic->topic_id;
+    struct produce_response_responses *out = &response->responses.items[t];
+    out->name = topic->name;
+    out->topic_id = topic->topic_id;
     produce->set.items[t].name = topic->name;
     if (call->version >= NAMES_BY_ID) produce->set.items[t].id = &topic->topic_id;
-    KAFKA_ARRAY(call, answer->partition_responses, produce_response_responses_partition_responses,
+    KAFKA_ARRAY(call, out->partition_responses, produce_response_responses_partition_responses,
                 topic->partition_data.count);
     produce->part_count += (unsigned)topic->partition_data.count;
   }

@@ -47,15 +47,15 @@ static int part_of(struct slice word, int first) {
 enum match_type { MATCH_NAME, MATCH_DEFAULT, MATCH_ANY };
 
 /* Whether the row matches all filter components and, if `strict`, has no other entity type. */
-static bool quota_fits(const struct describe_client_quotas_request *request, const PGresult *rows,
-                       int row) {
-  bool is_asked[QUOTA_NAMES] = {0};
+static bool quota_matches(const struct describe_client_quotas_request *request,
+                          const PGresult *rows, int row) {
+  bool is_filtered[QUOTA_NAMES] = {0};
   for (int32_t i = 0; i < request->components.count; i++) {
     const struct describe_client_quotas_request_components *wanted = &request->components.items[i];
     int part = part_of(wanted->entity_type, 0);
     if (part >= QUOTA_NAMES) return false; /* IP quotas are not supported */
     struct slice name = db_get_bytes(rows, row, part);
-    is_asked[part] = true;
+    is_filtered[part] = true;
     bool is_default = slice_equals_text(name, DEFAULT_NAME);
     if (name.length == 0 || (wanted->match_type == MATCH_DEFAULT && !is_default) ||
         (wanted->match_type == MATCH_NAME && (is_default || !slice_equals(name, wanted->match)))) {
@@ -63,7 +63,7 @@ static bool quota_fits(const struct describe_client_quotas_request *request, con
     }
   }
   for (int part = 0; request->strict && part < QUOTA_NAMES; part++) {
-    if (!is_asked[part] && db_get_bytes(rows, row, part).length > 0) return false;
+    if (!is_filtered[part] && db_get_bytes(rows, row, part).length > 0) return false;
   }
   return true;
 }
@@ -96,17 +96,17 @@ static void quotas_on_rows(struct request *base, const struct control_result *re
   if (result->status != CONTROL_OK) {
     response->error_code = KAFKA_REQUEST_TIMED_OUT;
     response->entries.count = -1;
-    kafka_answer(call);
+    kafka_respond(call);
     return;
   }
   int count = PQntuples(result->rows);
   KAFKA_ARRAY(call, response->entries, describe_client_quotas_response_entries, count);
   response->entries.count = 0;
   for (int row = 0; row < count; row++) {
-    if (!quota_fits(call->body, result->rows, row)) continue;
+    if (!quota_matches(call->body, result->rows, row)) continue;
     quota_list(call, result->rows, row, &response->entries.items[response->entries.count++]);
   }
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 void kafka_handle_describe_client_quotas(struct kafka_call *call) {
@@ -117,7 +117,7 @@ void kafka_handle_describe_client_quotas(struct kafka_call *call) {
   }
   response->error_code = KAFKA_CLUSTER_AUTHORIZATION_FAILED;
   response->entries.count = -1;
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 /* ------------------------------------------------------------------ AlterClientQuotas */
@@ -172,7 +172,7 @@ static const char *quota_read_rates(struct kafka_call *call,
   return NULL;
 }
 
-static void quota_refuse(struct alter_client_quotas_response_entries *row, enum kafka_error error,
+static void quota_reject(struct alter_client_quotas_response_entries *row, enum kafka_error error,
                          const char *reason) {
   row->error_code = (int16_t)error;
   row->error_message = slice_text(reason);
@@ -184,23 +184,23 @@ static void quota_on_set(struct request *request, const struct control_result *r
   struct changes *changes = call->state;
   struct alter_client_quotas_response_entries *row = &response->entries.items[changes->next++];
   if (result->status != CONTROL_OK) {
-    quota_refuse(row, KAFKA_REQUEST_TIMED_OUT, "could not store the quota in the database");
+    quota_reject(row, KAFKA_REQUEST_TIMED_OUT, "could not store the quota in the database");
   }
-  changes_go_on(request);
+  changes_continue(request);
 }
 
-static bool quota_begin(struct kafka_call *call, int32_t place) {
+static bool quota_begin(struct kafka_call *call, int32_t index) {
   const struct alter_client_quotas_request *request = call->body;
   struct alter_client_quotas_response *response = call->response;
-  const struct alter_client_quotas_request_entries *entry = &request->entries.items[place];
-  struct alter_client_quotas_response_entries *row = &response->entries.items[place];
+  const struct alter_client_quotas_request_entries *entry = &request->entries.items[index];
+  struct alter_client_quotas_response_entries *row = &response->entries.items[index];
   KAFKA_ARRAY(call, row->entity, alter_client_quotas_response_entries_entity, entry->entity.count);
   for (int32_t i = 0; i < entry->entity.count; i++) {
     row->entity.items[i].entity_type = entry->entity.items[i].entity_type;
     row->entity.items[i].entity_name = entry->entity.items[i].entity_name;
   }
   if (!kafka_permits(call, CONFIG_PERMISSION_ADMIN)) {
-    quota_refuse(row, KAFKA_CLUSTER_AUTHORIZATION_FAILED,
+    quota_reject(row, KAFKA_CLUSTER_AUTHORIZATION_FAILED,
                  "permission denied: altering quotas requires the admin permission");
     return false;
   }
@@ -212,7 +212,7 @@ static bool quota_begin(struct kafka_call *call, int32_t place) {
   buffer_append_u8(&rates, '}');
   struct slice object = slice_text(arena_copy_text(&call->arena, buffer_slice(&rates)));
   buffer_release(&rates);
-  if (reason) quota_refuse(row, KAFKA_INVALID_REQUEST, reason);
+  if (reason) quota_reject(row, KAFKA_INVALID_REQUEST, reason);
   if (reason || request->validate_only) return false;
   request_query(
       &call->request, &set_client_quota,
@@ -227,5 +227,5 @@ void kafka_handle_alter_client_quotas(struct kafka_call *call) {
   KAFKA_ARRAY(call, response->entries, alter_client_quotas_response_entries,
               request->entries.count);
   changes_create(call, sizeof(struct changes), request->entries.count, quota_begin);
-  changes_go_on(&call->request);
+  changes_continue(&call->request);
 }

@@ -23,7 +23,7 @@ struct kafka_login {
   enum login_step step;
   bool is_bare;
   struct scram scram;
-  struct buffer answer;
+  struct buffer reply;
 };
 
 bool kafka_login_is_bare(const struct kafka_client *client) {
@@ -34,7 +34,7 @@ bool kafka_login_is_bare(const struct kafka_client *client) {
 static void login_release(struct kafka_login *login) {
   if (login == NULL || --login->references > 0) return;
   scram_release(&login->scram);
-  buffer_release(&login->answer);
+  buffer_release(&login->reply);
   free(login);
 }
 
@@ -49,8 +49,8 @@ void kafka_login_end(struct kafka_client *client) {
 static bool sasl_check_proof(struct user_proof *proof, const uint8_t *hash) {
   struct kafka_login *login = (struct kafka_login *)proof;
   if (!scram_is_proved(&login->scram, hash)) return false;
-  login->answer.length = 0;
-  scram_prove(&login->scram, hash, &login->answer);
+  login->reply.length = 0;
+  scram_prove(&login->scram, hash, &login->reply);
   return true;
 }
 
@@ -78,16 +78,16 @@ void kafka_handle_sasl_handshake(struct kafka_call *call) {
     response->mechanisms.items = mechanisms;
     response->mechanisms.count = LOGIN_MECHANISMS;
   }
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 /* ------------------------------------------------------------------ SaslAuthenticate */
 
-static void sasl_answer(struct kafka_call *call, struct slice message) {
+static void sasl_respond(struct kafka_call *call, struct slice message) {
   struct sasl_authenticate_response *response = call->response;
   response->auth_bytes = message;
   if (!call->is_bare) {
-    kafka_answer(call);
+    kafka_respond(call);
     return;
   }
   buffer_append_string(&call->output, message);
@@ -95,50 +95,50 @@ static void sasl_answer(struct kafka_call *call, struct slice message) {
 }
 
 /* The message does not reveal whether the user exists. */
-static void sasl_refuse(struct kafka_call *call) {
+static void sasl_reject(struct kafka_call *call) {
   struct sasl_authenticate_response *response = call->response;
   if (call->is_bare) {
-    kafka_cut_off(call, "authentication failed");
+    kafka_disconnect(call, "authentication failed");
     return;
   }
   response->error_code = KAFKA_SASL_AUTHENTICATION_FAILED;
   response->error_message = slice_text("authentication failed: invalid user name or password");
   response->auth_bytes = slice_text("");
   call->closes_client = true;
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 static void sasl_on_decided(struct request *request, const struct access_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
   if (result->outcome == ACCESS_GRANTED) {
     call->login->step = LOGIN_IS_DONE;
-    sasl_answer(call, buffer_slice(&call->login->answer));
+    sasl_respond(call, buffer_slice(&call->login->reply));
   } else if (result->outcome == ACCESS_LOGIN_FAILED) {
-    sasl_refuse(call);
+    sasl_reject(call);
   } else {
     /* Clients treat an authentication error as fatal, but retry after a disconnect. */
-    kafka_cut_off(call, "authentication is temporarily unavailable");
+    kafka_disconnect(call, "authentication is temporarily unavailable");
   }
 }
 
 /* A PLAIN message is: authorization ID, NUL, user name, NUL, password. */
-static void sasl_take_token(struct kafka_call *call, struct slice message) {
-  struct slice acts_for, principal;
+static void sasl_authenticate_plain(struct kafka_call *call, struct slice message) {
+  struct slice authorization_id, principal;
   const uint8_t *end = message.length ? memchr(message.data, 0, message.length) : NULL;
   if (end == NULL) {
-    sasl_refuse(call);
+    sasl_reject(call);
     return;
   }
-  acts_for = slice_of(message.data, (size_t)(end - message.data));
-  message = slice_of(end + 1, message.length - acts_for.length - 1);
+  authorization_id = slice_of(message.data, (size_t)(end - message.data));
+  message = slice_of(end + 1, message.length - authorization_id.length - 1);
   end = message.length ? memchr(message.data, 0, message.length) : NULL;
   principal = slice_of(message.data, end ? (size_t)(end - message.data) : 0);
-  if (end == NULL || (acts_for.length && !slice_equals(acts_for, principal))) {
-    sasl_refuse(call);
+  if (end == NULL || (authorization_id.length && !slice_equals(authorization_id, principal))) {
+    sasl_reject(call);
     return;
   }
-  struct slice token = slice_of(end + 1, message.length - principal.length - 1);
-  access_login(&call->request, principal, token, sasl_on_decided);
+  struct slice password = slice_of(end + 1, message.length - principal.length - 1);
+  access_login(&call->request, principal, password, sasl_on_decided);
 }
 
 static void sasl_challenge(struct kafka_call *call, struct slice message) {
@@ -146,7 +146,7 @@ static void sasl_challenge(struct kafka_call *call, struct slice message) {
   bool is_long = login->mechanism == LOGIN_SCRAM_SHA512;
   login->proof.algorithm = is_long ? TOKEN_SHA512 : TOKEN_SHA256;
   if (!scram_begin(&login->scram, login->proof.algorithm, message)) {
-    sasl_refuse(call);
+    sasl_reject(call);
     return;
   }
   struct user_salt salt;
@@ -157,9 +157,9 @@ static void sasl_challenge(struct kafka_call *call, struct slice message) {
   token_random(random, sizeof random);
   for (size_t i = 0; i < sizeof random; i++) snprintf(text + 2 * i, 3, "%02x", random[i]);
   scram_challenge(&login->scram, slice_of(salt.bytes, salt.length), salt.iterations,
-                  slice_text(text), &login->answer);
+                  slice_text(text), &login->reply);
   login->step = LOGIN_AWAITS_PROOF;
-  sasl_answer(call, buffer_slice(&login->answer));
+  sasl_respond(call, buffer_slice(&login->reply));
 }
 
 static void sasl_take_proof(struct kafka_call *call, struct slice message) {
@@ -167,7 +167,7 @@ static void sasl_take_proof(struct kafka_call *call, struct slice message) {
   if (scram_take_proof(&login->scram, message)) {
     access_prove(&call->request, buffer_slice(&login->scram.user), &login->proof, sasl_on_decided);
   } else {
-    sasl_refuse(call);
+    sasl_reject(call);
   }
 }
 
@@ -188,9 +188,9 @@ void kafka_handle_sasl_authenticate(struct kafka_call *call) {
     response->error_code = KAFKA_ILLEGAL_SASL_STATE;
     response->error_message = slice_text("SaslAuthenticate must follow SaslHandshake");
     response->auth_bytes = slice_text("");
-    kafka_answer(call);
+    kafka_respond(call);
   } else if (login->mechanism == LOGIN_PLAIN) {
-    sasl_take_token(call, request->auth_bytes);
+    sasl_authenticate_plain(call, request->auth_bytes);
   } else if (login->step == LOGIN_BEGINS) {
     sasl_challenge(call, request->auth_bytes);
   } else {

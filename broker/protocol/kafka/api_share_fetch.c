@@ -17,29 +17,29 @@
 #include "server/brokers.h"
 
 /* Caps on a response, regardless of the limits in the request. */
-#define MOST_RECORDS 10000
-#define MOST_BYTES (16 << 20)
+#define MAX_RECORDS 10000
+#define MAX_BYTES (16 << 20)
 /* Larger responses are encoded on a worker thread. */
 #define LARGE_BYTES (1u << 20)
 
 /* Both requests have the same layout for topics. */
 typedef struct share_fetch_request_topics share_topic;
 typedef struct share_fetch_request_topics_partitions share_partition;
-typedef struct share_fetch_request_topics_partitions_acknowledgement_batches share_stretch;
+typedef struct share_fetch_request_topics_partitions_acknowledgement_batches share_ack_batch;
 _Static_assert(
     sizeof(share_topic) == sizeof(struct share_acknowledge_request_topics) &&
         sizeof(share_partition) == sizeof(struct share_acknowledge_request_topics_partitions) &&
-        sizeof(share_stretch) ==
+        sizeof(share_ack_batch) ==
             sizeof(struct share_acknowledge_request_topics_partitions_acknowledgement_batches),
     "the topics of both requests differ");
 
 /* One partition of a request. */
 struct share_part {
-  struct share_place;             /* first */
+  struct share_session_partition; /* first */
   bool is_read;                   /* records are to be acquired */
-  const share_partition *settled; /* its acknowledgements, or NULL */
+  const share_partition *acks;    /* its acknowledgements, or NULL */
   const struct topic *topic;      /* valid if there is no error */
-  enum kafka_error error, settle_error;
+  enum kafka_error error, ack_error;
   const struct share_range *ranges; /* acquired ranges */
   unsigned range_count;
   struct buffer records; /* their encoded records */
@@ -67,42 +67,41 @@ static void share_free(struct kafka_call *call) {
 enum acknowledge_type { TYPE_GAP, TYPE_ACCEPT, TYPE_RELEASE, TYPE_REJECT, TYPE_RENEW };
 
 /* Batches must ascend without overlap, and have either one type or one type per offset. */
-static bool settle_is_possible(const struct share_call *share, const share_partition *settled) {
+static bool acks_are_valid(const struct share_call *share, const share_partition *acks) {
   int8_t greatest = share->may_renew ? TYPE_RENEW : TYPE_REJECT;
   int64_t next = 0;
-  for (int32_t i = 0; i < settled->acknowledgement_batches.count; i++) {
-    const share_stretch *stretch = &settled->acknowledgement_batches.items[i];
-    int64_t span = stretch->last_offset - stretch->first_offset;
-    int32_t types = stretch->acknowledge_types.count;
-    if (stretch->first_offset < next || stretch->last_offset < stretch->first_offset ||
-        stretch->last_offset == INT64_MAX || types < 1 || (types > 1 && types - 1 != span)) {
+  for (int32_t i = 0; i < acks->acknowledgement_batches.count; i++) {
+    const share_ack_batch *batch = &acks->acknowledgement_batches.items[i];
+    int64_t span = batch->last_offset - batch->first_offset;
+    int32_t types = batch->acknowledge_types.count;
+    if (batch->first_offset < next || batch->last_offset < batch->first_offset ||
+        batch->last_offset == INT64_MAX || types < 1 || (types > 1 && types - 1 != span)) {
       return false;
     }
     for (int32_t t = 0; t < types; t++) {
-      int8_t type = stretch->acknowledge_types.items[t];
+      int8_t type = batch->acknowledge_types.items[t];
       if (type < TYPE_GAP || type > greatest) return false;
     }
-    next = stretch->last_offset + 1;
+    next = batch->last_offset + 1;
   }
   return true;
 }
 
 /* Merges adjacent offsets of the same type into ranges. */
-static void settle_add(struct share_acks *settlement, const struct share_part *part,
-                       const share_stretch *stretch) {
+static void acks_add_batch(struct share_acks *all_acks, const struct share_part *part,
+                           const share_ack_batch *batch) {
   static const enum share_ack_type outcomes[] = {[TYPE_GAP] = SHARE_ACK_GAP,
                                                  [TYPE_ACCEPT] = SHARE_ACK_ACCEPT,
                                                  [TYPE_RELEASE] = SHARE_ACK_RELEASE,
                                                  [TYPE_REJECT] = SHARE_ACK_REJECT,
                                                  [TYPE_RENEW] = SHARE_ACK_RENEW};
-  const int8_t *types = stretch->acknowledge_types.items;
-  int32_t count = stretch->acknowledge_types.count;
-  int64_t first = stretch->first_offset;
+  const int8_t *types = batch->acknowledge_types.items;
+  int32_t count = batch->acknowledge_types.count;
+  int64_t first = batch->first_offset;
   for (int32_t i = 0; i < count; i++) {
     if (i + 1 < count && types[i + 1] == types[i]) continue;
-    int64_t last = i + 1 < count ? stretch->first_offset + i : stretch->last_offset;
-    share_acks_add(settlement, part->topic->log_id, part->partition, first, last,
-                   outcomes[types[i]]);
+    int64_t last = i + 1 < count ? batch->first_offset + i : batch->last_offset;
+    share_acks_add(all_acks, part->topic->log_id, part->partition, first, last, outcomes[types[i]]);
     first = last + 1;
   }
 }
@@ -129,16 +128,16 @@ static void share_release(struct kafka_call *call) {
                     db_array_keep(&partitions, &call->arena), share_on_released);
 }
 
-static void share_on_settled(struct request *request, const struct control_result *result) {
+static void share_on_acknowledged(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct share_call *share = call->state;
   for (unsigned i = 0; i < share->part_count && result; i++) {
     struct share_part *part = &share->parts[i];
-    if (part->settled == NULL || part->settle_error) continue;
+    if (part->acks == NULL || part->ack_error) continue;
     if (result->status != CONTROL_OK) {
-      part->settle_error = kafka_group_failure(result);
+      part->ack_error = kafka_group_failure(result);
     } else if (!share_was_acknowledged(result->rows, part->topic->log_id, part->partition)) {
-      part->settle_error = KAFKA_INVALID_RECORD_STATE;
+      part->ack_error = KAFKA_INVALID_RECORD_STATE;
     }
   }
   if (share->epoch == SHARE_SESSION_ENDS) {
@@ -151,7 +150,7 @@ static void share_on_settled(struct request *request, const struct control_resul
 static void share_on_topics(struct request *request) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct share_call *share = call->state;
-  struct share_acks settlement = {.group = share->group, .worker = share->worker};
+  struct share_acks all_acks = {.group = share->group, .worker = share->worker};
   const struct topic_set_item *topic = share->set.items; /* one per topic ID, in part order */
   for (unsigned i = 0; i < share->part_count; i++) {
     struct share_part *part = &share->parts[i];
@@ -161,58 +160,58 @@ static void share_on_topics(struct request *request) {
     if (!part->error && (part->partition < 0 || part->partition >= part->topic->partition_count)) {
       part->error = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
     }
-    if (part->settled == NULL) continue;
-    if (part->settle_error == KAFKA_NONE) part->settle_error = part->error;
+    if (part->acks == NULL) continue;
+    if (part->ack_error == KAFKA_NONE) part->ack_error = part->error;
     for (int32_t k = 0;
-         k < part->settled->acknowledgement_batches.count && part->settle_error == KAFKA_NONE;
-         k++) {
-      settle_add(&settlement, part, &part->settled->acknowledgement_batches.items[k]);
+         k < part->acks->acknowledgement_batches.count && part->ack_error == KAFKA_NONE; k++) {
+      acks_add_batch(&all_acks, part, &part->acks->acknowledgement_batches.items[k]);
     }
   }
-  if (settlement.logs.count == 0) {
-    share_on_settled(request, NULL);
+  if (all_acks.logs.count == 0) {
+    share_on_acknowledged(request, NULL);
   } else {
-    share_acknowledge(request, &settlement, share_on_settled);
+    share_acknowledge(request, &all_acks, share_on_acknowledged);
   }
 }
 
 /* ------------------------------------------------------------------ common request handling */
 
 /* Merges the session's partitions with the acknowledged partitions of the request. */
-static void share_gather(struct share_call *share, struct arena *arena,
-                         const struct share_place *places, unsigned place_count,
-                         const share_topic *topics, int32_t topic_count) {
-  size_t most = place_count;
-  for (int32_t i = 0; i < topic_count; i++) most += (size_t)topics[i].partitions.count;
-  struct share_part *parts = arena_allocate_zeroed(arena, (most + 1) * sizeof *parts);
+static void share_merge_parts(struct share_call *share, struct arena *arena,
+                              const struct share_session_partition *session_partitions,
+                              unsigned partition_count, const share_topic *topics,
+                              int32_t topic_count) {
+  size_t capacity = partition_count;
+  for (int32_t i = 0; i < topic_count; i++) capacity += (size_t)topics[i].partitions.count;
+  struct share_part *parts = arena_allocate_zeroed(arena, (capacity + 1) * sizeof *parts);
   unsigned count = 0;
-  for (unsigned i = 0; i < place_count; i++) {
-    parts[count].topic_id = places[i].topic_id;
-    parts[count].partition = places[i].partition;
+  for (unsigned i = 0; i < partition_count; i++) {
+    parts[count].topic_id = session_partitions[i].topic_id;
+    parts[count].partition = session_partitions[i].partition;
     parts[count++].is_read = true;
   }
   for (int32_t i = 0; i < topic_count; i++) {
     for (int32_t k = 0; k < topics[i].partitions.count; k++) {
-      const share_partition *settled = &topics[i].partitions.items[k];
-      if (settled->acknowledgement_batches.count <= 0) continue;
+      const share_partition *acks = &topics[i].partitions.items[k];
+      if (acks->acknowledgement_batches.count <= 0) continue;
       parts[count].topic_id = topics[i].topic_id;
-      parts[count].partition = settled->partition_index;
-      if (!settle_is_possible(share, settled)) parts[count].settle_error = KAFKA_INVALID_REQUEST;
-      parts[count++].settled = settled;
+      parts[count].partition = acks->partition_index;
+      if (!acks_are_valid(share, acks)) parts[count].ack_error = KAFKA_INVALID_REQUEST;
+      parts[count++].acks = acks;
     }
   }
-  qsort(parts, count, sizeof *parts, share_place_compare);
+  qsort(parts, count, sizeof *parts, share_session_partition_compare);
   share->parts = parts;
   for (unsigned i = 0; i < count; i++) {
     struct share_part *last = share->part_count > 0 ? &parts[share->part_count - 1] : NULL;
-    if (last == NULL || share_place_compare(last, &parts[i]) != 0) {
+    if (last == NULL || share_session_partition_compare(last, &parts[i]) != 0) {
       parts[share->part_count++] = parts[i];
       continue;
     }
     last->is_read = last->is_read || parts[i].is_read;
-    if (parts[i].settled == NULL) continue;
-    last->settle_error = last->settled ? KAFKA_INVALID_REQUEST : parts[i].settle_error;
-    last->settled = parts[i].settled;
+    if (parts[i].acks == NULL) continue;
+    last->ack_error = last->acks ? KAFKA_INVALID_REQUEST : parts[i].ack_error;
+    last->acks = parts[i].acks;
   }
 }
 
@@ -233,14 +232,15 @@ static void share_find_topics(struct kafka_call *call) {
 
 /* Applies the acknowledgements and then calls `then`. The call covers either all of the session's
  * partitions or none. */
-static void share_begin(struct kafka_call *call, const struct share_call *asked,
-                        unsigned place_count, const share_topic *topics, int32_t topic_count) {
+static void share_begin(struct kafka_call *call, const struct share_call *requested,
+                        unsigned partition_count, const share_topic *topics, int32_t topic_count) {
   struct kafka_client *client = (struct kafka_client *)call->client;
   struct share_call *share = arena_allocate_zeroed(&call->arena, sizeof *share);
-  *share = *asked;
+  *share = *requested;
   call->state = share;
   call->on_free = share_free;
-  share_gather(share, &call->arena, client->share->places, place_count, topics, topic_count);
+  share_merge_parts(share, &call->arena, client->share->partitions, partition_count, topics,
+                    topic_count);
   if (share->epoch == SHARE_SESSION_ENDS) kafka_end_share_session(client);
   share_find_topics(call);
 }
@@ -253,11 +253,11 @@ void kafka_end_share_session(struct kafka_client *client) {
 /* ------------------------------------------------------------------ common response handling */
 
 /* Drops the parts that have nothing to report. */
-static void share_keep_told(struct share_call *share) {
+static void share_keep_reported(struct share_call *share) {
   unsigned count = 0;
   for (unsigned i = 0; i < share->part_count; i++) {
     const struct share_part *part = &share->parts[i];
-    if (part->settled || part->range_count > 0 || (part->is_read && part->error)) {
+    if (part->acks || part->range_count > 0 || (part->is_read && part->error)) {
       share->parts[count++] = *part;
     }
   }
@@ -277,11 +277,11 @@ static unsigned share_count_partitions(const struct share_call *share, unsigned 
 
 /* ------------------------------------------------------------------ ShareAcknowledge */
 
-static void acknowledge_answer(struct kafka_call *call) {
+static void acknowledge_respond(struct kafka_call *call) {
   struct share_acknowledge_response *response = call->response;
   struct share_call *share = call->state;
   for (unsigned i = 0; i < share->part_count; i++) share->parts[i].is_read = false;
-  share_keep_told(share);
+  share_keep_reported(share);
   response->acquisition_lock_timeout_ms = SHARE_LOCK_DURATION_MS;
   KAFKA_ARRAY(call, response->responses, share_acknowledge_response_responses, share->part_count);
   response->responses.count = 0;
@@ -293,10 +293,10 @@ static void acknowledge_answer(struct kafka_call *call) {
     KAFKA_ARRAY(call, topic->partitions, share_acknowledge_response_responses_partitions, count);
     for (unsigned i = 0; i < count; i++) {
       topic->partitions.items[i].partition_index = share->parts[first + i].partition;
-      topic->partitions.items[i].error_code = (int16_t)share->parts[first + i].settle_error;
+      topic->partitions.items[i].error_code = (int16_t)share->parts[first + i].ack_error;
     }
   }
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 void kafka_handle_share_acknowledge(struct kafka_call *call) {
@@ -312,17 +312,18 @@ void kafka_handle_share_acknowledge(struct kafka_call *call) {
   }
   if (error) {
     response->error_code = (int16_t)error;
-    kafka_answer(call);
+    kafka_respond(call);
     return;
   }
-  share_begin(call,
-              &(struct share_call){.group = request->group_id,
-                                   .worker = request->member_id,
-                                   .epoch = request->share_session_epoch,
-                                   .may_renew = request->is_renew_ack,
-                                   .then = acknowledge_answer},
-              request->share_session_epoch == SHARE_SESSION_ENDS ? client->share->place_count : 0,
-              (const share_topic *)request->topics.items, request->topics.count);
+  share_begin(
+      call,
+      &(struct share_call){.group = request->group_id,
+                           .worker = request->member_id,
+                           .epoch = request->share_session_epoch,
+                           .may_renew = request->is_renew_ack,
+                           .then = acknowledge_respond},
+      request->share_session_epoch == SHARE_SESSION_ENDS ? client->share->partition_count : 0,
+      (const share_topic *)request->topics.items, request->topics.count);
 }
 
 /* ------------------------------------------------------------------ ShareFetch */
@@ -333,7 +334,7 @@ static void fetch_fill(struct kafka_call *call, const struct share_part *part,
   *records = buffer_slice(&part->records);
   row->partition_index = part->partition;
   row->error_code = part->is_read ? (int16_t)part->error : 0;
-  row->acknowledge_error_code = (int16_t)part->settle_error;
+  row->acknowledge_error_code = (int16_t)part->ack_error;
   row->records = (struct message_pieces){records, 1};
   KAFKA_ARRAY(call, row->acquired_records,
               share_fetch_response_responses_partitions_acquired_records, part->range_count);
@@ -348,7 +349,7 @@ static void fetch_rows(struct kafka_call *call) {
   struct share_fetch_response *response = call->response;
   struct share_call *share = call->state;
   size_t bytes = 0;
-  share_keep_told(share);
+  share_keep_reported(share);
   response->acquisition_lock_timeout_ms = SHARE_LOCK_DURATION_MS;
   KAFKA_ARRAY(call, response->responses, share_fetch_response_responses, share->part_count);
   response->responses.count = 0;
@@ -364,7 +365,7 @@ static void fetch_rows(struct kafka_call *call) {
     }
   }
   response->throttle_time_ms = request_charge_quota(&call->request, QUOTA_FETCHED, bytes);
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 /* Runs on a worker thread for large responses. Encodes only the acquired records, since a stored
@@ -374,10 +375,10 @@ static void fetch_encode(struct worker_job *job) {
   for (unsigned i = 0; i < share->part_count; i++) {
     struct share_part *part = &share->parts[i];
     for (unsigned l = 0; l < part->range_count; l++) {
-      const struct share_range *lot = &part->ranges[l];
-      for (unsigned k = 0; k < lot->records.part_count; k++) {
-        record_batch_encode_some(lot->records.parts[k].batch, lot->first_offset, lot->last_offset,
-                                 &part->records);
+      const struct share_range *range = &part->ranges[l];
+      for (unsigned k = 0; k < range->records.part_count; k++) {
+        record_batch_encode_some(range->records.parts[k].batch, range->first_offset,
+                                 range->last_offset, &part->records);
       }
     }
   }
@@ -398,7 +399,7 @@ static void fetch_fail(struct share_call *share, const struct control_result *re
   }
 }
 
-static void fetch_on_taken(struct request *request, const struct control_result *result) {
+static void fetch_on_acquired(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct share_call *share = call->state;
   size_t bytes = 0;
@@ -408,14 +409,14 @@ static void fetch_on_taken(struct request *request, const struct control_result 
     return;
   }
   for (unsigned i = 0; i < share->range_count; i++) {
-    const struct share_range *lot = &share->ranges[i];
-    const struct share_place place = {.topic_id = brokers_topic_id(request, lot->log_id),
-                                      .partition = lot->partition};
-    struct share_part *part =
-        bsearch(&place, share->parts, share->part_count, sizeof *share->parts, share_place_compare);
-    if (part->range_count++ == 0) part->ranges = lot;
-    fetcher_count_delivered(&lot->records, lot->last_offset + 1);
-    bytes += lot->records.bytes;
+    const struct share_range *range = &share->ranges[i];
+    const struct share_session_partition key = {
+        .topic_id = brokers_topic_id(request, range->log_id), .partition = range->partition};
+    struct share_part *part = bsearch(&key, share->parts, share->part_count, sizeof *share->parts,
+                                      share_session_partition_compare);
+    if (part->range_count++ == 0) part->ranges = range;
+    fetcher_count_delivered(&range->records, range->last_offset + 1);
+    bytes += range->records.bytes;
   }
   call->job.run = fetch_encode;
   call->job.done = fetch_on_encoded;
@@ -429,7 +430,7 @@ static void fetch_on_taken(struct request *request, const struct control_result 
 }
 
 /* Acquires records, after the acknowledgements have been applied. */
-static void fetch_take(struct kafka_call *call) {
+static void fetch_acquire(struct kafka_call *call) {
   const struct share_fetch_request *request = call->body;
   struct share_call *share = call->state;
   if (request->max_records <= 0 || share->epoch == SHARE_SESSION_ENDS || call->client == NULL) {
@@ -443,15 +444,15 @@ static void fetch_take(struct kafka_call *call) {
     share->sources[share->source_count++] =
         (struct share_source){.topic = part->topic, .partition = part->partition};
   }
-  share->max_records = request->max_records < MOST_RECORDS ? request->max_records : MOST_RECORDS;
+  share->max_records = request->max_records < MAX_RECORDS ? request->max_records : MAX_RECORDS;
   share->max_bytes =
-      request->max_bytes > 0 && request->max_bytes < MOST_BYTES ? request->max_bytes : MOST_BYTES;
+      request->max_bytes > 0 && request->max_bytes < MAX_BYTES ? request->max_bytes : MAX_BYTES;
   share->wait_ms = request->max_wait_ms < call->config->client_request_timeout_ms
                        ? request->max_wait_ms
                        : call->config->client_request_timeout_ms;
   share->from_end = true;
   share->may_join_late = true; /* the next heartbeat tells it to rejoin */
-  share->on_done = fetch_on_taken;
+  share->on_done = fetch_on_acquired;
   share_acquire(&call->request, (struct share_acquire *)share);
 }
 
@@ -459,32 +460,34 @@ static void fetch_take(struct kafka_call *call) {
 static enum kafka_error fetch_change_session(struct kafka_call *call) {
   const struct share_fetch_request *request = call->body;
   struct kafka_client *client = (struct kafka_client *)call->client;
-  size_t most = 0;
+  size_t capacity = 0;
   for (int32_t i = 0; i < request->topics.count; i++) {
-    most += (size_t)request->topics.items[i].partitions.count;
+    capacity += (size_t)request->topics.items[i].partitions.count;
   }
   for (int32_t i = 0; i < request->forgotten_topics_data.count; i++) {
-    most += (size_t)request->forgotten_topics_data.items[i].partitions.count;
+    capacity += (size_t)request->forgotten_topics_data.items[i].partitions.count;
   }
-  struct share_place *added = arena_allocate(&call->arena, (most + 1) * sizeof *added);
+  struct share_session_partition *added =
+      arena_allocate(&call->arena, (capacity + 1) * sizeof *added);
   unsigned added_count = 0, removed_count = 0;
   for (int32_t i = 0; i < request->topics.count; i++) {
     const struct share_fetch_request_topics *topic = &request->topics.items[i];
     for (int32_t k = 0; k < topic->partitions.count; k++) {
-      bool settles = topic->partitions.items[k].acknowledgement_batches.count > 0;
-      if (settles && request->share_session_epoch == SHARE_SESSION_BEGINS) {
+      bool has_acks = topic->partitions.items[k].acknowledgement_batches.count > 0;
+      if (has_acks && request->share_session_epoch == SHARE_SESSION_BEGINS) {
         return KAFKA_INVALID_REQUEST; /* a new session has no acquired records */
       }
-      added[added_count++] =
-          (struct share_place){topic->topic_id, topic->partitions.items[k].partition_index};
+      added[added_count++] = (struct share_session_partition){
+          topic->topic_id, topic->partitions.items[k].partition_index};
     }
   }
-  struct share_place *removed = added + added_count;
+  struct share_session_partition *removed = added + added_count;
   for (int32_t i = 0; i < request->forgotten_topics_data.count; i++) {
     const struct share_fetch_request_forgotten_topics_data *topic =
         &request->forgotten_topics_data.items[i];
     for (int32_t k = 0; k < topic->partitions.count; k++) {
-      removed[removed_count++] = (struct share_place){topic->topic_id, topic->partitions.items[k]};
+      removed[removed_count++] =
+          (struct share_session_partition){topic->topic_id, topic->partitions.items[k]};
     }
   }
   return share_session_change(client->share, added, added_count, removed, removed_count);
@@ -504,7 +507,7 @@ void kafka_handle_share_fetch(struct kafka_call *call) {
   }
   if (error) {
     response->error_code = (int16_t)error;
-    kafka_answer(call);
+    kafka_respond(call);
     return;
   }
   share_begin(call,
@@ -512,6 +515,6 @@ void kafka_handle_share_fetch(struct kafka_call *call) {
                                    .worker = request->member_id,
                                    .epoch = request->share_session_epoch,
                                    .may_renew = request->is_renew_ack,
-                                   .then = fetch_take},
-              client->share->place_count, request->topics.items, request->topics.count);
+                                   .then = fetch_acquire},
+              client->share->partition_count, request->topics.items, request->topics.count);
 }

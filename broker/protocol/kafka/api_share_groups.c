@@ -11,7 +11,7 @@
 
 struct share_group_call {
   struct topic_set set;
-  struct share_heartbeat beat;
+  struct share_heartbeat heartbeat;
   const PGresult *rows; /* members, for ShareGroupDescribe */
 };
 
@@ -44,14 +44,14 @@ enum kafka_error kafka_check_share_member(const struct kafka_call *call, struct 
 
 /* ------------------------------------------------------------------ ShareGroupHeartbeat */
 
-static void beat_answer(struct kafka_call *call, enum kafka_error error, const char *reason) {
+static void heartbeat_respond(struct kafka_call *call, enum kafka_error error, const char *reason) {
   struct share_group_heartbeat_response *response = call->response;
   response->error_code = (int16_t)error;
   if (error) response->error_message = slice_text(reason);
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
-static enum kafka_error beat_error(struct slice status) {
+static enum kafka_error heartbeat_error(struct slice status) {
   static const struct {
     const char *status;
     enum kafka_error error;
@@ -66,23 +66,23 @@ static enum kafka_error beat_error(struct slice status) {
 }
 
 /* Responds with an error and returns false if the client may not read one of the topics. */
-static bool beat_may_read(struct kafka_call *call) {
+static bool heartbeat_may_read(struct kafka_call *call) {
   const struct topic_set *set = &((struct share_group_call *)call->state)->set;
   for (unsigned i = 0; i < set->count; i++) {
     if (set->items[i].error != KAFKA_TOPIC_AUTHORIZATION_FAILED) continue;
-    beat_answer(call, KAFKA_TOPIC_AUTHORIZATION_FAILED,
-                "permission denied to read a subscribed topic");
+    heartbeat_respond(call, KAFKA_TOPIC_AUTHORIZATION_FAILED,
+                      "permission denied to read a subscribed topic");
     return false;
   }
   return true;
 }
 
 /* Topics that do not exist yet are omitted from the assignment. */
-static void beat_on_topics(struct request *request) {
+static void heartbeat_on_topics(struct request *request) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct share_group_heartbeat_response *response = call->response;
   const struct topic_set *set = &((struct share_group_call *)call->state)->set;
-  if (!beat_may_read(call)) return;
+  if (!heartbeat_may_read(call)) return;
   response->assignment =
       message_allocate(&call->arena, &share_group_heartbeat_response_assignment_layout, 1);
   KAFKA_ARRAY(call, response->assignment->topic_partitions,
@@ -97,20 +97,20 @@ static void beat_on_topics(struct request *request) {
     row->topic_id = brokers_topic_id(request, item->topic->log_id);
     row->partitions.count = share_list_partitions(call, item->topic, &row->partitions.items);
   }
-  beat_answer(call, KAFKA_NONE, NULL);
+  heartbeat_respond(call, KAFKA_NONE, NULL);
 }
 
-static void beat_on_answer(struct request *request, const struct control_result *result) {
+static void heartbeat_on_result(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct share_group_call *own = call->state;
   struct share_group_heartbeat_response *response = call->response;
   if (result->status != CONTROL_OK) {
-    beat_answer(call, kafka_group_failure(result), result->code);
+    heartbeat_respond(call, kafka_group_failure(result), result->code);
     return;
   }
   struct slice status = db_get_bytes(result->rows, 0, SHARE_HEARTBEAT_STATUS);
   if (status.length > 0) {
-    beat_answer(call, beat_error(status), arena_copy_text(&call->arena, status));
+    heartbeat_respond(call, heartbeat_error(status), arena_copy_text(&call->arena, status));
     return;
   }
   response->member_epoch = (int32_t)db_get_int8(result->rows, 0, SHARE_HEARTBEAT_EPOCH);
@@ -119,47 +119,48 @@ static void beat_on_answer(struct request *request, const struct control_result 
   uint32_t count = db_array_open(&cursor, db_get_bytes(result->rows, 0, SHARE_HEARTBEAT_TOPICS));
   topic_set_release(&own->set); /* the request's topics, which may have duplicates */
   kafka_topics_begin(&own->set, call, USE_READ, (int32_t)count);
-  own->set.on_done = beat_on_topics;
+  own->set.on_done = heartbeat_on_topics;
   for (uint32_t i = 0; i < count; i++) own->set.items[i].name = db_array_next(&cursor);
   topic_set_find(&own->set);
 }
 
-static void left_on_answer(struct request *request, const struct control_result *result) {
+static void leave_on_result(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct share_group_heartbeat_response *response = call->response;
   if (result->status != CONTROL_OK) {
-    beat_answer(call, kafka_group_failure(result), result->code);
+    heartbeat_respond(call, kafka_group_failure(result), result->code);
     return;
   }
   struct slice status = db_get_bytes(result->rows, 0, SHARE_HEARTBEAT_STATUS);
   response->member_epoch = SHARE_LEAVE_EPOCH;
-  beat_answer(call, beat_error(status), arena_copy_text(&call->arena, status));
+  heartbeat_respond(call, heartbeat_error(status), arena_copy_text(&call->arena, status));
 }
 
 /* A member can subscribe only to topics that it may read. */
-static void beat_on_named(struct request *request) {
+static void heartbeat_on_named(struct request *request) {
   struct kafka_call *call = (struct kafka_call *)request;
-  if (beat_may_read(call)) {
-    share_heartbeat(request, &((struct share_group_call *)call->state)->beat, beat_on_answer);
+  if (heartbeat_may_read(call)) {
+    share_heartbeat(request, &((struct share_group_call *)call->state)->heartbeat,
+                    heartbeat_on_result);
   }
 }
 
-static void beat_for_topics(struct kafka_call *call) {
+static void heartbeat_for_topics(struct kafka_call *call) {
   const struct share_group_heartbeat_request *request = call->body;
   struct share_group_call *own = call->state;
   struct db_array names = {0};
   db_array_begin(&names, DB_TEXT);
   kafka_topics_begin(&own->set, call, USE_READ, request->subscribed_topic_names.count);
-  own->set.on_done = beat_on_named;
+  own->set.on_done = heartbeat_on_named;
   for (int32_t i = 0; i < request->subscribed_topic_names.count; i++) {
     own->set.items[i].name = request->subscribed_topic_names.items[i];
     db_array_add_bytes(&names, own->set.items[i].name);
   }
-  own->beat.topics = db_array_keep(&names, &call->arena);
+  own->heartbeat.topics = db_array_keep(&names, &call->arena);
   topic_set_find(&own->set);
 }
 
-static enum kafka_error beat_check(const struct kafka_call *call) {
+static enum kafka_error heartbeat_check(const struct kafka_call *call) {
   const struct share_group_heartbeat_request *request = call->body;
   int32_t count = request->subscribed_topic_names.count;
   enum kafka_error error = kafka_check_share_member(call, request->group_id, request->member_id);
@@ -179,25 +180,25 @@ void kafka_handle_share_group_heartbeat(struct kafka_call *call) {
   const struct share_group_heartbeat_request *request = call->body;
   struct share_group_heartbeat_response *response = call->response;
   struct share_group_call *own = share_group_begin(call);
-  enum kafka_error error = beat_check(call);
+  enum kafka_error error = heartbeat_check(call);
   response->member_id = request->member_id;
-  own->beat = (struct share_heartbeat){
+  own->heartbeat = (struct share_heartbeat){
       .group = request->group_id,
       .worker = request->member_id,
       .epoch = request->member_epoch,
       .rack_id = request->rack_id,
       .client_id = call->client_id.data ? call->client_id : slice_text("")};
   if (error) {
-    beat_answer(call, error,
-                error == KAFKA_GROUP_AUTHORIZATION_FAILED
-                    ? "permission denied for the share group"
-                    : "invalid group ID, member ID, member epoch or subscription");
+    heartbeat_respond(call, error,
+                      error == KAFKA_GROUP_AUTHORIZATION_FAILED
+                          ? "permission denied for the share group"
+                          : "invalid group ID, member ID, member epoch or subscription");
   } else if (request->member_epoch == SHARE_LEAVE_EPOCH) {
-    share_heartbeat(&call->request, &own->beat, left_on_answer);
+    share_heartbeat(&call->request, &own->heartbeat, leave_on_result);
   } else if (request->subscribed_topic_names.count >= 0) {
-    beat_for_topics(call);
+    heartbeat_for_topics(call);
   } else {
-    share_heartbeat(&call->request, &own->beat, beat_on_answer);
+    share_heartbeat(&call->request, &own->heartbeat, heartbeat_on_result);
   }
 }
 
@@ -269,7 +270,7 @@ static void describe_on_topics(struct request *request) {
       describe_member(call, rows, row, first[row], &group->members.items[row - own.first]);
     }
   }
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 static void describe_on_rows(struct request *request, const struct control_result *result) {
@@ -280,7 +281,7 @@ static void describe_on_rows(struct request *request, const struct control_resul
       struct share_group_describe_response_groups *group = &response->groups.items[i];
       if (!group->error_code) group->error_code = (int16_t)kafka_group_failure(result);
     }
-    kafka_answer(call);
+    kafka_respond(call);
     return;
   }
   struct cursor cursor;

@@ -15,8 +15,8 @@
 /* Start offset of a partition from which no record has been acquired yet. */
 #define NO_START (-1)
 
-static enum kafka_error offsets_error(struct slice refusal) {
-  switch (db_error_code_of(refusal)) {
+static enum kafka_error offsets_error(struct slice code) {
+  switch (db_error_code_of(code)) {
     case DB_ERROR_GROUP_NOT_FOUND:
       return KAFKA_GROUP_ID_NOT_FOUND;
     case DB_ERROR_GROUP_IN_USE:
@@ -58,26 +58,26 @@ static void describe_fill(offsets_partition *partition, const PGresult *rows, in
 }
 
 /* Describes the requested partitions, in request order. */
-static void describe_asked(struct kafka_call *call, const PGresult *rows,
-                           const struct describe_share_group_offsets_request_groups *request,
-                           offsets_group *group) {
+static void describe_requested(struct kafka_call *call, const PGresult *rows,
+                               const struct describe_share_group_offsets_request_groups *request,
+                               offsets_group *group) {
   KAFKA_ARRAY(call, group->topics, describe_share_group_offsets_response_groups_topics,
               request->topics.count);
   for (int32_t i = 0; i < request->topics.count; i++) {
-    const struct describe_share_group_offsets_request_groups_topics *asked =
+    const struct describe_share_group_offsets_request_groups_topics *requested =
         &request->topics.items[i];
     offsets_topic *topic = &group->topics.items[i];
-    struct db_rows own = db_find_rows(rows, QUEUE_TOPIC, asked->topic_name);
-    topic->topic_name = asked->topic_name;
+    struct db_rows own = db_find_rows(rows, QUEUE_TOPIC, requested->topic_name);
+    topic->topic_name = requested->topic_name;
     if (own.first < own.end) {
       topic->topic_id = brokers_topic_id(&call->request, db_get_int8(rows, own.first, QUEUE_LOG));
     }
     KAFKA_ARRAY(call, topic->partitions,
                 describe_share_group_offsets_response_groups_topics_partitions,
-                asked->partitions.count);
-    for (int32_t j = 0; j < asked->partitions.count; j++) {
+                requested->partitions.count);
+    for (int32_t j = 0; j < requested->partitions.count; j++) {
       offsets_partition *partition = &topic->partitions.items[j];
-      int32_t number = asked->partitions.items[j];
+      int32_t number = requested->partitions.items[j];
       partition->partition_index = number;
       if (number >= 0 && number < own.end - own.first) {
         describe_fill(partition, rows, own.first + number);
@@ -116,16 +116,16 @@ static void describe_on_rows(struct request *base, const struct control_result *
   const struct describe_share_group_offsets_request *request = call->body;
   struct describe_share_group_offsets_response *response = call->response;
   struct changes *groups = call->state;
-  const struct describe_share_group_offsets_request_groups *asked =
+  const struct describe_share_group_offsets_request_groups *requested =
       &request->groups.items[groups->next];
   offsets_group *group = &response->groups.items[groups->next++];
   group->error_code = (int16_t)offsets_failure(result);
-  if (!group->error_code && asked->topics.count >= 0) {
-    describe_asked(call, result->rows, asked, group);
+  if (!group->error_code && requested->topics.count >= 0) {
+    describe_requested(call, result->rows, requested, group);
   } else if (!group->error_code) {
     describe_all(call, result->rows, group);
   }
-  changes_go_on(base);
+  changes_continue(base);
 }
 
 static void describe_on_checked(struct request *base, const struct access_result *result) {
@@ -140,12 +140,12 @@ static void describe_on_checked(struct request *base, const struct access_result
   groups->next++;
   group->error_code = result->outcome == ACCESS_UNDECIDED ? KAFKA_COORDINATOR_NOT_AVAILABLE
                                                           : KAFKA_GROUP_AUTHORIZATION_FAILED;
-  changes_go_on(base);
+  changes_continue(base);
 }
 
-static bool describe_begin(struct kafka_call *call, int32_t place) {
+static bool describe_begin(struct kafka_call *call, int32_t index) {
   struct describe_share_group_offsets_response *response = call->response;
-  offsets_group *group = &response->groups.items[place];
+  offsets_group *group = &response->groups.items[index];
   if (group->error_code) return false;
   group->error_code = (int16_t)offsets_check_group(call, group->group_id, ACL_DESCRIBE);
   if (group->error_code) return false;
@@ -161,7 +161,7 @@ static int compare_groups(const void *a, const void *b) {
 }
 
 /* Rejects duplicate groups to bound the response size: each may have thousands of partitions. */
-static void describe_refuse_repeated(struct kafka_call *call) {
+static void describe_reject_repeated(struct kafka_call *call) {
   struct describe_share_group_offsets_response *response = call->response;
   size_t count = (size_t)response->groups.count;
   offsets_group **groups = arena_allocate(&call->arena, (count + 1) * sizeof *groups);
@@ -182,9 +182,9 @@ void kafka_handle_describe_share_group_offsets(struct kafka_call *call) {
   for (int32_t i = 0; i < request->groups.count; i++) {
     response->groups.items[i].group_id = request->groups.items[i].group_id;
   }
-  describe_refuse_repeated(call);
+  describe_reject_repeated(call);
   changes_create(call, sizeof(struct changes), request->groups.count, describe_begin);
-  changes_go_on(&call->request);
+  changes_continue(&call->request);
 }
 
 /* ------------------------------------------------------------------ AlterShareGroupOffsets */
@@ -212,21 +212,21 @@ static void alter_on_done(struct request *base, const struct control_result *res
   response->error_code = (int16_t)offsets_failure(result);
   if (response->error_code) {
     response->responses.count = 0;
-    kafka_answer(call);
+    kafka_respond(call);
     return;
   }
   const struct topic_set *set = call->state;
-  int place = 0, row = 0;
+  int index = 0, row = 0;
   for (int32_t t = 0; t < response->responses.count; t++) {
     for (int32_t p = 0;
          set->items[t].error == 0 && p < response->responses.items[t].partitions.count; p++) {
-      place++;
-      if (row == PQntuples(result->rows) || db_get_int4(result->rows, row, 0) != place) continue;
+      index++;
+      if (row == PQntuples(result->rows) || db_get_int4(result->rows, row, 0) != index) continue;
       response->responses.items[t].partitions.items[p].error_code =
           (int16_t)offsets_error(db_get_bytes(result->rows, row++, 1));
     }
   }
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 static void alter_on_topics(struct request *base) {
@@ -239,20 +239,20 @@ static void alter_on_topics(struct request *base) {
   db_array_begin(&partitions, DB_INT4);
   db_array_begin(&offsets, DB_INT8);
   for (int32_t t = 0; t < request->topics.count; t++) {
-    const struct alter_share_group_offsets_request_topics *asked = &request->topics.items[t];
+    const struct alter_share_group_offsets_request_topics *requested = &request->topics.items[t];
     struct alter_share_group_offsets_response_responses *topic = &response->responses.items[t];
     const struct topic_set_item *item = &set->items[t];
-    topic->topic_name = asked->topic_name;
+    topic->topic_name = requested->topic_name;
     if (!item->error) topic->topic_id = brokers_topic_id(base, item->topic->log_id);
     KAFKA_ARRAY(call, topic->partitions, alter_share_group_offsets_response_responses_partitions,
-                asked->partitions.count);
-    for (int32_t p = 0; p < asked->partitions.count; p++) {
-      topic->partitions.items[p].partition_index = asked->partitions.items[p].partition_index;
+                requested->partitions.count);
+    for (int32_t p = 0; p < requested->partitions.count; p++) {
+      topic->partitions.items[p].partition_index = requested->partitions.items[p].partition_index;
       topic->partitions.items[p].error_code = (int16_t)item->error;
       if (item->error) continue;
-      db_array_add_bytes(&topics, asked->topic_name);
-      db_array_add_int4(&partitions, asked->partitions.items[p].partition_index);
-      db_array_add_int8(&offsets, asked->partitions.items[p].start_offset);
+      db_array_add_bytes(&topics, requested->topic_name);
+      db_array_add_int4(&partitions, requested->partitions.items[p].partition_index);
+      db_array_add_int8(&offsets, requested->partitions.items[p].start_offset);
     }
   }
   struct slice all_topics = db_array_keep(&topics, &call->arena);
@@ -268,7 +268,7 @@ void kafka_handle_alter_share_group_offsets(struct kafka_call *call) {
   struct alter_share_group_offsets_response *response = call->response;
   response->error_code = (int16_t)offsets_check_group(call, request->group_id, ACL_READ);
   if (response->error_code) {
-    kafka_answer(call);
+    kafka_respond(call);
     return;
   }
   KAFKA_ARRAY(call, response->responses, alter_share_group_offsets_response_responses,
@@ -289,18 +289,18 @@ static void delete_on_done(struct request *base, const struct control_result *re
   response->error_code = (int16_t)offsets_failure(result);
   if (response->error_code) {
     response->responses.count = 0;
-    kafka_answer(call);
+    kafka_respond(call);
     return;
   }
-  int place = 0, row = 0;
+  int index = 0, row = 0;
   for (int32_t t = 0; t < response->responses.count; t++) {
     if (set->items[t].error) continue;
-    place++;
-    if (row == PQntuples(result->rows) || db_get_int4(result->rows, row, 0) != place) continue;
+    index++;
+    if (row == PQntuples(result->rows) || db_get_int4(result->rows, row, 0) != index) continue;
     response->responses.items[t].error_code =
         (int16_t)offsets_error(db_get_bytes(result->rows, row++, 1));
   }
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 static void delete_on_topics(struct request *base) {
@@ -330,7 +330,7 @@ void kafka_handle_delete_share_group_offsets(struct kafka_call *call) {
   struct delete_share_group_offsets_response *response = call->response;
   response->error_code = (int16_t)offsets_check_group(call, request->group_id, ACL_DELETE);
   if (response->error_code) {
-    kafka_answer(call);
+    kafka_respond(call);
     return;
   }
   KAFKA_ARRAY(call, response->responses, delete_share_group_offsets_response_responses,

@@ -14,7 +14,7 @@
 /* A topic of a CreateTopics request. */
 struct wanted_topic {
   struct slice name;
-  int32_t place; /* in the request */
+  int32_t index; /* in the request */
   bool is_named_twice;
 };
 
@@ -25,21 +25,21 @@ struct topic_changes {
 };
 
 /* Records the result of a change to an existing topic, and starts the next change. */
-static void changes_settle(struct kafka_call *call, struct slice topic,
-                           const struct control_result *result, int16_t *error_code,
-                           struct slice *error_message) {
+static void changes_finish_one(struct kafka_call *call, struct slice topic,
+                               const struct control_result *result, int16_t *error_code,
+                               struct slice *error_message) {
   topics_forget(call->front_end->topics, topic);
   if (result->status != CONTROL_OK) {
     const char *reason;
     *error_code = (int16_t)kafka_topic_failure(call, result, &reason);
     *error_message = slice_text(reason);
   }
-  changes_go_on(&call->request);
+  changes_continue(&call->request);
 }
 
 /* ------------------------------------------------------------------ CreateTopics */
 
-static bool create_refuse(struct create_topics_response_topics *row, enum kafka_error error,
+static bool create_reject(struct create_topics_response_topics *row, enum kafka_error error,
                           const char *reason) {
   row->error_code = (int16_t)error;
   row->error_message = slice_text(reason);
@@ -62,9 +62,9 @@ static void create_on_done(struct request *request, const struct control_result 
     if (error == KAFKA_TOPIC_ALREADY_EXISTS) {
       reason = arena_format(&call->arena, "topic \"%.*s\" already exists", SLICE_PRINT(row->name));
     }
-    create_refuse(row, error, reason);
+    create_reject(row, error, reason);
   }
-  changes_go_on(&call->request);
+  changes_continue(&call->request);
 }
 
 /* Assignments must cover partitions 0 to n - 1. Their broker IDs are ignored. */
@@ -84,12 +84,12 @@ static bool create_takes_assignments(struct kafka_call *call,
 static int compare_wanted(const void *a, const void *b) {
   const struct wanted_topic *left = a, *right = b;
   int order = slice_compare(left->name, right->name);
-  return order ? order : (left->place > right->place) - (left->place < right->place);
+  return order ? order : (left->index > right->index) - (left->index < right->index);
 }
 
-static int compare_places(const void *a, const void *b) {
+static int compare_indexes(const void *a, const void *b) {
   const struct wanted_topic *left = a, *right = b;
-  return (left->place > right->place) - (left->place < right->place);
+  return (left->index > right->index) - (left->index < right->index);
 }
 
 /* Lists the request's topics in order, without duplicates. */
@@ -99,7 +99,7 @@ static void create_list_wanted(struct kafka_call *call, struct topic_changes *ch
   struct wanted_topic *wanted =
       arena_allocate_zeroed(&call->arena, (size_t)count * sizeof *changes->wanted);
   for (int32_t i = 0; i < count; i++) {
-    wanted[i] = (struct wanted_topic){.name = request->topics.items[i].name, .place = i};
+    wanted[i] = (struct wanted_topic){.name = request->topics.items[i].name, .index = i};
   }
   if (count > 0) qsort(wanted, (size_t)count, sizeof *wanted, compare_wanted);
   for (int32_t i = 0; i < count; i++) {
@@ -109,14 +109,14 @@ static void create_list_wanted(struct kafka_call *call, struct topic_changes *ch
       wanted[changes->count++] = wanted[i];
     }
   }
-  if (count > 0) qsort(wanted, (size_t)changes->count, sizeof *wanted, compare_places);
+  if (count > 0) qsort(wanted, (size_t)changes->count, sizeof *wanted, compare_indexes);
   changes->wanted = wanted;
 }
 
 static enum kafka_error create_check(struct kafka_call *call, const struct wanted_topic *wanted,
                                      const char **reason) {
   const struct create_topics_request *request = call->body;
-  const struct create_topics_request_topics *topic = &request->topics.items[wanted->place];
+  const struct create_topics_request_topics *topic = &request->topics.items[wanted->index];
   bool is_assigned = topic->assignments.count > 0;
   *reason = "permission denied: creating topics requires the admin permission";
   if (!kafka_permits(call, CONFIG_PERMISSION_ADMIN)) return KAFKA_TOPIC_AUTHORIZATION_FAILED;
@@ -161,16 +161,16 @@ static enum kafka_error create_check(struct kafka_call *call, const struct wante
   return KAFKA_NONE;
 }
 
-static bool create_begin(struct kafka_call *call, int32_t place) {
+static bool create_begin(struct kafka_call *call, int32_t index) {
   const struct create_topics_request *request = call->body;
   struct create_topics_response *response = call->response;
-  const struct wanted_topic *wanted = &((struct topic_changes *)call->state)->wanted[place];
-  const struct create_topics_request_topics *topic = &request->topics.items[wanted->place];
-  struct create_topics_response_topics *row = &response->topics.items[place];
+  const struct wanted_topic *wanted = &((struct topic_changes *)call->state)->wanted[index];
+  const struct create_topics_request_topics *topic = &request->topics.items[wanted->index];
+  struct create_topics_response_topics *row = &response->topics.items[index];
   const char *reason;
   enum kafka_error error = create_check(call, wanted, &reason);
   row->name = topic->name;
-  if (error) return create_refuse(row, error, reason);
+  if (error) return create_reject(row, error, reason);
   struct buffer columns = {0}, others = {0};
   KAFKA_ARRAY(call, row->configs, create_topics_response_topics_configs, topic->configs.count);
   for (int32_t i = 0; i < topic->configs.count; i++) {
@@ -193,7 +193,7 @@ void kafka_handle_create_topics(struct kafka_call *call) {
   struct topic_changes *changes = changes_create(call, sizeof *changes, 0, create_begin);
   create_list_wanted(call, changes);
   KAFKA_ARRAY(call, response->topics, create_topics_response_topics, changes->count);
-  changes_go_on(&call->request);
+  changes_continue(&call->request);
 }
 
 /* ------------------------------------------------------------------ DeleteTopics */
@@ -203,13 +203,13 @@ static void delete_on_done(struct request *request, const struct control_result 
   struct delete_topics_response *response = call->response;
   struct topic_changes *changes = call->state;
   struct delete_topics_response_responses *row = &response->responses.items[changes->next++];
-  changes_settle(call, row->name, result, &row->error_code, &row->error_message);
+  changes_finish_one(call, row->name, result, &row->error_code, &row->error_message);
 }
 
-static bool delete_begin(struct kafka_call *call, int32_t place) {
+static bool delete_begin(struct kafka_call *call, int32_t index) {
   struct delete_topics_response *response = call->response;
-  struct delete_topics_response_responses *row = &response->responses.items[place];
-  const struct topic_set_item *item = &((struct topic_changes *)call->state)->set.items[place];
+  struct delete_topics_response_responses *row = &response->responses.items[index];
+  const struct topic_set_item *item = &((struct topic_changes *)call->state)->set.items[index];
   row->name = item->topic || !item->id ? item->name : slice_of(NULL, 0);
   if (item->id) row->topic_id = *item->id;
   row->error_code = (int16_t)item->error;
@@ -234,7 +234,7 @@ void kafka_handle_delete_topics(struct kafka_call *call) {
   call->on_free = changes_free;
   KAFKA_ARRAY(call, response->responses, delete_topics_response_responses, count);
   kafka_topics_begin(&changes->set, call, USE_CHANGE, count);
-  changes->set.on_done = changes_go_on;
+  changes->set.on_done = changes_continue;
   changes->set.error_if_unavailable = KAFKA_REQUEST_TIMED_OUT;
   static const struct message_uuid none;
   for (int32_t i = 0; i < count; i++) {
@@ -256,14 +256,14 @@ static void partitions_on_done(struct request *request, const struct control_res
   struct create_partitions_response *response = call->response;
   struct topic_changes *changes = call->state;
   struct create_partitions_response_results *row = &response->results.items[changes->next++];
-  changes_settle(call, row->name, result, &row->error_code, &row->error_message);
+  changes_finish_one(call, row->name, result, &row->error_code, &row->error_message);
 }
 
-static bool partitions_begin(struct kafka_call *call, int32_t place) {
+static bool partitions_begin(struct kafka_call *call, int32_t index) {
   const struct create_partitions_request *request = call->body;
   struct create_partitions_response *response = call->response;
-  const struct create_partitions_request_topics *topic = &request->topics.items[place];
-  struct create_partitions_response_results *row = &response->results.items[place];
+  const struct create_partitions_request_topics *topic = &request->topics.items[index];
+  struct create_partitions_response_results *row = &response->results.items[index];
   row->name = topic->name;
   if (!kafka_permits(call, CONFIG_PERMISSION_ADMIN)) {
     row->error_code = KAFKA_TOPIC_AUTHORIZATION_FAILED;
@@ -285,5 +285,5 @@ void kafka_handle_create_partitions(struct kafka_call *call) {
   struct create_partitions_response *response = call->response;
   KAFKA_ARRAY(call, response->results, create_partitions_response_results, request->topics.count);
   changes_create(call, sizeof(struct topic_changes), request->topics.count, partitions_begin);
-  changes_go_on(&call->request);
+  changes_continue(&call->request);
 }

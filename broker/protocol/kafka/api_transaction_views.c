@@ -20,7 +20,7 @@ static void list_on_rows(struct request *base, const struct control_result *resu
                       db_error_code_of(slice_text(result->code)) == DB_ERROR_INVALID_PATTERN;
     response->error_code = (int16_t)(is_pattern ? KAFKA_INVALID_REGULAR_EXPRESSION
                                                 : kafka_transaction_error(call, result));
-    kafka_answer(call);
+    kafka_respond(call);
     return;
   }
   int rows = PQntuples(result->rows);
@@ -30,14 +30,14 @@ static void list_on_rows(struct request *base, const struct control_result *resu
   for (int row = 0; row < rows; row++) {
     struct slice id = db_get_bytes(result->rows, row, SESSIONS_ID);
     if (!kafka_may_use_transaction(call, id, ACL_DESCRIBE)) continue;
-    struct list_transactions_response_transaction_states *answer =
+    struct list_transactions_response_transaction_states *out =
         &response->transaction_states.items[response->transaction_states.count++];
-    answer->transactional_id = id;
-    answer->producer_id = db_get_int8(result->rows, row, SESSIONS_PRODUCER);
-    answer->transaction_state =
+    out->transactional_id = id;
+    out->producer_id = db_get_int8(result->rows, row, SESSIONS_PRODUCER);
+    out->transaction_state =
         slice_text(txn_state_name(db_get_bytes(result->rows, row, SESSIONS_STATE)));
   }
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 /* Unknown states are reported in the response and match nothing. */
@@ -81,7 +81,7 @@ void kafka_handle_list_transactions(struct kafka_call *call) {
     response->error_code = KAFKA_INVALID_REGULAR_EXPRESSION;
   }
   if (response->error_code) {
-    kafka_answer(call);
+    kafka_respond(call);
     return;
   }
   request_query(
@@ -100,20 +100,19 @@ static int64_t unix_ms(const PGresult *rows, int row, int column) {
 }
 
 /* The arrays are sorted by topic. */
-static void describe_places(struct kafka_call *call, const PGresult *rows, int row,
-                            struct describe_transactions_response_transaction_states *answer) {
+static void describe_partitions(struct kafka_call *call, const PGresult *rows, int row,
+                                struct describe_transactions_response_transaction_states *out) {
   struct cursor topics, partitions;
   uint32_t count = db_array_open(&topics, db_get_bytes(rows, row, SESSION_TOPICS));
   if (db_array_open(&partitions, db_get_bytes(rows, row, SESSION_PARTITIONS)) != count) return;
-  KAFKA_ARRAY(call, answer->topics, describe_transactions_response_transaction_states_topics,
-              count);
+  KAFKA_ARRAY(call, out->topics, describe_transactions_response_transaction_states_topics, count);
   int32_t *numbers = arena_allocate(&call->arena, count * sizeof *numbers);
   struct describe_transactions_response_transaction_states_topics *topic = NULL;
-  answer->topics.count = 0;
+  out->topics.count = 0;
   for (uint32_t i = 0; i < count; i++) {
     struct slice name = db_array_next(&topics);
     if (topic == NULL || !slice_equals(topic->topic, name)) {
-      topic = &answer->topics.items[answer->topics.count++];
+      topic = &out->topics.items[out->topics.count++];
       topic->topic = name;
       topic->partitions.items = &numbers[i];
       topic->partitions.count = 0;
@@ -123,37 +122,37 @@ static void describe_places(struct kafka_call *call, const PGresult *rows, int r
 }
 
 static void describe_fill(struct kafka_call *call, const PGresult *rows, int row,
-                          struct describe_transactions_response_transaction_states *answer) {
-  answer->transaction_state = slice_text(txn_state_name(db_get_bytes(rows, row, SESSION_STATE)));
-  answer->transaction_timeout_ms = PQgetisnull(rows, row, SESSION_TIMEOUT_MS)
-                                       ? (int32_t)call->config->transaction_timeout_ms
-                                       : db_get_int4(rows, row, SESSION_TIMEOUT_MS);
-  answer->transaction_start_time_ms =
+                          struct describe_transactions_response_transaction_states *out) {
+  out->transaction_state = slice_text(txn_state_name(db_get_bytes(rows, row, SESSION_STATE)));
+  out->transaction_timeout_ms = PQgetisnull(rows, row, SESSION_TIMEOUT_MS)
+                                    ? (int32_t)call->config->transaction_timeout_ms
+                                    : db_get_int4(rows, row, SESSION_TIMEOUT_MS);
+  out->transaction_start_time_ms =
       PQgetisnull(rows, row, SESSION_BEGUN_AT) ? -1 : unix_ms(rows, row, SESSION_BEGUN_AT);
-  answer->producer_id = db_get_int8(rows, row, SESSION_PRODUCER);
-  answer->producer_epoch = (int16_t)db_get_int8(rows, row, SESSION_EPOCH);
-  describe_places(call, rows, row, answer);
+  out->producer_id = db_get_int8(rows, row, SESSION_PRODUCER);
+  out->producer_epoch = (int16_t)db_get_int8(rows, row, SESSION_EPOCH);
+  describe_partitions(call, rows, row, out);
 }
 
 static void describe_on_rows(struct request *base, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)base;
   struct describe_transactions_response *response = call->response;
   for (int32_t i = 0; i < response->transaction_states.count; i++) {
-    struct describe_transactions_response_transaction_states *answer =
+    struct describe_transactions_response_transaction_states *out =
         &response->transaction_states.items[i];
-    if (answer->error_code) continue;
+    if (out->error_code) continue;
     if (result->status != CONTROL_OK) {
-      answer->error_code = (int16_t)kafka_transaction_error(call, result);
+      out->error_code = (int16_t)kafka_transaction_error(call, result);
       continue;
     }
-    struct db_rows found = db_find_rows(result->rows, SESSION_ID, answer->transactional_id);
+    struct db_rows found = db_find_rows(result->rows, SESSION_ID, out->transactional_id);
     if (found.first == found.end) {
-      answer->error_code = KAFKA_TRANSACTIONAL_ID_NOT_FOUND;
+      out->error_code = KAFKA_TRANSACTIONAL_ID_NOT_FOUND;
     } else {
-      describe_fill(call, result->rows, found.first, answer);
+      describe_fill(call, result->rows, found.first, out);
     }
   }
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 void kafka_handle_describe_transactions(struct kafka_call *call) {
@@ -174,8 +173,8 @@ void kafka_handle_describe_transactions(struct kafka_call *call) {
       db_array_add_bytes(&ids, id);
     }
   }
-  struct slice asked = db_array_keep(&ids, &call->arena);
-  request_query(&call->request, &producer_session_details, DB_VALUES(db_text(asked)),
+  struct slice requested = db_array_keep(&ids, &call->arena);
+  request_query(&call->request, &producer_session_details, DB_VALUES(db_text(requested)),
                 describe_on_rows);
 }
 
@@ -191,7 +190,7 @@ static CONTROL_STATEMENT(partition_producers,
                          .types = {DB_INT8_ARRAY, DB_INT4_ARRAY}, .isolation = CONTROL_SNAPSHOT,
                          .is_read_only = true);
 enum producers_column {
-  PRODUCERS_PLACE,
+  PRODUCERS_INDEX,
   PRODUCERS_NUMBER,
   PRODUCERS_EPOCH,
   PRODUCERS_LAST_SEQUENCE,
@@ -211,12 +210,12 @@ static void producers_free(struct kafka_call *call) {
 }
 
 static void producers_fill(struct kafka_call *call, const PGresult *rows, int first, int end,
-                           struct describe_producers_response_topics_partitions *answer) {
-  KAFKA_ARRAY(call, answer->active_producers,
+                           struct describe_producers_response_topics_partitions *out) {
+  KAFKA_ARRAY(call, out->active_producers,
               describe_producers_response_topics_partitions_active_producers, end - first);
   for (int row = first; row < end; row++) {
     struct describe_producers_response_topics_partitions_active_producers *producer =
-        &answer->active_producers.items[row - first];
+        &out->active_producers.items[row - first];
     producer->producer_id = db_get_int8(rows, row, PRODUCERS_NUMBER);
     producer->producer_epoch = (int32_t)db_get_int8(rows, row, PRODUCERS_EPOCH);
     producer->last_timestamp = unix_ms(rows, row, PRODUCERS_APPENDED_AT);
@@ -236,11 +235,11 @@ static void producers_on_rows(struct request *base, const struct control_result 
   int count = result->status == CONTROL_OK ? PQntuples(result->rows) : 0;
   for (int64_t i = 0, row = 0; i < producers->row_count; i++) {
     int first = (int)row;
-    while (row < count && db_get_int8(result->rows, (int)row, PRODUCERS_PLACE) == i + 1) row++;
+    while (row < count && db_get_int8(result->rows, (int)row, PRODUCERS_INDEX) == i + 1) row++;
     producers->rows[i]->error_code = (int16_t)kafka_transaction_error(call, result);
     producers_fill(call, result->rows, first, (int)row, producers->rows[i]);
   }
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 static void producers_on_topics(struct request *base) {
@@ -275,7 +274,7 @@ void kafka_handle_describe_producers(struct kafka_call *call) {
   const struct describe_producers_request *request = call->body;
   struct describe_producers_response *response = call->response;
   struct producers_call *producers = arena_allocate_zeroed(&call->arena, sizeof *producers);
-  size_t most = 0;
+  size_t capacity = 0;
   call->state = producers;
   call->on_free = producers_free;
   kafka_topics_begin(&producers->set, call, USE_READ, request->topics.count);
@@ -283,15 +282,15 @@ void kafka_handle_describe_producers(struct kafka_call *call) {
   KAFKA_ARRAY(call, response->topics, describe_producers_response_topics, request->topics.count);
   for (int32_t t = 0; t < request->topics.count; t++) {
     const struct describe_producers_request_topics *topic = &request->topics.items[t];
-    struct describe_producers_response_topics *answer = &response->topics.items[t];
-    answer->name = producers->set.items[t].name = topic->name;
-    KAFKA_ARRAY(call, answer->partitions, describe_producers_response_topics_partitions,
+    struct describe_producers_response_topics *out = &response->topics.items[t];
+    out->name = producers->set.items[t].name = topic->name;
+    KAFKA_ARRAY(call, out->partitions, describe_producers_response_topics_partitions,
                 topic->partition_indexes.count);
     for (int32_t p = 0; p < topic->partition_indexes.count; p++) {
-      answer->partitions.items[p].partition_index = topic->partition_indexes.items[p];
+      out->partitions.items[p].partition_index = topic->partition_indexes.items[p];
     }
-    most += (size_t)topic->partition_indexes.count;
+    capacity += (size_t)topic->partition_indexes.count;
   }
-  producers->rows = arena_allocate(&call->arena, most * sizeof *producers->rows);
+  producers->rows = arena_allocate(&call->arena, capacity * sizeof *producers->rows);
   topic_set_find(&producers->set);
 }

@@ -13,7 +13,7 @@
 enum { INIT_PRODUCER_ID = 22, END_TXN = 26, TXN_OFFSET_COMMIT = 28 }; /* API keys */
 
 /* Since EndTxn v5 (KIP-890), ending a transaction bumps the producer epoch. */
-#define ENDS_SESSIONS 5
+#define BUMPS_EPOCH 5
 
 /* ------------------------------------------------------------------ errors */
 
@@ -35,8 +35,8 @@ enum kafka_error kafka_transaction_error(const struct kafka_call *call,
     case DB_ERROR_PRODUCER_FENCED:
       return transaction_fenced(call);
     case DB_ERROR_TRANSACTION_TIMED_OUT:
-      return call->api->key == END_TXN && call->version >= ENDS_SESSIONS ? KAFKA_INVALID_TXN_STATE
-                                                                         : transaction_fenced(call);
+      return call->api->key == END_TXN && call->version >= BUMPS_EPOCH ? KAFKA_INVALID_TXN_STATE
+                                                                       : transaction_fenced(call);
     case DB_ERROR_TRANSACTION_COMMITTING:
     case DB_ERROR_TRANSACTION_NOT_ABORTABLE:
       return KAFKA_CONCURRENT_TRANSACTIONS;
@@ -68,23 +68,23 @@ static enum kafka_error transaction_check(const struct kafka_call *call, struct 
 
 /* ------------------------------------------------------------------ InitProducerId */
 
-static void init_answer(struct kafka_call *call, enum kafka_error error, int64_t id,
-                        int64_t epoch) {
+static void init_respond(struct kafka_call *call, enum kafka_error error, int64_t id,
+                         int64_t epoch) {
   struct init_producer_id_response *response = call->response;
   response->error_code = (int16_t)error;
   response->producer_id = error ? -1 : id;
   response->producer_epoch = error ? -1 : (int16_t)epoch;
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 /* An idempotent producer without a transactional ID only needs a unique producer ID. */
 static void init_number(struct kafka_call *call) {
   if (!kafka_permits(call, CONFIG_PERMISSION_TOPIC_WRITE)) {
-    init_answer(call, KAFKA_CLUSTER_AUTHORIZATION_FAILED, -1, -1);
+    init_respond(call, KAFKA_CLUSTER_AUTHORIZATION_FAILED, -1, -1);
     return;
   }
   int64_t number = producer_new_id();
-  init_answer(call, number < 0 ? KAFKA_UNKNOWN_SERVER_ERROR : KAFKA_NONE, number, 0);
+  init_respond(call, number < 0 ? KAFKA_UNKNOWN_SERVER_ERROR : KAFKA_NONE, number, 0);
 }
 
 static void init_on_begun(struct request *base, const struct control_result *result) {
@@ -92,7 +92,7 @@ static void init_on_begun(struct request *base, const struct control_result *res
   enum kafka_error error = kafka_transaction_error(call, result);
   int64_t producer = -1, epoch = -1;
   if (error == KAFKA_NONE) txn_producer_read_epoch(result->rows, &producer, &epoch);
-  init_answer(call, error, producer, epoch);
+  init_respond(call, error, producer, epoch);
 }
 
 void kafka_handle_init_producer_id(struct kafka_call *call) {
@@ -101,9 +101,9 @@ void kafka_handle_init_producer_id(struct kafka_call *call) {
     init_number(call);
     return;
   }
-  bool goes_on = request->producer_id != -1; /* the client is bumping its epoch (KIP-360) */
+  bool is_bump = request->producer_id != -1; /* the client is bumping its epoch (KIP-360) */
   enum kafka_error error = transaction_check(call, request->transactional_id);
-  if (error == KAFKA_NONE && goes_on != (request->producer_epoch != -1)) {
+  if (error == KAFKA_NONE && is_bump != (request->producer_epoch != -1)) {
     error = KAFKA_INVALID_REQUEST;
   }
   if (error == KAFKA_NONE &&
@@ -112,7 +112,7 @@ void kafka_handle_init_producer_id(struct kafka_call *call) {
     error = KAFKA_INVALID_TRANSACTION_TIMEOUT;
   }
   if (error) {
-    init_answer(call, error, -1, -1);
+    init_respond(call, error, -1, -1);
     return;
   }
   const struct txn_producer last = {request->transactional_id, request->producer_id,
@@ -123,7 +123,7 @@ void kafka_handle_init_producer_id(struct kafka_call *call) {
 /* ------------------------------------------------------------------ AddPartitionsToTxn */
 
 /* The log tracks the partitions of a transaction, so this request only begins the transaction. */
-static void add_partitions_answer(struct kafka_call *call, enum kafka_error error) {
+static void add_partitions_respond(struct kafka_call *call, enum kafka_error error) {
   struct add_partitions_to_txn_response *response = call->response;
   for (int32_t t = 0; t < response->results_by_topic_v3_and_below.count; t++) {
     struct add_partitions_to_txn_response_results_by_topic_v3_and_below *topic =
@@ -133,12 +133,12 @@ static void add_partitions_answer(struct kafka_call *call, enum kafka_error erro
       if (*own == KAFKA_NONE) *own = (int16_t)error;
     }
   }
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 static void add_partitions_on_begun(struct request *base, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)base;
-  add_partitions_answer(call, kafka_transaction_error(call, result));
+  add_partitions_respond(call, kafka_transaction_error(call, result));
 }
 
 static enum kafka_error add_partitions_check(const struct topic_set_item *topic,
@@ -166,7 +166,7 @@ static void add_partitions_on_topics(struct request *base) {
     }
   }
   if (!is_whole) {
-    add_partitions_answer(call, KAFKA_OPERATION_NOT_ATTEMPTED);
+    add_partitions_respond(call, KAFKA_OPERATION_NOT_ATTEMPTED);
     return;
   }
   const struct txn_producer session = {request->v3_and_below_transactional_id,
@@ -194,19 +194,19 @@ void kafka_handle_add_partitions_to_txn(struct kafka_call *call) {
   for (int32_t t = 0; t < count; t++) {
     const struct add_partitions_to_txn_request_v3_and_below_topics *topic =
         &request->v3_and_below_topics.items[t];
-    struct add_partitions_to_txn_response_results_by_topic_v3_and_below *answer =
+    struct add_partitions_to_txn_response_results_by_topic_v3_and_below *out =
         &response->results_by_topic_v3_and_below.items[t];
-    answer->name = set->items[t].name = topic->name;
-    KAFKA_ARRAY(call, answer->results_by_partition,
+    out->name = set->items[t].name = topic->name;
+    KAFKA_ARRAY(call, out->results_by_partition,
                 add_partitions_to_txn_response_results_by_topic_v3_and_below_results_by_partition,
                 topic->partitions.count);
     for (int32_t p = 0; p < topic->partitions.count; p++) {
-      answer->results_by_partition.items[p].partition_index = topic->partitions.items[p];
+      out->results_by_partition.items[p].partition_index = topic->partitions.items[p];
     }
   }
   enum kafka_error error = transaction_check(call, request->v3_and_below_transactional_id);
   if (error) {
-    add_partitions_answer(call, error);
+    add_partitions_respond(call, error);
   } else {
     topic_set_find(set);
   }
@@ -214,15 +214,15 @@ void kafka_handle_add_partitions_to_txn(struct kafka_call *call) {
 
 /* ------------------------------------------------------------------ AddOffsetsToTxn */
 
-static void add_offsets_answer(struct kafka_call *call, enum kafka_error error) {
+static void add_offsets_respond(struct kafka_call *call, enum kafka_error error) {
   struct add_offsets_to_txn_response *response = call->response;
   response->error_code = (int16_t)error;
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 static void add_offsets_on_begun(struct request *base, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)base;
-  add_offsets_answer(call, kafka_transaction_error(call, result));
+  add_offsets_respond(call, kafka_transaction_error(call, result));
 }
 
 void kafka_handle_add_offsets_to_txn(struct kafka_call *call) {
@@ -232,7 +232,7 @@ void kafka_handle_add_offsets_to_txn(struct kafka_call *call) {
     error = KAFKA_GROUP_AUTHORIZATION_FAILED;
   }
   if (error) {
-    add_offsets_answer(call, error);
+    add_offsets_respond(call, error);
     return;
   }
   const struct txn_producer session = {request->transactional_id, request->producer_id,
@@ -242,33 +242,33 @@ void kafka_handle_add_offsets_to_txn(struct kafka_call *call) {
 
 /* ------------------------------------------------------------------ EndTxn */
 
-static void end_answer(struct kafka_call *call, enum kafka_error error) {
+static void end_respond(struct kafka_call *call, enum kafka_error error) {
   struct end_txn_response *response = call->response;
   response->error_code = (int16_t)error;
-  kafka_answer(call);
+  kafka_respond(call);
 }
 
 static void end_on_done(struct request *base, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)base;
   struct end_txn_response *response = call->response;
   enum kafka_error error = kafka_transaction_error(call, result);
-  if (error == KAFKA_NONE && call->version >= ENDS_SESSIONS) {
+  if (error == KAFKA_NONE && call->version >= BUMPS_EPOCH) {
     int64_t epoch;
     txn_producer_read_epoch(result->rows, &response->producer_id, &epoch);
     response->producer_epoch = (int16_t)epoch;
   }
-  end_answer(call, error);
+  end_respond(call, error);
 }
 
 void kafka_handle_end_txn(struct kafka_call *call) {
   const struct end_txn_request *request = call->body;
   enum kafka_error error = transaction_check(call, request->transactional_id);
   if (error) {
-    end_answer(call, error);
+    end_respond(call, error);
     return;
   }
   const struct txn_producer session = {request->transactional_id, request->producer_id,
                                        request->producer_epoch};
-  txn_producer_end(&call->request, &session, request->committed, call->version >= ENDS_SESSIONS,
+  txn_producer_end(&call->request, &session, request->committed, call->version >= BUMPS_EPOCH,
                    end_on_done);
 }

@@ -7,11 +7,11 @@
 #include "protocol/kafka/kafka.h"
 #include "server/brokers.h"
 
-#define API(number, shown, messages, rights, share)                                     \
-  {                                                                                     \
-    .key = (number), .name = (shown), .request = &messages##_request_layout,            \
-    .response = &messages##_response_layout, .permissions = (rights), .order = (share), \
-    .handle = kafka_handle_##messages                                                   \
+#define API(number, shown, messages, required, share)                                     \
+  {                                                                                       \
+    .key = (number), .name = (shown), .request = &messages##_request_layout,              \
+    .response = &messages##_response_layout, .permissions = (required), .order = (share), \
+    .handle = kafka_handle_##messages                                                     \
   }
 
 /* Sorted by API key. */
@@ -161,5 +161,5 @@ void kafka_handle_api_versions(struct kafka_call *call) {
     KAFKA_ARRAY(call, response->api_keys, api_versions_response_api_keys, 1);
     list_api(response->api_keys.items, call->api);
   }
-  kafka_answer(call);
+  kafka_respond(call);
 }

@@ -7,12 +7,12 @@ void *changes_create(struct kafka_call *call, size_t size, int32_t count,
   struct changes *changes = arena_allocate_zeroed(&call->arena, size);
   changes->count = count;
   changes->begin = begin;
-  changes->on_done = kafka_answer;
+  changes->on_done = kafka_respond;
   call->state = changes;
   return changes;
 }
 
-void changes_go_on(struct request *request) {
+void changes_continue(struct request *request) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct changes *changes = call->state;
   for (; changes->next < changes->count; changes->next++) {

@@ -13,7 +13,7 @@ struct request;
 struct changes {
   int32_t next, count;
   /* Starts a change and returns true, or sets its result immediately and returns false. */
-  bool (*begin)(struct kafka_call *call, int32_t place);
+  bool (*begin)(struct kafka_call *call, int32_t index);
   void (*on_done)(struct kafka_call *call); /* called last; by default sends the response */
 };
 
@@ -23,6 +23,6 @@ void *changes_create(struct kafka_call *call, size_t size, int32_t count,
 
 /* Starts the change at `next`. Call it once initially, and again after incrementing `next` whenever
  * a started change completes. */
-void changes_go_on(struct request *request);
+void changes_continue(struct request *request);
 
 #endif

@@ -5,7 +5,7 @@
 struct kafka_client;
 
 /* Free the state when the client disconnects or the state no longer applies. */
-void kafka_end_following(struct kafka_client *client);
+void kafka_end_fetcher(struct kafka_client *client);
 void kafka_end_share_session(struct kafka_client *client);
 
 #endif

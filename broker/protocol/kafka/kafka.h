@@ -39,11 +39,11 @@ struct kafka_client {
   struct client;               /* first */
   const struct kafka_api *api; /* of the next request, once its prefix is consumed */
   int16_t api_key, api_version;
-  uint32_t length;                   /* remaining bytes of that request */
-  struct kafka_following *following; /* see api_fetch.c */
-  struct share_session *share;       /* or NULL; see share_session.h */
-  int64_t expects_gaps_until_us;     /* monotonic; see api_produce.c */
-  struct kafka_login *login;         /* see api_sasl.c */
+  uint32_t length;               /* remaining bytes of that request */
+  struct kafka_fetcher *fetcher; /* see api_fetch.c */
+  struct share_session *share;   /* or NULL; see share_session.h */
+  int64_t expects_gaps_until_us; /* monotonic; see api_produce.c */
+  struct kafka_login *login;     /* see api_sasl.c */
 };
 
 /* A request in progress. */
@@ -64,14 +64,14 @@ struct kafka_call {
 };
 
 /* Sends the response. */
-void kafka_answer(struct kafka_call *call);
+void kafka_respond(struct kafka_call *call);
 
 /* Completes a call for which the client expects no response. */
 void kafka_finish_silently(struct kafka_call *call);
 
 /* Closes the connection, for cases where any response would mislead the client. `reason` must be a
  * static string. */
-void kafka_cut_off(struct kafka_call *call, const char *reason);
+void kafka_disconnect(struct kafka_call *call, const char *reason);
 
 /* Allocates the elements of a message array in the call's arena, initialized with defaults. */
 #define KAFKA_ARRAY(call, array, element, number) \

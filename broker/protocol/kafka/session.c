@@ -16,13 +16,13 @@
 /* The request prefix: length, API key and API version. */
 #define FIRST_BYTES 8u
 /* The shortest header: API key, API version, correlation ID and client ID length. */
-#define LEAST_LENGTH 10u
-#define MOST_LENGTH 104857600u
+#define MIN_LENGTH 10u
+#define MAX_LENGTH 104857600u
 /* Limit for all APIs except Produce. It bounds the memory needed for decoded arrays. */
-#define MOST_LENGTH_WITHOUT_RECORDS (8u << 20)
+#define MAX_LENGTH_WITHOUT_RECORDS (8u << 20)
 
 /* Limit before authentication. */
-#define MOST_LENGTH_OF_STRANGERS (64u << 10)
+#define MAX_LENGTH_UNAUTHENTICATED (64u << 10)
 
 #define PRODUCE 0
 #define SASL_HANDSHAKE 17
@@ -33,18 +33,18 @@
 static const char *kafka_check_length(struct slice input) {
   struct cursor first = cursor_over(input);
   uint32_t length = cursor_u32(&first);
-  bool is_possible = first.failed || (length >= LEAST_LENGTH && length <= MOST_LENGTH);
-  return is_possible ? NULL : "invalid request length";
+  bool is_valid = first.failed || (length >= MIN_LENGTH && length <= MAX_LENGTH);
+  return is_valid ? NULL : "invalid request length";
 }
 
 /* An unauthenticated client may send only ApiVersions and SASL requests. A connection authenticates
  * once, so a client whose user was removed has to reconnect. */
-static bool kafka_is_stranger(const struct kafka_client *client) {
+static bool kafka_is_unauthenticated(const struct kafka_client *client) {
   return (client->principal == NULL || client->has_lost_user) &&
          users_must_log_in(client->front_end->users);
 }
 
-static const char *kafka_look_at_header(struct kafka_client *client) {
+static const char *kafka_peek_header(struct kafka_client *client) {
   struct cursor first = cursor_over(connection_input(client->connection));
   uint32_t length = cursor_u32(&first);
   client->api_key = (int16_t)cursor_u16(&first);
@@ -55,10 +55,10 @@ static const char *kafka_look_at_header(struct kafka_client *client) {
   if (!kafka_api_has_version(client->api, client->api_version) && client->api_key != API_VERSIONS) {
     return "unsupported API version";
   }
-  if (length > MOST_LENGTH_WITHOUT_RECORDS && client->api_key != PRODUCE) {
+  if (length > MAX_LENGTH_WITHOUT_RECORDS && client->api_key != PRODUCE) {
     return "request is too large";
   }
-  if (length > MOST_LENGTH_OF_STRANGERS && kafka_is_stranger(client)) {
+  if (length > MAX_LENGTH_UNAUTHENTICATED && kafka_is_unauthenticated(client)) {
     return "request is too large for an unauthenticated connection";
   }
   client->length = length - (FIRST_BYTES - 4);
@@ -66,17 +66,17 @@ static const char *kafka_look_at_header(struct kafka_client *client) {
 }
 
 /* Reads the length of a SASL message without a Kafka header. */
-static const char *kafka_look_at_message(struct kafka_client *client) {
+static const char *kafka_peek_sasl_message(struct kafka_client *client) {
   struct cursor first = cursor_over(connection_input(client->connection));
   client->length = cursor_u32(&first);
   client->api = kafka_find_api(SASL_AUTHENTICATE);
   client->api_version = 0;
-  return client->length > MOST_LENGTH_OF_STRANGERS ? "SASL message is too large" : NULL;
+  return client->length > MAX_LENGTH_UNAUTHENTICATED ? "SASL message is too large" : NULL;
 }
 
 /* Consumes the prefix, so that the rest of the request is alone in its input block and can be taken
  * without copying. */
-static void kafka_look(struct client *base, struct next_request *next) {
+static void kafka_peek(struct client *base, struct next_request *next) {
   struct kafka_client *client = (struct kafka_client *)base;
   if (client->api == NULL) {
     struct slice input = connection_input(client->connection);
@@ -85,7 +85,7 @@ static void kafka_look(struct client *base, struct next_request *next) {
     next->error = is_bare ? NULL : kafka_check_length(input);
     if (next->error == NULL && input.length < next->length) return;
     if (next->error == NULL) {
-      next->error = is_bare ? kafka_look_at_message(client) : kafka_look_at_header(client);
+      next->error = is_bare ? kafka_peek_sasl_message(client) : kafka_peek_header(client);
     }
     if (next->error) {
       report_event(REPORT_INFO, "Kafka client rejected", "peer", client_peer(base), "reason",
@@ -128,14 +128,14 @@ static void kafka_read_message(struct kafka_call *call) {
 }
 
 /* Returns the reason to reject the request, or NULL. */
-static const char *kafka_refuse(const struct kafka_call *call) {
+static const char *kafka_check_call(const struct kafka_call *call) {
   int16_t key = call->api->key;
   if (key == API_VERSIONS) return NULL;
   if (nodes_own_number(call->front_end->nodes) == 0 || !access_is_known(call->front_end)) {
     return "broker has not loaded the cluster state yet";
   }
   bool is_login = key == SASL_HANDSHAKE || key == SASL_AUTHENTICATE;
-  return !is_login && kafka_is_stranger((const struct kafka_client *)call->client)
+  return !is_login && kafka_is_unauthenticated((const struct kafka_client *)call->client)
              ? "request before authentication"
              : NULL;
 }
@@ -149,15 +149,15 @@ static void kafka_begin(struct client *base) {
   if (client->state == CLIENT_HANDSHAKE) client_handshake_done(base);
   request_take_input(&call->request, client->length, &call->bytes);
   call->is_bare = kafka_login_is_bare(client);
-  const char *refusal = NULL;
+  const char *reason = NULL;
   if (call->is_bare) {
     kafka_read_message(call);
   } else {
-    refusal = kafka_read(call);
+    reason = kafka_read(call);
   }
-  if (refusal == NULL) refusal = kafka_refuse(call);
-  if (refusal) {
-    kafka_cut_off(call, refusal);
+  if (reason == NULL) reason = kafka_check_call(call);
+  if (reason) {
+    kafka_disconnect(call, reason);
     return;
   }
   request_set_charge(&call->request, call->bytes.capacity + call->arena.allocated);
@@ -202,7 +202,7 @@ static const char *kafka_outcome(enum kafka_error error) {
   }
 }
 
-void kafka_answer(struct kafka_call *call) {
+void kafka_respond(struct kafka_call *call) {
   const struct message_layout *layout = call->api->response;
   struct buffer *out = &call->output;
   int version = kafka_api_has_version(call->api, call->version) ? call->version : 0;
@@ -224,7 +224,7 @@ void kafka_finish_silently(struct kafka_call *call) {
   request_finish(&call->request);
 }
 
-void kafka_cut_off(struct kafka_call *call, const char *reason) {
+void kafka_disconnect(struct kafka_call *call, const char *reason) {
   call->cut_off = reason;
   call->outcome = "cut_off";
   kafka_count(call);
@@ -248,20 +248,20 @@ static void kafka_free_request(struct request *request) {
 }
 
 static void kafka_free_client(struct client *client) {
-  kafka_end_following((struct kafka_client *)client);
+  kafka_end_fetcher((struct kafka_client *)client);
   kafka_end_share_session((struct kafka_client *)client);
   kafka_login_end((struct kafka_client *)client);
 }
 
-static const struct notification_handler kafka_news[] = {{"group ", parked_on_notification},
-                                                         {NULL, NULL}};
+static const struct notification_handler kafka_notifications[] = {
+    {"group ", parked_on_notification}, {NULL, NULL}};
 
 const struct protocol kafka_protocol = {
-    .max_first_length = MOST_LENGTH,
+    .max_first_length = MAX_LENGTH,
     .front_end_size = sizeof(struct front_end),
     .client_size = sizeof(struct kafka_client),
-    .notifications = kafka_news,
-    .peek = kafka_look,
+    .notifications = kafka_notifications,
+    .peek = kafka_peek,
     .begin = kafka_begin,
     .free_client = kafka_free_client,
     .free_request = kafka_free_request,

@@ -5,8 +5,8 @@
 
 #include "base/memory.h"
 
-int share_place_compare(const void *a, const void *b) {
-  const struct share_place *first = a, *second = b;
+int share_session_partition_compare(const void *a, const void *b) {
+  const struct share_session_partition *first = a, *second = b;
   int order = memcmp(&first->topic_id, &second->topic_id, sizeof first->topic_id);
   if (order) return order;
   return (first->partition > second->partition) - (first->partition < second->partition);
@@ -16,7 +16,7 @@ void share_session_free(struct share_session *session) {
   if (session == NULL) return;
   free(session->group);
   free(session->member);
-  free(session->places);
+  free(session->partitions);
   free(session);
 }
 
@@ -42,30 +42,36 @@ enum kafka_error share_session_advance(struct share_session **session, struct sl
   return KAFKA_NONE;
 }
 
-enum kafka_error share_session_change(struct share_session *session, struct share_place *added,
-                                      unsigned added_count, struct share_place *removed,
+enum kafka_error share_session_change(struct share_session *session,
+                                      struct share_session_partition *added, unsigned added_count,
+                                      struct share_session_partition *removed,
                                       unsigned removed_count) {
   if (added_count == 0 && removed_count == 0) return KAFKA_NONE;
-  if (added_count) qsort(added, added_count, sizeof *added, share_place_compare);
-  if (removed_count) qsort(removed, removed_count, sizeof *removed, share_place_compare);
-  struct share_place *places =
-      memory_allocate_zeroed(session->place_count + added_count + 1, sizeof *places);
+  if (added_count) qsort(added, added_count, sizeof *added, share_session_partition_compare);
+  if (removed_count)
+    qsort(removed, removed_count, sizeof *removed, share_session_partition_compare);
+  struct share_session_partition *partitions =
+      memory_allocate_zeroed(session->partition_count + added_count + 1, sizeof *partitions);
   unsigned count = 0;
-  for (unsigned old = 0, new = 0, gone = 0; old < session->place_count || new < added_count;) {
-    bool is_new = old == session->place_count ||
-                  (new < added_count &&share_place_compare(&added[new], &session->places[old]) < 0);
-    const struct share_place *next = is_new ? &added[new ++] : &session->places[old++];
-    while (gone < removed_count && share_place_compare(&removed[gone], next) < 0) gone++;
-    bool is_gone = gone < removed_count && share_place_compare(&removed[gone], next) == 0;
-    bool is_there = count > 0 && share_place_compare(&places[count - 1], next) == 0;
-    if (!is_gone && !is_there) places[count++] = *next;
+  for (unsigned old = 0, new = 0, gone = 0; old < session->partition_count || new < added_count;) {
+    bool is_new =
+        old == session->partition_count || (new < added_count &&share_session_partition_compare(
+                                                      &added[new], &session->partitions[old]) < 0);
+    const struct share_session_partition *next =
+        is_new ? &added[new ++] : &session->partitions[old++];
+    while (gone < removed_count && share_session_partition_compare(&removed[gone], next) < 0)
+      gone++;
+    bool is_gone =
+        gone < removed_count && share_session_partition_compare(&removed[gone], next) == 0;
+    bool is_there = count > 0 && share_session_partition_compare(&partitions[count - 1], next) == 0;
+    if (!is_gone && !is_there) partitions[count++] = *next;
   }
-  if (count > SHARE_SESSION_MOST_PLACES) {
-    free(places);
+  if (count > SHARE_SESSION_MAX_PARTITIONS) {
+    free(partitions);
     return KAFKA_SHARE_SESSION_LIMIT_REACHED;
   }
-  free(session->places);
-  session->places = places;
-  session->place_count = count;
+  free(session->partitions);
+  session->partitions = partitions;
+  session->partition_count = count;
   return KAFKA_NONE;
 }

@@ -13,20 +13,20 @@
 #define SHARE_SESSION_BEGINS 0
 #define SHARE_SESSION_ENDS (-1)
 
-#define SHARE_SESSION_MOST_PLACES 20000u
+#define SHARE_SESSION_MAX_PARTITIONS 20000u
 
-struct share_place {
+struct share_session_partition {
   struct message_uuid topic_id;
   int32_t partition;
 };
 
-int share_place_compare(const void *a, const void *b);
+int share_session_partition_compare(const void *a, const void *b);
 
 struct share_session {
   char *group, *member;
   int32_t next_epoch;
-  struct share_place *places; /* sorted, without duplicates */
-  unsigned place_count;
+  struct share_session_partition *partitions; /* sorted, without duplicates */
+  unsigned partition_count;
 };
 
 /* Validates a request's epoch and advances the session. Epoch 0 replaces any existing session. */
@@ -36,8 +36,9 @@ enum kafka_error share_session_advance(struct share_session **session, struct sl
 
 /* Adds `added`, then removes `removed`. Sorts both arrays in place. If the result would exceed the
  * partition limit, returns an error and leaves the session unchanged. */
-enum kafka_error share_session_change(struct share_session *session, struct share_place *added,
-                                      unsigned added_count, struct share_place *removed,
+enum kafka_error share_session_change(struct share_session *session,
+                                      struct share_session_partition *added, unsigned added_count,
+                                      struct share_session_partition *removed,
                                       unsigned removed_count) __attribute__((warn_unused_result));
 
 /* Accepts NULL. */

@@ -9,10 +9,10 @@ enum kafka_error kafka_topic_failure(struct kafka_call *call, const struct contr
   if (result->status != CONTROL_REJECTED) {
     return result->status == CONTROL_FAILED ? KAFKA_UNKNOWN_SERVER_ERROR : KAFKA_REQUEST_TIMED_OUT;
   }
-  struct db_error refusal = db_error_parse(result->code, result->detail, &call->arena);
-  struct slice said = db_error_field(&refusal, "reason");
+  struct db_error db_error = db_error_parse(result->code, result->detail, &call->arena);
+  struct slice said = db_error_field(&db_error, "reason");
   if (said.data) *reason = (const char *)said.data;
-  switch (refusal.code) {
+  switch (db_error.code) {
     case DB_ERROR_TOPIC_EXISTS:
       *reason = "topic already exists";
       return KAFKA_TOPIC_ALREADY_EXISTS;

@@ -5,7 +5,7 @@
 #include "db/error_code.h"
 #include "protocol/srwv/srwv.h"
 
-static const enum srwv_error srwv_refusals[DB_ERROR_COUNT] = {
+static const enum srwv_error srwv_errors[DB_ERROR_COUNT] = {
     [DB_ERROR_UNKNOWN] = SRWV_UNKNOWN_ERROR,
     [DB_ERROR_TOPIC_NOT_FOUND] = SRWV_TOPIC_NOT_FOUND,
     [DB_ERROR_TOPIC_EXISTS] = SRWV_INVALID_REQUEST,
@@ -44,35 +44,35 @@ static const enum srwv_error srwv_refusals[DB_ERROR_COUNT] = {
     [DB_ERROR_OBJECT_NOT_FOUND] = SRWV_OBJ_OBJECT_NOT_FOUND,
 };
 
-enum srwv_error srwv_error_while_away(const struct srwv_call *call) {
+enum srwv_error srwv_unavailable_error(const struct srwv_call *call) {
   return call->opcode->access >= SRWV_FOR_GROUPS ? SRWV_COORDINATOR_NOT_AVAILABLE
                                                  : SRWV_UNKNOWN_ERROR;
 }
 
 /* Returns the error's "reason" field, or else its code and first field: "topic exists: orders". */
 static const char *srwv_describe(struct srwv_call *call, const char *word,
-                                 const struct db_error *refusal) {
-  struct slice reason = db_error_field(refusal, "reason");
+                                 const struct db_error *db_error) {
+  struct slice reason = db_error_field(db_error, "reason");
   if (reason.data) return (const char *)reason.data;
   char *text = arena_copy_text(&call->arena, slice_text(word));
   for (char *at = strchr(text, '_'); at; at = strchr(at, '_')) *at = ' ';
-  if (refusal->field_count == 0) return text;
-  return arena_format(&call->arena, "%s: %.*s", text, SLICE_PRINT(refusal->fields[0].value));
+  if (db_error->field_count == 0) return text;
+  return arena_format(&call->arena, "%s: %.*s", text, SLICE_PRINT(db_error->fields[0].value));
 }
 
 enum srwv_error srwv_error_of(struct srwv_call *call, const struct control_result *result,
                               const char **text) {
   if (result->status == CONTROL_REJECTED) {
-    const struct db_error refusal = db_error_parse(result->code, result->detail, &call->arena);
-    enum srwv_error error = srwv_refusals[refusal.code];
-    *text = srwv_describe(call, result->code, &refusal);
+    const struct db_error db_error = db_error_parse(result->code, result->detail, &call->arena);
+    enum srwv_error error = srwv_errors[db_error.code];
+    *text = srwv_describe(call, result->code, &db_error);
     return error ? error : SRWV_INVALID_REQUEST;
   }
   *text = arena_copy_text(&call->arena, slice_text(result->code));
   if (result->status == CONTROL_FAILED) return SRWV_UNKNOWN_ERROR;
   call->outcome = "availability";
   if (result->status == CONTROL_TIMED_OUT) return SRWV_TIMEOUT;
-  return srwv_error_while_away(call);
+  return srwv_unavailable_error(call);
 }
 
 void srwv_fail_with(struct srwv_call *call, const struct control_result *result) {

@@ -1,10 +1,10 @@
 #include "protocol/srwv/fetch_result.h"
 
-struct srwv_gathered srwv_append_gathered(const struct fetcher_source *source, size_t max_bytes,
-                                          void (*append)(const struct log_record *record,
-                                                         int64_t appended_ms, struct buffer *out),
-                                          struct buffer *out) {
-  struct srwv_gathered gathered = {.rest_offset = -1};
+struct srwv_fetched srwv_append_fetched(const struct fetcher_source *source, size_t max_bytes,
+                                        void (*append)(const struct log_record *record,
+                                                       int64_t appended_ms, struct buffer *out),
+                                        struct buffer *out) {
+  struct srwv_fetched fetched = {.rest_offset = -1};
   struct visible_iterator iterator;
   struct log_record record;
   size_t count_at = out->length, start = count_at + 4;
@@ -13,16 +13,16 @@ struct srwv_gathered srwv_append_gathered(const struct fetcher_source *source, s
   while (visible_iterator_next(&iterator, &record)) {
     size_t before = out->length;
     append(&record, iterator.records.batch->appended_at / 1000, out);
-    if (gathered.count > 0 && out->length - start > max_bytes) {
+    if (fetched.count > 0 && out->length - start > max_bytes) {
       buffer_cut(out, before);
-      gathered.rest_offset = record.offset;
+      fetched.rest_offset = record.offset;
       break;
     }
-    gathered.last_offset = record.offset;
-    gathered.count++;
+    fetched.last_offset = record.offset;
+    fetched.count++;
   }
-  buffer_patch_u32(out, count_at, gathered.count);
-  return gathered;
+  buffer_patch_u32(out, count_at, fetched.count);
+  return fetched;
 }
 
 int64_t srwv_high_watermark(const struct fetcher_source *source) {

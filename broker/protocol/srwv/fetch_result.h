@@ -9,7 +9,7 @@
 #include "log/read/fetcher.h"
 #include "log/record.h"
 
-struct srwv_gathered {
+struct srwv_fetched {
   uint32_t count;
   int64_t last_offset; /* of the last record appended */
   int64_t rest_offset; /* first record that did not fit, or -1 */
@@ -17,10 +17,10 @@ struct srwv_gathered {
 
 /* Appends a record count and as many of the source's records as fit in `max_bytes`. The first
  * record is appended regardless of its size. */
-struct srwv_gathered srwv_append_gathered(const struct fetcher_source *source, size_t max_bytes,
-                                          void (*append)(const struct log_record *record,
-                                                         int64_t appended_ms, struct buffer *out),
-                                          struct buffer *out);
+struct srwv_fetched srwv_append_fetched(const struct fetcher_source *source, size_t max_bytes,
+                                        void (*append)(const struct log_record *record,
+                                                       int64_t appended_ms, struct buffer *out),
+                                        struct buffer *out);
 
 /* Returns the high watermark reported to SRWV clients, which is the last stable offset. */
 int64_t srwv_high_watermark(const struct fetcher_source *source);

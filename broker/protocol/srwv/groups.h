@@ -19,12 +19,12 @@ bool srwv_check_group(struct srwv_call *call, struct slice group, struct slice m
 void srwv_check_view(struct srwv_call *call, struct slice group, access_done *on_checked);
 
 /* Responds with an error and returns true if access was not granted. */
-bool srwv_view_is_refused(struct srwv_call *call, const struct access_result *result)
+bool srwv_view_is_denied(struct srwv_call *call, const struct access_result *result)
     __attribute__((warn_unused_result));
 
-enum srwv_error srwv_error_of_peer(enum classic_status status);
+enum srwv_error srwv_group_error(enum classic_status status);
 
 /* Responds with success, or with the error for `status`. */
-void srwv_answer_peer(struct srwv_call *call, enum classic_status status);
+void srwv_respond_group_status(struct srwv_call *call, enum classic_status status);
 
 #endif

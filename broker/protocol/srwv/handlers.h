@@ -29,7 +29,7 @@ void srwv_handle_produce_batch(struct srwv_call *call);
 /* op_fetch.c */
 void srwv_handle_fetch(struct srwv_call *call);
 /* Frees the cached fetchers of a closed connection. */
-void srwv_end_followers(struct srwv_client *client);
+void srwv_end_fetchers(struct srwv_client *client);
 
 /* op_subscribe.c */
 void srwv_handle_subscribe(struct srwv_call *call);
@@ -37,8 +37,8 @@ void srwv_handle_unsubscribe(struct srwv_call *call);
 void srwv_handle_stream_ack(struct srwv_call *call);
 
 /* Schedules the redelivery of one record that a subscription of the client has pushed. */
-void srwv_push_again(struct srwv_client *client, int64_t log_id, int32_t partition, int64_t offset,
-                     double seconds);
+void srwv_redeliver(struct srwv_client *client, int64_t log_id, int32_t partition, int64_t offset,
+                    double seconds);
 
 /* op_nack.c */
 void srwv_handle_nack(struct srwv_call *call);

@@ -12,7 +12,7 @@ static const struct acl_numbers acl_numbers = {.any = 0,
                                                          [ACL_PART_OPERATION] = 1,
                                                          [ACL_PART_PERMISSION] = 1}};
 
-static const char *const no_logins = "ACLs are unavailable because authentication is disabled";
+static const char *const auth_disabled = "ACLs are unavailable because authentication is disabled";
 
 /* ------------------------------------------------------------------ DescribeAcls */
 
@@ -52,7 +52,7 @@ static void acls_find(struct srwv_call *call,
   struct acl_filter *filter = arena_allocate_zeroed(&call->arena, sizeof *filter);
   filter->ignores_case = true;
   if (!users_must_log_in(call->front_end->users)) {
-    srwv_fail(call, SRWV_SECURITY_DISABLED, "%s", no_logins);
+    srwv_fail(call, SRWV_SECURITY_DISABLED, "%s", auth_disabled);
   } else if (!acl_filter_read(filter, &acl_numbers, &wanted)) {
     srwv_fail(
         call, SRWV_INVALID_ACL_FILTER,
@@ -70,7 +70,7 @@ static void describe_on_rows(struct request *request, const struct control_resul
     return;
   }
   acls_list(call, result, NULL);
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 void srwv_handle_describe_acls(struct srwv_call *call) {
@@ -83,7 +83,7 @@ static void delete_on_done(struct request *request, const struct control_result 
   struct srwv_call *call = (struct srwv_call *)request;
   struct srwv_describe_acls_response *response = call->response;
   if (result->status == CONTROL_OK) {
-    srwv_answer(call);
+    srwv_respond(call);
   } else {
     response->acls.count = 0;
     srwv_fail_with(call, result);
@@ -118,7 +118,7 @@ static void create_on_done(struct request *request, const struct control_result 
     response->results.items[i].error_code = (uint16_t)error;
     response->results.items[i].message = slice_text(text);
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 /* Each entry has its own result. */
@@ -126,7 +126,7 @@ void srwv_handle_create_acls(struct srwv_call *call) {
   const struct srwv_create_acls_request *request = call->body;
   struct srwv_create_acls_response *response = call->response;
   struct acl_change *change = acl_change_begin(&call->request);
-  bool is_possible = users_must_log_in(call->front_end->users);
+  bool is_valid = users_must_log_in(call->front_end->users);
   SRWV_ARRAY(call, response->results, create_acls_response_results, request->entries.count);
   for (int32_t i = 0; i < response->results.count; i++) {
     const struct srwv_create_acls_request_entries *wanted = &request->entries.items[i];
@@ -137,10 +137,10 @@ void srwv_handle_create_acls(struct srwv_call *call) {
                                       .host = wanted->host.data ? wanted->host : slice_text("*"),
                                       .operation = wanted->operation,
                                       .permission = wanted->permission};
-    const char *reason = is_possible ? acl_change_add(change, &acl_numbers, &entry) : no_logins;
+    const char *reason = is_valid ? acl_change_add(change, &acl_numbers, &entry) : auth_disabled;
     if (reason == NULL) continue;
     response->results.items[i].error_code =
-        is_possible ? SRWV_INVALID_REQUEST : SRWV_SECURITY_DISABLED;
+        is_valid ? SRWV_INVALID_REQUEST : SRWV_SECURITY_DISABLED;
     response->results.items[i].message = slice_text(reason);
   }
   acl_change_store(change, false, create_on_done);

@@ -20,9 +20,9 @@ static void elect_on_topics(struct request *base) {
     bool is_there =
         item->error || (row->partition >= 0 && row->partition < item->topic->partition_count);
     row->error_code = (uint16_t)(is_there ? item->error : SRWV_PARTITION_NOT_FOUND);
-    if (row->error_code) row->message = slice_text(srwv_topic_problem(row->error_code));
+    if (row->error_code) row->message = slice_text(srwv_topic_error_message(row->error_code));
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 void srwv_handle_elect_leader(struct srwv_call *call) {
@@ -31,7 +31,7 @@ void srwv_handle_elect_leader(struct srwv_call *call) {
   for (unsigned i = 0; i < call->topics.count; i++) {
     struct slice name = request->partitions.items[i].topic;
     call->topics.items[i].name = name;
-    if (!srwv_name_is_possible(name)) call->topics.items[i].error = SRWV_INVALID_REQUEST;
+    if (!srwv_topic_name_is_valid(name)) call->topics.items[i].error = SRWV_INVALID_REQUEST;
   }
   call->topics.on_done = elect_on_topics;
   topic_set_find(&call->topics);
@@ -70,7 +70,7 @@ void srwv_handle_describe_broker_config(struct srwv_call *call) {
             .is_default = settings[i].is_default,
             .is_sensitive = is_secret};
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 /* Broker configs are read-only, because a change would not survive a restart. */

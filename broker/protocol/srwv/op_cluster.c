@@ -21,7 +21,7 @@ static void metadata_describe(struct srwv_call *call, const struct broker_list *
 }
 
 /* When all topics are requested, unauthorized topics are omitted. */
-static void metadata_answer(struct request *base) {
+static void metadata_respond(struct request *base) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_get_metadata_request *request = call->body;
   struct srwv_get_metadata_response *response = call->response;
@@ -42,20 +42,20 @@ static void metadata_answer(struct request *base) {
     metadata_describe(call, brokers, item, &response->topics.items[count++]);
   }
   response->topics.count = count;
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 void srwv_handle_get_metadata(struct srwv_call *call) {
   const struct srwv_get_metadata_request *request = call->body;
   if (request->topics.count <= 0) {
-    srwv_list_topics(call, metadata_answer);
+    srwv_list_topics(call, metadata_respond);
     return;
   }
   srwv_begin_topics(call, USE_SEE, request->topics.count);
   for (int32_t i = 0; i < request->topics.count; i++) {
     call->topics.items[i].name = request->topics.items[i];
   }
-  call->topics.on_done = metadata_answer;
+  call->topics.on_done = metadata_respond;
   topic_set_find(&call->topics);
 }
 
@@ -68,7 +68,7 @@ void srwv_handle_find_coordinator(struct srwv_call *call) {
   response->coordinator_id = broker->number;
   response->host = broker->host;
   response->port = broker->port;
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 void srwv_handle_list_brokers(struct srwv_call *call) {
@@ -82,10 +82,10 @@ void srwv_handle_list_brokers(struct srwv_call *call) {
     response->brokers.items[i].is_controller = i == 0;
     response->brokers.items[i].is_alive = true;
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
-static void info_answer(struct request *request) {
+static void info_respond(struct request *request) {
   struct srwv_call *call = (struct srwv_call *)request;
   struct srwv_get_cluster_info_response *response = call->response;
   const struct broker_list *brokers = brokers_list(request);
@@ -100,11 +100,11 @@ static void info_answer(struct request *request) {
     response->topic_count++;
     response->total_partitions += call->topics.items[i].topic->partition_count;
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 void srwv_handle_get_cluster_info(struct srwv_call *call) {
-  srwv_list_topics(call, info_answer);
+  srwv_list_topics(call, info_respond);
 }
 
 /* ------------------------------------------------------------------ reassignments */
@@ -113,9 +113,9 @@ void srwv_handle_alter_partition_reassignments(struct srwv_call *call) {
   const struct srwv_alter_partition_reassignments_request *request = call->body;
   struct srwv_alter_partition_reassignments_response *response = call->response;
   response->partition_count = request->reassignments.count > 0 ? request->reassignments.count : 0;
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 void srwv_handle_list_partition_reassignments(struct srwv_call *call) {
-  srwv_answer(call);
+  srwv_respond(call);
 }

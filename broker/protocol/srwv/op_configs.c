@@ -54,7 +54,7 @@ static void alter_on_done(struct request *request, const struct control_result *
   struct srwv_call *call = (struct srwv_call *)request;
   topics_forget(call->front_end->topics, call->topics.items->name);
   if (result->status == CONTROL_OK) {
-    srwv_answer(call);
+    srwv_respond(call);
   } else {
     srwv_fail_with(call, result);
   }
@@ -98,7 +98,7 @@ static void describe_on_rows(struct request *base, const struct control_result *
     response->configs.items[i].key = db_get_bytes(result->rows, i, SETTING_NAME);
     response->configs.items[i].value = db_get_bytes(result->rows, i, SETTING_VALUE);
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 static void describe_on_topic(struct srwv_call *call, struct topic *topic) {

@@ -7,17 +7,17 @@
 void srwv_handle_ping(struct srwv_call *call) {
   struct srwv_pong_response *response = call->response;
   response->server_time = clock_wall_us() / 1000;
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 static void authenticate_on_done(struct request *request, const struct access_result *result) {
   struct srwv_call *call = (struct srwv_call *)request;
-  const struct srwv_authenticate_request *asked = call->body;
+  const struct srwv_authenticate_request *requested = call->body;
   struct srwv_authenticate_response *response = call->response;
   switch (result->outcome) {
     case ACCESS_GRANTED:
-      response->principal = asked->principal;
-      srwv_answer(call);
+      response->principal = requested->principal;
+      srwv_respond(call);
       break;
     case ACCESS_LOGIN_FAILED:
       srwv_fail(call, SRWV_AUTHENTICATION_FAILED,

@@ -10,8 +10,8 @@
 #include "protocol/srwv/srwv.h"
 
 #define DEFAULT_TIMEOUT_S 60
-#define MOST_TIMEOUT_S 900
-#define MOST_WRITES 10000
+#define MAX_TIMEOUT_S 900
+#define MAX_WRITES 10000
 #define ID_LENGTH 32
 
 static CONTROL_STATEMENT(cross_begin, .sql = "SELECT pgcursus.begin_srwv_transaction($1, $2)",
@@ -64,7 +64,7 @@ static enum srwv_error cross_error(const PGresult *rows, const char *expected) {
   return SRWV_CROSS_TOPIC_TXN_INVALID_STATE;
 }
 
-static bool cross_id_is_possible(struct slice id) {
+static bool cross_id_is_valid(struct slice id) {
   size_t digits = 0;
   while (digits < id.length && isxdigit(id.data[digits])) digits++;
   return digits == ID_LENGTH && id.length == ID_LENGTH;
@@ -80,13 +80,13 @@ static void begin_on_done(struct request *request, const struct control_result *
     return;
   }
   response->transaction_id = db_get_bytes(result->rows, 0, 0);
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 void srwv_handle_cross_topic_txn_begin(struct srwv_call *call) {
   const struct srwv_cross_topic_txn_begin_request *request = call->body;
   int64_t timeout_s = request->timeout_seconds > 0 ? request->timeout_seconds : DEFAULT_TIMEOUT_S;
-  if (timeout_s > MOST_TIMEOUT_S) timeout_s = MOST_TIMEOUT_S;
+  if (timeout_s > MAX_TIMEOUT_S) timeout_s = MAX_TIMEOUT_S;
   if (classic_name_is_valid(request->producer_id)) {
     request_query(&call->request, &cross_begin,
                   DB_VALUES(db_text(request->producer_id), db_number(timeout_s * 1000)),
@@ -108,7 +108,7 @@ static void write_on_done(struct request *request, const struct control_result *
   }
   response->error_code = (uint16_t)cross_error(result->rows, "open");
   response->pending_writes = db_get_int4(result->rows, 0, 1);
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 /* The total size of a transaction's writes is limited to one frame payload. */
@@ -125,14 +125,14 @@ static void write_on_topic(struct srwv_call *call, struct topic *topic) {
       &call->request, &cross_write,
       DB_VALUES(db_text(request->transaction_id), db_number(topic->log_id),
                 db_number(request->partition), db_text(request->key), db_text(request->value),
-                db_number(MOST_WRITES), db_number(SRWV_MAX_PAYLOAD)),
+                db_number(MAX_WRITES), db_number(SRWV_MAX_PAYLOAD)),
       write_on_done);
   call->is_enqueued = true;
 }
 
 void srwv_handle_cross_topic_txn_add_write(struct srwv_call *call) {
   const struct srwv_cross_topic_txn_add_write_request *request = call->body;
-  if (cross_id_is_possible(request->transaction_id)) {
+  if (cross_id_is_valid(request->transaction_id)) {
     srwv_find_partition(call, request->topic, request->partition, USE_WRITE, true, write_on_topic);
   } else {
     srwv_fail(call, SRWV_CROSS_TOPIC_TXN_NOT_FOUND, "transaction does not exist");
@@ -187,14 +187,14 @@ static void commit_on_done(struct request *request, const struct control_result 
   response->topics_written = db_get_int4(rows, 0, COMMIT_TOPICS);
   response->messages_written = db_get_int4(rows, 0, COMMIT_RECORDS);
   response->duration_ms = db_get_int8(rows, 0, COMMIT_DURATION_MS);
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 /* Rechecks write access. Losing it aborts the transaction; a database outage does not. */
 static void commit_on_topics(struct request *base) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_cross_topic_txn_commit_request *request = call->body;
-  const char *refusal = NULL;
+  const char *denial = NULL;
   for (unsigned i = 0; i < call->topics.count; i++) {
     const struct topic_set_item *topic = &call->topics.items[i];
     if (topic->error == call->topics.error_if_unavailable) {
@@ -203,12 +203,12 @@ static void commit_on_topics(struct request *base) {
       return;
     }
     if (topic->error == SRWV_AUTHORIZATION_FAILED) {
-      refusal = arena_format(&call->arena, "permission denied to write to topic \"%.*s\"",
-                             SLICE_PRINT(topic->name));
+      denial = arena_format(&call->arena, "permission denied to write to topic \"%.*s\"",
+                            SLICE_PRINT(topic->name));
     }
   }
   request_query(base, &cross_commit,
-                DB_VALUES(db_text(request->transaction_id), db_text(slice_text(refusal)),
+                DB_VALUES(db_text(request->transaction_id), db_text(slice_text(denial)),
                           db_number(call->config->min_insync_replicas)),
                 commit_on_done);
 }
@@ -229,7 +229,7 @@ static void commit_on_names(struct request *request, const struct control_result
 
 void srwv_handle_cross_topic_txn_commit(struct srwv_call *call) {
   const struct srwv_cross_topic_txn_commit_request *request = call->body;
-  if (cross_id_is_possible(request->transaction_id)) {
+  if (cross_id_is_valid(request->transaction_id)) {
     request_query(&call->request, &srwv_transaction_topics,
                   DB_VALUES(db_text(request->transaction_id)), commit_on_names);
   } else {
@@ -243,7 +243,7 @@ void srwv_handle_cross_topic_txn_commit(struct srwv_call *call) {
 static void abort_on_done(struct request *request, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)request;
   if (result->status == CONTROL_OK) {
-    srwv_answer(call);
+    srwv_respond(call);
   } else {
     srwv_fail_with(call, result);
   }
@@ -252,10 +252,10 @@ static void abort_on_done(struct request *request, const struct control_result *
 /* Aborting an unknown or finished transaction succeeds. */
 void srwv_handle_cross_topic_txn_abort(struct srwv_call *call) {
   const struct srwv_cross_topic_txn_abort_request *request = call->body;
-  if (cross_id_is_possible(request->transaction_id)) {
+  if (cross_id_is_valid(request->transaction_id)) {
     request_query(&call->request, &cross_abort, DB_VALUES(db_text(request->transaction_id)),
                   abort_on_done);
   } else {
-    srwv_answer(call);
+    srwv_respond(call);
   }
 }

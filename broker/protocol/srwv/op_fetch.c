@@ -14,71 +14,72 @@
 #include "protocol/srwv/wire/records.h"
 
 #define DEFAULT_BYTES (1 << 20)
-#define MOST_BYTES (16 << 20)
+#define MAX_BYTES (16 << 20)
 
 /* Cached fetchers per connection. The least recently used one is evicted. */
-#define MOST_FOLLOWERS 64u
+#define MAX_CACHED_FETCHERS 64u
 
-struct srwv_follower {
+struct srwv_fetcher {
   struct fetcher; /* first */
   struct fetcher_source source;
   struct srwv_call *call;
   int64_t from_offset;          /* no visible records from here to source.next_offset */
   int64_t end;                  /* high watermark when the response was started */
   struct fetcher_position rest; /* first record not in the response */
-  struct srwv_follower *prev, *next;
+  struct srwv_fetcher *prev, *next;
 };
 
-static void follower_free(struct srwv_follower *follower) {
-  fetcher_end((struct fetcher *)follower);
-  free(follower);
+static void cached_fetcher_free(struct srwv_fetcher *cached) {
+  fetcher_end((struct fetcher *)cached);
+  free(cached);
 }
 
-void srwv_end_followers(struct srwv_client *client) {
-  struct srwv_follower *follower, *next;
-  DL_FOREACH_SAFE(client->followers, follower, next) follower_free(follower);
-  client->followers = NULL;
+void srwv_end_fetchers(struct srwv_client *client) {
+  struct srwv_fetcher *cached, *next;
+  DL_FOREACH_SAFE(client->fetchers, cached, next) cached_fetcher_free(cached);
+  client->fetchers = NULL;
 }
 
 /* Caches the fetcher if it has waited for notifications and neither failed nor was cancelled. */
-static void follower_keep(struct srwv_follower *follower) {
-  struct srwv_client *client = srwv_client_of(follower->call);
+static void cached_fetcher_put(struct srwv_fetcher *cached) {
+  struct srwv_client *client = srwv_client_of(cached->call);
   unsigned count;
-  struct srwv_follower *kept;
-  if (client == NULL || follower->source.status != FETCHER_OK || follower->until_us == 0 ||
-      follower->is_hurried) {
-    follower_free(follower);
+  struct srwv_fetcher *kept;
+  if (client == NULL || cached->source.status != FETCHER_OK || cached->until_us == 0 ||
+      cached->is_hurried) {
+    cached_fetcher_free(cached);
     return;
   }
-  DL_COUNT(client->followers, kept, count);
-  if (count == MOST_FOLLOWERS) {
-    kept = client->followers;
-    DL_DELETE(client->followers, kept);
-    follower_free(kept);
+  DL_COUNT(client->fetchers, kept, count);
+  if (count == MAX_CACHED_FETCHERS) {
+    kept = client->fetchers;
+    DL_DELETE(client->fetchers, kept);
+    cached_fetcher_free(kept);
   }
-  DL_APPEND(client->followers, follower);
+  DL_APPEND(client->fetchers, cached);
 }
 
 /* Removes the partition's fetcher from the cache, and returns it if it can resume at `offset`. */
-static struct srwv_follower *follower_take(struct srwv_client *client, const struct topic *topic,
-                                           int32_t partition, int64_t offset) {
-  struct srwv_follower *follower;
-  DL_FOREACH(client->followers, follower) {
-    const struct fetcher_source *source = &follower->source;
+static struct srwv_fetcher *cached_fetcher_take(struct srwv_client *client,
+                                                const struct topic *topic, int32_t partition,
+                                                int64_t offset) {
+  struct srwv_fetcher *cached;
+  DL_FOREACH(client->fetchers, cached) {
+    const struct fetcher_source *source = &cached->source;
     if (source->topic->log_id == topic->log_id && source->partition == partition) break;
   }
-  if (follower == NULL) return NULL;
-  DL_DELETE(client->followers, follower);
-  if (follower->from_offset <= offset && offset <= follower->source.next_offset) return follower;
-  follower_free(follower);
+  if (cached == NULL) return NULL;
+  DL_DELETE(client->fetchers, cached);
+  if (cached->from_offset <= offset && offset <= cached->source.next_offset) return cached;
+  cached_fetcher_free(cached);
   return NULL;
 }
 
 /* ------------------------------------------------------------------ response */
 
-static void fetch_fail(struct srwv_call *call, const struct srwv_follower *follower) {
-  const char *name = follower->source.topic->name;
-  switch (follower->source.status) {
+static void fetch_fail(struct srwv_call *call, const struct srwv_fetcher *cached) {
+  const char *name = cached->source.topic->name;
+  switch (cached->source.status) {
     case FETCHER_TOPIC_GONE:
       srwv_fail(call, SRWV_TOPIC_NOT_FOUND, "topic \"%s\" was deleted", name);
       break;
@@ -93,8 +94,7 @@ static void fetch_fail(struct srwv_call *call, const struct srwv_follower *follo
       srwv_fail(call, SRWV_UNKNOWN_ERROR, "topic \"%s\" is temporarily unavailable", name);
       break;
     default:
-      srwv_fail(call, SRWV_UNKNOWN_ERROR, "could not read topic \"%s\": %s", name,
-                follower->reason);
+      srwv_fail(call, SRWV_UNKNOWN_ERROR, "could not read topic \"%s\": %s", name, cached->reason);
   }
 }
 
@@ -102,35 +102,34 @@ static void fetch_fail(struct srwv_call *call, const struct srwv_follower *follo
  * assume that records were deleted, and skip those that have just arrived. */
 static void fetch_build(struct srwv_call *call, struct buffer *out) {
   const struct srwv_fetch_request *request = call->body;
-  struct srwv_follower *follower = call->state;
-  const struct fetcher_source *source = &follower->source;
-  int64_t end = follower->end;
+  struct srwv_fetcher *cached = call->state;
+  const struct fetcher_source *source = &cached->source;
+  int64_t end = cached->end;
   if (source->visible.records == 0 && end > request->offset) end = request->offset;
   buffer_reserve(out, source->visible.bytes); /* an estimate, to avoid reallocation */
   buffer_append_u64(out, (uint64_t)end);
-  const struct srwv_gathered gathered =
-      srwv_append_gathered(source, follower->max_bytes, srwv_record_append, out);
-  if (gathered.count > 0) follower->from_offset = gathered.last_offset + 1;
-  follower->rest = gathered.rest_offset < 0
-                       ? (struct fetcher_position){.source = 1}
-                       : (struct fetcher_position){.offset = gathered.rest_offset};
+  const struct srwv_fetched fetched =
+      srwv_append_fetched(source, cached->max_bytes, srwv_record_append, out);
+  if (fetched.count > 0) cached->from_offset = fetched.last_offset + 1;
+  cached->rest = fetched.rest_offset < 0 ? (struct fetcher_position){.source = 1}
+                                         : (struct fetcher_position){.offset = fetched.rest_offset};
 }
 
 static void fetch_free(struct srwv_call *call) {
-  struct srwv_follower *follower = call->state;
-  fetcher_advance((struct fetcher *)follower, follower->rest);
-  follower_keep(follower);
+  struct srwv_fetcher *cached = call->state;
+  fetcher_advance((struct fetcher *)cached, cached->rest);
+  cached_fetcher_put(cached);
 }
 
 static void fetch_on_ready(struct fetcher *fetcher) {
-  struct srwv_follower *follower = (struct srwv_follower *)fetcher;
-  struct srwv_call *call = follower->call;
+  struct srwv_fetcher *cached = (struct srwv_fetcher *)fetcher;
+  struct srwv_call *call = cached->call;
   call->on_cancel = NULL;
-  follower->end = srwv_high_watermark(&follower->source);
-  if (follower->source.status == FETCHER_OK) {
-    srwv_answer_built(call, follower->bytes, fetch_build);
+  cached->end = srwv_high_watermark(&cached->source);
+  if (cached->source.status == FETCHER_OK) {
+    srwv_respond_built(call, cached->bytes, fetch_build);
   } else {
-    fetch_fail(call, follower);
+    fetch_fail(call, cached);
   }
 }
 
@@ -140,20 +139,20 @@ static void fetch_on_cancel(struct request *request) {
   fetcher_stop_waiting(((struct srwv_call *)request)->state);
 }
 
-static struct srwv_follower *follower_begin(struct srwv_call *call, struct topic *topic) {
+static struct srwv_fetcher *cached_fetcher_create(struct srwv_call *call, struct topic *topic) {
   const struct srwv_fetch_request *request = call->body;
-  struct srwv_follower *follower = memory_allocate_zeroed(1, sizeof *follower);
-  follower->source = (struct fetcher_source){
+  struct srwv_fetcher *cached = memory_allocate_zeroed(1, sizeof *cached);
+  cached->source = (struct fetcher_source){
       .topic = topic_retain(topic), .partition = request->partition, .offset = request->offset};
-  follower->node = call->front_end->fetcher;
-  follower->sources = &follower->source;
-  follower->source_count = 1;
-  follower->below_stable = follower->only_committed = true;
-  follower->from_earliest = follower->waits_beyond = true;
-  follower->max_records = INT64_MAX;
-  follower->from_offset = request->offset;
-  follower->on_ready = fetch_on_ready;
-  return follower;
+  cached->node = call->front_end->fetcher;
+  cached->sources = &cached->source;
+  cached->source_count = 1;
+  cached->below_stable = cached->only_committed = true;
+  cached->from_earliest = cached->waits_beyond = true;
+  cached->max_records = INT64_MAX;
+  cached->from_offset = request->offset;
+  cached->on_ready = fetch_on_ready;
+  return cached;
 }
 
 static void fetch_on_topic(struct srwv_call *call, struct topic *topic) {
@@ -168,26 +167,26 @@ static void fetch_on_topic(struct srwv_call *call, struct topic *topic) {
     srwv_fail(call, SRWV_UNKNOWN_ERROR, "client disconnected");
     return;
   }
-  struct srwv_follower *follower =
-      follower_take(client, topic, request->partition, request->offset);
-  bool goes_on = follower != NULL;
-  if (!goes_on) follower = follower_begin(call, topic);
-  follower->call = call;
-  follower->max_bytes = request->max_bytes <= 0           ? DEFAULT_BYTES
-                        : request->max_bytes > MOST_BYTES ? MOST_BYTES
-                                                          : (size_t)request->max_bytes;
+  struct srwv_fetcher *cached =
+      cached_fetcher_take(client, topic, request->partition, request->offset);
+  bool resumes = cached != NULL;
+  if (!resumes) cached = cached_fetcher_create(call, topic);
+  cached->call = call;
+  cached->max_bytes = request->max_bytes <= 0          ? DEFAULT_BYTES
+                      : request->max_bytes > MAX_BYTES ? MAX_BYTES
+                                                       : (size_t)request->max_bytes;
   /* The request timeout starts after the client's max_wait_ms. */
   int64_t wait_us = request->max_wait_ms > 0 ? (int64_t)request->max_wait_ms * 1000 : 0;
-  follower->until_us = wait_us ? clock_monotonic_us() + wait_us : 0;
+  cached->until_us = wait_us ? clock_monotonic_us() + wait_us : 0;
   call->deadline_us += wait_us;
-  follower->deadline_us = call->deadline_us;
-  follower->rest = (struct fetcher_position){.offset = request->offset};
-  call->state = follower;
+  cached->deadline_us = call->deadline_us;
+  cached->rest = (struct fetcher_position){.offset = request->offset};
+  call->state = cached;
   call->on_free = fetch_free;
-  if (goes_on) {
-    fetcher_next((struct fetcher *)follower);
+  if (resumes) {
+    fetcher_next((struct fetcher *)cached);
   } else {
-    fetcher_begin((struct fetcher *)follower, client->principal, client_peer(call->client));
+    fetcher_begin((struct fetcher *)cached, client->principal, client_peer(call->client));
   }
   request_wait(&call->request, fetch_on_cancel);
 }

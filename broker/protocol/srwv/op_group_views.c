@@ -44,7 +44,7 @@ void srwv_check_view(struct srwv_call *call, struct slice group, access_done *on
   }
 }
 
-bool srwv_view_is_refused(struct srwv_call *call, const struct access_result *result) {
+bool srwv_view_is_denied(struct srwv_call *call, const struct access_result *result) {
   if (result->outcome == ACCESS_GRANTED) return false;
   if (result->outcome == ACCESS_UNDECIDED) {
     srwv_fail(call, SRWV_COORDINATOR_NOT_AVAILABLE, "authorization is temporarily unavailable");
@@ -76,7 +76,7 @@ static void list_on_rows(struct request *request, const struct control_result *r
     row->protocol_type = db_get_bytes(result->rows, i, VIEW_PROTOCOL_TYPE);
     row->state = slice_text(classic_group_state_name(db_get_bytes(result->rows, i, VIEW_STATE)));
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 void srwv_handle_list_groups(struct srwv_call *call) {
@@ -115,13 +115,13 @@ static void describe_on_rows(struct request *request, const struct control_resul
     member->metadata = db_get_bytes(rows, i, VIEW_METADATA);
     member->assignment = db_get_bytes(rows, i, VIEW_ASSIGNMENT);
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 static void describe_on_checked(struct request *base, const struct access_result *result) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_describe_group_request *request = call->body;
-  if (srwv_view_is_refused(call, result)) return;
+  if (srwv_view_is_denied(call, result)) return;
   request_query(base, &classic_groups_describe,
                 DB_VALUES(db_text(array_of_one(call, request->group_id))), describe_on_rows);
 }
@@ -136,7 +136,7 @@ void srwv_handle_describe_group(struct srwv_call *call) {
 static void delete_on_done(struct request *request, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)request;
   if (result->status == CONTROL_OK) {
-    srwv_answer(call);
+    srwv_respond(call);
   } else {
     srwv_fail_with(call, result);
   }
@@ -145,7 +145,7 @@ static void delete_on_done(struct request *request, const struct control_result 
 static void delete_on_checked(struct request *base, const struct access_result *result) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_delete_group_request *request = call->body;
-  if (srwv_view_is_refused(call, result)) return;
+  if (srwv_view_is_denied(call, result)) return;
   request_query(base, &classic_group_delete, DB_VALUES(db_text(request->group_id)), delete_on_done);
 }
 
@@ -210,13 +210,13 @@ static void lag_on_rows(struct request *base, const struct control_result *resul
     row = lag_take_topic(call, rows, row, topic);
     response->total_lag += topic->total_lag;
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 static void lag_on_checked(struct request *base, const struct access_result *result) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_get_group_lag_request *request = call->body;
-  if (srwv_view_is_refused(call, result)) return;
+  if (srwv_view_is_denied(call, result)) return;
   request_query(base, &list_group_offsets,
                 DB_VALUES(db_text(array_of_one(call, request->group_id))), lag_on_rows);
 }
@@ -268,7 +268,7 @@ static void summary_on_rows(struct request *request, const struct control_result
       response->groups.count--;
     }
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 void srwv_handle_get_lag_summary(struct srwv_call *call) {

@@ -8,10 +8,10 @@
 #include "protocol/srwv/srwv.h"
 
 #define DEFAULT_SESSION_MS 10000
-#define LEAST_SESSION_MS 1000
-#define MOST_SESSION_MS 1800000
+#define MIN_SESSION_MS 1000
+#define MAX_SESSION_MS 1800000
 
-enum srwv_error srwv_error_of_peer(enum classic_status status) {
+enum srwv_error srwv_group_error(enum classic_status status) {
   switch (status) {
     case CLASSIC_OK:
       return SRWV_NONE;
@@ -36,12 +36,12 @@ enum srwv_error srwv_error_of_peer(enum classic_status status) {
   return SRWV_UNKNOWN_ERROR;
 }
 
-void srwv_answer_peer(struct srwv_call *call, enum classic_status status) {
-  enum srwv_error error = srwv_error_of_peer(status);
+void srwv_respond_group_status(struct srwv_call *call, enum classic_status status) {
+  enum srwv_error error = srwv_group_error(status);
   if (error) {
     srwv_fail(call, error, "group coordinator rejected the request");
   } else {
-    srwv_answer(call);
+    srwv_respond(call);
   }
 }
 
@@ -58,30 +58,30 @@ bool srwv_check_group(struct srwv_call *call, struct slice group, struct slice m
 
 /* ------------------------------------------------------------------ JoinGroup */
 
-static void join_on_done(struct request *request, const struct classic_result *answer) {
+static void join_on_done(struct request *request, const struct classic_result *result) {
   struct srwv_call *call = (struct srwv_call *)request;
   struct srwv_join_group_response *response = call->response;
-  response->error_code = (uint16_t)srwv_error_of_peer(answer->status);
-  if (answer->status == CLASSIC_OK) {
-    response->generation_id = (int32_t)answer->generation;
-    response->protocol_name = answer->protocol;
-    response->leader_id = answer->leader_id;
-    response->member_id = answer->member_id;
-    SRWV_ARRAY(call, response->members, join_group_response_members, answer->member_count);
+  response->error_code = (uint16_t)srwv_group_error(result->status);
+  if (result->status == CLASSIC_OK) {
+    response->generation_id = (int32_t)result->generation;
+    response->protocol_name = result->protocol;
+    response->leader_id = result->leader_id;
+    response->member_id = result->member_id;
+    SRWV_ARRAY(call, response->members, join_group_response_members, result->member_count);
   }
   for (int32_t i = 0; i < response->members.count; i++) {
-    response->members.items[i].member_id = answer->members[i].id;
-    response->members.items[i].group_instance_id = answer->members[i].instance;
-    response->members.items[i].metadata = answer->members[i].metadata;
+    response->members.items[i].member_id = result->members[i].id;
+    response->members.items[i].group_instance_id = result->members[i].instance;
+    response->members.items[i].metadata = result->members[i].metadata;
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
-static int64_t join_session_ms(int32_t asked) {
-  if (asked <= 0) return DEFAULT_SESSION_MS;
-  return asked < LEAST_SESSION_MS  ? LEAST_SESSION_MS
-         : asked > MOST_SESSION_MS ? MOST_SESSION_MS
-                                   : asked;
+static int64_t join_session_ms(int32_t requested) {
+  if (requested <= 0) return DEFAULT_SESSION_MS;
+  return requested < MIN_SESSION_MS   ? MIN_SESSION_MS
+         : requested > MAX_SESSION_MS ? MAX_SESSION_MS
+                                      : requested;
 }
 
 /* Extracts the subscribed topics from consumer metadata, for group descriptions. */
@@ -143,11 +143,11 @@ void srwv_handle_join_group(struct srwv_call *call) {
 
 /* ------------------------------------------------------------------ SyncGroup */
 
-static void sync_on_done(struct request *request, const struct classic_result *answer) {
+static void sync_on_done(struct request *request, const struct classic_result *result) {
   struct srwv_call *call = (struct srwv_call *)request;
   struct srwv_sync_group_response *response = call->response;
-  response->assignment = answer->assignment;
-  srwv_answer_peer(call, answer->status);
+  response->assignment = result->assignment;
+  srwv_respond_group_status(call, result->status);
 }
 
 void srwv_handle_sync_group(struct srwv_call *call) {
@@ -174,7 +174,8 @@ void srwv_handle_sync_group(struct srwv_call *call) {
 static void leave_on_done(struct request *request, enum classic_status status,
                           const enum classic_status *of_members) {
   bool is_unknown = status == CLASSIC_OK && of_members[0] == CLASSIC_UNKNOWN_GROUP;
-  srwv_answer_peer((struct srwv_call *)request, is_unknown ? CLASSIC_UNKNOWN_GROUP : status);
+  srwv_respond_group_status((struct srwv_call *)request,
+                            is_unknown ? CLASSIC_UNKNOWN_GROUP : status);
 }
 
 void srwv_handle_leave_group(struct srwv_call *call) {
@@ -186,7 +187,7 @@ void srwv_handle_leave_group(struct srwv_call *call) {
 }
 
 static void heartbeat_on_done(struct request *request, enum classic_status status) {
-  srwv_answer_peer((struct srwv_call *)request, status);
+  srwv_respond_group_status((struct srwv_call *)request, status);
 }
 
 void srwv_handle_heartbeat(struct srwv_call *call) {

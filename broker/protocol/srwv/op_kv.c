@@ -59,7 +59,7 @@ static CONTROL_STATEMENT(list_buckets, .sql = "SELECT * FROM pgcursus.list_bucke
 static void kv_on_changed(struct request *request, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)request;
   if (result->status == CONTROL_OK) {
-    srwv_answer(call);
+    srwv_respond(call);
   } else {
     srwv_fail_with(call, result);
   }
@@ -104,7 +104,7 @@ static void list_buckets_on_done(struct request *request, const struct control_r
     if (srwv_may_use(call, "_kv_", name, ACL_DESCRIBE)) response->buckets.items[count++] = name;
   }
   response->buckets.count = count;
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 void srwv_handle_kv_list_buckets(struct srwv_call *call) {
@@ -125,7 +125,7 @@ static CONTROL_STATEMENT(find_long_entry,
                          .types = {DB_TEXT, DB_BYTEA}, .isolation = CONTROL_SNAPSHOT,
                          .is_read_only = true);
 
-static void kv_get_answer(struct srwv_call *call, const struct bucket_entry *entry) {
+static void kv_get_respond(struct srwv_call *call, const struct bucket_entry *entry) {
   const struct srwv_kv_get_request *request = call->body;
   struct srwv_kv_entry_response *response = call->response;
   if (!entry->has_bucket) {
@@ -139,7 +139,7 @@ static void kv_get_answer(struct srwv_call *call, const struct bucket_entry *ent
                                                 .value = entry->value,
                                                 .revision = entry->revision,
                                                 .created_ticks = srwv_ticks(entry->created_us)};
-    srwv_answer_large(call, entry->length);
+    srwv_respond_large(call, entry->length);
   }
 }
 
@@ -152,12 +152,12 @@ static void kv_get_on_long_entry(struct request *base, const struct control_resu
   }
   const struct slice value = db_get_bytes(result->rows, 0, VALUE);
   request_set_charge(&call->request, call->charged + value.length);
-  kv_get_answer(call, &(struct bucket_entry){
-                          .has_bucket = db_get_bool(result->rows, 0, HAS_BUCKET),
-                          .revision = db_get_int8(result->rows, 0, REVISION),
-                          .created_us = db_get_int8(result->rows, 0, CREATED_AT) + DB_EPOCH_US,
-                          .length = value.length,
-                          .value = value});
+  kv_get_respond(call, &(struct bucket_entry){
+                           .has_bucket = db_get_bool(result->rows, 0, HAS_BUCKET),
+                           .revision = db_get_int8(result->rows, 0, REVISION),
+                           .created_us = db_get_int8(result->rows, 0, CREATED_AT) + DB_EPOCH_US,
+                           .length = value.length,
+                           .value = value});
 }
 
 static void kv_get_on_done(struct bucket_lookup *lookup, const struct control_result *result,
@@ -169,7 +169,7 @@ static void kv_get_on_done(struct bucket_lookup *lookup, const struct control_re
     request_query(&call->request, &find_long_entry,
                   DB_VALUES(db_text(lookup->bucket), db_text(lookup->key)), kv_get_on_long_entry);
   } else {
-    kv_get_answer(call, entry);
+    kv_get_respond(call, entry);
   }
 }
 
@@ -204,7 +204,7 @@ static CONTROL_STATEMENT(
     .types = {DB_TEXT, DB_BYTEA, DB_BYTEA}, .isolation = CONTROL_READ_COMMITTED,
     .is_exclusive = true);
 
-static void kv_change_answer(struct srwv_call *call, const struct bucket_change *change) {
+static void kv_change_respond(struct srwv_call *call, const struct bucket_change *change) {
   struct srwv_kv_entry_response *response = call->response;
   if (change->operation != BUCKET_PURGE) {
     *response = (struct srwv_kv_entry_response){.key = change->key,
@@ -213,13 +213,13 @@ static void kv_change_answer(struct srwv_call *call, const struct bucket_change 
                                                 .created_ticks = srwv_ticks(change->created_us),
                                                 .operation = (int8_t)change->operation};
   }
-  srwv_answer_large(call, change->value.length);
+  srwv_respond_large(call, change->value.length);
 }
 
 static void kv_change_on_done(struct bucket_change *change, const struct control_result *result) {
   struct srwv_call *call = ((struct kv_change *)change)->call;
   if (result->status == CONTROL_OK) {
-    kv_change_answer(call, change);
+    kv_change_respond(call, change);
   } else {
     srwv_fail_with(call, result);
   }
@@ -245,7 +245,7 @@ static void kv_put_on_done(struct request *request, const struct control_result 
     change->created_us = db_get_int8(result->rows, 0, CHANGE_CREATED_AT) + DB_EPOCH_US;
     notify_end_offset(call->front_end->notifier, db_get_int8(result->rows, 0, CHANGE_BUCKET_ID), 0,
                       change->revision + 1);
-    kv_change_answer(call, change);
+    kv_change_respond(call, change);
   }
 }
 
@@ -334,7 +334,7 @@ static void list_keys_on_done(struct request *request, const struct control_resu
   for (int i = 0; i < response->keys.count; i++) {
     response->keys.items[i] = db_get_bytes(result->rows, i, 0);
   }
-  srwv_answer_large(call, bytes);
+  srwv_respond_large(call, bytes);
 }
 
 void srwv_handle_kv_list_keys(struct srwv_call *call) {
@@ -361,7 +361,7 @@ static void kv_history_on_done(struct request *base, const struct control_result
         .created_ticks = srwv_ticks(db_get_int8(result->rows, i, CREATED_AT) + DB_EPOCH_US),
         .operation = (int8_t)db_get_int2(result->rows, i, OPERATION)};
   }
-  srwv_answer_large(call, bytes);
+  srwv_respond_large(call, bytes);
 }
 
 void srwv_handle_kv_history(struct srwv_call *call) {

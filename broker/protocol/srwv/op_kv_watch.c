@@ -24,25 +24,25 @@
 #define PAUSE_SECONDS 0.2
 
 enum watch_step {
-  WATCH_RESTS, /* until the timer fires */
-  WATCH_READS,
-  WATCH_WAITS,  /* for a notification */
-  WATCH_BUILDS, /* encoding frames */
-  WATCH_WRITES, /* until the frames are sent */
+  WATCH_SLEEPING, /* until the timer fires */
+  WATCH_READING,
+  WATCH_WAITING,  /* for a notification */
+  WATCH_BUILDING, /* encoding frames */
+  WATCH_WRITING,  /* until the frames are sent */
 };
 
 struct srwv_watch {
   struct client_push; /* first */
   struct front_end *front_end;
-  struct srwv_client *client;              /* NULL once ended; a pending query or job frees it */
-  struct srwv_watch *previous, *following; /* the client's list */
+  struct srwv_client *client; /* NULL once ended; a pending query or job frees it */
+  struct srwv_watch *client_prev, *client_next; /* the client's list */
   struct message_uuid id;
   char *bucket, *resource; /* bucket name and ACL resource name */
   char *key;               /* NULL: all keys */
   enum watch_step step;
-  struct bucket_query question;
+  struct bucket_query query;
   struct wake_waiter waiter; /* registered from before a read until it has changes */
-  bool has_news;             /* notified during the read */
+  bool is_notified;          /* notified during the read */
   struct ev_timer timer;
   struct worker_job job;
   struct bucket_rows *rows; /* changes being encoded */
@@ -53,7 +53,7 @@ struct srwv_watch {
 /* ------------------------------------------------------------------ teardown */
 
 static void watch_free_when_idle(struct srwv_watch *watch) {
-  if (watch->client || watch->step == WATCH_READS || watch->step == WATCH_BUILDS) return;
+  if (watch->client || watch->step == WATCH_READING || watch->step == WATCH_BUILDING) return;
   watch->front_end->unfinished--;
   bucket_rows_release(watch->rows);
   buffer_release(&watch->frames);
@@ -66,7 +66,7 @@ static void watch_free_when_idle(struct srwv_watch *watch) {
 /* The client is not notified, since the protocol has no message for it. */
 static void watch_end(struct srwv_watch *watch, bool is_closed) {
   struct srwv_client *client = watch->client;
-  DL_DELETE2(client->watches, watch, previous, following);
+  DL_DELETE2(client->watches, watch, client_prev, client_next);
   watch->client = NULL;
   ev_timer_stop(watch->front_end->loop, &watch->timer);
   wake_remove(watch->front_end->wake, &watch->waiter);
@@ -86,7 +86,7 @@ static bool watch_has_id(const struct srwv_watch *watch, struct slice text) {
 
 bool srwv_end_watch(struct srwv_client *client, struct slice id) {
   struct srwv_watch *watch;
-  DL_FOREACH2(client->watches, watch, following) {
+  DL_FOREACH2(client->watches, watch, client_next) {
     if (!watch_has_id(watch, id)) continue;
     watch_end(watch, false);
     return true;
@@ -96,8 +96,8 @@ bool srwv_end_watch(struct srwv_client *client, struct slice id) {
 
 /* ------------------------------------------------------------------ pushes */
 
-static void watch_rest(struct srwv_watch *watch, double seconds) {
-  watch->step = WATCH_RESTS;
+static void watch_sleep(struct srwv_watch *watch, double seconds) {
+  watch->step = WATCH_SLEEPING;
   ev_timer_stop(watch->front_end->loop, &watch->timer);
   ev_timer_set(&watch->timer, seconds, 0.);
   ev_timer_start(watch->front_end->loop, &watch->timer);
@@ -106,8 +106,8 @@ static void watch_rest(struct srwv_watch *watch, double seconds) {
 static void watch_listen(struct srwv_watch *watch) {
   struct wake *wake = watch->front_end->wake;
   wake_remove(wake, &watch->waiter);
-  watch->waiter.offset = watch->question.after + 1;
-  wake_add(wake, &watch->waiter, watch->question.bucket_id, 0);
+  watch->waiter.offset = watch->query.after + 1;
+  wake_add(wake, &watch->waiter, watch->query.bucket_id, 0);
 }
 
 static void watch_read(struct srwv_watch *watch) {
@@ -115,12 +115,12 @@ static void watch_read(struct srwv_watch *watch) {
                             ACL_READ)) {
     watch_end(watch, false);
   } else if (memory_budget_is_over(watch->front_end->budget)) {
-    watch_rest(watch, PAUSE_SECONDS);
+    watch_sleep(watch, PAUSE_SECONDS);
   } else {
-    watch->step = WATCH_READS;
-    watch->has_news = false;
+    watch->step = WATCH_READING;
+    watch->is_notified = false;
     watch_listen(watch);
-    bucket_watch_query(watch->front_end->bucket_watch, &watch->question);
+    bucket_watch_query(watch->front_end->bucket_watch, &watch->query);
   }
 }
 
@@ -149,7 +149,7 @@ static void watch_build(struct worker_job *job) {
 
 static void watch_on_built(struct worker_job *job) {
   struct srwv_watch *watch = (struct srwv_watch *)((char *)job - offsetof(struct srwv_watch, job));
-  watch->step = WATCH_WRITES;
+  watch->step = WATCH_WRITING;
   bucket_rows_release(watch->rows);
   watch->rows = NULL;
   if (watch->client) {
@@ -159,12 +159,12 @@ static void watch_on_built(struct worker_job *job) {
   }
 }
 
-static void watch_on_news(struct bucket_query *question, enum control_status status,
-                          struct bucket_rows *rows) {
+static void watch_on_changes(struct bucket_query *query, enum control_status status,
+                             struct bucket_rows *rows) {
   struct srwv_watch *watch =
-      (struct srwv_watch *)((char *)question - offsetof(struct srwv_watch, question));
+      (struct srwv_watch *)((char *)query - offsetof(struct srwv_watch, query));
   int count = rows ? PQntuples(rows->rows) : 0;
-  watch->step = WATCH_RESTS; /* no longer reading; refined below */
+  watch->step = WATCH_SLEEPING; /* no longer reading; refined below */
   watch->rows = rows;
   if (watch->client == NULL) {
     watch_free_when_idle(watch);
@@ -175,15 +175,15 @@ static void watch_on_news(struct bucket_query *question, enum control_status sta
     return;
   }
   if (status != CONTROL_OK || count == 0) {
-    watch_rest(watch, PAUSE_SECONDS);
+    watch_sleep(watch, PAUSE_SECONDS);
     return;
   }
-  watch->question.after = db_get_int8(rows->rows, count - 1, WATCH_REVISION);
+  watch->query.after = db_get_int8(rows->rows, count - 1, WATCH_REVISION);
   if (count == 1 && db_is_null(rows->rows, 0, WATCH_OPERATION)) {
     bucket_rows_release(rows);
     watch->rows = NULL;
-    watch->step = WATCH_WAITS;
-    if (watch->has_news) {
+    watch->step = WATCH_WAITING;
+    if (watch->is_notified) {
       watch_read(watch);
     } else {
       watch_listen(watch);
@@ -191,7 +191,7 @@ static void watch_on_news(struct bucket_query *question, enum control_status sta
     return;
   }
   wake_remove(watch->front_end->wake, &watch->waiter);
-  watch->step = WATCH_BUILDS;
+  watch->step = WATCH_BUILDING;
   watch->compresses = srwv_compresses((struct client *)watch->client);
   watch->job.run = watch_build;
   watch->job.done = watch_on_built;
@@ -206,8 +206,8 @@ static void watch_on_news(struct bucket_query *question, enum control_status sta
 static void watch_on_wake(struct wake_waiter *waiter) {
   struct srwv_watch *watch =
       (struct srwv_watch *)((char *)waiter - offsetof(struct srwv_watch, waiter));
-  watch->has_news = true;
-  if (watch->step == WATCH_WAITS) watch_read(watch);
+  watch->is_notified = true;
+  if (watch->step == WATCH_WAITING) watch_read(watch);
 }
 
 static void watch_on_timer(struct ev_loop *loop, struct ev_timer *timer, int events) {
@@ -220,7 +220,7 @@ static void watch_on_event(struct client_push *push, enum push_event event) {
   struct srwv_watch *watch = (struct srwv_watch *)push;
   if (event != PUSH_DRAINED) {
     watch_end(watch, event == PUSH_CLOSED);
-  } else if (watch->step == WATCH_WRITES) {
+  } else if (watch->step == WATCH_WRITING) {
     watch_read(watch);
   }
 }
@@ -242,17 +242,17 @@ static void watch_begin(struct srwv_call *call, int64_t bucket_id, int64_t revis
   watch->bucket = memory_copy_slice(request->bucket);
   watch->resource = memory_format("_kv_%.*s", SLICE_PRINT(request->bucket));
   if (request->key.data) watch->key = memory_copy_slice(request->key);
-  watch->question = (struct bucket_query){.bucket_id = bucket_id,
-                                          .after = revision,
-                                          .key = slice_text(watch->key),
-                                          .on_done = watch_on_news};
+  watch->query = (struct bucket_query){.bucket_id = bucket_id,
+                                       .after = revision,
+                                       .key = slice_text(watch->key),
+                                       .on_done = watch_on_changes};
   watch->waiter.on_wake = watch_on_wake;
   ev_timer_init(&watch->timer, watch_on_timer, 0., 0.);
   watch->timer.data = watch;
   watch->front_end->unfinished++;
-  DL_APPEND2(watch->client->watches, watch, previous, following);
+  DL_APPEND2(watch->client->watches, watch, client_prev, client_next);
   client_add_push(call->client, (struct client_push *)watch);
-  watch_rest(watch, FIRST_PUSH_SECONDS);
+  watch_sleep(watch, FIRST_PUSH_SECONDS);
 }
 
 /* The start revision is read before responding, so no later change is missed. */
@@ -270,7 +270,7 @@ static void watch_on_start(struct request *request, const struct control_result 
     srwv_fail(call, SRWV_UNKNOWN_ERROR, "client disconnected");
     return;
   }
-  DL_FOREACH2(srwv_client_of(call)->watches, each, following) count++;
+  DL_FOREACH2(srwv_client_of(call)->watches, each, client_next) count++;
   if (count >= call->config->srwv_max_subscriptions) {
     srwv_fail(call, SRWV_MAX_SUBSCRIPTIONS_EXCEEDED,
               "too many watches: this connection already has %lld", (long long)count);
@@ -280,7 +280,7 @@ static void watch_on_start(struct request *request, const struct control_result 
   } else {
     watch_begin(call, db_get_int8(result->rows, 0, BUCKET_ID),
                 db_get_int8(result->rows, 0, REVISION));
-    srwv_answer(call);
+    srwv_respond(call);
   }
 }
 

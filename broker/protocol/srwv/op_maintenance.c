@@ -40,14 +40,14 @@ enum verified_column {
 };
 
 /* Whether another step might miss the deadline, or the client has disconnected. */
-static bool upkeep_is_late(const struct srwv_call *call) {
+static bool maintenance_is_late(const struct srwv_call *call) {
   int64_t time_us = call->deadline_us - call->started_us;
   return call->client == NULL || clock_monotonic_us() > call->deadline_us - time_us / 10;
 }
 
 /* ------------------------------------------------------------------ TriggerLogCompaction */
 
-static void compact_ask(struct srwv_call *call, int64_t log_id, int32_t partition);
+static void compact_query(struct srwv_call *call, int64_t log_id, int32_t partition);
 
 static void compact_on_step(struct request *request, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)request;
@@ -69,14 +69,14 @@ static void compact_on_step(struct request *request, const struct control_result
   response->bytes_removed += db_get_int8(row, 0, STEP_BYTES);
   response->segments_compacted += (int32_t)db_get_int8(row, 0, STEP_SEGMENTS);
   request_drop_rows(request, row);
-  if (response->success || upkeep_is_late(call)) {
-    srwv_answer(call);
+  if (response->success || maintenance_is_late(call)) {
+    srwv_respond(call);
   } else {
-    compact_ask(call, log_id, partition);
+    compact_query(call, log_id, partition);
   }
 }
 
-static void compact_ask(struct srwv_call *call, int64_t log_id, int32_t partition) {
+static void compact_query(struct srwv_call *call, int64_t log_id, int32_t partition) {
   request_query(&call->request, &compact_now,
                 DB_VALUES(db_number(log_id), db_number(partition),
                           db_number((clock_monotonic_us() - call->started_us) / 1000),
@@ -86,7 +86,7 @@ static void compact_ask(struct srwv_call *call, int64_t log_id, int32_t partitio
 }
 
 void srwv_handle_trigger_log_compaction(struct srwv_call *call) {
-  compact_ask(call, 0, 0);
+  compact_query(call, 0, 0);
 }
 
 /* ------------------------------------------------------------------ GetCompactionStatus */
@@ -108,7 +108,7 @@ static void status_on_rows(struct request *request, const struct control_result 
         .segment_count = (int32_t)db_get_int8(result->rows, i, 3),
         .total_bytes = db_get_int8(result->rows, i, 4)};
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 static void status_on_topics(struct request *request) {
@@ -130,7 +130,7 @@ void srwv_handle_get_compaction_status(struct srwv_call *call) {
 /* ------------------------------------------------------------------ VerifyLogIntegrity */
 
 /* Further corrupt batches are counted but not listed. */
-#define MOST_DETAILS 10000
+#define MAX_DETAILS 10000
 
 typedef struct srwv_verify_log_integrity_response verified_response;
 typedef struct srwv_verify_log_integrity_response_details verified_detail;
@@ -147,7 +147,7 @@ static void verify_free(struct srwv_call *call) {
   buffer_release(&verification->details);
 }
 
-static void verify_answer(struct srwv_call *call) {
+static void verify_respond(struct srwv_call *call) {
   struct verification *verification = call->state;
   verified_response *response = call->response;
   response->topics_verified.items = (struct slice *)verification->topics.data;
@@ -157,7 +157,7 @@ static void verify_answer(struct srwv_call *call) {
   response->details.count =
       (int32_t)(verification->details.length / sizeof *response->details.items);
   response->duration_ms = (clock_monotonic_us() - call->started_us) / 1000;
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 static void verify_add_broken(struct srwv_call *call, const PGresult *rows, int row) {
@@ -171,7 +171,7 @@ static void verify_add_broken(struct srwv_call *call, const PGresult *rows, int 
     int64_t offset = db_array_next_int8(&offsets), length = db_array_next_int8(&bytes);
     response->corrupted_batches++;
     response->corrupted_bytes += length;
-    if (!request->include_details || response->corrupted_batches > MOST_DETAILS) continue;
+    if (!request->include_details || response->corrupted_batches > MAX_DETAILS) continue;
     const verified_detail detail = {
         .topic = slice_text(arena_copy_text(&call->arena, db_get_bytes(rows, row, VERIFIED_TOPIC))),
         .partition = db_get_int4(rows, row, VERIFIED_PARTITION),
@@ -196,7 +196,7 @@ static void verify_add(struct srwv_call *call, const PGresult *rows, int row) {
   }
 }
 
-static void verify_ask(struct srwv_call *call, int64_t log_id, int32_t partition, int64_t offset);
+static void verify_query(struct srwv_call *call, int64_t log_id, int32_t partition, int64_t offset);
 
 /* Running out of time without finding corruption is an error, since the rest is unverified. */
 static void verify_on_step(struct request *base, const struct control_result *result) {
@@ -210,10 +210,10 @@ static void verify_on_step(struct request *base, const struct control_result *re
   const PGresult *rows = result->rows;
   int count = PQntuples(rows), last = count - 1;
   for (int row = 0; row < count; row++) verify_add(call, rows, row);
-  int32_t broken = response->corrupted_batches, most = request->max_corrupted_batches;
-  bool is_late = upkeep_is_late(call);
-  if (count == 0 || (most > 0 && broken >= most) || (is_late && broken > 0)) {
-    verify_answer(call);
+  int32_t broken = response->corrupted_batches, limit = request->max_corrupted_batches;
+  bool is_late = maintenance_is_late(call);
+  if (count == 0 || (limit > 0 && broken >= limit) || (is_late && broken > 0)) {
+    verify_respond(call);
   } else if (is_late) {
     srwv_fail(call, SRWV_TIMEOUT,
               "timed out after verifying %d partitions without errors; "
@@ -222,14 +222,15 @@ static void verify_on_step(struct request *base, const struct control_result *re
   } else {
     int64_t log_id = db_get_int8(rows, last, VERIFIED_LOG);
     int32_t partition = db_get_int4(rows, last, VERIFIED_PARTITION);
-    bool goes_on = !db_is_null(rows, last, VERIFIED_NEXT_OFFSET);
+    bool has_more = !db_is_null(rows, last, VERIFIED_NEXT_OFFSET);
     int64_t offset = db_get_int8(rows, last, VERIFIED_NEXT_OFFSET);
     request_drop_rows(base, rows);
-    verify_ask(call, log_id, partition + !goes_on, offset);
+    verify_query(call, log_id, partition + !has_more, offset);
   }
 }
 
-static void verify_ask(struct srwv_call *call, int64_t log_id, int32_t partition, int64_t offset) {
+static void verify_query(struct srwv_call *call, int64_t log_id, int32_t partition,
+                         int64_t offset) {
   const struct srwv_verify_log_integrity_request *request = call->body;
   request_query(&call->request, &verify_logs,
                 DB_VALUES(request->topic.length ? db_text(request->topic) : DB_NULL,
@@ -242,7 +243,7 @@ static void verify_begin(struct srwv_call *call, struct topic *topic) {
   (void)topic;
   call->state = arena_allocate_zeroed(&call->arena, sizeof(struct verification));
   call->on_free = verify_free;
-  verify_ask(call, 0, 0, 0);
+  verify_query(call, 0, 0, 0);
 }
 
 void srwv_handle_verify_log_integrity(struct srwv_call *call) {

@@ -42,10 +42,10 @@ static void nack_on_done(struct request *base, const struct control_result *resu
   response->routed_to_dlq = db_get_bool(result->rows, 0, 0);
   response->retry_count = db_get_int4(result->rows, 0, 1);
   if (!response->routed_to_dlq && call->client) {
-    srwv_push_again(srwv_client_of(call), call->topics.items->topic->log_id, request->partition,
-                    request->offset, (double)response->retry_count);
+    srwv_redeliver(srwv_client_of(call), call->topics.items->topic->log_id, request->partition,
+                   request->offset, (double)response->retry_count);
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 static void nack_on_topic(struct srwv_call *call, struct topic *topic) {

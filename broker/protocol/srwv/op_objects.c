@@ -43,7 +43,7 @@ static int32_t object_chunks(int64_t size) {
 static void object_on_done(struct request *request, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)request;
   if (result->status == CONTROL_OK) {
-    srwv_answer(call);
+    srwv_respond(call);
   } else {
     srwv_fail_with(call, result);
   }
@@ -101,7 +101,7 @@ struct object_put {
   size_t position;
 };
 
-static void object_put_go_on(struct srwv_call *call);
+static void object_put_continue(struct srwv_call *call);
 
 static void object_put_on_finished(struct request *base, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)base;
@@ -117,7 +117,7 @@ static void object_put_on_finished(struct request *base, const struct control_re
       .chunks = object_chunks((int64_t)request->data.length),
       .content_type = request->content_type,
       .created_ticks = srwv_ticks(db_get_int8(result->rows, 0, 0) + DB_EPOCH_US)};
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 static void object_put_on_piece(struct request *request, const struct control_result *result) {
@@ -128,10 +128,10 @@ static void object_put_on_piece(struct request *request, const struct control_re
     return;
   }
   put->position = (size_t)db_get_int8(result->rows, 0, 0);
-  object_put_go_on(call);
+  object_put_continue(call);
 }
 
-static void object_put_go_on(struct srwv_call *call) {
+static void object_put_continue(struct srwv_call *call) {
   const struct srwv_obj_put_object_request *request = call->body;
   const struct object_put *put = call->state;
   size_t left = request->data.length - put->position;
@@ -159,7 +159,7 @@ static void object_put_on_begun(struct request *request, const struct control_re
   struct object_put *put = arena_allocate_zeroed(&call->arena, sizeof *put);
   put->object_id = db_get_int8(result->rows, 0, 0);
   call->state = put;
-  object_put_go_on(call);
+  object_put_continue(call);
 }
 
 void srwv_handle_obj_put_object(struct srwv_call *call) {
@@ -206,7 +206,7 @@ static void object_on_info(struct request *base, const struct control_result *re
       .chunks = object_chunks(db_get_int8(result->rows, 0, FOUND_BYTES)),
       .content_type = db_get_bytes(result->rows, 0, FOUND_TYPE),
       .created_ticks = srwv_ticks(db_get_int8(result->rows, 0, FOUND_CREATED_AT) + DB_EPOCH_US)};
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 void srwv_handle_obj_get_object_info(struct srwv_call *call) {
@@ -222,7 +222,7 @@ void srwv_handle_obj_get_object_info(struct srwv_call *call) {
 #define MEMORY_PAUSE_SECONDS 0.02
 /* A read restarts if the object disappears. Replaced objects are kept for a minute, so only very
  * slow reads restart. */
-#define MOST_BEGINNINGS 3
+#define MAX_READ_ATTEMPTS 3
 
 static CONTROL_STATEMENT(read_object, .sql = "SELECT * FROM pgcursus.read_object($1, $2, $3)",
                          .types = {DB_INT8, DB_INT8, DB_INT4}, .isolation = CONTROL_SNAPSHOT,
@@ -231,7 +231,7 @@ static CONTROL_STATEMENT(read_object, .sql = "SELECT * FROM pgcursus.read_object
 struct object_get {
   ev_timer timer;
   int64_t object_id, position;
-  unsigned beginnings;
+  unsigned attempts;
   size_t promised; /* bytes reserved in the memory budget */
   struct slice *pieces;
   int32_t piece_count, room;
@@ -278,7 +278,7 @@ static void object_get_read(struct srwv_call *call) {
   struct srwv_obj_get_object_response *response = call->response;
   if (get->position >= response->size) {
     response->data = (struct message_pieces){get->pieces, get->piece_count};
-    srwv_answer_large(call, (size_t)response->size);
+    srwv_respond_large(call, (size_t)response->size);
     return;
   }
   request_query(
@@ -344,7 +344,7 @@ static void object_get_on_found(struct request *base, const struct control_resul
 static void object_get_begin(struct srwv_call *call) {
   const struct srwv_obj_get_object_request *request = call->body;
   struct object_get *get = call->state;
-  if (get->beginnings++ == MOST_BEGINNINGS) {
+  if (get->attempts++ == MAX_READ_ATTEMPTS) {
     srwv_fail(call, SRWV_UNKNOWN_ERROR, "object \"%.*s\" was replaced repeatedly during the read",
               SLICE_PRINT(request->name));
     return;
@@ -392,7 +392,7 @@ static void list_objects_on_done(struct request *request, const struct control_r
         .created_ticks = srwv_ticks(db_get_int8(result->rows, i, CREATED_AT) + DB_EPOCH_US)};
     bytes += 25 + object->name.length + object->content_type.length;
   }
-  srwv_answer_large(call, bytes);
+  srwv_respond_large(call, bytes);
 }
 
 void srwv_handle_obj_list_objects(struct srwv_call *call) {

@@ -12,7 +12,7 @@
 /* ------------------------------------------------------------------ CommitOffset */
 
 static void commit_on_done(struct request *request, enum classic_status status) {
-  srwv_answer_peer((struct srwv_call *)request, status);
+  srwv_respond_group_status((struct srwv_call *)request, status);
 }
 
 /* A commit without a generation is accepted even if the group has members. */
@@ -48,17 +48,17 @@ struct fetch_offset {
   struct srwv_call *call;
 };
 
-static void fetch_offset_answer(struct srwv_call *call, int64_t offset) {
+static void fetch_offset_respond(struct srwv_call *call, int64_t offset) {
   struct srwv_fetch_offset_response *response = call->response;
   response->offset = offset;
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 static void fetch_offset_on_found(struct offset_lookup *lookup, enum control_status status,
                                   int64_t next_offset, const char *reason) {
   struct srwv_call *call = ((struct fetch_offset *)lookup)->call;
   if (status == CONTROL_OK) {
-    fetch_offset_answer(call, next_offset);
+    fetch_offset_respond(call, next_offset);
   } else {
     srwv_fail_with(call, &(struct control_result){.status = status, .code = reason});
   }
@@ -77,10 +77,10 @@ static void fetch_offset_on_topic(struct srwv_call *call, struct topic *topic) {
 }
 
 /* An unknown topic is not an error; it just has no committed offset. */
-static void fetch_offset_on_refused(struct srwv_call *call, enum srwv_error error,
-                                    const char *reason) {
+static void fetch_offset_on_no_topic(struct srwv_call *call, enum srwv_error error,
+                                     const char *reason) {
   if (error == SRWV_TOPIC_NOT_FOUND || error == SRWV_INVALID_REQUEST) {
-    fetch_offset_answer(call, -1);
+    fetch_offset_respond(call, -1);
   } else {
     srwv_fail(call, error, "%s", reason);
   }
@@ -89,7 +89,7 @@ static void fetch_offset_on_refused(struct srwv_call *call, enum srwv_error erro
 void srwv_handle_fetch_offset(struct srwv_call *call) {
   const struct srwv_fetch_offset_request *request = call->body;
   if (!srwv_check_group(call, request->group_id, slice_of(NULL, 0))) return;
-  call->on_refused = fetch_offset_on_refused;
+  call->on_topic_error = fetch_offset_on_no_topic;
   srwv_find_topic(call, request->topic, USE_READ, false, fetch_offset_on_topic);
 }
 
@@ -118,7 +118,7 @@ static void list_offsets_on_bounds(struct request *base, const struct control_re
              db_get_int8(rows, 0, BOUNDS_TIME) >= request->timestamp) {
     response->offset = db_get_int8(rows, 0, BOUNDS_OFFSET);
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 static void list_offsets_on_topic(struct srwv_call *call, struct topic *topic) {

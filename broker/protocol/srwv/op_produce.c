@@ -21,7 +21,7 @@ static bool produce_is_batch(const struct srwv_call *call) {
   return call->opcode->response == &srwv_produce_batch_ack_response_layout;
 }
 
-static void produce_answer_batch(struct srwv_call *call, enum srwv_error error, int64_t offset) {
+static void produce_respond_batch(struct srwv_call *call, enum srwv_error error, int64_t offset) {
   const struct srwv_produce_request *request = call->body;
   struct srwv_produce_batch_ack_response *response = call->response;
   SRWV_ARRAY(call, response->topics, produce_batch_ack_response_topics, 1);
@@ -31,12 +31,12 @@ static void produce_answer_batch(struct srwv_call *call, enum srwv_error error, 
   response->topics.items->partitions.items->partition = request->partition;
   response->topics.items->partitions.items->error_code = (int16_t)error;
   response->topics.items->partitions.items->base_offset = offset;
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 static void produce_fail(struct srwv_call *call, enum srwv_error error, const char *reason) {
   if (produce_is_batch(call)) {
-    produce_answer_batch(call, error, -1);
+    produce_respond_batch(call, error, -1);
   } else {
     srwv_fail(call, error, "%s", reason);
   }
@@ -81,12 +81,12 @@ static void produce_on_appended(struct append_item *item, const struct append_re
   if (error) {
     produce_fail(call, error, produce_describe(result));
   } else if (produce_is_batch(call)) {
-    produce_answer_batch(call, SRWV_NONE, base_offset);
+    produce_respond_batch(call, SRWV_NONE, base_offset);
   } else {
     struct srwv_produce_ack_response *response = call->response;
     response->base_offset = base_offset;
     response->count = request->record_count;
-    srwv_answer(call);
+    srwv_respond(call);
   }
 }
 
@@ -211,6 +211,6 @@ void srwv_handle_produce(struct srwv_call *call) {
 }
 
 void srwv_handle_produce_batch(struct srwv_call *call) {
-  call->on_refused = produce_fail;
+  call->on_topic_error = produce_fail;
   srwv_handle_produce(call);
 }

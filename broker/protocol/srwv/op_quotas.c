@@ -19,7 +19,7 @@ static CONTROL_STATEMENT(set_quota_config, .sql = "SELECT pgcursus.set_quota_con
 
 /* Calls `on_done` once this broker has reloaded the quotas. */
 static void quotas_wait(struct srwv_call *call, void (*on_done)(struct srwv_call *call)) {
-  quotas_wait_until_read(call->front_end->quotas, srwv_call_again(call, on_done));
+  quotas_wait_until_read(call->front_end->quotas, srwv_resume_later(call, on_done));
 }
 
 /* ------------------------------------------------------------------ GetQuotaConfig */
@@ -36,7 +36,7 @@ static void config_on_row(struct request *request, const struct control_result *
   response->produce_rate_limit = db_is_null(row, 0, 1) ? NO_RATE : db_get_int8(row, 0, 1);
   response->fetch_rate_limit = db_is_null(row, 0, 2) ? NO_RATE : db_get_int8(row, 0, 2);
   response->request_rate_limit = NO_RATE;
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 void srwv_handle_get_quota_config(struct srwv_call *call) {
@@ -51,7 +51,7 @@ static void config_on_set(struct request *request, const struct control_result *
     srwv_fail_with(call, result);
     return;
   }
-  quotas_wait(call, srwv_answer);
+  quotas_wait(call, srwv_respond);
 }
 
 /* Formats a JSON object member, with null for NO_RATE. */
@@ -152,12 +152,12 @@ void srwv_handle_describe_client_quotas(struct srwv_call *call) {
         .is_throttled = client_waits(&use),
         .last_activity_ms = use.counted_at_us ? (now_us - idle_us) / 1000 : 0};
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 /* ------------------------------------------------------------------ ListClientQuotas */
 
-static void list_answer(struct srwv_call *call) {
+static void list_respond(struct srwv_call *call) {
   struct srwv_list_client_quotas_response *response = call->response;
   struct quota_use *uses;
   unsigned count = quotas_list(call->front_end->quotas, &call->arena, &uses);
@@ -169,9 +169,9 @@ static void list_answer(struct srwv_call *call) {
         .fetch_rate = client_rate(&uses[i], QUOTA_FETCHED),
         .is_throttled = client_waits(&uses[i])};
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 void srwv_handle_list_client_quotas(struct srwv_call *call) {
-  quotas_wait(call, list_answer);
+  quotas_wait(call, list_respond);
 }

@@ -32,16 +32,17 @@ static struct srwv_call *schema_call(struct request *request, const struct contr
   return NULL;
 }
 
-static void schema_fail(struct srwv_call *call, const struct registry_answer *answer) {
-  switch (answer->outcome) {
+static void schema_fail(struct srwv_call *call, const struct registry_answer *registry_result) {
+  switch (registry_result->outcome) {
     case REGISTRY_INVALID:
-      srwv_fail(call, SRWV_INVALID_SCHEMA, "%.*s", SLICE_PRINT(answer->reason));
+      srwv_fail(call, SRWV_INVALID_SCHEMA, "%.*s", SLICE_PRINT(registry_result->reason));
       break;
     case REGISTRY_INCOMPATIBLE:
-      srwv_fail(call, SRWV_INCOMPATIBLE_SCHEMA, "%.*s", SLICE_PRINT(text_trim(answer->reason)));
+      srwv_fail(call, SRWV_INCOMPATIBLE_SCHEMA, "%.*s",
+                SLICE_PRINT(text_trim(registry_result->reason)));
       break;
     default:
-      srwv_fail_with(call, answer->result);
+      srwv_fail_with(call, registry_result->result);
   }
 }
 
@@ -73,7 +74,7 @@ static void list_on_rows(struct request *request, const struct control_result *r
     if (!registry_allows(request, subject, ACL_DESCRIBE)) continue;
     response->subjects.items[response->subjects.count++] = subject;
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 void srwv_handle_list_subjects(struct srwv_call *call) {
@@ -97,7 +98,7 @@ static void versions_on_rows(struct request *request, const struct control_resul
   if (call == NULL) return;
   struct srwv_get_subject_versions_response *response = call->response;
   schema_read_versions(call, result->rows, &response->versions.items, &response->versions.count);
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 void srwv_handle_get_subject_versions(struct srwv_call *call) {
@@ -111,16 +112,17 @@ void srwv_handle_get_subject_versions(struct srwv_call *call) {
 
 /* ------------------------------------------------------------------ schemas */
 
-static void register_on_done(struct request *request, const struct registry_answer *answer) {
+static void register_on_done(struct request *request,
+                             const struct registry_answer *registry_result) {
   struct srwv_call *call = (struct srwv_call *)request;
   struct srwv_register_schema_response *response = call->response;
-  if (answer->outcome != REGISTRY_DONE) {
-    schema_fail(call, answer);
+  if (registry_result->outcome != REGISTRY_DONE) {
+    schema_fail(call, registry_result);
     return;
   }
-  response->schema_id = answer->schema_id;
-  response->version = answer->version;
-  srwv_answer(call);
+  response->schema_id = registry_result->schema_id;
+  response->version = registry_result->version;
+  srwv_respond(call);
 }
 
 void srwv_handle_register_schema(struct srwv_call *call) {
@@ -149,8 +151,8 @@ static void schema_show_references(struct srwv_call *call, struct slice text) {
 }
 
 /* Completes and sends the response. SRWV strings are limited to INT16_MAX bytes. */
-static void schema_answer(struct srwv_call *call, struct slice type, struct slice text,
-                          struct slice refers_to) {
+static void schema_respond(struct srwv_call *call, struct slice type, struct slice text,
+                           struct slice refers_to) {
   struct srwv_get_schema_by_id_response *response = call->response;
   enum schema_type found = SCHEMA_AVRO;
   if (text.length > INT16_MAX) {
@@ -163,14 +165,14 @@ static void schema_answer(struct srwv_call *call, struct slice type, struct slic
   response->schema_type = (int8_t)found;
   response->schema = text;
   schema_show_references(call, refers_to);
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 /* Access to any subject that uses the schema is sufficient. */
 static void by_id_on_row(struct request *request, const struct control_result *result) {
   struct srwv_call *call = schema_call(request, result);
   if (call == NULL) return;
-  const struct srwv_get_schema_by_id_request *asked = call->body;
+  const struct srwv_get_schema_by_id_request *requested = call->body;
   struct srwv_get_schema_by_id_response *response = call->response;
   struct cursor subjects, versions;
   uint32_t count = db_array_open(&subjects, db_get_bytes(result->rows, 0, MEANING_SUBJECTS));
@@ -181,13 +183,14 @@ static void by_id_on_row(struct request *request, const struct control_result *r
     if (registry_allows(request, response->subject, ACL_DESCRIBE)) break;
   }
   if (count == 0) {
-    srwv_fail(call, SRWV_AUTHORIZATION_FAILED, "permission denied for schema %d", asked->schema_id);
+    srwv_fail(call, SRWV_AUTHORIZATION_FAILED, "permission denied for schema %d",
+              requested->schema_id);
     return;
   }
-  response->id = asked->schema_id;
-  schema_answer(call, db_get_bytes(result->rows, 0, MEANING_TYPE),
-                db_get_bytes(result->rows, 0, MEANING_TEXT),
-                db_get_bytes(result->rows, 0, MEANING_REFERS_TO));
+  response->id = requested->schema_id;
+  schema_respond(call, db_get_bytes(result->rows, 0, MEANING_TYPE),
+                 db_get_bytes(result->rows, 0, MEANING_TEXT),
+                 db_get_bytes(result->rows, 0, MEANING_REFERS_TO));
 }
 
 void srwv_handle_get_schema_by_id(struct srwv_call *call) {
@@ -199,14 +202,14 @@ void srwv_handle_get_schema_by_id(struct srwv_call *call) {
 static void by_version_on_row(struct request *request, const struct control_result *result) {
   struct srwv_call *call = schema_call(request, result);
   if (call == NULL) return;
-  const struct srwv_get_schema_by_version_request *asked = call->body;
+  const struct srwv_get_schema_by_version_request *requested = call->body;
   struct srwv_get_schema_by_id_response *response = call->response;
   response->id = db_get_int4(result->rows, 0, SCHEMA_ID);
-  response->subject = asked->subject;
+  response->subject = requested->subject;
   response->version = db_get_int4(result->rows, 0, SCHEMA_VERSION);
-  schema_answer(call, db_get_bytes(result->rows, 0, SCHEMA_TYPE),
-                db_get_bytes(result->rows, 0, SCHEMA_TEXT),
-                db_get_bytes(result->rows, 0, SCHEMA_REFERS_TO));
+  schema_respond(call, db_get_bytes(result->rows, 0, SCHEMA_TYPE),
+                 db_get_bytes(result->rows, 0, SCHEMA_TEXT),
+                 db_get_bytes(result->rows, 0, SCHEMA_REFERS_TO));
 }
 
 void srwv_handle_get_schema_by_version(struct srwv_call *call) {
@@ -236,7 +239,7 @@ static void delete_subject_on_done(struct request *request, const struct control
   struct srwv_delete_subject_response *response = call->response;
   schema_read_versions(call, result->rows, &response->deleted_versions.items,
                        &response->deleted_versions.count);
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 void srwv_handle_delete_subject(struct srwv_call *call) {
@@ -249,7 +252,7 @@ static void delete_version_on_done(struct request *request, const struct control
   if (call == NULL) return;
   struct srwv_delete_schema_version_response *response = call->response;
   response->deleted_version = db_get_int4(result->rows, 0, 0);
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 void srwv_handle_delete_schema_version(struct srwv_call *call) {
@@ -260,22 +263,22 @@ void srwv_handle_delete_schema_version(struct srwv_call *call) {
 
 /* ------------------------------------------------------------------ compatibility */
 
-static void check_on_done(struct request *request, const struct registry_answer *answer) {
+static void check_on_done(struct request *request, const struct registry_answer *registry_result) {
   struct srwv_call *call = (struct srwv_call *)request;
   struct srwv_check_compatibility_response *response = call->response;
-  response->is_compatible = answer->outcome == REGISTRY_DONE;
-  if (answer->outcome == REGISTRY_INCOMPATIBLE) {
-    struct slice rest = answer->reason, line;
+  response->is_compatible = registry_result->outcome == REGISTRY_DONE;
+  if (registry_result->outcome == REGISTRY_INCOMPATIBLE) {
+    struct slice rest = registry_result->reason, line;
     response->messages.items =
-        arena_allocate(&call->arena, (answer->reason.length + 1) * sizeof(struct slice));
+        arena_allocate(&call->arena, (registry_result->reason.length + 1) * sizeof(struct slice));
     while (text_take_item(&rest, '\n', &line)) {
       response->messages.items[response->messages.count++] = line;
     }
-  } else if (answer->outcome != REGISTRY_DONE) {
-    schema_fail(call, answer);
+  } else if (registry_result->outcome != REGISTRY_DONE) {
+    schema_fail(call, registry_result);
     return;
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 void srwv_handle_check_compatibility(struct srwv_call *call) {
@@ -301,12 +304,12 @@ static struct slice compatibility_for_client(struct srwv_call *call, struct slic
 static void config_on_row(struct request *request, const struct control_result *result) {
   struct srwv_call *call = schema_call(request, result);
   if (call == NULL) return;
-  const struct srwv_get_compatibility_config_request *asked = call->body;
+  const struct srwv_get_compatibility_config_request *requested = call->body;
   struct srwv_get_compatibility_config_response *response = call->response;
   response->compatibility =
       compatibility_for_client(call, db_get_bytes(result->rows, 0, SETTINGS_COMPATIBILITY));
-  response->is_global = asked->subject.length == 0;
-  srwv_answer(call);
+  response->is_global = requested->subject.length == 0;
+  srwv_respond(call);
 }
 
 void srwv_handle_get_compatibility_config(struct srwv_call *call) {
@@ -318,20 +321,20 @@ void srwv_handle_get_compatibility_config(struct srwv_call *call) {
 
 static void set_config_on_done(struct request *request, const struct control_result *result) {
   struct srwv_call *call = schema_call(request, result);
-  if (call) srwv_answer(call);
+  if (call) srwv_respond(call);
 }
 
 void srwv_handle_set_compatibility_config(struct srwv_call *call) {
   const struct srwv_set_compatibility_config_request *request = call->body;
   struct srwv_set_compatibility_config_response *response = call->response;
   struct slice subject = request->subject.length ? request->subject : slice_text("");
-  struct slice asked =
+  struct slice requested =
       request->compatibility.data ? request->compatibility : slice_text("BACKWARD");
-  const char *word = registry_find_compatibility(asked);
+  const char *word = registry_find_compatibility(requested);
   if (subject.length && !schema_check(call, subject, ACL_ALTER)) return;
   if (word == NULL) {
     srwv_fail(call, SRWV_INVALID_CONFIG, "invalid compatibility level \"%.*s\"",
-              SLICE_PRINT(asked));
+              SLICE_PRINT(requested));
     return;
   }
   response->compatibility = compatibility_for_client(call, slice_text(word));
@@ -347,5 +350,5 @@ void srwv_handle_get_schema_types(struct srwv_call *call) {
     response->types.items[response->types.count] =
         slice_text(schema_type_names[response->types.count]);
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }

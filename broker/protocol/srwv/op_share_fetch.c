@@ -9,19 +9,19 @@
 #include "protocol/srwv/srwv.h"
 #include "protocol/srwv/wire/records.h"
 
-#define MOST_RECORDS 100
+#define MAX_RECORDS 100
 #define DEFAULT_BYTES (1 << 20)
-#define MOST_BYTES (16 << 20)
+#define MAX_BYTES (16 << 20)
 
 /* Limit on acknowledgement types per request, since each may cost a query. */
-#define MOST_TYPES 100000u
+#define MAX_TYPES 100000u
 
 /* High watermark of a partition that was not read. */
 #define NOT_KNOWN (-1)
 
 /* Both requests have the same layout for acknowledgement batches. */
-typedef struct srwv_share_fetch_request_topics_partitions_acknowledgements share_stretch;
-_Static_assert(sizeof(share_stretch) ==
+typedef struct srwv_share_fetch_request_topics_partitions_acknowledgements share_ack_batch;
+_Static_assert(sizeof(share_ack_batch) ==
                    sizeof(struct srwv_share_acknowledge_request_topics_partitions_acknowledgements),
                "acknowledgement batch layouts differ");
 
@@ -30,12 +30,12 @@ struct share_part {
   const struct topic *topic; /* NULL: not found, see `error` */
   int32_t partition;
   enum srwv_error error;
-  const share_stretch *stretches;
-  int32_t stretch_count;
+  const share_ack_batch *batches;
+  int32_t batch_count;
   const struct share_range *ranges; /* first acquired range, or NULL */
 };
 
-struct share_work {
+struct share_call {
   struct share_acquire; /* first */
   struct share_part *parts;
   unsigned part_count;
@@ -46,70 +46,70 @@ struct share_work {
 static const enum share_ack_type share_outcomes[] = {
     SHARE_ACK_GAP, SHARE_ACK_ACCEPT, SHARE_ACK_RELEASE, SHARE_ACK_REJECT, SHARE_ACK_RENEW};
 
-static bool share_is_possible(const share_stretch *stretch) {
-  if (stretch->first_offset < 0 || stretch->last_offset < stretch->first_offset ||
-      stretch->last_offset == INT64_MAX || stretch->types.length == 0 ||
-      (int64_t)stretch->types.length - 1 > stretch->last_offset - stretch->first_offset) {
+static bool share_batch_is_valid(const share_ack_batch *batch) {
+  if (batch->first_offset < 0 || batch->last_offset < batch->first_offset ||
+      batch->last_offset == INT64_MAX || batch->types.length == 0 ||
+      (int64_t)batch->types.length - 1 > batch->last_offset - batch->first_offset) {
     return false;
   }
-  for (size_t i = 0; i < stretch->types.length; i++) {
-    if (stretch->types.data[i] >= sizeof share_outcomes / sizeof *share_outcomes) return false;
+  for (size_t i = 0; i < batch->types.length; i++) {
+    if (batch->types.data[i] >= sizeof share_outcomes / sizeof *share_outcomes) return false;
   }
   return true;
 }
 
 /* There is one type per offset, and the last type applies to all remaining offsets. */
-static void share_add_stretch(struct share_acks *settlement, const struct share_part *part,
-                              const share_stretch *stretch) {
-  const uint8_t *types = stretch->types.data;
-  int64_t first = stretch->first_offset;
-  for (size_t i = 0; i < stretch->types.length && first <= stretch->last_offset; i++) {
-    bool is_last = i + 1 == stretch->types.length;
+static void share_add_batch(struct share_acks *all_acks, const struct share_part *part,
+                            const share_ack_batch *batch) {
+  const uint8_t *types = batch->types.data;
+  int64_t first = batch->first_offset;
+  for (size_t i = 0; i < batch->types.length && first <= batch->last_offset; i++) {
+    bool is_last = i + 1 == batch->types.length;
     if (!is_last && types[i + 1] == types[i]) continue;
-    int64_t last = stretch->first_offset + (int64_t)i;
-    if (is_last || last > stretch->last_offset) last = stretch->last_offset;
-    share_acks_add(settlement, part->topic->log_id, part->partition, first, last,
+    int64_t last = batch->first_offset + (int64_t)i;
+    if (is_last || last > batch->last_offset) last = batch->last_offset;
+    share_acks_add(all_acks, part->topic->log_id, part->partition, first, last,
                    share_outcomes[types[i]]);
     first = last + 1;
   }
 }
 
 /* Applies the acknowledgements. If there are none, `then` is called with a NULL result. */
-static void share_settle(struct srwv_call *call, struct share_work *work, struct slice group,
-                         struct slice member,
-                         void (*then)(struct request *request,
-                                      const struct control_result *result)) {
-  struct share_acks settlement = {.group = group, .worker = member};
+static void share_apply_acks(struct srwv_call *call, struct share_call *share, struct slice group,
+                             struct slice member,
+                             void (*then)(struct request *request,
+                                          const struct control_result *result)) {
+  struct share_acks all_acks = {.group = group, .worker = member};
   size_t types = 0;
-  for (unsigned i = 0; i < work->part_count; i++) {
-    struct share_part *part = &work->parts[i];
-    for (int32_t k = 0; k < part->stretch_count && !part->error; k++) {
-      types += part->stretches[k].types.length;
-      if (!share_is_possible(&part->stretches[k])) part->error = SRWV_INVALID_REQUEST;
-      if (types > MOST_TYPES) part->error = SRWV_MESSAGE_TOO_LARGE;
+  for (unsigned i = 0; i < share->part_count; i++) {
+    struct share_part *part = &share->parts[i];
+    for (int32_t k = 0; k < part->batch_count && !part->error; k++) {
+      types += part->batches[k].types.length;
+      if (!share_batch_is_valid(&part->batches[k])) part->error = SRWV_INVALID_REQUEST;
+      if (types > MAX_TYPES) part->error = SRWV_MESSAGE_TOO_LARGE;
     }
-    for (int32_t k = 0; k < part->stretch_count && !part->error; k++) {
-      share_add_stretch(&settlement, part, &part->stretches[k]);
+    for (int32_t k = 0; k < part->batch_count && !part->error; k++) {
+      share_add_batch(&all_acks, part, &part->batches[k]);
     }
   }
-  call->state = work;
-  if (settlement.logs.count == 0) {
+  call->state = share;
+  if (all_acks.logs.count == 0) {
     then(&call->request, NULL);
   } else {
-    share_acknowledge(&call->request, &settlement, then);
+    share_acknowledge(&call->request, &all_acks, then);
   }
 }
 
 /* Sets per-partition errors. If the query itself failed, responds and returns false. */
-static bool share_take_settled(struct srwv_call *call, const struct control_result *result) {
-  const struct share_work *work = call->state;
+static bool share_read_ack_result(struct srwv_call *call, const struct control_result *result) {
+  const struct share_call *share = call->state;
   if (result && result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
     return false;
   }
-  for (unsigned i = 0; i < work->part_count && result; i++) {
-    struct share_part *part = &work->parts[i];
-    if (part->error || part->stretch_count <= 0) continue;
+  for (unsigned i = 0; i < share->part_count && result; i++) {
+    struct share_part *part = &share->parts[i];
+    if (part->error || part->batch_count <= 0) continue;
     if (!share_was_acknowledged(result->rows, part->topic->log_id, part->partition)) {
       part->error = SRWV_ILLEGAL_GENERATION;
     }
@@ -118,12 +118,12 @@ static bool share_take_settled(struct srwv_call *call, const struct control_resu
 }
 
 static struct share_part share_part_of(const struct topic_set_item *item, int32_t partition,
-                                       const void *stretches, int32_t stretch_count) {
+                                       const void *batches, int32_t batch_count) {
   struct share_part part = {.topic = item->topic,
                             .partition = partition,
                             .error = (enum srwv_error)item->error,
-                            .stretches = stretches,
-                            .stretch_count = stretch_count};
+                            .batches = batches,
+                            .batch_count = batch_count};
   if (!part.error && (partition < 0 || partition >= item->topic->partition_count)) {
     part.error = SRWV_PARTITION_NOT_FOUND;
   }
@@ -132,12 +132,12 @@ static struct share_part share_part_of(const struct topic_set_item *item, int32_
 
 /* ------------------------------------------------------------------ ShareAcknowledge */
 
-static void acknowledge_on_settled(struct request *base, const struct control_result *result) {
+static void acknowledge_on_done(struct request *base, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_share_acknowledge_request *request = call->body;
   struct srwv_share_acknowledge_response *response = call->response;
-  if (!share_take_settled(call, result)) return;
-  const struct share_part *part = ((const struct share_work *)call->state)->parts;
+  if (!share_read_ack_result(call, result)) return;
+  const struct share_part *part = ((const struct share_call *)call->state)->parts;
   SRWV_ARRAY(call, response->topics, share_acknowledge_response_topics, request->topics.count);
   for (int32_t i = 0; i < request->topics.count; i++) {
     struct srwv_share_acknowledge_response_topics *topic = &response->topics.items[i];
@@ -149,29 +149,29 @@ static void acknowledge_on_settled(struct request *base, const struct control_re
       topic->partitions.items[j].error_code = (int16_t)part->error;
     }
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 static void acknowledge_on_topics(struct request *base) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_share_acknowledge_request *request = call->body;
-  struct share_work *work = arena_allocate_zeroed(&call->arena, sizeof *work);
+  struct share_call *share = arena_allocate_zeroed(&call->arena, sizeof *share);
   size_t count = 0;
   for (int32_t i = 0; i < request->topics.count; i++) {
     int32_t partitions = request->topics.items[i].partitions.count;
     count += partitions > 0 ? (size_t)partitions : 0;
   }
-  work->parts = arena_allocate_zeroed(&call->arena, count * sizeof *work->parts);
+  share->parts = arena_allocate_zeroed(&call->arena, count * sizeof *share->parts);
   for (int32_t i = 0; i < request->topics.count; i++) {
     for (int32_t j = 0; j < request->topics.items[i].partitions.count; j++) {
-      const struct srwv_share_acknowledge_request_topics_partitions *asked =
+      const struct srwv_share_acknowledge_request_topics_partitions *requested =
           &request->topics.items[i].partitions.items[j];
-      work->parts[work->part_count++] =
-          share_part_of(&call->topics.items[i], asked->partition, asked->acknowledgements.items,
-                        asked->acknowledgements.count);
+      share->parts[share->part_count++] =
+          share_part_of(&call->topics.items[i], requested->partition,
+                        requested->acknowledgements.items, requested->acknowledgements.count);
     }
   }
-  share_settle(call, work, request->group_id, request->member_id, acknowledge_on_settled);
+  share_apply_acks(call, share, request->group_id, request->member_id, acknowledge_on_done);
 }
 
 void srwv_handle_share_acknowledge(struct srwv_call *call) {
@@ -187,18 +187,18 @@ void srwv_handle_share_acknowledge(struct srwv_call *call) {
 
 /* ------------------------------------------------------------------ ShareFetch */
 
-static bool fetch_is_of(const struct share_range *lot, int64_t log_id, int32_t partition) {
-  return lot->log_id == log_id && lot->partition == partition;
+static bool fetch_is_of(const struct share_range *range, int64_t log_id, int32_t partition) {
+  return range->log_id == log_id && range->partition == partition;
 }
 
 /* Assigns the acquired ranges to the parts. For a duplicate partition, the first part gets them. */
-static void fetch_deal(const struct share_work *work) {
-  for (unsigned i = 0; i < work->range_count; i++) {
-    const struct share_range *lot = &work->ranges[i];
-    if (i > 0 && fetch_is_of(lot, lot[-1].log_id, lot[-1].partition)) continue;
-    struct share_part *part = work->parts;
-    while (part->error || !fetch_is_of(lot, part->topic->log_id, part->partition)) part++;
-    part->ranges = lot;
+static void fetch_assign_ranges(const struct share_call *share) {
+  for (unsigned i = 0; i < share->range_count; i++) {
+    const struct share_range *range = &share->ranges[i];
+    if (i > 0 && fetch_is_of(range, range[-1].log_id, range[-1].partition)) continue;
+    struct share_part *part = share->parts;
+    while (part->error || !fetch_is_of(range, part->topic->log_id, part->partition)) part++;
+    part->ranges = range;
   }
 }
 
@@ -206,9 +206,9 @@ static void fetch_append(struct srwv_call *call, const struct share_range *first
                          const struct share_range *end,
                          struct srwv_share_fetch_response_topics_partitions *row,
                          struct buffer *records) {
-  const struct share_range *lot = first;
-  while (lot < end && fetch_is_of(lot, first->log_id, first->partition)) lot++;
-  SRWV_ARRAY(call, row->acquired, share_fetch_response_topics_partitions_acquired, lot - first);
+  const struct share_range *range = first;
+  while (range < end && fetch_is_of(range, first->log_id, first->partition)) range++;
+  SRWV_ARRAY(call, row->acquired, share_fetch_response_topics_partitions_acquired, range - first);
   for (int32_t i = 0; i < row->acquired.count; i++) {
     struct visible_iterator iterator;
     struct log_record record;
@@ -220,16 +220,16 @@ static void fetch_append(struct srwv_call *call, const struct share_range *first
       srwv_record_append(&record, iterator.records.batch->appended_at / 1000, records);
     }
   }
-  row->high_watermark = lot[-1].end_offset;
+  row->high_watermark = range[-1].end_offset;
   row->records = buffer_slice(records);
 }
 
 static void fetch_build(struct srwv_call *call, struct buffer *out) {
   const struct srwv_share_fetch_request *request = call->body;
   struct srwv_share_fetch_response *response = call->response;
-  const struct share_work *work = call->state;
-  const struct share_part *part = work->parts;
-  struct buffer *records = arena_allocate_zeroed(&call->arena, work->part_count * sizeof *records);
+  const struct share_call *share = call->state;
+  const struct share_part *part = share->parts;
+  struct buffer *records = arena_allocate_zeroed(&call->arena, share->part_count * sizeof *records);
   SRWV_ARRAY(call, response->topics, share_fetch_response_topics, request->topics.count);
   for (int32_t i = 0; i < request->topics.count; i++) {
     struct srwv_share_fetch_response_topics *topic = &response->topics.items[i];
@@ -242,81 +242,81 @@ static void fetch_build(struct srwv_call *call, struct buffer *out) {
       row->error_code = (int16_t)part->error;
       row->high_watermark = NOT_KNOWN;
       if (part->ranges == NULL) continue;
-      fetch_append(call, part->ranges, work->ranges + work->range_count, row,
-                   &records[part - work->parts]);
+      fetch_append(call, part->ranges, share->ranges + share->range_count, row,
+                   &records[part - share->parts]);
     }
   }
   message_encode(call->opcode->response, 0, response, out);
-  for (unsigned i = 0; i < work->part_count; i++) buffer_release(&records[i]);
+  for (unsigned i = 0; i < share->part_count; i++) buffer_release(&records[i]);
 }
 
 static void fetch_free(struct srwv_call *call) {
   share_acquire_release(call->state);
 }
 
-static void fetch_on_taken(struct request *base, const struct control_result *result) {
+static void fetch_on_acquired(struct request *base, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)base;
-  const struct share_work *work = call->state;
+  const struct share_call *share = call->state;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
     return;
   }
   size_t bytes = 0;
-  for (unsigned i = 0; i < work->range_count; i++) {
-    const struct share_range *lot = &work->ranges[i];
-    fetcher_count_delivered(&lot->records, lot->last_offset + 1);
-    bytes += lot->records.bytes;
+  for (unsigned i = 0; i < share->range_count; i++) {
+    const struct share_range *range = &share->ranges[i];
+    fetcher_count_delivered(&range->records, range->last_offset + 1);
+    bytes += range->records.bytes;
   }
-  fetch_deal(work);
-  srwv_answer_built(call, bytes, fetch_build);
+  fetch_assign_ranges(share);
+  srwv_respond_built(call, bytes, fetch_build);
 }
 
-static void fetch_on_settled(struct request *base, const struct control_result *result) {
+static void fetch_on_acknowledged(struct request *base, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_share_fetch_request *request = call->body;
-  struct share_work *work = call->state;
-  if (!share_take_settled(call, result)) return;
-  work->sources = arena_allocate_zeroed(&call->arena, work->part_count * sizeof *work->sources);
-  for (unsigned i = 0; i < work->part_count; i++) {
-    const struct share_part *part = &work->parts[i];
+  struct share_call *share = call->state;
+  if (!share_read_ack_result(call, result)) return;
+  share->sources = arena_allocate_zeroed(&call->arena, share->part_count * sizeof *share->sources);
+  for (unsigned i = 0; i < share->part_count; i++) {
+    const struct share_part *part = &share->parts[i];
     if (part->error) continue;
-    work->sources[work->source_count++] =
+    share->sources[share->source_count++] =
         (struct share_source){.topic = part->topic, .partition = part->partition};
   }
-  bool has_errors = work->source_count < work->part_count;
-  work->group = request->group_id;
-  work->worker = request->member_id;
-  work->max_records = MOST_RECORDS;
-  work->max_bytes = request->max_bytes <= 0           ? DEFAULT_BYTES
-                    : request->max_bytes > MOST_BYTES ? MOST_BYTES
+  bool has_errors = share->source_count < share->part_count;
+  share->group = request->group_id;
+  share->worker = request->member_id;
+  share->max_records = MAX_RECORDS;
+  share->max_bytes = request->max_bytes <= 0          ? DEFAULT_BYTES
+                     : request->max_bytes > MAX_BYTES ? MAX_BYTES
                                                       : request->max_bytes;
   /* Errors are reported without waiting. */
-  work->wait_ms = request->max_wait_ms > 0 && !has_errors ? request->max_wait_ms : 0;
-  work->on_done = fetch_on_taken;
+  share->wait_ms = request->max_wait_ms > 0 && !has_errors ? request->max_wait_ms : 0;
+  share->on_done = fetch_on_acquired;
   call->on_free = fetch_free;
-  share_acquire(&call->request, (struct share_acquire *)work);
+  share_acquire(&call->request, (struct share_acquire *)share);
 }
 
 static void fetch_on_topics(struct request *base) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_share_fetch_request *request = call->body;
-  struct share_work *work = arena_allocate_zeroed(&call->arena, sizeof *work);
+  struct share_call *share = arena_allocate_zeroed(&call->arena, sizeof *share);
   size_t count = 0;
   for (int32_t i = 0; i < request->topics.count; i++) {
     int32_t partitions = request->topics.items[i].partitions.count;
     count += partitions > 0 ? (size_t)partitions : 0;
   }
-  work->parts = arena_allocate_zeroed(&call->arena, count * sizeof *work->parts);
+  share->parts = arena_allocate_zeroed(&call->arena, count * sizeof *share->parts);
   for (int32_t i = 0; i < request->topics.count; i++) {
     for (int32_t j = 0; j < request->topics.items[i].partitions.count; j++) {
-      const struct srwv_share_fetch_request_topics_partitions *asked =
+      const struct srwv_share_fetch_request_topics_partitions *requested =
           &request->topics.items[i].partitions.items[j];
-      work->parts[work->part_count++] =
-          share_part_of(&call->topics.items[i], asked->partition, asked->acknowledgements.items,
-                        asked->acknowledgements.count);
+      share->parts[share->part_count++] =
+          share_part_of(&call->topics.items[i], requested->partition,
+                        requested->acknowledgements.items, requested->acknowledgements.count);
     }
   }
-  share_settle(call, work, request->group_id, request->member_id, fetch_on_settled);
+  share_apply_acks(call, share, request->group_id, request->member_id, fetch_on_acknowledged);
 }
 
 void srwv_handle_share_fetch(struct srwv_call *call) {

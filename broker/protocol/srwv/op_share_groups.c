@@ -32,7 +32,7 @@ static int32_t share_list_partitions(struct srwv_call *call, const struct topic 
 
 /* ------------------------------------------------------------------ heartbeats */
 
-static enum srwv_error beat_error(struct slice status) {
+static enum srwv_error heartbeat_error(struct slice status) {
   static const struct {
     const char *status;
     enum srwv_error error;
@@ -46,33 +46,33 @@ static enum srwv_error beat_error(struct slice status) {
   return status.length ? SRWV_UNKNOWN_ERROR : SRWV_NONE;
 }
 
-static void beat_answer(struct srwv_call *call, enum srwv_error error) {
+static void heartbeat_respond(struct srwv_call *call, enum srwv_error error) {
   struct srwv_share_group_heartbeat_response *response = call->response;
   response->error_code = (int16_t)error;
   call->error = error;
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 /* Unauthorized topics and topics that do not exist yet are omitted from the assignment. */
-static void beat_on_topics(struct request *request) {
+static void heartbeat_on_topics(struct request *request) {
   struct srwv_call *call = (struct srwv_call *)request;
   struct srwv_share_group_heartbeat_response *response = call->response;
   SHARE_ASSIGN(call, response->assignment, share_group_heartbeat_response_assignment, 0,
                call->topics.count);
-  beat_answer(call, SRWV_NONE);
+  heartbeat_respond(call, SRWV_NONE);
 }
 
-static void beat_on_answer(struct request *request, const struct control_result *result) {
+static void heartbeat_on_result(struct request *request, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)request;
   struct srwv_share_group_heartbeat_response *response = call->response;
   if (result->status != CONTROL_OK) {
     const char *text;
-    beat_answer(call, srwv_error_of(call, result, &text));
+    heartbeat_respond(call, srwv_error_of(call, result, &text));
     return;
   }
-  enum srwv_error error = beat_error(db_get_bytes(result->rows, 0, SHARE_HEARTBEAT_STATUS));
+  enum srwv_error error = heartbeat_error(db_get_bytes(result->rows, 0, SHARE_HEARTBEAT_STATUS));
   if (error) {
-    beat_answer(call, error);
+    heartbeat_respond(call, error);
     return;
   }
   response->member_epoch = (int32_t)db_get_int8(result->rows, 0, SHARE_HEARTBEAT_EPOCH);
@@ -82,12 +82,12 @@ static void beat_on_answer(struct request *request, const struct control_result 
   topic_set_release(&call->topics); /* the request's topics, which may have duplicates */
   srwv_begin_topics(call, USE_READ, (int32_t)count);
   for (uint32_t i = 0; i < count; i++) call->topics.items[i].name = db_array_next(&cursor);
-  call->topics.on_done = beat_on_topics;
+  call->topics.on_done = heartbeat_on_topics;
   topic_set_find(&call->topics);
 }
 
 /* The subscribed topics are added to the group, so the client needs read access to them. */
-static void beat_ask(struct request *base) {
+static void heartbeat_query(struct request *base) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_share_group_heartbeat_request *request = call->body;
   struct srwv_share_group_heartbeat_response *response = call->response;
@@ -96,7 +96,7 @@ static void beat_ask(struct request *base) {
   for (int32_t i = 0; i < request->topics.count; i++) {
     if (call->topics.items[i].error == SRWV_AUTHORIZATION_FAILED) {
       db_array_release(&names);
-      beat_answer(call, SRWV_AUTHORIZATION_FAILED);
+      heartbeat_respond(call, SRWV_AUTHORIZATION_FAILED);
       return;
     }
     db_array_add_bytes(&names, request->topics.items[i]);
@@ -114,26 +114,26 @@ static void beat_ask(struct request *base) {
                                 .topics = request->topics.count >= 0 ? topics : slice_of(NULL, 0),
                                 .rack_id = request->rack_id,
                                 .client_id = slice_text("")},
-      beat_on_answer);
+      heartbeat_on_result);
 }
 
 void srwv_handle_share_group_heartbeat(struct srwv_call *call) {
   const struct srwv_share_group_heartbeat_request *request = call->body;
   if (!srwv_check_group(call, request->group_id, request->member_id)) return;
-  bool is_possible =
+  bool is_valid =
       classic_name_is_valid(request->rack_id) && request->topics.count <= call->config->max_topics;
-  for (int32_t i = 0; i < request->topics.count && is_possible; i++) {
-    is_possible = srwv_name_is_possible(request->topics.items[i]);
+  for (int32_t i = 0; i < request->topics.count && is_valid; i++) {
+    is_valid = srwv_topic_name_is_valid(request->topics.items[i]);
   }
-  if (!is_possible) {
-    beat_answer(call, SRWV_INVALID_REQUEST);
+  if (!is_valid) {
+    heartbeat_respond(call, SRWV_INVALID_REQUEST);
     return;
   }
   srwv_begin_topics(call, USE_READ, request->topics.count);
   for (int32_t i = 0; i < request->topics.count; i++) {
     call->topics.items[i].name = request->topics.items[i];
   }
-  call->topics.on_done = beat_ask;
+  call->topics.on_done = heartbeat_query;
   topic_set_find(&call->topics);
 }
 
@@ -142,7 +142,7 @@ void srwv_handle_share_group_join(struct srwv_call *call) {
   srwv_handle_share_group_heartbeat(call);
 }
 
-static void leave_on_answer(struct request *request, const struct control_result *result) {
+static void leave_on_result(struct request *request, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)request;
   struct srwv_share_group_leave_response *response = call->response;
   if (result->status != CONTROL_OK) {
@@ -150,8 +150,8 @@ static void leave_on_answer(struct request *request, const struct control_result
     return;
   }
   response->error_code =
-      (uint16_t)beat_error(db_get_bytes(result->rows, 0, SHARE_HEARTBEAT_STATUS));
-  srwv_answer(call);
+      (uint16_t)heartbeat_error(db_get_bytes(result->rows, 0, SHARE_HEARTBEAT_STATUS));
+  srwv_respond(call);
 }
 
 void srwv_handle_share_group_leave(struct srwv_call *call) {
@@ -161,7 +161,7 @@ void srwv_handle_share_group_leave(struct srwv_call *call) {
       &call->request,
       &(struct share_heartbeat){
           .group = request->group_id, .worker = request->member_id, .epoch = SHARE_LEAVE_EPOCH},
-      leave_on_answer);
+      leave_on_result);
 }
 
 /* ------------------------------------------------------------------ ShareGroupDescribe */
@@ -220,7 +220,7 @@ static void describe_on_topics(struct request *base) {
                    share_group_describe_response_groups_members_assignment, first[row], count);
     }
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 static void describe_on_rows(struct request *request, const struct control_result *result) {

@@ -26,8 +26,8 @@ static offsets_topic *offsets_begin(struct srwv_call *call, struct slice group, 
   return response->groups.items->topics.items;
 }
 
-static enum srwv_error offsets_error(struct slice refusal) {
-  switch (db_error_code_of(refusal)) {
+static enum srwv_error offsets_error(struct slice code) {
+  switch (db_error_code_of(code)) {
     case DB_ERROR_TOPIC_NOT_FOUND:
       return SRWV_TOPIC_NOT_FOUND;
     case DB_ERROR_PARTITION_NOT_FOUND:
@@ -48,20 +48,20 @@ static void offsets_fill(offsets_partition *partition, const PGresult *rows, int
 }
 
 /* Describes the requested partitions, in request order. */
-static void describe_asked(struct srwv_call *call, const PGresult *rows) {
+static void describe_requested(struct srwv_call *call, const PGresult *rows) {
   const struct srwv_describe_share_group_offsets_request *request = call->body;
   offsets_topic *topics = offsets_begin(call, request->group_id, request->topics.count);
   for (int32_t i = 0; i < request->topics.count; i++) {
-    const struct srwv_describe_share_group_offsets_request_topics *asked =
+    const struct srwv_describe_share_group_offsets_request_topics *requested =
         &request->topics.items[i];
-    struct db_rows own = db_find_rows(rows, QUEUE_TOPIC, asked->topic);
-    topics[i].topic = asked->topic;
+    struct db_rows own = db_find_rows(rows, QUEUE_TOPIC, requested->topic);
+    topics[i].topic = requested->topic;
     SRWV_ARRAY(call, topics[i].partitions,
                describe_share_group_offsets_response_groups_topics_partitions,
-               asked->partitions.count);
-    for (int32_t j = 0; j < asked->partitions.count; j++) {
+               requested->partitions.count);
+    for (int32_t j = 0; j < requested->partitions.count; j++) {
       offsets_partition *partition = &topics[i].partitions.items[j];
-      int32_t number = asked->partitions.items[j];
+      int32_t number = requested->partitions.items[j];
       partition->partition = number;
       if (number >= 0 && number < own.end - own.first) {
         offsets_fill(partition, rows, own.first + number);
@@ -102,17 +102,17 @@ static void describe_on_rows(struct request *base, const struct control_result *
     return;
   }
   if (request->topics.count > 0) {
-    describe_asked(call, result->rows);
+    describe_requested(call, result->rows);
   } else {
     describe_all(call, result->rows);
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 static void describe_on_checked(struct request *base, const struct access_result *result) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_describe_share_group_offsets_request *request = call->body;
-  if (srwv_view_is_refused(call, result)) return;
+  if (srwv_view_is_denied(call, result)) return;
   request_query(base, &queue_offsets, DB_VALUES(db_text(request->group_id)), describe_on_rows);
 }
 
@@ -131,25 +131,26 @@ static void alter_on_done(struct request *base, const struct control_result *res
     return;
   }
   offsets_topic *topics = offsets_begin(call, request->group_id, request->topics.count);
-  int place = 0, row = 0; /* each row is the error of one partition, by 1-based index */
+  int index = 0, row = 0; /* each row is the error of one partition, by 1-based index */
   for (int32_t i = 0; i < request->topics.count; i++) {
-    const struct srwv_alter_share_group_offsets_request_topics *asked = &request->topics.items[i];
-    topics[i].topic = asked->topic;
+    const struct srwv_alter_share_group_offsets_request_topics *requested =
+        &request->topics.items[i];
+    topics[i].topic = requested->topic;
     SRWV_ARRAY(call, topics[i].partitions,
                describe_share_group_offsets_response_groups_topics_partitions,
-               asked->partitions.count);
-    for (int32_t j = 0; j < asked->partitions.count; j++) {
+               requested->partitions.count);
+    for (int32_t j = 0; j < requested->partitions.count; j++) {
       offsets_partition *partition = &topics[i].partitions.items[j];
-      partition->partition = asked->partitions.items[j].partition;
-      partition->start_offset = asked->partitions.items[j].start_offset;
-      place++;
-      if (row < PQntuples(result->rows) && db_get_int4(result->rows, row, 0) == place) {
+      partition->partition = requested->partitions.items[j].partition;
+      partition->start_offset = requested->partitions.items[j].start_offset;
+      index++;
+      if (row < PQntuples(result->rows) && db_get_int4(result->rows, row, 0) == index) {
         partition->error_code = (int16_t)offsets_error(db_get_bytes(result->rows, row++, 1));
       }
       if (call->topics.items[i].error) partition->error_code = (int16_t)call->topics.items[i].error;
     }
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 static void alter_on_topics(struct request *base) {
@@ -160,11 +161,12 @@ static void alter_on_topics(struct request *base) {
   db_array_begin(&partitions, DB_INT4);
   db_array_begin(&offsets, DB_INT8);
   for (int32_t i = 0; i < request->topics.count; i++) {
-    const struct srwv_alter_share_group_offsets_request_topics *asked = &request->topics.items[i];
-    for (int32_t j = 0; j < asked->partitions.count; j++) {
-      db_array_add_bytes(&topics, call->topics.items[i].error ? slice_text("") : asked->topic);
-      db_array_add_int4(&partitions, asked->partitions.items[j].partition);
-      db_array_add_int8(&offsets, asked->partitions.items[j].start_offset);
+    const struct srwv_alter_share_group_offsets_request_topics *requested =
+        &request->topics.items[i];
+    for (int32_t j = 0; j < requested->partitions.count; j++) {
+      db_array_add_bytes(&topics, call->topics.items[i].error ? slice_text("") : requested->topic);
+      db_array_add_int4(&partitions, requested->partitions.items[j].partition);
+      db_array_add_int8(&offsets, requested->partitions.items[j].start_offset);
     }
   }
   request_query(base, &queue_move,
@@ -178,7 +180,7 @@ static void alter_on_topics(struct request *base) {
 static void alter_on_checked(struct request *base, const struct access_result *result) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_alter_share_group_offsets_request *request = call->body;
-  if (srwv_view_is_refused(call, result)) return;
+  if (srwv_view_is_denied(call, result)) return;
   srwv_begin_topics(call, USE_READ, request->topics.count);
   for (int32_t i = 0; i < request->topics.count; i++) {
     call->topics.items[i].name = request->topics.items[i].topic;
@@ -211,18 +213,18 @@ static void delete_on_done(struct request *base, const struct control_result *re
     response->results.items[db_get_int4(result->rows, row, 0) - 1].error_code =
         (int16_t)offsets_error(db_get_bytes(result->rows, row, 1));
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 static void delete_on_checked(struct request *base, const struct access_result *result) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_delete_share_group_offsets_request *request = call->body;
   struct db_array topics = {0};
-  if (srwv_view_is_refused(call, result)) return;
+  if (srwv_view_is_denied(call, result)) return;
   db_array_begin(&topics, DB_TEXT);
   for (int32_t i = 0; i < request->topics.count; i++) {
-    bool is_possible = srwv_name_is_possible(request->topics.items[i]);
-    db_array_add_bytes(&topics, is_possible ? request->topics.items[i] : slice_text(""));
+    bool is_valid = srwv_topic_name_is_valid(request->topics.items[i]);
+    db_array_add_bytes(&topics, is_valid ? request->topics.items[i] : slice_text(""));
   }
   request_query(base, &queue_move,
                 DB_VALUES(db_text(request->group_id), db_text(db_array_keep(&topics, &call->arena)),

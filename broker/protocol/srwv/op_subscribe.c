@@ -15,29 +15,29 @@
 #include "topic/partitions.h"
 
 #define DEFAULT_BYTES (1 << 20)
-#define MOST_BYTES (16 << 20)
+#define MAX_BYTES (16 << 20)
 
 /* Clients start listening for pushes only after they have read the response. */
 #define FIRST_PUSH_SECONDS 0.05
 
 /* Pending redeliveries per subscription. The client can fetch any further records itself. */
-#define MOST_AGAIN 1000u
-#define AGAIN_DEADLINE_US 30000000
+#define MAX_REDELIVERIES 1000u
+#define REDELIVERY_TIMEOUT_US 30000000
 
 enum start_offset { START_LATEST = -1, START_EARLIEST = -2 };
 
 enum subscription_step {
-  SUBSCRIPTION_RESTS, /* not started yet, or out of credit */
-  SUBSCRIPTION_FOLLOWS,
-  SUBSCRIPTION_BUILDS, /* encoding frames */
-  SUBSCRIPTION_WRITES, /* until the frames are sent */
+  SUBSCRIPTION_IDLE, /* not started yet, or out of credit */
+  SUBSCRIPTION_FETCHING,
+  SUBSCRIPTION_BUILDING, /* encoding frames */
+  SUBSCRIPTION_WRITING,  /* until the frames are sent */
 };
 
 struct srwv_subscription {
   struct client_push; /* first */
   struct front_end *front_end;
   struct srwv_client *client; /* NULL once ended; a pending fetch or job frees it */
-  struct srwv_subscription *previous, *following; /* the client's list */
+  struct srwv_subscription *client_prev, *client_next; /* the client's list */
   char *id;
   enum subscription_step step;
   int64_t credit; /* bytes */
@@ -46,7 +46,7 @@ struct srwv_subscription {
   struct fetcher_source *sources;
   int64_t *starts; /* initial offset of each source */
   int64_t *ends;   /* high watermarks for the current frames */
-  struct srwv_again *again;
+  struct srwv_redelivery *redelivery;
   struct ev_timer timer;
   struct worker_job job;
   struct buffer frames;
@@ -55,21 +55,21 @@ struct srwv_subscription {
 };
 
 /* A pending redelivery, scheduled by Nack. */
-struct srwv_again {
+struct srwv_redelivery {
   struct srwv_subscription *subscription; /* NULL once ended; the pending read frees it */
   struct front_end *front_end;
-  unsigned place; /* into the subscription's sources */
+  unsigned index; /* into the subscription's sources */
   int64_t offset;
   struct ev_timer timer;
   struct read_request read;
-  bool is_read; /* a read is in progress */
-  struct srwv_again *prev, *next;
+  bool is_reading; /* a read is in progress */
+  struct srwv_redelivery *prev, *next;
 };
 
 static struct srwv_subscription *subscription_find(const struct srwv_client *client,
                                                    struct slice id) {
   struct srwv_subscription *subscription;
-  DL_FOREACH2(client->subscriptions, subscription, following) {
+  DL_FOREACH2(client->subscriptions, subscription, client_next) {
     if (slice_equals_text(id, subscription->id)) break;
   }
   return subscription;
@@ -78,8 +78,8 @@ static struct srwv_subscription *subscription_find(const struct srwv_client *cli
 /* ------------------------------------------------------------------ teardown */
 
 static void subscription_free_when_idle(struct srwv_subscription *subscription) {
-  if (subscription->client || subscription->step == SUBSCRIPTION_FOLLOWS ||
-      subscription->step == SUBSCRIPTION_BUILDS) {
+  if (subscription->client || subscription->step == SUBSCRIPTION_FETCHING ||
+      subscription->step == SUBSCRIPTION_BUILDING) {
     return;
   }
   subscription->front_end->unfinished--;
@@ -92,20 +92,20 @@ static void subscription_free_when_idle(struct srwv_subscription *subscription) 
   free(subscription);
 }
 
-static void again_end(struct srwv_again *again) {
-  DL_DELETE(again->subscription->again, again);
-  ev_timer_stop(again->front_end->loop, &again->timer);
-  again->subscription = NULL;
-  if (again->is_read) return;
-  again->front_end->unfinished--;
-  free(again);
+static void redelivery_end(struct srwv_redelivery *redelivery) {
+  DL_DELETE(redelivery->subscription->redelivery, redelivery);
+  ev_timer_stop(redelivery->front_end->loop, &redelivery->timer);
+  redelivery->subscription = NULL;
+  if (redelivery->is_reading) return;
+  redelivery->front_end->unfinished--;
+  free(redelivery);
 }
 
 /* The client is not notified, since the protocol has no message for it. */
 static void subscription_end(struct srwv_subscription *subscription, bool is_closed) {
   struct srwv_client *client = subscription->client;
-  while (subscription->again) again_end(subscription->again);
-  DL_DELETE2(client->subscriptions, subscription, previous, following);
+  while (subscription->redelivery) redelivery_end(subscription->redelivery);
+  DL_DELETE2(client->subscriptions, subscription, client_prev, client_next);
   subscription->client = NULL;
   ev_timer_stop(subscription->front_end->loop, &subscription->timer);
   fetcher_stop_waiting(&subscription->fetcher);
@@ -115,27 +115,27 @@ static void subscription_end(struct srwv_subscription *subscription, bool is_clo
 
 /* ------------------------------------------------------------------ pushes */
 
-static void subscription_append_frame(struct srwv_subscription *subscription, unsigned place,
+static void subscription_append_frame(struct srwv_subscription *subscription, unsigned index,
                                       size_t room) {
-  const struct fetcher_source *source = &subscription->sources[place];
+  const struct fetcher_source *source = &subscription->sources[index];
   struct buffer *out = &subscription->frames;
   const struct srwv_stream_record head = {.subscription_id = slice_text(subscription->id),
                                           .partition = source->partition,
-                                          .high_watermark = subscription->ends[place]};
+                                          .high_watermark = subscription->ends[index]};
   size_t start = srwv_frame_begin(out);
   message_encode(&srwv_stream_record_layout, 0, &head, out);
   buffer_cut(out, out->length - 4); /* drop the record count; it is appended below */
-  const struct srwv_gathered gathered =
-      srwv_append_gathered(source, room, srwv_record_append_pushed, out);
-  bool is_last = gathered.rest_offset < 0 && source->next_offset >= subscription->ends[place];
+  const struct srwv_fetched fetched =
+      srwv_append_fetched(source, room, srwv_record_append_pushed, out);
+  bool is_last = fetched.rest_offset < 0 && source->next_offset >= subscription->ends[index];
   srwv_frame_finish(out, start,
                     &(struct srwv_response_header){
                         .flags = (uint8_t)(SRWV_STREAMING | (is_last ? SRWV_LAST_IN_BATCH : 0)),
                         .opcode = SRWV_OPCODE_FETCH_RESPONSE},
                     subscription->compresses);
   subscription->pushed += (int64_t)(out->length - start - SRWV_RESPONSE_HEADER_SIZE);
-  if (gathered.rest_offset >= 0) {
-    subscription->rest = (struct fetcher_position){.source = place, .offset = gathered.rest_offset};
+  if (fetched.rest_offset >= 0) {
+    subscription->rest = (struct fetcher_position){.source = index, .offset = fetched.rest_offset};
   }
 }
 
@@ -144,35 +144,35 @@ static void subscription_build(struct worker_job *job) {
   struct srwv_subscription *subscription =
       (struct srwv_subscription *)((char *)job - offsetof(struct srwv_subscription, job));
   unsigned count = subscription->fetcher.source_count;
-  size_t most = subscription->fetcher.max_bytes;
+  size_t max_bytes = subscription->fetcher.max_bytes;
   subscription->rest = (struct fetcher_position){.source = count};
   subscription->pushed = 0;
   for (unsigned i = 0; i < count && subscription->rest.source == count; i++) {
     const struct fetcher_source *source = &subscription->sources[i];
     size_t taken = subscription->frames.length;
     if (source->visible.records == 0) continue;
-    if (taken >= most) {
+    if (taken >= max_bytes) {
       subscription->rest =
           (struct fetcher_position){.source = i, .offset = source->visible.parts[0].from_offset};
     } else {
-      subscription_append_frame(subscription, i, most - taken);
+      subscription_append_frame(subscription, i, max_bytes - taken);
     }
   }
 }
 
-static void subscription_go_on(struct srwv_subscription *subscription) {
+static void subscription_continue(struct srwv_subscription *subscription) {
   if (subscription->credit <= 0) {
-    subscription->step = SUBSCRIPTION_RESTS;
+    subscription->step = SUBSCRIPTION_IDLE;
     return;
   }
-  subscription->step = SUBSCRIPTION_FOLLOWS;
+  subscription->step = SUBSCRIPTION_FETCHING;
   fetcher_next(&subscription->fetcher);
 }
 
 static void subscription_on_built(struct worker_job *job) {
   struct srwv_subscription *subscription =
       (struct srwv_subscription *)((char *)job - offsetof(struct srwv_subscription, job));
-  subscription->step = SUBSCRIPTION_WRITES;
+  subscription->step = SUBSCRIPTION_WRITING;
   if (subscription->client == NULL) {
     subscription_free_when_idle(subscription);
     return;
@@ -185,7 +185,7 @@ static void subscription_on_built(struct worker_job *job) {
 static void subscription_on_ready(struct fetcher *fetcher) {
   struct srwv_subscription *subscription =
       (struct srwv_subscription *)((char *)fetcher - offsetof(struct srwv_subscription, fetcher));
-  subscription->step = SUBSCRIPTION_WRITES; /* no longer fetching; refined below */
+  subscription->step = SUBSCRIPTION_WRITING; /* no longer fetching; refined below */
   if (subscription->client == NULL) {
     subscription_free_when_idle(subscription);
     return;
@@ -196,7 +196,7 @@ static void subscription_on_ready(struct fetcher *fetcher) {
     subscription_end(subscription, false);
     return;
   }
-  subscription->step = SUBSCRIPTION_BUILDS;
+  subscription->step = SUBSCRIPTION_BUILDING;
   subscription->compresses = srwv_compresses((struct client *)subscription->client);
   subscription->job.run = subscription_build;
   subscription->job.done = subscription_on_built;
@@ -212,18 +212,18 @@ static void subscription_on_event(struct client_push *push, enum push_event even
   struct srwv_subscription *subscription = (struct srwv_subscription *)push;
   if (event != PUSH_DRAINED) {
     subscription_end(subscription, event == PUSH_CLOSED);
-  } else if (subscription->step == SUBSCRIPTION_WRITES) {
-    subscription_go_on(subscription);
+  } else if (subscription->step == SUBSCRIPTION_WRITING) {
+    subscription_continue(subscription);
   }
 }
 
 /* ------------------------------------------------------------------ redelivery */
 
-static void again_write(struct srwv_again *again, struct log_batch *batch) {
-  struct srwv_subscription *subscription = again->subscription;
-  const struct fetcher_source *source = &subscription->sources[again->place];
+static void redelivery_write(struct srwv_redelivery *redelivery, struct log_batch *batch) {
+  struct srwv_subscription *subscription = redelivery->subscription;
+  const struct fetcher_source *source = &subscription->sources[redelivery->index];
   struct fetcher_source alone = {.partition = source->partition};
-  visible_add(&alone.visible, batch, again->offset, true);
+  visible_add(&alone.visible, batch, redelivery->offset, true);
   if (alone.visible.records > 0) {
     const struct srwv_stream_record head = {.subscription_id = slice_text(subscription->id),
                                             .partition = source->partition,
@@ -232,7 +232,7 @@ static void again_write(struct srwv_again *again, struct log_batch *batch) {
     size_t start = srwv_frame_begin(&frame);
     message_encode(&srwv_stream_record_layout, 0, &head, &frame);
     buffer_cut(&frame, frame.length - 4); /* as in subscription_append_frame() */
-    srwv_append_gathered(&alone, 0, srwv_record_append_pushed, &frame);
+    srwv_append_fetched(&alone, 0, srwv_record_append_pushed, &frame);
     srwv_frame_finish(&frame, start,
                       &(struct srwv_response_header){.flags = SRWV_STREAMING,
                                                      .opcode = SRWV_OPCODE_FETCH_RESPONSE},
@@ -244,76 +244,77 @@ static void again_write(struct srwv_again *again, struct log_batch *batch) {
   visible_release(&alone.visible);
 }
 
-static void again_on_read(struct read_request *read, const struct read_result *result) {
-  struct srwv_again *again =
-      (struct srwv_again *)((char *)read - offsetof(struct srwv_again, read));
-  again->is_read = false;
-  if (again->subscription) {
+static void redelivery_on_read(struct read_request *read, const struct read_result *result) {
+  struct srwv_redelivery *redelivery =
+      (struct srwv_redelivery *)((char *)read - offsetof(struct srwv_redelivery, read));
+  redelivery->is_reading = false;
+  if (redelivery->subscription) {
     if (result->status == READ_OK && result->batch_count > 0) {
-      again_write(again, result->batches[0]);
+      redelivery_write(redelivery, result->batches[0]);
     }
-    again_end(again);
+    redelivery_end(redelivery);
     return;
   }
-  again->front_end->unfinished--;
-  free(again);
+  redelivery->front_end->unfinished--;
+  free(redelivery);
 }
 
-static void again_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
-  struct srwv_again *again = timer->data;
+static void redelivery_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
+  struct srwv_redelivery *redelivery = timer->data;
   (void)events;
-  if (again->subscription->credit <= 0) {
+  if (redelivery->subscription->credit <= 0) {
     ev_timer_set(timer, 1., 0.);
     ev_timer_start(loop, timer);
     return;
   }
-  const struct fetcher_source *source = &again->subscription->sources[again->place];
-  again->is_read = true;
-  again->read = (struct read_request){.log_id = source->topic->log_id,
-                                      .partition = source->partition,
-                                      .offset = again->offset,
-                                      .max_records = 1,
-                                      .max_bytes = 1,
-                                      .committed = true,
-                                      .known_end = again->offset + 1,
-                                      .deadline_us = clock_monotonic_us() + AGAIN_DEADLINE_US,
-                                      .on_done = again_on_read};
-  read_submit(again->front_end->fetcher->reads, &again->read);
+  const struct fetcher_source *source = &redelivery->subscription->sources[redelivery->index];
+  redelivery->is_reading = true;
+  redelivery->read =
+      (struct read_request){.log_id = source->topic->log_id,
+                            .partition = source->partition,
+                            .offset = redelivery->offset,
+                            .max_records = 1,
+                            .max_bytes = 1,
+                            .committed = true,
+                            .known_end = redelivery->offset + 1,
+                            .deadline_us = clock_monotonic_us() + REDELIVERY_TIMEOUT_US,
+                            .on_done = redelivery_on_read};
+  read_submit(redelivery->front_end->fetcher->reads, &redelivery->read);
 }
 
 /* Returns the index of the source that delivered the record, or source_count if none did. */
 static unsigned subscription_source_of(const struct srwv_subscription *subscription, int64_t log_id,
                                        int32_t partition, int64_t offset) {
-  unsigned place = 0;
-  for (; place < subscription->fetcher.source_count; place++) {
-    const struct fetcher_source *source = &subscription->sources[place];
+  unsigned index = 0;
+  for (; index < subscription->fetcher.source_count; index++) {
+    const struct fetcher_source *source = &subscription->sources[index];
     if (source->topic->log_id == log_id && source->partition == partition &&
-        offset >= subscription->starts[place] && offset < source->offset) {
+        offset >= subscription->starts[index] && offset < source->offset) {
       break;
     }
   }
-  return place;
+  return index;
 }
 
-void srwv_push_again(struct srwv_client *client, int64_t log_id, int32_t partition, int64_t offset,
-                     double seconds) {
+void srwv_redeliver(struct srwv_client *client, int64_t log_id, int32_t partition, int64_t offset,
+                    double seconds) {
   struct srwv_subscription *subscription;
-  DL_FOREACH2(client->subscriptions, subscription, following) {
-    unsigned place = subscription_source_of(subscription, log_id, partition, offset), count;
-    const struct srwv_again *each;
-    if (place == subscription->fetcher.source_count) continue;
-    DL_COUNT(subscription->again, each, count);
-    if (count == MOST_AGAIN) return;
-    struct srwv_again *again = memory_allocate_zeroed(1, sizeof *again);
-    again->subscription = subscription;
-    again->front_end = subscription->front_end;
-    again->place = place;
-    again->offset = offset;
-    again->front_end->unfinished++;
-    DL_APPEND(subscription->again, again);
-    ev_timer_init(&again->timer, again_on_timer, seconds, 0.);
-    again->timer.data = again;
-    ev_timer_start(again->front_end->loop, &again->timer);
+  DL_FOREACH2(client->subscriptions, subscription, client_next) {
+    unsigned index = subscription_source_of(subscription, log_id, partition, offset), count;
+    const struct srwv_redelivery *each;
+    if (index == subscription->fetcher.source_count) continue;
+    DL_COUNT(subscription->redelivery, each, count);
+    if (count == MAX_REDELIVERIES) return;
+    struct srwv_redelivery *redelivery = memory_allocate_zeroed(1, sizeof *redelivery);
+    redelivery->subscription = subscription;
+    redelivery->front_end = subscription->front_end;
+    redelivery->index = index;
+    redelivery->offset = offset;
+    redelivery->front_end->unfinished++;
+    DL_APPEND(subscription->redelivery, redelivery);
+    ev_timer_init(&redelivery->timer, redelivery_on_timer, seconds, 0.);
+    redelivery->timer.data = redelivery;
+    ev_timer_start(redelivery->front_end->loop, &redelivery->timer);
     return;
   }
 }
@@ -324,7 +325,7 @@ static void subscription_on_timer(struct ev_loop *loop, ev_timer *timer, int eve
   struct srwv_subscription *subscription = timer->data;
   (void)loop;
   (void)events;
-  subscription->step = SUBSCRIPTION_FOLLOWS;
+  subscription->step = SUBSCRIPTION_FETCHING;
   fetcher_begin(&subscription->fetcher, subscription->client->principal,
                 client_peer((struct client *)subscription->client));
 }
@@ -346,31 +347,32 @@ static void subscription_begin(struct srwv_call *call, const struct fetcher_sour
     subscription->starts[i] = sources[i].offset;
     topic_retain(sources[i].topic);
   }
-  int32_t most = request->max_bytes_per_push;
-  subscription->fetcher = (struct fetcher){.node = call->front_end->fetcher,
-                                           .sources = subscription->sources,
-                                           .source_count = count,
-                                           .below_stable = true,
-                                           .only_committed = true,
-                                           .from_earliest = true,
-                                           .waits_beyond = true,
-                                           .max_records = INT64_MAX,
-                                           .max_bytes = (size_t)(most <= 0           ? DEFAULT_BYTES
-                                                                 : most > MOST_BYTES ? MOST_BYTES
-                                                                                     : most),
-                                           .until_us = FETCHER_FOREVER,
-                                           .on_ready = subscription_on_ready};
+  int32_t max_bytes = request->max_bytes_per_push;
+  subscription->fetcher =
+      (struct fetcher){.node = call->front_end->fetcher,
+                       .sources = subscription->sources,
+                       .source_count = count,
+                       .below_stable = true,
+                       .only_committed = true,
+                       .from_earliest = true,
+                       .waits_beyond = true,
+                       .max_records = INT64_MAX,
+                       .max_bytes = (size_t)(max_bytes <= 0          ? DEFAULT_BYTES
+                                             : max_bytes > MAX_BYTES ? MAX_BYTES
+                                                                     : max_bytes),
+                       .until_us = FETCHER_FOREVER,
+                       .on_ready = subscription_on_ready};
   subscription->credit = (int64_t)subscription->fetcher.max_bytes;
   ev_timer_init(&subscription->timer, subscription_on_timer, FIRST_PUSH_SECONDS, 0.);
   subscription->timer.data = subscription;
   ev_timer_start(call->front_end->loop, &subscription->timer);
   call->front_end->unfinished++;
-  DL_APPEND2(subscription->client->subscriptions, subscription, previous, following);
+  DL_APPEND2(subscription->client->subscriptions, subscription, client_prev, client_next);
   client_add_push(call->client, (struct client_push *)subscription);
 }
 
 /* Responds with an error and returns true if the subscription cannot be created. */
-static bool subscribe_refuses(struct srwv_call *call) {
+static bool subscribe_is_rejected(struct srwv_call *call) {
   const struct srwv_subscribe_request *request = call->body;
   const struct srwv_client *client = srwv_client_of(call);
   const struct srwv_subscription *each;
@@ -379,7 +381,7 @@ static bool subscribe_refuses(struct srwv_call *call) {
     srwv_fail(call, SRWV_UNKNOWN_ERROR, "client disconnected");
     return true;
   }
-  DL_FOREACH2(client->subscriptions, each, following) count++;
+  DL_FOREACH2(client->subscriptions, each, client_next) count++;
   if (request->subscription_id.length == 0) {
     srwv_fail(call, SRWV_INVALID_REQUEST, "subscription ID must not be empty");
   } else if (subscription_find(client, request->subscription_id)) {
@@ -404,7 +406,7 @@ static void subscribe_on_bounds(struct request *base, const struct control_resul
     srwv_fail_with(call, result);
     return;
   }
-  if (subscribe_refuses(call)) return; /* recheck after the query */
+  if (subscribe_is_rejected(call)) return; /* recheck after the query */
   int count = PQntuples(result->rows);
   response->subscription_id = request->subscription_id;
   response->partitions.count = count;
@@ -423,7 +425,7 @@ static void subscribe_on_bounds(struct request *base, const struct control_resul
     response->partitions.items[i] = source->partition;
   }
   subscription_begin(call, sources, (unsigned)count);
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 /* An empty partition list means all partitions, from the latest offset. */
@@ -433,8 +435,7 @@ static void subscribe_on_topic(struct srwv_call *call, struct topic *topic) {
   int32_t count = is_all ? topic->partition_count : request->partitions.count;
   struct fetcher_source *sources =
       arena_allocate_zeroed(&call->arena, (size_t)count * sizeof *sources);
-  struct partition_query *questions =
-      arena_allocate(&call->arena, (size_t)count * sizeof *questions);
+  struct partition_query *queries = arena_allocate(&call->arena, (size_t)count * sizeof *queries);
   struct db_value values[PARTITION_QUERY_VALUES];
   bool is_valid = count <= topic->partition_count;
   for (int32_t i = 0; i < count; i++) {
@@ -446,7 +447,7 @@ static void subscribe_on_topic(struct srwv_call *call, struct topic *topic) {
                                          .offset = offset,
                                          .epoch_rule = EPOCH_REWIND,
                                          .leader_epoch = topic_leader_epoch(topic, partition)};
-    questions[i] = (struct partition_query){topic->log_id, partition, NO_NUMBER};
+    queries[i] = (struct partition_query){topic->log_id, partition, NO_NUMBER};
   }
   if (!is_valid) {
     srwv_fail(call, SRWV_PARTITION_NOT_FOUND,
@@ -455,13 +456,13 @@ static void subscribe_on_topic(struct srwv_call *call, struct topic *topic) {
     return;
   }
   call->state = sources;
-  partition_queries_encode(questions, (size_t)count, &call->arena, values);
+  partition_queries_encode(queries, (size_t)count, &call->arena, values);
   request_query(&call->request, &partition_bounds, values, subscribe_on_bounds);
 }
 
 void srwv_handle_subscribe(struct srwv_call *call) {
   const struct srwv_subscribe_request *request = call->body;
-  if (!subscribe_refuses(call)) {
+  if (!subscribe_is_rejected(call)) {
     srwv_find_topic(call, request->topic, USE_READ, false, subscribe_on_topic);
   }
 }
@@ -480,7 +481,7 @@ void srwv_handle_unsubscribe(struct srwv_call *call) {
   } else if (call->client) {
     response->removed = srwv_end_watch(srwv_client_of(call), request->subscription_id);
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 void srwv_handle_stream_ack(struct srwv_call *call) {
@@ -496,8 +497,8 @@ void srwv_handle_stream_ack(struct srwv_call *call) {
       __builtin_add_overflow(subscription->credit, request->credit_bytes, &subscription->credit)) {
     subscription->credit = INT64_MAX;
   }
-  bool waits_for_credit = subscription->step == SUBSCRIPTION_RESTS &&
+  bool waits_for_credit = subscription->step == SUBSCRIPTION_IDLE &&
                           !ev_is_active(&subscription->timer) && subscription->credit > 0;
-  if (waits_for_credit) subscription_go_on(subscription);
-  srwv_answer(call);
+  if (waits_for_credit) subscription_continue(subscription);
+  srwv_respond(call);
 }

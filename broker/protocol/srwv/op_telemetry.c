@@ -13,14 +13,14 @@
 #define TELEMETRY_TOPIC slice_text("_client_telemetry")
 #define PUSH_INTERVAL_MS 30000
 #define INTERVAL_WITHOUT_TOPIC_MS 300000
-#define MOST_METRICS_BYTES (1 << 20)
+#define MAX_METRICS_BYTES (1 << 20)
 
 /* None, gzip, snappy, lz4 and zstd. */
 static const uint8_t compressions[] = {0, 1, 2, 3, 4};
 
 /* ------------------------------------------------------------------ GetTelemetrySubscriptions */
 
-struct telemetry_look {
+struct telemetry_lookup {
   struct topic_load load; /* first */
   struct srwv_call *call;
 };
@@ -30,20 +30,20 @@ static void subscriptions_fail(struct srwv_call *call, enum srwv_error error) {
   response->error_code = (int16_t)error;
   response->push_interval_ms = INTERVAL_WITHOUT_TOPIC_MS;
   call->error = error;
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 static void subscriptions_on_topic(struct topic_load *load, enum control_status status,
                                    struct topic *topic, const char *reason) {
-  struct srwv_call *call = ((struct telemetry_look *)load)->call;
+  struct srwv_call *call = ((struct telemetry_lookup *)load)->call;
   struct srwv_get_telemetry_subscriptions_response *response = call->response;
   (void)reason;
   if (status != CONTROL_OK) {
-    subscriptions_fail(call, srwv_error_while_away(call));
+    subscriptions_fail(call, srwv_unavailable_error(call));
     return;
   }
   response->push_interval_ms = topic ? PUSH_INTERVAL_MS : INTERVAL_WITHOUT_TOPIC_MS;
-  response->telemetry_max_bytes = MOST_METRICS_BYTES;
+  response->telemetry_max_bytes = MAX_METRICS_BYTES;
   response->accepted_compression_types = slice_of(compressions, sizeof compressions);
   if (topic) {
     /* An empty name requests all metrics. Recreating the topic changes the subscription ID. */
@@ -52,7 +52,7 @@ static void subscriptions_on_topic(struct topic_load *load, enum control_status 
     response->requested_metrics.items[0] = slice_text("");
     response->requested_metrics.count = 1;
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 void srwv_handle_get_telemetry_subscriptions(struct srwv_call *call) {
@@ -65,11 +65,11 @@ void srwv_handle_get_telemetry_subscriptions(struct srwv_call *call) {
     subscriptions_fail(call, SRWV_UNKNOWN_ERROR);
     return;
   }
-  struct telemetry_look *look = arena_allocate_zeroed(&call->arena, sizeof *look);
-  look->call = call;
-  look->load.on_done = subscriptions_on_topic;
-  look->load.deadline_us = call->deadline_us;
-  topics_load(call->front_end->topics, &look->load, TELEMETRY_TOPIC);
+  struct telemetry_lookup *lookup = arena_allocate_zeroed(&call->arena, sizeof *lookup);
+  lookup->call = call;
+  lookup->load.on_done = subscriptions_on_topic;
+  lookup->load.deadline_us = call->deadline_us;
+  topics_load(call->front_end->topics, &lookup->load, TELEMETRY_TOPIC);
 }
 
 /* ------------------------------------------------------------------ PushTelemetry */
@@ -80,12 +80,12 @@ struct push {
   struct buffer headers;
 };
 
-static void push_answer(struct srwv_call *call, enum srwv_error error) {
+static void push_respond(struct srwv_call *call, enum srwv_error error) {
   struct srwv_push_telemetry_response *response = call->response;
   response->throttle_time_ms = request_charge_quota(&call->request, QUOTA_SENT, call->received);
   response->error_code = (int16_t)error;
   call->error = error;
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 /* Partitions by client instance ID, so that each client's metrics stay in order. */
@@ -96,7 +96,7 @@ static enum produce_verdict push_check(struct produce *produce, const struct top
   produce->item.partition = (int32_t)(hash_fnv1a64(id) % (uint32_t)topic->partition_count);
   if (!topic->aggregate_replay) return PRODUCE_PASSED;
   if (!produce->is_fresh) return PRODUCE_RELOAD_TOPIC;
-  push_answer(call, SRWV_INVALID_REQUEST);
+  push_respond(call, SRWV_INVALID_REQUEST);
   return PRODUCE_REJECTED;
 }
 
@@ -135,12 +135,12 @@ static void push_on_no_topic(struct produce *produce, enum control_status status
                              const char *reason) {
   struct srwv_call *call = ((struct push *)produce)->call;
   (void)reason;
-  push_answer(call, status == CONTROL_OK ? SRWV_NONE : srwv_error_while_away(call));
+  push_respond(call, status == CONTROL_OK ? SRWV_NONE : srwv_unavailable_error(call));
 }
 
 static void push_on_appended(struct append_item *item, const struct append_result *result) {
   struct srwv_call *call = ((struct push *)item)->call;
-  push_answer(call, result->status == APPEND_OK ? SRWV_NONE : srwv_error_while_away(call));
+  push_respond(call, result->status == APPEND_OK ? SRWV_NONE : srwv_unavailable_error(call));
 }
 
 static void push_free(struct srwv_call *call) {
@@ -151,12 +151,12 @@ static void push_free(struct srwv_call *call) {
 
 void srwv_handle_push_telemetry(struct srwv_call *call) {
   const struct srwv_push_telemetry_request *request = call->body;
-  if (request->metrics.length > MOST_METRICS_BYTES) {
-    push_answer(call, SRWV_MESSAGE_TOO_LARGE);
+  if (request->metrics.length > MAX_METRICS_BYTES) {
+    push_respond(call, SRWV_MESSAGE_TOO_LARGE);
     return;
   }
   if (request->compression_type < 0 || (size_t)request->compression_type >= sizeof compressions) {
-    push_answer(call, SRWV_INVALID_REQUEST);
+    push_respond(call, SRWV_INVALID_REQUEST);
     return;
   }
   struct push *push = arena_allocate_zeroed(&call->arena, sizeof *push);

@@ -24,7 +24,7 @@ static CONTROL_STATEMENT(list_delegation_tokens,
 
 #define DAY_MS INT64_C(86400000)
 #define HMAC_SIZE 32
-#define MOST_RENEWERS 10    /* per token; bounds the describe response */
+#define MAX_RENEWERS 10     /* per token; bounds the describe response */
 #define KIND_OF_USER "User" /* the only principal type */
 
 /* Copies the user name, since users may be reloaded during a query. Empty after a disconnect. */
@@ -49,14 +49,14 @@ static bool tokens_are_open(struct srwv_call *call) {
 }
 
 /* Returns the user whose tokens are accessible, or NULL (all tokens) for administrators. */
-static struct db_value tokens_asker(struct srwv_call *call) {
+static struct db_value tokens_scope(struct srwv_call *call) {
   bool is_admin = access_has(&call->request, CONFIG_PERMISSION_ADMIN);
   return is_admin ? DB_NULL : db_text(tokens_user(call));
 }
 
 /* Responds once this broker has loaded the changed token. */
-static void token_answer(struct srwv_call *call) {
-  users_wait_until_known(call->front_end->users, srwv_call_again(call, srwv_answer));
+static void token_respond(struct srwv_call *call) {
+  users_wait_until_known(call->front_end->users, srwv_resume_later(call, srwv_respond));
 }
 
 /* ------------------------------------------------------------------ CreateDelegationToken */
@@ -64,12 +64,12 @@ static void token_answer(struct srwv_call *call) {
 static void create_on_row(struct request *request, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)request;
   struct srwv_create_delegation_token_response *response = call->response;
-  bool is_made = result->status == CONTROL_OK && PQntuples(result->rows) > 0;
-  if (is_made) {
+  bool is_created = result->status == CONTROL_OK && PQntuples(result->rows) > 0;
+  if (is_created) {
     response->issue_ms = db_get_int8(result->rows, 0, 0);
     response->expiry_ms = db_get_int8(result->rows, 0, 1);
     response->max_ms = db_get_int8(result->rows, 0, 2);
-    token_answer(call);
+    token_respond(call);
     return;
   }
   response->token_id = response->hmac = slice_of(NULL, 0);
@@ -93,7 +93,7 @@ static bool create_read_renewers(struct srwv_call *call, struct slice *renewers)
     if (are_users) db_array_add_bytes(&names, name);
   }
   *renewers = db_array_keep(&names, &call->arena);
-  return are_users && request->renewers.count <= MOST_RENEWERS;
+  return are_users && request->renewers.count <= MAX_RENEWERS;
 }
 
 void srwv_handle_create_delegation_token(struct srwv_call *call) {
@@ -141,26 +141,26 @@ static void change_on_row(struct request *request, const struct control_result *
     srwv_fail(call, SRWV_INVALID_REQUEST, "delegation token does not exist or is not accessible");
   } else {
     response->expiry_ms = db_get_int8(result->rows, 0, 0);
-    token_answer(call);
+    token_respond(call);
   }
 }
 
-static void change_ask(struct srwv_call *call, int64_t period_ms) {
+static void change_query(struct srwv_call *call, int64_t period_ms) {
   const struct srwv_renew_delegation_token_request *request = call->body;
   if (!tokens_are_open(call)) return;
   request_query(&call->request, &change_delegation_token,
-                DB_VALUES(db_text(request->hmac), tokens_asker(call), db_number(period_ms)),
+                DB_VALUES(db_text(request->hmac), tokens_scope(call), db_number(period_ms)),
                 change_on_row);
 }
 
 void srwv_handle_renew_delegation_token(struct srwv_call *call) {
   const struct srwv_renew_delegation_token_request *request = call->body;
-  change_ask(call, request->period_ms > 0 ? request->period_ms : DAY_MS);
+  change_query(call, request->period_ms > 0 ? request->period_ms : DAY_MS);
 }
 
 void srwv_handle_expire_delegation_token(struct srwv_call *call) {
   const struct srwv_renew_delegation_token_request *request = call->body;
-  change_ask(call, request->period_ms);
+  change_query(call, request->period_ms);
 }
 
 /* ------------------------------------------------------------------ DescribeDelegationTokens */
@@ -192,7 +192,7 @@ static void describe_on_rows(struct request *base, const struct control_result *
       token->renewers.items[r].name = db_array_next(&renewers);
     }
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 void srwv_handle_describe_delegation_tokens(struct srwv_call *call) {
@@ -207,6 +207,6 @@ void srwv_handle_describe_delegation_tokens(struct srwv_call *call) {
   struct slice owners = db_array_keep(&names, &call->arena);
   request_query(
       &call->request, &list_delegation_tokens,
-      DB_VALUES(tokens_asker(call), request->owners.count < 0 ? DB_NULL : db_text(owners)),
+      DB_VALUES(tokens_scope(call), request->owners.count < 0 ? DB_NULL : db_text(owners)),
       describe_on_rows);
 }

@@ -11,7 +11,7 @@
 static void topic_on_changed(struct request *request, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)request;
   if (result->status == CONTROL_OK) {
-    srwv_answer(call);
+    srwv_respond(call);
   } else {
     srwv_fail_with(call, result);
   }
@@ -22,7 +22,7 @@ static void topic_on_changed(struct request *request, const struct control_resul
 void srwv_handle_create_topic(struct srwv_call *call) {
   const struct srwv_create_topic_request *request = call->body;
   struct srwv_configs configs = {0};
-  if (!srwv_name_is_possible(request->name) ||
+  if (!srwv_topic_name_is_valid(request->name) ||
       memchr(request->name.data, '=', request->name.length)) {
     srwv_fail(call, SRWV_INVALID_REQUEST, "invalid topic name \"%.*s\"",
               SLICE_PRINT(request->name));
@@ -63,7 +63,7 @@ void srwv_handle_delete_topic(struct srwv_call *call) {
 
 /* ------------------------------------------------------------------ ListTopics */
 
-static void list_answer(struct request *request) {
+static void list_respond(struct request *request) {
   struct srwv_call *call = (struct srwv_call *)request;
   struct srwv_list_topics_response *response = call->response;
   int32_t count = 0;
@@ -75,11 +75,11 @@ static void list_answer(struct request *request) {
     response->topics.items[count++].partition_count = item->topic->partition_count;
   }
   response->topics.count = count;
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 void srwv_handle_list_topics(struct srwv_call *call) {
-  srwv_list_topics(call, list_answer);
+  srwv_list_topics(call, list_respond);
 }
 
 /* ------------------------------------------------------------------ DescribeTopic */
@@ -112,17 +112,17 @@ static void describe_on_bounds(struct request *request, const struct control_res
     row->high_watermark = db_get_int8(result->rows, i, BOUNDS_STABLE);
     row->log_start_offset = db_get_int8(result->rows, i, BOUNDS_EARLIEST);
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 static void describe_on_topic(struct srwv_call *call, struct topic *topic) {
   size_t count = (size_t)topic->partition_count;
-  struct partition_query *questions = arena_allocate(&call->arena, count * sizeof *questions);
+  struct partition_query *queries = arena_allocate(&call->arena, count * sizeof *queries);
   struct db_value values[PARTITION_QUERY_VALUES];
   for (size_t i = 0; i < count; i++) {
-    questions[i] = (struct partition_query){topic->log_id, (int32_t)i, NO_NUMBER};
+    queries[i] = (struct partition_query){topic->log_id, (int32_t)i, NO_NUMBER};
   }
-  partition_queries_encode(questions, count, &call->arena, values);
+  partition_queries_encode(queries, count, &call->arena, values);
   request_query(&call->request, &partition_bounds, values, describe_on_bounds);
 }
 
@@ -151,7 +151,7 @@ void srwv_handle_create_partitions(struct srwv_call *call) {
 
 #define TRIM_ALL (-1)
 
-static void trim_ask(struct srwv_call *call, int64_t before_offset);
+static void trim_query(struct srwv_call *call, int64_t before_offset);
 
 /* An offset beyond the high watermark deletes all records. */
 static void trim_on_done(struct request *base, const struct control_result *result) {
@@ -161,16 +161,16 @@ static void trim_on_done(struct request *base, const struct control_result *resu
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
   } else if (db_get_bool(result->rows, 0, TRIM_IS_BEYOND)) {
-    trim_ask(call, TRIM_ALL);
+    trim_query(call, TRIM_ALL);
   } else {
     response->topic = request->topic;
     response->partition = request->partition;
     response->low_watermark = db_get_int8(result->rows, 0, TRIM_EARLIEST);
-    srwv_answer(call);
+    srwv_respond(call);
   }
 }
 
-static void trim_ask(struct srwv_call *call, int64_t before_offset) {
+static void trim_query(struct srwv_call *call, int64_t before_offset) {
   const struct srwv_delete_records_request *request = call->body;
   int64_t log_id = call->topics.items->topic->log_id;
   struct db_value values[PARTITION_QUERY_VALUES];
@@ -182,7 +182,7 @@ static void trim_ask(struct srwv_call *call, int64_t before_offset) {
 static void trim_on_topic(struct srwv_call *call, struct topic *topic) {
   const struct srwv_delete_records_request *request = call->body;
   if (request->partition < topic->partition_count) {
-    trim_ask(call, request->before_offset);
+    trim_query(call, request->before_offset);
   } else {
     srwv_fail(call, SRWV_TOPIC_NOT_FOUND, "topic \"%s\" has no partition %d", topic->name,
               request->partition);

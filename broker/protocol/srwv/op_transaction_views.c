@@ -30,7 +30,7 @@ static void list_on_rows(struct request *base, const struct control_result *resu
     row->producer_id = db_get_int8(result->rows, i, SESSIONS_PRODUCER);
     row->producer_epoch = (int16_t)db_get_int8(result->rows, i, SESSIONS_EPOCH);
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 void srwv_handle_list_transactions(struct srwv_call *call) {
@@ -40,23 +40,22 @@ void srwv_handle_list_transactions(struct srwv_call *call) {
 
 /* An ID that is requested several times lists its partitions once, to bound the response size. */
 static void describe_fill(struct srwv_call *call, const PGresult *rows, int row,
-                          struct srwv_describe_transactions_response_transactions *answer,
+                          struct srwv_describe_transactions_response_transactions *out,
                           bool *is_shown) {
   struct cursor topics, partitions;
   uint32_t count = db_array_open(&topics, db_get_bytes(rows, row, SESSION_TOPICS));
-  answer->state = view_state(rows, row, SESSION_STATE);
-  answer->producer_id = db_get_int8(rows, row, SESSION_PRODUCER);
-  answer->producer_epoch = (int16_t)db_get_int8(rows, row, SESSION_EPOCH);
+  out->state = view_state(rows, row, SESSION_STATE);
+  out->producer_id = db_get_int8(rows, row, SESSION_PRODUCER);
+  out->producer_epoch = (int16_t)db_get_int8(rows, row, SESSION_EPOCH);
   if (*is_shown ||
       db_array_open(&partitions, db_get_bytes(rows, row, SESSION_PARTITIONS)) != count) {
     return;
   }
   *is_shown = true;
-  SRWV_ARRAY(call, answer->partitions, describe_transactions_response_transactions_partitions,
-             count);
+  SRWV_ARRAY(call, out->partitions, describe_transactions_response_transactions_partitions, count);
   for (uint32_t i = 0; i < count; i++) {
-    answer->partitions.items[i].topic = db_array_next(&topics);
-    answer->partitions.items[i].partition = db_array_next_int4(&partitions);
+    out->partitions.items[i].topic = db_array_next(&topics);
+    out->partitions.items[i].partition = db_array_next_int4(&partitions);
   }
 }
 
@@ -72,21 +71,20 @@ static void describe_on_rows(struct request *base, const struct control_result *
   bool *is_shown = arena_allocate_zeroed(&call->arena, (size_t)PQntuples(result->rows));
   SRWV_ARRAY(call, response->transactions, describe_transactions_response_transactions, count);
   for (int32_t i = 0; i < count; i++) {
-    struct srwv_describe_transactions_response_transactions *answer =
-        &response->transactions.items[i];
+    struct srwv_describe_transactions_response_transactions *out = &response->transactions.items[i];
     struct slice id = request->transactional_ids.items[i];
     struct db_rows found = db_find_rows(result->rows, SESSION_ID, id);
-    answer->transactional_id = id;
-    answer->state = slice_text("Unknown");
+    out->transactional_id = id;
+    out->state = slice_text("Unknown");
     if (!access_allows_use(base, ACL_TRANSACTIONAL_ID, id, ACL_DESCRIBE)) {
-      answer->error_code = SRWV_AUTHORIZATION_FAILED;
+      out->error_code = SRWV_AUTHORIZATION_FAILED;
     } else if (found.first == found.end) {
-      answer->error_code = SRWV_UNKNOWN_PRODUCER_ID;
+      out->error_code = SRWV_UNKNOWN_PRODUCER_ID;
     } else {
-      describe_fill(call, result->rows, found.first, answer, &is_shown[found.first]);
+      describe_fill(call, result->rows, found.first, out, &is_shown[found.first]);
     }
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 void srwv_handle_describe_transactions(struct srwv_call *call) {
@@ -97,7 +95,7 @@ void srwv_handle_describe_transactions(struct srwv_call *call) {
     struct slice id = request->transactional_ids.items[i];
     if (classic_name_is_valid(id)) db_array_add_bytes(&ids, id); /* an invalid ID cannot exist */
   }
-  struct slice asked = db_array_keep(&ids, &call->arena);
-  request_query(&call->request, &producer_session_details, DB_VALUES(db_text(asked)),
+  struct slice requested = db_array_keep(&ids, &call->arena);
+  request_query(&call->request, &producer_session_details, DB_VALUES(db_text(requested)),
                 describe_on_rows);
 }

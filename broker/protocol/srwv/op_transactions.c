@@ -22,7 +22,7 @@
 /* ------------------------------------------------------------------ errors */
 
 /* Validates and authorizes a transactional ID. */
-static enum srwv_error txn_look(const struct srwv_call *call, struct slice id) {
+static enum srwv_error txn_check_id(const struct srwv_call *call, struct slice id) {
   if (id.length == 0) return SRWV_INVALID_TXN_STATE;
   if (!classic_name_is_valid(id)) return SRWV_INVALID_REQUEST;
   return srwv_may_use_transaction(call, id) ? SRWV_NONE : SRWV_AUTHORIZATION_FAILED;
@@ -34,11 +34,11 @@ static enum srwv_error txn_error(struct srwv_call *call, const struct control_re
 }
 
 /* Sends a response that has no fields to fill in besides the error. */
-static void txn_answer(struct srwv_call *call, enum srwv_error error) {
+static void txn_respond(struct srwv_call *call, enum srwv_error error) {
   if (error) {
     srwv_fail(call, error, "transaction coordinator rejected the request");
   } else {
-    srwv_answer(call);
+    srwv_respond(call);
   }
 }
 
@@ -108,12 +108,12 @@ static bool binding_end(struct srwv_client *client, const struct txn_producer *s
 
 /* ------------------------------------------------------------------ InitProducerId */
 
-static void init_answer(struct srwv_call *call, const struct txn_producer *session) {
+static void init_respond(struct srwv_call *call, const struct txn_producer *session) {
   struct srwv_init_producer_id_response *response = call->response;
   if (call->client) srwv_bind(srwv_client_of(call), session);
   response->producer_id = session->producer;
   response->producer_epoch = (int16_t)session->epoch;
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 /* Bumping the epoch of an unknown transactional ID is reported as an invalid epoch. */
@@ -123,22 +123,22 @@ static void init_on_begun(struct request *base, const struct control_result *res
   struct txn_producer session = {.transactional_id = request->transactional_id};
   enum srwv_error error = txn_error(call, result);
   if (error) {
-    txn_answer(call, error == SRWV_UNKNOWN_PRODUCER_ID ? SRWV_INVALID_PRODUCER_EPOCH : error);
+    txn_respond(call, error == SRWV_UNKNOWN_PRODUCER_ID ? SRWV_INVALID_PRODUCER_EPOCH : error);
     return;
   }
   txn_producer_read_epoch(result->rows, &session.producer, &session.epoch);
-  init_answer(call, &session);
+  init_respond(call, &session);
 }
 
 /* A producer without a transactional ID only needs a unique producer ID. */
 static void init_number(struct srwv_call *call) {
   const struct txn_producer session = {.producer = producer_new_id()};
   if (!access_has(&call->request, CONFIG_PERMISSION_TOPIC_WRITE)) {
-    txn_answer(call, SRWV_AUTHORIZATION_FAILED);
+    txn_respond(call, SRWV_AUTHORIZATION_FAILED);
   } else if (session.producer < 0) {
-    txn_answer(call, SRWV_UNKNOWN_ERROR);
+    txn_respond(call, SRWV_UNKNOWN_ERROR);
   } else {
-    init_answer(call, &session);
+    init_respond(call, &session);
   }
 }
 
@@ -146,9 +146,9 @@ static void init_begin(struct srwv_call *call) {
   const struct srwv_init_producer_id_request *request = call->body;
   const struct txn_producer last = {request->transactional_id, request->producer_id,
                                     request->producer_epoch};
-  int64_t timeout_ms = request->timeout_ms, most_ms = call->config->transaction_max_timeout_ms;
+  int64_t timeout_ms = request->timeout_ms, max_ms = call->config->transaction_max_timeout_ms;
   if (timeout_ms <= 0) timeout_ms = call->config->transaction_timeout_ms;
-  txn_producer_init(&call->request, &last, timeout_ms < most_ms ? timeout_ms : most_ms,
+  txn_producer_init(&call->request, &last, timeout_ms < max_ms ? timeout_ms : max_ms,
                     init_on_begun);
 }
 
@@ -156,12 +156,12 @@ static void init_on_bound_session(struct request *base, const struct control_res
   struct srwv_call *call = (struct srwv_call *)base;
   const PGresult *rows = result->rows;
   if (result->status != CONTROL_OK) {
-    txn_answer(call, txn_error(call, result));
+    txn_respond(call, txn_error(call, result));
   } else if (PQntuples(rows) == 1 &&
              db_get_int8(rows, 0, SESSION_PRODUCER) == call->session.producer &&
              db_get_int8(rows, 0, SESSION_EPOCH) == call->session.epoch &&
              slice_equals_text(db_get_bytes(rows, 0, SESSION_STATE), "open")) {
-    txn_answer(call, SRWV_INVALID_TXN_STATE);
+    txn_respond(call, SRWV_INVALID_TXN_STATE);
   } else {
     init_begin(call);
   }
@@ -172,8 +172,8 @@ static void init_check_bound_session(struct srwv_call *call) {
   struct db_array ids = {0};
   db_array_begin(&ids, DB_TEXT);
   db_array_add_bytes(&ids, call->session.transactional_id);
-  struct slice asked = db_array_keep(&ids, &call->arena);
-  request_query(&call->request, &producer_session_details, DB_VALUES(db_text(asked)),
+  struct slice requested = db_array_keep(&ids, &call->arena);
+  request_query(&call->request, &producer_session_details, DB_VALUES(db_text(requested)),
                 init_on_bound_session);
 }
 
@@ -183,12 +183,12 @@ void srwv_handle_init_producer_id(struct srwv_call *call) {
     init_number(call);
     return;
   }
-  enum srwv_error error = txn_look(call, request->transactional_id);
+  enum srwv_error error = txn_check_id(call, request->transactional_id);
   if (error == SRWV_NONE && (request->producer_id == -1) != (request->producer_epoch == -1)) {
     error = SRWV_INVALID_PRODUCER_EPOCH;
   }
   if (error) {
-    txn_answer(call, error);
+    txn_respond(call, error);
   } else if (binding_is_open_for_another(call, request->transactional_id)) {
     init_check_bound_session(call);
   } else {
@@ -209,17 +209,17 @@ static void txn_begin_topics(struct srwv_call *call, enum topic_use use, int32_t
 
 /* Adds a topic to the response, and returns its partitions for the caller to number. */
 static struct srwv_add_partitions_to_txn_response_topics_partitions *txn_add_topic(
-    struct srwv_call *call, int32_t place, struct slice name, int32_t partition_count) {
+    struct srwv_call *call, int32_t index, struct slice name, int32_t partition_count) {
   txn_partitions *response = call->response;
-  call->topics.items[place].name = response->topics.items[place].topic = name;
-  if (!srwv_name_is_possible(name)) call->topics.items[place].error = SRWV_INVALID_REQUEST;
-  SRWV_ARRAY(call, response->topics.items[place].partitions,
+  call->topics.items[index].name = response->topics.items[index].topic = name;
+  if (!srwv_topic_name_is_valid(name)) call->topics.items[index].error = SRWV_INVALID_REQUEST;
+  SRWV_ARRAY(call, response->topics.items[index].partitions,
              add_partitions_to_txn_response_topics_partitions, partition_count);
-  return response->topics.items[place].partitions.items;
+  return response->topics.items[index].partitions.items;
 }
 
 /* Responds, setting `error` on every partition that has no error yet. */
-static void txn_answer_partitions(struct srwv_call *call, enum srwv_error error) {
+static void txn_respond_partitions(struct srwv_call *call, enum srwv_error error) {
   txn_partitions *response = call->response;
   for (int32_t t = 0; t < response->topics.count; t++) {
     for (int32_t p = 0; p < response->topics.items[t].partitions.count; p++) {
@@ -227,15 +227,15 @@ static void txn_answer_partitions(struct srwv_call *call, enum srwv_error error)
       if (*own == SRWV_NONE) *own = (uint16_t)error;
     }
   }
-  srwv_answer(call);
+  srwv_respond(call);
 }
 
 static void txn_find_topics(struct srwv_call *call, struct slice transactional_id,
                             void (*on_done)(struct request *request)) {
-  enum srwv_error error = txn_look(call, transactional_id);
+  enum srwv_error error = txn_check_id(call, transactional_id);
   call->topics.on_done = on_done;
   if (error) {
-    txn_answer_partitions(call, error);
+    txn_respond_partitions(call, error);
   } else {
     topic_set_find(&call->topics);
   }
@@ -263,7 +263,7 @@ static void add_partitions_on_begun(struct request *base, const struct control_r
   const struct srwv_add_partitions_to_txn_request *request = call->body;
   const struct txn_producer session = {request->transactional_id, request->producer_id,
                                        request->producer_epoch};
-  txn_answer_partitions(call, binding_take_begun(call, &session, result));
+  txn_respond_partitions(call, binding_take_begun(call, &session, result));
 }
 
 /* The log tracks the partitions of a transaction, so this request only begins the transaction. */
@@ -302,7 +302,7 @@ static void add_offsets_on_begun(struct request *base, const struct control_resu
   const struct srwv_add_offsets_to_txn_request *request = call->body;
   const struct txn_producer session = {request->transactional_id, request->producer_id,
                                        request->producer_epoch};
-  txn_answer(call, binding_take_begun(call, &session, result));
+  txn_respond(call, binding_take_begun(call, &session, result));
 }
 
 void srwv_handle_add_offsets_to_txn(struct srwv_call *call) {
@@ -310,9 +310,9 @@ void srwv_handle_add_offsets_to_txn(struct srwv_call *call) {
   const struct txn_producer session = {request->transactional_id, request->producer_id,
                                        request->producer_epoch};
   if (!srwv_check_group(call, request->group_id, slice_of(NULL, 0))) return;
-  enum srwv_error error = txn_look(call, session.transactional_id);
+  enum srwv_error error = txn_check_id(call, session.transactional_id);
   if (error) {
-    txn_answer(call, error);
+    txn_respond(call, error);
   } else {
     txn_producer_begin(&call->request, &session, add_offsets_on_begun);
   }
@@ -321,7 +321,7 @@ void srwv_handle_add_offsets_to_txn(struct srwv_call *call) {
 /* ------------------------------------------------------------------ TxnOffsetCommit */
 
 /* Returns the connection's binding if it matches the request's producer and epoch, else NULL. */
-static struct srwv_binding *stage_binding(const struct srwv_call *call) {
+static struct srwv_binding *txn_commit_binding(const struct srwv_call *call) {
   const struct srwv_txn_offset_commit_request *request = call->body;
   const struct txn_producer session = {request->transactional_id, request->producer_id,
                                        request->producer_epoch};
@@ -330,50 +330,50 @@ static struct srwv_binding *stage_binding(const struct srwv_call *call) {
   return binding_has_session(binding, &session) ? binding : NULL;
 }
 
-static void stage_on_done(struct request *request, const struct control_result *result) {
+static void txn_commit_on_done(struct request *request, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)request;
-  struct srwv_binding *binding = stage_binding(call);
+  struct srwv_binding *binding = txn_commit_binding(call);
   if (binding && result->status == CONTROL_OK) binding->is_open = true;
   parked_end(request->state);
-  txn_answer_partitions(call, txn_error(call, result));
+  txn_respond_partitions(call, txn_error(call, result));
 }
 
-static void stage_ask(struct request *base) {
+static void txn_commit_query(struct request *base) {
   const struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_txn_offset_commit_request *request = call->body;
   const struct txn_producer session = {request->transactional_id, request->producer_id,
                                        request->producer_epoch};
-  const struct srwv_binding *binding = stage_binding(call);
+  const struct srwv_binding *binding = txn_commit_binding(call);
   txn_producer_add_offsets(base, &session, !binding || !binding->is_open, base->state,
-                           stage_on_done);
+                           txn_commit_on_done);
 }
 
-static void stage_on_given_up(struct request *request, enum classic_status status) {
-  txn_answer_partitions((struct srwv_call *)request, srwv_error_of_peer(status));
+static void txn_commit_on_cancelled(struct request *request, enum classic_status status) {
+  txn_respond_partitions((struct srwv_call *)request, srwv_group_error(status));
 }
 
-static enum srwv_error stage_look(
+static enum srwv_error txn_commit_check(
     const struct srwv_txn_offset_commit_request_topics_partitions *row) {
   if (row->offset < 0) return SRWV_INVALID_OFFSET;
   return classic_name_is_valid(row->metadata) ? SRWV_NONE : SRWV_INVALID_REQUEST;
 }
 
-static void stage_on_topics(struct request *base) {
+static void txn_commit_on_topics(struct request *base) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_txn_offset_commit_request *request = call->body;
   txn_partitions *response = call->response;
   struct group_offsets *commit = arena_allocate_zeroed(&call->arena, sizeof *commit);
   commit->group = request->group_id;
   commit->generation = -1;
-  commit->query = stage_ask;
-  commit->on_done = stage_on_given_up;
+  commit->query = txn_commit_query;
+  commit->on_done = txn_commit_on_cancelled;
   txn_check_partitions(call);
   for (int32_t t = 0; t < request->topics.count; t++) {
     for (int32_t p = 0; p < request->topics.items[t].partitions.count; p++) {
       const struct srwv_txn_offset_commit_request_topics_partitions *row =
           &request->topics.items[t].partitions.items[p];
       uint16_t *error = &response->topics.items[t].partitions.items[p].error_code;
-      if (*error == SRWV_NONE) *error = (uint16_t)stage_look(row);
+      if (*error == SRWV_NONE) *error = (uint16_t)txn_commit_check(row);
       if (*error) continue;
       group_offsets_add(commit, call->topics.items[t].topic->log_id, row->partition, row->offset,
                         -1, row->metadata);
@@ -394,7 +394,7 @@ void srwv_handle_txn_offset_commit(struct srwv_call *call) {
       rows[p].partition = topic->partitions.items[p].partition;
     }
   }
-  txn_find_topics(call, request->transactional_id, stage_on_topics);
+  txn_find_topics(call, request->transactional_id, txn_commit_on_topics);
 }
 
 /* ------------------------------------------------------------------ EndTxn */
@@ -404,19 +404,19 @@ static void end_on_done(struct request *base, const struct control_result *resul
   struct srwv_call *call = (struct srwv_call *)base;
   bool is_empty = result->status == CONTROL_REJECTED &&
                   db_error_code_of(slice_text(result->code)) == DB_ERROR_TRANSACTION_NOT_BEGUN;
-  txn_answer(call, is_empty ? SRWV_NONE : txn_error(call, result));
+  txn_respond(call, is_empty ? SRWV_NONE : txn_error(call, result));
 }
 
 void srwv_handle_end_txn(struct srwv_call *call) {
   const struct srwv_end_txn_request *request = call->body;
   const struct txn_producer session = {request->transactional_id, request->producer_id,
                                        request->producer_epoch};
-  enum srwv_error error = txn_look(call, session.transactional_id);
+  enum srwv_error error = txn_check_id(call, session.transactional_id);
   if (error == SRWV_NONE && call->client && !binding_end(srwv_client_of(call), &session)) {
     error = SRWV_INVALID_TXN_STATE;
   }
   if (error) {
-    txn_answer(call, error);
+    txn_respond(call, error);
   } else {
     txn_producer_end(&call->request, &session, request->commit, false, end_on_done);
   }

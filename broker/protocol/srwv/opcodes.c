@@ -5,14 +5,16 @@
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
 
-#define OPCODE(code, answer_code, shown, asked, answered, who, rights, handler, text)             \
-  .number = (code), .answer_number = (answer_code), .name = (shown), .counted_as = "SRWV " shown, \
-  .request = &srwv_##asked##_request_layout, .response = &srwv_##answered##_response_layout,      \
-  .access = (who), .permissions = (rights), .handle = srwv_handle_##handler, .line = (text)
+#define OPCODE(code, response_code, shown, request_name, response_name, access_level, required, \
+               handler, text)                                                                   \
+  .number = (code), .response_number = (response_code), .name = (shown),                        \
+  .counted_as = "SRWV " shown, .request = &srwv_##request_name##_request_layout,                \
+  .response = &srwv_##response_name##_response_layout, .access = (access_level),                \
+  .permissions = (required), .handle = srwv_handle_##handler, .line = (text)
 
 /* For opcodes whose response has the same number and layout name as the request. */
-#define SAME(code, shown, messages, who, rights, text) \
-  OPCODE(code, code, shown, messages, messages, who, rights, messages, text)
+#define SAME(code, shown, messages, access_level, required, text) \
+  OPCODE(code, code, shown, messages, messages, access_level, required, messages, text)
 
 /* The plugin marketplace is not supported. */
 #define PLUGINS(code, shown)                                                                    \

@@ -50,7 +50,7 @@ static void srwv_take_prelude(struct client *client) {
 /* ------------------------------------------------------------------ requests */
 
 /* Also peeks at the first four bytes of a compressed payload, which give its decompressed size. */
-static void srwv_look(struct client *client, struct next_request *next) {
+static void srwv_peek(struct client *client, struct next_request *next) {
   struct slice input = connection_input(client->connection);
   struct srwv_request_header header;
   if (client->state == CLIENT_HANDSHAKE) {
@@ -103,8 +103,8 @@ static void srwv_on_known(struct table_wait *table_wait) {
   wait->on_done(wait->call);
 }
 
-struct table_wait *srwv_call_again(struct srwv_call *call,
-                                   void (*on_done)(struct srwv_call *call)) {
+struct table_wait *srwv_resume_later(struct srwv_call *call,
+                                     void (*on_done)(struct srwv_call *call)) {
   struct srwv_wait *wait = arena_allocate_zeroed(&call->arena, sizeof *wait);
   *wait = (struct srwv_wait){.wait.on_done = srwv_on_known, .call = call, .on_done = on_done};
   return &wait->wait;
@@ -129,7 +129,7 @@ static void srwv_on_access(struct request *request, const struct access_result *
                 result->permission);
       break;
     default:
-      srwv_fail(call, srwv_error_while_away(call), "users have not been loaded yet");
+      srwv_fail(call, srwv_unavailable_error(call), "users have not been loaded yet");
   }
 }
 
@@ -191,9 +191,8 @@ static void srwv_begin(struct client *client) {
   size_t memory = client->expected.memory;
   struct srwv_call *call = (struct srwv_call *)request_begin(client, sizeof *call);
   /* The length was validated when the header was peeked. */
-  bool is_possible =
-      srwv_frame_read_header(connection_input(client->connection).data, &call->header);
-  (void)is_possible;
+  bool is_valid = srwv_frame_read_header(connection_input(client->connection).data, &call->header);
+  (void)is_valid;
   connection_consume(client->connection, SRWV_REQUEST_HEADER_SIZE);
   request_take_input(&call->request, call->header.payload_length, &call->bytes);
   call->opcode = srwv_find_opcode(call->header.opcode);
@@ -252,12 +251,12 @@ static void srwv_run_build(struct worker_job *job) {
     buffer_cut(&call->output, payload);
     call->error = SRWV_MESSAGE_TOO_LARGE;
     call->error_text = "response exceeds the maximum frame size";
-    call->answer_opcode = SRWV_OPCODE_ERROR;
+    call->response_opcode = SRWV_OPCODE_ERROR;
     srwv_build_error(call, &call->output);
   }
   srwv_frame_finish(&call->output, start,
                     &(struct srwv_response_header){.request_id = call->header.request_id,
-                                                   .opcode = call->answer_opcode,
+                                                   .opcode = call->response_opcode,
                                                    .error = call->error},
                     call->compresses);
 }
@@ -274,7 +273,7 @@ static void srwv_on_built(struct worker_job *job) {
 
 static void srwv_send(struct srwv_call *call, uint16_t opcode, size_t bytes,
                       void (*build)(struct srwv_call *call, struct buffer *out)) {
-  call->answer_opcode = opcode;
+  call->response_opcode = opcode;
   call->build = build;
   call->job.run = srwv_run_build;
   call->job.done = srwv_on_built;
@@ -288,9 +287,9 @@ static void srwv_send(struct srwv_call *call, uint16_t opcode, size_t bytes,
   srwv_on_built(&call->job);
 }
 
-void srwv_answer_built(struct srwv_call *call, size_t bytes,
-                       void (*build)(struct srwv_call *call, struct buffer *out)) {
-  srwv_send(call, call->opcode->answer_number, bytes, build);
+void srwv_respond_built(struct srwv_call *call, size_t bytes,
+                        void (*build)(struct srwv_call *call, struct buffer *out)) {
+  srwv_send(call, call->opcode->response_number, bytes, build);
 }
 
 static void srwv_build_response(struct srwv_call *call, struct buffer *out) {
@@ -304,21 +303,21 @@ static uint16_t *srwv_error_field(const struct srwv_call *call) {
   return has_one ? call->response : NULL;
 }
 
-void srwv_answer_large(struct srwv_call *call, size_t bytes) {
+void srwv_respond_large(struct srwv_call *call, size_t bytes) {
   const uint16_t *error = srwv_error_field(call);
   if (error) call->error = (enum srwv_error) * error;
-  srwv_answer_built(call, bytes, srwv_build_response);
+  srwv_respond_built(call, bytes, srwv_build_response);
 }
 
-void srwv_answer(struct srwv_call *call) {
-  srwv_answer_large(call, 0);
+void srwv_respond(struct srwv_call *call) {
+  srwv_respond_large(call, 0);
 }
 
 void srwv_fail(struct srwv_call *call, enum srwv_error error, const char *format, ...) {
   uint16_t *field = srwv_error_field(call);
   if (field) {
     *field = (uint16_t)error;
-    srwv_answer(call);
+    srwv_respond(call);
     return;
   }
   char text[512];
@@ -343,19 +342,19 @@ static void srwv_free_request(struct request *request) {
 }
 
 static void srwv_free_client(struct client *client) {
-  srwv_end_followers((struct srwv_client *)client);
+  srwv_end_fetchers((struct srwv_client *)client);
   srwv_bind((struct srwv_client *)client, &(struct txn_producer){0});
 }
 
-static const struct notification_handler srwv_news[] = {{"group ", parked_on_notification},
-                                                        {NULL, NULL}};
+static const struct notification_handler srwv_notifications[] = {{"group ", parked_on_notification},
+                                                                 {NULL, NULL}};
 
 const struct protocol srwv_protocol = {
     .magic = "SRWV",
     .front_end_size = sizeof(struct front_end),
     .client_size = sizeof(struct srwv_client),
-    .notifications = srwv_news,
-    .peek = srwv_look,
+    .notifications = srwv_notifications,
+    .peek = srwv_peek,
     .begin = srwv_begin,
     .free_client = srwv_free_client,
     .free_request = srwv_free_request,

@@ -17,14 +17,14 @@
 
 struct control_result;
 struct srwv_call;
-struct srwv_follower;
+struct srwv_fetcher;
 struct srwv_subscription;
 struct srwv_watch;
 struct table_wait;
 
 /* A supported opcode. */
 struct srwv_opcode {
-  uint16_t number, answer_number;
+  uint16_t number, response_number;
   const char *name, *counted_as;
   const struct message_layout *request, *response;
   /* Required permissions: all of them, or one if any_permission is set. */
@@ -61,7 +61,7 @@ struct srwv_client {
   struct client;         /* first */
   bool takes_compressed; /* the client has sent a compressed frame */
   struct srwv_binding binding;
-  struct srwv_follower *followers;         /* cached; see op_fetch.c */
+  struct srwv_fetcher *fetchers;           /* cached; see op_fetch.c */
   struct srwv_subscription *subscriptions; /* see op_subscribe.c */
   struct srwv_watch *watches;              /* see op_kv_watch.c */
 };
@@ -85,11 +85,11 @@ struct srwv_call {
   int32_t partition;
   void (*on_found)(struct srwv_call *call, struct topic *topic);
   /* If set, called instead of srwv_fail() when the topic lookup fails. */
-  void (*on_refused)(struct srwv_call *call, enum srwv_error error, const char *reason);
+  void (*on_topic_error)(struct srwv_call *call, enum srwv_error error, const char *reason);
   void (*on_free)(struct srwv_call *call);
   /* private to session.c */
   void (*build)(struct srwv_call *call, struct buffer *out);
-  uint16_t answer_opcode;
+  uint16_t response_opcode;
   bool compresses;
   const char *error_text;
 };
@@ -104,11 +104,11 @@ static inline struct slice srwv_payload(const struct srwv_call *call) {
 }
 
 /* Sends the response. Its error code field, if any, is copied to the frame header. */
-void srwv_answer(struct srwv_call *call);
+void srwv_respond(struct srwv_call *call);
 
 /* The same for a response of about `bytes`, which is encoded on a worker thread if large. Data that
  * it points to must live as long as the call. */
-void srwv_answer_large(struct srwv_call *call, size_t bytes);
+void srwv_respond_large(struct srwv_call *call, size_t bytes);
 
 /* Responds with an error: in the response's error code field if it has one, otherwise as an Error
  * frame with the message. */
@@ -117,8 +117,8 @@ void srwv_fail(struct srwv_call *call, enum srwv_error error, const char *format
 
 /* Sends a response of about `bytes` whose payload `build` appends. For a large response, `build`
  * runs on a worker thread and must not touch shared state. */
-void srwv_answer_built(struct srwv_call *call, size_t bytes,
-                       void (*build)(struct srwv_call *call, struct buffer *out));
+void srwv_respond_built(struct srwv_call *call, size_t bytes,
+                        void (*build)(struct srwv_call *call, struct buffer *out));
 
 /* Larger payloads are processed on a worker thread. */
 #define SRWV_LARGE_BYTES (1u << 20)
@@ -132,7 +132,8 @@ static inline int64_t srwv_ticks(int64_t unix_us) {
 }
 
 /* Returns a waiter for auth/table_cache.h that resumes the call with `on_done`. */
-struct table_wait *srwv_call_again(struct srwv_call *call, void (*on_done)(struct srwv_call *call))
+struct table_wait *srwv_resume_later(struct srwv_call *call,
+                                     void (*on_done)(struct srwv_call *call))
     __attribute__((returns_nonnull, warn_unused_result));
 
 /* Allocates the elements of a response array. A negative `number`, which may come from a request,
@@ -162,7 +163,7 @@ enum srwv_error srwv_error_of(struct srwv_call *call, const struct control_resul
 void srwv_fail_with(struct srwv_call *call, const struct control_result *result);
 
 /* The error code for a database outage. */
-enum srwv_error srwv_error_while_away(const struct srwv_call *call);
+enum srwv_error srwv_unavailable_error(const struct srwv_call *call);
 
 /* topics.c */
 
@@ -188,10 +189,10 @@ void srwv_begin_topics(struct srwv_call *call, enum topic_use use, int32_t count
 void srwv_list_topics(struct srwv_call *call, void (*on_done)(struct request *request));
 
 /* Returns the message for an error from a topic lookup. */
-const char *srwv_topic_problem(int error);
+const char *srwv_topic_error_message(int error);
 
 /* Whether the name is a valid, non-reserved topic name. */
-bool srwv_name_is_possible(struct slice name);
+bool srwv_topic_name_is_valid(struct slice name);
 
 extern const struct protocol srwv_protocol;
 

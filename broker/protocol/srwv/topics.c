@@ -6,11 +6,11 @@ static int srwv_creation_error(struct request *request, const struct control_res
   return (int)srwv_error_of((struct srwv_call *)request, result, &text);
 }
 
-bool srwv_name_is_possible(struct slice name) {
+bool srwv_topic_name_is_valid(struct slice name) {
   return topic_name_is_valid(name) && !slice_equals_text(name, "__consumer_offsets");
 }
 
-const char *srwv_topic_problem(int error) {
+const char *srwv_topic_error_message(int error) {
   switch (error) {
     case SRWV_INVALID_REQUEST:
       return "invalid topic name";
@@ -32,11 +32,11 @@ static void srwv_take_topic(struct request *request) {
       (call->partition < 0 || call->partition >= item->topic->partition_count)) {
     item->error = SRWV_PARTITION_NOT_FOUND;
   }
-  const char *problem = srwv_topic_problem(item->error);
+  const char *problem = srwv_topic_error_message(item->error);
   if (item->error == SRWV_NONE) {
     call->on_found(call, item->topic);
-  } else if (call->on_refused) {
-    call->on_refused(call, (enum srwv_error)item->error, problem);
+  } else if (call->on_topic_error) {
+    call->on_topic_error(call, (enum srwv_error)item->error, problem);
   } else {
     srwv_fail(call, (enum srwv_error)item->error, "%s: %.*s", problem, SLICE_PRINT(item->name));
   }
@@ -69,7 +69,7 @@ void srwv_begin_topics(struct srwv_call *call, enum topic_use use, int32_t count
                                                  .unavailable = SRWV_UNKNOWN_ERROR,
                                                  .of_creation = srwv_creation_error};
   topic_set_begin(&call->topics, &call->request, &errors, use, count);
-  call->topics.error_if_unavailable = (int)srwv_error_while_away(call);
+  call->topics.error_if_unavailable = (int)srwv_unavailable_error(call);
 }
 
 void srwv_find_topic(struct srwv_call *call, struct slice name, enum topic_use use, bool creates,
@@ -81,7 +81,7 @@ void srwv_find_topic(struct srwv_call *call, struct slice name, enum topic_use u
   }
   call->topics.on_done = creates ? srwv_take_or_create : srwv_take_topic;
   call->topics.items->name = name;
-  if (!srwv_name_is_possible(name)) call->topics.items->error = SRWV_INVALID_REQUEST;
+  if (!srwv_topic_name_is_valid(name)) call->topics.items->error = SRWV_INVALID_REQUEST;
   call->on_found = on_found;
   topic_set_find(&call->topics);
 }

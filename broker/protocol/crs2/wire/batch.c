@@ -56,8 +56,8 @@ static const char *decode_records(struct cursor *cursor, const struct batch *bat
     struct slice bytes = cursor_bytes(cursor), topic;
     if (cursor->failed) return cut_short;
     int32_t partition;
-    const char *refusal = record_decode(bytes, &batch->records[i], &topic, &partition);
-    if (refusal) return refusal;
+    const char *reason = record_decode(bytes, &batch->records[i], &topic, &partition);
+    if (reason) return reason;
     if (partition != batch->partition || !slice_equals(topic, batch->topic))
       return "a record names another topic or partition than its batch";
   }
@@ -67,8 +67,8 @@ static const char *decode_records(struct cursor *cursor, const struct batch *bat
 const char *batch_decode(struct slice payload, struct arena *arena, struct batch *batch) {
   *batch = (struct batch){0};
   struct cursor cursor = cursor_over(payload);
-  const char *refusal = decode_head(&cursor, batch);
-  if (refusal) return refusal;
+  const char *reason = decode_head(&cursor, batch);
+  if (reason) return reason;
   batch->records = arena_allocate(arena, batch->record_count * sizeof *batch->records);
   if (!batch->records) return memory_is_exhausted;
   return decode_records(&cursor, batch);
@@ -99,12 +99,12 @@ const char *batch_encode(const struct batch *batch, struct buffer *out) {
     head.batch_end = head.records[head.record_count - 1].sequence;
   size_t before = out->length;
   append_head(&head, out);
-  const char *refusal = out->is_short ? memory_is_exhausted : NULL;
-  for (uint32_t i = 0; i < batch->record_count && !refusal; i++) {
-    refusal = record_encode(&batch->records[i], batch->topic, batch->partition, out);
+  const char *reason = out->is_short ? memory_is_exhausted : NULL;
+  for (uint32_t i = 0; i < batch->record_count && !reason; i++) {
+    reason = record_encode(&batch->records[i], batch->topic, batch->partition, out);
   }
-  if (refusal) buffer_cut(out, before);
-  return refusal;
+  if (reason) buffer_cut(out, before);
+  return reason;
 }
 
 void batch_writer_begin(struct batch_writer *writer, struct buffer *out, struct slice topic,
@@ -120,8 +120,8 @@ void batch_writer_begin(struct batch_writer *writer, struct buffer *out, struct 
 
 const char *batch_writer_add(struct batch_writer *writer, const struct record *record) {
   if (writer->count == BATCH_MAX_RECORDS) return too_many;
-  const char *refusal = record_encode(record, writer->topic, writer->partition, writer->out);
-  if (refusal) return refusal;
+  const char *reason = record_encode(record, writer->topic, writer->partition, writer->out);
+  if (reason) return reason;
   if (writer->count++ == 0) writer->first_sequence = record->sequence;
   writer->last_sequence = record->sequence;
   return NULL;

@@ -174,8 +174,8 @@ const char *error_encode(const struct wire_error *error, struct buffer *out) {
   if (error->field_count > ERROR_MAX_FIELDS) return "more than 256 error fields";
   if (!fits_a_frame(error)) return "the error is larger than a frame";
   sort_fields(error, sorted);
-  const char *refusal = check_sorted(sorted, error->field_count);
-  if (refusal) return refusal;
+  const char *reason = check_sorted(sorted, error->field_count);
+  if (reason) return reason;
   buffer_append_string(out, error->code);
   buffer_append_u8(out, (uint8_t)error->error_class);
   buffer_append_u8(out, error->retryable);
@@ -206,8 +206,8 @@ static const char *decode_head(struct cursor *cursor, struct wire_error *error) 
 const char *error_decode(struct slice payload, struct arena *arena, struct wire_error *error) {
   *error = (struct wire_error){0};
   struct cursor cursor = cursor_over(payload);
-  const char *refusal = decode_head(&cursor, error);
-  if (refusal) return refusal;
+  const char *reason = decode_head(&cursor, error);
+  if (reason) return reason;
   error->fields = arena_allocate(arena, error->field_count * sizeof *error->fields);
   const struct error_field **sorted = arena_allocate(arena, error->field_count * sizeof *sorted);
   if (!error->fields || !sorted) return memory_is_exhausted;

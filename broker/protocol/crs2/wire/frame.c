@@ -85,8 +85,8 @@ const char *frame_decode_header(const uint8_t bytes[FRAME_HEADER_SIZE], enum com
   header->kind = (enum frame_kind)kind;
   uint8_t flags = cursor_u8(&cursor);
   if (flags & FLAG_RESERVED) return "reserved flags are set";
-  const char *refusal = check_flags(flags, negotiated, header);
-  if (refusal) return refusal;
+  const char *reason = check_flags(flags, negotiated, header);
+  if (reason) return reason;
   header->command = cursor_u16(&cursor);
   uint16_t status = cursor_u16(&cursor);
   header->request_id = cursor_u64(&cursor);
@@ -95,11 +95,11 @@ const char *frame_decode_header(const uint8_t bytes[FRAME_HEADER_SIZE], enum com
   header->crc32c = cursor_u32(&cursor);
   if (header->encoded_length > FRAME_MAX_PAYLOAD || header->decoded_length > FRAME_MAX_PAYLOAD)
     return "the payload is larger than 64 MiB";
-  refusal = check_meaning(header->kind, status, header->request_id);
-  if (refusal) return refusal;
+  reason = check_meaning(header->kind, status, header->request_id);
+  if (reason) return reason;
   header->status = (enum frame_status)status;
-  refusal = check_command(header, numbering);
-  return refusal ? refusal : check_lengths_agree(header);
+  reason = check_command(header, numbering);
+  return reason ? reason : check_lengths_agree(header);
 }
 
 const char *frame_decode_payload(const struct frame_header *header, struct slice encoded,
@@ -112,10 +112,10 @@ const char *frame_decode_payload(const struct frame_header *header, struct slice
     *payload = encoded;
     return NULL;
   }
-  const char *refusal =
+  const char *reason =
       compress_decode(header->compression, encoded, header->decoded_length, storage);
-  if (!refusal) *payload = buffer_slice(storage);
-  return refusal;
+  if (!reason) *payload = buffer_slice(storage);
+  return reason;
 }
 
 static void write_header(uint8_t *at, const struct frame_header *header, struct slice encoded,
@@ -182,19 +182,19 @@ static const char *compress_in_place(struct buffer *out, size_t start, enum comp
                                      struct slice plain) {
   struct buffer scratch = {0};
   if (!buffer_extend(&scratch, FRAME_HEADER_SIZE)) return memory_is_exhausted;
-  const char *refusal = compress_encode(compression, plain, &scratch);
-  if (!refusal && start == 0) {
+  const char *reason = compress_encode(compression, plain, &scratch);
+  if (!reason && start == 0) {
     struct buffer replaced = *out;
     *out = scratch;
     scratch = replaced;
     give_back_room(out);
-  } else if (!refusal) {
+  } else if (!reason) {
     out->length = start;
     buffer_append_slice(out, buffer_slice(&scratch));
-    if (out->is_short) refusal = memory_is_exhausted;
+    if (out->is_short) reason = memory_is_exhausted;
   }
   buffer_release(&scratch);
-  return refusal;
+  return reason;
 }
 
 const char *frame_finish(struct buffer *out, size_t start, const struct frame_header *header) {
@@ -205,23 +205,23 @@ const char *frame_finish(struct buffer *out, size_t start, const struct frame_he
   size_t payload = start + FRAME_HEADER_SIZE;
   struct slice plain = slice_of(out->data + payload, out->length - payload);
   enum compression compression = effective_compression(header);
-  const char *refusal = NULL;
+  const char *reason = NULL;
   if (plain.length > FRAME_MAX_PAYLOAD)
-    refusal = "the payload is larger than 64 MiB";
+    reason = "the payload is larger than 64 MiB";
   else if (compression != COMPRESSION_NONE)
-    refusal = compress_in_place(out, start, compression, plain);
-  if (!refusal) refusal = seal_frame(out, start, header, plain.length);
-  if (refusal) buffer_cut(out, start);
-  return refusal;
+    reason = compress_in_place(out, start, compression, plain);
+  if (!reason) reason = seal_frame(out, start, header, plain.length);
+  if (reason) buffer_cut(out, start);
+  return reason;
 }
 
 const char *frame_encode(struct buffer *out, const struct frame_header *header,
                          struct slice payload) {
   if (payload.length > FRAME_MAX_PAYLOAD) return "the payload is larger than 64 MiB";
   size_t start = frame_begin(out);
-  const char *refusal = out->is_short ? memory_is_exhausted : NULL;
-  if (!refusal) refusal = compress_encode(effective_compression(header), payload, out);
-  if (!refusal) refusal = seal_frame(out, start, header, payload.length);
-  if (refusal) buffer_cut(out, start);
-  return refusal;
+  const char *reason = out->is_short ? memory_is_exhausted : NULL;
+  if (!reason) reason = compress_encode(effective_compression(header), payload, out);
+  if (!reason) reason = seal_frame(out, start, header, payload.length);
+  if (reason) buffer_cut(out, start);
+  return reason;
 }

@@ -203,8 +203,8 @@ const char *record_encode(const struct record *record, struct slice topic, int32
                           struct buffer *out) {
   uint32_t presence = record_canonical_presence(record);
   if (presence >= RECORD_HAS_TRANSACTIONAL_ID) {
-    const char *refusal = check_enumerated(record);
-    if (refusal) return refusal;
+    const char *reason = check_enumerated(record);
+    if (reason) return reason;
   }
   size_t size = record_size(record, presence, topic);
   if (size > RECORD_MAX_SIZE) return too_long;

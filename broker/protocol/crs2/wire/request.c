@@ -113,9 +113,9 @@ const char *request_decode(struct slice payload, struct arena *arena,
   struct cursor cursor = cursor_over(payload);
   if (cursor_u32(&cursor) != REQUEST_MAGIC) return "not a CRQ2 request";
   if (cursor_u16(&cursor) != REQUEST_VERSION) return "unsupported request version";
-  const char *refusal = decode_positionals(&cursor, arena, request);
-  if (!refusal) refusal = decode_fields(&cursor, arena, request);
-  if (refusal) return refusal;
+  const char *reason = decode_positionals(&cursor, arena, request);
+  if (!reason) reason = decode_fields(&cursor, arena, request);
+  if (reason) return reason;
   return cursor_is_finished(&cursor) ? NULL : "the request has the wrong length";
 }
 
@@ -144,8 +144,8 @@ static const char *check_request(const struct request_fields *request) {
 }
 
 const char *request_encode(const struct request_fields *request, struct buffer *out) {
-  const char *refusal = check_request(request);
-  if (refusal) return refusal;
+  const char *reason = check_request(request);
+  if (reason) return reason;
   size_t size = request_size(request);
   if (size == 0) return "the request is larger than 64 MiB";
   if (!buffer_reserve(out, size)) return memory_is_exhausted;

@@ -95,11 +95,11 @@ enum kafka_error record_batch_open(struct slice bytes, int produce_version, size
   return KAFKA_NONE;
 }
 
-enum kafka_error record_batch_decompress(struct record_batch *batch, uint32_t most,
+enum kafka_error record_batch_decompress(struct record_batch *batch, uint32_t max_bytes,
                                          struct buffer *plain, const char **reason) {
   enum compression codec = (enum compression)(batch->attributes & RECORD_BATCH_CODEC);
   if (codec == COMPRESSION_NONE) return KAFKA_NONE;
-  *reason = compress_decode_unsized(codec, batch->records, most, plain);
+  *reason = compress_decode_unsized(codec, batch->records, max_bytes, plain);
   if (*reason == compress_too_long) return KAFKA_MESSAGE_TOO_LARGE;
   if (*reason) return KAFKA_INVALID_RECORD;
   batch->records = buffer_slice(plain);

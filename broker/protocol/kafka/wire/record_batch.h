@@ -45,7 +45,7 @@ enum kafka_error record_batch_open(struct slice bytes, int produce_version, size
 /* Decompresses the records into the empty buffer `plain` and makes the batch refer to it. Does
  * nothing for an uncompressed batch. Fails without changing the batch if the size limit is
  * exceeded. */
-enum kafka_error record_batch_decompress(struct record_batch *batch, uint32_t most,
+enum kafka_error record_batch_decompress(struct record_batch *batch, uint32_t max_bytes,
                                          struct buffer *plain, const char **reason)
     __attribute__((warn_unused_result));
 

@@ -27,7 +27,7 @@ enum srwv_flag {
 };
 
 /* Opcodes of frames that are not built from the opcode table. */
-enum srwv_answer_opcode {
+enum srwv_response_opcode {
   SRWV_OPCODE_HANDSHAKE = 0x0001,
   SRWV_OPCODE_FETCH_RESPONSE = 0x0201,
   SRWV_OPCODE_KV_WATCH = 0x1308, /* also used for pushes */

@@ -9,7 +9,7 @@
 
 static struct arena arena;
 static struct arguments arguments;
-static struct field_refusal refusal;
+static struct field_error refusal;
 
 /* Reads one field, "name=value" or "" for a request without any, by the rows. */
 static const char *read_one(const struct field *rows, unsigned turns, const char *line) {

@@ -2,8 +2,8 @@
 #include "protocol/kafka/share_session.h"
 #include "unit.h"
 
-static struct share_place place_of(uint8_t topic, int32_t partition) {
-  return (struct share_place){{{topic}}, partition};
+static struct share_session_partition place_of(uint8_t topic, int32_t partition) {
+  return (struct share_session_partition){{{topic}}, partition};
 }
 
 static struct share_session *begin(void) {
@@ -16,12 +16,13 @@ static struct share_session *begin(void) {
 static void places_are_added_once_and_removed(void **state) {
   (void)state;
   struct share_session *session = begin();
-  struct share_place first[] = {place_of(2, 1), place_of(1, 7), place_of(2, 1), place_of(2, 0)};
+  struct share_session_partition first[] = {place_of(2, 1), place_of(1, 7), place_of(2, 1),
+                                            place_of(2, 0)};
   assert_int_equal(share_session_change(session, first, 4, NULL, 0), KAFKA_NONE);
-  struct share_place more[] = {place_of(1, 7), place_of(3, 0), place_of(1, 0)};
-  struct share_place gone[] = {place_of(9, 9), place_of(3, 0), place_of(2, 0)};
+  struct share_session_partition more[] = {place_of(1, 7), place_of(3, 0), place_of(1, 0)};
+  struct share_session_partition gone[] = {place_of(9, 9), place_of(3, 0), place_of(2, 0)};
   assert_int_equal(share_session_change(session, more, 3, gone, 3), KAFKA_NONE);
-  const struct share_place left[] = {place_of(1, 0), place_of(1, 7), place_of(2, 1)};
+  const struct share_session_partition left[] = {place_of(1, 0), place_of(1, 7), place_of(2, 1)};
   assert_int_equal(session->place_count, 3);
   assert_memory_equal(session->places, left, sizeof left);
   share_session_free(session);
@@ -30,15 +31,16 @@ static void places_are_added_once_and_removed(void **state) {
 static void a_session_has_only_so_many_places(void **state) {
   (void)state;
   struct share_session *session = begin();
-  struct share_place *places = calloc(SHARE_SESSION_MOST_PLACES + 1, sizeof *places);
-  for (int32_t i = 0; i <= (int32_t)SHARE_SESSION_MOST_PLACES; i++) places[i].partition = i;
-  assert_int_equal(share_session_change(session, places, SHARE_SESSION_MOST_PLACES + 1, NULL, 0),
+  struct share_session_partition *places = calloc(SHARE_SESSION_MAX_PARTITIONS + 1, sizeof *places);
+  for (int32_t i = 0; i <= (int32_t)SHARE_SESSION_MAX_PARTITIONS; i++) places[i].partition = i;
+  assert_int_equal(share_session_change(session, places, SHARE_SESSION_MAX_PARTITIONS + 1, NULL, 0),
                    KAFKA_SHARE_SESSION_LIMIT_REACHED);
   assert_int_equal(session->place_count, 0);
-  assert_int_equal(share_session_change(session, places, SHARE_SESSION_MOST_PLACES, NULL, 0),
+  assert_int_equal(share_session_change(session, places, SHARE_SESSION_MAX_PARTITIONS, NULL, 0),
                    KAFKA_NONE);
-  assert_int_equal(share_session_change(session, &places[SHARE_SESSION_MOST_PLACES], 1, places, 1),
-                   KAFKA_NONE);
+  assert_int_equal(
+      share_session_change(session, &places[SHARE_SESSION_MAX_PARTITIONS], 1, places, 1),
+      KAFKA_NONE);
   free(places);
   share_session_free(session);
 }
