@@ -10,13 +10,13 @@ CREATE FUNCTION pg_temp.peer(_group text, _member text, _instance text DEFAULT N
   _is_new boolean DEFAULT false, _format text DEFAULT 'classic', _protocols text[] DEFAULT '{range}')
 RETURNS text LANGUAGE sql AS $$
   SELECT concat_ws(' ', a.status, a.generation, 'led by ' || a.leader_id || ':', array_to_string(a.members, ' '))
-    FROM classic_join(_group, CASE WHEN _is_new THEN '' ELSE _member END, _member, _instance, 'client', '/host', 10000, 60000,
+    FROM classic_group_join_member(_group, CASE WHEN _is_new THEN '' ELSE _member END, _member, _instance, 'client', '/host', 10000, 60000,
                    _format, _type, _protocols, ARRAY['\x01'::bytea], '{t}', false, true, 0) a
 $$;
 CREATE FUNCTION pg_temp.sync(_group text, _member text, _generation bigint, _members text[] DEFAULT '{}')
 RETURNS text LANGUAGE sql AS $$
   SELECT concat_ws(' ', a.status, convert_from(a.assignment, 'UTF8'))
-    FROM classic_sync(_group, _member, NULL, _generation, NULL, NULL, _members,
+    FROM classic_group_sync_member(_group, _member, NULL, _generation, NULL, NULL, _members,
                    ARRAY(SELECT convert_to('for ' || m, 'UTF8') FROM unnest(_members) m)) a
 $$;
 CREATE FUNCTION pg_temp.pass_deadline(_group text) RETURNS void LANGUAGE sql AS $$

@@ -5,7 +5,7 @@ SELECT no_plan();
 
 CREATE FUNCTION pg_temp.join(_member text, _new_member text DEFAULT 'not used') RETURNS text LANGUAGE sql AS $$
   SELECT concat_ws(' ', a.status, a.generation, cardinality(a.members))
-    FROM classic_join('g', _member, _new_member, NULL, '', '', 10000, 60000, 'f', 'consumer', '{range}', '{x}', NULL,
+    FROM classic_group_join_member('g', _member, _new_member, NULL, '', '', 10000, 60000, 'f', 'consumer', '{range}', '{x}', NULL,
                    true, true, 60000) a
 $$;
 CREATE FUNCTION pg_temp.wait_left() RETURNS interval LANGUAGE sql AS $$

@@ -30,7 +30,7 @@ SELECT results_eq('SELECT records, bytes FROM pgcursus.topic_size_stats() LIMIT 
 
 SELECT ok(connections >= 1 AND connections_maximum > connections AND database_bytes > 1000000
           AND standby_delay_seconds = 0 AND slot_bytes = 0, 'the_server_tells_how_much_of_it_is_in_use')
-  FROM pgcursus.stats_server();
+  FROM pgcursus.postgresql_stats();
 
 SELECT * FROM finish();
 ROLLBACK;

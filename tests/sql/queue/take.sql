@@ -139,7 +139,7 @@ SELECT throws_ok(r.statement, r.state::char(5), NULL, r.name)
                ($$SELECT take('g', 't', 1, '0')$$, '22023', 'no_lease_is_refused'),
                ($$SELECT acknowledge('1-2-3')$$, '22023', 'what_is_no_receipt_is_refused'),
                ($$SELECT acknowledge('1-1-0-9223372036854775807-a')$$, '22023', 'nor_has_one_such_numbers')) AS r (statement, state, name);
-SELECT is((classic_join('g', '', 'm', NULL, 'c', 'h', 1000, 1000, 'kafka', 'consumer', '{range}', '{""}', NULL, false, false, 0)).status,
+SELECT is((classic_group_join_member('g', '', 'm', NULL, 'c', 'h', 1000, 1000, 'kafka', 'consumer', '{range}', '{""}', NULL, false, false, 0)).status,
           'inconsistent', 'peers_cannot_join_a_queue');
 SELECT is((commit_group_offsets('g', NULL, NULL, true, ARRAY[:log], '{0}', '{1}', NULL, NULL)).refusal, 'group_not_found',
           'nor_commit_for_it');
