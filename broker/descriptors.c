@@ -1,5 +1,5 @@
-/* The system gives out the lowest free number, so the number of a socket tells how many descriptors
- * are in use: a bound on it is a bound on their count. */
+/* The kernel always allocates the lowest free descriptor, so bounding a new socket's number bounds
+ * the count of descriptors in use. */
 #include "descriptors.h"
 
 #include <errno.h>
@@ -15,14 +15,14 @@ void descriptors_raise_limit(void) {
   if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur == limit.rlim_max) return;
   limit.rlim_cur = limit.rlim_max;
   if (setrlimit(RLIMIT_NOFILE, &limit) == 0) return;
-  report_event(REPORT_WARN, "the limit of open files cannot be raised", "reason", strerror(errno),
+  report_event(REPORT_WARN, "could not raise the open file limit", "reason", strerror(errno),
                NULL);
 }
 
 unsigned descriptors_for_clients(unsigned reserved, unsigned max_connections) {
   struct rlimit limit;
   if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur > INT_MAX) return 0;
-  /* However few there are, some clients are served. */
+  /* Even with a very low limit, clients get half. */
   unsigned all = (unsigned)limit.rlim_cur;
   unsigned clients = all > 2 * reserved ? all - reserved : all / 2;
   if (clients >= max_connections) return clients;
@@ -32,9 +32,9 @@ unsigned descriptors_for_clients(unsigned reserved, unsigned max_connections) {
   snprintf(texts[2], sizeof texts[2], "%u", all - clients);
   snprintf(texts[3], sizeof texts[3], "%u", clients);
   report_event(REPORT_WARN,
-               "the limit of open files leaves room for fewer clients than max_client_connections "
+               "the open file limit allows fewer clients than max_client_connections "
                "(raise LimitNOFILE or ulimit -n)",
-               "max_client_connections", texts[0], "limit", texts[1], "kept_for_the_broker",
+               "max_client_connections", texts[0], "limit", texts[1], "reserved",
                texts[2], "clients", texts[3], NULL);
   return clients;
 }

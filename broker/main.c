@@ -1,4 +1,4 @@
-/* pgcursusd: reads the configuration, brings the schema up to date, runs one node until it is told
+/* pgcursusd: loads the configuration, migrates the schema and runs the broker until it is signalled
  * to stop. */
 #include <ev.h>
 #include <signal.h>
@@ -16,14 +16,14 @@
 #include "node.h"
 #include "status.h"
 
-/* Before the loop runs there is nothing to bring to an end, however long the schema has to be
- * waited for: PostgreSQL rolls back what was begun. */
+/* Before the event loop runs there is nothing to shut down. PostgreSQL rolls back an unfinished
+ * migration. */
 static void on_early_stop(int number) {
   (void)number;
   _exit(EXIT_SUCCESS);
 }
 
-/* SIG_BLOCK: a signal to reload waits. */
+/* While blocked, SIGHUP stays pending. */
 static void mask_reload_signal(int how) {
   sigset_t signals;
   sigemptyset(&signals);
@@ -62,7 +62,7 @@ static int run(struct config *config) {
     return EXIT_FAILURE;
   }
   struct metric *build =
-      metric_gauge("pgcursus_build_info", "1, with the broker's version.", "version", NULL);
+      metric_gauge("pgcursus_build_info", "Always 1. The label holds the broker's version.", "version", NULL);
   metric_set(metric_with(build, PGCURSUS_VERSION, NULL), 1);
   struct ev_loop *loop = ev_default_loop(EVFLAG_AUTO);
   struct node *node = node_open(loop, config);
@@ -81,7 +81,7 @@ static int run(struct config *config) {
   ev_signal_stop(loop, &terminate);
   ev_signal_stop(loop, &interrupt);
   ev_signal_stop(loop, &reload);
-  /* The rest takes a moment. Who asks once more must not make a failure of it. */
+  /* A second signal during the final cleanup must not cause a failure exit status. */
   signal(SIGTERM, SIG_IGN);
   signal(SIGINT, SIG_IGN);
   node_close(node);

@@ -1,5 +1,4 @@
-/* Wires the parts together, and nothing more: no part knows another but through what it is given
- * here. */
+/* Wires the components together. They know each other only through the pointers passed here. */
 #include "node.h"
 
 #include <ev.h>
@@ -52,16 +51,16 @@
 #include "topic/topics.h"
 
 #define CONNECT_THREADS_MAX 32u
-/* Notifications, their announcement, the registry, three for groups, two for key-value buckets,
- * housekeeping, published records, high watermarks, and the one that looks for another primary. */
+/* Connections whose number is fixed: LISTEN, NOTIFY, broker registration, three for groups, two for
+ * key-value buckets, housekeeping, the outbox, high watermarks and the probe for a new primary. */
 #define SINGLE_SESSIONS 12u
-/* Of their own, so that failing logins delay nothing but logins, and large schemas only schemas. */
+/* Separate pools, so that failed logins delay only logins and large schemas only schemas. */
 #define LOGIN_THREADS 1u
 #define SCHEMA_THREADS 1u
 #define DRAIN_POLL_SECONDS 0.01
 #define PERIOD_SECONDS 5.0
-/* What the broker opens beside sockets of clients, HTTP and PostgreSQL: threads' and loops' own,
- * files, a second socket for a session that looks for another server. */
+/* Descriptors other than client, HTTP and PostgreSQL sockets: event loop and thread internals,
+ * files, and extra sockets for parallel connection attempts. */
 #define OTHER_DESCRIPTORS 64u
 
 struct node {
@@ -69,7 +68,7 @@ struct node {
     struct services parts;
     struct services; /* node->topics and the like */
   };
-  char *conninfo; /* outlives a configuration that is replaced */
+  char *conninfo; /* a copy that survives reloads */
   struct database database;
   struct worker_pool *login_workers;
   struct memory_budget memory;
@@ -89,10 +88,10 @@ struct node {
   bool draining;
   int64_t drain_deadline_us;
   ev_timer drain_timer;
-  ev_timer timer; /* until the node is ready, and then for what is done now and then */
+  ev_timer timer; /* polls for readiness, then runs periodic tasks */
 };
 
-/* ------------------------------------------------------------------ what other nodes announce */
+/* ------------------------------------------------------------------ notifications */
 
 static void node_on_topic(void *owner, const char *name) {
   struct node *node = owner;
@@ -101,12 +100,12 @@ static void node_on_topic(void *owner, const char *name) {
   if (log_id) wake_signal_log(node->wake, log_id);
 }
 
-/* It is no topic's any more. */
+/* LOG: the log no longer belongs to a topic. */
 static void node_on_log(void *owner, const char *log_id) {
   wake_signal_log(((struct node *)owner)->wake, strtoll(log_id, NULL, 10));
 }
 
-/* LOG PARTITION OFFSET: something below was removed. */
+/* LOG PARTITION OFFSET: records below the offset were removed. */
 static void node_on_trimmed(void *owner, const char *text) {
   long long log_id, offset;
   int partition;
@@ -143,7 +142,7 @@ static void node_on_staged(void *owner, const char *rest) {
   outbox_wake(((struct node *)owner)->outbox);
 }
 
-/* LOG PARTITION: its high watermark is behind. */
+/* LOG PARTITION: the high watermark lags behind the log end offset. */
 static void node_on_unreplicated(void *owner, const char *text) {
   long long log_id;
   int partition;
@@ -161,7 +160,7 @@ static void node_on_epoch(void *owner, const char *epoch) {
 }
 
 static const struct notification_handler node_news[] = {
-    {"topic ", node_on_topic}, /* a blank: what it is about follows */
+    {"topic ", node_on_topic}, /* a trailing space: arguments follow */
     {"log ", node_on_log},
     {"trimmed ", node_on_trimmed},
     {"group ", node_on_group},
@@ -183,9 +182,9 @@ static void node_on_notify(void *owner, const char *kind, const char *payload) {
   front_ends_notify(&node->front_ends, payload);
 }
 
-/* A session with PostgreSQL is lost. When that is a fail-over, records with acks=0 or 1 that this
- * node has seen may be gone, and others get their offsets. What old sessions brought is forgotten
- * at the latest with the last of them. */
+/* A lost connection may mean a failover, in which cached records written with acks=0 or 1 are lost
+ * and their offsets reused. The cache is cleared on every loss, so no data from the old primary
+ * survives the last old connection. */
 static void node_on_session_loss(void *owner) {
   tail_cache_clear(((struct node *)owner)->cache);
 }
@@ -199,16 +198,16 @@ static void node_on_listen_change(void *owner, bool listening) {
   acls_set_listening(node->acls, listening);
   quotas_set_listening(node->quotas, listening);
   if (!listening) return;
-  /* What was announced while nobody listened is unknown. */
+  /* Notifications may have been missed while not listening. */
   configured_groups_note_topic(node->configured_groups, slice_of(NULL, 0));
   wake_signal_log(node->wake, 0);
 }
 
-/* Where clients must log in, they have the time of a handshake for it. */
+/* If authentication is required, clients must complete it within the handshake timeout. */
 static void limit_logins(struct node *node) {
   if (node->listener == NULL) return;
   int64_t timeout_ms = users_must_log_in(node->users) ? node->config->handshake_timeout_ms : 0;
-  listener_set_stranger_timeout(node->listener, timeout_ms);
+  listener_set_login_timeout(node->listener, timeout_ms);
 }
 
 static void node_on_users_change(void *owner) {
@@ -228,21 +227,21 @@ static bool node_may_read(void *owner, const char *principal, const char *peer,
 
 /* ------------------------------------------------------------------ opening */
 
-/* The sessions with PostgreSQL. */
+/* The total number of PostgreSQL connections. */
 static unsigned count_sessions(const struct config *config) {
   return 2 * config->append_connections + config->append_lock_wait_connections +
          config->read_connections + config->control_connections + config->transaction_connections +
          config->stream_connections + SINGLE_SESSIONS;
 }
 
-/* HTTP and PostgreSQL get their descriptors however many clients there are. */
+/* Reserves descriptors for HTTP and PostgreSQL, and returns the limit for clients. */
 static unsigned share_descriptors(struct node *node) {
   const struct config *config = node->config;
   unsigned reserved = count_sessions(config) + 2 * HTTP_CONNECTIONS_MAX + OTHER_DESCRIPTORS;
   unsigned most = config->max_client_connections;
   descriptors_raise_limit();
   unsigned limit = descriptors_for_clients(reserved, most);
-  status_set_connections_maximum(node->status, limit && limit < most ? limit : most);
+  status_set_connections_max(node->status, limit && limit < most ? limit : most);
   return limit;
 }
 
@@ -405,8 +404,8 @@ static void open_groups(struct node *node) {
 }
 
 static bool open_workers(struct node *node) {
-  /* After a fail-over all sessions connect at once, and each may have to wait for a host that is
-   * silent. */
+  /* After a failover all connections reconnect at once, and each may block on an unresponsive
+   * host. */
   const struct config *config = node->config;
   struct database *database = &node->database;
   unsigned busy = 2 * config->append_connections + config->append_lock_wait_connections +
@@ -426,7 +425,6 @@ static bool open_workers(struct node *node) {
   return false;
 }
 
-/* What has to be done now and then. */
 static void node_on_period(struct ev_loop *loop, ev_timer *timer, int events) {
   const struct node *node = timer->data;
   (void)loop;
@@ -436,8 +434,7 @@ static void node_on_period(struct ev_loop *loop, ev_timer *timer, int events) {
   node->budget->peak = node->budget->used;
 }
 
-/* The node takes clients once PostgreSQL has been reached for the first time, so that a port that
- * answers is one that works. */
+/* Reports readiness once PostgreSQL is connected and the initial state is loaded. */
 static void node_on_startup_tick(struct ev_loop *loop, ev_timer *timer, int events) {
   struct node *node = timer->data;
   (void)events;
@@ -449,7 +446,7 @@ static void node_on_startup_tick(struct ev_loop *loop, ev_timer *timer, int even
     status_report_wait(node->status);
     return;
   }
-  if (users_must_log_in(node->users)) security_warn_of_clear_text(node->config, node->listener);
+  if (users_must_log_in(node->users)) security_warn_unencrypted(node->config, node->listener);
   status_report_ready(node->status);
   ev_timer_stop(loop, timer);
   ev_timer_init(timer, node_on_period, PERIOD_SECONDS, PERIOD_SECONDS);
@@ -469,7 +466,7 @@ struct node *node_open(struct ev_loop *loop, struct config *config) {
                                      .connect_timeout_ms = config->database_connect_timeout_ms,
                                      .retry_max_ms = config->database_retry_max_ms,
                                      .statement_timeout_ms = config->client_request_timeout_ms};
-  token_random((uint8_t *)&node->database.incarnation, sizeof node->database.incarnation);
+  random_bytes((uint8_t *)&node->database.incarnation, sizeof node->database.incarnation);
   node->budget = &node->memory;
   node->memory.limit = config->request_memory_bytes;
   node->database.primary = primary_create(&node->database);
@@ -498,13 +495,13 @@ struct node *node_open(struct ev_loop *loop, struct config *config) {
   return node;
 }
 
-/* ------------------------------------------------------------------ reload and end */
+/* ------------------------------------------------------------------ reload and shutdown */
 
 void node_reload(struct node *node) {
   char *error = NULL;
   struct config *config = config_reload(node->config, &error);
   if (config == NULL) {
-    report_event(REPORT_ERROR, "the new configuration is bad; the old one stays", "reason", error,
+    report_event(REPORT_ERROR, "invalid configuration; keeping the current one", "reason", error,
                  NULL);
     free(error);
     return;
@@ -527,7 +524,7 @@ static void node_on_drain_tick(struct ev_loop *loop, ev_timer *timer, int events
   bool is_done = nodes_has_left(node->nodes) && front_ends_are_idle(&node->front_ends) &&
                  status_is_idle(node->status);
   if (!is_done && !overdue) return;
-  if (overdue) report_event(REPORT_WARN, "some requests did not finish in time to stop", NULL);
+  if (overdue) report_event(REPORT_WARN, "drain timeout expired with requests still in progress", NULL);
   ev_timer_stop(loop, timer);
   ev_break(loop, EVBREAK_ALL);
 }
@@ -546,7 +543,7 @@ void node_drain(struct node *node) {
   ev_timer_start(node->loop, &node->drain_timer);
 }
 
-/* From the clients inwards, so that whatever is closed has nobody left to answer to. */
+/* Closes from the clients inwards, so that no component has callers left when it closes. */
 void node_close(struct node *node) {
   node->health.stopping = true;
   ev_timer_stop(node->loop, &node->timer);
@@ -561,7 +558,7 @@ void node_close(struct node *node) {
   if (node->schema_workers) worker_pool_stop(node->schema_workers);
   if (node->workers) worker_pool_stop(node->workers);
   if (node->database.bulk_workers) worker_pool_stop(node->database.bulk_workers);
-  /* A thread that is connecting reads what the parts below own. */
+  /* Connecting threads read data owned by the components below. */
   if (node->database.connect_workers) worker_pool_stop(node->database.connect_workers);
   if (node->append) append_close(node->append);
   if (node->bucket_changes) bucket_changes_close(node->bucket_changes);

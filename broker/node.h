@@ -1,4 +1,4 @@
-/* A running node: every part of the broker, put together in the order of their dependence. */
+/* A running broker: all components, opened in dependency order. */
 #ifndef PGCURSUS_NODE_H
 #define PGCURSUS_NODE_H
 
@@ -8,12 +8,11 @@ struct ev_loop;
 struct node;
 struct protocol;
 
-/* What clients may speak to a node (server/front_end.h); ends with NULL. The table stands in
- * protocols.c. */
+/* The supported protocols (server/front_end.h), NULL-terminated. Defined in protocols.c. */
 extern const struct protocol *const node_protocols[];
 
-/* Opens everything. NULL, with a line in the log, when a port cannot be had. `config` passes to the
- * node. */
+/* Opens all components and takes ownership of `config`. On failure logs the reason and returns
+ * NULL. */
 struct node *node_open(struct ev_loop *loop, struct config *config)
     __attribute__((warn_unused_result));
 
@@ -21,10 +20,10 @@ struct node *node_open(struct ev_loop *loop, struct config *config)
  * loop. */
 void node_drain(struct node *node);
 
-/* Reads the configuration again. */
+/* Reloads the configuration. */
 void node_reload(struct node *node);
 
-/* Closes everything and frees the node; the loop must not run any more. */
+/* Closes and frees everything. The event loop must have stopped. */
 void node_close(struct node *node);
 
 #endif

@@ -1,4 +1,4 @@
-/* The protocols that this broker speaks, a row each; a connection's first bytes tell which. */
+/* The supported wire protocols. A connection's first bytes select one. */
 #include "node.h"
 #include "protocol/crs2/crs2.h"
 #include "protocol/kafka/kafka.h"

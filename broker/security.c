@@ -1,5 +1,4 @@
-/* Brings certificates from the configuration to the listener and says in the log what becomes of
- * them. Never logs what a file holds. */
+/* Loads the configured certificates and logs their status. File contents are never logged. */
 #include "security.h"
 
 #include <stdio.h>
@@ -26,7 +25,7 @@ static void report_certificate(const struct config *config, const struct tls_ser
   if (!expiry) {
     expiry =
         metric_gauge("pgcursus_tls_certificate_expiry_timestamp_seconds",
-                     "When the certificate in force expires, in seconds since 1970.", NULL, NULL);
+                     "Expiry time of the current TLS certificate, in seconds since the Unix epoch.", NULL, NULL);
   }
   time_t at = (time_t)tls_server_expiry(tls);
   metric_set(metric_with(expiry, NULL, NULL), (double)at);
@@ -35,13 +34,13 @@ static void report_certificate(const struct config *config, const struct tls_ser
   if (gmtime_r(&at, &fields)) strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &fields);
   time_t now = (time_t)(clock_wall_us() / 1000000);
   if (at < now) {
-    report_event(REPORT_WARN, "the TLS certificate has expired: clients will refuse it",
+    report_event(REPORT_WARN, "the TLS certificate has expired: clients will reject it",
                  "certificate", config->tls_cert_path, "expired", text, NULL);
   } else if (at - now < EXPIRY_WARNING_SECONDS) {
     report_event(REPORT_WARN, "the TLS certificate expires soon", "certificate",
                  config->tls_cert_path, "expires", text, NULL);
   } else {
-    report_event(REPORT_INFO, "TLS certificate in force", "certificate", config->tls_cert_path,
+    report_event(REPORT_INFO, "TLS certificate loaded", "certificate", config->tls_cert_path,
                  "expires", text, NULL);
   }
 }
@@ -69,16 +68,16 @@ void security_reload_tls(const struct config *config, struct tls_server *tls) {
     report_certificate(config, tls);
     return;
   }
-  report_event(REPORT_ERROR, "the new TLS files cannot be used; the old ones stay in force",
+  report_event(REPORT_ERROR, "could not reload the TLS files; keeping the current ones",
                "reason", reason, NULL);
   free(reason);
 }
 
-void security_warn_of_clear_text(const struct config *config, const struct listener *listener) {
+void security_warn_unencrypted(const struct config *config, const struct listener *listener) {
   if (config->use_tls || listener_is_local(listener)) return;
   report_event(
       REPORT_WARN,
-      "TOKENS AND RECORDS TRAVEL IN CLEAR: clients log in, use_tls is off and the listener "
-      "is reachable from other machines; anybody on the way can read and use the tokens",
+      "passwords and records are sent unencrypted: authentication is enabled, use_tls is off and the listener "
+      "is reachable from other machines",
       "listen", listener_address(listener), NULL);
 }

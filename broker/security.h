@@ -1,4 +1,4 @@
-/* The node's settings about who may listen in: certificates, and a warning when there are none. */
+/* Applies the broker's TLS settings, and warns about unencrypted authentication. */
 #ifndef PGCURSUS_SECURITY_H
 #define PGCURSUS_SECURITY_H
 
@@ -9,16 +9,15 @@
 struct listener;
 struct tls_server;
 
-/* Reads the certificate files when use_tls is on; else `*tls` becomes NULL. False, with a line in
- * the log, when they cannot be used. */
+/* Loads the certificate files if use_tls is on, else sets `*tls` to NULL. On failure logs the
+ * reason and returns false. */
 bool security_open_tls(const struct config *config, struct tls_server **tls)
     __attribute__((warn_unused_result));
 
-/* Reads them again. Files that cannot be used leave those in force, with a line in the log. `tls`
- * may be NULL. */
+/* Reloads the files. On failure logs the reason and keeps the current ones. `tls` may be NULL. */
 void security_reload_tls(const struct config *config, struct tls_server *tls);
 
-/* Warns when tokens would travel in clear beyond this machine. */
-void security_warn_of_clear_text(const struct config *config, const struct listener *listener);
+/* Warns if passwords could cross the network unencrypted. */
+void security_warn_unencrypted(const struct config *config, const struct listener *listener);
 
 #endif

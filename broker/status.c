@@ -1,4 +1,4 @@
-/* The node's own words: for machines, in HTTP, and for people, in the log. */
+/* Reports the broker's status over HTTP and in the log. */
 #include "status.h"
 
 #include <stdio.h>
@@ -24,7 +24,7 @@
 #include "net/budget.h"
 #include "net/listener.h"
 
-#define FIRST_WAIT_REPORT_US 6000000 /* after a first attempt to connect, by default */
+#define FIRST_WAIT_REPORT_US 6000000 /* just over the default connect timeout */
 #define WAIT_REPORT_US 60000000
 
 struct status {
@@ -44,8 +44,8 @@ static unsigned status_check(void *context, struct http_check *checks, unsigned 
   static const char *const states[] = {"starting", "ok", "stopping"};
   checks[0] = (struct http_check){.name = "broker", .state = states[status->phase]};
   if (status->phase == STATUS_STARTING || capacity == 1) return 1;
-  /* A load balancer that hears 503 cuts the clients off. They are better served by waiting for a
-   * server that only restarts. */
+  /* A 503 makes load balancers drop the clients, which is worse than waiting out a short PostgreSQL
+   * restart. */
   int64_t grace_us = status->options.parts->config->ready_grace_ms * 1000;
   checks[1] =
       (struct http_check){.name = "database",
@@ -54,7 +54,7 @@ static unsigned status_check(void *context, struct http_check *checks, unsigned 
   return 2;
 }
 
-/* By the names that Prometheus gives them for every program. */
+/* Updates Prometheus's standard process metrics. */
 static void status_refresh_process(struct status *status) {
   struct rusage usage;
   if (getrusage(RUSAGE_SELF, &usage) == 0) {
@@ -81,7 +81,8 @@ static void status_write_metrics(void *context, struct buffer *out) {
   metric_set(status->appends_pending, append_pending(parts->append));
   metric_set(status->standby_missing, append_waits_for_standby(parts->append));
   metrics_render(out);
-  /* The same from every node, so one is enough: sums are right, and PostgreSQL is asked once. */
+  /* Only the housekeeping leader exports cluster-wide metrics, so that sums across brokers are
+   * correct and PostgreSQL is queried once. */
   if (housekeeping_is_active(*status->options.housekeeping)) {
     stats_write_metrics(parts->stats, out);
   }
@@ -95,14 +96,14 @@ struct status *status_open(const struct status_options *options) {
   struct status *status = memory_allocate_zeroed(1, sizeof *status);
   status->options = *options;
   status->report_wait_at_us = clock_monotonic_us() + FIRST_WAIT_REPORT_US;
-  status->connections = gauge("pgcursus_connections", "Client connections open.");
+  status->connections = gauge("pgcursus_connections", "Open client connections.");
   status->connections_maximum =
-      gauge("pgcursus_connections_max", "Client connections that there is room for.");
+      gauge("pgcursus_connections_max", "Maximum number of client connections.");
   status->database_ready =
-      gauge("pgcursus_database_ready", "1 when every session to PostgreSQL is ready.");
+      gauge("pgcursus_database_ready", "1 if all PostgreSQL connections are ready.");
   status->memory_used =
       gauge("pgcursus_request_memory_bytes", "Memory held by requests in progress.");
-  metric_set(gauge("pgcursus_request_memory_max_bytes", "Memory that they may hold."),
+  metric_set(gauge("pgcursus_request_memory_max_bytes", "Memory budget for requests in progress."),
              (double)options->parts->config->request_memory_bytes);
   status->cache_used = gauge("pgcursus_tail_cache_bytes", "Memory held by the tail cache.");
   status->standby_missing =
@@ -110,12 +111,12 @@ struct status *status_open(const struct status_options *options) {
             "1 while publishes with acks=all wait for a synchronous standby that is missing.");
   status->appends_pending = gauge("pgcursus_appends_pending", "Publishes queued or in flight.");
   status->resident_memory =
-      gauge("process_resident_memory_bytes", "Memory of the process that is in use.");
+      gauge("process_resident_memory_bytes", "Resident memory size in bytes.");
   status->cpu_seconds =
       metric_with(metric_counter("process_cpu_seconds_total",
-                                 "Time of processors that the process has used.", NULL, NULL),
+                                 "Total user and system CPU time in seconds.", NULL, NULL),
                   NULL, NULL);
-  metric_set(gauge("process_start_time_seconds", "When the process started, since 1970."),
+  metric_set(gauge("process_start_time_seconds", "Start time of the process, in seconds since the Unix epoch."),
              (double)clock_wall_us() / 1e6);
   return status;
 }
@@ -175,8 +176,8 @@ static const char *or_default(const char *text, const char *otherwise) {
   return text && *text ? text : otherwise;
 }
 
-/* What clients are told: the configured address, or the bound one. An address that means "every
- * interface" is no use to a client, so the host then becomes localhost. */
+/* Advertises the configured address, or else the bound one. A wildcard address is useless to
+ * clients and becomes localhost. */
 void status_choose_names(struct status *status, struct services *parts) {
   const struct config *config = parts->config;
   const char *bound = listener_address(*status->options.listener);
@@ -209,7 +210,7 @@ void status_report_ready(struct status *status) {
   report_event(REPORT_INFO, "ready", "listen", address, "http",
                status->http ? http_address(status->http) : NULL, "exporter",
                status->exporter ? http_address(status->exporter) : NULL, "advertise",
-               parts->advertised, "node", parts->node_id, NULL);
+               parts->advertised, "broker", parts->node_id, NULL);
   snprintf(text, sizeof text, "serving clients on %s", address);
   service_notify_ready(text);
 }
@@ -222,9 +223,9 @@ void status_report_wait(struct status *status) {
   const struct db_health *health = status->options.health;
   if (db_health_is_ready(health)) {
     bool waits_for_users = parts->config->enable_sasl && !users_are_read(parts->users);
-    const char *awaited = "the consumer groups of the configuration";
+    const char *awaited = "static consumer groups";
     if (!nodes_is_settled(parts->nodes)) awaited = "the registration of this broker";
-    if (waits_for_users) awaited = "the table of users";
+    if (waits_for_users) awaited = "the users table";
     report_event(REPORT_WARN, "still starting", "waits_for", awaited, NULL);
     return;
   }
@@ -232,8 +233,8 @@ void status_report_wait(struct status *status) {
   snprintf(sessions, sizeof sessions, "%u of %u", health->ready, health->expected);
   report_event(
       REPORT_WARN,
-      "still starting: some sessions with PostgreSQL get no answer or are refused; a pooler in "
-      "between must have room for all of them (PgBouncer: default_pool_size)",
+      "still starting: some PostgreSQL connections timed out or were rejected; a connection pooler "
+      "must allow all of them (PgBouncer: default_pool_size)",
       "ready", sessions, "reason", db_health_text(health), NULL);
 }
 
@@ -245,7 +246,7 @@ bool status_is_idle(const struct status *status) {
   return status->http == NULL || http_is_idle(status->http);
 }
 
-void status_set_connections_maximum(struct status *status, unsigned maximum) {
+void status_set_connections_max(struct status *status, unsigned maximum) {
   metric_set(status->connections_maximum, maximum);
 }
 

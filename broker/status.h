@@ -1,5 +1,5 @@
-/* What a node says about itself: its names, its gauges, whether it is ready, and the HTTP ports
- * where both are found. */
+/* The broker's status: its ID and address, gauges, readiness, and the HTTP ports that expose
+ * them. */
 #ifndef PGCURSUS_STATUS_H
 #define PGCURSUS_STATUS_H
 
@@ -14,7 +14,7 @@ struct status;
 
 enum status_phase { STATUS_STARTING, STATUS_SERVING, STATUS_STOPPING };
 
-/* What is pointed to may be opened later, but before the loop runs. */
+/* The components may be opened later, but before the event loop runs. */
 struct status_options {
   const struct services *parts;
   const struct db_health *health;
@@ -24,27 +24,27 @@ struct status_options {
 
 struct status *status_open(const struct status_options *options)
     __attribute__((returns_nonnull, warn_unused_result));
-void status_close(struct status *status); /* NULL is fine */
+void status_close(struct status *status); /* accepts NULL */
 
-/* Opens the health port and, when it is set, one more for metrics alone. False, with `*reason` set
- * to a text the caller frees, when one cannot be had. */
+/* Opens the HTTP port and, if configured, the separate metrics port. On failure returns false and
+ * sets `*reason`, which the caller frees. */
 bool status_open_ports(struct status *status, char **reason) __attribute__((warn_unused_result));
 
-/* Chooses the node's name and the address that clients are told, once the listener is open. Both
- * live as long as the status. */
+/* Determines the broker ID and the advertised address. Call after opening the listener. Both
+ * strings live as long as `status`. */
 void status_choose_names(struct status *status, struct services *parts);
 
-/* Says in the log, and to whoever has started the process, that it is ready. */
+/* Reports readiness to the log and the service manager. */
 void status_report_ready(struct status *status);
-/* Says from time to time what a node waits for that does not get ready. */
+/* Periodically logs what startup is waiting for. */
 void status_report_wait(struct status *status);
 
 void status_set_stopping(struct status *status);
-/* Nobody waits for an answer of the console. */
+/* True if no HTTP request is in progress. */
 bool status_is_idle(const struct status *status);
-void status_set_connections_maximum(struct status *status, unsigned maximum);
+void status_set_connections_max(struct status *status, unsigned maximum);
 
-/* Sets the log up as the configuration says, and writes its warnings there. */
+/* Applies the log settings and logs the configuration's warnings. */
 void status_report_config(const struct config *config);
 
 #endif

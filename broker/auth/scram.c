@@ -7,7 +7,7 @@
 #include "base/text.h"
 
 static size_t hash_size(const struct scram *scram) {
-  return scram->algorithm == TOKEN_SHA512 ? TOKEN_SHA512_SIZE : TOKEN_HASH_SIZE;
+  return scram->algorithm == PASSWORD_SHA512 ? PASSWORD_SHA512_SIZE : PASSWORD_HASH_SIZE;
 }
 
 static void append_base64(struct buffer *out, struct slice bytes) {
@@ -55,7 +55,7 @@ static bool read_header(struct scram *scram, struct slice *message, struct slice
   return true;
 }
 
-bool scram_begin(struct scram *scram, enum token_algorithm algorithm, struct slice message) {
+bool scram_begin(struct scram *scram, enum password_algorithm algorithm, struct slice message) {
   struct slice acts_for, name, nonce;
   struct buffer other = {0};
   scram->algorithm = algorithm;
@@ -116,7 +116,7 @@ bool scram_take_proof(struct scram *scram, struct slice message) {
       slice_equals(slice_of(nonce.data + nonce.length - scram->nonce.length, scram->nonce.length),
                    scram->nonce);
   buffer_release(&expected);
-  uint8_t bytes[TOKEN_SHA512_SIZE + 3];
+  uint8_t bytes[PASSWORD_SHA512_SIZE + 3];
   size_t size = hash_size(scram);
   if (!is_good || proof.length != (size + 2) / 3 * 4 ||
       EVP_DecodeBlock(bytes, proof.data, (int)proof.length) < (int)size) {
@@ -128,20 +128,20 @@ bool scram_take_proof(struct scram *scram, struct slice message) {
 }
 
 bool scram_is_proved(const struct scram *scram, const uint8_t *hash) {
-  uint8_t key[TOKEN_SHA512_SIZE], stored[TOKEN_SHA512_SIZE], proof[TOKEN_SHA512_SIZE];
+  uint8_t key[PASSWORD_SHA512_SIZE], stored[PASSWORD_SHA512_SIZE], proof[PASSWORD_SHA512_SIZE];
   size_t size = hash_size(scram);
-  token_hmac(scram->algorithm, slice_of(hash, size), slice_text("Client Key"), key);
-  token_sum(scram->algorithm, slice_of(key, size), stored);
-  token_hmac(scram->algorithm, slice_of(stored, size), buffer_slice(&scram->said), proof);
+  password_hmac(scram->algorithm, slice_of(hash, size), slice_text("Client Key"), key);
+  password_sum(scram->algorithm, slice_of(key, size), stored);
+  password_hmac(scram->algorithm, slice_of(stored, size), buffer_slice(&scram->said), proof);
   for (size_t i = 0; i < size; i++) proof[i] ^= key[i];
   return CRYPTO_memcmp(proof, scram->proof, size) == 0;
 }
 
 void scram_prove(const struct scram *scram, const uint8_t *hash, struct buffer *answer) {
-  uint8_t key[TOKEN_SHA512_SIZE], proof[TOKEN_SHA512_SIZE];
+  uint8_t key[PASSWORD_SHA512_SIZE], proof[PASSWORD_SHA512_SIZE];
   size_t size = hash_size(scram);
-  token_hmac(scram->algorithm, slice_of(hash, size), slice_text("Server Key"), key);
-  token_hmac(scram->algorithm, slice_of(key, size), buffer_slice(&scram->said), proof);
+  password_hmac(scram->algorithm, slice_of(hash, size), slice_text("Server Key"), key);
+  password_hmac(scram->algorithm, slice_of(key, size), buffer_slice(&scram->said), proof);
   buffer_append_text(answer, "v=");
   append_base64(answer, slice_of(proof, size));
 }

@@ -15,17 +15,17 @@
 
 /* One exchange. Zero it before scram_begin(), and release it afterwards. */
 struct scram {
-  enum token_algorithm algorithm;
+  enum password_algorithm algorithm;
   struct buffer user;
   /* private */
   struct buffer header; /* the client's gs2-header */
   struct buffer said;   /* AuthMessage, which both sides sign */
   struct slice nonce;   /* points into the AuthMessage */
-  uint8_t proof[TOKEN_SHA512_SIZE];
+  uint8_t proof[PASSWORD_SHA512_SIZE];
 };
 
 /* Parses client-first and sets `user`. False if it is malformed or requires channel binding. */
-bool scram_begin(struct scram *scram, enum token_algorithm algorithm, struct slice message)
+bool scram_begin(struct scram *scram, enum password_algorithm algorithm, struct slice message)
     __attribute__((warn_unused_result));
 
 /* Appends server-first. `random` is the server nonce: unpredictable, and without commas. */

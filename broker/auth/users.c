@@ -35,7 +35,7 @@ static CONTROL_STATEMENT(
 enum user_column {
   USER_PRINCIPAL,
   USER_PERMISSIONS,
-  USER_SALT, /* three for each of enum token_algorithm */
+  USER_SALT, /* three for each of enum password_algorithm */
   USER_ITERATIONS,
   USER_HASH,
   USER_SALT_SHA512,
@@ -54,7 +54,7 @@ enum { DIGEST_KEY_SIZE = 32 };
 struct credential {
   struct user_salt salt;
   bool is_known;
-  uint8_t hash[TOKEN_SHA512_SIZE];
+  uint8_t hash[PASSWORD_SHA512_SIZE];
 };
 
 struct user {
@@ -62,8 +62,8 @@ struct user {
   unsigned permissions;
   char *token;     /* where it is known: its credentials are made of it when they are needed */
   bool has_digest; /* always with a token; else once a login has succeeded */
-  uint8_t digest[TOKEN_HASH_SIZE];
-  struct credential credentials[TOKEN_ALGORITHMS];
+  uint8_t digest[PASSWORD_HASH_SIZE];
+  struct credential credentials[PASSWORD_ALGORITHMS];
   char *owner; /* it is a delegation token */
   int64_t expires_ms;
   UT_hash_handle hh;
@@ -85,10 +85,10 @@ struct users {
   struct login_report *report;
   struct metric_series *accepted, *refused;
   uint8_t digest_key[DIGEST_KEY_SIZE];
-  uint8_t nobody[TOKEN_SHA512_SIZE]; /* what tokens for unknown principals are compared with */
+  uint8_t nobody[PASSWORD_SHA512_SIZE]; /* what tokens for unknown principals are compared with */
   /* Salts of users without one are made of it; the same on all nodes, else two of them would tell
    * who exists. */
-  uint8_t salt_secret[TOKEN_HASH_SIZE];
+  uint8_t salt_secret[PASSWORD_HASH_SIZE];
 };
 
 /* ------------------------------------------------------------------ the two sets */
@@ -151,15 +151,15 @@ void users_set_configured(struct users *users, const struct config_users *config
 
 /* What nobody has set: made of the principal. */
 static void make_salt(const struct users *users, struct slice principal, struct user_salt *salt) {
-  uint8_t digest[TOKEN_HASH_SIZE];
+  uint8_t digest[PASSWORD_HASH_SIZE];
   token_digest(slice_of(users->salt_secret, sizeof users->salt_secret), principal, digest);
-  salt->length = TOKEN_SALT_SIZE;
-  salt->iterations = TOKEN_HASH_ITERATIONS;
-  memcpy(salt->bytes, digest, TOKEN_SALT_SIZE);
+  salt->length = PASSWORD_SALT_SIZE;
+  salt->iterations = PASSWORD_HASH_ITERATIONS;
+  memcpy(salt->bytes, digest, PASSWORD_SALT_SIZE);
 }
 
 void users_find_salt(const struct users *users, struct slice principal,
-                     enum token_algorithm algorithm, struct user_salt *salt) {
+                     enum password_algorithm algorithm, struct user_salt *salt) {
   const struct user *user = find(users, principal);
   if (user && user->credentials[algorithm].is_known) {
     *salt = user->credentials[algorithm].salt;
@@ -169,13 +169,13 @@ void users_find_salt(const struct users *users, struct slice principal,
 }
 
 void users_fingerprint(const struct users *users, struct slice principal,
-                       uint8_t mark[TOKEN_HASH_SIZE]) {
+                       uint8_t mark[PASSWORD_HASH_SIZE]) {
   const struct user *user = find(users, principal);
   struct slice secret = slice_of(NULL, 0);
   if (user && user->token) {
     secret = slice_text(user->token);
   } else if (user) {
-    secret = slice_of(user->credentials[TOKEN_SHA256].hash, TOKEN_HASH_SIZE);
+    secret = slice_of(user->credentials[PASSWORD_SHA256].hash, PASSWORD_HASH_SIZE);
   }
   token_digest(slice_text("mark"), secret, mark);
 }
@@ -210,7 +210,7 @@ static void read_credential(struct users *users, const PGresult *rows, int row, 
   struct slice salt = db_get_bytes(rows, row, column), hash = db_get_bytes(rows, row, column + 2);
   int32_t iterations = db_get_int4(rows, row, column + 1);
   if (salt.length == 0 || salt.length > sizeof credential->salt.bytes || hash.length != size ||
-      iterations < 1 || iterations > TOKEN_HASH_MAX_ITERATIONS) {
+      iterations < 1 || iterations > PASSWORD_HASH_MAX_ITERATIONS) {
     return;
   }
   credential->is_known = true;
@@ -224,9 +224,9 @@ static void read_credential(struct users *users, const PGresult *rows, int row, 
 }
 
 /* Whether the token of a user of the table has this hash. */
-static bool hash_is(const struct user *user, const uint8_t hash[TOKEN_HASH_SIZE]) {
-  const struct credential *credential = &user->credentials[TOKEN_SHA256];
-  return credential->is_known && token_hash_equals(credential->hash, hash);
+static bool hash_is(const struct user *user, const uint8_t hash[PASSWORD_HASH_SIZE]) {
+  const struct credential *credential = &user->credentials[PASSWORD_SHA256];
+  return credential->is_known && password_hash_equals(credential->hash, hash);
 }
 
 static void add_row(struct users *users, struct user **set, const PGresult *rows, int row) {
@@ -242,11 +242,11 @@ static void add_row(struct users *users, struct user **set, const PGresult *rows
     return;
   }
   user->permissions = permissions_of(db_get_bytes(rows, row, USER_PERMISSIONS));
-  read_credential(users, rows, row, USER_SALT, TOKEN_HASH_SIZE, &credentials[TOKEN_SHA256]);
-  read_credential(users, rows, row, USER_SALT_SHA512, TOKEN_SHA512_SIZE,
-                  &credentials[TOKEN_SHA512]);
+  read_credential(users, rows, row, USER_SALT, PASSWORD_HASH_SIZE, &credentials[PASSWORD_SHA256]);
+  read_credential(users, rows, row, USER_SALT_SHA512, PASSWORD_SHA512_SIZE,
+                  &credentials[PASSWORD_SHA512]);
   const struct user *before = find_in(users->stored, principal);
-  if (before && before->has_digest && hash_is(before, credentials[TOKEN_SHA256].hash)) {
+  if (before && before->has_digest && hash_is(before, credentials[PASSWORD_SHA256].hash)) {
     user->has_digest = true;
     memcpy(user->digest, before->digest, sizeof user->digest);
   }
@@ -286,7 +286,7 @@ static void report_users(struct users *users, bool was_required) {
 static void replace_table(struct users *users, const PGresult *rows) {
   struct user *set = NULL;
   bool was_required = users->is_required;
-  users->greatest_iterations = TOKEN_HASH_ITERATIONS;
+  users->greatest_iterations = PASSWORD_HASH_ITERATIONS;
   users->delegated = 0;
   for (int row = 0; row < PQntuples(rows); row++) add_row(users, &set, rows, row);
   drop_all(&users->stored);
@@ -365,7 +365,7 @@ static bool is_seen_right(const struct users *users, struct user_login *login,
            is_known;
   }
   bool is_known = user && user->has_digest;
-  return token_hash_equals(login->digest, is_known ? user->digest : users->nobody) && is_known;
+  return password_hash_equals(login->digest, is_known ? user->digest : users->nobody) && is_known;
 }
 
 /* What needs no hash: what was right before, or a table that is not there yet. */
@@ -389,12 +389,12 @@ static void prepare_hash(const struct users *users, struct user_login *login,
                          const struct user *user) {
   bool needs_own =
       login->proof && user && user->token && !user->credentials[login->algorithm].is_known;
-  bool is_stored = !login->proof && user && user->credentials[TOKEN_SHA256].is_known;
-  memcpy(login->expected, users->nobody, TOKEN_HASH_SIZE);
+  bool is_stored = !login->proof && user && user->credentials[PASSWORD_SHA256].is_known;
+  memcpy(login->expected, users->nobody, PASSWORD_HASH_SIZE);
   make_salt(users, login->principal, &login->salt);
   if (is_stored) {
-    login->salt = user->credentials[TOKEN_SHA256].salt;
-    memcpy(login->expected, user->credentials[TOKEN_SHA256].hash, TOKEN_HASH_SIZE);
+    login->salt = user->credentials[PASSWORD_SHA256].salt;
+    memcpy(login->expected, user->credentials[PASSWORD_SHA256].hash, PASSWORD_HASH_SIZE);
   }
   login->own_token = needs_own ? memory_copy_text(user->token) : NULL;
   login->padding = users->greatest_iterations - login->salt.iterations;
@@ -410,8 +410,8 @@ static void run_hash(struct worker_job *job) {
   struct user_login *login = of_job(job);
   struct slice salt = slice_of(login->salt.bytes, login->salt.length);
   struct slice token = login->own_token ? slice_text(login->own_token) : login->token;
-  uint8_t unused[TOKEN_HASH_SIZE];
-  if (login->algorithm == TOKEN_SHA512) {
+  uint8_t unused[PASSWORD_HASH_SIZE];
+  if (login->algorithm == PASSWORD_SHA512) {
     token_hash_sha512(token, salt, login->salt.iterations, login->computed);
   } else {
     token_hash(token, salt, login->salt.iterations, login->computed);
@@ -421,7 +421,7 @@ static void run_hash(struct worker_job *job) {
 
 /* The user may have been changed or removed while the hash was computed. */
 static bool token_was_right(struct user_login *login, struct user *user) {
-  bool matches = token_hash_equals(login->computed, login->expected);
+  bool matches = password_hash_equals(login->computed, login->expected);
   if (!user || !hash_is(user, login->expected) || !matches) return false;
   user->has_digest = true;
   memcpy(user->digest, login->digest, sizeof user->digest);
@@ -477,8 +477,8 @@ static void choose_next(struct users *users) {
 
 void users_login(struct users *users, struct user_login *login) {
   login->users = users;
-  login->algorithm = login->proof ? login->proof->algorithm : TOKEN_SHA256;
-  if (login->token.length > CONFIG_TOKEN_MAX_LENGTH) {
+  login->algorithm = login->proof ? login->proof->algorithm : PASSWORD_SHA256;
+  if (login->token.length > CONFIG_PASSWORD_MAX_LENGTH) {
     finish(login, LOGIN_REJECTED);
     return;
   }
@@ -507,11 +507,11 @@ struct users *users_open(const struct users_options *options) {
                                       .statement = &login_users,
                                       .value = db_number(options->is_enabled),
                                       .on_read = on_table_read};
-  users->greatest_iterations = TOKEN_HASH_ITERATIONS;
+  users->greatest_iterations = PASSWORD_HASH_ITERATIONS;
   users->reported = UINT_MAX;
-  token_random(users->digest_key, sizeof users->digest_key);
-  token_random(users->nobody, sizeof users->nobody);
-  token_random(users->salt_secret, sizeof users->salt_secret);
+  random_bytes(users->digest_key, sizeof users->digest_key);
+  random_bytes(users->nobody, sizeof users->nobody);
+  random_bytes(users->salt_secret, sizeof users->salt_secret);
   users->queue = login_queue_create();
   users->report = login_report_open(options->loop);
   struct metric *logins =

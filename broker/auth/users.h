@@ -77,7 +77,7 @@ enum login_outcome {
 
 /* A secret for signatures that changes with the user's password and is the same on all brokers. */
 void users_fingerprint(const struct users *users, struct slice principal,
-                       uint8_t mark[TOKEN_HASH_SIZE]);
+                       uint8_t mark[PASSWORD_HASH_SIZE]);
 
 /* SCRAM salt and iteration count. Unknown principals get one too, to prevent user enumeration. */
 struct user_salt {
@@ -85,11 +85,11 @@ struct user_salt {
   unsigned length, iterations;
 };
 void users_find_salt(const struct users *users, struct slice principal,
-                     enum token_algorithm algorithm, struct user_salt *salt);
+                     enum password_algorithm algorithm, struct user_salt *salt);
 
 /* A SCRAM proof, presented instead of a password. */
 struct user_proof {
-  enum token_algorithm algorithm;
+  enum password_algorithm algorithm;
   /* Verifies the proof against a salted password hash. */
   bool (*is_good)(struct user_proof *proof, const uint8_t *hash);
 };
@@ -107,11 +107,11 @@ struct user_login {
   bool is_waiting;
   struct worker_job job;
   struct users *users;
-  enum token_algorithm algorithm; /* of the hash that is computed */
+  enum password_algorithm algorithm; /* of the hash that is computed */
   char *own_token;                /* the user's password, hashed to verify a proof */
   struct user_salt salt;
   unsigned padding;
-  uint8_t expected[TOKEN_HASH_SIZE], computed[TOKEN_SHA512_SIZE], digest[TOKEN_HASH_SIZE];
+  uint8_t expected[PASSWORD_HASH_SIZE], computed[PASSWORD_SHA512_SIZE], digest[PASSWORD_HASH_SIZE];
 };
 
 /* Verifies a password or a proof. A password that was verified before is accepted without hashing.

@@ -1,7 +1,5 @@
-/* The request arena: bump allocation from a list of chunks.
- *
- * It never gives memory back before arena_release(), and it never grows by more than what was asked
- * for plus one chunk. */
+/* Bump allocation from a list of chunks. Memory is not freed before arena_release(), and an
+ * allocation grows the arena by at most its size plus one chunk. */
 #include "base/arena.h"
 
 #include <stdarg.h>
@@ -30,7 +28,8 @@ static struct arena_chunk *arena_add_chunk(struct arena *arena, size_t size) {
   return chunk;
 }
 
-/* A large block gets a chunk of its own behind the current one, which keeps serving small ones. */
+/* A large block gets its own chunk, linked after the current one, which keeps serving small
+ * blocks. */
 static void *arena_allocate_apart(struct arena *arena, size_t size) {
   struct arena_chunk *chunk = arena_add_chunk(arena, size);
   if (!chunk) return NULL;
@@ -53,8 +52,7 @@ static size_t arena_chunk_size(const struct arena *arena) {
 
 void *arena_allocate(struct arena *arena, size_t size) {
   const size_t alignment = _Alignof(max_align_t);
-  /* Near SIZE_MAX the addition of the chunk's head would wrap; malloc must see a size it refuses.
-   */
+  /* Near SIZE_MAX, adding the chunk header would overflow; make the allocation fail instead. */
   if (size > SIZE_MAX / 2) return memory_allocate(SIZE_MAX);
   size = (size + alignment - 1) & ~(alignment - 1);
   struct arena_chunk *chunk = arena->chunks;

@@ -1,5 +1,5 @@
-/* The growable byte buffer. It owns the growth policy and nothing else: no limit is enforced here,
- * because what a peer may make us hold is decided by the decoders and the memory budget. */
+/* Growable byte buffer. No size limit is enforced here: the decoders and the memory budget bound
+ * how much a client can make the broker allocate. */
 #include "base/buffer.h"
 
 #include <assert.h>
@@ -19,7 +19,7 @@ void buffer_release(struct buffer *buffer) {
 }
 
 static bool buffer_grow(struct buffer *buffer, size_t extra) {
-  /* A sum that wraps can never be satisfied; asking for SIZE_MAX reports it as exhaustion. */
+  /* On overflow, request SIZE_MAX so that the allocation fails. */
   size_t needed = extra > SIZE_MAX - buffer->length ? SIZE_MAX : buffer->length + extra;
   size_t capacity = buffer->capacity < BUFFER_SMALLEST ? BUFFER_SMALLEST : buffer->capacity;
   if (capacity > SIZE_MAX / 2 || capacity * 2 < needed)
@@ -64,7 +64,7 @@ void buffer_append_text(struct buffer *buffer, const char *text) {
 }
 
 void buffer_append_format(struct buffer *buffer, const char *format, ...) {
-  size_t size = 128; /* enough for most, so that they are formatted once */
+  size_t size = 128; /* usually enough to format in one pass */
   for (int length = 0;; size = (size_t)length + 1) {
     char *place = (char *)buffer_reserve(buffer, size);
     if (!place) return;
@@ -72,7 +72,7 @@ void buffer_append_format(struct buffer *buffer, const char *format, ...) {
     va_start(arguments, format);
     length = vsnprintf(place, size, format, arguments);
     va_end(arguments);
-    if (length < 0) return; /* an encoding error of a wide character, which no caller prints */
+    if (length < 0) return; /* wide-character encoding error; no caller prints those */
     if ((size_t)length >= size) continue;
     buffer->length += (size_t)length;
     return;

@@ -15,14 +15,14 @@ struct buffer {
   uint8_t *data;
   size_t length;
   size_t capacity;
-  bool is_short; /* an append found no memory and did nothing (only in libpgcursus) */
+  bool is_short; /* an append failed for lack of memory (only in libpgcursus) */
 };
 
 /* Frees the bytes and leaves a valid empty buffer. */
 void buffer_release(struct buffer *buffer);
 
-/* Makes room for `extra` more bytes (geometric growth) and returns where they start; the length is
- * not changed. NULL, and `is_short`, when there is no memory. */
+/* Reserves `extra` more bytes (geometric growth) and returns their address, without changing the
+ * length. Returns NULL and sets `is_short` if out of memory. */
 uint8_t *buffer_reserve(struct buffer *buffer, size_t extra);
 
 /* Grows the length by `extra` uninitialised bytes and returns the first of them. */
@@ -31,7 +31,7 @@ uint8_t *buffer_extend(struct buffer *buffer, size_t extra);
 void buffer_append(struct buffer *buffer, const void *data, size_t length);
 void buffer_append_slice(struct buffer *buffer, struct slice bytes);
 void buffer_append_text(struct buffer *buffer, const char *text);
-/* A u32 length and the bytes: what cursor_bytes() reads. */
+/* Appends a u32 length and the bytes, the format that cursor_bytes() reads. */
 void buffer_append_string(struct buffer *buffer, struct slice bytes);
 void buffer_append_format(struct buffer *buffer, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
@@ -43,7 +43,7 @@ void buffer_append_u64(struct buffer *buffer, uint64_t value);
 /* Overwrites four bytes at `position`, which must lie inside the buffer. */
 void buffer_patch_u32(struct buffer *buffer, size_t position, uint32_t value);
 
-/* Takes back what was appended since the buffer had `length` bytes, and with it a shortage. */
+/* Truncates the buffer to `length` bytes and clears `is_short`. */
 void buffer_cut(struct buffer *buffer, size_t length);
 
 /* Drops the first `count` bytes (count <= length), moving the rest to the front. */

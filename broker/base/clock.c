@@ -1,4 +1,4 @@
-/* The two clocks. No other file of the broker asks the system for the time; libraries do. */
+/* The only file in the broker that reads the system clocks. */
 #include "base/clock.h"
 
 #include <time.h>

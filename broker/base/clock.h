@@ -1,5 +1,5 @@
-/* Time. Durations and deadlines come from the monotonic clock, so a step of the wall clock moves
- * none of them. */
+/* Clocks. Durations and deadlines use the monotonic clock, so wall clock steps do not affect
+ * them. */
 #ifndef PGCURSUS_BASE_CLOCK_H
 #define PGCURSUS_BASE_CLOCK_H
 

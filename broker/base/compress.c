@@ -1,4 +1,4 @@
-/* The table of codecs, and the rule that they all obey: what is allowed comes out, or nothing. */
+/* The codec table. Each operation appends its complete output or nothing. */
 #include "base/compress.h"
 
 #include <stdbool.h>
@@ -9,7 +9,7 @@
 #define COMPRESS_FIRST_ROOM 4096u
 
 const char compress_too_long[] = "the data is longer than its declared length";
-const char compress_cut_short[] = "the compressed data is cut short";
+const char compress_truncated[] = "compressed data is truncated";
 
 static const char *none_encode(struct slice plain, struct buffer *out) {
   buffer_append_slice(out, plain);
@@ -49,7 +49,7 @@ size_t compress_next_room(size_t encoded_length, size_t produced, uint32_t limit
 
 const char *compress_encode(enum compression compression, struct slice plain, struct buffer *out) {
   if (!compression_is_known(compression)) return "unknown compression";
-  /* The libraries count in 32-bit integers, and no frame may carry more anyway. */
+  /* The libraries use 32-bit lengths, and no frame can be larger anyway. */
   if (plain.length > INT32_MAX) return "the payload is too long to compress";
   if (!plain.data) plain.data = (const uint8_t *)"";
   size_t before = out->length;

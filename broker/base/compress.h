@@ -1,6 +1,6 @@
-/* The compressions of the protocols: none, gzip, snappy (raw and xerial), lz4 frame, zstd.
+/* Compression codecs of the wire protocols: none, gzip, snappy (raw and xerial), lz4 frame, zstd.
  *
- * Decoders never produce more than the length they were told and trust no size inside the data. */
+ * Decoders never produce more than the given limit and do not trust sizes in the input. */
 #ifndef PGCURSUS_BASE_COMPRESS_H
 #define PGCURSUS_BASE_COMPRESS_H
 
@@ -16,28 +16,28 @@ enum compression {
   COMPRESSION_LZ4 = 3,
   COMPRESSION_ZSTD = 4, /* not in CRS2 */
 };
-#define COMPRESSION_COUNT 4 /* those that CRS2 knows */
+#define COMPRESSION_COUNT 4 /* codecs that CRS2 supports */
 
-/* Appends the compressed form to `out`. Returns NULL, or why it cannot be done. */
+/* Appends the compressed form to `out`. Returns NULL or an error message. */
 const char *compress_encode(enum compression compression, struct slice plain, struct buffer *out)
     __attribute__((warn_unused_result));
 
-/* Appends exactly `decoded_length` plain bytes to `out`, or returns why the input is refused
- * (static text; `out` is then as before). Memory grows with what is really produced. */
+/* Appends exactly `decoded_length` decompressed bytes to `out`. Returns NULL, or a static error
+ * message with `out` unchanged. Memory use follows the actual output, not the declared length. */
 const char *compress_decode(enum compression compression, struct slice encoded,
                             uint32_t decoded_length, struct buffer *out)
     __attribute__((warn_unused_result));
 
-/* Appends what comes out, at most `limit` bytes, or returns why the input is refused, likewise. */
+/* Like compress_decode(), for output of unknown length up to `limit` bytes. */
 const char *compress_decode_unsized(enum compression compression, struct slice encoded,
                                     uint32_t limit, struct buffer *out)
     __attribute__((warn_unused_result));
 
-/* How both say that more would come out than is allowed. */
+/* The error that both functions return when the output would exceed the limit. */
 extern const char compress_too_long[];
 
-/* How long it takes to code that many plain bytes, as the number of bytes that could be copied and
- * summed in that time. */
+/* Estimated CPU cost of encoding or decoding `plain_length` bytes, expressed as the number of bytes
+ * that could be copied and checksummed in the same time. */
 size_t compression_cost(enum compression compression, size_t plain_length);
 
 /* "none", "gzip", "snappy", "lz4", "zstd". */

@@ -1,4 +1,4 @@
-/* What the compressions share with compress.c; private to the codecs. */
+/* Interface between compress.c and the individual codecs. */
 #ifndef PGCURSUS_BASE_COMPRESS_CODEC_H
 #define PGCURSUS_BASE_COMPRESS_CODEC_H
 
@@ -8,8 +8,8 @@
 #include "base/compress.h"
 #include "base/slice.h"
 
-/* Both append to `out`. A decoder refuses what would be longer than `limit`. When it refuses it may
- * leave bytes behind, which compress.c cuts off. */
+/* All functions append to `out`. Decoders reject output longer than `limit`. On error they may
+ * leave partial output, which compress.c removes. */
 const char *gzip_encode(struct slice plain, struct buffer *out) __attribute__((warn_unused_result));
 const char *gzip_decode(struct slice encoded, uint32_t limit, struct buffer *out)
     __attribute__((warn_unused_result));
@@ -25,12 +25,11 @@ const char *zstd_encode(struct slice plain, struct buffer *out) __attribute__((w
 const char *zstd_decode(struct slice encoded, uint32_t limit, struct buffer *out)
     __attribute__((warn_unused_result));
 
-/* How much room a streaming decoder asks for next, given what the peer really sent and what came of
- * it so far: memory follows these two, never the limit, which may be a peer's claim and only caps
- * it. One byte more than the limit is allowed, to notice an excess. Zero when the output is already
- * too long. */
+/* Returns how many bytes a streaming decoder should reserve next, or 0 if the output is already too
+ * long. The size follows the actual input and output so far. The limit may be a client's claim, so
+ * it only caps the size; one extra byte is allowed in order to detect excess output. */
 size_t compress_next_room(size_t encoded_length, size_t produced, uint32_t limit);
 
-extern const char compress_cut_short[]; /* "the compressed data is cut short" */
+extern const char compress_truncated[];
 
 #endif

@@ -1,5 +1,5 @@
-/* gzip by zlib: one member is written, any number is read. zlib verifies the checksum
- * and the size of each member; what follows the last one must be nothing. */
+/* gzip using zlib. Writes one member and reads any number. zlib verifies each member's checksum and
+ * size; trailing bytes are rejected. */
 #include <stdbool.h>
 #define ZLIB_CONST /* makes the library take const input */
 #include <zlib.h>
@@ -10,13 +10,13 @@
 /* Added to the window size, this selects the gzip wrapper and nothing else. */
 #define GZIP_WRAPPER 16
 
-/* What storing adds: to each block, and to the whole. */
+/* Overhead of stored (uncompressed) blocks: per block and per stream. */
 #define GZIP_STORED_BLOCK 65535u
 #define GZIP_STORED_OVERHEAD 5u
 #define GZIP_ENVELOPE 18u
 
-/* zlib's state costs up to 256 KiB that is cleared for every frame. A small payload needs no larger
- * window than itself, and a smaller one cannot change what it compresses to by much. */
+/* zlib clears up to 256 KiB of state for every frame. A window no larger than the payload avoids
+ * most of that cost and barely affects the compression ratio. */
 static int gzip_window_bits(size_t length) {
   int bits = 9;
   while (bits < MAX_WBITS && ((size_t)1 << bits) < length) bits++;
@@ -28,7 +28,7 @@ static const char *gzip_encode_at(int level, struct slice plain, struct buffer *
   int bits = gzip_window_bits(plain.length);
   if (deflateInit2(&stream, level, Z_DEFLATED, bits + GZIP_WRAPPER, bits - 7, Z_DEFAULT_STRATEGY) !=
       Z_OK)
-    return memory_is_exhausted; /* all else that can go wrong is a wrong argument */
+    return memory_is_exhausted; /* the only other cause is an invalid argument */
   uLong room = deflateBound(&stream, (uLong)plain.length);
   stream.next_in = plain.data;
   stream.avail_in = (uInt)plain.length;
@@ -37,12 +37,12 @@ static const char *gzip_encode_at(int level, struct slice plain, struct buffer *
   int result = stream.next_out ? deflate(&stream, Z_FINISH) : Z_MEM_ERROR;
   out->length += stream.total_out;
   deflateEnd(&stream);
-  return result == Z_STREAM_END ? NULL : "gzip cannot compress this";
+  return result == Z_STREAM_END ? NULL : "gzip compression failed";
 }
 
-/* A fetch is compressed anew for each consumer, on the loop: speed before the last few percent.
- * What only grows is stored, in blocks four times as long, so that more of what is near the frame's
- * limit fits. */
+/* Fetch results are compressed per consumer on the event loop, so favour speed over ratio.
+ * Incompressible data is written as stored blocks four times as long, so that payloads close to the
+ * frame limit still fit. */
 const char *gzip_encode(struct slice plain, struct buffer *out) {
   size_t before = out->length;
   const char *refusal = gzip_encode_at(Z_BEST_SPEED, plain, out);
@@ -52,7 +52,7 @@ const char *gzip_encode(struct slice plain, struct buffer *out) {
   return gzip_encode_at(Z_NO_COMPRESSION, plain, out);
 }
 
-/* Reads one step's worth; `*ended` when the last member has ended at the end of the input. */
+/* Inflates up to `room` bytes. Sets `*ended` when the last member ends at the end of the input. */
 static const char *gzip_decode_step(z_stream *stream, size_t room, struct buffer *out,
                                     bool *ended) {
   stream->next_out = buffer_reserve(out, room);
@@ -63,11 +63,11 @@ static const char *gzip_decode_step(z_stream *stream, size_t room, struct buffer
   switch (result) {
     case Z_STREAM_END:
       *ended = stream->avail_in == 0;
-      return *ended || inflateReset(stream) == Z_OK ? NULL : "gzip cannot restart";
+      return *ended || inflateReset(stream) == Z_OK ? NULL : "could not reset the gzip decoder";
     case Z_OK:
     case Z_BUF_ERROR:
-      /* With room left over, only missing input can have stopped it. */
-      return stream->avail_out ? compress_cut_short : NULL;
+      /* Output space remains, so the input must be truncated. */
+      return stream->avail_out ? compress_truncated : NULL;
     case Z_MEM_ERROR:
       return memory_is_exhausted;
     default:

@@ -1,6 +1,6 @@
-/* lz4 frames by the LZ4F library, which verifies every checksum that is present. What
- * the library would accept and the protocol does not (dictionaries, skippable and legacy frames,
- * bytes after the frame) is refused here. */
+/* lz4 frames using LZ4F, which verifies any checksums present. Features that the library accepts
+ * but the protocol does not (dictionaries, skippable and legacy frames, trailing bytes) are
+ * rejected here. */
 #include <lz4frame.h>
 
 #include "base/compress_codec.h"
@@ -16,8 +16,8 @@
 
 static const uint8_t lz4_magic[4] = {0x04, 0x22, 0x4D, 0x18};
 
-/* Gives the descriptor 64 70. autoFlush makes the library compress straight from our bytes instead
- * of through a 4 MiB buffer of its own. */
+/* Produces the frame descriptor 64 70. With autoFlush the library compresses directly from the
+ * input instead of through its own 4 MiB buffer. */
 static const LZ4F_preferences_t lz4_preferences = {
     .frameInfo = {.blockSizeID = LZ4F_max4MB,
                   .blockMode = LZ4F_blockIndependent,
@@ -25,10 +25,10 @@ static const LZ4F_preferences_t lz4_preferences = {
     .autoFlush = 1,
 };
 
-/* Adds one step's output, or remembers its failure. */
+/* Accounts for one step's output, or records its error. */
 static void lz4_account(size_t result, struct buffer *out, const char **refusal) {
   if (LZ4F_isError(result))
-    *refusal = "lz4 cannot compress this";
+    *refusal = "lz4 compression failed";
   else
     out->length += result;
 }
@@ -37,7 +37,7 @@ const char *lz4_encode(struct slice plain, struct buffer *out) {
   LZ4F_cctx *context;
   if (LZ4F_isError(LZ4F_createCompressionContext(&context, LZ4F_VERSION)))
     return memory_is_exhausted;
-  /* (compressBound covers the end mark and the checksum.) */
+  /* The bound includes the end mark and the checksum. */
   size_t room = LZ4F_HEADER_SIZE_MAX + LZ4F_compressBound(plain.length, &lz4_preferences);
   size_t limit = out->length + room;
   const char *refusal = buffer_reserve(out, room) ? NULL : memory_is_exhausted;
@@ -56,13 +56,13 @@ const char *lz4_encode(struct slice plain, struct buffer *out) {
 }
 
 static const char *lz4_check_descriptor(struct slice encoded) {
-  if (encoded.length < LZ4F_HEADER_SIZE_MIN) return compress_cut_short;
+  if (encoded.length < LZ4F_HEADER_SIZE_MIN) return compress_truncated;
   if (memcmp(encoded.data, lz4_magic, sizeof lz4_magic) != 0) return "the data is not an lz4 frame";
   uint8_t flags = encoded.data[LZ4_DESCRIPTOR_FLAGS];
   uint8_t layout = encoded.data[LZ4_DESCRIPTOR_FLAGS + 1];
   if ((flags & LZ4_VERSION_MASK) != LZ4_VERSION_BITS || (flags & LZ4_RESERVED_FLAG) ||
       (layout & LZ4_RESERVED_LAYOUT))
-    return "the lz4 frame has a version or bits that are not known";
+    return "the lz4 frame has an unsupported version or reserved bits set";
   if (flags & LZ4_DICTIONARY_FLAG) return "the lz4 frame needs a dictionary";
   return NULL;
 }
@@ -83,7 +83,7 @@ static const char *lz4_decode_frame(LZ4F_dctx *context, struct slice encoded, ui
     encoded.data += consumed;
     encoded.length -= consumed;
     if (hint == 0) return encoded.length ? "bytes follow the lz4 frame" : NULL;
-    if (encoded.length == 0 && produced < room) return compress_cut_short;
+    if (encoded.length == 0 && produced < room) return compress_truncated;
   }
 }
 

@@ -1,7 +1,7 @@
-/* snappy: a raw block is written; a raw block or the xerial framing of several is read.
+/* snappy. Writes a raw block; reads a raw block or xerial framing.
  *
- * The library allocates nothing but needs room for what a block's own header claims, so a claim is
- * believed only within the limit, and when the bytes that came could produce it. */
+ * The library needs an output buffer of the size that the block header claims. A claim is accepted
+ * only if it is within the limit and the input is long enough to produce it. */
 #include <endian.h>
 #include <snappy-c.h>
 #include <stdbool.h>
@@ -10,8 +10,7 @@
 #include "base/cursor.h"
 #include "base/memory.h"
 
-/* The densest element is a copy: three bytes that repeat 64. Two left-over bytes repeat at most 11.
- */
+/* Best possible ratio: a 3-byte copy element yields 64 bytes (a 2-byte one at most 11). */
 #define SNAPPY_COPY_SIZE 3u
 #define SNAPPY_COPY_YIELD 64u
 
@@ -20,12 +19,12 @@ static const uint8_t xerial_magic[8] = {0x82, 'S', 'N', 'A', 'P', 'P', 'Y', 0};
 
 static const char snappy_invalid[] = "the data is not valid snappy";
 
-/* A literal whose length takes four bytes, less one, least byte first. */
+/* Tag of a literal whose length minus one follows as four little-endian bytes. */
 #define SNAPPY_LONG_LITERAL 0xFCu
 #define SNAPPY_PLAIN_OVERHEAD 10u /* of a block that is one such literal */
 
-/* One literal. The library begins one every 64 KiB, so that a payload near the frame's limit would
- * not fit. */
+/* Stores the input as a single literal. The library starts a new literal every 64 KiB, and that
+ * overhead would push a payload close to the frame limit over it. */
 static void snappy_store(struct slice plain, struct buffer *out) {
   size_t length = plain.length;
   for (; length > 0x7F; length >>= 7) buffer_append_u8(out, (uint8_t)(length | 0x80));
@@ -41,7 +40,7 @@ const char *snappy_encode(struct slice plain, struct buffer *out) {
   char *room = (char *)buffer_reserve(out, length);
   if (!room) return memory_is_exhausted;
   if (snappy_compress((const char *)plain.data, plain.length, room, &length) != SNAPPY_OK)
-    return "snappy cannot compress this";
+    return "snappy compression failed";
   if (length > plain.length + SNAPPY_PLAIN_OVERHEAD) {
     snappy_store(plain, out);
   } else {
@@ -50,7 +49,7 @@ const char *snappy_encode(struct slice plain, struct buffer *out) {
   return NULL;
 }
 
-/* What a block says it holds, refused when it could not. */
+/* Reads a block's claimed uncompressed length and rejects an impossible one. */
 static const char *snappy_claim(struct slice block, size_t *claim) {
   if (snappy_uncompressed_length((const char *)block.data, block.length, claim) != SNAPPY_OK)
     return snappy_invalid;
@@ -59,7 +58,7 @@ static const char *snappy_claim(struct slice block, size_t *claim) {
   return NULL;
 }
 
-/* Only for a block whose claim has been checked. */
+/* The caller must have validated `claim`. */
 static const char *snappy_decode_block(struct slice block, size_t claim, struct buffer *out) {
   char *room = (char *)buffer_reserve(out, claim);
   if (!room) return memory_is_exhausted;
@@ -72,10 +71,10 @@ static const char *snappy_decode_block(struct slice block, size_t claim, struct 
 
 static const char *xerial_next_block(struct cursor *cursor, struct slice *block, size_t *claim) {
   *block = cursor_bytes(cursor);
-  return cursor->failed ? compress_cut_short : snappy_claim(*block, claim);
+  return cursor->failed ? compress_truncated : snappy_claim(*block, claim);
 }
 
-/* Two passes: the claims of all blocks must add up before any is decoded. */
+/* Two passes: the total claimed length is checked before any block is decoded. */
 static const char *xerial_decode(struct slice blocks, uint32_t limit, struct buffer *out) {
   struct slice block;
   size_t claim;
@@ -96,7 +95,7 @@ static const char *xerial_decode(struct slice blocks, uint32_t limit, struct buf
 const char *snappy_decode(struct slice encoded, uint32_t limit, struct buffer *out) {
   if (encoded.length >= sizeof xerial_magic &&
       memcmp(encoded.data, xerial_magic, sizeof xerial_magic) == 0) {
-    if (encoded.length < XERIAL_HEADER_SIZE) return compress_cut_short;
+    if (encoded.length < XERIAL_HEADER_SIZE) return compress_truncated;
     return xerial_decode(
         slice_of(encoded.data + XERIAL_HEADER_SIZE, encoded.length - XERIAL_HEADER_SIZE), limit,
         out);

@@ -1,11 +1,11 @@
-/* zstd: one frame is written, any number is read. The library verifies the checksums that are
- * there; no size inside the data is believed. */
+/* zstd. Writes one frame and reads any number. The library verifies any checksums present; sizes in
+ * the input are not trusted. */
 #include <zstd.h>
 
 #include "base/compress_codec.h"
 #include "base/memory.h"
 
-/* The window that a frame may ask for: 8 MiB, what every client stays below. */
+/* Maximum window size of a frame: 8 MiB, which no client exceeds. */
 #define ZSTD_WINDOW_LOG 23
 
 const char *zstd_encode(struct slice plain, struct buffer *out) {
@@ -13,7 +13,7 @@ const char *zstd_encode(struct slice plain, struct buffer *out) {
   uint8_t *place = buffer_reserve(out, room);
   if (!place) return memory_is_exhausted;
   size_t length = ZSTD_compress(place, room, plain.data, plain.length, 1);
-  if (ZSTD_isError(length)) return "zstd cannot compress this";
+  if (ZSTD_isError(length)) return "zstd compression failed";
   out->length += length;
   return NULL;
 }
@@ -31,13 +31,13 @@ static const char *zstd_decode_frames(ZSTD_DCtx *context, struct slice encoded, 
     if (ZSTD_isError(hint)) return "the data is not valid zstd";
     out->length += output.pos;
     if (hint == 0 && input.pos == input.size) return NULL;
-    /* With room left over, only missing input can have stopped it. */
-    if (input.pos == input.size && output.pos < room) return compress_cut_short;
+    /* Output space remains, so the input must be truncated. */
+    if (input.pos == input.size && output.pos < room) return compress_truncated;
   }
 }
 
 const char *zstd_decode(struct slice encoded, uint32_t limit, struct buffer *out) {
-  if (encoded.length == 0) return compress_cut_short;
+  if (encoded.length == 0) return compress_truncated;
   ZSTD_DCtx *context = ZSTD_createDCtx();
   if (!context) return memory_is_exhausted;
   size_t before = out->length;

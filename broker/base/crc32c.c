@@ -1,10 +1,10 @@
-/* CRC32C by ISA-L, which picks the fastest code for the processor at run time. */
+/* CRC32C using ISA-L, which selects the fastest implementation for the CPU at run time. */
 #include "base/crc32c.h"
 
 #include <isa-l/crc.h>
 #include <stddef.h>
 
-/* ISA-L counts bytes in an int, so long inputs go in pieces. */
+/* ISA-L takes the length as an int, so long inputs are split. */
 #define CRC32C_PIECE ((size_t)1 << 30)
 
 uint32_t crc32c(struct slice bytes) {

@@ -1,4 +1,4 @@
-/* CRC32C (Castagnoli), with the processor's instructions where there are any (ISA-L chooses). */
+/* CRC32C (Castagnoli), hardware-accelerated where available. */
 #ifndef PGCURSUS_BASE_CRC32C_H
 #define PGCURSUS_BASE_CRC32C_H
 

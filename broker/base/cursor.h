@@ -1,7 +1,7 @@
-/* The one way decoders read bytes: a cursor that never passes the end of its input.
+/* Bounds-checked cursor, through which all decoders read their input.
  *
- * Reading past the end sets `failed`, returns zero or an empty slice and stays failed, so a decoder
- * may read a whole structure and test once. */
+ * Reading past the end returns zero or an empty slice and sets the sticky `failed` flag, so a
+ * decoder may read a whole structure and check once. */
 #ifndef PGCURSUS_BASE_CURSOR_H
 #define PGCURSUS_BASE_CURSOR_H
 
@@ -40,7 +40,7 @@ static inline struct slice cursor_take(struct cursor *cursor, size_t length) {
     return slice_of(NULL, 0);
   }
   struct slice bytes = slice_of(cursor->position, length);
-  if (length) cursor->position += length; /* which may be NULL when there is nothing to read */
+  if (length) cursor->position += length; /* position may be NULL for empty input */
   return bytes;
 }
 

@@ -1,4 +1,4 @@
-/* End-of-turn work. Owns two watchers, knows nothing of the work. */
+/* Deferred work, implemented with a prepare and an idle watcher. */
 #include "base/deferred.h"
 
 #include "base/clock.h"
@@ -58,7 +58,7 @@ void deferred_measure_iterations(struct ev_loop *loop) {
   static const double seconds[] = {0.001, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 5};
   struct metric *turns = metric_histogram(
       "pgcursus_event_loop_iteration_seconds",
-      "Time that each turn of the event loop took; everybody waits for it. The sum is its work.",
+      "Duration of event loop iterations. The sum is the time that the loop was busy.",
       NULL, NULL, seconds, sizeof seconds / sizeof *seconds);
   ev_set_userdata(loop, metric_with(turns, NULL, NULL));
   ev_set_loop_release_cb(loop, on_sleep, on_wake_up);

@@ -1,8 +1,8 @@
-/* Work for the end of the loop's turn: whatever several events of one turn ask for is done once,
- * before the loop sleeps.
+/* Defers work to the end of the current event loop iteration. Several requests in one iteration
+ * result in one call, before the loop blocks.
  *
- * A prepare watcher alone does not do: one that is started by another prepare watcher would first
- * run after the loop has slept. */
+ * A prepare watcher alone is not enough: one started by another prepare watcher would not run until
+ * after the loop has blocked. */
 #ifndef PGCURSUS_BASE_DEFERRED_H
 #define PGCURSUS_BASE_DEFERRED_H
 
@@ -11,7 +11,7 @@
 
 struct deferred {
   ev_prepare prepare;
-  ev_idle idle; /* keeps the loop from sleeping while there is something to do */
+  ev_idle idle; /* keeps the loop from blocking while work is pending */
   struct ev_loop *loop;
   void (*work)(void *owner);
   void *owner;
@@ -21,15 +21,15 @@ struct deferred {
 void deferred_init(struct deferred *turn, struct ev_loop *loop, void (*work)(void *owner),
                    void *owner);
 
-/* Has `work` called once at the end of this turn; when it is being called already, once more in the
- * next. */
+/* Schedules one call of `work` at the end of this iteration, or of the next one if `work` is
+ * running now. */
 void deferred_schedule(struct deferred *turn);
 
 void deferred_stop(struct deferred *turn);
 
-/* Shows in the metrics how long each turn takes, from the end of one sleep to the next: whatever a
- * turn does, all clients wait for it. The loop's user data and release callbacks are taken for it.
- */
+/* Records the duration of each loop iteration, from wake-up to the next blocking poll, in a
+ * histogram. All clients wait while an iteration runs. Takes over the loop's user data and release
+ * callbacks. */
 void deferred_measure_iterations(struct ev_loop *loop);
 
 #endif

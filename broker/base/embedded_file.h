@@ -5,7 +5,7 @@
 #include <stddef.h>
 
 struct embedded_file {
-  const char *name; /* below the folder that was embedded */
+  const char *name; /* relative to the embedded folder */
   const char *text;
 };
 

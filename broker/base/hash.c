@@ -1,4 +1,4 @@
-/* The results place keyed records, so they may never change. */
+/* These hashes assign keyed records to partitions, so they must never change. */
 #include "base/hash.h"
 
 uint64_t hash_fnv1a64(struct slice bytes) {

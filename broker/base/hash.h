@@ -6,12 +6,11 @@
 
 #include "base/slice.h"
 
-/* FNV-1a, 64 bit (offset basis 14695981039346656037, prime 1099511628211). Keyed records are placed
- * by this value modulo the partition count. */
+/* FNV-1a, 64 bit (offset basis 14695981039346656037, prime 1099511628211). A keyed record's
+ * partition is this value modulo the partition count. */
 uint64_t hash_fnv1a64(struct slice bytes);
 
-/* MurmurHash2, 32 bit, seed 9747b28c, without the top bit: what many clients of other protocols
- * place keyed records by, modulo the partition count. */
+/* MurmurHash2, 32 bit, seed 9747b28c, top bit cleared: the hash of Kafka's default partitioner. */
 uint32_t hash_murmur2(struct slice bytes);
 
 #endif

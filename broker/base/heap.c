@@ -1,25 +1,24 @@
-/* glibc keeps what requests have freed. Giving that back holds the loop, for a tenth of a second
- * when it is much, and a process under load would need it again at once. */
+/* glibc retains freed memory. Trimming it can block the event loop for 100 ms, and a busy process
+ * would need it again immediately, so the heap is trimmed only when idle. */
 #include "base/heap.h"
 
 #include <malloc.h>
 #include <stdbool.h>
 
-/* Blocks above this size are the system's: growing one moves pages instead of copying bytes, which
- * would hold the loop, and freeing one gives the memory back. glibc's own threshold rises to 32 MiB
- * with use. */
+/* Larger blocks use mmap(): growing one remaps pages instead of copying on the event loop, and
+ * freeing one returns the memory. glibc's dynamic threshold would rise to 32 MiB. */
 #define SYSTEM_BLOCK_BYTES (4 << 20)
-/* Free memory at the end of the heap that is kept until the process is quiet. Setting the threshold
- * above would leave this one at 128 KiB, and the heap would grow and shrink with each request. */
+/* Free memory kept at the top of the heap until the process is idle. Fixing the mmap threshold
+ * would otherwise leave this at 128 KiB, and the heap would grow and shrink with each request. */
 #define RESERVE_BYTES (256 << 20)
-/* A period is quiet when requests never held more than this together. */
+/* A period is quiet if request memory stayed below this. */
 #define QUIET_BYTES (1u << 20)
 
 void heap_set_up(void) {
   mallopt(M_MMAP_THRESHOLD, SYSTEM_BLOCK_BYTES);
   mallopt(M_TRIM_THRESHOLD, RESERVE_BYTES);
-  /* One heap for all threads: malloc_trim() gives back the end of the first heap only, and workers
-   * allocate rarely. */
+  /* Use one arena for all threads: malloc_trim() shrinks only the main arena, and workers rarely
+   * allocate. */
   mallopt(M_ARENA_MAX, 1);
 }
 

@@ -1,14 +1,14 @@
-/* How the process keeps and gives back memory (glibc's malloc). */
+/* Tuning of glibc's malloc, and returning free memory to the operating system. */
 #ifndef PGCURSUS_BASE_HEAP_H
 #define PGCURSUS_BASE_HEAP_H
 
 #include <stddef.h>
 
-/* Before any thread is started. */
+/* Call before starting any thread. */
 void heap_set_up(void);
 
-/* Gives memory back to the system in the first quiet period after a busy one. `peak` is the most
- * that requests held together in the period that ends. */
+/* Trims the heap in the first quiet period after a busy one. `peak` is the peak request memory of
+ * the period that just ended. */
 void heap_end_period(size_t peak);
 
 #endif

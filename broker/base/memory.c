@@ -1,6 +1,5 @@
-/* Allocation that ends the process instead of returning NULL.
- *
- * This file must not use anything that allocates, so the last line is written with write(2). */
+/* Allocation that aborts instead of returning NULL. The final log line uses write(2), because the
+ * failure path must not allocate. */
 #include "base/memory.h"
 
 #include <stdarg.h>
@@ -13,7 +12,7 @@ const char memory_is_exhausted[] = "out of memory";
 
 static _Noreturn void memory_exhausted(void) {
   static const char line[] =
-      "FATAL out of memory; the process ends (no state is lost: it is all in PostgreSQL)\n";
+      "FATAL out of memory; aborting (all state is safe in PostgreSQL)\n";
   ssize_t written = write(STDERR_FILENO, line, sizeof line - 1);
   (void)written;
   abort();

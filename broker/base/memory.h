@@ -1,13 +1,12 @@
-/* Allocation that cannot fail quietly.
+/* Allocation functions that log and abort when out of memory.
  *
- * These end the process with a log line when memory is exhausted. Everything whose size a peer
- * decides is bounded before it gets here (frame limits and the request memory budget), so running
- * out means the machine is out of memory, and dying is safe: a node holds no state of its own.
+ * Every client-controlled size is bounded before it gets here (frame limits and the request memory
+ * budget), so a failure means that the machine is out of memory. Aborting is safe because the
+ * broker is stateless.
  *
- * libpgcursus lives in somebody else's process, where nothing is safe to end. It is linked with
- * functions of the same names that return NULL (client/lib/memory.c). So the few files that both
- * are made of, buffers, arenas and the codecs of the wire, look at what they get; nobody else need.
- */
+ * libpgcursus runs in the application's process and must not abort. It links functions of the same
+ * names that return NULL (client/lib/memory.c), so the files it shares with the broker (buffers,
+ * arenas, wire codecs) must check the result. Other callers need not. */
 #ifndef PGCURSUS_BASE_MEMORY_H
 #define PGCURSUS_BASE_MEMORY_H
 
@@ -28,7 +27,7 @@ char *memory_copy_slice(struct slice bytes) __attribute__((malloc, warn_unused_r
 char *memory_format(const char *format, ...)
     __attribute__((format(printf, 1, 2), malloc, warn_unused_result));
 
-/* The reason that a codec gives when it found no memory; it is known by its address. */
+/* The error that codecs return when out of memory. Compare by address. */
 extern const char memory_is_exhausted[];
 
 #endif

@@ -3,7 +3,7 @@
 
 #include <limits.h>
 
-/* Arrays and structs, which come as ARRAY { items, count }, have this shape in every message. */
+/* The common layout of all generated array types. */
 struct any_array {
   void *items;
   int32_t count;
@@ -158,7 +158,7 @@ struct reading {
   struct arena *arena;
   int version;
   bool is_flexible;
-  int32_t elements_left; /* of arrays */
+  int32_t elements_left; /* remaining budget of array elements */
 };
 
 static void message_read_members(struct reading *reading, const struct message_layout *layout,
@@ -179,7 +179,7 @@ static int32_t message_read_length(struct reading *reading, bool is_short) {
   return reading->cursor->failed ? 0 : length < 0 ? -1 : length;
 }
 
-/* As one piece. */
+/* Reads the field as a single piece. */
 static void message_read_pieces(struct reading *reading, struct message_pieces *pieces) {
   int32_t length = message_read_length(reading, false);
   if (length <= 0) return;
@@ -247,7 +247,7 @@ static size_t message_count_size(bool is_flexible, const struct message_field *a
   return is_flexible ? 1 : sizes[array->count];
 }
 
-/* The fewest bytes that an element takes, so that a count can be held against what is there. */
+/* Minimum encoded size of an element, used to validate a count against the remaining input. */
 static size_t message_least_bytes(const struct reading *reading,
                                   const struct message_field *field) {
   static const size_t least[] = {[MESSAGE_BOOL] = 1,   [MESSAGE_INT8] = 1,    [MESSAGE_INT16] = 2,
@@ -312,7 +312,7 @@ static void message_read_field(struct reading *reading, const struct message_fie
   }
 }
 
-/* Each is read from its own bytes alone; who is unknown is passed over. */
+/* Decodes each tagged field within its declared size and skips unknown tags. */
 static void message_read_tags(struct reading *reading, const struct message_layout *layout,
                               void *message) {
   struct cursor *cursor = reading->cursor;
@@ -370,7 +370,7 @@ struct writing {
   struct buffer *out;
   int version;
   bool is_flexible;
-  int16_t *error; /* the first one */
+  int16_t *error; /* first nonzero error code */
 };
 
 static void message_write_members(const struct writing *writing,
@@ -386,7 +386,7 @@ static void message_write_length(const struct writing *writing, bool is_short, i
   }
 }
 
-/* A null where the version has none is written as empty. */
+/* Null is written as empty if the field is not nullable in this version. */
 static void message_write_bytes(const struct writing *writing, const struct message_field *field,
                                 struct slice bytes) {
   bool is_null = bytes.data == NULL && message_has_version(field->nullable, writing->version);
@@ -469,7 +469,7 @@ static void message_write_field(const struct writing *writing, const struct mess
   bool is_null = array->count < 0 && message_has_version(field->nullable, writing->version);
   bool is_short = field->count == MESSAGE_COUNT_SHORT;
   int32_t count = array->count < 0 ? 0 : array->count;
-  if (is_short && count > INT16_MAX) count = INT16_MAX; /* the others cannot be told */
+  if (is_short && count > INT16_MAX) count = INT16_MAX; /* the count cannot express more */
   if (field->count != MESSAGE_COUNT_APART) {
     message_write_length(writing, is_short, is_null ? -1 : count);
   }
@@ -482,7 +482,7 @@ static void message_write_field(const struct writing *writing, const struct mess
 static void message_write_tags(const struct writing *writing, const struct message_layout *layout,
                                const void *message) {
   uint32_t count = 0;
-  for (int pass = 0; pass < 2; pass++) { /* first they are counted */
+  for (int pass = 0; pass < 2; pass++) { /* the first pass counts them */
     if (pass == 1) message_append_uvarint(writing->out, count);
     for (unsigned i = 0; i < layout->field_count; i++) {
       const struct message_field *field = &layout->fields[i];

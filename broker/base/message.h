@@ -1,8 +1,8 @@
-/* Messages of protocols as C structs. Such a protocol has a table, wire/messages.tsv, of the fields
- * that each message has; tools/generate-messages makes the structs of it, and the layouts by which
- * they are read and written here. Pure functions over bytes.
+/* Table-driven encoding and decoding of protocol messages as C structs. Each protocol lists its
+ * messages' fields in wire/messages.tsv, from which tools/generate-messages generates the structs
+ * and the layouts used here. All functions are pure.
  *
- * A text, or bytes, whose `data` is NULL is null, and so is an array with a count of -1. */
+ * A string or byte field is null if its `data` is NULL; an array is null if its count is -1. */
 #ifndef PGCURSUS_BASE_MESSAGE_H
 #define PGCURSUS_BASE_MESSAGE_H
 
@@ -19,7 +19,7 @@ struct message_uuid {
   uint8_t bytes[16]; /* all zero: none */
 };
 
-/* Bytes that lie in several places, one after the other. */
+/* A byte field stored as a sequence of slices (scatter-gather). */
 struct message_pieces {
   const struct slice *items;
   int32_t count;
@@ -38,36 +38,36 @@ enum message_type {
   MESSAGE_STRING,
   MESSAGE_BYTES,
   MESSAGE_RECORDS,
-  MESSAGE_REST, /* all bytes that are left */
+  MESSAGE_REST, /* all remaining bytes */
   MESSAGE_PIECES,
   MESSAGE_STRUCT,
-  MESSAGE_POINTER, /* to a struct; a byte says whether it is there, else it is NULL */
+  MESSAGE_POINTER, /* nullable struct, preceded by a presence byte */
 };
 
-/* How an array says how many elements it has. */
+/* Encoding of an array's element count. */
 enum message_count {
-  MESSAGE_COUNT_LONG,  /* as the version has it: 32 bits, or as many as it takes */
+  MESSAGE_COUNT_LONG,  /* 32 bits, or a varint in flexible versions */
   MESSAGE_COUNT_SHORT, /* 16 bits */
-  MESSAGE_COUNT_APART, /* in an int32 field before it */
+  MESSAGE_COUNT_APART, /* in a separate, earlier int32 field */
 };
 
 struct message_versions {
-  int16_t first, last; /* none when the first is greater */
+  int16_t first, last; /* empty if first > last */
 };
 
 struct message_field {
   size_t offset; /* in its struct */
   enum message_type type;
   bool is_array;
-  bool is_optional; /* a message may end before it */
-  bool is_marked;   /* a byte before it says whether it is there; else it is null */
+  bool is_optional; /* the message may end before this field */
+  bool is_marked;   /* preceded by a presence byte; null if absent */
   enum message_count count;
-  size_t counted_at; /* the offset of the field that says it, in the same struct */
+  size_t counted_at; /* MESSAGE_COUNT_APART: offset of the count in the same struct */
   struct message_versions versions;
   struct message_versions nullable;
-  int tag;         /* -1: an ordinary field */
-  int64_t initial; /* a number's value where the message does not say it */
-  bool is_error;   /* an error's number */
+  int tag;         /* -1: not a tagged field */
+  int64_t initial; /* default value of a numeric field */
+  bool is_error;   /* the field is an error code */
   const struct message_layout *members;
 };
 
@@ -77,7 +77,7 @@ struct message_layout {
   unsigned field_count;
   size_t size; /* of the C struct */
   struct message_versions versions;
-  int8_t first_flexible; /* from then on with compact lengths and tagged fields */
+  int8_t first_flexible; /* first version with compact lengths and tagged fields (KIP-482) */
 };
 
 static inline bool message_has_version(struct message_versions versions, int version) {
@@ -88,29 +88,29 @@ static inline bool message_is_flexible(const struct message_layout *layout, int 
   return version >= layout->first_flexible;
 }
 
-/* `count` structs with the values that fields have when nobody sets them. */
+/* Allocates `count` structs with all fields set to their defaults. */
 void *message_allocate(struct arena *arena, const struct message_layout *layout, int32_t count)
     __attribute__((warn_unused_result));
 
-/* What the arrays of one message may have together: an element can be two bytes long, and takes
- * hundreds here until it is answered. */
+/* Limit on the total number of array elements in one message. An element can be two bytes on the
+ * wire but occupy hundreds in memory until the response is sent. */
 #define MESSAGE_MAX_ELEMENTS 100000
 
-/* Reads a body into `message`, a struct of the layout. Texts and bytes view the input, arrays are
- * in the arena. What follows the body is left. False: it is not well-formed, or has too many
- * elements. */
+/* Decodes a body into `message`, a struct of the given layout. Strings and bytes point into the
+ * input; arrays are allocated in the arena. Trailing input is left unread. Returns false if the
+ * body is malformed or has too many elements. */
 bool message_decode(const struct message_layout *layout, int version, struct cursor *body,
                     struct arena *arena, void *message) __attribute__((warn_unused_result));
 
-/* Appends a body. Fields that the version does not have are left out. Returns the first error in it
- * that is not 0, if there is one. */
+/* Appends a body, omitting fields that the version lacks. Returns the first nonzero error code in
+ * the message, or 0. */
 int16_t message_encode(const struct message_layout *layout, int version, const void *message,
                        struct buffer *out);
 
-/* A section of tagged fields that nobody here knows. */
+/* Skips a tagged fields section. */
 void message_skip_tags(struct cursor *cursor);
 
-/* Lowest seven bits first; at most five bytes. */
+/* Unsigned varint: least significant seven bits first, at most five bytes. */
 uint32_t message_read_uvarint(struct cursor *cursor);
 void message_append_uvarint(struct buffer *out, uint32_t value);
 

@@ -1,7 +1,8 @@
-/* The metric registry and its Prometheus text form.
+/* The metric registry and its Prometheus text format.
  *
- * Loop thread only: nothing here locks. A series is never removed, because a counter that vanishes
- * looks like a restart; whoever labels by a user's name decides how many series there may be. */
+ * Event loop thread only; there is no locking. Series are never removed, because a vanishing
+ * counter looks like a restart. Callers that label by user-supplied names must bound the
+ * cardinality. */
 #include "base/metrics.h"
 
 #include <assert.h>
@@ -26,7 +27,7 @@ struct metric_series {
   char *labels; /* rendered: a="x",b="y", or empty; also the key */
   double value; /* a histogram's sum */
   uint64_t observations;
-  uint64_t *buckets; /* one a bound, each counting only its own interval */
+  uint64_t *buckets; /* one per bound, not cumulative */
   UT_hash_handle hh;
 };
 

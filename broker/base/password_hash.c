@@ -1,4 +1,4 @@
-/* Hashes of tokens, by OpenSSL. Keeps no token and never prints one. */
+/* Password hashing using OpenSSL. Passwords are never retained or logged. */
 #include "base/password_hash.h"
 
 #include <openssl/crypto.h>
@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* Only memory that ran out, or a broken installation, leads here. */
+/* OpenSSL fails here only if it is out of memory or incorrectly installed. */
 static void insist(bool done) {
   if (done) return;
   fputs("OpenSSL cannot compute hashes or random numbers\n", stderr);
@@ -23,43 +23,43 @@ static void derive(struct slice token, struct slice salt, unsigned iterations, c
 }
 
 void token_hash(struct slice token, struct slice salt, unsigned iterations,
-                uint8_t hash[TOKEN_HASH_SIZE]) {
-  derive(token, salt, iterations, EVP_sha256(), TOKEN_HASH_SIZE, hash);
+                uint8_t hash[PASSWORD_HASH_SIZE]) {
+  derive(token, salt, iterations, EVP_sha256(), PASSWORD_HASH_SIZE, hash);
 }
 
 void token_hash_sha512(struct slice token, struct slice salt, unsigned iterations,
-                       uint8_t hash[TOKEN_SHA512_SIZE]) {
-  derive(token, salt, iterations, EVP_sha512(), TOKEN_SHA512_SIZE, hash);
+                       uint8_t hash[PASSWORD_SHA512_SIZE]) {
+  derive(token, salt, iterations, EVP_sha512(), PASSWORD_SHA512_SIZE, hash);
 }
 
-void token_digest(struct slice key, struct slice token, uint8_t digest[TOKEN_HASH_SIZE]) {
+void token_digest(struct slice key, struct slice token, uint8_t digest[PASSWORD_HASH_SIZE]) {
   const uint8_t *text = token.length ? token.data : (const uint8_t *)"";
   insist(HMAC(EVP_sha256(), key.data, (int)key.length, text, token.length, digest, NULL) != NULL);
 }
 
-static const EVP_MD *digest_of(enum token_algorithm algorithm) {
-  return algorithm == TOKEN_SHA512 ? EVP_sha512() : EVP_sha256();
+static const EVP_MD *digest_of(enum password_algorithm algorithm) {
+  return algorithm == PASSWORD_SHA512 ? EVP_sha512() : EVP_sha256();
 }
 
-size_t token_hmac(enum token_algorithm algorithm, struct slice key, struct slice text,
-                  uint8_t out[TOKEN_SHA512_SIZE]) {
+size_t password_hmac(enum password_algorithm algorithm, struct slice key, struct slice text,
+                  uint8_t out[PASSWORD_SHA512_SIZE]) {
   unsigned length = 0;
   insist(HMAC(digest_of(algorithm), key.data, (int)key.length, text.data, text.length, out,
               &length) != NULL);
   return length;
 }
 
-size_t token_sum(enum token_algorithm algorithm, struct slice bytes,
-                 uint8_t out[TOKEN_SHA512_SIZE]) {
+size_t password_sum(enum password_algorithm algorithm, struct slice bytes,
+                 uint8_t out[PASSWORD_SHA512_SIZE]) {
   unsigned length = 0;
   insist(EVP_Digest(bytes.data, bytes.length, out, &length, digest_of(algorithm), NULL) == 1);
   return length;
 }
 
-bool token_hash_equals(const uint8_t a[TOKEN_HASH_SIZE], const uint8_t b[TOKEN_HASH_SIZE]) {
-  return CRYPTO_memcmp(a, b, TOKEN_HASH_SIZE) == 0;
+bool password_hash_equals(const uint8_t a[PASSWORD_HASH_SIZE], const uint8_t b[PASSWORD_HASH_SIZE]) {
+  return CRYPTO_memcmp(a, b, PASSWORD_HASH_SIZE) == 0;
 }
 
-void token_random(uint8_t *bytes, unsigned length) {
+void random_bytes(uint8_t *bytes, unsigned length) {
   insist(RAND_bytes(bytes, (int)length) == 1);
 }

@@ -1,4 +1,4 @@
-/* Salted hashes of tokens: what is stored instead of a token, and how one is compared with it. */
+/* Salted password hashes and related cryptographic primitives. */
 #ifndef PGCURSUS_BASE_PASSWORD_HASH_H
 #define PGCURSUS_BASE_PASSWORD_HASH_H
 
@@ -9,42 +9,40 @@
 #include "base/slice.h"
 
 enum {
-  TOKEN_HASH_SIZE = 32,
-  TOKEN_SHA512_SIZE = 64,
-  TOKEN_SALT_SIZE = 16,
-  /* Some 5 to 10 ms of one core. Tokens are random by default, where any number would do; it is
-   * there for those that people choose. */
-  TOKEN_HASH_ITERATIONS = 20000,
-  TOKEN_HASH_MAX_ITERATIONS = 2000000,
+  PASSWORD_HASH_SIZE = 32,
+  PASSWORD_SHA512_SIZE = 64,
+  PASSWORD_SALT_SIZE = 16,
+  /* About 5 to 10 ms of CPU time. Generated passwords are random and need no stretching; this
+   * protects passwords that users choose. */
+  PASSWORD_HASH_ITERATIONS = 20000,
+  PASSWORD_HASH_MAX_ITERATIONS = 2000000,
 };
 
-/* Both are kept of a token: the first compares it, either one lets a client prove that it knows it
- * (auth/scram.h). */
-enum token_algorithm { TOKEN_SHA256, TOKEN_SHA512, TOKEN_ALGORITHMS };
+/* Both hashes of a password are stored. SHA-256 verifies plaintext logins; SCRAM (auth/scram.h) can
+ * use either. */
+enum password_algorithm { PASSWORD_SHA256, PASSWORD_SHA512, PASSWORD_ALGORITHMS };
 
-/* PBKDF2-HMAC-SHA256. Takes milliseconds: never on the loop. */
+/* PBKDF2-HMAC-SHA256. Takes milliseconds: do not call on the event loop. */
 void token_hash(struct slice token, struct slice salt, unsigned iterations,
-                uint8_t hash[TOKEN_HASH_SIZE]);
+                uint8_t hash[PASSWORD_HASH_SIZE]);
 
-/* The same by HMAC-SHA512. */
+/* PBKDF2-HMAC-SHA512. */
 void token_hash_sha512(struct slice token, struct slice salt, unsigned iterations,
-                       uint8_t hash[TOKEN_SHA512_SIZE]);
+                       uint8_t hash[PASSWORD_SHA512_SIZE]);
 
-/* HMAC-SHA256 under a key, for comparing tokens of any length in constant time. Takes microseconds.
- */
-void token_digest(struct slice key, struct slice token, uint8_t digest[TOKEN_HASH_SIZE]);
+/* HMAC-SHA256, for comparing passwords of any length in constant time. Takes microseconds. */
+void token_digest(struct slice key, struct slice token, uint8_t digest[PASSWORD_HASH_SIZE]);
 
-/* Keyed and plain hashes of either kind; `out` has room for the longer one. Returns how many bytes
- * they have. */
-size_t token_hmac(enum token_algorithm algorithm, struct slice key, struct slice text,
-                  uint8_t out[TOKEN_SHA512_SIZE]);
-size_t token_sum(enum token_algorithm algorithm, struct slice bytes,
-                 uint8_t out[TOKEN_SHA512_SIZE]);
+/* HMAC and plain digest with either algorithm. Both return the length of the output. */
+size_t password_hmac(enum password_algorithm algorithm, struct slice key, struct slice text,
+                  uint8_t out[PASSWORD_SHA512_SIZE]);
+size_t password_sum(enum password_algorithm algorithm, struct slice bytes,
+                 uint8_t out[PASSWORD_SHA512_SIZE]);
 
-/* In constant time. */
-bool token_hash_equals(const uint8_t a[TOKEN_HASH_SIZE], const uint8_t b[TOKEN_HASH_SIZE]);
+/* Constant-time comparison. */
+bool password_hash_equals(const uint8_t a[PASSWORD_HASH_SIZE], const uint8_t b[PASSWORD_HASH_SIZE]);
 
-/* Bytes of the system's random generator; the process ends when there are none. */
-void token_random(uint8_t *bytes, unsigned length);
+/* Fills `bytes` with cryptographically secure random data. Aborts on failure. */
+void random_bytes(uint8_t *bytes, unsigned length);
 
 #endif

@@ -1,11 +1,9 @@
-/* A line is built in memory and leaves in one write(2), so lines of several
- * threads (and of several processes on one pipe, up to PIPE_BUF) never mix.
+/* Each line is built in memory and written with one write(2), so lines from different threads (and
+ * from processes sharing a pipe, up to PIPE_BUF) never interleave.
  *
- * What happens thousands of times a second (a flood of garbage, a full disk) must not fill the disk
- * with lines. The first of several events with the same message and reason is written; the others
- * are counted, and the count follows later.
+ * Repeated events are rate-limited, so that a flood of bad requests or errors cannot fill the disk.
  *
- * It must never fail its caller: a line that cannot be written is dropped. */
+ * Logging never fails: a line that cannot be written is dropped. */
 #include "base/report.h"
 
 #include <errno.h>
@@ -22,28 +20,29 @@
 #include "base/clock.h"
 #include "base/text.h"
 
-/* A value that a peer made (a name, a database's error text) must not fill the disk. */
+/* Values from outside (names, PostgreSQL error messages) are truncated to this length. */
 #define REPORT_LONGEST_VALUE 2048u
 
-/* The first count follows after so long, and each further one after twice the time. */
+/* Delay before the first summary. It doubles for each further one. */
 #define REPORT_REPEATS_INTERVAL_US INT64_C(10000000)
 #define REPORT_REPEATS_LONGEST_US INT64_C(600000000)
 #define REPORT_REPEATS_ALLOWANCE 20u
-/* Kinds of events that are counted apart. */
+/* Number of distinct events that are tracked separately. */
 #define REPORT_REPEATS_KINDS 128u
 
 struct report_repeats {
-  const char *message; /* a literal, so its address tells it apart; NULL = free */
+  const char *message; /* a literal, compared by address; NULL = unused */
   uint64_t hash;
   enum report_level level;
   int64_t since_us, interval_us;
-  unsigned allowance, written; /* what is beyond is counted */
+  unsigned allowance, written; /* events beyond the allowance are only counted */
   unsigned long again;
-  char reason[200]; /* the first one's; empty: none */
+  char reason[200]; /* of the first event; may be empty */
 };
 
 static pthread_mutex_t report_repeats_lock = PTHREAD_MUTEX_INITIALIZER;
-/* The last one is for everything that finds no other free: a peer may be able to invent reasons. */
+/* The last entry is shared by all events that find no free one, since clients may be able to
+ * generate distinct reasons. */
 static struct report_repeats report_repeats_table[REPORT_REPEATS_KINDS + 1];
 static struct report_repeats *const rest_of_repeats = &report_repeats_table[REPORT_REPEATS_KINDS];
 
@@ -81,7 +80,7 @@ static void append_timestamp(struct buffer *line) {
   buffer_append_format(line, "%s.%03dZ", text, (int)(now / 1000 % 1000));
 }
 
-/* At most REPORT_LONGEST_VALUE bytes, not cut inside a character. */
+/* Truncates to REPORT_LONGEST_VALUE bytes at a character boundary. */
 static struct slice shorten(const char *text) {
   struct slice value = slice_of(text, strnlen(text, REPORT_LONGEST_VALUE + 1));
   if (value.length <= REPORT_LONGEST_VALUE) return value;
@@ -108,7 +107,7 @@ static void append_text_pair(struct buffer *line, const char *key, struct slice 
     buffer_append_slice(line, value);
 }
 
-/* The message is the program's own sentence; only what would break the line is replaced. */
+/* The message is trusted text; only control characters are replaced. */
 static void append_text_message(struct buffer *line, struct slice message) {
   for (size_t i = 0; i < message.length; i++) {
     uint8_t byte = message.data[i];
@@ -175,8 +174,9 @@ static bool report_repeats_is_over(const struct report_repeats *repeats, int64_t
   return now - repeats->since_us >= repeats->interval_us;
 }
 
-/* Says how often it has happened again. What goes on is told of ever more rarely; what does not is
- * forgotten, and is news the next time. */
+/* Ends an interval and logs the number of suppressed events. An event that keeps recurring is
+ * summarized at growing intervals. Otherwise its entry is freed, and the next occurrence is
+ * logged. */
 static void report_repeats_end(struct report_repeats *repeats, int64_t now) {
   bool goes_on = repeats->again && repeats->allowance == 1;
   if (repeats->again) {
@@ -198,8 +198,8 @@ static void report_repeats_end(struct report_repeats *repeats, int64_t now) {
   }
 }
 
-/* Digits of reasons do not count: they are what differs when the same thing fails again and again
- * (blocks, ports, milliseconds). */
+/* Digits in reasons are ignored, because they vary between repeats of the same failure (block
+ * numbers, ports, durations). */
 static uint64_t report_hash(uint64_t hash, const char *text, bool with_digits) {
   for (; *text; text++) {
     if (with_digits || *text < '0' || *text > '9') {
@@ -209,8 +209,7 @@ static uint64_t report_hash(uint64_t hash, const char *text, bool with_digits) {
   return hash;
 }
 
-/* What makes an event the same as an earlier one with its message: the reason or, when there is
- * none, all that it names. */
+/* Hashes the event's identity: its reason, or all of its values if it has none. */
 static uint64_t report_identify(va_list pairs, const char **reason) {
   uint64_t hash = 1;
   for (const char *key; (key = va_arg(pairs, const char *));) {
@@ -225,7 +224,7 @@ static uint64_t report_identify(va_list pairs, const char **reason) {
   return hash;
 }
 
-/* The event's entry, or one that is free for it, or the last one, which others share. */
+/* Returns the event's entry, else a free entry, else the shared overflow entry. */
 static struct report_repeats *report_repeats_find(const char *message, uint64_t hash, int64_t now) {
   struct report_repeats *unused = NULL;
   for (size_t i = 0; i < REPORT_REPEATS_KINDS; i++) {
@@ -243,7 +242,7 @@ static struct report_repeats *report_repeats_find(const char *message, uint64_t 
   return rest;
 }
 
-/* Whether this event may be written; else it is counted. */
+/* Returns true if the event should be written; otherwise counts it. */
 static bool report_repeats_allow(enum report_level level, const char *message, va_list pairs) {
   const char *reason = NULL;
   uint64_t hash = report_identify(pairs, &reason);
@@ -257,7 +256,8 @@ static bool report_repeats_allow(enum report_level level, const char *message, v
                                        .since_us = now,
                                        .interval_us = REPORT_REPEATS_INTERVAL_US,
                                        .allowance = 1};
-    /* The rest are of many kinds, and what has no reason is what the node does by itself. */
+    /* The overflow entry covers many events, and INFO events without a reason report the broker's
+     * own activity. Both get a larger allowance. */
     bool is_news = level == REPORT_INFO && !reason;
     if (repeats == rest_of_repeats || is_news) repeats->allowance = REPORT_REPEATS_ALLOWANCE;
     if (reason) snprintf(repeats->reason, sizeof repeats->reason, "%s", reason);
@@ -287,11 +287,11 @@ void report_write_repeats(bool all) {
 
 void report_event(enum report_level level, const char *message, ...) {
   if (!report_is_enabled(level)) return;
-  int saved_errno = errno; /* callers log between a failing call and their look at errno */
+  int saved_errno = errno; /* callers may log before they inspect errno */
   va_list pairs, again;
   va_start(pairs, message);
   va_copy(again, pairs);
-  /* Who asks for debugging wants to see all of it. */
+  /* Nothing is suppressed at debug level. */
   if (report_is_enabled(REPORT_DEBUG) || report_repeats_allow(level, message, again)) {
     write_line(level, message, pairs);
   }

@@ -1,7 +1,7 @@
-/* What the program says about itself: one event a line on standard error, as text or JSON.
+/* Structured logging to standard error, one event per line, as text or JSON.
  *
- * An event is a sentence for a person at night plus the names it is about (peer, node, topic,
- * request) as key/value pairs. Secrets (tokens, passwords in a DSN) must never be passed in. */
+ * An event is a fixed message plus key/value pairs for its context (peer, broker, topic, request).
+ * Never pass secrets such as passwords or an unmasked DSN. */
 #ifndef PGCURSUS_BASE_REPORT_H
 #define PGCURSUS_BASE_REPORT_H
 
@@ -14,19 +14,18 @@ void report_set_level(enum report_level level);
 void report_set_format(enum report_format format);
 bool report_is_enabled(enum report_level level);
 
-/* Writes one event. `message` is a string literal. After it come pairs of `const char *` key and
- * value, ended by NULL; a pair whose value is NULL is left out. Thread-safe: a line is written with
- * one write(2).
+/* Logs one event. `message` must be a string literal. It is followed by pairs of `const char *` key
+ * and value, terminated by NULL; pairs with a NULL value are omitted. Thread-safe.
  *
- * Of warnings and errors with the same message and `reason` the first is written, and likewise of
- * other events that have a reason. The others are counted, and lines with `more_of_these` follow.
- * At level REPORT_DEBUG all are written.
+ * Repeats are suppressed: of warnings, errors and events with a `reason`, only the first with a
+ * given message and reason is written. The rest are counted and summarized in later lines with
+ * `more_of_these`. Nothing is suppressed at level REPORT_DEBUG.
  *
  * report_event(REPORT_WARN, "handshake failed", "peer", peer, "reason", reason, NULL); */
 void report_event(enum report_level level, const char *message, ...) __attribute__((sentinel));
 
-/* Writes the counts that are due, or all of them. For a timer and for the program's end: they come
- * with some later event otherwise. */
+/* Writes the summaries of suppressed events that are due, or all of them. Call from a timer and at
+ * exit; otherwise they appear only with a later event. */
 void report_write_repeats(bool all);
 
 #endif

@@ -1,5 +1,4 @@
-/* One datagram a state, to the socket that $NOTIFY_SOCKET names. Never waits and never fails: a
- * manager that does not listen is no reason to stop. */
+/* Sends one datagram per state change to $NOTIFY_SOCKET. Never blocks, and ignores errors. */
 #include "base/service.h"
 
 #include <stddef.h>
@@ -12,7 +11,7 @@
 
 #include "base/clock.h"
 
-/* A path, or with "@" in front a name in the abstract space. 0 when it is neither or too long. */
+/* Parses a socket path, or an abstract name starting with "@". Returns 0 if invalid or too long. */
 static socklen_t parse_address(const char *text, struct sockaddr_un *address) {
   size_t length = strlen(text);
   if ((text[0] != '/' && text[0] != '@') || length >= sizeof address->sun_path) return 0;

@@ -1,19 +1,19 @@
-/* Tells a service manager about the process: the datagrams of systemd's notification protocol,
- * sd_notify(3), without its library. Does nothing when no manager asked for them. */
+/* Implements systemd's sd_notify(3) protocol without libsystemd. Does nothing unless $NOTIFY_SOCKET
+ * is set. */
 #ifndef PGCURSUS_BASE_SERVICE_H
 #define PGCURSUS_BASE_SERVICE_H
 
-/* The node takes clients. `status` is a line for people (systemctl status); NULL leaves the last
- * one. */
+/* Reports that the broker accepts clients. `status` appears in systemctl status; NULL keeps the
+ * previous text. */
 void service_notify_ready(const char *status);
 
-/* The start is held up by others: the manager is to allow it two more minutes from now on. */
+/* Reports that startup is blocked, and extends the start timeout to two minutes from now. */
 void service_notify_waiting(const char *status);
 
 /* A reload has begun; service_notify_ready() ends it. */
 void service_notify_reloading(void);
 
-/* The node is ending. */
+/* Reports that the broker is shutting down. */
 void service_notify_stopping(void);
 
 #endif

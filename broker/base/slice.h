@@ -1,4 +1,4 @@
-/* A view of bytes that somebody else owns. */
+/* A non-owning view of bytes. */
 #ifndef PGCURSUS_BASE_SLICE_H
 #define PGCURSUS_BASE_SLICE_H
 
@@ -29,7 +29,7 @@ static inline bool slice_equals(struct slice a, struct slice b) {
   return a.length == b.length && (a.length == 0 || memcmp(a.data, b.data, a.length) == 0);
 }
 
-/* Below, at or above 0: by their bytes, and the shorter first. */
+/* Lexicographic comparison, like memcmp(); a prefix sorts first. */
 static inline int slice_compare(struct slice a, struct slice b) {
   size_t shared = a.length < b.length ? a.length : b.length;
   int order = shared ? memcmp(a.data, b.data, shared) : 0;

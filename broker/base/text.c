@@ -1,4 +1,4 @@
-/* UTF-8 and JSON strings, for the log and for readable answers. Pure functions. */
+/* UTF-8 validation, JSON strings and name suggestions. Pure functions. */
 #include "base/text.h"
 
 /* The length of a sequence by its first byte, or 0; the smallest and largest valid second byte rule
@@ -55,8 +55,8 @@ struct slice text_trim(struct slice bytes) {
   return bytes;
 }
 
-/* Letters that are not common to the beginnings or the ends of both: few after a slip of the
- * fingers, wherever it was. */
+/* Counts the characters outside the common prefix and suffix. A single typo gives a small distance,
+ * wherever it is. */
 static size_t text_distance(struct slice a, struct slice b) {
   size_t front = 0, back = 0;
   size_t longer = a.length > b.length ? a.length : b.length, shorter = a.length + b.length - longer;
@@ -67,7 +67,7 @@ static size_t text_distance(struct slice a, struct slice b) {
   return longer - front - back;
 }
 
-/* With more than half of it wrong a guess would mislead. */
+/* Candidates that differ in more than half of the characters are not suggested. */
 struct text_nearest text_nearest_to(const char *wanted) {
   return (struct text_nearest){.wanted = slice_text(wanted), .distance = strlen(wanted) / 2 + 1};
 }

@@ -1,4 +1,4 @@
-/* Text that may be anything a peer sent: UTF-8 checks and JSON strings. */
+/* Helpers for untrusted text: UTF-8 validation, splitting and JSON strings. */
 #ifndef PGCURSUS_BASE_TEXT_H
 #define PGCURSUS_BASE_TEXT_H
 
@@ -8,8 +8,8 @@
 #include "base/buffer.h"
 #include "base/slice.h"
 
-/* How many bytes the UTF-8 character at the front of `bytes` takes (1..4), or 0 when there is none:
- * empty, cut short, overlong, a surrogate, or above U+10FFFF. */
+/* Returns the length (1..4) of the first UTF-8 character, or 0 if the input is empty, truncated,
+ * overlong, a surrogate or above U+10FFFF. */
 size_t text_utf8_length(struct slice bytes);
 
 /* True when all of it is valid UTF-8 (NUL bytes are valid UTF-8). */
@@ -21,7 +21,8 @@ bool text_is_space(uint8_t byte);
 /* The bytes without white space at both ends. */
 struct slice text_trim(struct slice bytes);
 
-/* Takes the next item off a list. False at its end; a separator there is followed by no item. */
+/* Removes the next item from a list. Returns false at the end; a trailing separator yields no
+ * item. */
 static inline bool text_take_item(struct slice *list, char separator, struct slice *item) {
   if (list->length == 0) return false;
   const uint8_t *end = memchr(list->data, separator, list->length);
@@ -31,16 +32,16 @@ static inline bool text_take_item(struct slice *list, char separator, struct sli
   return true;
 }
 
-/* Finds, among names that are offered one by one, the one that somebody may have meant. */
+/* Finds the candidate closest to a misspelled name, for "did you mean" hints. */
 struct text_nearest {
   struct slice wanted;
-  struct slice found; /* empty: nothing is near enough for a guess */
+  struct slice found; /* empty if no candidate is close enough */
   size_t distance;
 };
 
 struct text_nearest text_nearest_to(const char *wanted);
 
-/* `name` has to live as long as what is found. */
+/* Considers one candidate. `name` must outlive `nearest`. */
 void text_offer(struct text_nearest *nearest, struct slice name);
 
 /* Appends a quoted JSON string. Valid UTF-8 is kept as it is; every byte that is not becomes

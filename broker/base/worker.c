@@ -1,8 +1,8 @@
-/* The worker pool: one queue of jobs to run, one of jobs that ran, a mutex over both.
+/* A queue of waiting jobs and a queue of finished jobs, protected by one mutex.
  *
- * Only the loop's thread submits jobs and calls `done`; only worker threads call `run` (except for
- * jobs submitted by a `done` during the stop, when no thread is left). The lock is never held over
- * either. */
+ * Only the event loop thread submits jobs and calls `done`. Only worker threads call `run`, except
+ * for jobs that a `done` submits during shutdown. The mutex is never held during either
+ * callback. */
 #include "base/worker.h"
 
 #include <errno.h>
@@ -22,7 +22,7 @@ struct job_queue {
 struct worker_pool {
   struct ev_loop *loop;
   ev_async wake;
-  pthread_mutex_t lock; /* over everything below */
+  pthread_mutex_t lock; /* protects all fields below */
   pthread_cond_t work;
   struct job_queue waiting, finished;
   atomic_bool stopping; /* also read without the lock */
@@ -74,7 +74,7 @@ static void *worker_main(void *argument) {
   return NULL;
 }
 
-/* Takes the finished jobs in one go: a `done` that submits another job must find the lock free. */
+/* Detaches the finished jobs first, so that a `done` can take the lock to submit another job. */
 static void pool_report_finished(struct worker_pool *pool) {
   pthread_mutex_lock(&pool->lock);
   struct job_queue finished = pool->finished;
@@ -90,7 +90,7 @@ static void pool_on_wake(struct ev_loop *loop, ev_async *watcher, int events) {
   pool_report_finished(watcher->data);
 }
 
-/* Signals belong to the loop's thread, so the workers are born with all of them blocked. */
+/* The event loop thread handles signals, so workers start with all signals blocked. */
 static int pool_start_threads(struct worker_pool *pool, unsigned threads) {
   sigset_t all, before;
   sigfillset(&all);
@@ -138,7 +138,7 @@ void worker_pool_submit(struct worker_pool *pool, struct worker_job *job) {
 
 void worker_pool_stop(struct worker_pool *pool) {
   pool_join_threads(pool);
-  /* What a `done` submits from here on has no thread to run on, so it runs here. */
+  /* The threads are gone, so jobs submitted from here on run inline. */
   pool_report_finished(pool);
   struct worker_job *job;
   while ((job = queue_pop(&pool->waiting))) {

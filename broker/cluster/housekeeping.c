@@ -232,7 +232,7 @@ static int64_t pause_after_failure(struct housekeeping *housekeeping, enum db_ou
   const struct task_state *state = housekeeping->running;
   /* Lost a race, or waited too long for a lock: nothing is wrong. */
   bool conflict = db_fault_is_conflict(failure->fault);
-  if (outcome == DB_REFUSED) {
+  if (outcome == DB_ROLLED_BACK) {
     metric_add(state->errors, 1);
     report_event(conflict ? REPORT_DEBUG : REPORT_ERROR, "a housekeeping step failed", "task",
                  state->task->name, "sqlstate", failure->sqlstate, "reason", failure->message,
@@ -364,7 +364,7 @@ struct housekeeping *housekeeping_open(const struct housekeeping_options *option
       .setup = setup,
       .statements = housekeeping->statements,
       .statement_count = STATEMENT_TASKS + options->task_count,
-      .answer_limit_ms = ANSWER_LIMIT_MS,
+      .response_timeout_ms = ANSWER_LIMIT_MS,
       .on_state = housekeeping_on_state,
       .owner = housekeeping,
   };

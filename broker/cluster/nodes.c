@@ -244,7 +244,7 @@ static void nodes_on_done(struct db_batch *batch, enum db_outcome outcome,
                           const struct db_failure *failure) {
   struct nodes *nodes = (struct nodes *)batch;
   if (nodes->asked == STATEMENT_LEAVE) nodes->is_registered = false;
-  if (outcome == DB_REFUSED) {
+  if (outcome == DB_ROLLED_BACK) {
     nodes->has_failed = true;
     report_event(REPORT_WARN, "the registry of nodes cannot be read or written", "sqlstate",
                  failure->sqlstate, "reason", failure->message, NULL);
@@ -290,7 +290,7 @@ struct nodes *nodes_open(const struct nodes_options *options) {
       .setup = setup,
       .statements = statements,
       .statement_count = sizeof statements / sizeof *statements,
-      .answer_limit_ms = ANSWER_LIMIT_MS,
+      .response_timeout_ms = ANSWER_LIMIT_MS,
       .on_state = nodes_on_state,
       .owner = nodes,
   };

@@ -1,11 +1,10 @@
-/* The configuration of one broker process: every setting, typed, with where its value came from.
+/* Broker configuration: the typed value and the origin of every setting.
  *
- * A setting has one name and three spellings: `--min-insync-replicas 2`,
- * PGCURSUS_MIN_INSYNC_REPLICAS=2 and `min_insync_replicas: 2` in the YAML file. A flag wins over
- * the environment, the environment over the file, the file over the default. The rows of
- * config_table.c say everything else about a setting.
+ * Each setting can be given as a flag (`--min-insync-replicas 2`), an environment variable
+ * (PGCURSUS_MIN_INSYNC_REPLICAS=2) or a YAML key (`min_insync_replicas: 2`), in that order of
+ * precedence. Types, defaults, ranges and descriptions are in config_table.c.
  *
- * Nothing here logs or exits: loading gives a struct or a text that says what to change. */
+ * This module neither logs nor exits: loading returns a struct or an error message. */
 #ifndef PGCURSUS_CONFIG_CONFIG_H
 #define PGCURSUS_CONFIG_CONFIG_H
 
@@ -20,11 +19,11 @@ enum config_action {
   CONFIG_RUN,          /* pgcursusd ...              */
   CONFIG_MIGRATE,      /* pgcursusd migrate ...      */
   CONFIG_CHECK_CONFIG, /* pgcursusd check-config ... */
-  CONFIG_HELP,         /* --help, -h: nothing else of the struct is filled in */
+  CONFIG_HELP,         /* --help, -h: no other field is set */
   CONFIG_VERSION,      /* --version, -V: likewise */
 };
 
-/* What a principal may do, as a set. */
+/* Bit set of a principal's permissions. */
 enum config_permission {
   CONFIG_PERMISSION_ADMIN = 1u << 0,
   CONFIG_PERMISSION_TOPIC_READ = 1u << 1,
@@ -34,20 +33,20 @@ enum config_permission {
   CONFIG_PERMISSION_ALL = 0x1f, /* "*" */
 };
 
-/* All but "*", in the order in which one that is missing is told; ended by a row without a name. */
+/* All permissions except "*", in the order in which missing ones are reported. Terminated by a NULL
+ * name. */
 extern const struct config_permission_name {
   const char *name;
   unsigned permission;
 } config_permission_names[];
 
-/* The set that a permission's name stands for, in any letter case; 0 when it is none. */
+/* Returns the bits for a permission name (case-insensitive), or 0 if unknown. */
 unsigned config_permission_of(const char *name);
 
-/* The longest token, in bytes. */
-#define CONFIG_TOKEN_MAX_LENGTH 4096
+/* Maximum password length in bytes. */
+#define CONFIG_PASSWORD_MAX_LENGTH 4096
 
-/* HOST:PORT. Both parts are NULL when the address is not set (or `off`); host "" means every
- * address. */
+/* HOST:PORT. Both are NULL if the address is unset or `off`; host "" means all interfaces. */
 struct config_address {
   char *host; /* without the brackets of an IPv6 address */
   char *port; /* decimal */
@@ -55,9 +54,9 @@ struct config_address {
 
 struct config_user {
   char *principal;
-  char *token;          /* secret */
+  char *token;          /* the password */
   unsigned permissions; /* set of enum config_permission */
-  char *problem; /* why a broker whose clients log in must not start with this user, or NULL */
+  char *problem; /* validation error, fatal only with enable_sasl; or NULL */
 };
 
 struct config_users {
@@ -83,7 +82,7 @@ struct config_groups {
   unsigned count;
 };
 
-/* When answers to clients of the Surgewave protocol are compressed. */
+/* When SRWV responses are compressed. */
 enum config_srwv_compression { CONFIG_SRWV_PLAIN, CONFIG_SRWV_ON_DEMAND, CONFIG_SRWV_ALWAYS };
 
 struct config {
@@ -91,26 +90,25 @@ struct config {
 
   bool print; /* with CONFIG_MIGRATE: write the SQL instead of running it */
 
-  /* Start */
+  /* General */
   char *config;   /* the YAML file; "" when none was named */
-  char *database; /* libpq connection string or URI, may hold a password; "" = libpq's own
-                     environment */
+  char *database; /* libpq DSN, may contain a password; "" = the PG* environment */
   struct config_address listen; /* client listener; port "0" lets the system choose */
   struct config_address http;   /* /live, /ready, /health, /metrics; host NULL = switched off */
-  /* What clients are told to connect to. Either part NULL: use the bound address for it. */
+  /* Address advertised to clients. A NULL part defaults to that of the bound address. */
   struct config_address advertise;
-  char *broker_id; /* "" = the node makes one up */
+  char *broker_id; /* "" = <advertised_host>-<port> */
   bool no_migrate;
   int64_t migration_wait_ms;
   unsigned log_level;    /* enum report_level */
   unsigned log_format;   /* enum report_format */
-  char *advertised_host; /* broker id in CLUSTER_STATUS = <advertised_host>-<port> */
+  char *advertised_host;
   bool enable_exporter;  /* false: no /metrics */
   int64_t exporter_port; /* 0 = /metrics is on the http port, else a second HTTP listener there */
-  bool enable_console;   /* on the http port */
-  bool enable_schema_registry; /* likewise */
-  char *console_url;           /* "" = only people on this machine may use it */
-  int64_t metrics_max_series;  /* of groups' partitions, and of topics */
+  bool enable_console;
+  bool enable_schema_registry;
+  char *console_url;           /* "" = local access only */
+  int64_t metrics_max_series;
 
   /* Security */
   bool use_tls;
@@ -136,9 +134,9 @@ struct config {
   int64_t wait_poll_interval_ms;
   int64_t sql_listen_interval_ms;
   int64_t high_watermark_check_interval_ms;
-  int64_t outbox_poll_interval_ms; /* looks for records that SQL clients have published */
+  int64_t outbox_poll_interval_ms;
 
-  /* Memory and work */
+  /* Memory and threads */
   size_t request_memory_bytes;
   size_t tail_cache_bytes;
   unsigned worker_threads;
@@ -159,7 +157,7 @@ struct config {
 
   /* Cluster, topics, durability */
   bool enabled_distribution;
-  int64_t broker_expiration_ms; /* how long a node that died is still shown */
+  int64_t broker_expiration_ms;
   int64_t default_replication_factor;
   bool auto_create_topics;
   int64_t default_partitions;
@@ -175,9 +173,9 @@ struct config {
   /* Producers and transactions */
   bool enable_idempotence;
   int64_t producer_state_ttl_ms;
-  int64_t idempotency_key_ttl_ms; /* of records published in SQL */
+  int64_t idempotency_key_ttl_ms;
   int64_t transaction_timeout_ms;
-  int64_t transaction_max_timeout_ms; /* that a client may ask for */
+  int64_t transaction_max_timeout_ms;
   int64_t transaction_check_interval_ms;
   int64_t transaction_cleanup_interval_ms;
   int64_t transactional_id_expiration_ms;
@@ -185,7 +183,7 @@ struct config {
   /* Groups */
   int64_t consumer_session_timeout_ms;
   int64_t consumer_heartbeat_check_ms; /* always smaller than the session timeout */
-  int64_t offset_trim_interval_ms;     /* passes that remove superseded committed offsets */
+  int64_t offset_trim_interval_ms;
   int64_t offset_retention_ms;
   struct config_groups static_consumer_groups;
 
@@ -199,58 +197,57 @@ struct config {
   int64_t log_segment_bytes;
   int64_t storage_table_bytes;
   int64_t log_segment_roll_ms;
-  int64_t removal_check_interval_ms; /* looks for records of deleted and truncated topics */
+  int64_t removal_check_interval_ms;
   int64_t kv_expiry_interval_ms;
 
-  /* What the operator should know although it stops nothing (values that fell back to a default,
-   * ignored settings). To be logged once the log is set up. */
+  /* Non-fatal problems (values replaced by their default, ignored settings), to be logged once
+   * logging is set up. */
   char **warnings;
   unsigned warning_count;
 
-  struct config_value *values; /* private: one a row of the table */
+  struct config_value *values; /* private: one per setting */
   int argc;                    /* private: the command line, for config_reload() */
   char **argv;
   unsigned references;      /* private */
   struct config *successor; /* private: a reference */
 };
 
-/* Reads the command line, the environment and the file, checks everything. NULL, with `*error` set
- * to a text the caller frees, when the process must not start like this. */
+/* Reads and validates the command line, the environment and the file. On failure returns NULL and
+ * sets `*error`, which the caller frees. */
 struct config *config_load(int argc, char **argv, char **error) __attribute__((warn_unused_result));
 
-/* Reads everything again (SIGHUP). The result differs from `current` only in what can change while
- * the broker runs: certificates, users, log level and format; other changes become warnings and
- * keep the current value. NULL with `*error` when the new configuration is bad: `current` then
- * stays in force. */
+/* Reloads the configuration (SIGHUP). Only certificates, users, log level and log format can
+ * change; other changes produce a warning and keep the current value. On failure returns NULL and
+ * sets `*error`, and `current` stays in effect. */
 struct config *config_reload(const struct config *current, char **error)
     __attribute__((warn_unused_result));
 
-/* For one that must find its texts in place when it comes back to them: a reference on this
- * configuration keeps it and every one that takes its place later. Not for several threads. */
+/* Takes a reference, which keeps this configuration and all its successors alive, so that pointers
+ * into them stay valid across reloads. Not thread-safe. */
 struct config *config_retain(struct config *config) __attribute__((returns_nonnull));
 
-/* `successor` is in force now. Gives back the caller's reference on `config`. */
+/* Records that `successor` replaces `config`, and releases the caller's reference to `config`. */
 void config_replace(struct config *config, struct config *successor);
 
-/* Gives back a reference. config_load() and config_reload() give the first one. */
+/* Releases a reference. config_load() and config_reload() return the first one. */
 void config_free(struct config *config);
 
-/* The output of check-config: every setting, its value and where it came from, as YAML. Secrets
- * show as ***. */
+/* Prints every setting with its value and origin as YAML, for check-config. Secrets appear as
+ * ***. */
 void config_print_effective(const struct config *config, FILE *out);
 
-/* A setting as it is in force. */
+/* The effective value of a setting. */
 struct config_view {
   const char *name; /* as in YAML */
-  const char *text; /* NULL: it may hold secrets */
+  const char *text; /* NULL if the value may contain secrets */
   bool is_default;
 };
 
-/* The next setting; `*row` is 0 at first. False behind the last one. */
+/* Iterates over the settings, starting with `*row` = 0. Returns false after the last one. */
 bool config_next(const struct config *config, unsigned *row, struct config_view *view)
     __attribute__((warn_unused_result));
 
-/* The text of --help. */
+/* Prints the text of --help. */
 void config_print_help(FILE *out);
 
 /* Where the value of the setting `name` came from: "default", "file NAME:LINE", "environment

@@ -1,5 +1,4 @@
-/* What depends on several settings: limits that follow others, and combinations that must not
- * start. */
+/* Cross-setting logic: derived values and validation of combinations. */
 #include <errno.h>
 #include <inttypes.h>
 #include <libpq-fe.h>
@@ -71,14 +70,14 @@ static bool check_tls(struct config *config, char **error) {
   return true;
 }
 
-/* None at all is allowed: there is also the table in the database. */
+/* An empty list is valid, because users can also be defined in the database. */
 static bool check_users(const struct config *config, char **error) {
   const struct config_users *users = &config->sasl_users;
   for (unsigned i = 0; config->enable_sasl && i < users->count; i++) {
     const char *problem = users->items[i].problem;
     for (unsigned j = 0; j < i && !problem; j++) {
       if (strcmp(users->items[j].principal, users->items[i].principal) == 0) {
-        problem = "is there twice";
+        problem = "is listed twice";
       }
     }
     if (!problem) continue;
@@ -90,7 +89,7 @@ static bool check_users(const struct config *config, char **error) {
   return true;
 }
 
-/* Without TLS only a port that is forwarded from somebody's own machine. */
+/* Plain HTTP is allowed only for a port forwarded to the user's own machine. */
 static bool check_console(const struct config *config, char **error) {
   static const char *const beginnings[] = {"https://", "http://localhost", "http://127.0.0.1",
                                            "http://[::1]"};

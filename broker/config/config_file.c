@@ -1,5 +1,5 @@
-/* Reads YAML files: that of the settings, one mapping from setting to value, and lists in files of
- * their own. JSON is YAML too. */
+/* Reads YAML (or JSON) files: the configuration file, which maps settings to values, and separate
+ * files that hold a list. */
 #include <errno.h>
 #include <json-c/json.h>
 #include <stdio.h>
@@ -10,7 +10,7 @@
 #include "base/memory.h"
 #include "config/config_private.h"
 
-#define MAX_DEPTH 8 /* an alias may point at what it is in */
+#define MAX_DEPTH 8 /* YAML aliases can form cycles */
 
 /* The caller deletes the document when this returns true. */
 static bool load_document(const char *path, yaml_document_t *document, char **error) {
@@ -32,7 +32,7 @@ static bool load_document(const char *path, yaml_document_t *document, char **er
   return is_loaded;
 }
 
-/* The text of a scalar; NULL when it is none, or has a NUL byte in it. */
+/* Returns a scalar's text, or NULL if the node is not a scalar or contains a NUL byte. */
 static const char *text_of(const yaml_node_t *node) {
   if (!node || node->type != YAML_SCALAR_NODE) return NULL;
   const char *text = (const char *)node->data.scalar.value;
@@ -51,7 +51,7 @@ struct fault {
   size_t line;
 };
 
-/* A node as JSON in which every value is text. What is wrong with it goes to `fault`. */
+/* Converts a YAML node to JSON, with all scalars as strings. Errors are stored in `fault`. */
 static struct json_object *json_of(yaml_document_t *document, int index, unsigned depth,
                                    struct fault *fault) {
   const yaml_node_t *node = yaml_document_get_node(document, index);
@@ -78,14 +78,14 @@ static struct json_object *json_of(yaml_document_t *document, int index, unsigne
     if (name && !json_object_object_get_ex(mapping, name, NULL)) {
       json_object_object_add(mapping, name, json_of(document, pair->value, depth + 1, fault));
     } else {
-      *fault = (struct fault){name ? "a name is there twice" : "a name is expected",
+      *fault = (struct fault){name ? "duplicate key" : "a key is expected",
                               key->start_mark.line + 1};
     }
   }
   return mapping;
 }
 
-/* The text of a list; NULL with `*error`. */
+/* Returns a list as JSON text, or NULL with `*error` set. */
 static char *list_text(yaml_document_t *document, int index, const char *path, char **error) {
   struct fault fault = {0};
   const yaml_node_t *node = yaml_document_get_node(document, index);
@@ -118,7 +118,7 @@ static bool take_pair(struct config *config, yaml_document_t *document,
   } else if (row >= 0 && !text) {
     *error = memory_format("%s: %s: one value is expected", place, name);
   } else if (!name) {
-    *error = memory_format("%s: a name is expected", place);
+    *error = memory_format("%s: a key is expected", place);
   }
   if (!*error) {
     is_taken = is_null(value) ||

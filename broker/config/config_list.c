@@ -1,6 +1,5 @@
-/* The two settings that are lists: sasl_users and static_consumer_groups. Here they are JSON in
- * which every value is text, whatever file they came from (config_file.c). Whoever reads a part of
- * one returns NULL, or what is wrong with it. */
+/* Parses the list settings sasl_users and static_consumer_groups from JSON in which all scalars are
+ * strings (see config_file.c). The read_*() functions return NULL or an allocated error message. */
 #include <json-c/json.h>
 #include <limits.h>
 #include <stdlib.h>
@@ -40,8 +39,7 @@ static const char *name_at(struct json_object *names, size_t index) {
   return json_object_get_string(json_object_array_get_idx(names, index));
 }
 
-/* Names that mean nothing stop only a broker whose clients log in, so they are the user's problem.
- */
+/* Unknown or duplicate names are fatal only with enable_sasl, so they go into `user->problem`. */
 static char *read_permissions(struct json_object *names, struct config_user *user) {
   if (!json_object_is_type(names, json_type_array)) {
     return memory_copy_text("a list is expected for permissions");
@@ -54,20 +52,20 @@ static char *read_permissions(struct json_object *names, struct config_user *use
     if (user->problem || (permission && !repeated)) continue;
     user->problem = permission ? memory_format("has the permission %s twice", name)
                                : memory_format(
-                                     "has the unknown permission \"%s\"; there are admin, "
+                                     "has the unknown permission \"%s\"; expected admin, "
                                      "topic.read, topic.write, group, transaction and *",
                                      name);
   }
   return NULL;
 }
 
-/* What matters more than single permissions. */
+/* Returns a problem that takes precedence over invalid permission names, or NULL. */
 static const char *find_problem(const struct config_user *user) {
   if (!*user->principal) return "has a blank principal";
-  /* In the lists of topics these are roles of the database. */
+  /* In topic ACLs this prefix denotes a database role. */
   if (strncmp(user->principal, "role:", 5) == 0) return "has a principal that begins with role:";
   if (!*user->token) return "has a blank token";
-  if (strlen(user->token) > CONFIG_TOKEN_MAX_LENGTH) return "has too long a token";
+  if (strlen(user->token) > CONFIG_PASSWORD_MAX_LENGTH) return "has a token that is too long";
   return user->permissions || user->problem ? NULL : "has no permissions";
 }
 
@@ -81,9 +79,9 @@ static char *read_user(struct json_object *item, struct config_user *user) {
     } else if (strcmp(name, "permissions") == 0) {
       wrong = read_permissions(value, user);
     } else if (strcmp(name, "token") != 0) {
-      wrong = memory_format("a user has principal, token and permissions, not %s", name);
+      wrong = memory_format("unknown user key \"%s\"; expected principal, token or permissions", name);
     } else if (!(wrong = read_text(value, name, &user->token)) && *user->token) {
-      free(user->token); /* compared exactly, so white space counts unless there is nothing else */
+      free(user->token); /* restore white space: passwords are compared exactly */
       user->token = memory_copy_text(json_object_get_string(value));
     }
     if (wrong) return wrong;
@@ -116,10 +114,10 @@ static char *read_number(struct json_object *value, const char *name, int64_t *n
   char *end;
   *number = strtoll(text, &end, 10);
   if (end != text && !*end && *number >= 1 && *number <= INT32_MAX) return NULL;
-  return memory_format("a number from 1 is expected for %s, not %s", name, text);
+  return memory_format("%s must be a positive integer, not \"%s\"", name, text);
 }
 
-/* The topic of this name in the group, added when it is new. `name` is taken over. */
+/* Returns the group's entry for a topic, adding it if necessary. */
 static struct config_group_topic *group_topic(struct config_group *group, const char *name) {
   for (unsigned i = 0; i < group->topic_count; i++) {
     if (strcmp(group->topics[i].topic, name) == 0) return &group->topics[i];
@@ -165,7 +163,7 @@ static char *read_group(struct json_object *item, struct config_group *group) {
     } else if (strcmp(name, "topic_partitions") == 0) {
       wrong = read_partitions(value, group);
     } else {
-      wrong = memory_format("a group has name, consumer_count, topics and topic_partitions, not %s",
+      wrong = memory_format("unknown group key \"%s\"; expected name, consumer_count, topics or topic_partitions",
                             name);
     }
     if (wrong) return wrong;
@@ -173,7 +171,7 @@ static char *read_group(struct json_object *item, struct config_group *group) {
   size_t length = 0;
   while ((unsigned char)group->name[length] > ' ' && group->name[length] != 0x7F) length++;
   if (length == 0 || length > 249 || group->name[length]) {
-    return memory_copy_text("a group needs a name, of at most 249 bytes and without blanks");
+    return memory_copy_text("a group needs a name of at most 249 bytes without white space");
   }
   return group->topic_count ? NULL : memory_format("no topics for group %s", group->name);
 }

@@ -1,8 +1,7 @@
-/* Puts the layers together: a flag wins over the environment, that over the file, and that over the
- * default. What a place says of a setting is text until all have spoken; only the strongest text is
- * read, in the order of the table.
+/* Merges flags, environment, file and defaults, in that order of precedence. Values stay text until
+ * all sources are read; then the winning text of each setting is parsed, in table order.
  *
- * Knows no setting by name but `config`; what depends on several settings is config_check.c's. */
+ * The only setting known by name here is `config`. Cross-setting logic is in config_check.c. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -17,7 +16,7 @@ void config_add_warning(struct config *config, char *text) {
   config->warnings[config->warning_count++] = text;
 }
 
-/* ------------------------------------------------------------------ what places say */
+/* ------------------------------------------------------------------ collecting values */
 
 void config_set_value(struct config *config, unsigned row, enum config_source source,
                       const char *place, const char *text) {
@@ -30,13 +29,13 @@ void config_set_value(struct config *config, unsigned row, enum config_source so
 
 static bool take_unknown(struct config *config, const char *name, const char *place, char **error) {
   if (config_name_is_ignored(name)) {
-    config_warn(config, "%s: %s means nothing to this broker and is ignored", place, name);
+    config_warn(config, "%s: %s does not apply to pgcursus and is ignored", place, name);
     return true;
   }
   const char *nearest = config_nearest_name(name);
   *error = nearest
                ? memory_format("%s: unknown setting \"%s\"; did you mean %s?", place, name, nearest)
-               : memory_format("%s: unknown setting \"%s\"; --help lists all", place, name);
+               : memory_format("%s: unknown setting \"%s\"; --help lists all settings", place, name);
   return false;
 }
 
@@ -52,7 +51,7 @@ bool config_take(struct config *config, const char *name, const char *text,
   }
   if (*error) return false;
   if (source < before->source) return true;
-  /* Outside the file a list is the name of a file of its own. */
+  /* In a flag or variable, a list is given as the path of a YAML file. */
   bool names_file = config_is_list(&config_settings[row]) && text[0] != '[';
   char *list = names_file ? config_file_load_list(text, error) : NULL;
   if (names_file && !list) return false;
@@ -63,8 +62,8 @@ bool config_take(struct config *config, const char *name, const char *text,
 
 /* ------------------------------------------------------------------ the environment */
 
-/* Kubernetes puts PGCURSUS_PORT=tcp://10.0.0.1:9000, PGCURSUS_SERVICE_HOST and the like into every
- * pod beside a service named pgcursus. They are not settings. */
+/* Kubernetes injects PGCURSUS_PORT=tcp://10.0.0.1:9000, PGCURSUS_SERVICE_HOST and similar variables
+ * into pods when a service is named pgcursus. They are not settings. */
 static bool is_service_link(const char *name, const char *value) {
   size_t length = strlen(name);
   const char *host = "SERVICE_HOST";
@@ -73,10 +72,9 @@ static bool is_service_link(const char *name, const char *value) {
          strstr(name, "SERVICE_PORT") || strstr(name, "_TCP_") || strstr(name, "_UDP_");
 }
 
-/* The command line client and the test suite have variables of their own, and are started from the
- * same shell. */
+/* The CLI and the test suite use the same prefix and often run from the same shell. */
 static bool is_of_another_program(const char *name) {
-  static const char *const names[] = {"BROKER",       "USER",     "TOKEN",   "TLS",
+  static const char *const names[] = {"BROKER",       "USER",     "PASSWORD", "PASSWORD_FILE", "TOKEN", "TLS",
                                       "TLS_CA",       "TLS_CERT", "TLS_KEY", "TLS_SERVER_NAME",
                                       "TLS_INSECURE", "BUILD",    "VECTORS", "POSTGRES_BIN"};
   for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
@@ -164,7 +162,7 @@ static bool take_command_line(struct config *config, char **error) {
   return true;
 }
 
-/* ------------------------------------------------------------------ from texts to values */
+/* ------------------------------------------------------------------ parsing values */
 
 static bool read_value(struct config *config, unsigned row, char **error) {
   const struct config_setting *setting = &config_settings[row];
@@ -186,8 +184,8 @@ static bool read_value(struct config *config, unsigned row, char **error) {
   return false;
 }
 
-/* An address comes before the other names of its parts. These count when they were set in a place
- * that is as strong. */
+/* In the table, an address precedes the settings for its host and port. Those override it if their
+ * source has at least the same precedence. */
 static bool read_values(struct config *config, char **error) {
   enum config_source whole = CONFIG_FROM_DEFAULT;
   for (unsigned row = 0; row < config_setting_count; row++) {
@@ -205,7 +203,7 @@ static bool read_values(struct config *config, char **error) {
   return true;
 }
 
-/* ------------------------------------------------------------------ the whole */
+/* ------------------------------------------------------------------ loading */
 
 static struct config *create(int argc, char **argv) {
   struct config *config = memory_allocate_zeroed(1, sizeof *config);
@@ -245,7 +243,7 @@ struct config *config_reload(const struct config *current, char **error) {
     const struct config_value *before = &current->values[row], *now = &config->values[row];
     if (config_settings[row].flags & CONFIG_RELOADABLE) continue;
     if (strcmp(before->text, now->text) != 0) {
-      config_warn(config, "%s: a changed %s takes effect at the next start", now->place,
+      config_warn(config, "%s: changing %s requires a restart", now->place,
                   config_settings[row].name);
     }
     config_set_value(config, row, before->source, before->place, before->text);

@@ -1,4 +1,4 @@
-/* The configuration for people: --help, check-config, and connection strings without passwords. */
+/* Output of --help and check-config, and masking of passwords in connection strings. */
 #include <ctype.h>
 #include <libpq-fe.h>
 #include <stdlib.h>
@@ -70,7 +70,7 @@ void config_print_help(FILE *out) {
   }
 }
 
-/* Bare where YAML cannot take it for anything but text, else quoted. */
+/* Prints a YAML scalar, quoted unless it is safe as a plain scalar. */
 static void print_text(const char *text, FILE *out) {
   bool is_bare = isalnum((unsigned char)*text) || *text == '/' || strcmp(text, "-1") == 0;
   for (const char *c = text; *c && is_bare; c++) {
@@ -92,7 +92,7 @@ static void print_text(const char *text, FILE *out) {
   fputc('"', out);
 }
 
-/* The address has all of it. */
+/* True for a host or port setting that does not override its address. */
 static bool says_nothing(const struct config *config, unsigned row) {
   return (config_settings[row].flags & CONFIG_PART) &&
          config->values[row].source == CONFIG_FROM_DEFAULT;
@@ -106,7 +106,7 @@ void config_print_effective(const struct config *config, FILE *out) {
     const struct config_setting *setting = &config_settings[row];
     const struct config_value *value = &config->values[row];
     if (says_nothing(config, row)) continue;
-    /* What a file cannot say is a comment: the output is a valid file. */
+    /* Comment out settings that a file cannot contain, so that the output is a valid file. */
     fprintf(out, "%s%s: ", setting->flags & CONFIG_NOT_IN_FILE ? "# " : "", setting->name);
     char *masked = setting->kind == CONFIG_DATABASE ? config_mask_database(value->text)
                    : setting->kind == CONFIG_USERS  ? config_mask_users(value->text)
@@ -131,7 +131,7 @@ bool config_next(const struct config *config, unsigned *row, struct config_view 
                                .is_default = value->source == CONFIG_FROM_DEFAULT};
   if (setting->kind == CONFIG_DATABASE || setting->kind == CONFIG_USERS) {
     view->text = NULL;
-  } else if (setting->kind == CONFIG_BOOLEAN) { /* which has several spellings */
+  } else if (setting->kind == CONFIG_BOOLEAN) { /* normalize the spelling */
     view->text = *(const bool *)((const char *)config + setting->offset) ? "true" : "false";
   }
   return true;
@@ -142,7 +142,7 @@ const char *config_origin_of(const struct config *config, const char *name) {
   return row < 0 ? NULL : config->values[row].place;
 }
 
-/* `value` as libpq wants it in "keyword=value". */
+/* Quotes `value` for a libpq "keyword=value" string. */
 static void print_connection_value(const char *value, FILE *out) {
   fputc('\'', out);
   for (const char *c = value; *c; c++) {
@@ -154,7 +154,7 @@ static void print_connection_value(const char *value, FILE *out) {
 
 char *config_mask_database(const char *database) {
   if (!*database) return memory_copy_text("");
-  /* libpq knows every form and which of its options are secret (dispchar "*"). */
+  /* libpq parses both DSN forms and marks secret options with dispchar "*". */
   PQconninfoOption *options = PQconninfoParse(database, NULL);
   if (!options) return memory_copy_text("***");
   char *text = NULL;

@@ -1,5 +1,5 @@
-/* What the files of this folder share: the table of settings, and the steps from a place that says
- * something of a setting to the field of struct config. Nobody else includes this. */
+/* Internal interface of broker/config: the settings table, and the steps that turn a flag, variable
+ * or YAML entry into a field of struct config. */
 #ifndef PGCURSUS_CONFIG_CONFIG_PRIVATE_H
 #define PGCURSUS_CONFIG_CONFIG_PRIVATE_H
 
@@ -23,7 +23,7 @@ enum config_kind {
   CONFIG_GROUPS,   /* struct config_groups                            */
 };
 
-/* From the weakest to the strongest. */
+/* In ascending order of precedence. */
 enum config_source {
   CONFIG_FROM_DEFAULT,
   CONFIG_FROM_FILE,
@@ -35,7 +35,7 @@ enum {
   CONFIG_RELOADABLE = 1u << 0, /* may change at SIGHUP */
   CONFIG_NOT_IN_FILE = 1u << 1,
   CONFIG_MAY_BE_OFF = 1u << 2, /* an address that "" or "off" switches off */
-  CONFIG_PART = 1u << 3,       /* the reference's name for a part of the address above it */
+  CONFIG_PART = 1u << 3,       /* Cursus's name for the host or port of the preceding address */
 };
 
 struct config_setting {
@@ -44,18 +44,18 @@ struct config_setting {
   unsigned flags;
   size_t offset, size; /* in struct config */
   const char *default_text;
-  /* Of numbers. Below `minimum` the default is taken, with a warning; above `maximum` is an error,
-   * as nobody writes a number that large to get the default. */
+  /* Range of a number. A value below `minimum` selects the default, with a warning. A value above
+   * `maximum` is an error, since it cannot be meant as a request for the default. */
   int64_t minimum, maximum;
   const char *const *choices; /* ended by NULL */
   const char *heading;        /* starts a section of --help when not NULL */
-  const char *help;           /* one line, with the unit */
+  const char *help;           /* one line; the name carries the unit */
 };
 
-/* What the strongest place so far says of a setting. A list is a text too, in JSON. */
+/* A setting's unparsed value from the highest-precedence source so far. Lists are JSON text. */
 struct config_value {
   enum config_source source;
-  char *place; /* as messages name it: "flag --listen", "file x.yaml:3" */
+  char *place; /* for messages: "flag --listen", "file x.yaml:3" */
   char *text;
 };
 
@@ -72,20 +72,20 @@ extern const unsigned config_setting_count;
  * -1 when there is none. */
 int config_setting_find(const char *name);
 
-/* The name is one of the reference's that mean nothing here. */
+/* True for a Cursus setting that does not apply to this broker. */
 bool config_name_is_ignored(const char *name);
 
-/* The known name nearest to `name`; NULL when nothing is near enough to be meant. */
+/* Returns the setting name closest to `name`, or NULL if none is close. */
 const char *config_nearest_name(const char *name);
 
 /* config_load.c */
 
-/* The text, as of printf, is said when the report is set up. */
+/* Adds a printf-style warning, which is logged once logging is set up. */
 #define config_warn(config, ...) config_add_warning(config, memory_format(__VA_ARGS__))
 void config_add_warning(struct config *config, char *text);
 void config_set_value(struct config *config, unsigned row, enum config_source source,
                       const char *place, const char *text);
-/* A place says `text` of the setting `name`. False with `*error` when it may not. */
+/* Records `text` as the value of the setting `name`. On failure returns false and sets `*error`. */
 bool config_take(struct config *config, const char *name, const char *text,
                  enum config_source source, const char *place, char **error)
     __attribute__((warn_unused_result));
@@ -95,32 +95,33 @@ bool config_take(struct config *config, const char *name, const char *text,
 enum config_parsed { CONFIG_PARSE_OK, CONFIG_PARSE_FAILED, CONFIG_PARSE_OUT_OF_RANGE };
 
 bool config_parse_boolean(const char *text, bool *value) __attribute__((warn_unused_result));
-/* Replaces the setting's field. When it does not, `*problem` says what was expected. */
+/* Parses `text` into the setting's field. On failure sets `*problem` and keeps the field. */
 enum config_parsed config_value_parse(struct config *config, const struct config_setting *setting,
                                       const char *text, char **problem);
 void config_value_free(struct config *config, const struct config_setting *setting);
 
 /* config_list.c */
 
-/* NULL, or what is wrong with the list. */
+/* Returns NULL or an allocated error message. */
 char *config_list_parse(struct config *config, const struct config_setting *setting,
                         const char *text) __attribute__((warn_unused_result));
 void config_list_free(struct config *config, const struct config_setting *setting);
-/* The JSON text of a list of users without their tokens; the caller frees it. */
+/* Returns the JSON list of users with passwords masked. The caller frees it. */
 char *config_mask_users(const char *text) __attribute__((warn_unused_result));
 
 /* config_file.c */
 
 bool config_file_load(struct config *config, const char *path, char **error)
     __attribute__((warn_unused_result));
-/* The list that a YAML file of its own holds, as JSON; the caller frees it. NULL with `*error`. */
+/* Reads a YAML list file as JSON text, which the caller frees. Returns NULL with `*error` set on
+ * failure. */
 char *config_file_load_list(const char *path, char **error) __attribute__((warn_unused_result));
 
 /* config_check.c */
 
-/* Works out what depends on several settings. */
+/* Computes values that depend on several settings. */
 void config_derive(struct config *config);
-/* Refuses what must not start. */
+/* Rejects invalid combinations of settings. */
 bool config_check(struct config *config, char **error) __attribute__((warn_unused_result));
 
 #endif

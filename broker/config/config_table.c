@@ -1,7 +1,6 @@
-/* THE table of settings: names, types, defaults, ranges, help. Flags, environment, file, --help and
- * check-config all come from these rows, so a new setting is a field in config.h and a row here.
- *
- * Data and look-up only: no parsing, no I/O. */
+/* The settings table: names, types, defaults, ranges and help texts. Flags, environment variables,
+ * YAML keys, --help and check-config all derive from it. To add a setting, add a field in config.h
+ * and a row here. */
 #include <ctype.h>
 #include <fnmatch.h>
 #include <limits.h>
@@ -10,11 +9,11 @@
 #include "base/text.h"
 #include "config/config_private.h"
 
-/* Milliseconds that any timer here can hold without overflow when turned into microseconds. */
+/* Maximum duration in milliseconds; converting it to microseconds cannot overflow. */
 #define MAX_MS INT64_C(9000000000000)
 #define GIB (INT64_C(1) << 30)
 
-/* `field` is the setting's name too; a ROW_OF has a name of its own. */
+/* ROW_OF takes an explicit name. The other macros name the setting after its field. */
 #define ROW_OF(title_name, field, type, bits, text, least, most, names, title, line)          \
   {                                                                                           \
     .name = (title_name), .kind = (type), .flags = (bits),                                    \
@@ -252,9 +251,8 @@ const struct config_setting config_settings[] = {
 
 const unsigned config_setting_count = sizeof config_settings / sizeof config_settings[0];
 
-/* Settings of the reference that describe what this broker does not have: files, Raft, queues
- * inside the process, shards of a coordinator. They may stay where they are; the report at the
- * start names each. A '*' stands for any text, at one end. */
+/* Cursus settings for features that this broker does not have: log files, Raft, in-process queues,
+ * coordinator shards. They are accepted with a warning at startup. '*' is a wildcard. */
 static const char *const ignored_names[] = {
     "log_dir",
     "disk_*",
@@ -275,7 +273,7 @@ static const char *const ignored_names[] = {
     "transaction_recovery_batch_size",
 };
 
-/* As in YAML; empty when it is longer than any. */
+/* Returns the YAML spelling of a name, or "" if it is too long to be a setting. */
 static const char *canonical_name(const char *name, char canonical[static 64]) {
   size_t length = strlen(name);
   if (length >= 64) return "";

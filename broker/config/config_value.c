@@ -1,4 +1,4 @@
-/* One value of one setting: from text, and freed. By kind, so it knows no setting by name. */
+/* Parses and frees setting values according to their kind. */
 #include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
@@ -77,7 +77,7 @@ static enum config_parsed parse_number(void *field, const struct config_setting 
   return CONFIG_PARSE_OK;
 }
 
-/* Both ends of the range are outside it. */
+/* The range is exclusive at both ends. */
 static enum config_parsed parse_real(double *field, const struct config_setting *setting,
                                      const char *text, char **problem) {
   char *end;
@@ -114,11 +114,11 @@ static enum config_parsed parse_choice(unsigned *field, const struct config_sett
     *field = i;
     return CONFIG_PARSE_OK;
   }
-  *problem = memory_format("\"%s\" is not %s", text, setting->help);
+  *problem = memory_format("invalid value \"%s\". %s", text, setting->help);
   return CONFIG_PARSE_FAILED;
 }
 
-/* "Compact , DELETE" is "delete,compact". */
+/* Normalizes the policy: "Compact , DELETE" becomes "delete,compact". */
 static enum config_parsed parse_policy(char **field, const char *text, char **problem) {
   bool deletes = false, compacts = false;
   for (const char *rest = text; rest; rest = strchr(rest, ',') ? strchr(rest, ',') + 1 : NULL) {
@@ -209,7 +209,7 @@ enum config_parsed config_value_parse(struct config *config, const struct config
 
 void config_value_free(struct config *config, const struct config_setting *setting) {
   void *field = (char *)config + setting->offset;
-  if (setting->flags & CONFIG_PART) return; /* it is the address's */
+  if (setting->flags & CONFIG_PART) return; /* freed with its address */
   switch (setting->kind) {
     case CONFIG_TEXT:
     case CONFIG_DATABASE:

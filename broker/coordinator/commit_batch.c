@@ -177,7 +177,7 @@ static void group_refused(struct offset_commits *commits, const struct db_failur
   }
   for (unsigned i = 0; i < commits->item_count; i++) {
     struct offset_commit *item = commits->items[i];
-    if (!conflict && db_fault_may_pass(failure->fault)) {
+    if (!conflict && db_fault_is_retriable(failure->fault)) {
       offset_commits_answer_item(item, CONTROL_UNAVAILABLE, failure->message, "");
     } else if (!conflict && (commits->item_count == 1 || (is_known && 1 + i == failure->call))) {
       offset_commits_answer_item(item, CONTROL_FAILED, failure->message, "");
@@ -204,7 +204,7 @@ static void offset_commits_on_done(struct db_batch *batch, enum db_outcome outco
   struct offset_commits *commits = (struct offset_commits *)batch;
   if (outcome == DB_COMMITTED) {
     group_committed(commits);
-  } else if (outcome == DB_REFUSED) {
+  } else if (outcome == DB_ROLLED_BACK) {
     group_refused(commits, failure);
   } else {
     group_unknown(commits);

@@ -209,7 +209,7 @@ static void heartbeats_on_result(struct db_batch *batch, unsigned call, const PG
 static void heartbeats_on_done(struct db_batch *batch, enum db_outcome outcome,
                                const struct db_failure *failure) {
   struct heartbeats *heartbeats = (struct heartbeats *)batch;
-  if (outcome == DB_REFUSED) {
+  if (outcome == DB_ROLLED_BACK) {
     report_event(REPORT_WARN, "PostgreSQL refused heartbeats", "sqlstate", failure->sqlstate,
                  "reason", failure->message, NULL);
   }

@@ -69,10 +69,10 @@ static void offset_lookups_on_done(struct db_batch *batch, enum db_outcome outco
   struct offset_lookups *lookups = (struct offset_lookups *)batch;
   enum control_status status = CONTROL_UNAVAILABLE;
   if (outcome == DB_COMMITTED && lookups->is_answered) status = CONTROL_OK;
-  if (outcome == DB_REFUSED) {
+  if (outcome == DB_ROLLED_BACK) {
     report_event(REPORT_WARN, "PostgreSQL refused to tell committed offsets", "sqlstate",
                  failure->sqlstate, "reason", failure->message, NULL);
-    if (!db_fault_may_pass(failure->fault)) status = CONTROL_FAILED;
+    if (!db_fault_is_retriable(failure->fault)) status = CONTROL_FAILED;
   }
   for (unsigned i = 0; i < lookups->asked_count; i++) {
     struct offset_lookup *request = lookups->asked[i];

@@ -1,5 +1,5 @@
-/* Binary one-dimensional arrays: parameters without NULLs built element by element, and results
- * read the same way. */
+/* One-dimensional PostgreSQL arrays in binary format: building parameters and reading results
+ * element by element. */
 #ifndef PGCURSUS_DB_ARRAY_H
 #define PGCURSUS_DB_ARRAY_H
 
@@ -8,7 +8,7 @@
 #include "base/cursor.h"
 #include "db/values.h"
 
-/* A zeroed struct, then db_array_begin(). The bytes are the buffer's. */
+/* Zero the struct, then call db_array_begin(). The buffer owns the bytes. */
 struct db_array {
   struct buffer bytes;
   uint32_t count;
@@ -19,7 +19,7 @@ struct db_array {
 #define DB_ARRAY_HEADER_SIZE 20u
 #define DB_ARRAY_NULL 0xFFFFFFFFu /* the length of a NULL */
 
-/* Starts an empty array; the buffer's memory is used again. `element_type` as in pg_type. */
+/* Starts an empty array, reusing the buffer. `element_type` is an OID from pg_type. */
 static inline void db_array_begin(struct db_array *array, Oid element_type) {
   array->bytes.length = 0;
   array->count = 0;
@@ -54,7 +54,6 @@ static inline void db_array_add_bytes(struct db_array *array, struct slice value
   buffer_append_slice(&array->bytes, value);
 }
 
-/* Valid until the array changes. */
 static inline void db_array_add_null(struct db_array *array) {
   db_array_begin_element(array, DB_ARRAY_NULL);
 }
@@ -68,7 +67,7 @@ static inline void db_array_release(struct db_array *array) {
   array->count = 0;
 }
 
-/* Its bytes in the arena, and releases it. */
+/* Copies the encoded array into the arena and releases `array`. */
 static inline struct slice db_array_keep(struct db_array *array, struct arena *arena) {
   void *copy = arena_allocate(arena, array->bytes.length);
   struct slice kept =
@@ -77,8 +76,8 @@ static inline struct slice db_array_keep(struct db_array *array, struct arena *a
   return kept;
 }
 
-/* Begins reading an array that PostgreSQL sent: the number of elements, 0 for an empty or malformed
- * one. The cursor then stands before the first element. */
+/* Starts reading a result array and positions the cursor at its first element. Returns the number
+ * of elements, or 0 if the array is empty or malformed. */
 static inline uint32_t db_array_open(struct cursor *cursor, struct slice array) {
   *cursor = cursor_over(array);
   uint32_t dimensions = cursor_u32(cursor);
@@ -88,14 +87,14 @@ static inline uint32_t db_array_open(struct cursor *cursor, struct slice array) 
   return cursor->failed || dimensions != 1 ? 0 : length;
 }
 
-/* The element type that an array names. */
+/* Returns the element type from an array's header. */
 static inline Oid db_array_type(struct slice array) {
   struct cursor cursor = cursor_over(array);
   cursor_take(&cursor, 8);
   return cursor_u32(&cursor);
 }
 
-/* Read the next element. False, and the value stays as it was, for NULL and behind the last one. */
+/* Read the next element. For NULL and at the end they return false and leave `*value` unchanged. */
 static inline bool db_array_read_bytes(struct cursor *cursor, struct slice *value) {
   if (cursor->position == cursor->end) return false;
   uint32_t length = cursor_u32(cursor);
@@ -110,7 +109,7 @@ static inline bool db_array_read_int8(struct cursor *cursor, int64_t *value) {
   return true;
 }
 
-/* The next element, when there is no difference between NULL and nothing. */
+/* Return the next element, or an empty or zero value for NULL. */
 static inline struct slice db_array_next(struct cursor *cursor) {
   struct slice value = slice_of(NULL, 0);
   db_array_read_bytes(cursor, &value);

@@ -1,5 +1,5 @@
-/* What came of one batch: its results go to its owner as they arrive, its first error is kept until
- * the end. Knows no session. */
+/* Outcome of a batch. Results are passed to the owner as they arrive; the first error is kept until
+ * completion. */
 #include "db/batch.h"
 
 #include <stdio.h>
@@ -25,7 +25,7 @@ static void finish_batch(struct db_batch *batch, enum db_outcome outcome,
   free(text);
 }
 
-/* In one block: message, NUL, detail, NUL. */
+/* Stores the message and the detail in one allocation, each NUL-terminated. */
 void db_batch_take_error(struct db_batch *batch, const PGresult *result) {
   if (batch->failed) return;
   batch->failed = true;
@@ -48,11 +48,11 @@ void db_batch_take_error(struct db_batch *batch, const PGresult *result) {
 
 void db_batch_complete(struct db_batch *batch) {
   if (batch->failed) {
-    finish_batch(batch, DB_REFUSED, &batch->failure);
+    finish_batch(batch, DB_ROLLED_BACK, &batch->failure);
   } else if (batch->wait_was_cancelled) {
     const struct db_failure failure = {
         .sqlstate = "57014",
-        .fault = DB_FAULT_PASSING,
+        .fault = DB_FAULT_TRANSIENT,
         .message = "the wait for a synchronous standby was cancelled",
         .detail = ""};
     finish_batch(batch, DB_UNKNOWN, &failure);
@@ -80,7 +80,7 @@ void db_batch_take(struct db_batch *batch, const PGresult *result) {
   }
 }
 
-bool db_batch_ends_session(const struct db_batch *batch) {
+bool db_batch_ends_connection(const struct db_batch *batch) {
   enum db_fault fault = batch->failure.fault;
-  return batch->failed && (fault == DB_FAULT_AWAY || fault == DB_FAULT_OUTDATED);
+  return batch->failed && (fault == DB_FAULT_UNAVAILABLE || fault == DB_FAULT_OUTDATED);
 }

@@ -1,5 +1,4 @@
-/* The life of one batch between being sent and being reported: db/connection.c's part in struct
- * db_batch. */
+/* Tracks a struct db_batch from sending to completion. Used by db/connection.c. */
 #ifndef PGCURSUS_DB_BATCH_H
 #define PGCURSUS_DB_BATCH_H
 
@@ -10,17 +9,17 @@
 
 void db_batch_begin(struct db_batch *batch, unsigned count);
 
-/* Gives one result to the batch; the result stays the caller's. */
+/* Passes one result to the batch. The caller keeps ownership. */
 void db_batch_take(struct db_batch *batch, const PGresult *result);
 
-/* Remembers an error, when it is the first. */
+/* Records an error unless the batch already has one. */
 void db_batch_take_error(struct db_batch *batch, const PGresult *result);
 
-/* True when it failed in a way after which its session is of no use. */
-bool db_batch_ends_session(const struct db_batch *batch);
+/* True if the batch failed with an error that makes the connection unusable. */
+bool db_batch_ends_connection(const struct db_batch *batch);
 
-/* Report the end, exactly one of them and once: the Sync was answered, or it never will be. The
- * batch is its owner's again. */
+/* Call exactly one of these, once: the Sync response arrived, or it never will. The batch then
+ * belongs to its owner again. */
 void db_batch_complete(struct db_batch *batch);
 void db_batch_lose(struct db_batch *batch, const char *reason);
 

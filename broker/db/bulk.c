@@ -1,5 +1,5 @@
-/* The blocking exchange of one batch. Touches the session and the batch it was given, nothing else:
- * it runs on a worker thread. */
+/* Blocking exchange of one batch. Runs on a worker thread and touches only the given PGconn and
+ * batch. */
 #include "db/bulk.h"
 
 #include "base/clock.h"
@@ -24,7 +24,8 @@ static void note_largest_row(struct db_bulk *bulk, const PGresult *result) {
   }
 }
 
-/* Rows are given to a batch that may take them here; everything else waits for the loop. */
+/* Passes rows to the batch if it sets results_on_worker. Other results are kept for the event
+ * loop. */
 static void keep_result(struct db_bulk *bulk, PGresult *result) {
   struct db_batch *batch = bulk->batch;
   note_largest_row(bulk, result);
@@ -40,7 +41,7 @@ static void keep_result(struct db_bulk *bulk, PGresult *result) {
   }
 }
 
-/* False when the session broke, or patience was over, before the Sync's answer. */
+/* Returns false if the connection broke or the wait expired before the Sync response. */
 static bool receive_results(struct db_bulk *bulk) {
   const struct db_wait_limit patience = {
       .deadline_us = clock_monotonic_us() + bulk->time_limit_ms * 1000,
@@ -49,7 +50,7 @@ static bool receive_results(struct db_bulk *bulk) {
   bool was_end = false;
   while (db_await_result(bulk->pg, &patience)) {
     PGresult *result = PQgetResult(bulk->pg);
-    if (result == NULL) { /* the end of one call's results; twice: nothing more will come */
+    if (result == NULL) { /* end of one call's results; twice in a row: end of input */
       if (was_end || PQstatus(bulk->pg) == CONNECTION_BAD) return false;
       if (bulk->answered < bulk->count) bulk->answered++;
       was_end = true;

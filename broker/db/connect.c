@@ -1,5 +1,5 @@
-/* Opens sessions, on a worker thread. Must not touch anything but the db_connect it was given, and
- * of its database what never changes and the primary. */
+/* Runs on a worker thread. May touch only the given db_connect, the immutable fields of its
+ * database, and the thread-safe `primary`. */
 #include "db/connect.h"
 
 #include <inttypes.h>
@@ -28,10 +28,10 @@ char *db_one_line(const char *text) {
   return copy;
 }
 
-/* After each address that refuses libpq asks back whether the server is running. That is no part of
- * a sentence in a log or on a page. */
+/* Formats a connection error for logs and the console, without the "Is the server running" hint
+ * that libpq adds for each address. */
 static char *describe_failure(const char *text) {
-  char *line = db_one_line(*text ? text : "PostgreSQL gave no answer in time");
+  char *line = db_one_line(*text ? text : "timed out waiting for PostgreSQL");
   for (char *question; (question = strstr(line, " Is the server running")) != NULL;) {
     char *rest = question + strcspn(question, "?");
     rest += strspn(rest, "? ;");
@@ -56,7 +56,7 @@ static bool run_sql(PGconn *pg, const char *sql, const struct db_wait_limit *pat
   return PQsendQuery(pg, sql) == 1 && finish_statement(pg, patience);
 }
 
-/* 0 on an error. Behind a pooler PQbackendPID() is a number that the pooler has made up. */
+/* Returns 0 on error. PQbackendPID() is not usable: a pooler substitutes its own number. */
 static int query_backend_pid(PGconn *pg, const struct db_wait_limit *patience) {
   PGresult *result =
       PQsendQuery(pg, "SELECT pg_backend_pid()") == 1 ? db_last_result(pg, patience) : NULL;
@@ -84,10 +84,10 @@ static bool prepare_all(const struct db_connect *connect, PGconn *pg,
   return is_prepared;
 }
 
-/* A commit that waits for a standby which is gone does not notice that nobody waits for it any
- * more. It would keep its locks and its place among the server's processes for as long as the
- * standby is away, and each further try would add another. Its outcome was reported as unknown, so
- * the wait may end. That makes the commit visible, so consumers are held back from it first. */
+/* Cancels the previous connection's backend if it still waits for a synchronous standby. Such a
+ * backend does not notice the disconnect. It would hold its locks and its connection slot until the
+ * standby returns, and each retry would add another. Its outcome was reported as unknown, so
+ * cancelling is safe, but it makes the commit visible, so the high watermarks are held first. */
 static bool end_abandoned_wait(PGconn *pg, int process, const struct db_wait_limit *patience) {
   static const char *const steps[] = {"pgcursus.hold_high_watermarks", "pg_cancel_backend"};
   for (size_t i = 0; process != 0 && i < sizeof steps / sizeof *steps; i++) {
@@ -104,8 +104,8 @@ static bool end_abandoned_wait(PGconn *pg, int process, const struct db_wait_lim
 
 /* ------------------------------------------------------------------ finding the primary */
 
-/* Asks a server which one it is. False when the session is of no use. A server that never says is
- * taken as it is (primary_admit()). */
+/* Queries the server's system identifier and timeline. Returns false if the connection is unusable.
+ * If the query fails, the identity stays zero and primary_admit() decides. */
 static bool identify(PGconn *pg, const struct db_wait_limit *patience,
                      struct db_server_identity *server) {
   static const char sql[] =
@@ -123,7 +123,8 @@ static bool identify(PGconn *pg, const struct db_wait_limit *patience,
   return has_answered;
 }
 
-/* Why a session may not be used, else NULL. */
+/* Pins the session settings and checks that the server is the current primary. Returns NULL or the
+ * reason for rejecting it. */
 static const char *find_objection(PGconn *pg, const struct db_host *host,
                                   const struct db_wait_limit *patience, struct primary *primary,
                                   struct db_server_identity *server) {
@@ -134,12 +135,12 @@ static const char *find_objection(PGconn *pg, const struct db_host *host,
   bool is_primary = primary_admit(primary, *server, name);
   free(name);
   if (is_primary) return NULL;
-  if (server->system == 0) return "the server did not say which one it is";
-  return "the server is a primary that was left for another: "
-         "stop it, or restart this node if it is meant";
+  if (server->system == 0) return "could not read the server's system identifier and timeline";
+  return "server is a former primary on an older timeline; "
+         "shut it down, or restart this broker to accept the older timeline";
 }
 
-/* With a `primary` only a session with it will do, and its settings are pinned. */
+/* If `primary` is given, accepts only the current primary and pins the session settings. */
 static PGconn *find_session(struct db_hosts *hosts, const struct db_wait_limit *patience,
                             struct primary *primary, struct db_server_identity *server,
                             char **error) {
@@ -152,7 +153,7 @@ static PGconn *find_session(struct db_hosts *hosts, const struct db_wait_limit *
   while ((pg = db_race_next(race, &number)) != NULL && primary) {
     const char *objection = find_objection(pg, &hosts->list[number], patience, primary, server);
     if (objection == NULL) break;
-    db_race_refuse(race, number, objection);
+    db_race_reject(race, number, objection);
     PQfinish(pg);
   }
   char *answers = db_race_end(race);
@@ -161,7 +162,7 @@ static PGconn *find_session(struct db_hosts *hosts, const struct db_wait_limit *
   return pg;
 }
 
-PGconn *db_open_session(const char *conninfo, const char *application_name, int64_t timeout_ms,
+PGconn *db_connect_blocking(const char *conninfo, const char *application_name, int64_t timeout_ms,
                         char **error) {
   struct db_hosts hosts;
   db_hosts_find(&hosts, conninfo, application_name, timeout_ms);
@@ -172,20 +173,23 @@ PGconn *db_open_session(const char *conninfo, const char *application_name, int6
   return pg;
 }
 
-/* ------------------------------------------------------------------ sessions of the loop */
+/* ------------------------------------------------------------------ event loop connections */
 
-/* A statement that PostgreSQL logs for being slow comes with its parameters: whole batches. Who may
- * set this is in sql/roles.sql. */
+/* PostgreSQL logs slow statements with their parameters, which are whole record batches.
+ * sql/roles.sql grants the privilege to turn that off. */
 static const char keep_payloads_out_of_log[] =
     "SELECT set_config('log_parameter_max_length', '0', false)"
     " WHERE has_parameter_privilege('log_parameter_max_length', 'SET')";
 
-/* What all sessions have in common. The planner's settings are for functions that find every row by
- * an index: plans are made once a session, maybe while a table is still tiny, and must still be
- * right when it has grown; and a plan for the values of one call costs more than most calls do.
- * A bitmap scan fetches every old version of a row where the last in the index is wanted.
- * Functions that judge others by their silence look at contact_since: this node must have been in
- * contact for a while itself (sql/functions/internal/group/member_expiry_cutoff.sql). */
+/* Session settings common to all connections.
+ *
+ * The broker's functions find every row through an index. Generic plans are made once per session,
+ * possibly while a table is still tiny, and must stay good as it grows; custom planning costs more
+ * than most calls. A bitmap scan would fetch every old version of a row when only the last index
+ * entry is wanted.
+ *
+ * contact_since keeps a broker that has only just reconnected from expiring members
+ * (sql/functions/internal/group/member_expiry_cutoff.sql). */
 static bool run_common_setup(PGconn *pg, int64_t statement_timeout_ms,
                              const struct db_wait_limit *patience) {
   char sql[640];
@@ -223,11 +227,11 @@ static void ignore_notice(void *argument, const PGresult *result) {
 static void run_connect(struct worker_job *job) {
   struct db_connect *connect = (struct db_connect *)job;
   const struct database *database = connect->database;
-  int lost_process = PQbackendPID(connect->lost); /* 0 when it broke by itself */
+  int lost_process = PQbackendPID(connect->lost); /* 0 if that connection broke */
   PQfinish(connect->lost);
   connect->lost = NULL;
   if (worker_pool_is_stopping(database->connect_workers)) {
-    connect->error = memory_copy_text("the node is stopping");
+    connect->error = memory_copy_text("the broker is shutting down");
     return;
   }
   struct db_hosts hosts;

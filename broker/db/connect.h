@@ -1,5 +1,5 @@
-/* Opening a PostgreSQL session: a blocking affair (names, TLS, authentication, preparing), so it
- * runs on a worker thread; and the one call by which statements are sent. */
+/* Opens PostgreSQL connections. DNS, TLS, authentication and statement preparation block, so this
+ * runs on a worker thread. */
 #ifndef PGCURSUS_DB_CONNECT_H
 #define PGCURSUS_DB_CONNECT_H
 
@@ -17,7 +17,7 @@ struct db_connect {
   const char *const *setup;
   const struct db_statement *statements;
   unsigned statement_count;
-  PGconn *lost; /* a session to end first; may be NULL */
+  PGconn *lost; /* previous connection, closed first; may be NULL */
   /* Called on the loop. Exactly one of `pg` (in pipeline mode, non-blocking, owned by the callee)
    * and `error` (one line, to be freed) is set. */
   void (*done)(struct db_connect *connect);
@@ -27,18 +27,20 @@ struct db_connect {
   struct db_server_identity server;
 };
 
-/* On the database's connect workers; tells its primary whom it found. */
+/* Connects on one of the database's connect workers and reports the server to
+ * `database->primary`. */
 void db_connect_start(struct db_connect *connect);
 
-/* Opens a session with the first of the connection string's places that takes writes (or as its
- * target_session_attrs says), see db/hosts.h. Blocks. NULL with `error` (one line, to be freed). */
-PGconn *db_open_session(const char *conninfo, const char *application_name, int64_t timeout_ms,
+/* Blocking connect to the first host in the connection string that accepts writes (or matches its
+ * target_session_attrs); see db/hosts.h. On failure returns NULL and sets `*error` to one line,
+ * which the caller frees. */
+PGconn *db_connect_blocking(const char *conninfo, const char *application_name, int64_t timeout_ms,
                         char **error) __attribute__((warn_unused_result));
 
-/* A copy, to be freed, of what libpq says: without its line ends and indentation. */
+/* Returns an allocated copy of a libpq message with white space collapsed into single spaces. */
 char *db_one_line(const char *text) __attribute__((returns_nonnull, warn_unused_result));
 
-/* Queues one call in pipeline mode; false when the session is broken. */
+/* Queues one call in pipeline mode. Returns false if the connection is broken. */
 bool db_send_call(PGconn *pg, const struct db_statement *statements, const struct db_call *call)
     __attribute__((warn_unused_result));
 

@@ -1,9 +1,7 @@
-/* Owns a PGconn, its watchers and the queue of batches in flight. Knows nothing of what statements
- * mean.
+/* Owns a PGconn, its watchers and the queue of batches in flight.
  *
- * A connection is in exactly one state, and set_state() is the one place that changes it. The
- * PGconn is touched by one thread at a time: by the loop, except while a worker has it (connecting,
- * or DB_BULK). */
+ * All state transitions go through set_state(). Only one thread uses the PGconn at a time: a worker
+ * while connecting or in DB_BULK, otherwise the event loop. */
 #include "db/connection.h"
 
 #include <assert.h>
@@ -29,10 +27,10 @@
 /* Parameters of a batch above this many bytes are sent by a worker. */
 #define BULK_PARAMETER_BYTES (1u << 20)
 
-/* A result of which more than this has arrived without being whole is received by a worker. Once
- * libpq has made room for a large row it reads on for as long as the server sends: with four times
- * this, a row of 8 MiB held the loop for 5 ms. With a quarter, the usual page of records would go
- * through a worker, which costs more than receiving it. */
+/* An incomplete result is handed to a worker once this many bytes have arrived. After libpq has
+ * allocated space for a large row, it keeps reading as long as the server sends: at four times this
+ * threshold, an 8 MiB row blocked the loop for 5 ms. At a quarter, a typical page of records would
+ * go through a worker, which costs more than receiving it. */
 #define BULK_RESULT_BYTES (128u << 10)
 
 /* libpq's buffers grow to the largest message and never shrink; above this a connection is replaced
@@ -50,7 +48,7 @@ struct db_connection {
   ev_io write_watcher;
   ev_timer retry_timer;
   ev_timer answer_timer;
-  struct deferred deferred; /* reports batches that ended inside db_connection_send() */
+  struct deferred deferred; /* handles a failure inside db_connection_send() */
   int64_t retry_delay_ms;
   struct db_batch *head; /* in flight, oldest first */
   struct db_batch **tail;
@@ -59,12 +57,12 @@ struct db_connection {
   bool was_ready;  /* as last reported */
   bool is_failing; /* about to be lost: nothing more is sent */
   bool close_requested;
-  bool dispatching; /* inside a callback loop: closing must wait for its end */
+  bool dispatching; /* callbacks are running, so closing is postponed */
   struct db_connect connect;
   struct db_server_identity server;
-  struct primary_follower follower;
-  char farewell[200]; /* why the server ends the session, when it has said so */
-  size_t unparsed;    /* bytes that have arrived since the last whole result */
+  struct primary_observer follower;
+  char farewell[200]; /* the server's termination notice, if any */
+  size_t unparsed;    /* bytes received since the last complete result */
   struct db_bulk bulk;
   char **setup; /* ended by NULL */
   struct db_statement *statements;
@@ -144,7 +142,7 @@ static void unwatch_socket(struct db_connection *connection) {
 static void restart_answer_timer(struct db_connection *connection) {
   ev_timer_stop(connection->options.database->loop, &connection->answer_timer);
   if (connection->head == NULL) return;
-  ev_timer_set(&connection->answer_timer, (double)connection->options.answer_limit_ms / 1000.0, 0.);
+  ev_timer_set(&connection->answer_timer, (double)connection->options.response_timeout_ms / 1000.0, 0.);
   ev_timer_start(connection->options.database->loop, &connection->answer_timer);
 }
 
@@ -160,7 +158,7 @@ static bool flush_output(struct db_connection *connection) {
   return true;
 }
 
-/* Takes the results that have arrived. False when the connection is broken. */
+/* Processes the results that have arrived. Returns false if the connection is broken. */
 static bool drain_results(struct db_connection *connection) {
   while (connection->head != NULL && !PQisBusy(connection->pg)) {
     struct db_batch *batch = connection->head;
@@ -173,13 +171,13 @@ static bool drain_results(struct db_connection *connection) {
     connection->unparsed = 0;
     if (PQresultStatus(result) == PGRES_PIPELINE_SYNC) {
       PQclear(result);
-      bool is_last = db_batch_ends_session(batch);
+      bool is_last = db_batch_ends_connection(batch);
       dequeue_batch(connection);
       restart_answer_timer(connection);
       if (is_last) connection->is_failing = true; /* the callback must send nothing new */
       db_batch_complete(batch);
       if (is_last) return false;
-      if (connection->state != DB_READY) return true; /* the callback's batch has it now */
+      if (connection->state != DB_READY) return true; /* the callback lent it to a worker */
       continue;
     }
     db_batch_take(batch, result);
@@ -200,7 +198,7 @@ static void drain_notifications(struct db_connection *connection) {
   }
 }
 
-/* Ends a turn in which callbacks may have asked for anything. */
+/* Applies a close or reconnect that had to wait until the callbacks returned. */
 static void end_dispatch(struct db_connection *connection, bool healthy) {
   connection->dispatching = false;
   if (connection->close_requested) {
@@ -208,7 +206,7 @@ static void end_dispatch(struct db_connection *connection, bool healthy) {
     db_connection_close(connection);
   } else if (!healthy && connection->pg != NULL) {
     const char *message = PQerrorMessage(connection->pg);
-    lose_connection(connection, message && *message ? message : "the session ended");
+    lose_connection(connection, message && *message ? message : "the connection was closed");
   } else if (connection->largest_message > BLOATED_MESSAGE_BYTES && connection->head == NULL &&
              connection->state == DB_READY) {
     lose_connection(connection, NULL);
@@ -227,7 +225,7 @@ static void on_answer_overdue(struct ev_loop *loop, ev_timer *timer, int events)
   (void)loop;
   (void)events;
   if (connection->state == DB_READY)
-    lose_connection(connection, "PostgreSQL gave no answer in time");
+    lose_connection(connection, "timed out waiting for PostgreSQL");
 }
 
 static void on_notice(void *argument, const PGresult *result) {
@@ -239,31 +237,31 @@ static void on_notice(void *argument, const PGresult *result) {
     return;
   }
   const char *reason = PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY);
-  if (db_fault_of(sqlstate) == DB_FAULT_AWAY) {
+  if (db_fault_of(sqlstate) == DB_FAULT_UNAVAILABLE) {
     snprintf(connection->farewell, sizeof connection->farewell, "%s", reason ? reason : "");
   } else if (strncmp(sqlstate, "00", 2) != 0) {
-    report_event(REPORT_WARN, "PostgreSQL warns", "sqlstate", sqlstate, "reason", reason, NULL);
+    report_event(REPORT_WARN, "warning from PostgreSQL", "sqlstate", sqlstate, "reason", reason, NULL);
   }
 }
 
 /* ------------------------------------------------------------------ large batches, on a worker */
 
-/* The callback may send, and so lend the session again: nothing of the last loan is looked at after
- * it. */
+/* The callback may send another bulk batch, which overwrites `connection->bulk`. Do not read it
+ * afterwards. */
 static void report_bulk(struct db_connection *connection, struct db_batch *batch, bool is_broken,
                         bool was_refused) {
   if (!is_broken) {
-    connection->is_failing = db_batch_ends_session(batch);
+    connection->is_failing = db_batch_ends_connection(batch);
     db_batch_complete(batch);
   } else if (was_refused) {
     db_batch_complete(batch); /* a call failed before PostgreSQL closed: nothing was committed */
   } else {
-    /* An error after the last call with which the session ends may have come after the commit. */
+    /* A fatal error after the last call may have come after the commit. */
     db_batch_lose(batch, "the connection to PostgreSQL was lost");
   }
 }
 
-/* Gives the results to their batch; true when PostgreSQL reported that a call failed. */
+/* Passes the results to their batch. Returns true if PostgreSQL reported that a call failed. */
 static bool take_bulk_results(struct db_connection *connection, struct db_batch *batch) {
   struct db_bulk *bulk = &connection->bulk;
   for (batch->answered = 0; batch->answered < bulk->count; batch->answered++) {
@@ -300,15 +298,15 @@ static void bulk_done(struct worker_job *job) {
   report_bulk(connection, batch, is_broken, was_refused);
   bool healthy = !is_broken && !connection->is_failing;
   if (healthy && connection->state == DB_READY) {
-    /* The worker may have read what belongs to the batches after this one. */
+    /* The worker may have buffered results of later batches. */
     healthy = drain_results(connection);
     if (connection->state == DB_READY) restart_answer_timer(connection);
   }
   end_dispatch(connection, healthy);
 }
 
-/* Lends the session to a worker for the oldest batch: to send `calls`, or, when they are NULL, only
- * to receive what is still to come. */
+/* Lends the connection to a worker for the oldest batch. If `calls` is NULL, the worker only
+ * receives the remaining results. */
 static void lend_session(struct db_connection *connection, const struct db_call *calls) {
   struct db_batch *batch = connection->head;
   unwatch_socket(connection);
@@ -316,7 +314,7 @@ static void lend_session(struct db_connection *connection, const struct db_call 
   set_state(connection, DB_BULK);
   connection->bulk =
       (struct db_bulk){.job = {.run = db_bulk_run, .done = bulk_done},
-                       .time_limit_ms = connection->options.answer_limit_ms,
+                       .time_limit_ms = connection->options.response_timeout_ms,
                        .workers = connection->options.database->bulk_workers,
                        .pg = connection->pg,
                        .batch = batch,
@@ -341,7 +339,7 @@ static void on_readable(struct ev_loop *loop, ev_io *watcher, int events) {
   }
   connection->dispatching = true;
   bool healthy = PQconsumeInput(connection->pg) == 1;
-  /* Answers that arrived before the end count; their callbacks must not use a session that ends. */
+  /* Results received before a disconnect are valid, but their callbacks must not send. */
   if (!healthy) connection->is_failing = true;
   drain_notifications(connection);
   healthy = drain_results(connection) && healthy;
@@ -394,7 +392,7 @@ void db_connection_send(struct db_connection *connection, struct db_batch *batch
   if (connection->in_flight == 1) restart_answer_timer(connection);
 }
 
-/* ------------------------------------------------------------------ connecting and losing */
+/* ------------------------------------------------------------------ connecting and reconnecting */
 
 static void report_state(struct db_connection *connection, bool ready, const char *reason) {
   const struct db_connection_options *options = &connection->options;
@@ -406,7 +404,7 @@ static void report_state(struct db_connection *connection, bool ready, const cha
 }
 
 static void schedule_retry(struct db_connection *connection) {
-  /* Jitter keeps many nodes from arriving together after an outage. */
+  /* Jitter keeps brokers from reconnecting simultaneously after an outage. */
   double delay = (double)connection->retry_delay_ms / 1000.0 * (0.5 + drand48() / 2);
   ev_timer_set(&connection->retry_timer, delay, 0.);
   ev_timer_start(connection->options.database->loop, &connection->retry_timer);
@@ -416,15 +414,15 @@ static void schedule_retry(struct db_connection *connection) {
   }
 }
 
-/* The old primary is not waited for: it may never answer. */
-static void leave_old_primary(struct primary_follower *follower) {
+/* Drops a connection to a former primary without waiting, since it may never respond. */
+static void leave_old_primary(struct primary_observer *follower) {
   struct db_connection *connection =
       (struct db_connection *)((char *)follower - offsetof(struct db_connection, follower));
   if (primary_is(connection->options.database->primary, connection->server)) return;
   if (connection->state == DB_BULK) {
     atomic_store(&connection->bulk.is_given_up, true);
   } else if (connection->state == DB_READY) {
-    lose_connection(connection, "another server is the primary now");
+    lose_connection(connection, "the server is no longer the primary");
   }
 }
 
@@ -458,12 +456,11 @@ static void connect_done(struct db_connect *connect) {
   watch_socket(connection);
   drain_notifications(connection);
   report_state(connection, true, NULL);
-  primary_settle(connection->options.database->primary);
-  leave_old_primary(&connection->follower); /* one that was left while it was set up */
+  primary_notify_observers(connection->options.database->primary);
+  leave_old_primary(&connection->follower); /* a failover may have happened during setup */
 }
 
-/* The worker ends the `lost` session first (NULL: there is none): giving back large buffers takes
- * its time. */
+/* The worker first closes `lost` (may be NULL), because freeing large buffers is slow. */
 static void start_connecting(struct db_connection *connection, PGconn *lost) {
   connection->connect = (struct db_connect){.database = connection->options.database,
                                             .setup = connection->options.setup,
@@ -481,7 +478,7 @@ static void on_retry(struct ev_loop *loop, ev_timer *timer, int events) {
   start_connecting(timer->data, NULL);
 }
 
-/* Takes the session away; the caller ends it. */
+/* Detaches the PGconn, which the caller must close. */
 static PGconn *detach_session(struct db_connection *connection) {
   PGconn *pg = connection->pg;
   unwatch_socket(connection);
@@ -493,7 +490,7 @@ static PGconn *detach_session(struct db_connection *connection) {
   return pg;
 }
 
-/* Detaches what was in flight and reports it; callbacks may send elsewhere meanwhile. */
+/* Reports all batches in flight as lost. Their callbacks may send on other connections. */
 static void fail_in_flight(struct db_connection *connection, const char *reason) {
   struct db_batch *batch = connection->head;
   connection->head = NULL;
@@ -506,14 +503,15 @@ static void fail_in_flight(struct db_connection *connection, const char *reason)
   }
 }
 
-/* A worker that is still connecting frees it when it returns (connect_done). */
+/* If a worker is still connecting, connect_done() frees the connection. */
 static void finish_closing(struct db_connection *connection, bool worker_has_it) {
   set_state(connection, DB_CLOSED);
-  fail_in_flight(connection, "the node is stopping");
+  fail_in_flight(connection, "the broker is shutting down");
   if (!worker_has_it) free_connection(connection);
 }
 
-/* `reason` NULL: a planned replacement of an idle session, which is nobody's news. */
+/* Reconnects. A NULL `reason` means a planned replacement of an idle connection, which is not
+ * reported. */
 static void lose_connection(struct db_connection *connection, const char *reason) {
   char *text = db_one_line(*connection->farewell ? connection->farewell : reason ? reason : "");
   connection->farewell[0] = '\0';
@@ -548,7 +546,7 @@ static void copy_arrays(struct db_connection *connection) {
 }
 
 static void free_connection(struct db_connection *connection) {
-  primary_unfollow(connection->options.database->primary, &connection->follower);
+  primary_remove_observer(connection->options.database->primary, &connection->follower);
   for (char **text = connection->setup; *text; text++) free(*text);
   free(connection->setup);
   free(connection->statements);
@@ -559,10 +557,10 @@ struct db_connection *db_connection_open(const struct db_connection_options *opt
   struct db_connection *connection = memory_allocate_zeroed(1, sizeof *connection);
   connection->options = *options;
   copy_arrays(connection);
-  if (options->answer_limit_ms == 0) {
-    connection->options.answer_limit_ms = options->database->statement_timeout_ms + ANSWER_GRACE_MS;
+  if (options->response_timeout_ms == 0) {
+    connection->options.response_timeout_ms = options->database->statement_timeout_ms + ANSWER_GRACE_MS;
   }
-  if (options->is_needed) db_health_add_session(options->database->health);
+  if (options->is_needed) db_health_add_connection(options->database->health);
   connection->state = DB_CONNECTING;
   connection->tail = &connection->head;
   connection->retry_delay_ms = RETRY_FIRST_MS;
@@ -578,7 +576,7 @@ struct db_connection *db_connection_open(const struct db_connection_options *opt
   connection->read_watcher.data = connection->write_watcher.data = connection;
   connection->retry_timer.data = connection->answer_timer.data = connection;
   connection->follower.on_change = leave_old_primary;
-  primary_follow(options->database->primary, &connection->follower);
+  primary_add_observer(options->database->primary, &connection->follower);
   start_connecting(connection, NULL);
   return connection;
 }

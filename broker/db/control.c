@@ -1,5 +1,4 @@
-/* Runs control-plane calls on a few sessions. Knows of a statement what its struct says, and not
- * what it means. */
+/* Runs control-plane calls on one small connection pool per isolation level. */
 #include "db/control.h"
 
 #include <stdio.h>
@@ -12,7 +11,7 @@
 #include "base/report.h"
 #include "db/array.h"
 
-/* The bounds of what CONTROL_STATEMENT gathers, by the linker's names. */
+/* Linker-defined bounds of the section that CONTROL_STATEMENT fills. */
 extern const struct control_statement first_statement[] __asm__("__start_control_statements");
 extern const struct control_statement end_of_statements[] __asm__("__stop_control_statements");
 
@@ -20,21 +19,20 @@ CONTROL_STATEMENT(control_barrier, .sql = "SELECT", .isolation = CONTROL_READ_CO
                   .is_repeatable = true);
 static CONTROL_STATEMENT(begin_durable_change, .sql = "SELECT pgcursus.begin_durable_change()");
 
-/* What a session runs in one transaction: mostly one call; several where they say what they lock,
- * so that all of it can be taken before the first of them, in the order that is the same
- * everywhere. */
+/* The calls in one transaction, usually just one. Calls that declare their locks can share a batch,
+ * because all locks are then acquired up front in the global lock order. */
 struct control_batch {
-  struct db_batch sent; /* first: callbacks get it */
+  struct db_batch sent; /* first, so callbacks can cast it */
   struct control_pool *pool;
   struct db_connection *session;
-  struct control_batch *prev, *next; /* of those that run */
+  struct control_batch *prev, *next; /* in pool->running */
   unsigned count;
   struct control_call *members[CONTROL_BATCH_MAX];
-  /* The members', perhaps behind begin_durable_change and one that locks. */
+  /* The members' calls, optionally preceded by begin_durable_change and the lock statement. */
   struct db_call calls[CONTROL_BATCH_MAX + 2];
   unsigned call_count;
   bool is_durable; /* its commit waits for the synchronous standbys */
-  /* The refusal of its only member, while a second transaction waits for the standbys. */
+  /* The only member's error, held while a second transaction waits for the standbys. */
   char *db_error_code, *refusal_detail;
   struct db_array locks[CONTROL_LOCK_KINDS];
   struct db_parameter lock_parameters[CONTROL_LOCK_KINDS];
@@ -55,7 +53,7 @@ static void control_finish_call(struct control_call *call, enum control_status s
                                 const char *code, const char *detail) {
   if (call->maybe_done && status != CONTROL_OK) {
     status = CONTROL_UNKNOWN;
-    code = "an answer of PostgreSQL was lost; the change may have been made";
+    code = "the response from PostgreSQL was lost; the change may have been made";
     detail = NULL;
   }
   PGresult *rows = call->rows;
@@ -73,7 +71,8 @@ static struct slice control_parameter(const struct control_call *call, unsigned 
   return slice_of(call->parameters[index].data, (size_t)call->parameters[index].length);
 }
 
-/* Calls of one batch run one after another, too. */
+/* True if an exclusive call conflicts with another running batch. Calls within one batch are
+ * already sequential. */
 static bool control_must_wait(const struct control_batch *batch, const struct control_call *call) {
   const struct control_batch *running;
   if (!call->statement->is_exclusive) return false;
@@ -90,7 +89,7 @@ static bool control_must_wait(const struct control_batch *batch, const struct co
   return false;
 }
 
-/* The first call that may start now, and, when it may share its transaction, others that may. */
+/* Takes the first runnable call and, if it can share a transaction, other calls that can. */
 static void control_choose_calls(struct control_batch *batch) {
   struct db_queue *lane = batch->pool->lane;
   struct db_queue_item *queued = db_queue_next(lane, NULL), *next;
@@ -141,7 +140,7 @@ static bool control_send_batch(void *owner, struct db_connection *session) {
   struct control_batch *batch = memory_allocate_zeroed(1, sizeof *batch);
   batch->pool = pool;
   batch->session = session;
-  DL_APPEND(pool->running, batch); /* at once: its members exclude each other */
+  DL_APPEND(pool->running, batch);
   control_choose_calls(batch);
   if (batch->count == 0) {
     DL_DELETE(pool->running, batch);
@@ -150,7 +149,7 @@ static bool control_send_batch(void *owner, struct db_connection *session) {
   }
   batch->sent.on_result = control_on_result;
   batch->sent.on_done = control_on_done;
-  batch->sent.results_on_worker = true; /* copying a large one would hold the loop */
+  batch->sent.results_on_worker = true; /* copying a large result would block the loop */
   for (unsigned i = 0; i < batch->count; i++) {
     const struct control_statement *statement = batch->members[i]->statement;
     if (!statement->is_read_only && !statement->skips_standby) batch->is_durable = true;
@@ -173,12 +172,12 @@ static void control_take_refusal(struct control_pool *pool, struct control_call 
       control_finish_call(call, CONTROL_REJECTED, failure->message, failure->detail);
       break;
     case DB_FAULT_CONFLICT:
-    case DB_FAULT_BUSY: /* what it holds itself is free while it waits */
+    case DB_FAULT_BUSY: /* the rollback released its locks */
       metric_add(pool->retries_total, 1);
       db_queue_retry(pool->lane, &call->queued);
       break;
     case DB_FAULT_MISTAKE:
-      report_event(REPORT_ERROR, "PostgreSQL refused a control-plane call", "statement",
+      report_event(REPORT_ERROR, "control-plane call failed", "statement",
                    call->statement->name, "sqlstate", failure->sqlstate, "reason", failure->message,
                    NULL);
       control_finish_call(call, CONTROL_FAILED, failure->message, NULL);
@@ -191,8 +190,7 @@ static void control_take_refusal(struct control_pool *pool, struct control_call 
   }
 }
 
-/* What refused one of several calls has undone the others: each goes again, in a transaction of its
- * own. */
+/* An error in a shared transaction rolls back all of its calls, so each is retried alone. */
 static void control_conclude_call(struct control_pool *pool, struct control_call *call,
                                   bool was_alone, enum db_outcome outcome,
                                   const struct db_failure *failure) {
@@ -218,8 +216,9 @@ static void control_conclude_call(struct control_pool *pool, struct control_call
   }
 }
 
-/* A refusal rolls back, and a rollback waits for no standby. So an empty transaction follows, in
- * the same session: another one might be with a new primary, which lacks what the refusal saw. */
+/* A rejection rolls back, and a rollback does not wait for standbys, so an empty durable
+ * transaction follows. It must use the same connection: another might lead to a new primary that
+ * lacks the data behind the rejection. */
 static void control_confirm_refusal(struct control_batch *batch, const struct db_failure *failure) {
   batch->db_error_code = memory_copy_text(failure->message);
   batch->refusal_detail = memory_copy_text(failure->detail);
@@ -232,7 +231,7 @@ static void control_on_done(struct db_batch *sent, enum db_outcome outcome,
                             const struct db_failure *failure) {
   struct control_batch *batch = (struct control_batch *)sent;
   struct control_pool *pool = batch->pool;
-  bool is_unconfirmed = batch->is_durable && batch->count == 1 && outcome == DB_REFUSED &&
+  bool is_unconfirmed = batch->is_durable && batch->count == 1 && outcome == DB_ROLLED_BACK &&
                         failure->fault == DB_FAULT_REJECTED && !batch->db_error_code;
   if (is_unconfirmed && db_connection_can_send(batch->session)) {
     control_confirm_refusal(batch, failure);
@@ -264,10 +263,10 @@ static void control_on_end(void *owner, struct db_queue_item *queued, enum db_qu
                       NULL);
 }
 
-/* ------------------------------------------------------------------ life */
+/* ------------------------------------------------------------------ public interface */
 
-/* A standby that is connected but silent keeps changes in their commit. When they occupy all
- * SERIALIZABLE sessions, reads go to the read-only ones, so that metadata is still served. */
+/* A connected but unresponsive standby blocks commits. When writes occupy all SERIALIZABLE
+ * connections, reads use the read-only pool so that metadata is still served. */
 static struct control_pool *control_choose_pool(struct control *control,
                                                 const struct control_statement *statement) {
   struct control_pool *pool = &control->pools[statement->isolation];
@@ -304,7 +303,7 @@ static void control_open_pool(struct control_pool *pool, const struct control_op
   pool->sessions = options->connections[isolation];
   pool->retries_total = metric_with(
       metric_counter("pgcursus_control_retries_total",
-                     "Control-plane transactions repeated after a conflict.", NULL, NULL),
+                     "Control-plane transactions retried after a conflict.", NULL, NULL),
       NULL, NULL);
   pool->lane = db_queue_open(
       &(struct db_queue_options){.database = options->database,

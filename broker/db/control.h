@@ -1,16 +1,15 @@
-/* The control-plane caller: one SQL function a call, in a transaction of its own, tried again on
- * serialization failures and deadlocks until the call's deadline. Clients never see those. Calls
- * whose statements say what they lock share a database transaction when they meet.
+/* Runs control-plane calls. Each call is one SQL function in its own transaction, retried on
+ * serialization failures and deadlocks until its deadline, so clients never see those errors.
+ * Concurrent calls whose statements declare their locks may share a transaction.
  *
- * The rule for outcomes: what may have been committed is never called anything else. Once the
- * answer to an attempt that changes something was lost, the caller is told CONTROL_OK, when a
- * repetition says so, or CONTROL_UNKNOWN. A deadline that passes then, a server that is away and a
- * refusal of the repetition say nothing about the first attempt.
+ * Outcomes: a call that may have committed is never reported as failed. Once the response to a
+ * writing attempt is lost, the result is CONTROL_OK if a retry succeeds and CONTROL_UNKNOWN
+ * otherwise. A timeout, an outage or a rejected retry says nothing about the first attempt.
  *
- * The rule for durability: CONTROL_OK and CONTROL_REJECTED are reported only when the synchronous
- * standbys have everything that the call wrote or saw. A retry that finds its work done writes
- * nothing, and a client may take "already exists" for success, so both wait like a change. A
- * statement opts out with is_read_only or skips_standby. */
+ * Durability: CONTROL_OK and CONTROL_REJECTED are reported only after the synchronous standbys have
+ * everything that the call wrote or read. A retry that finds its work done writes nothing, and a
+ * client may treat "already exists" as success, so both wait like a write. A statement opts out
+ * with is_read_only or skips_standby. */
 #ifndef PGCURSUS_DB_CONTROL_H
 #define PGCURSUS_DB_CONTROL_H
 
@@ -26,82 +25,84 @@ struct control;
 
 #define CONTROL_MAX_PARAMETERS 24
 #define CONTROL_LOCK_KINDS 3
-#define CONTROL_BATCH_MAX 32 /* calls that share a transaction: what holds it up holds up all */
+#define CONTROL_BATCH_MAX 32 /* maximum calls per transaction; one blocked call delays all */
 
-/* Each has sessions of its own. */
+/* Each isolation level has its own connections. */
 enum control_isolation {
   CONTROL_SERIALIZABLE,
-  /* For functions that wait for locks: what they check afterwards must be newer than the wait, so
-   * they need a snapshot a statement, and lock what they count on. */
+  /* For functions that wait for locks. Their later checks must see changes committed during the
+   * wait, so they need a snapshot per statement and must lock the rows they rely on. */
   CONTROL_READ_COMMITTED,
-  CONTROL_SNAPSHOT, /* REPEATABLE READ and read-only: for large reads, which need no serial order */
+  CONTROL_SNAPSHOT, /* REPEATABLE READ, READ ONLY: for large reads */
   CONTROL_ISOLATIONS
 };
 
 struct control_statement {
   struct db_statement; /* first */
   enum control_isolation isolation;
-  /* After a lost connection a call is sent again when it changes nothing, or when it is repeatable:
-   * the second run leaves everything as it is and says what the first one said. */
+  /* After a lost connection, a call is retried if it is read-only or repeatable (idempotent: a
+   * second run changes nothing and returns the same result). */
   bool is_read_only;
   bool is_repeatable;
-  /* It may write, but its result acknowledges nothing that a failover must keep: a heartbeat, a
-   * lease. It runs while a standby is missing, so it should lower synchronous_commit itself. */
+  /* The statement may write, but acknowledges nothing that must survive a failover (a heartbeat, a
+   * lease). It must run while a standby is missing, so it should lower synchronous_commit
+   * itself. */
   bool skips_standby;
-  /* Calls whose first parameter is the same run one after another on this node: they would conflict
+  /* Calls with the same first parameter are serialized on this broker, since they would conflict
    * anyway. */
   bool is_exclusive;
-  /* For calls that may share a transaction: the statement that takes all their locks first. It has
-   * an array of text for each kind of lock, and `locks` says which parameter of a call, counted
-   * from 1, goes into each; 0: none does. */
+  /* For calls that may share a transaction: the statement that acquires all their locks up front.
+   * It takes one text array per kind of lock. `locks` gives the 1-based number of the call
+   * parameter that goes into each array, or 0 for none. */
   const struct control_statement *lock;
   unsigned char locks[CONTROL_LOCK_KINDS];
 };
 
-/* Defines a statement, beside the code that reads its answer, with the members that follow its
- * name:
+/* Defines a statement next to the code that reads its result. The arguments after the name are
+ * field initializers:
  *
  *   static CONTROL_STATEMENT(list_groups, .sql = "...", .is_read_only = true);
  *
- * The linker puts all of them into one array, from which the sessions prepare them. So no two may
- * have the same name. */
+ * The linker collects all statements into one array, which every control connection prepares. Names
+ * must therefore be unique. */
 #define CONTROL_STATEMENT(symbol, ...)  \
   const struct control_statement symbol \
       __attribute__((section("control_statements"), aligned(8))) = {.name = #symbol, __VA_ARGS__}
 
-/* Does nothing, durably: for a request that found its work done by a read-only statement. */
+/* A no-op that waits for the synchronous standbys. Use it when a read-only statement finds that a
+ * request's work is already done. */
 extern const struct control_statement control_barrier;
 
 enum control_status {
   CONTROL_OK,
-  CONTROL_REJECTED,    /* the function refused by rule: code and detail */
-  CONTROL_UNAVAILABLE, /* nothing happened; worth trying again */
-  CONTROL_EXHAUSTED,   /* nothing happened, since the disk is full or the like */
-  CONTROL_UNKNOWN,     /* an answer was lost: it may have happened */
-  CONTROL_TIMED_OUT,   /* nothing happened before the deadline */
-  CONTROL_FAILED,      /* an error that trying again will not mend */
+  CONTROL_REJECTED,    /* the function raised an error code; see `code` and `detail` */
+  CONTROL_UNAVAILABLE, /* no effect; retriable */
+  CONTROL_EXHAUSTED,   /* no effect; out of disk space or another resource */
+  CONTROL_UNKNOWN,     /* a response was lost; the call may have committed */
+  CONTROL_TIMED_OUT,   /* no effect; the deadline passed */
+  CONTROL_FAILED,      /* non-retriable error */
 };
 
 /* Valid during the callback. */
 struct control_result {
   enum control_status status;
   PGresult *rows;     /* CONTROL_OK only */
-  const char *code;   /* CONTROL_REJECTED: the error code; else a text for a person */
+  const char *code;   /* CONTROL_REJECTED: the error code; otherwise a message */
   const char *detail; /* CONTROL_REJECTED: a JSON object of fields, or empty */
 };
 
-/* Embedded in the caller's struct; what its values point to stays valid until `on_done`, which is
- * called exactly once, never before control_submit() has returned. */
+/* Embedded in the caller's struct. Parameter data must stay valid until `on_done`, which is called
+ * exactly once, never before control_submit() has returned. */
 struct control_call {
   struct db_queue_item queued; /* first; private to db/control.c */
   const struct control_statement *statement;
   int64_t deadline_us; /* monotonic */
   void (*on_done)(struct control_call *call, const struct control_result *result);
-  bool keeps_rows; /* the rows are the caller's when it is told CONTROL_OK: PQclear() them */
-  /* False at first; set by control.c, and by a caller that submits the call once more to go on with
-   * what it has begun. */
-  bool maybe_done; /* a part of it may be in the database */
-  bool runs_alone; /* it shares its transaction with no other */
+  bool keeps_rows; /* on CONTROL_OK the caller owns the rows and must PQclear() them */
+  /* Initially false. Set by control.c, or by a caller that resubmits the call to continue its
+   * work. */
+  bool maybe_done; /* some of the work may have committed */
+  bool runs_alone; /* must not share a transaction */
   /* private to db/control.c */
   PGresult *rows;
   struct db_parameter parameters[CONTROL_MAX_PARAMETERS];
@@ -117,11 +118,12 @@ struct control_options {
 struct control *control_open(const struct control_options *options)
     __attribute__((returns_nonnull, warn_unused_result));
 
-/* One value for each parameter of the statement; NULL: none, or those of the call's last time. */
+/* Takes one value per statement parameter. Pass NULL if there are none, or to reuse the previous
+ * values. */
 void control_submit(struct control *control, struct control_call *call,
                     const struct db_value *values);
 
-/* Fails what is queued and closes the sessions. */
+/* Fails all queued calls and closes the connections. */
 void control_close(struct control *control);
 
 #endif

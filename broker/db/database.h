@@ -1,5 +1,5 @@
-/* The database of a node: where its sessions go, and what they share. One struct for all parts of a
- * node, which outlives them. */
+/* Connection parameters and state shared by all of a broker's PostgreSQL connections. Outlives
+ * every module that uses it. */
 #ifndef PGCURSUS_DB_DATABASE_H
 #define PGCURSUS_DB_DATABASE_H
 
@@ -12,15 +12,15 @@ struct worker_pool;
 
 struct database {
   struct ev_loop *loop;
-  struct worker_pool *connect_workers; /* for connecting */
+  struct worker_pool *connect_workers;
   struct worker_pool *bulk_workers;    /* for large parameters and results */
   const char *conninfo;
   const char *application_name;
-  uint64_t incarnation; /* random: tells this process from an earlier one with the same id */
+  uint64_t incarnation; /* random; distinguishes processes with the same broker ID */
   struct db_health *health;
   struct primary *primary;
   int64_t connect_timeout_ms;
-  int64_t retry_max_ms; /* greatest pause between attempts */
+  int64_t retry_max_ms; /* maximum backoff between connection attempts */
   int64_t statement_timeout_ms;
 };
 

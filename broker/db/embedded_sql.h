@@ -1,8 +1,8 @@
-/* The files of sql/, compiled into the daemon by tools/embed-sql, so that a node brings its own
- * schema.
+/* The files in sql/, compiled into the daemon by tools/embed-sql so that the broker can install its
+ * own schema.
  *
- * Arrays are in the order in which the files are applied: bytewise by name. A name is the path
- * below sql/, such as "migrations/0002_topics.sql". */
+ * Arrays are sorted bytewise by name, which is the order of application. Names are relative to
+ * sql/, such as "migrations/0002_topics.sql". */
 #ifndef PGCURSUS_DB_EMBEDDED_SQL_H
 #define PGCURSUS_DB_EMBEDDED_SQL_H
 

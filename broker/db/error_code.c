@@ -1,4 +1,4 @@
-/* The words of refusals, as they stand in SQL. */
+/* Maps the error names that SQL raises to enum db_error_code. */
 #include "db/error_code.h"
 
 #include <json-c/json.h>

@@ -1,5 +1,5 @@
-/* Why a rule of the core forbids what was asked. SQL functions name a refusal by its word, with
- * fields; each protocol has a table that makes its own error of it. */
+/* Protocol-independent error codes. SQL functions raise a code by name, with optional fields, and
+ * each protocol maps it to its own error. */
 #ifndef PGCURSUS_DB_ERROR_CODE_H
 #define PGCURSUS_DB_ERROR_CODE_H
 
@@ -8,14 +8,14 @@
 
 #define DB_ERROR_MAX_FIELDS 8
 
-/* In SQL without the prefix and in small letters. The fields are those of the function that
- * refuses. */
+/* The SQL name is the lower-case name without the prefix. The raising function defines the
+ * fields. */
 enum db_error_code {
-  DB_ERROR_UNKNOWN, /* a word of a later release */
+  DB_ERROR_UNKNOWN, /* a code from a later release */
   /* topics */
   DB_ERROR_TOPIC_NOT_FOUND,
   DB_ERROR_TOPIC_EXISTS,
-  DB_ERROR_TOPIC_REFUSED, /* its name, its size, or a change that is impossible */
+  DB_ERROR_TOPIC_REFUSED, /* invalid name, size or alteration */
   DB_ERROR_TOPIC_REVISION_CONFLICT,
   DB_ERROR_TOPIC_IN_USE,
   DB_ERROR_TOPIC_ACCESS_DENIED,
@@ -23,38 +23,38 @@ enum db_error_code {
   DB_ERROR_INVALID_MIN_IN_SYNC_REPLICAS,
   DB_ERROR_PARTITION_NOT_FOUND,
   DB_ERROR_LEADER_ELECTION_REJECTED,
-  DB_ERROR_STALE_LOG, /* the topic was emptied or created anew: look at its definition again */
+  DB_ERROR_STALE_LOG, /* the topic was truncated or recreated; reload its definition */
   /* groups */
   DB_ERROR_GROUP_NOT_FOUND,
-  DB_ERROR_GROUP_DIFFERS,     /* it is registered with other topics */
+  DB_ERROR_GROUP_DIFFERS,     /* registered with different topics */
   DB_ERROR_GROUP_IN_USE,      /* it has members */
-  DB_ERROR_GROUP_REBALANCING, /* its partitions are just being divided */
+  DB_ERROR_GROUP_REBALANCING, /* a rebalance is in progress */
   DB_ERROR_GROUP_EPOCH_MISMATCH,
   DB_ERROR_INVALID_SUBSCRIPTION,
-  DB_ERROR_TOPIC_NEEDED, /* the group has one topic, so that it must be named */
+  DB_ERROR_TOPIC_NEEDED, /* the request must name the group's topic */
   DB_ERROR_TOPIC_NOT_ASSIGNED_TO_GROUP,
   DB_ERROR_MEMBER_NOT_FOUND,
-  DB_ERROR_NO_MEMBER_ID, /* none is free for a new member */
+  DB_ERROR_NO_MEMBER_ID, /* no ID is free for a new member */
   DB_ERROR_WRONG_GENERATION,
   DB_ERROR_NOT_OWNER,
   DB_ERROR_OFFSET_REGRESSION,
   DB_ERROR_OFFSET_OUT_OF_RANGE,
   /* producers and transactions */
   DB_ERROR_PRODUCER_NOT_FOUND,
-  DB_ERROR_PRODUCER_REFUSED, /* no epoch or no place is left */
+  DB_ERROR_PRODUCER_REFUSED, /* epochs or producer slots are exhausted */
   DB_ERROR_PRODUCER_FENCED,
   DB_ERROR_PRODUCER_REINITIALIZATION_REQUIRED,
   DB_ERROR_EPOCH_NOT_FOUND,
-  DB_ERROR_TRANSACTION_COMMITTING, /* so no session can begin */
+  DB_ERROR_TRANSACTION_COMMITTING, /* so no new epoch can begin */
   DB_ERROR_TRANSACTION_NOT_ABORTABLE,
   DB_ERROR_TRANSACTION_ABORTED,
   DB_ERROR_TRANSACTION_NOT_BEGUN, /* there is nothing to commit */
-  DB_ERROR_TRANSACTION_TIMED_OUT, /* aborted by its deadline, which its owner has not heard of */
+  DB_ERROR_TRANSACTION_TIMED_OUT, /* aborted by timeout; the producer does not know yet */
   DB_ERROR_TRANSACTION_ALREADY_COMMITTED,
-  DB_ERROR_COMMIT_REFUSED, /* the reason begins with the word of another refusal */
+  DB_ERROR_COMMIT_REFUSED, /* the reason starts with another error code */
   DB_ERROR_OFFSETS_REFUSED,
   DB_ERROR_INVALID_PATTERN,
-  /* snapshots of streams */
+  /* stream snapshots */
   DB_ERROR_SNAPSHOT_VERSION_EXCEEDS_STREAM,
   DB_ERROR_SNAPSHOT_OUTDATED,
   /* schemas */
@@ -62,21 +62,21 @@ enum db_error_code {
   DB_ERROR_VERSION_NOT_FOUND,
   DB_ERROR_SCHEMA_NOT_FOUND,
   DB_ERROR_REFERENCE_NOT_FOUND,
-  DB_ERROR_SUBJECT_CHANGED, /* since the schema was compared */
-  DB_ERROR_MODE_FORBIDS,    /* that of the subject */
-  DB_ERROR_NUMBER_TAKEN,    /* by another schema */
-  DB_ERROR_SCHEMA_IN_USE,   /* others refer to it */
+  DB_ERROR_SUBJECT_CHANGED, /* changed since the compatibility check */
+  DB_ERROR_MODE_FORBIDS,    /* not allowed in the subject's mode */
+  DB_ERROR_NUMBER_TAKEN,    /* in use by another schema */
+  DB_ERROR_SCHEMA_IN_USE,   /* referenced by other schemas */
   DB_ERROR_DELETED_ALREADY,
-  DB_ERROR_NOT_DELETED_YET, /* which goes before removing for good */
+  DB_ERROR_NOT_DELETED_YET, /* a soft delete must precede a permanent one */
   /* key-value buckets */
   DB_ERROR_BUCKET_NOT_FOUND,
   DB_ERROR_BUCKET_EXISTS,
-  DB_ERROR_BUCKET_REFUSED, /* its name, or what it is to keep */
+  DB_ERROR_BUCKET_REFUSED, /* invalid name or limits */
   DB_ERROR_VALUE_TOO_LONG,
   /* objects */
   DB_ERROR_STORE_NOT_FOUND,
   DB_ERROR_OBJECT_NOT_FOUND,
-  DB_ERROR_OBJECT_REFUSED, /* its name, or that of its store */
+  DB_ERROR_OBJECT_REFUSED, /* invalid object or store name */
   DB_ERROR_COUNT
 };
 
@@ -85,17 +85,17 @@ struct db_error {
   unsigned field_count;
   struct {
     struct slice name;
-    struct slice value; /* a number in decimal digits; ends with NUL */
+    struct slice value; /* NUL-terminated; numbers are decimal */
   } fields[DB_ERROR_MAX_FIELDS];
 };
 
 enum db_error_code db_error_code_of(struct slice word);
 
-/* Reads what SQL says: a word, and the fields as a JSON object (or nothing). The values are copied
- * to `arena`. */
+/* Parses an error raised by SQL: the code's name and a JSON object of fields (or ""). Field names
+ * and values are copied to `arena`. */
 struct db_error db_error_parse(const char *word, const char *fields, struct arena *arena);
 
-/* Without data when there is none of this name. */
+/* Returns the named field, or a slice with NULL data if it is absent. */
 struct slice db_error_field(const struct db_error *refusal, const char *name);
 
 #endif

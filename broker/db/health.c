@@ -1,4 +1,4 @@
-/* The broker's view of PostgreSQL as a whole. Owns no session; must never act, only tell. */
+/* Aggregates the state of the broker's connections. It only reports and never acts on them. */
 #include "db/health.h"
 
 #include <stdio.h>
@@ -6,7 +6,7 @@
 #include "base/clock.h"
 #include "base/report.h"
 
-void db_health_add_session(struct db_health *health) {
+void db_health_add_connection(struct db_health *health) {
   health->expected++;
 }
 

@@ -1,5 +1,4 @@
-/* Whether PostgreSQL can be used: counts sessions that are ready, logs the changes once, feeds
- * /ready. */
+/* PostgreSQL availability: counts ready connections, logs transitions and backs /ready. */
 #ifndef PGCURSUS_DB_HEALTH_H
 #define PGCURSUS_DB_HEALTH_H
 
@@ -7,28 +6,28 @@
 #include <stdint.h>
 
 struct db_health {
-  unsigned expected; /* sessions that exist */
+  unsigned expected; /* number of required connections */
   unsigned ready;
   bool was_ready;  /* as last logged */
-  int64_t lost_us; /* when it last changed from ready to not ready */
+  int64_t lost_us; /* time of the last transition to not ready */
   bool stopping;
-  /* Called, when set, whenever a session is lost: the next one may be with another server, after a
-   * fail-over that lost what was not replicated. */
+  /* Optional. Called whenever a connection is lost, because the next one may reach a new primary
+   * that lacks unreplicated commits. */
   void (*on_loss)(void *owner);
   void *owner;
-  char reason[240]; /* why the last session was lost or refused; empty when all is well */
+  char reason[240]; /* the last connection error; empty when healthy */
 };
 
-/* A session was opened (it counts as expected, and not ready). */
-void db_health_add_session(struct db_health *health);
+/* Registers a required connection, initially not ready. */
+void db_health_add_connection(struct db_health *health);
 
-/* A session changed. `was_ready` and `is_ready` are its states before and after. */
+/* Records a connection's transition from `was_ready` to `is_ready`. */
 void db_health_report(struct db_health *health, bool was_ready, bool is_ready, const char *reason);
 
-/* True when every session is ready. */
+/* True if every required connection is ready. */
 bool db_health_is_ready(const struct db_health *health);
 
-/* "ok", or a text for a person. */
+/* Returns "ok" or a description of the problem. */
 const char *db_health_text(const struct db_health *health);
 
 #endif

@@ -1,5 +1,4 @@
-/* Takes connection strings apart. Owns no session and must not wait for a server: only names are
- * waited for. */
+/* Expands connection strings. May block on DNS, but never on a server. */
 #include "db/hosts.h"
 
 #include <netdb.h>
@@ -10,9 +9,8 @@
 
 #include "base/memory.h"
 
-/* One place, or what stands in the connection string. libpq lets a later keyword win, so defaults
- * stand before the connection string (dbname, which it expands) and what the node relies on stands
- * after it. A keyword without a value counts for nothing. */
+/* In libpq a later keyword wins, so defaults precede the connection string (expanded from dbname)
+ * and required values follow it. Keywords with a NULL value are ignored. */
 static PGconn *start(const struct db_hosts *hosts, const struct db_host *host,
                      const char *spoiler) {
   const char *const keywords[] = {"tcp_user_timeout",
@@ -44,7 +42,7 @@ static PGconn *start(const struct db_hosts *hosts, const struct db_host *host,
   return PQconnectStartParams(keywords, values, 1);
 }
 
-/* Elements of a comma-separated list; 0 when there is none or one of them is empty. */
+/* Counts the elements of a comma-separated list. Returns 0 for NULL or if an element is empty. */
 static unsigned count_elements(const char *list) {
   unsigned count = 0;
   for (; list; list = strchr(list, ',') ? strchr(list, ',') + 1 : NULL) {
@@ -65,13 +63,14 @@ static char *element(const char *list, unsigned number) {
   return copy;
 }
 
-/* Takes the texts. */
+/* Takes ownership of the strings. */
 static void add(struct db_hosts *hosts, char *host, char *address, char *port) {
   hosts->list = memory_resize(hosts->list, (hosts->count + 1) * sizeof *hosts->list);
   hosts->list[hosts->count++] = (struct db_host){.host = host, .address = address, .port = port};
 }
 
-/* Adds every address of a name; of a name that has none libpq shall complain. Takes the texts. */
+/* Adds every address of a host. An unresolvable name is added as is, so that libpq reports the
+ * error. Takes ownership of the strings. */
 static void add_addresses(struct db_hosts *hosts, char *host, char *port) {
   const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
   struct addrinfo *found = NULL;
@@ -99,7 +98,7 @@ static const char *value_of(const PQconninfoOption *options, const char *keyword
   return NULL;
 }
 
-/* False when libpq must have the lists as they are. */
+/* Returns false if the lists must be passed to libpq unchanged. */
 static bool take_apart(struct db_hosts *hosts, const PQconninfoOption *options) {
   const char *names = value_of(options, "host"), *addresses = value_of(options, "hostaddr"),
              *ports = value_of(options, "port"),
@@ -119,8 +118,8 @@ static bool take_apart(struct db_hosts *hosts, const PQconninfoOption *options) 
   return true;
 }
 
-/* What a connection string means, with services and the environment, libpq tells only of a PGconn;
- * an impossible setting stops that one before it connects. */
+/* libpq exposes the effective options, including service files and the environment, only for a
+ * PGconn. An invalid channel_binding makes this one fail before it connects. */
 static PQconninfoOption *read_options(const struct db_hosts *hosts) {
   const struct db_host as_given = {.host = NULL};
   PGconn *pg = start(hosts, &as_given, "impossible");

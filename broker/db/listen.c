@@ -1,8 +1,8 @@
-/* Notifications: keeps one session listening and passes on what it hears.
+/* Keeps one connection listening and forwards its notifications.
  *
- * LISTEN is sent once the session is there, not while it is set up: a server that cannot LISTEN (a
- * fault of some releases, see server.c) then costs the notifications and nothing else, since
- * everything they tell is found by slow looks too. */
+ * LISTEN is sent after the connection is established, not as part of its setup. If it fails (a bug
+ * in some PostgreSQL releases, see server.c), only notifications are lost, and polling finds the
+ * same changes later. */
 #include "db/listen.h"
 
 #include <ev.h>
@@ -18,8 +18,8 @@
 #include "db/primary.h"
 #include "db/values.h"
 
-/* One tick without an answer, and another primary is looked for; a session whose packets get lost
- * is given up within LOOK_TICKS and ANSWER_LIMIT_MS. */
+/* After one tick without a response, the broker probes for a new primary. A connection that drops
+ * packets is abandoned within PING_TICKS plus RESPONSE_TIMEOUT_MS. */
 #define TICK_SECONDS 0.5
 #define LOOK_TICKS 2u
 #define ANSWER_LIMIT_MS 2500
@@ -42,7 +42,7 @@ struct listen {
   unsigned ticks;
   bool is_connected;
   bool is_active;      /* listening */
-  bool asks_to_listen; /* the batch in flight does */
+  bool asks_to_listen; /* the batch in flight includes LISTEN */
   bool was_refused;    /* as last logged */
   int32_t server_process;
   struct metric_series *queue_usage;
@@ -56,7 +56,7 @@ static void set_active(struct listen *listen, bool active) {
 
 static void report_sharing(struct listen *listen) {
   static const char reason[] =
-      "a connection pooler gives the broker's sessions to others; it must pool sessions, not "
+      "a connection pooler is sharing the broker's sessions; it must pool sessions, not "
       "transactions";
   report_event(REPORT_ERROR, reason, NULL);
   db_health_report(listen->options.database->health, listen->is_connected, false, reason);
@@ -67,7 +67,7 @@ static void report_sharing(struct listen *listen) {
 static void listen_on_result(struct db_batch *batch, unsigned call, const PGresult *result) {
   struct listen *listen = (struct listen *)batch;
   (void)call;
-  if (PQntuples(result) != 1 || PQnfields(result) != 2) return; /* of listening, nothing to know */
+  if (PQntuples(result) != 1 || PQnfields(result) != 2) return; /* the result of LISTEN */
   metric_set(listen->queue_usage, db_get_int4(result, 0, 0) / 1e6);
   int32_t process = db_get_int4(result, 0, 1);
   if (listen->server_process == 0) listen->server_process = process;
@@ -81,10 +81,10 @@ static void listen_on_done(struct db_batch *batch, enum db_outcome outcome,
   if (outcome == DB_COMMITTED && listen->is_connected) {
     listen->was_refused = false;
     set_active(listen, true);
-  } else if (outcome == DB_REFUSED && !listen->was_refused) {
+  } else if (outcome == DB_ROLLED_BACK && !listen->was_refused) {
     listen->was_refused = true;
     report_event(REPORT_WARN,
-                 "PostgreSQL refuses to LISTEN; what others do is noticed late until it does not",
+                 "LISTEN failed; falling back to polling until it succeeds",
                  "sqlstate", failure->sqlstate, "reason", failure->message, NULL);
   }
 }
@@ -104,7 +104,7 @@ static void listen_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
   (void)loop;
   (void)events;
   if (listen->is_connected && db_connection_in_flight(listen->connection) > 0) {
-    primary_look(listen->options.database->primary);
+    primary_probe(listen->options.database->primary);
   } else if (++listen->ticks % LOOK_TICKS == 0) {
     listen_look(listen);
   }
@@ -119,7 +119,7 @@ static void listen_on_state(struct db_connection *connection, void *owner, bool 
   listen->server_process = 0;
   set_active(listen, false);
   if (!ready) return;
-  ev_timer_again(listen->options.database->loop, &listen->timer); /* a tick from now */
+  ev_timer_again(listen->options.database->loop, &listen->timer); /* restart the tick */
   listen_look(listen);
 }
 
@@ -136,14 +136,14 @@ struct listen *listen_open(const struct listen_options *options) {
   listen->batch.on_done = listen_on_done;
   listen->queue_usage = metric_with(
       metric_gauge("pgcursus_notification_queue_usage",
-                   "Share of PostgreSQL's notification queue in use, between 0 and 1.", NULL, NULL),
+                   "Fraction of PostgreSQL's notification queue in use, between 0 and 1.", NULL, NULL),
       NULL, NULL);
-  db_health_add_session(options->database->health);
+  db_health_add_connection(options->database->health);
   const struct db_connection_options connection_options = {
       .database = options->database,
       .statements = statements,
       .statement_count = STATEMENT_COUNT,
-      .answer_limit_ms = ANSWER_LIMIT_MS,
+      .response_timeout_ms = ANSWER_LIMIT_MS,
       .on_state = listen_on_state,
       .on_notify = listen_on_notify,
       .owner = listen,

@@ -1,5 +1,5 @@
-/* The node's one LISTEN session: never inside a transaction, checked often, replaced when it is
- * silent. */
+/* The broker's LISTEN connection. It never stays in a transaction, is checked frequently and is
+ * replaced when it stops responding. */
 #ifndef PGCURSUS_DB_LISTEN_H
 #define PGCURSUS_DB_LISTEN_H
 
@@ -11,9 +11,9 @@ struct listen;
 
 struct listen_options {
   const struct database *database;
-  /* `kind` is what notify_brokers() was told (sql/functions/cluster). */
+  /* `kind` is the notification kind passed by the SQL sender (sql/functions/internal/cluster). */
   void (*on_notify)(void *owner, const char *kind, const char *payload);
-  /* Listening has begun (again): whatever was announced before is unknown. Or it has ended. */
+  /* Called when listening starts or stops. Notifications sent before a start were missed. */
   void (*on_change)(void *owner, bool listening);
   void *owner;
 };

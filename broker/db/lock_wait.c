@@ -1,5 +1,5 @@
-/* Owns nothing but what it saw: runs statements on one session and asks on another one who holds
- * the lock that the first waits for. Once the wait has timed out nobody could tell any more. */
+/* Blockers are looked up on a second connection during the wait, because they can no longer be
+ * identified after the lock timeout. */
 #include "db/lock_wait.h"
 
 #include <poll.h>
@@ -13,15 +13,15 @@
 #include "db/timed_wait.h"
 
 #define LOCK_TIMEOUT_MS "200"
-#define LOOK_US 50000 /* well below that */
+#define LOOK_US 50000 /* well below the lock timeout */
 #define PAUSE_MIN_US 2000000
 #define PAUSE_MAX_US 60000000
 #define STEP_MS 250
 
 enum { COLUMN_TRANSACTION, COLUMN_IS_VACUUM, COLUMN_PID, COLUMN_WHO, COLUMN_SINCE, COLUMN_QUERY };
 
-/* The oldest transaction is the one to wait for: others may only queue behind it. A prepared one
- * has no process. */
+/* Selects the oldest blocking transaction, since the others may just be queued behind it. A
+ * prepared transaction has PID 0. */
 static const char blocker_sql[] =
     "SELECT l.virtualtransaction,"
     "       a.backend_type = 'autovacuum worker' AND a.query NOT LIKE '%to prevent wraparound%',"
@@ -45,7 +45,8 @@ static const char *blocker_field(const struct lock_wait *wait, int column) {
   return PQgetvalue(wait->blocker, 0, column);
 }
 
-/* An autovacuum gives way to whoever has waited for deadlock_timeout, and to nobody before. */
+/* PostgreSQL cancels a blocking autovacuum, but only after the waiter has waited for
+ * deadlock_timeout. */
 static bool blocker_gives_way(const struct lock_wait *wait) {
   const char *is_vacuum = blocker_field(wait, COLUMN_IS_VACUUM);
   return is_vacuum && is_vacuum[0] == 't';
@@ -67,7 +68,7 @@ static void note_blocker(struct lock_wait *wait) {
     PQclear(wait->blocker);
     wait->blocker = found;
   } else {
-    PQclear(found); /* it works, or the wait is over */
+    PQclear(found); /* not waiting for a lock */
   }
 }
 
@@ -105,8 +106,8 @@ static bool blocker_goes_on(const struct lock_wait *wait) {
 void lock_wait_pause(struct lock_wait *wait, int64_t deadline_us) {
   report_event(
       REPORT_WARN,
-      "another transaction stands in the way of the schema's upgrade; nodes that run go on", "pid",
-      blocker_field(wait, COLUMN_PID), "who", blocker_field(wait, COLUMN_WHO), "since",
+      "schema migration is blocked by another transaction; running brokers are unaffected", "pid",
+      blocker_field(wait, COLUMN_PID), "blocker", blocker_field(wait, COLUMN_WHO), "since",
       blocker_field(wait, COLUMN_SINCE), "query", blocker_field(wait, COLUMN_QUERY), NULL);
   int64_t now = clock_monotonic_us();
   int64_t earliest = now + (int64_t)(PAUSE_MIN_US * (1 + drand48()));
@@ -114,7 +115,7 @@ void lock_wait_pause(struct lock_wait *wait, int64_t deadline_us) {
   if (latest > deadline_us) latest = deadline_us;
   while (now < latest && (now < earliest || blocker_goes_on(wait))) {
     poll(NULL, 0, STEP_MS);
-    PQclear(PQexec(wait->session, "SELECT")); /* it has an idle_session_timeout */
+    PQclear(PQexec(wait->session, "SELECT")); /* keep it from idling out */
     now = clock_monotonic_us();
   }
 }

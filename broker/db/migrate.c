@@ -390,7 +390,7 @@ static bool apply_all(struct migration *migration, const struct history *history
 
 static PGconn *open_connection(struct migration *migration, const char *conninfo) {
   char *problem;
-  PGconn *pg = db_open_session(conninfo, "pgcursusd migrate", CONNECT_TIMEOUT_MS, &problem);
+  PGconn *pg = db_connect_blocking(conninfo, "pgcursusd migrate", CONNECT_TIMEOUT_MS, &problem);
   if (pg) return pg;
   const char *hint = "";
   if (*conninfo == '\0') {
@@ -539,7 +539,7 @@ static char *migrate_once(const char *conninfo, bool apply, int64_t wait_ms, boo
   bool done = open_connections(&migration, conninfo) &&
               bring_up_to_date(&migration, conninfo, &history) &&
               (!apply || raise_sequences(&migration));
-  if (done) server_warn_of_settings(migration.pg);
+  if (done) server_warn_unsafe_settings(migration.pg);
   *was_lost = !done && migration.wait.process && PQstatus(migration.pg) == CONNECTION_BAD;
   history_release(&history);
   lock_wait_release(&migration.wait);

@@ -1,5 +1,4 @@
-/* Owns the identity and the place of the primary, and the session that looks for another. Knows the
- * node's sessions only as followers. */
+/* Owns the primary's identity and host, and the connection that probes for a new primary. */
 #include "db/primary.h"
 
 #include <pthread.h>
@@ -13,12 +12,12 @@
 #include "db/database.h"
 
 struct primary {
-  struct db_connect look; /* first: its callback gets it */
+  struct db_connect look; /* first, so the callback can cast it */
   const struct database *database;
   bool is_looking;
-  struct db_server_identity settled; /* what the followers know */
-  struct primary_follower *followers;
-  pthread_mutex_t lock; /* over everything below */
+  struct db_server_identity settled; /* as last reported to the observers */
+  struct primary_observer *followers;
+  pthread_mutex_t lock; /* protects all fields below */
   struct db_server_identity server;
   char *host;
 };
@@ -62,11 +61,11 @@ char *primary_host(struct primary *primary) {
   return host;
 }
 
-void primary_follow(struct primary *primary, struct primary_follower *follower) {
+void primary_add_observer(struct primary *primary, struct primary_observer *follower) {
   DL_APPEND(primary->followers, follower);
 }
 
-void primary_unfollow(struct primary *primary, struct primary_follower *follower) {
+void primary_remove_observer(struct primary *primary, struct primary_observer *follower) {
   DL_DELETE(primary->followers, follower);
 }
 
@@ -81,17 +80,17 @@ bool primary_is(struct primary *primary, struct db_server_identity server) {
   return is_same(current(primary), server);
 }
 
-void primary_settle(struct primary *primary) {
+void primary_notify_observers(struct primary *primary) {
   struct db_server_identity server = current(primary);
   if (is_same(server, primary->settled)) return;
-  /* At the end of the node nobody may connect anew. */
+  /* Observers must not reconnect during shutdown. */
   if (worker_pool_is_stopping(primary->database->connect_workers)) return;
   bool is_first = primary->settled.system == 0;
   primary->settled = server;
   if (is_first) return;
   report_event(REPORT_WARN,
-               "another PostgreSQL server is the primary now; sessions with the old one end", NULL);
-  struct primary_follower *follower, *next;
+               "failover detected; closing connections to the former primary", NULL);
+  struct primary_observer *follower, *next;
   DL_FOREACH_SAFE(primary->followers, follower, next) follower->on_change(follower);
 }
 
@@ -100,10 +99,10 @@ static void look_done(struct db_connect *look) {
   primary->is_looking = false;
   PQfinish(look->pg);
   free(look->error);
-  primary_settle(primary);
+  primary_notify_observers(primary);
 }
 
-void primary_look(struct primary *primary) {
+void primary_probe(struct primary *primary) {
   if (primary->is_looking) return;
   primary->is_looking = true;
   primary->look = (struct db_connect){.database = primary->database, .done = look_done};

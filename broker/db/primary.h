@@ -1,9 +1,9 @@
-/* What a node knows of its primary, so that all its sessions agree.
+/* Tracks the current primary, so that all of a broker's connections agree on it.
  *
- * A primary is told from another by its database system and its timeline, which every promotion
- * makes greater. Once a session has found a newer timeline, the others leave the old server at once
- * (one that hangs would not tell them that it is dead), and no session goes back to it: what an old
- * primary still takes would be lost. */
+ * A primary is identified by its system identifier and its timeline, which increases with every
+ * promotion. Once any connection finds a newer timeline, the others drop the old server immediately
+ * (a hung server would never close them), and none reconnects to it, because writes to a former
+ * primary would be lost. */
 #ifndef PGCURSUS_DB_PRIMARY_H
 #define PGCURSUS_DB_PRIMARY_H
 
@@ -13,50 +13,49 @@
 struct database;
 struct primary;
 
-/* Zero: the server does not say. */
+/* All zero if the server did not report its identity. */
 struct db_server_identity {
   uint64_t system;
   uint32_t timeline;
 };
 
-/* One that is told of a change. Embedded in the owner's struct; `on_change` is called on the loop.
- */
-struct primary_follower {
-  void (*on_change)(struct primary_follower *follower);
-  struct primary_follower *prev, *next; /* private to db/primary.c */
+/* Observer of primary changes, embedded in its owner. `on_change` is called on the event loop. */
+struct primary_observer {
+  void (*on_change)(struct primary_observer *follower);
+  struct primary_observer *prev, *next; /* private to db/primary.c */
 };
 
-/* `database` stays the caller's and valid; its workers may not be started yet. */
+/* `database` must outlive the result. Its workers need not be running yet. */
 struct primary *primary_create(const struct database *database)
     __attribute__((returns_nonnull, warn_unused_result));
 
-/* After the workers have stopped. */
+/* Call after the workers have stopped. */
 void primary_free(struct primary *primary);
 
 /* ------------------------------------------------------------------ on any thread */
 
-/* False when the node knows of a later timeline of the same system, or when this server does not
- * say which one it is though the primary has said so: that is a question that failed, and no new
- * server. Else this is now the primary, and `host` (db_host_name()) the place to try first. */
+/* Accepts `server` as the primary and records `host` (db_host_name()) as the host to try first.
+ * Returns false instead if a later timeline of the same system is known, or if the server reported
+ * no identity although the primary did, which indicates a failed query rather than a new server. */
 bool primary_admit(struct primary *primary, struct db_server_identity server, const char *host)
     __attribute__((warn_unused_result));
 
-/* The place where the primary was last, to be freed; NULL when it is not known yet. */
+/* Returns the last known host of the primary, or NULL. The caller frees it. */
 char *primary_host(struct primary *primary) __attribute__((warn_unused_result));
 
 /* ------------------------------------------------------------------ on the loop */
 
-void primary_follow(struct primary *primary, struct primary_follower *follower);
-void primary_unfollow(struct primary *primary, struct primary_follower *follower);
+void primary_add_observer(struct primary *primary, struct primary_observer *follower);
+void primary_remove_observer(struct primary *primary, struct primary_observer *follower);
 
-/* Whether a session with that server is one with the primary. */
+/* True if `server` is the current primary. */
 bool primary_is(struct primary *primary, struct db_server_identity server);
 
-/* A session was admitted: tells the followers when the primary has changed since the last call. */
-void primary_settle(struct primary *primary);
+/* Call after a connection is admitted. Notifies the observers if the primary has changed. */
+void primary_notify_observers(struct primary *primary);
 
-/* The primary does not answer: looks for another with a session of its own, unless that is under
- * way. */
-void primary_look(struct primary *primary);
+/* Call when the primary does not respond. Opens a separate connection to search for a new primary,
+ * unless a probe is already running. */
+void primary_probe(struct primary *primary);
 
 #endif

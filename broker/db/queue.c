@@ -1,4 +1,4 @@
-/* Owns the queue, its timer and the sessions. Knows nothing of what is sent. */
+/* Owns the queue, its timer and the connections. */
 #include "db/queue.h"
 
 #include <ev.h>
@@ -10,18 +10,18 @@
 #include "base/memory.h"
 #include "db/database.h"
 
-#define SWEEP_US 50000 /* between looks at deadlines, while anything queues */
+#define SWEEP_US 50000 /* interval of deadline checks while items are queued */
 #define PAUSE_FIRST_US 2000
 #define PAUSE_MAX_US 100000
 
 struct db_queue {
   struct db_queue_options options;
   struct db_connection **sessions;
-  struct db_queue_item *queue; /* utlist, in the order of arrival */
+  struct db_queue_item *queue; /* utlist, in arrival order */
   uint64_t arrivals;
-  int64_t now_us;       /* as it was when the owner was last asked to send */
-  struct deferred turn; /* gathers what arrives in one turn of the loop */
-  ev_timer timer;       /* for deadlines and the ends of pauses */
+  int64_t now_us;       /* time of the last dispatch */
+  struct deferred turn; /* batches the items of one loop iteration */
+  ev_timer timer;       /* for deadlines and backoffs */
   bool is_closing;
 };
 
@@ -38,8 +38,8 @@ void db_queue_take(struct db_queue *lane, struct db_queue_item *item) {
   DL_DELETE(lane->queue, item);
 }
 
-/* Ends the items whose deadline is not after `until_us`. All are taken off the queue first, since
- * who is told may submit again. */
+/* Fails the items whose deadline is at or before `until_us`. They are all dequeued first, because
+ * the callback may submit again. */
 static void db_queue_end_items(struct db_queue *lane, int64_t until_us, enum db_queue_end end,
                                const char *reason) {
   struct db_queue_item *ended = NULL, *item, *next;
@@ -62,11 +62,10 @@ static void db_queue_arm_timer(struct db_queue *lane, int64_t delay_us) {
   ev_timer_start(loop, &lane->timer);
 }
 
-/* Who went to the end of the queue each time would wait for ever where many want the same thing. So
- * an item goes before all that arrived after it. */
+/* Inserts by arrival order. Appending retries at the tail could starve them under contention. */
 static void db_queue_insert(struct db_queue *lane, struct db_queue_item *item) {
   if (lane->is_closing) {
-    lane->options.end(lane->options.owner, item, DB_QUEUE_UNAVAILABLE, "the node is stopping");
+    lane->options.end(lane->options.owner, item, DB_QUEUE_UNAVAILABLE, "the broker is shutting down");
     return;
   }
   struct db_queue_item *place = lane->queue;
@@ -79,9 +78,9 @@ static void db_queue_insert(struct db_queue *lane, struct db_queue_item *item) {
 }
 
 void db_queue_requeue(struct db_queue *lane, struct db_queue_item *item) {
-  /* It may leave again at once, so the sweep would never find it in the queue. */
+  /* The item may be resent immediately, in which case the sweep would never see it. */
   if (item->deadline_us <= clock_monotonic_us()) {
-    lane->options.end(lane->options.owner, item, DB_QUEUE_TIMED_OUT, "the request's time ran out");
+    lane->options.end(lane->options.owner, item, DB_QUEUE_TIMED_OUT, "the request timed out");
     return;
   }
   item->not_before_us = 0;
@@ -125,7 +124,7 @@ static bool db_queue_is_down(const struct db_queue *lane) {
 }
 
 void db_queue_dispatch(struct db_queue *lane) {
-  deferred_stop(&lane->turn); /* what it was asked for is done here */
+  deferred_stop(&lane->turn); /* this call replaces a scheduled one */
   if (lane->is_closing || lane->queue == NULL) return;
   lane->now_us = clock_monotonic_us();
   struct db_connection *session;
@@ -147,7 +146,7 @@ static void db_queue_on_timer(struct ev_loop *loop, ev_timer *timer, int events)
   (void)loop;
   (void)events;
   int64_t now_us = clock_monotonic_us(), pause_us = SWEEP_US;
-  db_queue_end_items(lane, now_us, DB_QUEUE_TIMED_OUT, "the request's time ran out");
+  db_queue_end_items(lane, now_us, DB_QUEUE_TIMED_OUT, "the request timed out");
   db_queue_dispatch(lane);
   const struct db_queue_item *item;
   DL_FOREACH(lane->queue, item) {
@@ -157,7 +156,7 @@ static void db_queue_on_timer(struct ev_loop *loop, ev_timer *timer, int events)
   if (lane->queue) db_queue_arm_timer(lane, pause_us);
 }
 
-/* ------------------------------------------------------------------ life */
+/* ------------------------------------------------------------------ opening and closing */
 
 static void db_queue_on_state(struct db_connection *connection, void *owner, bool ready,
                               const char *reason) {
@@ -192,7 +191,7 @@ struct db_queue *db_queue_open(const struct db_queue_options *options) {
 void db_queue_close(struct db_queue *lane) {
   lane->is_closing = true;
   for (unsigned i = 0; i < lane->options.sessions; i++) db_connection_close(lane->sessions[i]);
-  db_queue_end_items(lane, INT64_MAX, DB_QUEUE_UNAVAILABLE, "the node is stopping");
+  db_queue_end_items(lane, INT64_MAX, DB_QUEUE_UNAVAILABLE, "the broker is shutting down");
   deferred_stop(&lane->turn);
   ev_timer_stop(lane->options.database->loop, &lane->timer);
   free(lane->sessions);

@@ -1,11 +1,10 @@
-/* A queue before one or more PostgreSQL sessions.
+/* A request queue in front of one or more PostgreSQL connections.
  *
- * What arrives in one turn of the loop, and what arrives while the sessions are busy, can leave
- * together: whenever a session is free the owner is asked to send a batch of what it finds in the
- * queue. The lane does the waiting: items keep the order in which they arrived, also those that go
- * again; a pause between attempts grows; an item ends when its time runs out, when PostgreSQL
- * cannot be reached, or when the node stops. What a batch means, and what becomes of its items, is
- * the owner's business. */
+ * Items that arrive in the same loop iteration, or while the connections are busy, can be batched:
+ * whenever a connection is free, the owner's `send` callback builds a batch from the queue. Items
+ * keep their arrival order, even when retried, and retries back off exponentially. A queued item
+ * fails when its deadline passes, PostgreSQL is unavailable or the broker shuts down. The owner is
+ * responsible for the contents and the outcome of each batch. */
 #ifndef PGCURSUS_DB_QUEUE_H
 #define PGCURSUS_DB_QUEUE_H
 
@@ -17,7 +16,7 @@
 struct database;
 struct db_queue;
 
-/* First in whatever queues. */
+/* The first member of every queued struct. */
 struct db_queue_item {
   int64_t deadline_us; /* monotonic */
   /* private to db/queue.c */
@@ -28,8 +27,8 @@ struct db_queue_item {
 };
 
 enum db_queue_end {
-  DB_QUEUE_TIMED_OUT,   /* the item's time ran out */
-  DB_QUEUE_UNAVAILABLE, /* nobody can be asked: PostgreSQL is away, or the node stops */
+  DB_QUEUE_TIMED_OUT,   /* the item's deadline passed */
+  DB_QUEUE_UNAVAILABLE, /* PostgreSQL is unavailable, or the broker is shutting down */
 };
 
 struct db_queue_options {
@@ -38,40 +37,41 @@ struct db_queue_options {
   unsigned statement_count;
   const char *const *setup; /* see struct db_connection_options */
   unsigned sessions;
-  unsigned depth; /* batches in flight on each */
-  /* Something queues and the session can take a batch: takes items off the queue and sends them.
-   * False when nothing can leave now. */
+  unsigned depth; /* maximum batches in flight per connection */
+  /* Called when items are queued and `connection` can accept a batch. Takes items off the queue and
+   * sends them. Returns false if nothing can be sent now. */
   bool (*send)(void *owner, struct db_connection *session);
-  /* An item that is in the queue ends there. */
+  /* Called when an item fails without being sent (again). */
   void (*end)(void *owner, struct db_queue_item *item, enum db_queue_end end, const char *reason);
   void *owner;
 };
 
-/* Starts connecting. The node is ready only while all the sessions are. */
+/* Starts connecting. The broker is ready only while all of these connections are. */
 struct db_queue *db_queue_open(const struct db_queue_options *options)
     __attribute__((returns_nonnull, warn_unused_result));
 
-/* Puts an item into the queue, which leaves at the end of this turn of the loop. */
+/* Enqueues an item. The queue is dispatched at the end of this loop iteration. */
 void db_queue_submit(struct db_queue *lane, struct db_queue_item *item, int64_t deadline_us);
 
-/* For `send`: the first item that may leave now, or the first behind `after`; NULL: there is none.
- * It stays in the queue until it is taken. */
+/* For `send`: returns the first item that is ready, or the first one after `after`, or NULL. The
+ * item stays queued until db_queue_take(). */
 struct db_queue_item *db_queue_next(const struct db_queue *lane, const struct db_queue_item *after);
 void db_queue_take(struct db_queue *lane, struct db_queue_item *item);
 
-/* Puts an item that was taken back to its place: to leave with the next batch, or after a pause
- * that grows with each time. Once the lane closes it ends instead, and db_queue_requeue() also
- * ends an item that is overdue. */
+/* Return a taken item to its original position: db_queue_requeue() for the next batch,
+ * db_queue_retry() after a backoff. If the queue is closing the item fails instead;
+ * db_queue_requeue() also fails an item whose deadline has passed. */
 void db_queue_requeue(struct db_queue *lane, struct db_queue_item *item);
 void db_queue_retry(struct db_queue *lane, struct db_queue_item *item);
 
-/* Sends what can be sent. The owner calls it when it is done with the answer to a batch. */
+/* Sends as many batches as possible. The owner calls it after handling a batch's response. */
 void db_queue_dispatch(struct db_queue *lane);
 
-/* The session with the fewest batches in flight; NULL when none can take one. */
+/* Returns the available connection with the fewest batches in flight, or NULL. */
 struct db_connection *db_queue_connection(const struct db_queue *lane);
 
-/* Ends what queues and closes the sessions; batches in flight are reported as unknown first. */
+/* Closes the connections, reporting batches in flight as DB_UNKNOWN, then fails all queued
+ * items. */
 void db_queue_close(struct db_queue *lane);
 
 #endif

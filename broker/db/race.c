@@ -1,5 +1,4 @@
-/* Owns the sessions that are being opened. A runner is in one state; only the functions on it
- * change that. Must not judge a session: who wins is the caller's to say. */
+/* Owns the pending connections, one runner per host. The caller decides which one is acceptable. */
 #include "db/race.h"
 
 #include <errno.h>
@@ -21,8 +20,8 @@ struct runner {
   enum runner_state state;
   PGconn *pg; /* while CONNECTING */
   PostgresPollingStatusType wants;
-  int64_t start_us; /* when it (WAITING) starts or (REFUSED) is asked again */
-  char *answer;     /* the last refusal; NULL: it never answered */
+  int64_t start_us; /* when to start (WAITING) or retry (FAILED) */
+  char *answer;     /* the last error; NULL if there was no response */
 };
 
 struct db_race {
@@ -45,7 +44,7 @@ struct db_race *db_race_start(const struct db_hosts *hosts, const struct db_wait
   return race;
 }
 
-/* The next in line need not wait as for one that is silent. */
+/* Records a failure. A host's first failure gives up its head start over the others. */
 static void refuse(struct db_race *race, struct runner *runner, const char *reason) {
   for (unsigned i = 0; runner->answer == NULL && i < race->hosts->count; i++) {
     race->runners[i].start_us -= HEAD_START_US;
@@ -58,19 +57,18 @@ static void refuse(struct db_race *race, struct runner *runner, const char *reas
   runner->start_us = clock_monotonic_us() + ASK_AGAIN_US;
 }
 
-void db_race_refuse(struct db_race *race, unsigned number, const char *reason) {
+void db_race_reject(struct db_race *race, unsigned number, const char *reason) {
   refuse(race, &race->runners[number], reason);
 }
 
 static void start(struct db_race *race, unsigned number) {
   struct runner *runner = &race->runners[number];
   runner->pg = db_hosts_start(race->hosts, number);
-  runner->wants = PGRES_POLLING_WRITING; /* as libpq says of a connection just started */
+  runner->wants = PGRES_POLLING_WRITING; /* libpq's documented initial state */
   runner->state = CONNECTING;
   if (PQstatus(runner->pg) == CONNECTION_BAD) refuse(race, runner, PQerrorMessage(runner->pg));
 }
 
-/* Nobody waits for one that may not come when all that started have refused. */
 static bool is_anyone_connecting(const struct db_race *race) {
   for (unsigned i = 0; i < race->hosts->count; i++) {
     if (race->runners[i].state == CONNECTING) return true;
@@ -78,8 +76,8 @@ static bool is_anyone_connecting(const struct db_race *race) {
   return false;
 }
 
-/* Starts those whose time has come; the next in line at once when none is on its way. False when
- * there is none left to wait for. */
+/* Starts the attempts that are due, or the next one immediately if none is pending. Returns false
+ * if there is nothing left to wait for. */
 static bool start_due(struct db_race *race) {
   int64_t now_us = clock_monotonic_us();
   bool is_racing = is_anyone_connecting(race);
@@ -93,7 +91,7 @@ static bool start_due(struct db_race *race) {
   return is_racing;
 }
 
-/* Milliseconds until something must be started, at most `limit`. */
+/* Milliseconds until the next attempt is due, at most `limit`. */
 static int until_next_start(const struct db_race *race, int limit) {
   int64_t now_us = clock_monotonic_us();
   for (unsigned i = 0; i < race->hosts->count; i++) {
@@ -105,12 +103,11 @@ static int until_next_start(const struct db_race *race, int limit) {
   return limit;
 }
 
-/* Waits a turn for any of the sockets. */
 static void wait_turn(struct db_race *race) {
   for (unsigned i = 0; i < race->hosts->count; i++) {
     const struct runner *runner = &race->runners[i];
     bool is_reading = runner->wants == PGRES_POLLING_READING;
-    /* poll() passes over negative descriptors. libpq may take a new socket at every step. */
+    /* poll() ignores negative descriptors. libpq may switch sockets at any step. */
     race->descriptors[i] =
         (struct pollfd){.fd = runner->state == CONNECTING ? PQsocket(runner->pg) : -1,
                         .events = is_reading ? POLLIN : POLLOUT};
@@ -121,7 +118,7 @@ static void wait_turn(struct db_race *race) {
   }
 }
 
-/* One step of a runner whose socket is ready. The session when it is there, else NULL. */
+/* Advances a runner whose socket is ready. Returns the connection once established, else NULL. */
 static PGconn *step(struct db_race *race, struct runner *runner) {
   runner->wants = PQconnectPoll(runner->pg);
   if (runner->wants == PGRES_POLLING_FAILED) refuse(race, runner, PQerrorMessage(runner->pg));
@@ -157,7 +154,7 @@ char *db_race_end(struct db_race *race) {
     if (runner->answer) {
       fprintf(stream, "%s", runner->answer);
     } else {
-      fprintf(stream, "PostgreSQL (%s) gave no answer in time", name);
+      fprintf(stream, "connection to PostgreSQL (%s) timed out", name);
     }
     free(name);
     free(runner->answer);

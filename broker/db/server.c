@@ -1,6 +1,5 @@
-/* Checks of the server behind a session. Looks for transaction pooling by what only it can do: give
- * the server process that served one connection to another one while the first is still there. Must
- * leave no trace in either session. */
+/* Detects transaction pooling by its unique symptom: a backend that served one open connection then
+ * serves another. The checks must leave no state in either session. */
 #include "db/server.h"
 
 #include <stdbool.h>
@@ -17,7 +16,7 @@
 #define OLDEST_SERVER 150000
 
 #define ANSWER_LIMIT_US 5000000
-#define ROUNDS 10 /* others may use the pool at the same time and spoil a look */
+#define ROUNDS 10 /* other clients of the pool may mask the symptom */
 
 /* ------------------------------------------------------------------ version */
 
@@ -41,7 +40,7 @@ static void warn_of_version(PGconn *pg) {
 
 /* ------------------------------------------------------------------ settings */
 
-void server_warn_of_settings(PGconn *pg) {
+void server_warn_unsafe_settings(PGconn *pg) {
   static const char sql[] =
       "SELECT name || ' is off: ' || consequence FROM (VALUES"
       " ('fsync', 'a power failure can lose acknowledged data and corrupt the database'),"
@@ -59,12 +58,12 @@ void server_warn_of_settings(PGconn *pg) {
 /* ------------------------------------------------------------------ pooling */
 
 static const char advice[] =
-    "pgcursus needs sessions of its own (LISTEN, prepared statements, settings, advisory locks): "
+    "pgcursus needs dedicated sessions (LISTEN, prepared statements, settings, advisory locks): "
     "connect to PostgreSQL directly, or through a pooler in session mode (PgBouncer: "
     "pool_mode=session for this database or user)";
 
-/* Runs one statement. The process that served it, when that is what it asks for, else 0; -1 on an
- * error or when there is no answer in time. */
+/* Runs one statement. Returns the integer that it selects, 0 if it returns no rows, or -1 on an
+ * error or timeout. */
 static int ask(PGconn *pg, const char *sql) {
   const struct db_wait_limit patience = {.deadline_us = clock_monotonic_us() + ANSWER_LIMIT_US};
   if (PQsendQuery(pg, sql) != 1) return -1;
@@ -83,13 +82,13 @@ static const char which_process[] = "SELECT pg_catalog.pg_backend_pid()";
 
 enum finding { SESSIONS_ARE_OURS, SESSIONS_ARE_SHARED, NO_ANSWER };
 
-/* `other` opens a transaction, so that it has its server process for sure, while `pg` has none when
- * transactions are pooled. */
+/* `other` opens a transaction to pin a backend. Under transaction pooling, `pg` holds none
+ * meanwhile. */
 static enum finding look(PGconn *pg, PGconn *other) {
   int before = ask(pg, which_process);
   if (before <= 0 || ask(other, "BEGIN") < 0) return NO_ANSWER;
   int in_between = ask(other, which_process);
-  /* With the only server process of its pool taken `pg` would have to wait: ask it last. */
+  /* Query `pg` last: it would block if `other` holds the pool's only backend. */
   bool is_shared = in_between == before || (in_between > 0 && ask(pg, which_process) != before);
   if (in_between <= 0 || ask(other, "ROLLBACK") < 0) return NO_ANSWER;
   return is_shared ? SESSIONS_ARE_SHARED : SESSIONS_ARE_OURS;
@@ -100,25 +99,24 @@ static char *describe(enum finding finding, const char *error) {
     case SESSIONS_ARE_OURS:
       return NULL;
     case SESSIONS_ARE_SHARED:
-      return memory_format("a connection pooler in transaction mode stands before PostgreSQL; %s",
+      return memory_format("PostgreSQL is behind a connection pooler in transaction mode; %s",
                            advice);
     case NO_ANSWER:
       break;
   }
   return memory_format(
-      "a connection pooler stands before PostgreSQL and does not serve two connections at once "
-      "(%s); its pool must have room for all connections of the broker; %s",
-      error && *error ? error : "no answer", advice);
+      "PostgreSQL is behind a connection pooler that does not serve two connections at once "
+      "(%s); its pool must be large enough for all of the broker's connections; %s",
+      error && *error ? error : "no response", advice);
 }
 
 static char *find_pooling(PGconn *pg, const char *conninfo) {
-  /* A pooler makes up a key of its own for cancelling, so what it calls the server process is
-   * another number. */
+  /* A pooler generates its own cancel key, so the PID it reports differs from the backend's. */
   int process = ask(pg, which_process);
   if (process <= 0 || process == PQbackendPID(pg)) return NULL;
   char *error;
   PGconn *other =
-      db_open_session(conninfo, "pgcursusd pooler check", ANSWER_LIMIT_US / 1000, &error);
+      db_connect_blocking(conninfo, "pgcursusd pooler check", ANSWER_LIMIT_US / 1000, &error);
   enum finding finding = other ? SESSIONS_ARE_OURS : NO_ANSWER;
   for (int round = 0; round < ROUNDS && finding == SESSIONS_ARE_OURS; round++) {
     finding = look(pg, other);

@@ -1,10 +1,10 @@
-/* The table of SQLSTATEs. Data, and the look into it. */
+/* The SQLSTATE classification table. */
 #include "db/sqlstate.h"
 
 #include <stddef.h>
 #include <string.h>
 
-/* A whole code, or the beginning of several. The first that fits counts. */
+/* Full codes or prefixes. The first match wins. */
 static const struct {
   const char *prefix;
   enum db_fault fault;
@@ -12,13 +12,13 @@ static const struct {
     {"PC", DB_FAULT_REJECTED},
     {"40", DB_FAULT_CONFLICT},
     {"55P03", DB_FAULT_BUSY},
-    {"55", DB_FAULT_PASSING},
-    {"57P", DB_FAULT_AWAY},
-    {"57", DB_FAULT_PASSING},
-    {"25006", DB_FAULT_AWAY}, /* read-only: a standby now */
+    {"55", DB_FAULT_TRANSIENT},
+    {"57P", DB_FAULT_UNAVAILABLE},
+    {"57", DB_FAULT_TRANSIENT},
+    {"25006", DB_FAULT_UNAVAILABLE}, /* read-only: a standby now */
     {"53", DB_FAULT_EXHAUSTED},
     {"58", DB_FAULT_EXHAUSTED},
-    /* Functions were replaced by others with other result types, or a pooler is in between. */
+    /* A function's result type changed, or a pooler lost the prepared statement. */
     {"0A000", DB_FAULT_OUTDATED},
     {"26000", DB_FAULT_OUTDATED},
     {"08", DB_FAULT_LOST},

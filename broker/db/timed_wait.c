@@ -1,4 +1,4 @@
-/* Owns nothing: looks at a session's socket in short turns, between which it may give up. */
+/* Polls the socket with a short timeout, so that cancellation is noticed promptly. */
 #include "db/timed_wait.h"
 
 #include <errno.h>

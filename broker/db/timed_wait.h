@@ -1,6 +1,6 @@
-/* Waiting for PostgreSQL on a worker thread: never for ever. libpq's own waits know no end when a
- * server stays silent (a frozen host, a commit whose standby is gone), and a thread that waits
- * would keep a node from stopping. */
+/* Bounded waits for PostgreSQL on a worker thread. libpq's own waits never time out if the server
+ * stops responding (a frozen host, a commit whose standby is gone), and a blocked thread would
+ * prevent shutdown. */
 #ifndef PGCURSUS_DB_TIMED_WAIT_H
 #define PGCURSUS_DB_TIMED_WAIT_H
 
@@ -13,22 +13,22 @@ struct worker_pool;
 
 struct db_wait_limit {
   int64_t deadline_us;            /* monotonic */
-  const struct worker_pool *pool; /* waiting ends when it stops; may be NULL */
+  const struct worker_pool *pool; /* the wait ends when it stops; may be NULL */
   const atomic_bool *is_given_up; /* or when this becomes true; may be NULL */
 };
 
 bool db_wait_expired(const struct db_wait_limit *patience);
 
-/* How long to wait, at most, before asking again whether patience is over. */
+/* Returns how long to block before checking db_wait_expired() again. */
 int db_wait_poll_ms(const struct db_wait_limit *patience);
 
-/* Sends what is queued and waits until PQgetResult() would not block. False when patience is over,
- * or the session is broken: it is then in the middle of something and must be closed. */
+/* Flushes output and waits until PQgetResult() would not block. Returns false if the wait expires
+ * or the connection breaks; the connection is then mid-statement and must be closed. */
 bool db_await_result(PGconn *pg, const struct db_wait_limit *patience)
     __attribute__((warn_unused_result));
 
-/* Waits for all results of the statement that was sent and gives the last one, which may be an
- * error; PQclear() it. NULL as db_await_result() says. Not for pipeline mode. */
+/* Waits for all results of the current statement and returns the last one, which may be an error;
+ * PQclear() it. Returns NULL if db_await_result() fails. Not for pipeline mode. */
 PGresult *db_last_result(PGconn *pg, const struct db_wait_limit *patience)
     __attribute__((warn_unused_result));
 

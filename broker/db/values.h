@@ -1,5 +1,4 @@
-/* Binary values of statements: parameters built in place and results read back (network byte
- * order). */
+/* Statement parameters and results in PostgreSQL's binary format (network byte order). */
 #ifndef PGCURSUS_DB_VALUES_H
 #define PGCURSUS_DB_VALUES_H
 
@@ -24,10 +23,10 @@
 #define DB_TEXT_ARRAY 1009
 #define DB_INT8_ARRAY 1016
 
-/* PostgreSQL counts time from 2000-01-01; this many microseconds after 1970-01-01. */
+/* PostgreSQL's epoch, 2000-01-01, in microseconds since 1970-01-01. */
 #define DB_EPOCH_US 946684800000000LL
 
-/* Room for one fixed-size value in network byte order. */
+/* Storage for one fixed-size value in network byte order. */
 union db_scalar {
   uint64_t int8; /* float8 too */
   uint32_t int4;
@@ -65,8 +64,8 @@ static inline struct db_parameter db_bytes(struct slice bytes) {
                                .length = (int)bytes.length};
 }
 
-/* A parameter for a statement that knows its type: a number, also for a boolean, or the bytes of
- * everything else. */
+/* A parameter value whose SQL type comes from the statement. Integers and booleans use `number`;
+ * all other types use `bytes`. */
 struct db_value {
   struct slice bytes;
   int64_t number;
@@ -76,7 +75,7 @@ struct db_value {
 #define DB_NULL ((struct db_value){.is_null = true})
 #define DB_VALUES(...) ((const struct db_value[]){__VA_ARGS__})
 
-/* A slice without data is NULL, an empty text is not. */
+/* A slice with NULL data becomes SQL NULL; an empty string does not. */
 static inline struct db_value db_text(struct slice bytes) {
   return (struct db_value){.bytes = bytes, .is_null = bytes.data == NULL};
 }
@@ -89,7 +88,7 @@ static inline struct db_value db_number_if(bool is_given, int64_t number) {
   return (struct db_value){.number = number, .is_null = !is_given};
 }
 
-/* What an integer cannot hold becomes the greatest: there is nothing of that number or size. */
+/* Values too large for int4 are clamped to INT32_MAX, which no ID or size reaches. */
 static inline struct db_parameter db_encode(union db_scalar *room, Oid type,
                                             struct db_value value) {
   if (value.is_null) return db_null();
@@ -143,8 +142,8 @@ static inline int32_t db_get_int2(const PGresult *result, int row, int column) {
   return (int16_t)be16toh(value);
 }
 
-/* The rows from `first` on, up to `end`, whose text in a column is `wanted`. The result is ordered
- * by the bytes of that column. */
+/* The rows [first, end) whose value in a column equals `wanted`. The result must be sorted bytewise
+ * by that column. */
 struct db_rows {
   int first, end;
 };

@@ -100,11 +100,11 @@ static void bucket_lookups_on_done(struct db_batch *batch, enum db_outcome outco
   struct bucket_lookups *lookups = (struct bucket_lookups *)batch;
   struct lookup_round *round = &lookups->rounds[lookups->current];
   struct control_result result = {.status = CONTROL_UNAVAILABLE, .code = "no answer", .detail = ""};
-  if (outcome == DB_REFUSED) {
+  if (outcome == DB_ROLLED_BACK) {
     report_event(REPORT_WARN, "PostgreSQL refused to tell entries of key-value buckets", "sqlstate",
                  failure->sqlstate, "reason", failure->message, NULL);
     result.code = failure->message;
-    if (!db_fault_may_pass(failure->fault)) result.status = CONTROL_FAILED;
+    if (!db_fault_is_retriable(failure->fault)) result.status = CONTROL_FAILED;
   }
   db_array_release(&lookups->buckets);
   db_array_release(&lookups->keys);

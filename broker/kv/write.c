@@ -217,7 +217,7 @@ static void bucket_group_refused(struct bucket_changes *changes, unsigned index,
   bool is_to_blame = failure->call == index || failure->call >= changes->group_count;
   for (unsigned i = 0; i < group->count; i++) {
     struct bucket_change *change = changes->changes[group->first + i];
-    if (db_fault_may_pass(failure->fault)) {
+    if (db_fault_is_retriable(failure->fault)) {
       bucket_change_answer(change, CONTROL_UNAVAILABLE, failure->message);
     } else if (is_to_blame) {
       bucket_change_answer(change, CONTROL_FAILED, failure->message);
@@ -231,7 +231,7 @@ static void bucket_group_refused(struct bucket_changes *changes, unsigned index,
 static void bucket_changes_on_done(struct db_batch *batch, enum db_outcome outcome,
                                    const struct db_failure *failure) {
   struct bucket_changes *changes = (struct bucket_changes *)batch;
-  if (outcome == DB_REFUSED && !db_fault_is_conflict(failure->fault)) {
+  if (outcome == DB_ROLLED_BACK && !db_fault_is_conflict(failure->fault)) {
     report_event(REPORT_WARN, "PostgreSQL refused changes of key-value buckets", "sqlstate",
                  failure->sqlstate, "reason", failure->message, NULL);
   }
@@ -241,7 +241,7 @@ static void bucket_changes_on_done(struct db_batch *batch, enum db_outcome outco
     db_array_release(&group->values);
     db_array_release(&group->operations);
     if (outcome == DB_COMMITTED) bucket_group_committed(changes, group);
-    if (outcome == DB_REFUSED) bucket_group_refused(changes, i, failure);
+    if (outcome == DB_ROLLED_BACK) bucket_group_refused(changes, i, failure);
   }
   for (unsigned i = 0; i < changes->change_count && outcome == DB_UNKNOWN; i++) {
     bucket_change_answer(changes->changes[i], CONTROL_UNKNOWN,

@@ -287,7 +287,7 @@ struct notifier *notifier_open(const struct notifier_options *options) {
       .setup = setup,
       .statements = statements,
       .statement_count = 1,
-      .answer_limit_ms = ANSWER_LIMIT_MS,
+      .response_timeout_ms = ANSWER_LIMIT_MS,
   };
   notifier->connection = db_connection_open(&connection_options);
   return notifier;

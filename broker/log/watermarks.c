@@ -146,7 +146,7 @@ void watermarks_advance(struct watermarks *watermarks, int64_t log_id, int32_t p
       .database = watermarks->database,
       .statements = statements,
       .statement_count = STATEMENT_COUNT,
-      .answer_limit_ms = ANSWER_LIMIT_MS,
+      .response_timeout_ms = ANSWER_LIMIT_MS,
       .on_state = watermarks_on_state,
       .owner = watermarks,
   };

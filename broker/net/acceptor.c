@@ -1,5 +1,4 @@
-/* Accepts on behalf of the listener and of HTTP. Knows nothing of limits: its owner decides what
- * becomes of a socket. */
+/* Shared by the client listener and the HTTP server, which enforce their own connection limits. */
 #include "net/acceptor.h"
 
 #include <errno.h>
@@ -27,7 +26,7 @@ static void on_pause_end(struct ev_loop *loop, ev_timer *timer, int revents) {
   acceptor_watch(timer->data, true);
 }
 
-/* The waiting connection stays readable, so without a pause the loop would spin. */
+/* The listening socket stays readable, so without a pause the loop would spin. */
 static void acceptor_pause(struct acceptor *acceptor, int error) {
   report_event(REPORT_WARN, "cannot accept connections; they wait in the listen queue", "address",
                acceptor->address, "reason", strerror(error), NULL);
@@ -36,8 +35,7 @@ static void acceptor_pause(struct acceptor *acceptor, int error) {
   ev_timer_start(acceptor->loop, &acceptor->pause);
 }
 
-/* The connection died in the listen queue, or the network did: the next one may be well
- * (accept(2)). */
+/* Errors that affect only one pending connection; see accept(2). */
 static bool failure_is_of_one_connection(int error) {
   return error == EINTR || error == ECONNABORTED || error == EPROTO || error == ENETDOWN ||
          error == ENOPROTOOPT || error == EHOSTDOWN || error == EHOSTUNREACH ||
@@ -83,8 +81,8 @@ void acceptor_stop(struct acceptor *acceptor) {
   if (!acceptor->socket_count) return;
   ev_timer_stop(acceptor->loop, &acceptor->pause);
   acceptor_watch(acceptor, false);
-  /* Closed, not only ignored: with SO_REUSEPORT the kernel goes on to queue new connections here.
-   */
+  /* Close them: with SO_REUSEPORT the kernel would keep queueing connections on an ignored
+   * socket. */
   for (unsigned i = 0; i < acceptor->socket_count; i++) close(acceptor->sockets[i].fd);
   acceptor->socket_count = 0;
 }

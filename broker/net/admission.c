@@ -1,23 +1,23 @@
-/* Who may go on while the request memory budget is exceeded.
+/* Admission control while the request memory budget is exhausted.
  *
- * Every connection goes on within its share of memory (budget.h), so small requests are served
- * whatever large ones do. A connection that needs more waits in a queue. Its head has the turn: it
- * reads one frame and begins one request, however large, and the next has its turn when that
- * request has ended. So memory grows by one request at a time, and there is always progress. Who
- * has requests in progress waits for these instead of joining the queue: otherwise those that send
- * ahead would be in front of everybody else.
+ * Every connection may continue within its share (budget.h), so small requests are served
+ * regardless of large ones. A connection that needs more waits in a FIFO queue. The head of the
+ * queue gets the grant: it may read one frame and begin one request of any size, and the grant
+ * moves on when that request ends. Memory thus grows by one request at a time, and progress is
+ * guaranteed. A connection with requests in progress waits for them instead of queueing; otherwise
+ * pipelining clients would overtake all others.
  *
- * A head that sends nothing for a second is cut off: it would keep the others waiting for as long
- * as it likes. So is a peer that for a second has taken nothing of more output than the high-water
- * mark: it would keep memory from all others. When memory has been given back, all go on.
+ * A head that sends nothing for a second is disconnected, because it blocks the queue. So is a
+ * client whose output is above the high-water mark and that has read nothing for a second, because
+ * it pins memory. When enough memory is released, all connections resume.
  *
- * Time spent waiting here does not count against the front end's deadline. */
+ * Time spent in the queue does not count against the front end's deadline. */
 #include <utlist.h>
 
 #include "base/clock.h"
 #include "net/connection_private.h"
 
-/* It may take what it needs for one request. */
+/* True if the connection holds the grant and has not used it yet. */
 static bool may_exceed_share(const struct connection *connection) {
   return connection->context->budget->turn == connection->account &&
          connection->account->requests == 0;
@@ -87,7 +87,7 @@ void admission_leave(struct connection *connection) {
   DL_DELETE2(context->queue, connection, queue_prev, queue_next);
   connection->in_queue = false;
   resume_deadline(connection);
-  /* It has what it wanted without beginning a request, or it is closed. */
+  /* It no longer needs the grant, or it is closed. */
   if (may_exceed_share(connection)) context->budget->turn = NULL;
   watch_head(context);
   give_turn(context);
@@ -104,8 +104,8 @@ static bool needs_turn(const struct connection *connection) {
          unread >= memory_account_room(connection->account);
 }
 
-/* Not while the front end looks at its input: a frame that has just become whole keeps the turn
- * until its request has begun. */
+/* Skipped during on_input, so that a frame that has just completed keeps the grant until its
+ * request has begun. */
 void admission_update(struct connection *connection) {
   if (connection->delivering) return;
   bool waits = needs_turn(connection);
@@ -131,8 +131,8 @@ void admission_note_progress(struct connection *connection) {
   if (context->queue == connection) context->head_progress_us = clock_monotonic_us();
 }
 
-/* The queue is emptied before anybody reads on, so that no step depends on who is its head
- * meanwhile. */
+/* The queue is cleared before any connection resumes, so that no step depends on an intermediate
+ * head. */
 void admission_on_relief(struct memory_budget *budget) {
   struct net_context *context = budget->owner;
   if (budget->is_short) {
@@ -171,7 +171,7 @@ void admission_note_full(struct connection *connection, bool is_full) {
   if (!ev_is_active(&context->full_check)) ev_timer_again(context->loop, &context->full_check);
 }
 
-/* The one to cut off next, or NULL. */
+/* Returns the next connection to close for stalled output, or NULL. */
 static struct connection *find_stalled_output(const struct net_context *context) {
   struct connection *connection;
   if (!memory_budget_is_over(context->budget)) return NULL;
@@ -184,13 +184,13 @@ static struct connection *find_stalled_output(const struct net_context *context)
   return NULL;
 }
 
-/* One after the other, until memory is enough. */
+/* Closes stalled connections one by one until the budget is met. */
 void admission_on_full_check(struct ev_loop *loop, ev_timer *timer, int revents) {
   (void)revents;
   struct net_context *context = timer->data;
   struct connection *connection;
   while ((connection = find_stalled_output(context)) != NULL) {
-    connection_close(connection, "request memory exhausted by output that is not taken");
+    connection_close(connection, "request memory exhausted by unread output");
   }
   if (!context->full) ev_timer_stop(loop, timer);
 }

@@ -1,5 +1,4 @@
-/* The arithmetic of the request memory budget. What happens above the limit is decided in
- * admission.c. */
+/* Accounting for the request memory budget. The policy is in admission.c. */
 #include "net/budget.h"
 
 #include <assert.h>
@@ -23,7 +22,7 @@ void memory_budget_release(struct memory_budget *budget, size_t bytes) {
   budget->used -= bytes;
   if (!budget->is_short || budget->used > budget->limit - budget->limit / 8) return;
   budget->is_short = false;
-  budget->turn = NULL; /* nobody needs one */
+  budget->turn = NULL; /* no longer needed */
   if (budget->on_relief) budget->on_relief(budget);
 }
 
@@ -34,7 +33,7 @@ struct memory_account *memory_account_open(struct memory_budget *budget) {
   return account;
 }
 
-/* Nothing is in progress any more: whose turn it was, it is over. */
+/* Called when the account has no requests left: releases its grant, and frees it if closed. */
 static void settle(struct memory_account *account) {
   struct memory_budget *budget = account->budget;
   bool had_turn = budget->turn == account;

@@ -1,6 +1,5 @@
-/* The life of a connection: its states, deadlines, what its socket is watched for, and its end.
- *
- * Moves no bytes (connection_input.c, connection_output.c) and gives them no meaning. */
+/* Connection lifecycle: states, deadlines, socket watcher and closing. I/O is in connection_input.c
+ * and connection_output.c. */
 #include "net/connection.h"
 
 #include <assert.h>
@@ -27,7 +26,7 @@ static bool move_is_legal(enum connection_state from, enum connection_state to) 
   return false;
 }
 
-/* The one place where a state changes. */
+/* All state transitions go through this function. */
 void connection_move(struct connection *connection, enum connection_state state) {
   assert(move_is_legal(connection->state, state));
   connection->state = state;
@@ -45,8 +44,8 @@ static void list_as_unread(struct connection *connection, bool unread) {
   if (!ev_is_active(&context->hangup_check)) ev_timer_again(context->loop, &context->hangup_check);
 }
 
-/* Reading stops when the read-ahead is full and starts again when half of it is consumed: else
- * every small request taken from it would be followed by a read of a few bytes. */
+/* Reading stops when the read-ahead is full and resumes when half is consumed. Otherwise each small
+ * request consumed would trigger a read of a few bytes. */
 static bool should_read(const struct connection *connection) {
   size_t unread = connection_unread(connection);
   if (connection->state != CONNECTION_OPEN || admission_is_paused(connection) ||
@@ -57,7 +56,7 @@ static bool should_read(const struct connection *connection) {
   return waits_for_more || unread <= READ_AHEAD_LIMIT / 2 || connection->is_reading;
 }
 
-/* What the socket must be ready for before reading (writing) can go on. */
+/* The socket event that reading (writing) waits for. TLS may need the opposite direction. */
 static int event_of_reading(const struct connection *connection) {
   return connection->ops->read_needs_write(connection->transport_state) ? EV_WRITE : EV_READ;
 }
@@ -70,8 +69,8 @@ void connection_update_watcher(struct connection *connection) {
   if (connection_is_closed(connection)) return;
   admission_update(connection);
   bool reads = should_read(connection);
-  /* Fresh output is written at the end of the turn; the socket is asked only when it refused some.
-   */
+  /* New output is written at the end of the iteration. Watch for writability only after a partial
+   * write. */
   bool writes = connection->write_deadline_us != 0;
   int events =
       (reads ? event_of_reading(connection) : 0) | (writes ? event_of_writing(connection) : 0);
@@ -79,7 +78,7 @@ void connection_update_watcher(struct connection *connection) {
   bool begins = reads && !connection->is_reading;
   connection->is_reading = reads;
   if (begins && connection->ops->has_pending_input(connection->transport_state)) {
-    net_context_schedule(connection, TURN_READ); /* the socket would not wake us for these bytes */
+    net_context_schedule(connection, TURN_READ); /* already buffered: no socket event */
   }
 
   ev_io *watcher = &connection->watcher;
@@ -92,11 +91,12 @@ void connection_update_watcher(struct connection *connection) {
   ev_io_start(connection->context->loop, watcher);
 }
 
-/* When a thousand clients reconnect at once, those that are connected still get their answers: a
- * handshake that has to wait leaves its socket readable, which brings it back in the next turn. */
+/* Limits handshake time per iteration, so that a reconnect storm does not starve established
+ * connections. A postponed handshake's socket stays readable and is handled in the next
+ * iteration. */
 static void read_handshake(struct connection *connection) {
   struct net_context *context = connection->context;
-  if (context->handshakes_us >= HANDSHAKES_PER_TURN_US) return;
+  if (context->handshakes_us >= HANDSHAKES_PER_ITERATION_US) return;
   int64_t start = clock_monotonic_us();
   connection_read(connection);
   context->handshakes_us += clock_monotonic_us() - start;
@@ -116,8 +116,7 @@ static void on_socket_event(struct ev_loop *loop, ev_io *watcher, int revents) {
   }
 }
 
-/* The earliest deadline that may pass now; while admission pauses the connection, the owner's does
- * not. */
+/* The owner's deadline is suspended while admission control pauses the connection. */
 static int64_t earliest_deadline(const struct connection *connection) {
   int64_t due = connection->write_deadline_us;
   if (connection->deadline_us && !connection->paused_since_us &&
@@ -127,8 +126,8 @@ static int64_t earliest_deadline(const struct connection *connection) {
   return due;
 }
 
-/* Lazy on purpose: a deadline is set and cleared with every request, the timer moves only when it
- * has to fire earlier than it would. When it fires too early, it is started again for the rest. */
+/* Deadlines change with every request, so the timer is moved only when it must fire earlier. If it
+ * fires too early, it is rearmed for the remainder. */
 void connection_arm_timer(struct connection *connection) {
   int64_t due = earliest_deadline(connection);
   if (!due || connection_is_closed(connection)) return;
@@ -149,7 +148,7 @@ static void on_timer(struct ev_loop *loop, ev_timer *timer, int revents) {
   struct connection *connection = timer->data;
   int64_t now = clock_monotonic_us();
   if (connection->write_deadline_us && connection->write_deadline_us <= now) {
-    connection_close(connection, "the peer takes no output");
+    connection_close(connection, "write timed out");
     return;
   }
   if (connection->deadline_us && !connection->paused_since_us && connection->deadline_us <= now) {
@@ -192,8 +191,7 @@ void connection_free(struct connection *connection) {
 
 void connection_attach(struct connection *connection, const struct connection_handler *handler,
                        void *owner) {
-  /* A second front end may take a connection over, for instance after it has seen the first bytes.
-   */
+  /* Another front end may take over the connection, for example after protocol detection. */
   connection->handler = handler;
   connection->owner = owner;
   if (connection->state == CONNECTION_NEW) connection_move(connection, CONNECTION_OPEN);
@@ -207,7 +205,7 @@ void connection_set_deadline(struct connection *connection, int64_t milliseconds
     connection->deadline_us = 0;
     return;
   }
-  /* While paused time stands still, so it counts from the moment of the pause. */
+  /* The deadline is suspended during a pause, so count from the start of the pause. */
   int64_t since = connection->paused_since_us ? connection->paused_since_us : clock_monotonic_us();
   connection->deadline_us = since + milliseconds * 1000;
   connection_arm_timer(connection);
@@ -238,7 +236,7 @@ void connection_close(struct connection *connection, const char *reason) {
   connection_drop_output(connection);
   connection->ops->close(connection->fd, connection->transport_state);
   connection->fd = -1;
-  /* Freed when the turn ends: callers further up the stack may still look at the state. */
+  /* Freed at the end of the iteration, because callers up the stack may still check the state. */
   net_context_schedule(connection, 0);
   if (connection->handler) {
     connection->handler->on_closed(connection, connection->owner, reason);

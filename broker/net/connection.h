@@ -1,8 +1,8 @@
-/* One client connection: bytes, deadlines and back-pressure, not meaning.
+/* A protocol-independent client connection: buffering, deadlines and backpressure.
  *
- * Owns the socket, the input not yet consumed and the queue of output. A front end (the `owner`)
- * attaches a handler table; everything is called on the loop. Input memory is allocated only while
- * there is input, so an idle connection costs a few hundred bytes here. */
+ * Owns the socket, the unconsumed input and the output queue. A front end (the `owner`) attaches a
+ * handler table, and all callbacks run on the event loop. Input memory is allocated only while
+ * there is input, so an idle connection costs a few hundred bytes. */
 #ifndef PGCURSUS_NET_CONNECTION_H
 #define PGCURSUS_NET_CONNECTION_H
 
@@ -17,25 +17,23 @@ struct connection;
 struct memory_account;
 
 struct connection_handler {
-  /* Unread input has reached the wanted length (connection_want_input) and the connection is not
-   * held. Called again only after more input arrives, or hold is lifted, or want_input was lowered
-   * to what is there. */
+  /* Unread input has reached the length set by connection_want_input(), and the connection is not
+   * held. Called again only when more input arrives, the hold is lifted, or the wanted length is
+   * lowered to the amount available. */
   void (*on_input)(struct connection *connection, void *owner);
 
-  /* The peer has finished sending. Bytes not consumed are still readable. Called once, also while
-   * the connection is held. The owner must close the connection when it has nothing left to answer.
-   */
+  /* The peer has finished sending; unconsumed bytes remain readable. Called once, even while the
+   * connection is held. The owner must close the connection after its last response. */
   void (*on_end_of_input)(struct connection *connection, void *owner);
 
   /* The output queue became empty after it was above the high-water mark, or after
    * connection_request_drained(). May be NULL. */
   void (*on_output_drained)(struct connection *connection, void *owner);
 
-  /* The deadline set with connection_set_deadline() passed. The owner decides what follows. */
+  /* The deadline set with connection_set_deadline() has passed. */
   void (*on_deadline)(struct connection *connection, void *owner);
 
-  /* The connection is closed, whatever the cause; it is freed after this call. The owner forgets
-   * it. */
+  /* The connection has closed, for any reason. The owner must not use it after this call. */
   void (*on_closed)(struct connection *connection, void *owner, const char *reason);
 };
 
@@ -49,69 +47,67 @@ struct slice connection_input(const struct connection *connection);
 /* Drops `count` bytes of unread input. */
 void connection_consume(struct connection *connection, size_t count);
 
-/* Moves the first `count` bytes of unread input into the empty buffer `out`, giving up the whole
- * input block without a copy when they are all there is. They are charged to the connection's
- * account: the caller releases `count` bytes there later. */
+/* Moves the first `count` bytes of unread input into the empty buffer `out`, without copying where
+ * possible. The bytes are charged to the connection's account, and the caller must later release
+ * `count` bytes from it. */
 void connection_take_input(struct connection *connection, size_t count, struct buffer *out);
 
-/* Asks whether a request may begin that will hold about `bytes` of memory. Every front end asks
- * before it takes a request's bytes off the input, and then tells the account that the request has
- * begun (memory_account_begin_request). While memory is short a connection that has requests in
- * progress is refused what goes beyond its share: it asks again when one of them has ended. One
- * that has none waits for its turn: on_input is called again when it comes. */
+/* Returns whether a request that needs about `bytes` of memory may begin. Call it before taking the
+ * request's input, then call memory_account_begin_request(). During a shortage, a request that
+ * exceeds the connection's share must wait. If other requests are in progress, call again when one
+ * ends. Otherwise the connection is queued, and on_input is called when it is admitted. */
 bool connection_may_begin(struct connection *connection, size_t bytes)
     __attribute__((warn_unused_result));
 
-/* Where the memory of its requests is counted (net/budget.h); not for one that is closed. */
+/* The connection's memory account (net/budget.h). NULL once the connection is closed. */
 struct memory_account *connection_account(const struct connection *connection);
 
-/* Calls on_input only once at least `length` unread bytes are there (default 1). Memory still grows
- * with what arrives, not with `length`. */
+/* Delays on_input until at least `length` unread bytes are available (default 1). Memory grows with
+ * the bytes received, not with `length`. */
 void connection_want_input(struct connection *connection, size_t length);
 
 /* While held, on_input is not called and reading stops at a small read-ahead (64 KiB). End of input
  * and errors are still noticed. */
 void connection_hold(struct connection *connection, bool held);
 
-/* Queues bytes and takes ownership of them (`bytes` becomes empty). Written at the end of this turn
- * of the loop, or when the socket takes them. Output held in the queue is charged to the memory
- * budget. */
+/* Queues `bytes`, taking ownership and leaving the buffer empty. Output is written at the end of
+ * this loop iteration, or when the socket becomes writable, and is charged to the memory budget
+ * until then. */
 void connection_write(struct connection *connection, struct buffer *bytes);
 
 /* Bytes queued and not yet accepted by the kernel. */
 size_t connection_output_pending(const struct connection *connection);
 
-/* True when more is queued than output_high_water (256 KiB): the owner should stop producing until
+/* True if more than OUTPUT_HIGH_WATER bytes are queued. The owner should stop producing until
  * on_output_drained. */
 bool connection_output_is_full(const struct connection *connection);
 
-/* Asks for on_output_drained once the queue is empty, however little is in it; never called before
- * this returns. */
+/* Requests on_output_drained for when the queue is empty, even if it was never full. The callback
+ * is never synchronous. */
 void connection_request_drained(struct connection *connection);
 
-/* Replaces the listener's write_timeout_ms for this connection: a peer that takes none of the
- * queued output for that long is cut off. */
+/* Overrides the listener's write_timeout_ms for this connection. */
 void connection_set_write_timeout(struct connection *connection, int64_t milliseconds);
 
-/* Stops reading and drops unread input, writes what is queued, then closes; closes anyway after
- * `grace_ms`. Never closes before it returns. What is written later is dropped. */
+/* Stops reading, drops unread input, and closes once the queued output is written or after
+ * `grace_ms`. Never closes synchronously. Later writes are dropped. */
 void connection_close_after_output(struct connection *connection, int64_t grace_ms,
                                    const char *reason);
 
-/* Closes at once. on_closed is called before this returns. `reason` is static text for the log. The
- * memory stays until the end of the loop's turn, and calls on a closed connection do nothing, so
- * that a function further up the stack need not know. */
+/* Closes immediately and calls on_closed before returning. `reason` is a static string for the log.
+ * The struct stays valid until the end of the loop iteration, and calls on a closed connection do
+ * nothing, so callers further up the stack need no special handling. */
 void connection_close(struct connection *connection, const char *reason);
 
-/* One timer for the owner, milliseconds from now; 0 clears it. Time during which the connection may
- * not read because of the memory budget does not count. */
+/* Sets the owner's deadline, in milliseconds from now; 0 clears it. Time spent waiting for the
+ * memory budget does not count. */
 void connection_set_deadline(struct connection *connection, int64_t milliseconds);
 
 /* "address:port" of the peer, for logs. */
 const char *connection_peer(const struct connection *connection);
 
-/* The common name in the certificate that the peer has shown, once it has sent something; empty:
- * there is none. `size` is that of `name`. */
+/* Copies the common name of the client certificate into `name` (`size` bytes), or "" if there is
+ * none. Valid once input has been received. */
 void connection_certificate_name(const struct connection *connection, char *name, size_t size);
 
 #endif

@@ -1,9 +1,8 @@
-/* A connection's input: reading, the bytes not consumed yet, and their delivery to the front end.
+/* Connection input: reading, buffering and delivery to the front end.
  *
- * Most requests arrive whole: they are read into the scratch buffer that all connections share and
- * handled there. Only what is left over gets a block of the connection's own, so an idle connection
- * holds no buffer. Once a frame is larger than the scratch buffer its bytes are read straight into
- * the block, which grows with what has really arrived. */
+ * Most requests arrive whole and are handled in a scratch buffer that all connections share. Only
+ * leftover bytes are copied to a per-connection block, so an idle connection holds no buffer. Large
+ * frames are read directly into the block, which grows with the bytes actually received. */
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -13,7 +12,7 @@
 #include "net/connection_private.h"
 
 enum {
-  /* Unread input below this is read on through the scratch buffer, above it into the block. */
+  /* Up to this much unread input, reading continues in the scratch buffer instead of the block. */
   SCRATCH_CARRY_LIMIT = SCRATCH_SIZE / 2,
 };
 
@@ -35,14 +34,14 @@ static void forget_input(struct connection *connection) {
 void connection_drop_input(struct connection *connection) {
   struct buffer block = connection->input;
   bool owned = !connection->input_is_borrowed && block.data;
-  /* Forgotten before the release: relief looks at the connections. */
+  /* Reset before releasing: the on_relief callback inspects the connections. */
   forget_input(connection);
   if (!owned) return;
   free(block.data);
   memory_budget_release(budget_of(connection), block.capacity);
 }
 
-/* Gives the connection a block of its own with a copy of `bytes`. */
+/* Copies `bytes` into a new block owned by the connection. */
 static void store_input(struct connection *connection, const uint8_t *bytes, size_t length) {
   assert(!connection->input.data);
   if (!length) return;
@@ -53,7 +52,7 @@ static void store_input(struct connection *connection, const uint8_t *bytes, siz
   memory_budget_charge(budget_of(connection), length);
 }
 
-/* Nothing may stay in the scratch buffer once its connection has had its say. */
+/* Moves leftover input out of the shared scratch buffer before another connection uses it. */
 static void keep_borrowed_input(struct connection *connection) {
   if (!connection->input_is_borrowed) return;
   const uint8_t *bytes = connection->input.data + connection->input_start;
@@ -67,8 +66,7 @@ struct slice connection_input(const struct connection *connection) {
   return slice_of(unread ? connection->input.data + connection->input_start : NULL, unread);
 }
 
-/* Closing has dropped the input; a front end that has just decided to close may still consume its
- * frame. */
+/* Closing drops the input, but a front end that has just closed may still consume its frame. */
 static bool input_is_gone(const struct connection *connection) {
   return connection->state == CONNECTION_CLOSING || connection_is_closed(connection);
 }
@@ -81,8 +79,7 @@ void connection_consume(struct connection *connection, size_t count) {
   connection_update_watcher(connection);
 }
 
-/* Gives up the block itself; what follows the taken bytes, which is the smaller part, moves to a
- * new block. */
+/* Transfers the block to `out` without copying, and moves the smaller remainder to a new block. */
 static void take_block(struct connection *connection, size_t count, struct buffer *out) {
   struct buffer block = connection->input;
   size_t start = connection->input_start, rest = connection_unread(connection) - count;
@@ -91,7 +88,7 @@ static void take_block(struct connection *connection, size_t count, struct buffe
   if (start) memmove(block.data, block.data + start, count);
   block.length = count;
   *out = block;
-  /* The caller's charge first: a release below it would look like relief. */
+  /* Charge before releasing, so that the temporary dip does not trigger on_relief. */
   memory_account_charge(connection->account, count);
   memory_budget_release(budget_of(connection), block.capacity);
 }
@@ -119,8 +116,8 @@ static bool has_wanted_input(const struct connection *connection) {
          (connection->state == CONNECTION_OPEN || connection->state == CONNECTION_ENDED);
 }
 
-/* Calls on_input; once more for each change during the call that asks for it, so that a front end
- * which answers at once and lifts its hold is not called recursively. */
+/* Calls on_input, repeating it if the callback requests another delivery. This avoids recursion
+ * when a front end responds immediately and lifts its hold. */
 void connection_deliver(struct connection *connection) {
   if (connection->delivering) return;
   connection->delivering = true;
@@ -159,8 +156,8 @@ void connection_hold(struct connection *connection, bool held) {
 
 /* Reading */
 
-/* Where the next bytes go, and how many at most. A frame of which little has arrived goes on in the
- * scratch buffer: the small block returns to the heap instead of growing. */
+/* Chooses the destination of the next read and returns its size. A small partial frame moves back
+ * to the scratch buffer, and its block is freed instead of grown. */
 static size_t prepare_target(struct connection *connection, size_t most, uint8_t **target) {
   struct buffer *input = &connection->input;
   size_t unread = connection_unread(connection);
@@ -177,8 +174,7 @@ static size_t prepare_target(struct connection *connection, size_t most, uint8_t
       connection->input_start = 0;
     }
     if (input->length == input->capacity) {
-      /* Doubles what has arrived, and stops at what was asked for: the frame is then taken without
-       * waste. */
+      /* Double the block, but not beyond the wanted length, so that the frame fits exactly. */
       size_t capacity = 2 * unread, limit = connection_input_limit(connection);
       if (capacity > limit) capacity = limit > unread ? limit : unread + 1;
       input->data = memory_resize(input->data, capacity);
@@ -202,7 +198,7 @@ static const char *read_failure(int error) {
   return error == ECONNRESET ? "connection reset by the peer" : "reading failed";
 }
 
-/* One read and what follows from it; false when there is nothing more to read now. */
+/* Reads once and delivers the input. Returns false if there is nothing more to read now. */
 static bool read_once(struct connection *connection, size_t most, size_t *received) {
   uint8_t *target;
   size_t room = prepare_target(connection, most, &target);
@@ -222,8 +218,7 @@ static bool read_once(struct connection *connection, size_t most, size_t *receiv
   *received += (size_t)count;
   admission_note_progress(connection);
   connection_deliver(connection);
-  /* A short read has emptied the socket. What is left for the next turn, if anything, wakes the
-   * loop again. */
+  /* A short read means that the socket is empty. Later input will wake the loop again. */
   return (size_t)count == room;
 }
 
@@ -236,9 +231,9 @@ static size_t readable_now(const struct connection *connection) {
 void connection_read(struct connection *connection) {
   size_t received = 0;
   connection_update_watcher(connection);
-  while (received < READ_PER_TURN) {
+  while (received < READ_PER_ITERATION) {
     size_t most = readable_now(connection);
-    if (most > READ_PER_TURN - received) most = READ_PER_TURN - received;
+    if (most > READ_PER_ITERATION - received) most = READ_PER_ITERATION - received;
     if (!most || !read_once(connection, most, &received)) break;
   }
   if (connection_is_closed(connection)) return;

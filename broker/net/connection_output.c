@@ -1,8 +1,8 @@
-/* A connection's output: a queue of blocks that it owns, written at the end of the loop's turn in
- * as few system calls as possible, and later when the socket takes more.
+/* Connection output: a queue of owned blocks, written at the end of the loop iteration in as few
+ * system calls as possible, and again when the socket becomes writable.
  *
- * One large answer does not hold the loop: a turn writes a bounded number of bytes to one
- * connection. */
+ * Each iteration writes a bounded amount per connection, so a large response cannot block the
+ * loop. */
 #include <errno.h>
 #include <stdlib.h>
 #include <utlist.h>
@@ -71,7 +71,7 @@ void connection_set_write_timeout(struct connection *connection, int64_t millise
   connection->write_timeout_us = milliseconds * 1000;
 }
 
-/* Up to `most` bytes of the queue as parts for one write. */
+/* Describes up to `max` queued bytes as an iovec array. */
 static size_t gather(const struct connection *connection, size_t most, struct iovec *parts,
                      size_t *length) {
   size_t count = 0, offset = connection->output_offset;
@@ -100,13 +100,13 @@ static void drop_written(struct connection *connection, size_t written) {
   }
 }
 
-/* Writes until the queue is empty, the socket is full, or the turn's share is used up. False when
- * the connection broke. */
+/* Writes until the queue is empty, the socket is full or the per-iteration limit is reached.
+ * Returns false if the connection broke. */
 static bool write_share(struct connection *connection, size_t *written) {
-  while (connection->output_first && *written < WRITE_PER_TURN) {
+  while (connection->output_first && *written < WRITE_PER_ITERATION) {
     struct iovec parts[PARTS_PER_WRITE];
     size_t length;
-    size_t count = gather(connection, WRITE_PER_TURN - *written, parts, &length);
+    size_t count = gather(connection, WRITE_PER_ITERATION - *written, parts, &length);
     ssize_t taken =
         connection->ops->write(connection->fd, connection->transport_state, parts, count);
     if (taken < 0) {
@@ -120,8 +120,8 @@ static bool write_share(struct connection *connection, size_t *written) {
   return true;
 }
 
-/* Unread bytes in the kernel turn close() into a reset, which can destroy the last answer on its
- * way. */
+/* Discards pending input first. Otherwise close() sends a reset, which can destroy the last
+ * response in transit. */
 static void close_gently(struct connection *connection) {
   uint8_t *scratch = connection->context->scratch;
   connection->ops->finish_output(connection->fd, connection->transport_state);
@@ -137,7 +137,7 @@ static void close_gently(struct connection *connection) {
 void connection_flush(struct connection *connection) {
   size_t written = 0;
   if (!write_share(connection, &written)) {
-    connection_close(connection, "writing failed: the peer is gone");
+    connection_close(connection, "writing failed: connection lost");
     return;
   }
   if (connection->output_first) {

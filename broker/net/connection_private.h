@@ -1,12 +1,10 @@
-/* The inside of a connection, shared by the files of net/ that make it up:
+/* Connection internals, private to these files in net/:
  *
- *   context.c            what all connections of one loop share, and the end of each loop turn
- *   connection.c         life: states, deadlines, the socket watcher, close
+ *   context.c            state shared by a loop's connections; end-of-iteration work
+ *   connection.c         states, deadlines, the socket watcher, closing
  *   connection_input.c   reading, the input block, delivery to the front end
  *   connection_output.c  the output queue
- *   admission.c          who may read on while memory is short
- *
- * A front end never includes this. */
+ *   admission.c          admission control during a memory shortage */
 #ifndef PGCURSUS_NET_CONNECTION_PRIVATE_H
 #define PGCURSUS_NET_CONNECTION_PRIVATE_H
 
@@ -17,15 +15,15 @@
 #include "net/transport.h"
 
 enum {
-  SCRATCH_SIZE = 64 << 10,       /* one read of the shared buffer */
-  READ_AHEAD_LIMIT = 64 << 10,   /* unread input that may wait while a connection is held */
-  READ_PER_TURN = 256 << 10,     /* bytes read from one connection in one turn of the loop */
-  WRITE_PER_TURN = 1 << 20,      /* likewise written */
-  HANDSHAKES_PER_TURN_US = 5000, /* time for TLS handshakes in one turn, those of all together */
+  SCRATCH_SIZE = 64 << 10,       /* size of the shared read buffer */
+  READ_AHEAD_LIMIT = 64 << 10,   /* maximum unread input of a held connection */
+  READ_PER_ITERATION = 256 << 10,     /* bytes per connection */
+  WRITE_PER_ITERATION = 1 << 20,      /* bytes per connection */
+  HANDSHAKES_PER_ITERATION_US = 5000, /* total time for TLS handshakes */
   OUTPUT_HIGH_WATER = 256 << 10, /* connection_output_is_full() above this */
-  STALL_LIMIT_US = 1000000, /* silence allowed to the frame that goes on while memory is short */
-  HANGUP_CHECK_SECONDS = 1, /* how often sockets that are not read are asked whether they live */
-  FULL_CHECK_MS = 250,      /* how often full sockets are looked at */
+  STALL_LIMIT_US = 1000000, /* maximum stall during a memory shortage */
+  HANGUP_CHECK_SECONDS = 1, /* interval of liveness checks on unwatched sockets */
+  FULL_CHECK_MS = 250,      /* interval of checks for stalled output */
 };
 
 enum connection_state {
@@ -33,12 +31,12 @@ enum connection_state {
   CONNECTION_OPEN,    /* both directions */
   CONNECTION_ENDED,   /* the peer has finished sending */
   CONNECTION_CLOSING, /* nothing more is read; closes when the output is written */
-  CONNECTION_CLOSED,  /* the socket is gone; freed at the end of the turn */
+  CONNECTION_CLOSED,  /* freed at the end of the loop iteration */
 };
 
-/* What the end of this turn has to do for a connection. */
+/* Work scheduled for a connection at the end of the loop iteration. */
 enum {
-  TURN_READ = 1u << 0,    /* the transport holds bytes already */
+  TURN_READ = 1u << 0,    /* the transport has buffered input */
   TURN_DELIVER = 1u << 1, /* call on_input */
   TURN_FLUSH = 1u << 2,   /* write */
 };
@@ -68,10 +66,10 @@ struct connection {
   size_t wanted;
   bool input_is_borrowed;
   bool held;
-  bool is_reading;      /* the socket is watched on behalf of reading */
+  bool is_reading;      /* the socket is watched for reading */
   bool delivering;      /* on_input is on the stack */
-  bool deliver_again;   /* something changed meanwhile that asks for one more call */
-  bool output_was_full; /* on_output_drained is owed */
+  bool deliver_again;   /* on_input must be called again */
+  bool output_was_full; /* on_output_drained is pending */
   unsigned turn_work;
   bool in_turn_list;
 
@@ -82,45 +80,45 @@ struct connection {
 
   ev_io watcher;
   ev_timer
-      timer; /* the earliest of the deadlines below; started late and never moved back (lazy) */
+      timer; /* earliest deadline; see connection_arm_timer() */
   int64_t timer_due_us;
   int64_t write_timeout_us;
-  int64_t deadline_us; /* the owner's, or the end of the grace of CONNECTION_CLOSING; 0 = none */
-  int64_t write_deadline_us; /* the socket is full; 0 = it is not */
-  int64_t write_progress_us; /* when it last took something */
+  int64_t deadline_us; /* the owner's, or the grace period of CONNECTION_CLOSING; 0 = none */
+  int64_t write_deadline_us; /* set while the socket is full, else 0 */
+  int64_t write_progress_us; /* time of the last successful write */
   const char *close_reason;
 
   struct connection *turn_next;
   struct connection *queue_prev, *queue_next; /* admission: waits for memory */
   bool in_queue;
-  bool waits_to_begin;     /* a whole request, which needs more than the share */
+  bool waits_to_begin;     /* a complete request exceeds the share */
   int64_t paused_since_us; /* 0 = not paused */
   struct connection *unread_prev, *unread_next; /* the socket is not watched for input */
   bool in_unread_list;
-  struct connection *full_prev, *full_next; /* the socket takes no more output for now */
+  struct connection *full_prev, *full_next; /* the socket's send buffer is full */
   bool in_full_list;
 
-  /* The listener's. */
+  /* Used by the listener. */
   struct connection *list_prev, *list_next;
   struct connection *stranger_prev, *stranger_next;
-  struct connection *sibling_prev, *sibling_next; /* strangers of the same origin */
+  struct connection *sibling_prev, *sibling_next; /* untrusted connections of the same origin */
   bool is_stranger;
   int64_t accepted_us;
-  struct origin *origin; /* the address that it comes from */
+  struct origin *origin; /* source address */
   void (*on_released)(struct connection *connection, void *listener);
   void *listener;
 };
 
-/* What the connections of one loop and one budget share. */
+/* State shared by the connections of one event loop and memory budget. */
 struct net_context {
   struct ev_loop *loop;
   struct memory_budget *budget;
   uint8_t *scratch;
 
   struct connection *turn_first, *turn_last;
-  int64_t handshakes_us; /* spent in this turn */
-  ev_prepare turn;       /* end of the loop's turn */
-  ev_idle wake; /* active while the turn list is not empty, so that the loop does not sleep on it */
+  int64_t handshakes_us; /* spent in this iteration */
+  ev_prepare turn;       /* runs the pending work */
+  ev_idle wake; /* keeps the loop from blocking while work is pending */
 
   struct connection *queue; /* admission's FIFO; its head may read */
   ev_timer stall;
@@ -135,11 +133,11 @@ struct net_context {
 
 /* context.c */
 
-/* One for a budget: it takes over budget->on_relief and budget->owner. */
+/* One context per budget: it sets budget->on_relief and budget->owner. */
 struct net_context *net_context_create(struct ev_loop *loop, struct memory_budget *budget);
 /* Every connection must be closed. Not from within a connection's callback. */
 void net_context_free(struct net_context *context);
-/* Has `work` (TURN_*) done for the connection at the end of this turn. */
+/* Schedules `work` (PENDING_*) for the end of this loop iteration. */
 void net_context_schedule(struct connection *connection, unsigned work);
 
 /* connection.c */
@@ -161,7 +159,7 @@ void connection_move(struct connection *connection, enum connection_state state)
 void connection_free(struct connection *connection);
 /* Starts the timer, or brings it forward, for the earliest deadline. */
 void connection_arm_timer(struct connection *connection);
-/* Watches the socket for exactly what is needed now; also enters and leaves admission's queue. */
+/* Updates the socket's watched events and the connection's membership in the admission queue. */
 void connection_update_watcher(struct connection *connection);
 static inline bool connection_is_closed(const struct connection *connection) {
   return connection->state == CONNECTION_CLOSED;
@@ -172,11 +170,11 @@ static inline bool connection_is_closed(const struct connection *connection) {
 static inline size_t connection_unread(const struct connection *connection) {
   return connection->input.length - connection->input_start;
 }
-/* Unread bytes up to which reading goes on while there is memory enough. */
+/* Maximum unread input when memory is not short. */
 size_t connection_input_limit(const struct connection *connection);
 void connection_read(struct connection *connection);
 void connection_deliver(struct connection *connection);
-/* Has on_input called if a change by the front end made it due; never from within that change. */
+/* Schedules on_input if enough input is available. Never calls it synchronously. */
 void connection_deliver_soon(struct connection *connection);
 void connection_drop_input(struct connection *connection);
 
@@ -187,17 +185,17 @@ void connection_drop_output(struct connection *connection);
 
 /* admission.c */
 
-/* Joins or leaves the queue as memory and the connection's input ask for. */
+/* Joins or leaves the admission queue as required. */
 void admission_update(struct connection *connection);
 void admission_leave(struct connection *connection);
 bool admission_is_paused(const struct connection *connection);
-/* Unread bytes up to which the connection may read now. */
+/* Maximum unread input under the current memory conditions. */
 size_t admission_input_limit(const struct connection *connection);
 /* The connection has received bytes. */
 void admission_note_progress(struct connection *connection);
 void admission_on_relief(struct memory_budget *budget);
 void admission_on_stall(struct ev_loop *loop, ev_timer *timer, int revents);
-/* The socket has become full, or takes output again. */
+/* Records that the socket's send buffer has filled up or drained. */
 void admission_note_full(struct connection *connection, bool is_full);
 void admission_on_full_check(struct ev_loop *loop, ev_timer *timer, int revents);
 

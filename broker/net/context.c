@@ -1,7 +1,5 @@
-/* What the connections of one loop share: the scratch buffer, the list of work for the end of the
- * loop's turn, and the check for dead peers among sockets that are not read.
- *
- * It knows no protocol and closes a connection only when its socket is dead. */
+/* State shared by a loop's connections: the scratch buffer, the work pending for the end of the
+ * iteration, and the liveness check of sockets that are not being read. */
 #include <assert.h>
 #include <poll.h>
 #include <stdlib.h>
@@ -25,9 +23,9 @@ void net_context_schedule(struct connection *connection, unsigned work) {
   if (!ev_is_active(&context->wake)) ev_idle_start(context->loop, &context->wake);
 }
 
-/* First everybody's input, then everybody's output: answers that one input causes on other
- * connections still leave in this turn, in one write. Work that comes up while writing waits for
- * the next turn. */
+/* Processes all input before any output, so that responses triggered on other connections are still
+ * sent in this iteration, in one write. Work scheduled while writing waits for the next
+ * iteration. */
 static void run_turn(struct net_context *context) {
   struct connection *first = context->turn_first;
   if (!first) return;
@@ -49,7 +47,7 @@ static void run_turn(struct net_context *context) {
       continue;
     }
     if (work & ~(unsigned)TURN_FLUSH) net_context_schedule(c, work & ~(unsigned)TURN_FLUSH);
-    /* With a full socket the watcher writes, when there is room. */
+    /* If the socket is full, its watcher resumes writing. */
     if ((work & TURN_FLUSH) && !c->write_deadline_us) connection_flush(c);
   }
 }
@@ -68,8 +66,8 @@ static void on_wake(struct ev_loop *loop, ev_idle *watcher, int revents) {
   (void)revents;
 }
 
-/* A socket that is not read says nothing when its peer dies, and would keep its memory or its place
- * in a queue. One poll() a second asks all of them, and only while there are any. */
+/* A socket that is not being read raises no event when its peer dies, and would keep its memory or
+ * its queue position. One poll() per second checks all such sockets. */
 static void on_hangup_check(struct ev_loop *loop, ev_timer *timer, int revents) {
   (void)revents;
   struct net_context *context = timer->data;
@@ -88,7 +86,7 @@ static void on_hangup_check(struct ev_loop *loop, ev_timer *timer, int revents) 
     connections[count++] = c;
   }
   int dead = poll(sockets, (nfds_t)count, 0);
-  /* Closing one may close others, but frees none before the turn ends. */
+  /* Closing one connection may close others, but none is freed before the iteration ends. */
   for (size_t i = 0; i < count && dead > 0; i++) {
     if (!(sockets[i].revents & (POLLERR | POLLHUP))) continue;
     dead--;
@@ -106,7 +104,7 @@ struct net_context *net_context_create(struct ev_loop *loop, struct memory_budge
   budget->owner = context;
   budget->on_relief = admission_on_relief;
 
-  /* After everybody else's prepare watchers: what they queue leaves in the same turn. */
+  /* Run after all other prepare watchers, so that their output is sent in the same iteration. */
   ev_prepare_init(&context->turn, on_turn_end);
   ev_set_priority(&context->turn, EV_MINPRI);
   context->turn.data = context;

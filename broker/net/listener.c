@@ -1,7 +1,6 @@
-/* Accepts connections, counts them, and decides who has to go when there is no room.
+/* Accepts and counts connections, and enforces the connection limits by eviction or rejection.
  *
- * Owns the listening sockets, the list of open connections, and among these the list of strangers:
- * clients that have not shown yet that they are any. What they say is the front end's. */
+ * Owns the listening sockets, the list of open connections and the list of untrusted ones. */
 #include "net/listener.h"
 
 #include <ev.h>
@@ -28,18 +27,18 @@
 #include <uthash.h>
 
 enum {
-  /* A peer whose machine has gone is noticed after about two minutes. */
+  /* A dead peer is detected after about two minutes. */
   KEEPALIVE_IDLE_SECONDS = 60,
   KEEPALIVE_INTERVAL_SECONDS = 10,
   KEEPALIVE_PROBES = 6,
 };
 
-/* Where connections come from: an IPv4 address, or the /64 of an IPv6 address, since that is what
- * one machine may choose from. Exists while it has connections. */
+/* A source of connections: an IPv4 address or an IPv6 /64 (one machine can use any address in its
+ * /64). Exists while it has connections. */
 struct origin {
   uint8_t network[8];
   unsigned connection_count;
-  struct connection *strangers; /* longest connected first */
+  struct connection *strangers; /* oldest first */
   UT_hash_handle hh;
 };
 
@@ -51,13 +50,13 @@ struct listener {
 
   struct connection *connections;
   unsigned connection_count;
-  struct connection *strangers; /* longest connected first */
+  struct connection *strangers; /* oldest first */
   int64_t stranger_timeout_us;  /* 0: none */
-  ev_timer stranger_timer;      /* when the time of the first one is over, or earlier */
+  ev_timer stranger_timer;      /* fires by the oldest one's deadline */
   struct origin *origins;
 
   bool was_full;            /* as last logged */
-  unsigned refused_if_full; /* since then, with those that had to give way */
+  unsigned refused_if_full; /* rejected or evicted since then */
 };
 
 static void set_socket_options(int fd) {
@@ -71,13 +70,13 @@ static void set_socket_options(int fd) {
       {IPPROTO_TCP, TCP_KEEPCNT, KEEPALIVE_PROBES},
   };
   for (size_t i = 0; i < sizeof options / sizeof options[0]; i++) {
-    /* A connection without one of these still works. */
+    /* Failures are harmless. */
     (void)setsockopt(fd, options[i].level, options[i].name, &options[i].value,
                      sizeof options[i].value);
   }
 }
 
-/* Strangers */
+/* Untrusted connections */
 
 static void count_refusal(const char *reason) {
   static struct metric *refusals;
@@ -92,7 +91,7 @@ static void count_refusal(const char *reason) {
   metric_add(metric_with(refusals, reason, NULL), 1);
 }
 
-/* All strangers have the same time, so the first in the list is the first to run out of it. */
+/* The timeout is the same for all, so the oldest connection expires first. */
 static void wait_for_strangers(struct listener *listener) {
   const struct connection *first = listener->strangers;
   if (listener->stranger_timeout_us == 0 || first == NULL) return;
@@ -128,20 +127,20 @@ static void on_stranger_timer(struct ev_loop *loop, ev_timer *timer, int revents
   struct connection *first;
   while ((first = listener->strangers) && first->accepted_us <= latest_us) {
     report_event(REPORT_INFO, "closing a connection", "peer", first->peer, "reason",
-                 "no login in time", NULL);
+                 "authentication timed out", NULL);
     count_refusal("login");
-    connection_close(first, "no login in time");
+    connection_close(first, "authentication timed out");
   }
   wait_for_strangers(listener);
 }
 
-void listener_set_stranger_timeout(struct listener *listener, int64_t timeout_ms) {
+void listener_set_login_timeout(struct listener *listener, int64_t timeout_ms) {
   listener->stranger_timeout_us = timeout_ms * 1000;
   ev_timer_stop(listener->loop, &listener->stranger_timer);
   wait_for_strangers(listener);
 }
 
-/* Room */
+/* Connection limits */
 
 static void note_full(struct listener *listener) {
   listener->refused_if_full++;
@@ -151,13 +150,13 @@ static void note_full(struct listener *listener) {
   snprintf(count, sizeof count, "%u", listener->connection_count);
   report_event(
       REPORT_WARN,
-      "every place for clients is taken; new ones replace those that were never used, or are "
-      "turned away (see max_client_connections)",
+      "connection limit reached; new connections evict unused ones or are "
+      "rejected (see max_client_connections)",
       "address", listener->acceptor.address, "connections", count, NULL);
 }
 
-/* Said only once a tenth of the places is free, so that a broker at its limit does not say it for
- * each client that comes and goes. */
+/* Logs recovery only once a tenth of the slots is free, so that a broker at its limit does not log
+ * for every connection. */
 static void note_room(struct listener *listener) {
   unsigned most = listener->options.max_connections;
   if (!listener->was_full || !listener->acceptor.socket_count ||
@@ -165,16 +164,16 @@ static void note_room(struct listener *listener) {
     return;
   char count[16];
   snprintf(count, sizeof count, "%u", listener->refused_if_full);
-  report_event(REPORT_INFO, "there are places for clients again", "address",
-               listener->acceptor.address, "turned_away", count, NULL);
+  report_event(REPORT_INFO, "connection count is below the limit again", "address",
+               listener->acceptor.address, "rejected", count, NULL);
   listener->was_full = false;
   listener->refused_if_full = 0;
 }
 
-/* For a newcomer, which `origin` counts already. When it finds no place a stranger gives way, so
- * that sockets that only sit there shut nobody out: the oldest one from the newcomer's own address,
- * or else the oldest of all. Somebody who opens connections faster than others log in thus drives
- * out his own. NULL, or why there is no room. */
+/* Finds a slot for a new connection, which `origin` already counts. At a limit it evicts an
+ * untrusted connection, so that idle sockets cannot lock clients out: the oldest from the same
+ * origin, or else the oldest overall. A connection flood thus evicts its own connections. Returns
+ * NULL or the reason for rejection. */
 static const char *make_room(struct listener *listener, int fd, const struct origin *origin) {
   const struct listener_options *options = &listener->options;
   bool is_full = listener->connection_count >= options->max_connections ||
@@ -187,12 +186,12 @@ static const char *make_room(struct listener *listener, int fd, const struct ori
   if (!stranger && !address_is_full) stranger = listener->strangers;
   if (stranger) {
     count_refusal("evicted");
-    connection_close(stranger, "gave way to a newer client");
+    connection_close(stranger, "evicted by a new connection");
     return NULL;
   }
   count_refusal(address_is_full ? "address" : "full");
-  return address_is_full ? "its address has all the connections that one may have"
-                         : "every place is taken";
+  return address_is_full ? "max_connections_per_address reached"
+                         : "max_client_connections reached";
 }
 
 static void network_of(const struct sockaddr_storage *address, uint8_t network[8]) {
@@ -204,7 +203,7 @@ static void network_of(const struct sockaddr_storage *address, uint8_t network[8
   }
 }
 
-/* The origin with one connection more. */
+/* Finds or creates the origin and increments its connection count. */
 static struct origin *enter_origin(struct listener *listener,
                                    const struct sockaddr_storage *address) {
   uint8_t network[8];
@@ -262,7 +261,7 @@ static void add_connection(struct listener *listener, int fd, const char *peer,
   DL_APPEND2(listener->connections, connection, list_prev, list_next);
   listener->connection_count++;
   listener->options.on_accept(connection, listener->options.context);
-  if (connection->state == CONNECTION_NEW) connection_close(connection, "no front end took it");
+  if (connection->state == CONNECTION_NEW) connection_close(connection, "no front end attached");
 }
 
 /* Moves a socket whose number is above the descriptor limit to the number that an eviction has just
@@ -276,8 +275,8 @@ static int renumber_socket(const struct listener *listener, int fd) {
   return lower;
 }
 
-/* Decides about a socket that was just accepted. Who finds no room is told so by an end at once: a
- * client that waited in the listen queue could not go to another broker. */
+/* Admits or rejects a new socket. Rejection closes it immediately, because a client left in the
+ * listen queue could not try another broker. */
 static void on_accept(void *owner, int fd, const struct sockaddr_storage *address,
                       socklen_t length) {
   struct listener *listener = owner;
@@ -290,7 +289,7 @@ static void on_accept(void *owner, int fd, const struct sockaddr_storage *addres
     add_connection(listener, renumber_socket(listener, fd), peer, origin);
     return;
   }
-  report_event(REPORT_INFO, "turning a client away", "peer", peer, "reason", problem, NULL);
+  report_event(REPORT_INFO, "rejecting a connection", "peer", peer, "reason", problem, NULL);
   leave_origin(listener, origin);
   close(fd);
 }
@@ -336,7 +335,7 @@ void listener_stop(struct listener *listener) {
 /* Closing one takes it off the list, and may close others with it. */
 void listener_close(struct listener *listener) {
   listener_stop(listener);
-  while (listener->connections) connection_close(listener->connections, "the broker stops");
+  while (listener->connections) connection_close(listener->connections, "the broker is shutting down");
   ev_timer_stop(listener->loop, &listener->stranger_timer);
   net_context_free(listener->context);
   free(listener);

@@ -1,8 +1,8 @@
-/* Listening sockets: accepts connections up to a limit and hands them to a front end.
+/* The client listener: accepts connections up to a limit and passes them to a front end.
  *
- * A connection is a stranger until the front end trusts it. When every place is taken, a new client
- * gets that of a stranger; when there is none it is accepted and closed, so that it can try another
- * broker, also one on the same port. */
+ * A connection is untrusted until the front end calls listener_trust(). At the limit, a new
+ * connection evicts an untrusted one. If there is none, it is accepted and closed, so that the
+ * client can try another broker, possibly one on the same port. */
 #ifndef PGCURSUS_NET_LISTENER_H
 #define PGCURSUS_NET_LISTENER_H
 
@@ -20,12 +20,11 @@ struct listener_options {
   const char *host; /* name or address; "*" or "" means every address */
   const char *port; /* decimal; "0" lets the system choose */
   unsigned max_connections;
-  /* Of one IPv4 address or one IPv6 /64; 0 = as many as there are. */
+  /* Per IPv4 address or IPv6 /64; 0 = no limit. */
   unsigned max_connections_per_address;
-  /* Sockets of clients get numbers below this one, so that other parts still get theirs; 0 = any.
-   */
+  /* Client descriptors stay below this number, reserving the rest for other uses; 0 = no limit. */
   unsigned descriptor_limit;
-  /* A peer that takes none of the queued output for that long is cut off. */
+  /* A client that reads no queued output for this long is disconnected. */
   int64_t write_timeout_ms;
   struct memory_budget *budget;
   struct tls_server *tls; /* NULL: plain sockets. Outlives the listener */
@@ -34,26 +33,28 @@ struct listener_options {
   void *context;
 };
 
-/* Binds (SO_REUSEADDR, SO_REUSEPORT) and starts accepting. NULL, with `*reason` set to a text the
- * caller frees, when that fails. */
+/* Binds (SO_REUSEADDR, SO_REUSEPORT) and starts accepting. On failure returns NULL and sets
+ * `*reason`, which the caller frees. */
 struct listener *listener_open(struct ev_loop *loop, const struct listener_options *options,
                                char **reason) __attribute__((warn_unused_result));
 
-/* "host:port" really bound. */
+/* The bound "host:port". */
 const char *listener_address(const struct listener *listener);
 
-/* True when only this machine can reach it. */
+/* True if all sockets are bound to loopback addresses. */
 bool listener_is_local(const struct listener *listener);
 
-/* The client has shown that it is one: it has logged in or, where nobody has to, made a request. */
+/* Exempts a connection from eviction. Call it once the client has authenticated or, if
+ * authentication is disabled, has sent a request. */
 void listener_trust(struct connection *connection);
 
-/* How long it may take to be trusted, from the accept on; 0, as at first: any time. */
-void listener_set_stranger_timeout(struct listener *listener, int64_t timeout_ms);
+/* Closes connections that are still untrusted this long after accept. 0, the default, disables the
+ * timeout. */
+void listener_set_login_timeout(struct listener *listener, int64_t timeout_ms);
 
 unsigned listener_connection_count(const struct listener *listener);
 
-/* Stops accepting; open connections go on. */
+/* Stops accepting. Open connections are unaffected. */
 void listener_stop(struct listener *listener);
 
 /* Closes every connection and frees the listener. */

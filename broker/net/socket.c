@@ -1,5 +1,4 @@
-/* Opens listening sockets and turns socket addresses into text. Blocks only to resolve a host name,
- * at start. */
+/* Opens listening sockets and formats socket addresses. Blocks only on DNS, at startup. */
 #include "net/socket.h"
 
 #include <arpa/inet.h>
@@ -23,7 +22,7 @@ static bool set_option(int fd, int level, int name, int value) {
   return setsockopt(fd, level, name, &value, sizeof value) == 0;
 }
 
-/* -1 with errno when this address cannot be had. */
+/* Returns the socket, or -1 with errno set. */
 static int listen_on(const struct addrinfo *address, bool shared) {
   int fd = socket(address->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
   if (fd < 0) return -1;
@@ -44,7 +43,7 @@ static uint16_t *port_of(struct sockaddr *address) {
                                         : &((struct sockaddr_in *)(void *)address)->sin_port;
 }
 
-/* The port that the system chose for the first socket becomes that of the other addresses. */
+/* Applies the port that the kernel chose for the first socket to the remaining addresses. */
 static void share_port(int fd, struct addrinfo *rest) {
   struct sockaddr_storage bound = {0};
   socklen_t length = sizeof bound;
@@ -75,8 +74,7 @@ unsigned socket_listen(const char *host, const char *port, bool shared, int fds[
       continue;
     }
     error = errno;
-    /* A host without IPv6 still serves IPv4; a port that somebody else has is a mistake to report.
-     */
+    /* Skip an unsupported address family, but fail if the port is in use or not permitted. */
     if (error == EADDRINUSE || error == EACCES) break;
   }
   freeaddrinfo(addresses);

@@ -1,5 +1,5 @@
-/* Turns certificate files into an OpenSSL context, completely or not at all. Says which file is
- * wrong and why; logs nothing. */
+/* Builds an OpenSSL context from certificate files. Errors name the file and the cause, and are
+ * returned rather than logged. */
 #include "net/tls.h"
 
 #include <errno.h>
@@ -18,7 +18,7 @@
 static bool fail(char **reason, const char *what, const char *path, const char *problem) {
   char described[160];
   if (!problem) {
-    tls_describe_error("OpenSSL gives no reason", described, sizeof described);
+    tls_describe_error("unknown OpenSSL error", described, sizeof described);
     problem = described;
   }
   struct buffer text = {0};
@@ -29,7 +29,7 @@ static bool fail(char **reason, const char *what, const char *path, const char *
   return false;
 }
 
-/* A daemon has nobody to ask. */
+/* A daemon cannot prompt for a passphrase. */
 static int no_passphrase(char *text, int size, int is_writing, void *context) {
   (void)text;
   (void)size;
@@ -53,19 +53,20 @@ static bool use_key(SSL_CTX *context, const char *path, char **reason) {
   SSL_CTX_set_default_passwd_cb(context, NULL);
   if (used == 1) return true;
   if (wants_passphrase) {
-    return fail(reason, "private key", path, "it has a passphrase; write it without one");
+    return fail(reason, "private key", path, "passphrase-protected keys are not supported");
   }
   bool mismatch = ERR_GET_REASON(ERR_peek_error()) == X509_R_KEY_VALUES_MISMATCH ||
                   ERR_GET_REASON(ERR_peek_error()) == X509_R_KEY_TYPE_MISMATCH;
   return fail(reason, "private key", path,
-              mismatch ? "it does not belong to the certificate" : NULL);
+              mismatch ? "key does not match the certificate" : NULL);
 }
 
-/* Names the certificates to clients too, so that those with several choose the right one. */
+/* Also advertises the CA names, so that a client with several certificates can choose the right
+ * one. */
 static bool use_client_ca(SSL_CTX *context, const struct tls_files *files, char **reason) {
   if (!files->client_ca || !*files->client_ca) {
     if (!files->requires_client_certificate) return true;
-    return fail(reason, "client certificates are required", NULL, "there is no CA to check them");
+    return fail(reason, "client certificates are required", NULL, "no CA certificate is configured");
   }
   if (SSL_CTX_load_verify_file(context, files->client_ca) != 1) {
     return fail(reason, "client CA", files->client_ca, NULL);

@@ -1,7 +1,7 @@
-/* TLS for a listener: the certificate, its key and the CA of client certificates in force.
+/* A listener's TLS configuration: server certificate, private key and client CA.
  *
- * TLS 1.2 and newer only, no renegotiation, no session resumption: connections of a broker live
- * long, and without it every handshake checks the client's certificate. */
+ * Requires TLS 1.2 or later. Renegotiation and session resumption are disabled: broker connections
+ * are long-lived, and a full handshake always verifies the client certificate. */
 #ifndef PGCURSUS_NET_TLS_H
 #define PGCURSUS_NET_TLS_H
 
@@ -11,26 +11,25 @@
 struct tls_server;
 
 struct tls_files {
-  const char *certificate; /* PEM: the certificate, then those that lead to its CA */
+  const char *certificate; /* PEM: the certificate, followed by its chain */
   const char *key;         /* PEM, without a passphrase */
-  const char *client_ca;   /* PEM; "" or NULL: client certificates are not asked for */
+  const char *client_ca;   /* PEM; "" or NULL: do not request client certificates */
   bool requires_client_certificate;
 };
 
-/* Reads the files. NULL, with `*reason` set to a text the caller frees, when they cannot be used.
- */
+/* Loads the files. On failure returns NULL and sets `*reason`, which the caller frees. */
 struct tls_server *tls_server_open(const struct tls_files *files, char **reason)
     __attribute__((warn_unused_result));
 
-/* Reads the files again: new connections use what they hold, open ones go on as they are. False,
- * with `*reason` as above, when they cannot be used: then nothing changes. */
+/* Reloads the files for new connections; open ones are unaffected. On failure changes nothing,
+ * returns false and sets `*reason`. */
 bool tls_server_reload(struct tls_server *server, const struct tls_files *files, char **reason)
     __attribute__((warn_unused_result));
 
-/* When the certificate in force expires, in seconds since 1970. */
+/* Expiry time of the current certificate, in seconds since the Unix epoch. */
 int64_t tls_server_expiry(const struct tls_server *server);
 
-/* Open connections keep what they need. NULL is fine. */
+/* Open connections keep their own reference to the context. Accepts NULL. */
 void tls_server_close(struct tls_server *server);
 
 #endif

@@ -1,4 +1,4 @@
-/* Shared by tls.c, which makes contexts, and transport_tls.c, which uses them. */
+/* Shared by tls.c, which creates contexts, and transport_tls.c, which uses them. */
 #ifndef PGCURSUS_NET_TLS_PRIVATE_H
 #define PGCURSUS_NET_TLS_PRIVATE_H
 
@@ -8,13 +8,13 @@
 #include "net/transport.h"
 
 struct tls_server {
-  SSL_CTX *context; /* the one in force; each connection holds a reference to its own */
+  SSL_CTX *context; /* current; each connection references the one it started with */
   int64_t expiry;
 };
 
-/* transport_tls.c: sets up what concerns single connections. */
+/* Sets a context's per-connection modes and callbacks (transport_tls.c). */
 void transport_tls_configure(SSL_CTX *context);
-/* Called by OpenSSL for each certificate of a client: keeps the name of one that is refused. */
+/* OpenSSL verify callback. Records the name of a rejected client certificate. */
 int transport_tls_on_verify(int is_valid, X509_STORE_CTX *verification);
 
 #endif

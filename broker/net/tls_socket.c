@@ -1,4 +1,4 @@
-/* A BIO over a socket that belongs to somebody else. Moves bytes and knows nothing of TLS. */
+/* A BIO over a socket that it does not own. */
 #include "net/tls_socket.h"
 
 #include <errno.h>
@@ -9,7 +9,7 @@
 #include <string.h>
 #include <sys/socket.h>
 
-/* False: the socket is merely not ready. */
+/* Records a fatal error. Returns false if the socket merely would block. */
 static bool note_failure(struct tls_socket *socket) {
   if (errno == EAGAIN || errno == EWOULDBLOCK) return false;
   socket->error = errno;
@@ -39,8 +39,8 @@ static int socket_read(BIO *bio, char *data, int size) {
   return (int)count;
 }
 
-/* No BIO_CTRL_EOF on purpose: told of the end, OpenSSL would also refuse to write, and a peer that
- * has only finished sending would not get its last answers. */
+/* BIO_CTRL_EOF is deliberately unsupported: after EOF OpenSSL would also stop writing, and a
+ * half-closed peer would miss its last responses. */
 static long socket_control(BIO *bio, int command, long number, void *pointer) {
   (void)bio;
   (void)number;
@@ -48,8 +48,8 @@ static long socket_control(BIO *bio, int command, long number, void *pointer) {
   return command == BIO_CTRL_FLUSH ? 1 : 0;
 }
 
-/* Made once and kept: connections come and go, in several threads of a program that uses the client
- * library. */
+/* Created once and never freed. Thread-safe, because applications may use libpgcursus from several
+ * threads. */
 static const BIO_METHOD *socket_method(void) {
   static _Atomic(BIO_METHOD *) kept;
   BIO_METHOD *first = kept;

@@ -1,5 +1,5 @@
-/* OpenSSL over a non-blocking socket, for the broker and for libpgcursus: what OpenSSL's own socket
- * BIO does, without SIGPIPE, and with the end of input told apart from a failure. */
+/* An OpenSSL BIO for a non-blocking socket, used by the broker and libpgcursus. Unlike the built-in
+ * socket BIO, it never raises SIGPIPE and distinguishes end of input from an error. */
 #ifndef PGCURSUS_NET_TLS_SOCKET_H
 #define PGCURSUS_NET_TLS_SOCKET_H
 
@@ -9,18 +9,19 @@
 
 struct tls_socket {
   int fd;
-  int error;  /* errno of the last read or write that failed for good; 0 = none did */
+  int error;  /* errno of the last fatal read or write error, or 0 */
   bool ended; /* the peer's FIN has been read */
 };
 
-/* Makes `ssl` read from and write to `socket`, which outlives it. The descriptor is not closed with
- * it. False when memory is short. */
+/* Attaches `ssl` to `socket`, which must outlive it. Freeing `ssl` does not close the descriptor.
+ * Returns false if out of memory. */
 bool tls_socket_attach(SSL *ssl, struct tls_socket *socket) __attribute__((warn_unused_result));
 
 /* True when the peer's FIN came inside a TLS record. */
 bool tls_ended_in_record(const SSL *ssl);
 
-/* The oldest error of this thread's queue, or `otherwise`. */
+/* Describes the oldest error in this thread's OpenSSL queue, or copies `otherwise` if there is
+ * none. */
 void tls_describe_error(const char *otherwise, char *text, size_t size);
 
 #endif

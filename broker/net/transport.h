@@ -1,5 +1,4 @@
-/* How a connection moves bytes: a plain socket, or TLS over one. A table of functions, so that
- * neither the connection nor a front end knows which it is. */
+/* The transport interface, which hides from connections whether they use a plain socket or TLS. */
 #ifndef PGCURSUS_NET_TRANSPORT_H
 #define PGCURSUS_NET_TRANSPORT_H
 
@@ -8,27 +7,27 @@
 #include <sys/types.h>
 #include <sys/uio.h>
 
-/* `state` is the transport's own, NULL for a plain socket. Nothing here blocks. */
+/* `state` is private to the transport, and NULL for a plain socket. No function blocks. */
 struct transport_ops {
   /* Bytes read, 0 at the end of input, or -1 with errno (EAGAIN: nothing there yet). */
   ssize_t (*read)(int fd, void *state, void *data, size_t length);
 
-  /* Bytes taken, or -1 with errno (EAGAIN: the peer must read first). Never raises SIGPIPE. */
+  /* Bytes written, or -1 with errno (EAGAIN: the socket is full). Never raises SIGPIPE. */
   ssize_t (*write)(int fd, void *state, const struct iovec *parts, size_t count);
 
-  /* Bytes have left the socket but were not given to the caller yet: read again without waiting for
-   * it. */
+  /* True if the transport has buffered input, so the caller must read again without waiting for the
+   * socket. */
   bool (*has_pending_input)(const void *state);
 
-  /* The last read (write) got EAGAIN because the other direction is what it waits for: a handshake.
-   * The socket is then watched for that direction instead. */
+  /* True if the last read (write) returned EAGAIN because a handshake needs the opposite direction,
+   * which the caller must then watch. */
   bool (*read_needs_write)(const void *state);
   bool (*write_needs_read)(const void *state);
 
-  /* The next read does the arithmetic of a handshake, about a millisecond of it. */
+  /* True if the next read performs handshake cryptography, which takes about a millisecond. */
   bool (*is_handshaking)(const void *state);
 
-  /* The common name in the peer's certificate, which is valid; empty: it has shown none. */
+  /* Copies the common name of the peer's verified certificate, or "" if there is none. */
   void (*certificate_name)(const void *state, char *name, size_t size);
 
   /* Tells the peer that no more bytes follow. */
@@ -42,9 +41,9 @@ extern const struct transport_ops transport_plain;
 
 struct tls_server;
 
-/* TLS for a connection that was accepted; the handshake is done by the first reads. `peer` is for
- * the log and outlives the transport. NULL when memory is short; the socket is still the caller's
- * then. */
+/* Wraps an accepted socket in TLS; the first reads perform the handshake. `peer` is used for
+ * logging and must outlive the transport. Returns NULL if out of memory, and the caller then still
+ * owns the socket. */
 const struct transport_ops *transport_tls_accept(struct tls_server *server, int fd,
                                                  const char *peer, void **state)
     __attribute__((warn_unused_result));

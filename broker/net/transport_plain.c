@@ -1,4 +1,4 @@
-/* The plain socket as a transport. */
+/* The plain TCP transport. */
 #include <stdint.h>
 #include <sys/socket.h>
 #include <unistd.h>

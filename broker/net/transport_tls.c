@@ -1,8 +1,8 @@
-/* TLS over a socket as a transport, the server's side. The first reads and writes do the handshake.
+/* The server-side TLS transport. The first reads and writes perform the handshake.
  *
- * It logs what ends a handshake or breaks the protocol, because only here is the reason known. It
- * must never ask for more input while OpenSSL holds some, nor let OpenSSL wait for the other
- * direction unnoticed: either would be a connection that hangs or a loop that spins. */
+ * Handshake and protocol errors are logged here, where the reason is known. The transport must
+ * always report input buffered in OpenSSL, and any wait for the opposite direction; otherwise the
+ * connection hangs or the loop spins. */
 #include <ctype.h>
 #include <errno.h>
 #include <openssl/err.h>
@@ -19,22 +19,22 @@
 #include "net/tls_socket.h"
 
 enum {
-  RECORD_SIZE = 16384,        /* the most plain text that one record holds */
-  DISCARD_AT_CLOSE = 64 << 10 /* unread bytes taken before a close that follows an alert */
+  RECORD_SIZE = 16384,        /* maximum plaintext per record */
+  DISCARD_AT_CLOSE = 64 << 10 /* input discarded before closing after an alert */
 };
 
 struct tls_state {
   SSL *ssl;
   struct tls_socket socket;
-  char *refused_client; /* whose certificate was not accepted, or NULL */
-  const char *peer;     /* the connection's */
-  bool has_begun;       /* the first byte is that of a handshake */
+  char *refused_client; /* name in a rejected certificate, or NULL */
+  const char *peer;     /* owned by the connection */
+  bool has_begun;       /* the first byte was a handshake record */
   bool is_secure;       /* the handshake is done */
-  bool has_failed;      /* for good; reported */
+  bool has_failed;      /* fatal error, already reported */
   bool has_ended;       /* the peer has finished sending */
-  bool has_finished;    /* we have */
-  bool renegotiates;    /* the peer asked for a new handshake */
-  bool owes_outcome;    /* has_failed or has_ended came behind bytes, and was not returned yet */
+  bool has_finished;    /* this side has finished sending */
+  bool renegotiates;    /* the peer requested renegotiation */
+  bool owes_outcome;    /* an error or EOF followed data and is yet to be returned */
   bool read_needs_write;
   bool write_needs_read;
 };
@@ -44,12 +44,12 @@ static void count_handshake(const char *outcome) {
   if (!handshakes) {
     handshakes =
         metric_counter("pgcursus_tls_handshakes_total",
-                       "TLS handshakes of clients, by outcome (ok or failed).", "outcome", NULL);
+                       "Client TLS handshakes, by outcome (ok or failed).", "outcome", NULL);
   }
   metric_add(metric_with(handshakes, outcome, NULL), 1);
 }
 
-/* What to try, for the failures whose text alone does not say it. */
+/* Returns a hint for errors whose OpenSSL message is unclear. */
 static const char *hint_of(unsigned long error) {
   if (ERR_GET_LIB(error) != ERR_LIB_SSL) return "";
   switch (ERR_GET_REASON(error)) {
@@ -105,12 +105,12 @@ static void report_failure(struct tls_state *tls, const char *reason) {
                "peer", tls->peer, "reason", reason, NULL);
 }
 
-/* A health check of a load balancer connects and goes: nothing to wake anybody for. */
+/* True if the peer sent nothing, as with a load balancer's health check. This is not an error. */
 static bool said_nothing(const struct tls_state *tls) {
   return SSL_get_state(tls->ssl) == TLS_ST_BEFORE && !tls_ended_in_record(tls->ssl);
 }
 
-/* An end without close_notify is one: frames carry their lengths, so nothing is lost unseen. */
+/* EOF without close_notify is accepted: frames are length-prefixed, so truncation is detectable. */
 static void note_end(struct tls_state *tls) {
   bool is_orderly = tls->is_secure ? !tls_ended_in_record(tls->ssl) : said_nothing(tls);
   if (is_orderly) {
@@ -129,7 +129,7 @@ static void note_socket_failure(struct tls_state *tls) {
   }
 }
 
-/* After a call that moved nothing: -1 with errno, or 0 at the end of input. */
+/* The result of a call that transferred nothing: -1 with errno, or 0 at the end of input. */
 static ssize_t outcome_of(const struct tls_state *tls) {
   if (tls->has_failed) {
     errno = tls->socket.error ? tls->socket.error : EPROTO;
@@ -140,7 +140,7 @@ static ssize_t outcome_of(const struct tls_state *tls) {
   return -1;
 }
 
-/* Sorts out why OpenSSL moved nothing. `result` is what SSL_read_ex or SSL_write_ex returned. */
+/* Classifies a failed SSL_read_ex() or SSL_write_ex(), whose return value is `result`. */
 static int note_result(struct tls_state *tls, int result) {
   int error = SSL_get_error(tls->ssl, result);
   char reason[256];
@@ -166,17 +166,17 @@ static int note_result(struct tls_state *tls, int result) {
   return error;
 }
 
-/* OpenSSL answers a renegotiation with a warning and goes on; such a peer has no business here. */
+/* OpenSSL answers renegotiation with a warning alert and continues. Treat it as fatal. */
 static void refuse_renegotiation(struct tls_state *tls) {
   if (tls->renegotiates && !tls->has_failed) report_failure(tls, "renegotiation is not allowed");
 }
 
-/* Refuses a client without TLS by its first byte. OpenSSL would wait for five and then speak of a
+/* Rejects a plaintext client by its first byte. OpenSSL would wait for five bytes and then report a
  * wrong version number. */
 static void look_at_beginning(struct tls_state *tls, int fd) {
   uint8_t first[4];
   ssize_t count = recv(fd, first, sizeof first, MSG_PEEK);
-  if (count <= 0) return; /* reading says why */
+  if (count <= 0) return; /* the following read reports the cause */
   tls->has_begun = first[0] == SSL3_RT_HANDSHAKE;
   if (tls->has_begun) return;
   char text[sizeof first + 1] = "", reason[96];
@@ -187,7 +187,7 @@ static void look_at_beginning(struct tls_state *tls, int fd) {
 
 static ssize_t tls_read(int fd, void *state, void *data, size_t length) {
   struct tls_state *tls = state;
-  /* All that is left to do is to empty the socket. */
+  /* After shutdown, input is only discarded. */
   if (tls->has_finished) return recv(fd, data, length, 0);
   if (tls->has_failed || tls->has_ended) {
     tls->owes_outcome = false;
@@ -208,7 +208,7 @@ static ssize_t tls_read(int fd, void *state, void *data, size_t length) {
     }
     refuse_renegotiation(tls);
     total += count;
-    /* More of this record, or behind a full one probably another. */
+    /* Continue if this record has more data, or if it was full and another probably follows. */
   } while (count && !tls->has_failed && total < length &&
            (count == RECORD_SIZE || SSL_pending(tls->ssl) > 0));
   if (!total) return outcome_of(tls);
@@ -216,8 +216,8 @@ static ssize_t tls_read(int fd, void *state, void *data, size_t length) {
   return (ssize_t)total;
 }
 
-/* The bytes from `position` on for one record: where they lie, or small parts joined in `room`. The
- * same bytes give the same record, so that OpenSSL can be asked again. */
+/* Returns the next record's plaintext, starting at `position`: in place, or small parts coalesced
+ * in `room`. The result is deterministic, as OpenSSL requires when a write is retried. */
 static struct slice next_record(const struct iovec *parts, size_t count, size_t position,
                                 uint8_t room[RECORD_SIZE]) {
   size_t length = 0;
@@ -284,7 +284,7 @@ static bool tls_is_handshaking(const void *state) {
   return !tls->is_secure && !tls->has_failed;
 }
 
-/* close_notify, when the socket takes it now: nobody waits for a peer that is being left. */
+/* Sends close_notify if the socket accepts it immediately, without waiting for the peer. */
 static void say_goodbye(struct tls_state *tls) {
   if (tls->has_finished || tls->has_failed || !tls->is_secure) return;
   ERR_clear_error();
@@ -292,7 +292,7 @@ static void say_goodbye(struct tls_state *tls) {
   ERR_clear_error();
 }
 
-/* A name that is too long, or has a NUL in it, is nobody's. */
+/* A name that is too long or contains a NUL byte is treated as absent. */
 static void tls_certificate_name(const void *state, char *name, size_t size) {
   const struct tls_state *tls = state;
   const X509 *certificate = SSL_get0_peer_certificate(tls->ssl);
@@ -312,7 +312,7 @@ static void tls_finish_output(int fd, void *state) {
   (void)shutdown(fd, SHUT_WR);
 }
 
-/* Unread bytes would turn the close into a reset, which can overtake the alert that says why. */
+/* Discards pending input. Otherwise close() sends a reset, which can overtake the alert. */
 static void protect_alert(int fd) {
   uint8_t bytes[4096];
   (void)shutdown(fd, SHUT_WR);
@@ -325,7 +325,7 @@ static void protect_alert(int fd) {
 
 static void tls_close(int fd, void *state) {
   struct tls_state *tls = state;
-  /* Whoever cut a handshake short has said why. */
+  /* Count an interrupted handshake. The code that closed the connection has logged the reason. */
   if (!tls->is_secure && !tls->has_failed && !said_nothing(tls)) count_handshake("failed");
   if (tls->has_failed && !tls->socket.error) protect_alert(fd);
   say_goodbye(tls);
@@ -352,8 +352,8 @@ static void on_event(const SSL *ssl, int where, int value) {
   if (where == SSL_CB_WRITE_ALERT && (value & 0xff) == SSL_AD_NO_RENEGOTIATION) {
     tls->renegotiates = true;
   }
-  /* Only here is it certain: the call that ends the handshake goes on to the first record, and
-   * after a bad one OpenSSL no longer says that the handshake was done. */
+  /* Record completion here: the call that finishes the handshake continues with the first record,
+   * and if that is invalid OpenSSL no longer reports the handshake as done. */
   if (where == SSL_CB_HANDSHAKE_DONE && !tls->is_secure) {
     tls->is_secure = true;
     count_handshake("ok");
@@ -361,8 +361,8 @@ static void on_event(const SSL *ssl, int where, int value) {
 }
 
 void transport_tls_configure(SSL_CTX *context) {
-  /* A write that was refused is repeated from the queue, whose blocks may have moved. Idle
-   * connections give their buffers back. */
+  /* A retried write comes from the output queue, possibly at another address. Idle connections
+   * release their buffers. */
   SSL_CTX_set_mode(context, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER |
                                 SSL_MODE_RELEASE_BUFFERS);
   SSL_CTX_set_info_callback(context, on_event);

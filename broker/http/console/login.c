@@ -41,7 +41,7 @@ static char *read_hex(struct arena *arena, struct slice digits) {
  * signature. */
 static char *make_cookie(struct api_call *call, const char *principal, long long until) {
   struct slice key = slice_of(call->console->session_key, sizeof call->console->session_key);
-  uint8_t signature[TOKEN_HASH_SIZE], mark[TOKEN_HASH_SIZE];
+  uint8_t signature[PASSWORD_HASH_SIZE], mark[PASSWORD_HASH_SIZE];
   struct buffer out = {0};
   buffer_append_format(&out, "%llx.", until);
   append_hex(&out, slice_text(principal));
@@ -68,10 +68,10 @@ static const char *read_cookie(struct api_call *call, const char *cookie) {
   if (!principal || !*principal || until < clock_wall_us() / 1000000) return NULL;
   struct slice wanted = slice_text(make_cookie(call, principal, until));
   struct slice key = slice_of(call->console->session_key, sizeof call->console->session_key);
-  uint8_t digests[2][TOKEN_HASH_SIZE]; /* compared in constant time */
+  uint8_t digests[2][PASSWORD_HASH_SIZE]; /* compared in constant time */
   token_digest(key, wanted, digests[0]);
   token_digest(key, slice_text(cookie), digests[1]);
-  return token_hash_equals(digests[0], digests[1]) ? principal : NULL;
+  return password_hash_equals(digests[0], digests[1]) ? principal : NULL;
 }
 
 static void set_cookie(struct api_call *call, const char *value, long long seconds) {

@@ -193,14 +193,14 @@ static void append_busy_on_wait_done(struct db_batch *batch, enum db_outcome out
       return;
     }
   }
-  if (outcome == DB_REFUSED) log_refused_wait(waiter, failure);
+  if (outcome == DB_ROLLED_BACK) log_refused_wait(waiter, failure);
   waiter_go_on(&waiter->lane);
 }
 
 static void append_busy_on_group_done(struct db_batch *batch, enum db_outcome outcome,
                                       const struct db_failure *failure) {
   struct waiter *waiter = (struct waiter *)batch;
-  waiter->may_hold_lock = outcome == DB_REFUSED;
+  waiter->may_hold_lock = outcome == DB_ROLLED_BACK;
   append_on_batch_done(batch, outcome, failure);
 }
 

@@ -245,7 +245,7 @@ static bool parse_strict_refusal(const struct db_failure *failure, struct append
 
 /* The server itself is in trouble, so that every item would meet the same end. */
 static bool is_server_wide(enum db_fault fault) {
-  return fault == DB_FAULT_EXHAUSTED || fault == DB_FAULT_AWAY;
+  return fault == DB_FAULT_EXHAUSTED || fault == DB_FAULT_UNAVAILABLE;
 }
 
 /* Another transaction was in the way: of two that begin the same stream in different partitions one
@@ -264,7 +264,7 @@ static void answer_refused(struct append *append, struct append_item *item,
   report_event(REPORT_WARN, "PostgreSQL refused an append", "sqlstate", failure->sqlstate, "reason",
                failure->message, NULL);
   append_complete_failed(append, item,
-                         db_fault_may_pass(failure->fault) ? APPEND_UNAVAILABLE : APPEND_FAILED,
+                         db_fault_is_retriable(failure->fault) ? APPEND_UNAVAILABLE : APPEND_FAILED,
                          failure->message);
 }
 
@@ -298,7 +298,7 @@ static void group_refused(struct append_connection *lane, const struct db_failur
   unsigned culprits = is_known ? group->rows[failed_row].item_count : count;
   if (is_known && culprits == 0)
     culprits = 1; /* a later row of an item that is alone in its group */
-  if (failure->fault == DB_FAULT_AWAY && !append->closing) {
+  if (failure->fault == DB_FAULT_UNAVAILABLE && !append->closing) {
     culprits = 0; /* nobody's fault: they wait for the session to come back */
   } else if (is_server_wide(failure->fault)) {
     first = 0;
@@ -350,7 +350,7 @@ void append_on_batch_done(struct db_batch *batch, enum db_outcome outcome,
     case DB_COMMITTED:
       group_committed(lane);
       break;
-    case DB_REFUSED:
+    case DB_ROLLED_BACK:
       group_refused(lane, failure);
       break;
     case DB_UNKNOWN:

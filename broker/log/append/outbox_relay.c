@@ -346,7 +346,7 @@ static void outbox_on_done(struct db_batch *batch, enum db_outcome outcome,
   } else {
     outbox->pause_us = now + ERROR_PAUSE_US;
     if (outbox->has_lock) outbox_show_delay(outbox, now);
-    if (outcome == DB_REFUSED && !outbox->is_closing) {
+    if (outcome == DB_ROLLED_BACK && !outbox->is_closing) {
       report_event(REPORT_ERROR,
                    "published records could not be moved into the log; they stay staged",
                    "sqlstate", failure->sqlstate, "reason", failure->message, NULL);
@@ -404,7 +404,7 @@ struct outbox *outbox_open(const struct outbox_options *options) {
                                       .setup = setup,
                                       .statements = statements,
                                       .statement_count = sizeof statements / sizeof *statements,
-                                      .answer_limit_ms = ANSWER_LIMIT_MS,
+                                      .response_timeout_ms = ANSWER_LIMIT_MS,
                                       .on_state = outbox_on_state,
                                       .owner = outbox});
   return outbox;

@@ -360,9 +360,9 @@ static void read_on_query_done(struct db_batch *batch, enum db_outcome outcome,
   if (query->is_ahead) close_query(query);
   if (outcome == DB_COMMITTED) {
     query_committed(query);
-  } else if (outcome == DB_UNKNOWN || failure->fault == DB_FAULT_AWAY) {
+  } else if (outcome == DB_UNKNOWN || failure->fault == DB_FAULT_UNAVAILABLE) {
     repeat_query(query);
-  } else if (!db_fault_may_pass(failure->fault)) {
+  } else if (!db_fault_is_retriable(failure->fault)) {
     fail_query(query, READ_FAILED, failure->message);
   } else {
     fail_query(query, READ_UNAVAILABLE, failure->message);

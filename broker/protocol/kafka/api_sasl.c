@@ -144,7 +144,7 @@ static void sasl_authenticate_plain(struct kafka_call *call, struct slice messag
 static void sasl_challenge(struct kafka_call *call, struct slice message) {
   struct kafka_login *login = call->login;
   bool is_long = login->mechanism == LOGIN_SCRAM_SHA512;
-  login->proof.algorithm = is_long ? TOKEN_SHA512 : TOKEN_SHA256;
+  login->proof.algorithm = is_long ? PASSWORD_SHA512 : PASSWORD_SHA256;
   if (!scram_begin(&login->scram, login->proof.algorithm, message)) {
     sasl_reject(call);
     return;
@@ -154,7 +154,7 @@ static void sasl_challenge(struct kafka_call *call, struct slice message) {
                   &salt);
   uint8_t random[24];
   char text[2 * sizeof random + 1];
-  token_random(random, sizeof random);
+  random_bytes(random, sizeof random);
   for (size_t i = 0; i < sizeof random; i++) snprintf(text + 2 * i, 3, "%02x", random[i]);
   scram_challenge(&login->scram, slice_of(salt.bytes, salt.length), salt.iterations,
                   slice_text(text), &login->reply);

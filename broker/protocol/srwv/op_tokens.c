@@ -117,7 +117,7 @@ void srwv_handle_create_delegation_token(struct srwv_call *call) {
     return;
   }
   uint8_t *hmac = arena_allocate(&call->arena, HMAC_SIZE);
-  token_random(hmac, HMAC_SIZE);
+  random_bytes(hmac, HMAC_SIZE);
   response->owner_type = response->requester_type = slice_text(KIND_OF_USER);
   response->owner_name = owner;
   response->requester_name = requester;

@@ -63,7 +63,7 @@ static int ask_token(char *token, size_t size) {
 static void make_token(char token[TOKEN_LENGTH + 1]) {
   static const char letters[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
   uint8_t bytes[TOKEN_LENGTH];
-  token_random(bytes, sizeof bytes);
+  random_bytes(bytes, sizeof bytes);
   for (int i = 0; i < TOKEN_LENGTH; i++) token[i] = letters[bytes[i] & 63];
   token[TOKEN_LENGTH] = '\0';
   explicit_bzero(bytes, sizeof bytes);
@@ -118,14 +118,14 @@ static struct buffer array_literal(const char *names) {
 /* A NULL `password` keeps the current one. */
 static PGresult *store_user(PGconn *database, const char *principal, const struct user_add *add,
                             const char *token) {
-  uint8_t salt[TOKEN_SALT_SIZE], hash[TOKEN_HASH_SIZE + TOKEN_SHA512_SIZE];
+  uint8_t salt[PASSWORD_SALT_SIZE], hash[PASSWORD_HASH_SIZE + PASSWORD_SHA512_SIZE];
   char iterations[16];
-  snprintf(iterations, sizeof iterations, "%d", TOKEN_HASH_ITERATIONS);
+  snprintf(iterations, sizeof iterations, "%d", PASSWORD_HASH_ITERATIONS);
   if (token) {
-    token_random(salt, sizeof salt);
+    random_bytes(salt, sizeof salt);
     const struct slice text = slice_text(token), salted = slice_of(salt, sizeof salt);
-    token_hash(text, salted, TOKEN_HASH_ITERATIONS, hash);
-    token_hash_sha512(text, salted, TOKEN_HASH_ITERATIONS, hash + TOKEN_HASH_SIZE);
+    password_hash_sha256(text, salted, PASSWORD_HASH_ITERATIONS, hash);
+    password_hash_sha512(text, salted, PASSWORD_HASH_ITERATIONS, hash + PASSWORD_HASH_SIZE);
   }
   struct buffer permissions = array_literal(add->permissions);
   const char *values[] = {principal,

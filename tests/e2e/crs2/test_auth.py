@@ -356,7 +356,7 @@ def test_users_of_the_file_are_read_again_at_sighup(start_broker, database, tmp_
         refused(client, "LIST", {}, "authentication_failed", principal="alice")
         file.write_text("[{principal: root}]")
         broker.process.send_signal(signal.SIGHUP)
-        wait_until(lambda: any("the old one stays" in e.get("message", "") for e in broker.events()))
+        wait_until(lambda: any("invalid configuration" in e.get("message", "") for e in broker.events()))
         assert may_log_in(broker, "root", "newer")
 
 

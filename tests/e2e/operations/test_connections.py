@@ -228,7 +228,7 @@ def test_a_full_broker_turns_clients_away_at_once(start_broker, database):
         client.close()
     wait_until(lambda: broker.metric("pgcursus_connections") == 0, what="room")
     assert serves(broker)
-    full = [event["message"] for event in broker.events() if "for clients" in event["message"]]
+    full = [event["message"] for event in broker.events() if "limit reached" in event["message"] or "limit again" in event["message"]]
     assert len(full) == 2, "it is said once that there is none, and once that there is some again"
 
 

@@ -107,7 +107,7 @@ def test_a_node_does_not_go_back_to_a_primary_that_was_left(pair, start_broker):
         wait_until(lambda: status_of(broker, "/ready") == 200, 20 * SLOWNESS, what="/ready 200")
         assert client.publish("t", "new", acks="1")["last_offset"] == 0
         pair.standby.crash()
-        wait_until(lambda: "was left for another" in reason(), 20 * SLOWNESS, what="a refusal of the old primary")
+        wait_until(lambda: "is a former primary" in reason(), 20 * SLOWNESS, what="a refusal of the old primary")
         assert status_of(broker, "/ready") == 503
         pair.standby.start()
         wait_until(lambda: status_of(broker, "/ready") == 200, 20 * SLOWNESS, what="/ready 200")

@@ -84,7 +84,7 @@ def test_a_frozen_migrator_loses_its_locks_and_starts_over(database, start_broke
     with SqlSession(database) as blocker:
         blocker.run("BEGIN; LOCK TABLE pgcursus.schema_files IN SHARE MODE")
         frozen = start_broker(database, wait=False)
-        wait_until(lambda: "stands in the way" in frozen.log_text(), what="a migration that has the lock")
+        wait_until(lambda: "is blocked by another transaction" in frozen.log_text(), what="a migration that has the lock")
         freeze(frozen)
     try:
         start_broker(database)

@@ -451,10 +451,10 @@ def test_a_bad_new_certificate_leaves_the_old_one_in_force(start_broker, databas
     broker.process.send_signal(signal.SIGHUP)
 
     def complaints():
-        return [e for e in broker.events() if "the old ones stay in force" in e.get("message", "")]
+        return [e for e in broker.events() if "could not reload the TLS files" in e.get("message", "")]
 
     wait_until(complaints, what="a complaint")
-    assert "does not belong to the certificate" in complaints()[0]["reason"]
+    assert "does not match the certificate" in complaints()[0]["reason"]
     assert serial_of(broker, authority) == serial
     place[0].write_text("no certificate\n")
     broker.process.send_signal(signal.SIGHUP)
@@ -496,9 +496,9 @@ def test_files_that_cannot_be_used_stop_the_start(start_broker, database, author
     )
     good = dict(use_tls=True, tls_cert_path=server_files[0], tls_key_path=server_files[1])
     for changes, reason in (
-        ({"tls_key_path": wrong[1]}, "does not belong to the certificate"),
+        ({"tls_key_path": wrong[1]}, "does not match the certificate"),
         ({"tls_cert_path": rubbish}, "no PEM certificate in it"),
-        ({"tls_key_path": locked}, "has a passphrase"),
+        ({"tls_key_path": locked}, "passphrase-protected"),
         ({"tls_ca_path": rubbish}, "client CA"),
         ({"tls_cert_path": tmp_path / "missing"}, "No such file"),
         ({"require_client_cert": True}, "tls_ca_path"),
@@ -514,7 +514,7 @@ def test_files_that_cannot_be_used_stop_the_start(start_broker, database, author
 def test_tokens_in_clear_beyond_this_machine_are_warned_of(start_broker, database, authority, server_files, tmp_path):
     users = tmp_path / "users.yaml"
     users.write_text("[{principal: a, token: t, permissions: ['*']}]")
-    loud = "TRAVEL IN CLEAR"
+    loud = "sent unencrypted"
     sasl = dict(enable_sasl=True, sasl_users=users)
     assert loud not in start_broker(database, listen="0.0.0.0:0").log_text(), "nobody logs in yet"
     assert loud in start_broker(database, listen="0.0.0.0:0", **sasl).log_text()

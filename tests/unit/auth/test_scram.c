@@ -14,7 +14,7 @@ static const uint8_t salt[] = {0x5b, 0x6d, 0x99, 0x68, 0x9d, 0x12, 0x35, 0x8e,
 static struct scram challenged(const char *first) {
   struct scram scram = {0};
   struct buffer answer = {0};
-  assert_true(scram_begin(&scram, TOKEN_SHA256, slice_text(first)));
+  assert_true(scram_begin(&scram, PASSWORD_SHA256, slice_text(first)));
   scram_challenge(&scram, slice_of(salt, sizeof salt), 4096,
                   slice_text("%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0"), &answer);
   assert_true(slice_equals_text(buffer_slice(&answer), SERVER_FIRST));
@@ -24,7 +24,7 @@ static struct scram challenged(const char *first) {
 
 static void who_knows_the_token_is_let_in(void **state) {
   (void)state;
-  uint8_t hash[TOKEN_HASH_SIZE];
+  uint8_t hash[PASSWORD_HASH_SIZE];
   struct buffer answer = {0};
   struct scram scram = challenged("n,,n=user,r=" CLIENT_NONCE);
   assert_true(slice_equals_text(buffer_slice(&scram.user), "user"));
@@ -81,7 +81,7 @@ static void what_makes_no_sense_is_refused(void **state) {
   };
   for (size_t i = 0; i < sizeof firsts / sizeof *firsts; i++) {
     struct scram scram = {0};
-    assert_false(scram_begin(&scram, TOKEN_SHA256, slice_text(firsts[i])));
+    assert_false(scram_begin(&scram, PASSWORD_SHA256, slice_text(firsts[i])));
     scram_release(&scram);
   }
 }

@@ -2,16 +2,16 @@
 #include "base/password_hash.h"
 #include "unit.h"
 
-static void assert_hash(const uint8_t hash[TOKEN_HASH_SIZE], const char *hexadecimal) {
-  char text[2 * TOKEN_HASH_SIZE + 1];
-  for (int i = 0; i < TOKEN_HASH_SIZE; i++) snprintf(text + 2 * i, 3, "%02x", hash[i]);
+static void assert_hash(const uint8_t hash[PASSWORD_HASH_SIZE], const char *hexadecimal) {
+  char text[2 * PASSWORD_HASH_SIZE + 1];
+  for (int i = 0; i < PASSWORD_HASH_SIZE; i++) snprintf(text + 2 * i, 3, "%02x", hash[i]);
   assert_string_equal(text, hexadecimal);
 }
 
 /* RFC 7914, section 11. */
 static void hashes_are_pbkdf2_hmac_sha256(void **state) {
   (void)state;
-  uint8_t hash[TOKEN_HASH_SIZE];
+  uint8_t hash[PASSWORD_HASH_SIZE];
   token_hash(slice_text("passwd"), slice_text("salt"), 1, hash);
   assert_hash(hash, "55ac046e56e3089fec1691c22544b605f94185216dde0465e68b9d57c20dacbc");
   token_hash(slice_text("Password"), slice_text("NaCl"), 80000, hash);
@@ -21,7 +21,7 @@ static void hashes_are_pbkdf2_hmac_sha256(void **state) {
 /* As Python's hashlib computes it. */
 static void the_other_hash_is_pbkdf2_hmac_sha512(void **state) {
   (void)state;
-  uint8_t hash[TOKEN_SHA512_SIZE];
+  uint8_t hash[PASSWORD_SHA512_SIZE];
   token_hash_sha512(slice_text("passwd"), slice_text("salt"), 1, hash);
   assert_hash(hash, "c74319d99499fc3e9013acff597c23c5baf0a0bec5634c46b8352b793e324723");
   assert_hash(hash + 32, "d55caa76b2b25c43402dcfdc06cdcf66f95b7d0429420b39520006749c51a04e");
@@ -30,29 +30,29 @@ static void the_other_hash_is_pbkdf2_hmac_sha512(void **state) {
 /* RFC 4231, test case 2. */
 static void digests_are_hmac_sha256(void **state) {
   (void)state;
-  uint8_t digest[TOKEN_HASH_SIZE];
+  uint8_t digest[PASSWORD_HASH_SIZE];
   token_digest(slice_text("Jefe"), slice_text("what do ya want for nothing?"), digest);
   assert_hash(digest, "5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843");
 }
 
 static void an_empty_token_has_a_hash_like_any_other(void **state) {
   (void)state;
-  uint8_t hash[TOKEN_HASH_SIZE], digest[TOKEN_HASH_SIZE];
+  uint8_t hash[PASSWORD_HASH_SIZE], digest[PASSWORD_HASH_SIZE];
   token_hash(slice_of(NULL, 0), slice_text("salt"), 1, hash);
   token_digest(slice_text("key"), slice_of(NULL, 0), digest);
-  assert_false(token_hash_equals(hash, digest));
-  assert_true(token_hash_equals(hash, hash));
+  assert_false(password_hash_equals(hash, digest));
+  assert_true(password_hash_equals(hash, hash));
 }
 
 static void every_byte_counts(void **state) {
   (void)state;
-  uint8_t a[TOKEN_HASH_SIZE] = {0}, b[TOKEN_HASH_SIZE] = {0};
-  for (int i = 0; i < TOKEN_HASH_SIZE; i++) {
+  uint8_t a[PASSWORD_HASH_SIZE] = {0}, b[PASSWORD_HASH_SIZE] = {0};
+  for (int i = 0; i < PASSWORD_HASH_SIZE; i++) {
     b[i] = 1;
-    assert_false(token_hash_equals(a, b));
+    assert_false(password_hash_equals(a, b));
     b[i] = 0;
   }
-  assert_true(token_hash_equals(a, b));
+  assert_true(password_hash_equals(a, b));
 }
 
 int main(void) {

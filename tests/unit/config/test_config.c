@@ -236,7 +236,7 @@ static void settings_of_the_reference_that_mean_nothing_here_are_ignored(void **
   setenv("PGCURSUS_DISK_FLUSH", "1", 1);
   struct config *config = load("", "--config", path, "--linger-ms", "5", NULL);
   assert_int_equal(config->warning_count, 7);
-  assert_warned(config, "log_dir means nothing");
+  assert_warned(config, "log_dir does not apply");
   assert_warned(config, "environment PGCURSUS_DISK_FLUSH");
   assert_warned(config, "flag --linger-ms");
   config_free(config);
@@ -403,7 +403,7 @@ static void unusable_users_stop_the_start_when_sasl_is_on(void **state) {
       {"[{principal: a, token: t, permissions: [admin, ADMIN]}]", "twice"},
       {"[{principal: a, token: t, permissions: [admin]}, "
        "{principal: a, token: u, permissions: [admin]}]",
-       "user 2 (\"a\") is there twice"},
+       "user 2 (\"a\") is listed twice"},
   };
   for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
     const char *path = file("users.yaml", cases[i][0]);
@@ -419,10 +419,10 @@ static void users_of_another_shape_are_an_error_in_any_case(void **state) {
   static const char *const cases[][2] = {
       {"a: b", "a list is expected"},
       {"- x", "a mapping is expected"},
-      {"- {principal: a, password: p}", "not password"},
+      {"- {principal: a, password: p}", "unknown user key \"password\""},
       {"- {principal: [a]}", "text expected for principal"},
       {"- {principal: a, permissions: admin}", "a list is expected for permissions"},
-      {"- {permissions: [a], permissions: [b]}", "twice"},
+      {"- {permissions: [a], permissions: [b]}", "duplicate key"},
       {"- &a [*a]", "nested too deeply"},
   };
   for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
@@ -494,11 +494,11 @@ static void static_groups_are_read(void **state) {
   path = file("a.yaml", "static_consumer_groups: [{topics: [a]}]");
   assert_refused("a group needs a name", "--config", path, NULL);
   path = file("a.yaml", "static_consumer_groups: [{name: g h, topics: [a]}]");
-  assert_refused("without blanks", "--config", path, NULL);
+  assert_refused("without white space", "--config", path, NULL);
   path = file("a.yaml", "static_consumer_groups: [{name: g}]");
   assert_refused("no topics for group g", "--config", path, NULL);
   path = file("a.yaml", "static_consumer_groups: [{name: g, consumer_count: 0}]");
-  assert_refused("a number from 1", "--config", path, NULL);
+  assert_refused("must be a positive integer", "--config", path, NULL);
   unlink(path);
 }
 
@@ -552,8 +552,8 @@ static void a_reload_changes_what_may_change_and_warns_of_the_rest(void **state)
   assert_int_equal(changed->sasl_users.count, 1);
   assert_int_equal(changed->max_topics, 5);
   assert_string_equal(changed->listen.port, "9000");
-  assert_warned(changed, "a changed max_topics takes effect at the next start");
-  assert_warned(changed, "a changed listen takes effect at the next start");
+  assert_warned(changed, "changing max_topics requires a restart");
+  assert_warned(changed, "changing listen requires a restart");
   config_free(config);
 
   file("a.yaml", "log_level: loud\n");

@@ -13,7 +13,7 @@ static unsigned changes;
 static unsigned looks_elsewhere;
 static bool listening;
 
-void primary_look(struct primary *primary) {
+void primary_probe(struct primary *primary) {
   (void)primary;
   looks_elsewhere++;
 }

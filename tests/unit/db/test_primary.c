@@ -11,7 +11,7 @@
 static struct ev_loop *loop;
 static struct database database;
 static struct primary *primary;
-static struct primary_follower follower;
+static struct primary_observer follower;
 static unsigned changes;
 static struct db_connect *look;
 static unsigned looks;
@@ -21,7 +21,7 @@ void db_connect_start(struct db_connect *connect) {
   looks++;
 }
 
-static void on_change(struct primary_follower *one) {
+static void on_change(struct primary_observer *one) {
   assert_ptr_equal(one, &follower);
   changes++;
 }
@@ -32,15 +32,15 @@ static int open_it(void **state) {
   loop = ev_loop_new(0);
   database = (struct database){.loop = loop, .connect_workers = worker_pool_start(loop, 1)};
   primary = primary_create(&database);
-  follower = (struct primary_follower){.on_change = on_change};
-  primary_follow(primary, &follower);
+  follower = (struct primary_observer){.on_change = on_change};
+  primary_add_observer(primary, &follower);
   changes = looks = 0;
   return 0;
 }
 
 static int close_it(void **state) {
   (void)state;
-  primary_unfollow(primary, &follower);
+  primary_remove_observer(primary, &follower);
   primary_free(primary);
   worker_pool_stop(database.connect_workers);
   ev_loop_destroy(loop);
@@ -62,7 +62,7 @@ static void the_first_primary_is_no_change(void **state) {
   assert_null(primary_host(primary));
   assert_true(primary_admit(primary, server(7, 1), "a"));
   assert_true(primary_admit(primary, server(7, 1), "a"));
-  primary_settle(primary);
+  primary_notify_observers(primary);
   assert_int_equal(changes, 0);
   assert_true(primary_is(primary, server(7, 1)));
   assert_host("a");
@@ -71,11 +71,11 @@ static void the_first_primary_is_no_change(void **state) {
 static void a_later_timeline_is_followed_once(void **state) {
   (void)state;
   assert_true(primary_admit(primary, server(7, 1), "a"));
-  primary_settle(primary);
+  primary_notify_observers(primary);
   assert_true(primary_admit(primary, server(7, 2), "b"));
   assert_int_equal(changes, 0); /* not before the loop says so */
-  primary_settle(primary);
-  primary_settle(primary);
+  primary_notify_observers(primary);
+  primary_notify_observers(primary);
   assert_int_equal(changes, 1);
   assert_false(primary_is(primary, server(7, 1)));
   assert_true(primary_is(primary, server(7, 2)));
@@ -85,9 +85,9 @@ static void a_later_timeline_is_followed_once(void **state) {
 static void an_earlier_timeline_is_not_gone_back_to(void **state) {
   (void)state;
   assert_true(primary_admit(primary, server(7, 2), "b"));
-  primary_settle(primary);
+  primary_notify_observers(primary);
   assert_false(primary_admit(primary, server(7, 1), "a"));
-  primary_settle(primary);
+  primary_notify_observers(primary);
   assert_int_equal(changes, 0);
   assert_true(primary_is(primary, server(7, 2)));
   assert_host("b");
@@ -96,9 +96,9 @@ static void an_earlier_timeline_is_not_gone_back_to(void **state) {
 static void another_system_has_timelines_of_its_own(void **state) {
   (void)state;
   assert_true(primary_admit(primary, server(7, 5), "a"));
-  primary_settle(primary);
+  primary_notify_observers(primary);
   assert_true(primary_admit(primary, server(8, 1), "a"));
-  primary_settle(primary);
+  primary_notify_observers(primary);
   assert_int_equal(changes, 1);
 }
 
@@ -106,9 +106,9 @@ static void a_server_that_once_does_not_say_which_it_is_changes_nothing(void **s
   (void)state;
   assert_true(primary_admit(primary, server(0, 0), "a")); /* none ever says, maybe */
   assert_true(primary_admit(primary, server(7, 1), "a"));
-  primary_settle(primary);
+  primary_notify_observers(primary);
   assert_false(primary_admit(primary, server(0, 0), "b"));
-  primary_settle(primary);
+  primary_notify_observers(primary);
   assert_int_equal(changes, 0);
   assert_true(primary_is(primary, server(7, 1)));
   assert_host("a");
@@ -117,15 +117,15 @@ static void a_server_that_once_does_not_say_which_it_is_changes_nothing(void **s
 static void one_look_at_a_time_tells_of_what_it_found(void **state) {
   (void)state;
   assert_true(primary_admit(primary, server(7, 1), "a"));
-  primary_settle(primary);
-  primary_look(primary);
-  primary_look(primary);
+  primary_notify_observers(primary);
+  primary_probe(primary);
+  primary_probe(primary);
   assert_int_equal(looks, 1);
   assert_ptr_equal(look->database, &database);
   assert_true(primary_admit(primary, server(7, 2), "b")); /* on its thread */
   look->done(look);
   assert_int_equal(changes, 1);
-  primary_look(primary);
+  primary_probe(primary);
   assert_int_equal(looks, 2);
   look->done(look); /* it found the same */
   assert_int_equal(changes, 1);

@@ -190,7 +190,7 @@ static void the_race_ends_when_patience_does(void **state) {
   patience.deadline_us = clock_monotonic_us() + 400000;
   char *answers;
   assert_int_equal(run(&answers), -1);
-  assert_non_null(strstr(answers, "gave no answer in time"));
+  assert_non_null(strstr(answers, "timed out"));
   free(answers);
   atomic_bool is_given_up = true;
   patience = (struct db_wait_limit){.deadline_us = INT64_MAX, .is_given_up = &is_given_up};
@@ -205,12 +205,12 @@ static void the_race_goes_on_when_a_session_is_not_wanted(void **state) {
   unsigned first, second;
   PGconn *pg = db_race_next(race, &first);
   assert_non_null(pg);
-  db_race_refuse(race, first, "not this one");
+  db_race_reject(race, first, "not this one");
   PQfinish(pg);
   pg = db_race_next(race, &second);
   assert_non_null(pg);
   assert_int_not_equal(first, second);
-  db_race_refuse(race, second, "nor that one");
+  db_race_reject(race, second, "nor that one");
   PQfinish(pg);
   assert_null(db_race_next(race, &second));
   char *answers = db_race_end(race);

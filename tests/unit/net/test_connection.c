@@ -423,7 +423,7 @@ static void one_large_answer_does_not_hold_the_loop(void **state) {
   uint8_t *bytes = noise(8 << 20);
   queue_output(front, bytes, 8 << 20);
   net_fixture_run_until(fixture, &front->drains, 1);
-  assert_int_equal(largest_write, WRITE_PER_TURN);
+  assert_int_equal(largest_write, WRITE_PER_ITERATION);
   assert_int_equal(write_calls, 8);
   front->connection->ops = &transport_plain;
   free(bytes);
@@ -470,7 +470,7 @@ static void a_peer_that_takes_no_output_is_cut_off(void **state) {
   uint8_t *bytes = noise(16 << 20);
   queue_output(front, bytes, 16 << 20);
   net_fixture_run_until(fixture, &front->closes, 1);
-  assert_string_equal(front->reason, "the peer takes no output");
+  assert_string_equal(front->reason, "write timed out");
   net_fixture_run(fixture, 200);
   assert_int_equal(idle->closes, 0);
   free(bytes);

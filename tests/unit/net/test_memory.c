@@ -319,7 +319,7 @@ static void output_that_is_not_taken_is_cut_off_while_memory_is_short(void **sta
   net_fixture_run(fixture, 300);
   assert_int_equal(front->closes, 0);
   net_fixture_run_until(fixture, &front->closes, 1);
-  assert_string_equal(front->reason, "request memory exhausted by output that is not taken");
+  assert_string_equal(front->reason, "request memory exhausted by unread output");
   assert_int_equal(fixture->budget.used, 0);
   close(fd);
 }

@@ -19,7 +19,7 @@ struct db_connection *db_connection_open(const struct db_connection_options *opt
   struct db_connection *connection = memory_allocate_zeroed(1, sizeof *connection);
   connection->options = *options;
   connection->state = DB_CONNECTING;
-  if (options->is_needed) db_health_add_session(options->database->health);
+  if (options->is_needed) db_health_add_connection(options->database->health);
   assert_true(db_fixture_count < DB_FIXTURE_CONNECTIONS);
   if (db_fixture_count == 0) session = connection;
   db_fixture[db_fixture_count++] = connection;
@@ -75,7 +75,7 @@ static void fail_in_flight(struct db_connection *connection, const char *reason)
 
 void db_connection_close(struct db_connection *connection) {
   connection->state = DB_CLOSED;
-  fail_in_flight(connection, "the node is stopping");
+  fail_in_flight(connection, "the broker is shutting down");
   for (unsigned i = 0; i < db_fixture_count; i++) {
     if (db_fixture[i] != connection) continue;
     db_fixture[i] = db_fixture[--db_fixture_count];
@@ -170,12 +170,12 @@ void db_fixture_refuse(struct db_connection *connection, unsigned call, const ch
   snprintf(failure.sqlstate, sizeof failure.sqlstate, "%s", sqlstate);
   failure.fault = db_fault_of(sqlstate);
   struct sent sent = take_oldest(connection);
-  sent.batch->on_done(sent.batch, DB_REFUSED, &failure);
+  sent.batch->on_done(sent.batch, DB_ROLLED_BACK, &failure);
 }
 
 void db_fixture_leave_unknown(struct db_connection *connection) {
   const struct db_failure failure = {
-      .sqlstate = "57014", .fault = DB_FAULT_PASSING, .message = "cancelled", .detail = ""};
+      .sqlstate = "57014", .fault = DB_FAULT_TRANSIENT, .message = "cancelled", .detail = ""};
   struct sent sent = take_oldest(connection);
   sent.batch->on_done(sent.batch, DB_UNKNOWN, &failure);
 }

@@ -82,7 +82,7 @@ struct net_fixture *net_fixture_open(struct net_fixture_options options) {
   char *reason = NULL;
   fixture->listener = listener_open(fixture->loop, &listener, &reason);
   if (!fixture->listener) fail_msg("%s", reason);
-  listener_set_stranger_timeout(fixture->listener, options.stranger_timeout_ms);
+  listener_set_login_timeout(fixture->listener, options.stranger_timeout_ms);
   return fixture;
 }
 
