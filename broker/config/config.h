@@ -56,7 +56,7 @@ struct config_user {
   char *principal;
   char *token;          /* the password */
   unsigned permissions; /* set of enum config_permission */
-  char *problem; /* validation error, fatal only with enable_sasl; or NULL */
+  char *problem;        /* validation error, fatal only with enable_sasl; or NULL */
 };
 
 struct config_users {
@@ -91,8 +91,8 @@ struct config {
   bool print; /* with CONFIG_MIGRATE: write the SQL instead of running it */
 
   /* General */
-  char *config;   /* the YAML file; "" when none was named */
-  char *database; /* libpq DSN, may contain a password; "" = the PG* environment */
+  char *config;                 /* the YAML file; "" when none was named */
+  char *database;               /* libpq DSN, may contain a password; "" = the PG* environment */
   struct config_address listen; /* client listener; port "0" lets the system choose */
   struct config_address http;   /* /live, /ready, /health, /metrics; host NULL = switched off */
   /* Address advertised to clients. A NULL part defaults to that of the bound address. */
@@ -100,14 +100,14 @@ struct config {
   char *broker_id; /* "" = <advertised_host>-<port> */
   bool no_migrate;
   int64_t migration_wait_ms;
-  unsigned log_level;    /* enum report_level */
-  unsigned log_format;   /* enum report_format */
+  unsigned log_level;  /* enum report_level */
+  unsigned log_format; /* enum report_format */
   char *advertised_host;
   bool enable_exporter;  /* false: no /metrics */
   int64_t exporter_port; /* 0 = /metrics is on the http port, else a second HTTP listener there */
   bool enable_console;
   bool enable_schema_registry;
-  char *console_url;           /* "" = local access only */
+  char *console_url; /* "" = local access only */
   int64_t metrics_max_series;
 
   /* Security */

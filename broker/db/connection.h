@@ -38,9 +38,9 @@ struct db_call {
 };
 
 enum db_outcome {
-  DB_COMMITTED, /* the transaction committed */
-  DB_ROLLED_BACK,   /* PostgreSQL reported an error; the transaction rolled back */
-  DB_UNKNOWN, /* may have committed: connection lost or standby wait cancelled */
+  DB_COMMITTED,   /* the transaction committed */
+  DB_ROLLED_BACK, /* PostgreSQL reported an error; the transaction rolled back */
+  DB_UNKNOWN,     /* may have committed: connection lost or standby wait cancelled */
 };
 
 /* Describes a failure. Valid only during the callback; strings are never NULL. */

@@ -13,7 +13,7 @@ struct worker_pool;
 struct database {
   struct ev_loop *loop;
   struct worker_pool *connect_workers;
-  struct worker_pool *bulk_workers;    /* for large parameters and results */
+  struct worker_pool *bulk_workers; /* for large parameters and results */
   const char *conninfo;
   const char *application_name;
   uint64_t incarnation; /* random; distinguishes processes with the same broker ID */

@@ -15,15 +15,15 @@
 #include "net/transport.h"
 
 enum {
-  SCRATCH_SIZE = 64 << 10,       /* size of the shared read buffer */
-  READ_AHEAD_LIMIT = 64 << 10,   /* maximum unread input of a held connection */
+  SCRATCH_SIZE = 64 << 10,            /* size of the shared read buffer */
+  READ_AHEAD_LIMIT = 64 << 10,        /* maximum unread input of a held connection */
   READ_PER_ITERATION = 256 << 10,     /* bytes per connection */
   WRITE_PER_ITERATION = 1 << 20,      /* bytes per connection */
   HANDSHAKES_PER_ITERATION_US = 5000, /* total time for TLS handshakes */
-  OUTPUT_HIGH_WATER = 256 << 10, /* connection_output_is_full() above this */
-  STALL_LIMIT_US = 1000000, /* maximum stall during a memory shortage */
-  HANGUP_CHECK_SECONDS = 1, /* interval of liveness checks on unwatched sockets */
-  FULL_CHECK_MS = 250,      /* interval of checks for stalled output */
+  OUTPUT_HIGH_WATER = 256 << 10,      /* connection_output_is_full() above this */
+  STALL_LIMIT_US = 1000000,           /* maximum stall during a memory shortage */
+  HANGUP_CHECK_SECONDS = 1,           /* interval of liveness checks on unwatched sockets */
+  FULL_CHECK_MS = 250,                /* interval of checks for stalled output */
 };
 
 enum connection_state {
@@ -79,11 +79,10 @@ struct connection {
   size_t output_pending;
 
   ev_io watcher;
-  ev_timer
-      timer; /* earliest deadline; see connection_arm_timer() */
+  ev_timer timer; /* earliest deadline; see connection_arm_timer() */
   int64_t timer_due_us;
   int64_t write_timeout_us;
-  int64_t deadline_us; /* the owner's, or the grace period of CONNECTION_CLOSING; 0 = none */
+  int64_t deadline_us;       /* the owner's, or the grace period of CONNECTION_CLOSING; 0 = none */
   int64_t write_deadline_us; /* set while the socket is full, else 0 */
   int64_t write_progress_us; /* time of the last successful write */
   const char *close_reason;
@@ -91,8 +90,8 @@ struct connection {
   struct connection *turn_next;
   struct connection *queue_prev, *queue_next; /* admission: waits for memory */
   bool in_queue;
-  bool waits_to_begin;     /* a complete request exceeds the share */
-  int64_t paused_since_us; /* 0 = not paused */
+  bool waits_to_begin;                          /* a complete request exceeds the share */
+  int64_t paused_since_us;                      /* 0 = not paused */
   struct connection *unread_prev, *unread_next; /* the socket is not watched for input */
   bool in_unread_list;
   struct connection *full_prev, *full_next; /* the socket's send buffer is full */
@@ -118,7 +117,7 @@ struct net_context {
   struct connection *turn_first, *turn_last;
   int64_t handshakes_us; /* spent in this iteration */
   ev_prepare turn;       /* runs the pending work */
-  ev_idle wake; /* keeps the loop from blocking while work is pending */
+  ev_idle wake;          /* keeps the loop from blocking while work is pending */
 
   struct connection *queue; /* admission's FIFO; its head may read */
   ev_timer stall;
