@@ -15,8 +15,7 @@ void descriptors_raise_limit(void) {
   if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur == limit.rlim_max) return;
   limit.rlim_cur = limit.rlim_max;
   if (setrlimit(RLIMIT_NOFILE, &limit) == 0) return;
-  report_event(REPORT_WARN, "could not raise the open file limit", "reason", strerror(errno),
-               NULL);
+  report_event(REPORT_WARN, "could not raise the open file limit", "reason", strerror(errno), NULL);
 }
 
 unsigned descriptors_for_clients(unsigned reserved, unsigned max_connections) {
@@ -34,7 +33,7 @@ unsigned descriptors_for_clients(unsigned reserved, unsigned max_connections) {
   report_event(REPORT_WARN,
                "the open file limit allows fewer clients than max_client_connections "
                "(raise LimitNOFILE or ulimit -n)",
-               "max_client_connections", texts[0], "limit", texts[1], "reserved",
-               texts[2], "clients", texts[3], NULL);
+               "max_client_connections", texts[0], "limit", texts[1], "reserved", texts[2],
+               "clients", texts[3], NULL);
   return clients;
 }

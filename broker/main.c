@@ -46,7 +46,7 @@ static void on_reload_signal(struct ev_loop *loop, ev_signal *watcher, int event
   service_notify_ready(NULL);
 }
 
-static bool bring_schema(const struct config *config, bool apply) {
+static bool prepare_schema(const struct config *config, bool apply) {
   char *problem = migrate_run(config->database, apply, config->migration_wait_ms);
   if (problem == NULL) return true;
   report_event(REPORT_ERROR, "the database cannot be used", "reason", problem, NULL);
@@ -57,12 +57,12 @@ static bool bring_schema(const struct config *config, bool apply) {
 static int run(struct config *config) {
   signal(SIGTERM, on_early_stop);
   signal(SIGINT, on_early_stop);
-  if (!bring_schema(config, !config->no_migrate)) {
+  if (!prepare_schema(config, !config->no_migrate)) {
     config_free(config);
     return EXIT_FAILURE;
   }
-  struct metric *build =
-      metric_gauge("pgcursus_build_info", "Always 1. The label holds the broker's version.", "version", NULL);
+  struct metric *build = metric_gauge(
+      "pgcursus_build_info", "Always 1. The label holds the broker's version.", "version", NULL);
   metric_set(metric_with(build, PGCURSUS_VERSION, NULL), 1);
   struct ev_loop *loop = ev_default_loop(EVFLAG_AUTO);
   struct node *node = node_open(loop, config);
@@ -92,7 +92,7 @@ static int run(struct config *config) {
 }
 
 static int migrate(struct config *config) {
-  bool done = bring_schema(config, true);
+  bool done = prepare_schema(config, true);
   config_free(config);
   return done ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -53,7 +53,7 @@
 #define CONNECT_THREADS_MAX 32u
 /* Connections whose number is fixed: LISTEN, NOTIFY, broker registration, three for groups, two for
  * key-value buckets, housekeeping, the outbox, high watermarks and the probe for a new primary. */
-#define SINGLE_SESSIONS 12u
+#define FIXED_CONNECTIONS 12u
 /* Separate pools, so that failed logins delay only logins and large schemas only schemas. */
 #define LOGIN_THREADS 1u
 #define SCHEMA_THREADS 1u
@@ -185,7 +185,7 @@ static void node_on_notify(void *owner, const char *kind, const char *payload) {
 /* A lost connection may mean a failover, in which cached records written with acks=0 or 1 are lost
  * and their offsets reused. The cache is cleared on every loss, so no data from the old primary
  * survives the last old connection. */
-static void node_on_session_loss(void *owner) {
+static void node_on_connection_loss(void *owner) {
   tail_cache_clear(((struct node *)owner)->cache);
 }
 
@@ -228,20 +228,20 @@ static bool node_may_read(void *owner, const char *principal, const char *peer,
 /* ------------------------------------------------------------------ opening */
 
 /* The total number of PostgreSQL connections. */
-static unsigned count_sessions(const struct config *config) {
+static unsigned count_connections(const struct config *config) {
   return 2 * config->append_connections + config->append_lock_wait_connections +
          config->read_connections + config->control_connections + config->transaction_connections +
-         config->stream_connections + SINGLE_SESSIONS;
+         config->stream_connections + FIXED_CONNECTIONS;
 }
 
 /* Reserves descriptors for HTTP and PostgreSQL, and returns the limit for clients. */
 static unsigned share_descriptors(struct node *node) {
   const struct config *config = node->config;
-  unsigned reserved = count_sessions(config) + 2 * HTTP_CONNECTIONS_MAX + OTHER_DESCRIPTORS;
-  unsigned most = config->max_client_connections;
+  unsigned reserved = count_connections(config) + 2 * HTTP_CONNECTIONS_MAX + OTHER_DESCRIPTORS;
+  unsigned max = config->max_client_connections;
   descriptors_raise_limit();
-  unsigned limit = descriptors_for_clients(reserved, most);
-  status_set_connections_max(node->status, limit && limit < most ? limit : most);
+  unsigned limit = descriptors_for_clients(reserved, max);
+  status_set_connections_max(node->status, limit && limit < max ? limit : max);
   return limit;
 }
 
@@ -311,7 +311,7 @@ static void open_nodes(struct node *node) {
       .database = &node->database,
       .node_id = node->node_id,
       .address = node->advertised,
-      .sessions = count_sessions(node->config),
+      .sessions = count_connections(node->config),
   };
   node->nodes = nodes_open(&options);
 }
@@ -324,7 +324,7 @@ static void open_log(struct node *node) {
   const struct config *config = node->config;
   node->cache = tail_cache_create(config->tail_cache_bytes);
   tail_cache_set_listening(node->cache, false);
-  node->health.on_loss = node_on_session_loss;
+  node->health.on_loss = node_on_connection_loss;
   node->health.owner = node;
   node->wake = wake_create();
   const struct notifier_options notifier_options = {
@@ -410,7 +410,7 @@ static bool open_workers(struct node *node) {
   struct database *database = &node->database;
   unsigned busy = 2 * config->append_connections + config->append_lock_wait_connections +
                   config->read_connections + config->control_connections;
-  unsigned sessions = count_sessions(config);
+  unsigned sessions = count_connections(config);
   database->connect_workers = worker_pool_start(
       node->loop, sessions < CONNECT_THREADS_MAX ? sessions : CONNECT_THREADS_MAX);
   database->bulk_workers = worker_pool_start(node->loop, busy);
@@ -524,7 +524,8 @@ static void node_on_drain_tick(struct ev_loop *loop, ev_timer *timer, int events
   bool is_done = nodes_has_left(node->nodes) && front_ends_are_idle(&node->front_ends) &&
                  status_is_idle(node->status);
   if (!is_done && !overdue) return;
-  if (overdue) report_event(REPORT_WARN, "drain timeout expired with requests still in progress", NULL);
+  if (overdue)
+    report_event(REPORT_WARN, "drain timeout expired with requests still in progress", NULL);
   ev_timer_stop(loop, timer);
   ev_break(loop, EVBREAK_ALL);
 }

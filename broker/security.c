@@ -23,9 +23,9 @@ static struct tls_files files_of(const struct config *config) {
 static void report_certificate(const struct config *config, const struct tls_server *tls) {
   static struct metric *expiry;
   if (!expiry) {
-    expiry =
-        metric_gauge("pgcursus_tls_certificate_expiry_timestamp_seconds",
-                     "Expiry time of the current TLS certificate, in seconds since the Unix epoch.", NULL, NULL);
+    expiry = metric_gauge(
+        "pgcursus_tls_certificate_expiry_timestamp_seconds",
+        "Expiry time of the current TLS certificate, in seconds since the Unix epoch.", NULL, NULL);
   }
   time_t at = (time_t)tls_server_expiry(tls);
   metric_set(metric_with(expiry, NULL, NULL), (double)at);
@@ -68,16 +68,16 @@ void security_reload_tls(const struct config *config, struct tls_server *tls) {
     report_certificate(config, tls);
     return;
   }
-  report_event(REPORT_ERROR, "could not reload the TLS files; keeping the current ones",
-               "reason", reason, NULL);
+  report_event(REPORT_ERROR, "could not reload the TLS files; keeping the current ones", "reason",
+               reason, NULL);
   free(reason);
 }
 
 void security_warn_unencrypted(const struct config *config, const struct listener *listener) {
   if (config->use_tls || listener_is_local(listener)) return;
-  report_event(
-      REPORT_WARN,
-      "passwords and records are sent unencrypted: authentication is enabled, use_tls is off and the listener "
-      "is reachable from other machines",
-      "listen", listener_address(listener), NULL);
+  report_event(REPORT_WARN,
+               "passwords and records are sent unencrypted: authentication is enabled, use_tls is "
+               "off and the listener "
+               "is reachable from other machines",
+               "listen", listener_address(listener), NULL);
 }

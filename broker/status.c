@@ -34,8 +34,8 @@ struct status {
   struct http_server *http, *exporter;
   struct console *console;
   char id[300], address[300];
-  struct metric_series *connections, *connections_maximum, *database_ready, *memory_used,
-      *cache_used, *appends_pending, *standby_missing, *resident_memory, *cpu_seconds;
+  struct metric_series *connections, *connections_max, *database_ready, *memory_used, *cache_used,
+      *appends_pending, *standby_missing, *resident_memory, *cpu_seconds;
 };
 
 static unsigned status_check(void *context, struct http_check *checks, unsigned capacity) {
@@ -97,7 +97,7 @@ struct status *status_open(const struct status_options *options) {
   status->options = *options;
   status->report_wait_at_us = clock_monotonic_us() + FIRST_WAIT_REPORT_US;
   status->connections = gauge("pgcursus_connections", "Open client connections.");
-  status->connections_maximum =
+  status->connections_max =
       gauge("pgcursus_connections_max", "Maximum number of client connections.");
   status->database_ready =
       gauge("pgcursus_database_ready", "1 if all PostgreSQL connections are ready.");
@@ -116,7 +116,8 @@ struct status *status_open(const struct status_options *options) {
       metric_with(metric_counter("process_cpu_seconds_total",
                                  "Total user and system CPU time in seconds.", NULL, NULL),
                   NULL, NULL);
-  metric_set(gauge("process_start_time_seconds", "Start time of the process, in seconds since the Unix epoch."),
+  metric_set(gauge("process_start_time_seconds",
+                   "Start time of the process, in seconds since the Unix epoch."),
              (double)clock_wall_us() / 1e6);
   return status;
 }
@@ -247,7 +248,7 @@ bool status_is_idle(const struct status *status) {
 }
 
 void status_set_connections_max(struct status *status, unsigned maximum) {
-  metric_set(status->connections_maximum, maximum);
+  metric_set(status->connections_max, maximum);
 }
 
 void status_report_config(const struct config *config) {

@@ -36,7 +36,7 @@ void scram_challenge(struct scram *scram, struct slice salt, unsigned iterations
 bool scram_take_proof(struct scram *scram, struct slice message)
     __attribute__((warn_unused_result));
 
-/* Verifies the client's proof against the salted password `hash` (token_hash()). */
+/* Verifies the client's proof against the salted password `hash` (password_hash_sha256()). */
 bool scram_is_proved(const struct scram *scram, const uint8_t *hash)
     __attribute__((warn_unused_result));
 

@@ -133,7 +133,7 @@ static struct slice digest_key(const struct users *users) {
 static void set_token(const struct users *users, struct user *user, struct slice token) {
   user->token = memory_copy_slice(token);
   user->has_digest = true;
-  token_digest(digest_key(users), token, user->digest);
+  password_digest(digest_key(users), token, user->digest);
 }
 
 void users_set_configured(struct users *users, const struct config_users *configured) {
@@ -152,7 +152,7 @@ void users_set_configured(struct users *users, const struct config_users *config
 /* What nobody has set: made of the principal. */
 static void make_salt(const struct users *users, struct slice principal, struct user_salt *salt) {
   uint8_t digest[PASSWORD_HASH_SIZE];
-  token_digest(slice_of(users->salt_secret, sizeof users->salt_secret), principal, digest);
+  password_digest(slice_of(users->salt_secret, sizeof users->salt_secret), principal, digest);
   salt->length = PASSWORD_SALT_SIZE;
   salt->iterations = PASSWORD_HASH_ITERATIONS;
   memcpy(salt->bytes, digest, PASSWORD_SALT_SIZE);
@@ -177,7 +177,7 @@ void users_fingerprint(const struct users *users, struct slice principal,
   } else if (user) {
     secret = slice_of(user->credentials[PASSWORD_SHA256].hash, PASSWORD_HASH_SIZE);
   }
-  token_digest(slice_text("mark"), secret, mark);
+  password_digest(slice_text("mark"), secret, mark);
 }
 
 bool users_find(const struct users *users, struct slice principal, unsigned *permissions) {
@@ -293,7 +293,8 @@ static void replace_table(struct users *users, const PGresult *rows) {
   users->stored = set;
   if (PQntuples(rows) > 0) {
     users->is_required = db_get_bool(rows, 0, USER_IS_REQUIRED);
-    token_digest(slice_text("salts"), db_get_bytes(rows, 0, USER_SALT_SECRET), users->salt_secret);
+    password_digest(slice_text("salts"), db_get_bytes(rows, 0, USER_SALT_SECRET),
+                    users->salt_secret);
   }
   report_users(users, was_required);
 }
@@ -412,11 +413,11 @@ static void run_hash(struct worker_job *job) {
   struct slice token = login->own_token ? slice_text(login->own_token) : login->token;
   uint8_t unused[PASSWORD_HASH_SIZE];
   if (login->algorithm == PASSWORD_SHA512) {
-    token_hash_sha512(token, salt, login->salt.iterations, login->computed);
+    password_hash_sha512(token, salt, login->salt.iterations, login->computed);
   } else {
-    token_hash(token, salt, login->salt.iterations, login->computed);
+    password_hash_sha256(token, salt, login->salt.iterations, login->computed);
   }
-  if (login->padding) token_hash(login->token, salt, login->padding, unused);
+  if (login->padding) password_hash_sha256(login->token, salt, login->padding, unused);
 }
 
 /* The user may have been changed or removed while the hash was computed. */
@@ -482,7 +483,7 @@ void users_login(struct users *users, struct user_login *login) {
     finish(login, LOGIN_REJECTED);
     return;
   }
-  if (!login->proof) token_digest(digest_key(users), login->token, login->digest);
+  if (!login->proof) password_digest(digest_key(users), login->token, login->digest);
   if (finish_at_once(login)) return;
   login->ticket = (struct login_ticket){.address = login->address, .principal = login->principal};
   login->is_waiting = true;

@@ -108,7 +108,7 @@ struct user_login {
   struct worker_job job;
   struct users *users;
   enum password_algorithm algorithm; /* of the hash that is computed */
-  char *own_token;                /* the user's password, hashed to verify a proof */
+  char *own_token;                   /* the user's password, hashed to verify a proof */
   struct user_salt salt;
   unsigned padding;
   uint8_t expected[PASSWORD_HASH_SIZE], computed[PASSWORD_SHA512_SIZE], digest[PASSWORD_HASH_SIZE];

@@ -51,8 +51,8 @@ uint8_t *buffer_extend(struct buffer *buffer, size_t extra) {
 
 void buffer_append(struct buffer *buffer, const void *data, size_t length) {
   if (length == 0) return;
-  uint8_t *place = buffer_extend(buffer, length);
-  if (place) memcpy(place, data, length);
+  uint8_t *target = buffer_extend(buffer, length);
+  if (target) memcpy(target, data, length);
 }
 
 void buffer_append_slice(struct buffer *buffer, struct slice bytes) {
@@ -66,11 +66,11 @@ void buffer_append_text(struct buffer *buffer, const char *text) {
 void buffer_append_format(struct buffer *buffer, const char *format, ...) {
   size_t size = 128; /* usually enough to format in one pass */
   for (int length = 0;; size = (size_t)length + 1) {
-    char *place = (char *)buffer_reserve(buffer, size);
-    if (!place) return;
+    char *target = (char *)buffer_reserve(buffer, size);
+    if (!target) return;
     va_list arguments;
     va_start(arguments, format);
-    length = vsnprintf(place, size, format, arguments);
+    length = vsnprintf(target, size, format, arguments);
     va_end(arguments);
     if (length < 0) return; /* wide-character encoding error; no caller prints those */
     if ((size_t)length >= size) continue;
@@ -80,8 +80,8 @@ void buffer_append_format(struct buffer *buffer, const char *format, ...) {
 }
 
 void buffer_append_u8(struct buffer *buffer, uint8_t value) {
-  uint8_t *place = buffer_extend(buffer, 1);
-  if (place) *place = value;
+  uint8_t *target = buffer_extend(buffer, 1);
+  if (target) *target = value;
 }
 
 void buffer_append_u16(struct buffer *buffer, uint16_t value) {

@@ -40,11 +40,11 @@ static bool compression_is_known(enum compression compression) {
 }
 
 size_t compress_next_room(size_t encoded_length, size_t produced, uint32_t limit) {
-  size_t most = (size_t)limit + 1;
-  if (produced >= most) return 0;
+  size_t max = (size_t)limit + 1;
+  if (produced >= max) return 0;
   size_t room = produced > encoded_length * 2 ? produced : encoded_length * 2;
   if (room < COMPRESS_FIRST_ROOM) room = COMPRESS_FIRST_ROOM;
-  return room < most - produced ? room : most - produced;
+  return room < max - produced ? room : max - produced;
 }
 
 const char *compress_encode(enum compression compression, struct slice plain, struct buffer *out) {
@@ -53,10 +53,10 @@ const char *compress_encode(enum compression compression, struct slice plain, st
   if (plain.length > INT32_MAX) return "the payload is too long to compress";
   if (!plain.data) plain.data = (const uint8_t *)"";
   size_t before = out->length;
-  const char *refusal = codecs[compression].encode(plain, out);
-  if (out->is_short) refusal = memory_is_exhausted;
-  if (refusal) buffer_cut(out, before);
-  return refusal;
+  const char *error = codecs[compression].encode(plain, out);
+  if (out->is_short) error = memory_is_exhausted;
+  if (error) buffer_cut(out, before);
+  return error;
 }
 
 const char *compress_decode_unsized(enum compression compression, struct slice encoded,
@@ -65,21 +65,21 @@ const char *compress_decode_unsized(enum compression compression, struct slice e
   if (encoded.length > INT32_MAX) return "the compressed data is too long";
   if (!encoded.data) encoded.data = (const uint8_t *)"";
   size_t before = out->length;
-  const char *refusal = codecs[compression].decode(encoded, limit, out);
-  if (out->is_short) refusal = memory_is_exhausted;
-  if (refusal) buffer_cut(out, before);
-  return refusal;
+  const char *error = codecs[compression].decode(encoded, limit, out);
+  if (out->is_short) error = memory_is_exhausted;
+  if (error) buffer_cut(out, before);
+  return error;
 }
 
 const char *compress_decode(enum compression compression, struct slice encoded,
                             uint32_t decoded_length, struct buffer *out) {
   size_t before = out->length;
-  const char *refusal = compress_decode_unsized(compression, encoded, decoded_length, out);
-  if (!refusal && out->length - before != decoded_length) {
-    refusal = "the data is shorter than its declared length";
+  const char *error = compress_decode_unsized(compression, encoded, decoded_length, out);
+  if (!error && out->length - before != decoded_length) {
+    error = "the data is shorter than its declared length";
     buffer_cut(out, before);
   }
-  return refusal;
+  return error;
 }
 
 const char *compression_name(enum compression compression) {

@@ -45,9 +45,9 @@ static const char *gzip_encode_at(int level, struct slice plain, struct buffer *
  * frame limit still fit. */
 const char *gzip_encode(struct slice plain, struct buffer *out) {
   size_t before = out->length;
-  const char *refusal = gzip_encode_at(Z_BEST_SPEED, plain, out);
+  const char *error = gzip_encode_at(Z_BEST_SPEED, plain, out);
   size_t stored = plain.length + GZIP_STORED_OVERHEAD * (plain.length / GZIP_STORED_BLOCK + 1);
-  if (refusal || out->length - before <= stored + GZIP_ENVELOPE) return refusal;
+  if (error || out->length - before <= stored + GZIP_ENVELOPE) return error;
   out->length = before;
   return gzip_encode_at(Z_NO_COMPRESSION, plain, out);
 }
@@ -79,13 +79,13 @@ const char *gzip_decode(struct slice encoded, uint32_t limit, struct buffer *out
   z_stream stream = {.next_in = encoded.data, .avail_in = (uInt)encoded.length};
   if (inflateInit2(&stream, MAX_WBITS + GZIP_WRAPPER) != Z_OK) return memory_is_exhausted;
   size_t before = out->length;
-  const char *refusal = NULL;
+  const char *error = NULL;
   bool ended = false;
-  while (!refusal && !ended) {
+  while (!error && !ended) {
     size_t room = compress_next_room(encoded.length, out->length - before, limit);
-    refusal = room ? gzip_decode_step(&stream, room, out, &ended) : compress_too_long;
+    error = room ? gzip_decode_step(&stream, room, out, &ended) : compress_too_long;
   }
-  if (!refusal && out->length - before > limit) refusal = compress_too_long;
+  if (!error && out->length - before > limit) error = compress_too_long;
   inflateEnd(&stream);
-  return refusal;
+  return error;
 }

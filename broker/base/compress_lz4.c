@@ -26,9 +26,9 @@ static const LZ4F_preferences_t lz4_preferences = {
 };
 
 /* Accounts for one step's output, or records its error. */
-static void lz4_account(size_t result, struct buffer *out, const char **refusal) {
+static void lz4_account(size_t result, struct buffer *out, const char **error) {
   if (LZ4F_isError(result))
-    *refusal = "lz4 compression failed";
+    *error = "lz4 compression failed";
   else
     out->length += result;
 }
@@ -40,19 +40,19 @@ const char *lz4_encode(struct slice plain, struct buffer *out) {
   /* The bound includes the end mark and the checksum. */
   size_t room = LZ4F_HEADER_SIZE_MAX + LZ4F_compressBound(plain.length, &lz4_preferences);
   size_t limit = out->length + room;
-  const char *refusal = buffer_reserve(out, room) ? NULL : memory_is_exhausted;
-  if (!refusal)
+  const char *error = buffer_reserve(out, room) ? NULL : memory_is_exhausted;
+  if (!error)
     lz4_account(LZ4F_compressBegin(context, out->data + out->length, room, &lz4_preferences), out,
-                &refusal);
-  if (!refusal && plain.length)
+                &error);
+  if (!error && plain.length)
     lz4_account(LZ4F_compressUpdate(context, out->data + out->length, limit - out->length,
                                     plain.data, plain.length, NULL),
-                out, &refusal);
-  if (!refusal)
+                out, &error);
+  if (!error)
     lz4_account(LZ4F_compressEnd(context, out->data + out->length, limit - out->length, NULL), out,
-                &refusal);
+                &error);
   LZ4F_freeCompressionContext(context);
-  return refusal;
+  return error;
 }
 
 static const char *lz4_check_descriptor(struct slice encoded) {
@@ -75,9 +75,9 @@ static const char *lz4_decode_frame(LZ4F_dctx *context, struct slice encoded, ui
     size_t room = compress_next_room(encoded.length, out->length - before, limit);
     if (room == 0) return compress_too_long;
     size_t produced = room, consumed = encoded.length;
-    uint8_t *place = buffer_reserve(out, room);
-    if (!place) return memory_is_exhausted;
-    size_t hint = LZ4F_decompress(context, place, &produced, encoded.data, &consumed, NULL);
+    uint8_t *target = buffer_reserve(out, room);
+    if (!target) return memory_is_exhausted;
+    size_t hint = LZ4F_decompress(context, target, &produced, encoded.data, &consumed, NULL);
     if (LZ4F_isError(hint)) return "the data is not a valid lz4 frame";
     out->length += produced;
     encoded.data += consumed;
@@ -88,14 +88,14 @@ static const char *lz4_decode_frame(LZ4F_dctx *context, struct slice encoded, ui
 }
 
 const char *lz4_decode(struct slice encoded, uint32_t limit, struct buffer *out) {
-  const char *refusal = lz4_check_descriptor(encoded);
-  if (refusal) return refusal;
+  const char *error = lz4_check_descriptor(encoded);
+  if (error) return error;
   LZ4F_dctx *context;
   if (LZ4F_isError(LZ4F_createDecompressionContext(&context, LZ4F_VERSION)))
     return memory_is_exhausted;
   size_t before = out->length;
-  refusal = lz4_decode_frame(context, encoded, limit, out);
-  if (!refusal && out->length - before > limit) refusal = compress_too_long;
+  error = lz4_decode_frame(context, encoded, limit, out);
+  if (!error && out->length - before > limit) error = compress_too_long;
   LZ4F_freeDecompressionContext(context);
-  return refusal;
+  return error;
 }

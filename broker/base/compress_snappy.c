@@ -79,17 +79,17 @@ static const char *xerial_decode(struct slice blocks, uint32_t limit, struct buf
   struct slice block;
   size_t claim;
   uint64_t total = 0;
-  const char *refusal = NULL;
+  const char *error = NULL;
   for (struct cursor cursor = cursor_over(blocks); cursor_remaining(&cursor); total += claim) {
-    refusal = xerial_next_block(&cursor, &block, &claim);
-    if (refusal) return refusal;
+    error = xerial_next_block(&cursor, &block, &claim);
+    if (error) return error;
   }
   if (total > limit) return compress_too_long;
-  for (struct cursor cursor = cursor_over(blocks); cursor_remaining(&cursor) && !refusal;) {
-    refusal = xerial_next_block(&cursor, &block, &claim);
-    if (!refusal) refusal = snappy_decode_block(block, claim, out);
+  for (struct cursor cursor = cursor_over(blocks); cursor_remaining(&cursor) && !error;) {
+    error = xerial_next_block(&cursor, &block, &claim);
+    if (!error) error = snappy_decode_block(block, claim, out);
   }
-  return refusal;
+  return error;
 }
 
 const char *snappy_decode(struct slice encoded, uint32_t limit, struct buffer *out) {
@@ -101,8 +101,8 @@ const char *snappy_decode(struct slice encoded, uint32_t limit, struct buffer *o
         out);
   }
   size_t claim;
-  const char *refusal = snappy_claim(encoded, &claim);
-  if (refusal) return refusal;
+  const char *error = snappy_claim(encoded, &claim);
+  if (error) return error;
   if (claim > limit) return compress_too_long;
   return snappy_decode_block(encoded, claim, out);
 }

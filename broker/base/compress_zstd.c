@@ -10,9 +10,9 @@
 
 const char *zstd_encode(struct slice plain, struct buffer *out) {
   size_t room = ZSTD_compressBound(plain.length);
-  uint8_t *place = buffer_reserve(out, room);
-  if (!place) return memory_is_exhausted;
-  size_t length = ZSTD_compress(place, room, plain.data, plain.length, 1);
+  uint8_t *target = buffer_reserve(out, room);
+  if (!target) return memory_is_exhausted;
+  size_t length = ZSTD_compress(target, room, plain.data, plain.length, 1);
   if (ZSTD_isError(length)) return "zstd compression failed";
   out->length += length;
   return NULL;
@@ -24,9 +24,9 @@ static const char *zstd_decode_frames(ZSTD_DCtx *context, struct slice encoded, 
   size_t before = out->length;
   for (;;) {
     size_t room = compress_next_room(encoded.length, out->length - before, limit);
-    uint8_t *place = room ? buffer_reserve(out, room) : NULL;
-    if (!place) return room ? memory_is_exhausted : compress_too_long;
-    ZSTD_outBuffer output = {.dst = place, .size = room};
+    uint8_t *target = room ? buffer_reserve(out, room) : NULL;
+    if (!target) return room ? memory_is_exhausted : compress_too_long;
+    ZSTD_outBuffer output = {.dst = target, .size = room};
     size_t hint = ZSTD_decompressStream(context, &output, &input);
     if (ZSTD_isError(hint)) return "the data is not valid zstd";
     out->length += output.pos;
@@ -42,8 +42,8 @@ const char *zstd_decode(struct slice encoded, uint32_t limit, struct buffer *out
   if (!context) return memory_is_exhausted;
   size_t before = out->length;
   ZSTD_DCtx_setParameter(context, ZSTD_d_windowLogMax, ZSTD_WINDOW_LOG);
-  const char *refusal = zstd_decode_frames(context, encoded, limit, out);
-  if (!refusal && out->length - before > limit) refusal = compress_too_long;
+  const char *error = zstd_decode_frames(context, encoded, limit, out);
+  if (!error && out->length - before > limit) error = compress_too_long;
   ZSTD_freeDCtx(context);
-  return refusal;
+  return error;
 }

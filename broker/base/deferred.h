@@ -18,14 +18,14 @@ struct deferred {
   bool requested;
 };
 
-void deferred_init(struct deferred *turn, struct ev_loop *loop, void (*work)(void *owner),
+void deferred_init(struct deferred *deferred, struct ev_loop *loop, void (*work)(void *owner),
                    void *owner);
 
 /* Schedules one call of `work` at the end of this iteration, or of the next one if `work` is
  * running now. */
-void deferred_schedule(struct deferred *turn);
+void deferred_schedule(struct deferred *deferred);
 
-void deferred_stop(struct deferred *turn);
+void deferred_stop(struct deferred *deferred);
 
 /* Records the duration of each loop iteration, from wake-up to the next blocking poll, in a
  * histogram. All clients wait while an iteration runs. Takes over the loop's user data and release

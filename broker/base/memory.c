@@ -11,8 +11,7 @@
 const char memory_is_exhausted[] = "out of memory";
 
 static _Noreturn void memory_exhausted(void) {
-  static const char line[] =
-      "FATAL out of memory; aborting (all state is safe in PostgreSQL)\n";
+  static const char line[] = "FATAL out of memory; aborting (all state is safe in PostgreSQL)\n";
   ssize_t written = write(STDERR_FILENO, line, sizeof line - 1);
   (void)written;
   abort();

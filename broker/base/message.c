@@ -33,56 +33,56 @@ static size_t message_element_size(const struct message_field *field) {
 
 /* ------------------------------------------------------------------ numbers */
 
-static void message_set_number(enum message_type type, void *place, int64_t value) {
+static void message_set_number(enum message_type type, void *address, int64_t value) {
   switch (type) {
     case MESSAGE_BOOL:
-      *(bool *)place = value != 0;
+      *(bool *)address = value != 0;
       break;
     case MESSAGE_INT8:
-      *(int8_t *)place = (int8_t)value;
+      *(int8_t *)address = (int8_t)value;
       break;
     case MESSAGE_INT16:
-      *(int16_t *)place = (int16_t)value;
+      *(int16_t *)address = (int16_t)value;
       break;
     case MESSAGE_UINT16:
-      *(uint16_t *)place = (uint16_t)value;
+      *(uint16_t *)address = (uint16_t)value;
       break;
     case MESSAGE_INT32:
-      *(int32_t *)place = (int32_t)value;
+      *(int32_t *)address = (int32_t)value;
       break;
     case MESSAGE_UINT32:
-      *(uint32_t *)place = (uint32_t)value;
+      *(uint32_t *)address = (uint32_t)value;
       break;
     case MESSAGE_INT64:
-      *(int64_t *)place = value;
+      *(int64_t *)address = value;
       break;
     case MESSAGE_FLOAT64:
-      memcpy(place, &value, sizeof(double));
+      memcpy(address, &value, sizeof(double));
       break;
     default:
       break;
   }
 }
 
-static int64_t message_number(enum message_type type, const void *place) {
+static int64_t message_number(enum message_type type, const void *address) {
   int64_t bits = 0;
   switch (type) {
     case MESSAGE_BOOL:
-      return *(const bool *)place;
+      return *(const bool *)address;
     case MESSAGE_INT8:
-      return *(const int8_t *)place;
+      return *(const int8_t *)address;
     case MESSAGE_INT16:
-      return *(const int16_t *)place;
+      return *(const int16_t *)address;
     case MESSAGE_UINT16:
-      return *(const uint16_t *)place;
+      return *(const uint16_t *)address;
     case MESSAGE_INT32:
-      return *(const int32_t *)place;
+      return *(const int32_t *)address;
     case MESSAGE_UINT32:
-      return *(const uint32_t *)place;
+      return *(const uint32_t *)address;
     case MESSAGE_INT64:
-      return *(const int64_t *)place;
+      return *(const int64_t *)address;
     case MESSAGE_FLOAT64:
-      memcpy(&bits, place, sizeof(double));
+      memcpy(&bits, address, sizeof(double));
       return bits;
     default:
       return 0;
@@ -113,12 +113,12 @@ void message_append_uvarint(struct buffer *out, uint32_t value) {
 static void message_set_defaults(const struct message_layout *layout, void *message) {
   for (unsigned i = 0; i < layout->field_count; i++) {
     const struct message_field *field = &layout->fields[i];
-    char *place = (char *)message + field->offset;
+    char *address = (char *)message + field->offset;
     if (field->is_array) continue;
     if (field->type == MESSAGE_STRUCT) {
-      message_set_defaults(field->members, place);
+      message_set_defaults(field->members, address);
     } else if (field->initial != 0) {
-      message_set_number(field->type, place, field->initial);
+      message_set_number(field->type, address, field->initial);
     }
   }
 }
@@ -132,23 +132,23 @@ void *message_allocate(struct arena *arena, const struct message_layout *layout,
 }
 
 /* Tagged fields with these values are not written. */
-static bool message_is_default(const struct message_field *field, const void *place) {
-  if (field->is_array) return ((const struct any_array *)place)->count == 0;
+static bool message_is_default(const struct message_field *field, const void *address) {
+  if (field->is_array) return ((const struct any_array *)address)->count == 0;
   if (field->type == MESSAGE_STRUCT) {
     for (unsigned i = 0; i < field->members->field_count; i++) {
       const struct message_field *member = &field->members->fields[i];
-      if (!message_is_default(member, (const char *)place + member->offset)) return false;
+      if (!message_is_default(member, (const char *)address + member->offset)) return false;
     }
     return true;
   }
   if (field->type == MESSAGE_UUID) {
     static const struct message_uuid none;
-    return memcmp(place, &none, sizeof none) == 0;
+    return memcmp(address, &none, sizeof none) == 0;
   }
-  if (field->type == MESSAGE_PIECES) return ((const struct message_pieces *)place)->count == 0;
-  if (field->type == MESSAGE_POINTER) return *(void *const *)place == NULL;
-  if (field->type >= MESSAGE_STRING) return ((const struct slice *)place)->data == NULL;
-  return message_number(field->type, place) == field->initial;
+  if (field->type == MESSAGE_PIECES) return ((const struct message_pieces *)address)->count == 0;
+  if (field->type == MESSAGE_POINTER) return *(void *const *)address == NULL;
+  if (field->type >= MESSAGE_STRING) return ((const struct slice *)address)->data == NULL;
+  return message_number(field->type, address) == field->initial;
 }
 
 /* ------------------------------------------------------------------ reading */
@@ -189,54 +189,54 @@ static void message_read_pieces(struct reading *reading, struct message_pieces *
 }
 
 static void message_read_value(struct reading *reading, const struct message_field *field,
-                               void *place) {
+                               void *address) {
   struct cursor *cursor = reading->cursor;
   struct slice uuid;
   int32_t length;
   switch (field->type) {
     case MESSAGE_BOOL:
     case MESSAGE_INT8:
-      message_set_number(field->type, place, (int8_t)cursor_u8(cursor));
+      message_set_number(field->type, address, (int8_t)cursor_u8(cursor));
       break;
     case MESSAGE_INT16:
     case MESSAGE_UINT16:
-      message_set_number(field->type, place, (int16_t)cursor_u16(cursor));
+      message_set_number(field->type, address, (int16_t)cursor_u16(cursor));
       break;
     case MESSAGE_INT32:
     case MESSAGE_UINT32:
-      message_set_number(field->type, place, (int32_t)cursor_u32(cursor));
+      message_set_number(field->type, address, (int32_t)cursor_u32(cursor));
       break;
     case MESSAGE_INT64:
     case MESSAGE_FLOAT64:
-      message_set_number(field->type, place, (int64_t)cursor_u64(cursor));
+      message_set_number(field->type, address, (int64_t)cursor_u64(cursor));
       break;
     case MESSAGE_UUID:
       uuid = cursor_take(cursor, sizeof(struct message_uuid));
-      if (uuid.data) memcpy(place, uuid.data, uuid.length);
+      if (uuid.data) memcpy(address, uuid.data, uuid.length);
       break;
     case MESSAGE_STRING:
     case MESSAGE_BYTES:
     case MESSAGE_RECORDS:
       length = message_read_length(reading, field->type == MESSAGE_STRING);
       if (length >= 0) {
-        *(struct slice *)place = cursor_take(cursor, (size_t)length);
+        *(struct slice *)address = cursor_take(cursor, (size_t)length);
       } else if (!message_has_version(field->nullable, reading->version)) {
         cursor->failed = true;
       }
       break;
     case MESSAGE_REST:
-      *(struct slice *)place = cursor_take(cursor, cursor_remaining(cursor));
+      *(struct slice *)address = cursor_take(cursor, cursor_remaining(cursor));
       break;
     case MESSAGE_PIECES:
-      message_read_pieces(reading, place);
+      message_read_pieces(reading, address);
       break;
     case MESSAGE_STRUCT:
-      message_read_members(reading, field->members, place);
+      message_read_members(reading, field->members, address);
       break;
     case MESSAGE_POINTER:
       if ((int8_t)cursor_u8(cursor) < 0) break;
-      *(void **)place = message_allocate(reading->arena, field->members, 1);
-      message_read_members(reading, field->members, *(void **)place);
+      *(void **)address = message_allocate(reading->arena, field->members, 1);
+      message_read_members(reading, field->members, *(void **)address);
       break;
   }
 }
@@ -248,11 +248,11 @@ static size_t message_count_size(bool is_flexible, const struct message_field *a
 }
 
 /* Minimum encoded size of an element, used to validate a count against the remaining input. */
-static size_t message_least_bytes(const struct reading *reading,
-                                  const struct message_field *field) {
-  static const size_t least[] = {[MESSAGE_BOOL] = 1,   [MESSAGE_INT8] = 1,    [MESSAGE_INT16] = 2,
-                                 [MESSAGE_UINT16] = 2, [MESSAGE_INT32] = 4,   [MESSAGE_UINT32] = 4,
-                                 [MESSAGE_INT64] = 8,  [MESSAGE_FLOAT64] = 8, [MESSAGE_UUID] = 16};
+static size_t message_min_bytes(const struct reading *reading, const struct message_field *field) {
+  static const size_t min_bytes[] = {
+      [MESSAGE_BOOL] = 1,   [MESSAGE_INT8] = 1,    [MESSAGE_INT16] = 2,
+      [MESSAGE_UINT16] = 2, [MESSAGE_INT32] = 4,   [MESSAGE_UINT32] = 4,
+      [MESSAGE_INT64] = 8,  [MESSAGE_FLOAT64] = 8, [MESSAGE_UUID] = 16};
   if (field->type == MESSAGE_STRUCT) {
     size_t bytes = reading->is_flexible;
     for (unsigned i = 0; i < field->members->field_count; i++) {
@@ -260,43 +260,43 @@ static size_t message_least_bytes(const struct reading *reading,
       if (member->tag >= 0 || !message_has_version(member->versions, reading->version)) continue;
       bytes += member->is_marked  ? 1
                : member->is_array ? message_count_size(reading->is_flexible, member)
-                                  : message_least_bytes(reading, member);
+                                  : message_min_bytes(reading, member);
     }
     return bytes;
   }
-  if (field->type < MESSAGE_STRING) return least[field->type];
+  if (field->type < MESSAGE_STRING) return min_bytes[field->type];
   if (field->type == MESSAGE_POINTER) return 1;
   return reading->is_flexible ? 1 : field->type == MESSAGE_STRING ? 2 : 4;
 }
 
 static int32_t message_read_count(struct reading *reading, const struct message_field *field,
-                                  const void *place) {
+                                  const void *address) {
   if (field->count != MESSAGE_COUNT_APART) {
     return message_read_length(reading, field->count == MESSAGE_COUNT_SHORT);
   }
   int32_t count;
-  memcpy(&count, (const char *)place - field->offset + field->counted_at, sizeof count);
+  memcpy(&count, (const char *)address - field->offset + field->counted_at, sizeof count);
   return count < 0 ? -1 : count;
 }
 
 static void message_read_field(struct reading *reading, const struct message_field *field,
-                               void *place) {
-  struct any_array *array = place;
+                               void *address) {
+  struct any_array *array = address;
   if (field->is_marked && cursor_u8(reading->cursor) == 0) {
     if (field->is_array) array->count = -1;
     return;
   }
   if (!field->is_array) {
-    message_read_value(reading, field, place);
+    message_read_value(reading, field, address);
     return;
   }
-  int32_t count = message_read_count(reading, field, place);
+  int32_t count = message_read_count(reading, field, address);
   if (count < 0 && !message_has_version(field->nullable, reading->version)) {
     reading->cursor->failed = true;
   }
   if (count > 0 &&
       (count > reading->elements_left ||
-       (size_t)count > cursor_remaining(reading->cursor) / message_least_bytes(reading, field))) {
+       (size_t)count > cursor_remaining(reading->cursor) / message_min_bytes(reading, field))) {
     reading->cursor->failed = true;
   }
   if (reading->cursor->failed) return;
@@ -405,65 +405,65 @@ static void message_write_pieces(const struct writing *writing,
 }
 
 static void message_write_value(const struct writing *writing, const struct message_field *field,
-                                const void *place) {
+                                const void *address) {
   struct buffer *out = writing->out;
   switch (field->type) {
     case MESSAGE_BOOL:
     case MESSAGE_INT8:
-      buffer_append_u8(out, (uint8_t)message_number(field->type, place));
+      buffer_append_u8(out, (uint8_t)message_number(field->type, address));
       break;
     case MESSAGE_INT16:
-      if (field->is_error && *writing->error == 0) *writing->error = *(const int16_t *)place;
-      buffer_append_u16(out, (uint16_t)message_number(field->type, place));
+      if (field->is_error && *writing->error == 0) *writing->error = *(const int16_t *)address;
+      buffer_append_u16(out, (uint16_t)message_number(field->type, address));
       break;
     case MESSAGE_UINT16:
-      buffer_append_u16(out, (uint16_t)message_number(field->type, place));
+      buffer_append_u16(out, (uint16_t)message_number(field->type, address));
       break;
     case MESSAGE_INT32:
     case MESSAGE_UINT32:
-      buffer_append_u32(out, (uint32_t)message_number(field->type, place));
+      buffer_append_u32(out, (uint32_t)message_number(field->type, address));
       break;
     case MESSAGE_INT64:
     case MESSAGE_FLOAT64:
-      buffer_append_u64(out, (uint64_t)message_number(field->type, place));
+      buffer_append_u64(out, (uint64_t)message_number(field->type, address));
       break;
     case MESSAGE_UUID:
-      buffer_append(out, place, sizeof(struct message_uuid));
+      buffer_append(out, address, sizeof(struct message_uuid));
       break;
     case MESSAGE_STRING:
     case MESSAGE_BYTES:
     case MESSAGE_RECORDS:
-      message_write_bytes(writing, field, *(const struct slice *)place);
+      message_write_bytes(writing, field, *(const struct slice *)address);
       break;
     case MESSAGE_REST:
-      buffer_append_slice(out, *(const struct slice *)place);
+      buffer_append_slice(out, *(const struct slice *)address);
       break;
     case MESSAGE_PIECES:
-      message_write_pieces(writing, place);
+      message_write_pieces(writing, address);
       break;
     case MESSAGE_STRUCT:
-      message_write_members(writing, field->members, place);
+      message_write_members(writing, field->members, address);
       break;
     case MESSAGE_POINTER:
-      buffer_append_u8(out, *(void *const *)place ? 1 : UINT8_MAX);
-      if (*(void *const *)place) {
-        message_write_members(writing, field->members, *(void *const *)place);
+      buffer_append_u8(out, *(void *const *)address ? 1 : UINT8_MAX);
+      if (*(void *const *)address) {
+        message_write_members(writing, field->members, *(void *const *)address);
       }
       break;
   }
 }
 
 static void message_write_field(const struct writing *writing, const struct message_field *field,
-                                const void *place) {
-  const struct any_array *array = place;
+                                const void *address) {
+  const struct any_array *array = address;
   if (field->is_marked) {
-    bool is_there =
-        field->is_array ? array->count >= 0 : ((const struct slice *)place)->data != NULL;
-    buffer_append_u8(writing->out, is_there);
-    if (!is_there) return;
+    bool is_present =
+        field->is_array ? array->count >= 0 : ((const struct slice *)address)->data != NULL;
+    buffer_append_u8(writing->out, is_present);
+    if (!is_present) return;
   }
   if (!field->is_array) {
-    message_write_value(writing, field, place);
+    message_write_value(writing, field, address);
     return;
   }
   bool is_null = array->count < 0 && message_has_version(field->nullable, writing->version);
@@ -486,9 +486,9 @@ static void message_write_tags(const struct writing *writing, const struct messa
     if (pass == 1) message_append_uvarint(writing->out, count);
     for (unsigned i = 0; i < layout->field_count; i++) {
       const struct message_field *field = &layout->fields[i];
-      const char *place = (const char *)message + field->offset;
+      const char *address = (const char *)message + field->offset;
       if (field->tag < 0 || !message_has_version(field->versions, writing->version) ||
-          message_is_default(field, place)) {
+          message_is_default(field, address)) {
         continue;
       }
       if (pass == 0) {
@@ -497,7 +497,7 @@ static void message_write_tags(const struct writing *writing, const struct messa
       }
       struct buffer value = {0};
       const struct writing inner = {&value, writing->version, writing->is_flexible, writing->error};
-      message_write_field(&inner, field, place);
+      message_write_field(&inner, field, address);
       message_append_uvarint(writing->out, (uint32_t)field->tag);
       message_append_uvarint(writing->out, (uint32_t)value.length);
       buffer_append_slice(writing->out, buffer_slice(&value));

@@ -46,15 +46,15 @@ static struct metric *first_metric;
 /* Registering a name again gives the same family, so that a module may be started twice in tests.
  */
 static struct metric *metric_register(const struct metric *wanted) {
-  struct metric **place = &first_metric;
-  for (; *place; place = &(*place)->next) {
-    if (strcmp((*place)->name, wanted->name) != 0) continue;
-    assert((*place)->type == wanted->type);
-    return *place;
+  struct metric **link = &first_metric;
+  for (; *link; link = &(*link)->next) {
+    if (strcmp((*link)->name, wanted->name) != 0) continue;
+    assert((*link)->type == wanted->type);
+    return *link;
   }
-  *place = memory_allocate(sizeof **place);
-  **place = *wanted;
-  return *place;
+  *link = memory_allocate(sizeof **link);
+  **link = *wanted;
+  return *link;
 }
 
 struct metric *metric_counter(const char *name, const char *help, const char *label1,

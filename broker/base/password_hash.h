@@ -23,21 +23,21 @@ enum {
 enum password_algorithm { PASSWORD_SHA256, PASSWORD_SHA512, PASSWORD_ALGORITHMS };
 
 /* PBKDF2-HMAC-SHA256. Takes milliseconds: do not call on the event loop. */
-void token_hash(struct slice token, struct slice salt, unsigned iterations,
-                uint8_t hash[PASSWORD_HASH_SIZE]);
+void password_hash_sha256(struct slice password, struct slice salt, unsigned iterations,
+                          uint8_t hash[PASSWORD_HASH_SIZE]);
 
 /* PBKDF2-HMAC-SHA512. */
-void token_hash_sha512(struct slice token, struct slice salt, unsigned iterations,
-                       uint8_t hash[PASSWORD_SHA512_SIZE]);
+void password_hash_sha512(struct slice password, struct slice salt, unsigned iterations,
+                          uint8_t hash[PASSWORD_SHA512_SIZE]);
 
 /* HMAC-SHA256, for comparing passwords of any length in constant time. Takes microseconds. */
-void token_digest(struct slice key, struct slice token, uint8_t digest[PASSWORD_HASH_SIZE]);
+void password_digest(struct slice key, struct slice password, uint8_t digest[PASSWORD_HASH_SIZE]);
 
 /* HMAC and plain digest with either algorithm. Both return the length of the output. */
 size_t password_hmac(enum password_algorithm algorithm, struct slice key, struct slice text,
-                  uint8_t out[PASSWORD_SHA512_SIZE]);
+                     uint8_t out[PASSWORD_SHA512_SIZE]);
 size_t password_sum(enum password_algorithm algorithm, struct slice bytes,
-                 uint8_t out[PASSWORD_SHA512_SIZE]);
+                    uint8_t out[PASSWORD_SHA512_SIZE]);
 
 /* Constant-time comparison. */
 bool password_hash_equals(const uint8_t a[PASSWORD_HASH_SIZE], const uint8_t b[PASSWORD_HASH_SIZE]);

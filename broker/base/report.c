@@ -44,7 +44,7 @@ static pthread_mutex_t report_repeats_lock = PTHREAD_MUTEX_INITIALIZER;
 /* The last entry is shared by all events that find no free one, since clients may be able to
  * generate distinct reasons. */
 static struct report_repeats report_repeats_table[REPORT_REPEATS_KINDS + 1];
-static struct report_repeats *const rest_of_repeats = &report_repeats_table[REPORT_REPEATS_KINDS];
+static struct report_repeats *const overflow_repeats = &report_repeats_table[REPORT_REPEATS_KINDS];
 
 static atomic_int report_threshold = REPORT_INFO;
 static atomic_int report_line_format = REPORT_TEXT;
@@ -178,7 +178,7 @@ static bool report_repeats_is_over(const struct report_repeats *repeats, int64_t
  * summarized at growing intervals. Otherwise its entry is freed, and the next occurrence is
  * logged. */
 static void report_repeats_end(struct report_repeats *repeats, int64_t now) {
-  bool goes_on = repeats->again && repeats->allowance == 1;
+  bool continues = repeats->again && repeats->allowance == 1;
   if (repeats->again) {
     char count[24], seconds[24];
     snprintf(count, sizeof count, "%lu", repeats->again);
@@ -186,7 +186,7 @@ static void report_repeats_end(struct report_repeats *repeats, int64_t now) {
     write_event(repeats->level, repeats->message, "more_of_these", count, "within_seconds", seconds,
                 "reason", *repeats->reason ? repeats->reason : NULL, NULL);
   }
-  if (!goes_on) {
+  if (!continues) {
     *repeats = (struct report_repeats){0};
     return;
   }
@@ -237,9 +237,9 @@ static struct report_repeats *report_repeats_find(const char *message, uint64_t 
     }
   }
   if (unused) return unused;
-  struct report_repeats *rest = rest_of_repeats;
-  if (rest->message && report_repeats_is_over(rest, now)) report_repeats_end(rest, now);
-  return rest;
+  struct report_repeats *overflow = overflow_repeats;
+  if (overflow->message && report_repeats_is_over(overflow, now)) report_repeats_end(overflow, now);
+  return overflow;
 }
 
 /* Returns true if the event should be written; otherwise counts it. */
@@ -258,8 +258,8 @@ static bool report_repeats_allow(enum report_level level, const char *message, v
                                        .allowance = 1};
     /* The overflow entry covers many events, and INFO events without a reason report the broker's
      * own activity. Both get a larger allowance. */
-    bool is_news = level == REPORT_INFO && !reason;
-    if (repeats == rest_of_repeats || is_news) repeats->allowance = REPORT_REPEATS_ALLOWANCE;
+    bool is_activity = level == REPORT_INFO && !reason;
+    if (repeats == overflow_repeats || is_activity) repeats->allowance = REPORT_REPEATS_ALLOWANCE;
     if (reason) snprintf(repeats->reason, sizeof repeats->reason, "%s", reason);
   }
   bool allowed = repeats->written < repeats->allowance;

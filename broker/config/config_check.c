@@ -91,11 +91,11 @@ static bool check_users(const struct config *config, char **error) {
 
 /* Plain HTTP is allowed only for a port forwarded to the user's own machine. */
 static bool check_console(const struct config *config, char **error) {
-  static const char *const beginnings[] = {"https://", "http://localhost", "http://127.0.0.1",
-                                           "http://[::1]"};
+  static const char *const prefixes[] = {"https://", "http://localhost", "http://127.0.0.1",
+                                         "http://[::1]"};
   const char *url = config->console_url;
-  for (size_t i = 0; i < sizeof beginnings / sizeof *beginnings; i++) {
-    if (strncmp(url, beginnings[i], strlen(beginnings[i])) == 0) return true;
+  for (size_t i = 0; i < sizeof prefixes / sizeof *prefixes; i++) {
+    if (strncmp(url, prefixes[i], strlen(prefixes[i])) == 0) return true;
   }
   if (!*url) return true;
   *error = memory_format("%s: console_url must begin with https:// or http://localhost",

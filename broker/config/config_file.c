@@ -78,8 +78,8 @@ static struct json_object *json_of(yaml_document_t *document, int index, unsigne
     if (name && !json_object_object_get_ex(mapping, name, NULL)) {
       json_object_object_add(mapping, name, json_of(document, pair->value, depth + 1, fault));
     } else {
-      *fault = (struct fault){name ? "duplicate key" : "a key is expected",
-                              key->start_mark.line + 1};
+      *fault =
+          (struct fault){name ? "duplicate key" : "a key is expected", key->start_mark.line + 1};
     }
   }
   return mapping;
@@ -110,22 +110,22 @@ static bool take_pair(struct config *config, yaml_document_t *document,
   const yaml_node_t *key = yaml_document_get_node(document, pair->key);
   const yaml_node_t *value = yaml_document_get_node(document, pair->value);
   const char *name = text_of(key), *text = text_of(value);
-  char *place = memory_format("file %s:%zu", path, key->start_mark.line + 1), *list = NULL;
+  char *origin = memory_format("file %s:%zu", path, key->start_mark.line + 1), *list = NULL;
   int row = name ? config_setting_find(name) : -1;
   bool is_taken = false;
   if (row >= 0 && !text && config_is_list(&config_settings[row])) {
     text = list = list_text(document, pair->value, path, error);
   } else if (row >= 0 && !text) {
-    *error = memory_format("%s: %s: one value is expected", place, name);
+    *error = memory_format("%s: %s: one value is expected", origin, name);
   } else if (!name) {
-    *error = memory_format("%s: a key is expected", place);
+    *error = memory_format("%s: a key is expected", origin);
   }
   if (!*error) {
     is_taken = is_null(value) ||
-               config_take(config, name, text ? text : "", CONFIG_FROM_FILE, place, error);
+               config_take(config, name, text ? text : "", CONFIG_FROM_FILE, origin, error);
   }
   free(list);
-  free(place);
+  free(origin);
   return is_taken;
 }
 

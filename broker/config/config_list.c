@@ -70,21 +70,22 @@ static const char *find_problem(const struct config_user *user) {
 }
 
 static char *read_user(struct json_object *item, struct config_user *user) {
-  char *wrong = NULL;
+  char *error = NULL;
   user->principal = memory_copy_text("");
   user->token = memory_copy_text("");
   json_object_object_foreach(item, name, value) {
     if (strcmp(name, "principal") == 0) {
-      wrong = read_text(value, name, &user->principal);
+      error = read_text(value, name, &user->principal);
     } else if (strcmp(name, "permissions") == 0) {
-      wrong = read_permissions(value, user);
+      error = read_permissions(value, user);
     } else if (strcmp(name, "token") != 0) {
-      wrong = memory_format("unknown user key \"%s\"; expected principal, token or permissions", name);
-    } else if (!(wrong = read_text(value, name, &user->token)) && *user->token) {
+      error =
+          memory_format("unknown user key \"%s\"; expected principal, token or permissions", name);
+    } else if (!(error = read_text(value, name, &user->token)) && *user->token) {
       free(user->token); /* restore white space: passwords are compared exactly */
       user->token = memory_copy_text(json_object_get_string(value));
     }
-    if (wrong) return wrong;
+    if (error) return error;
   }
   const char *problem = find_problem(user);
   if (!problem) return NULL;
@@ -138,35 +139,36 @@ static char *read_topics(struct json_object *names, struct config_group *group) 
 }
 
 static char *read_partitions(struct json_object *partitions, struct config_group *group) {
-  char *wrong = NULL;
+  char *error = NULL;
   if (!json_object_is_type(partitions, json_type_object)) {
     return memory_copy_text("a mapping is expected for topic_partitions");
   }
   json_object_object_foreach(partitions, topic, count) {
-    if (!wrong)
-      wrong = read_number(count, "topic_partitions", &group_topic(group, topic)->partitions);
+    if (!error)
+      error = read_number(count, "topic_partitions", &group_topic(group, topic)->partitions);
   }
-  return wrong;
+  return error;
 }
 
 static char *read_group(struct json_object *item, struct config_group *group) {
-  char *wrong = NULL;
+  char *error = NULL;
   group->name = memory_copy_text("");
   group->consumer_count = 1;
   json_object_object_foreach(item, name, value) {
     if (strcmp(name, "name") == 0) {
-      wrong = read_text(value, name, &group->name);
+      error = read_text(value, name, &group->name);
     } else if (strcmp(name, "consumer_count") == 0) {
-      wrong = read_number(value, name, &group->consumer_count);
+      error = read_number(value, name, &group->consumer_count);
     } else if (strcmp(name, "topics") == 0) {
-      wrong = read_topics(value, group);
+      error = read_topics(value, group);
     } else if (strcmp(name, "topic_partitions") == 0) {
-      wrong = read_partitions(value, group);
+      error = read_partitions(value, group);
     } else {
-      wrong = memory_format("unknown group key \"%s\"; expected name, consumer_count, topics or topic_partitions",
-                            name);
+      error = memory_format(
+          "unknown group key \"%s\"; expected name, consumer_count, topics or topic_partitions",
+          name);
     }
-    if (wrong) return wrong;
+    if (error) return error;
   }
   size_t length = 0;
   while ((unsigned char)group->name[length] > ' ' && group->name[length] != 0x7F) length++;
@@ -186,23 +188,23 @@ char *config_list_parse(struct config *config, const struct config_setting *sett
   config_list_free(config, setting);
   struct json_object *list = json_tokener_parse(text);
   size_t count = json_object_array_length(list);
-  char *wrong = NULL;
+  char *error = NULL;
   if (users) {
     users->items = memory_allocate_zeroed(count, sizeof *users->items);
   } else {
     groups->items = memory_allocate_zeroed(count, sizeof *groups->items);
   }
-  for (size_t i = 0; i < count && !wrong; i++) {
+  for (size_t i = 0; i < count && !error; i++) {
     struct json_object *item = json_object_array_get_idx(list, i);
     char *reason = !json_object_is_type(item, json_type_object)
                        ? memory_copy_text("a mapping is expected")
                    : users ? read_user(item, &users->items[users->count++])
                            : read_group(item, &groups->items[groups->count++]);
-    if (reason) wrong = memory_format("item %zu: %s", i + 1, reason);
+    if (reason) error = memory_format("item %zu: %s", i + 1, reason);
     free(reason);
   }
   json_object_put(list);
-  return wrong;
+  return error;
 }
 
 void config_list_free(struct config *config, const struct config_setting *setting) {

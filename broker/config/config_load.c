@@ -19,35 +19,37 @@ void config_add_warning(struct config *config, char *text) {
 /* ------------------------------------------------------------------ collecting values */
 
 void config_set_value(struct config *config, unsigned row, enum config_source source,
-                      const char *place, const char *text) {
+                      const char *origin, const char *text) {
   struct config_value before = config->values[row];
   config->values[row] = (struct config_value){
-      .source = source, .place = memory_copy_text(place), .text = memory_copy_text(text)};
-  free(before.place);
+      .source = source, .origin = memory_copy_text(origin), .text = memory_copy_text(text)};
+  free(before.origin);
   free(before.text);
 }
 
-static bool take_unknown(struct config *config, const char *name, const char *place, char **error) {
+static bool take_unknown(struct config *config, const char *name, const char *origin,
+                         char **error) {
   if (config_name_is_ignored(name)) {
-    config_warn(config, "%s: %s does not apply to pgcursus and is ignored", place, name);
+    config_warn(config, "%s: %s does not apply to pgcursus and is ignored", origin, name);
     return true;
   }
   const char *nearest = config_nearest_name(name);
-  *error = nearest
-               ? memory_format("%s: unknown setting \"%s\"; did you mean %s?", place, name, nearest)
-               : memory_format("%s: unknown setting \"%s\"; --help lists all settings", place, name);
+  *error =
+      nearest
+          ? memory_format("%s: unknown setting \"%s\"; did you mean %s?", origin, name, nearest)
+          : memory_format("%s: unknown setting \"%s\"; --help lists all settings", origin, name);
   return false;
 }
 
 bool config_take(struct config *config, const char *name, const char *text,
-                 enum config_source source, const char *place, char **error) {
+                 enum config_source source, const char *origin, char **error) {
   int row = config_setting_find(name);
-  if (row < 0) return take_unknown(config, name, place, error);
+  if (row < 0) return take_unknown(config, name, origin, error);
   const struct config_value *before = &config->values[row];
   if (source == CONFIG_FROM_FILE && before->source == CONFIG_FROM_FILE) {
-    *error = memory_format("%s: %s is set twice (%s)", place, name, before->place);
+    *error = memory_format("%s: %s is set twice (%s)", origin, name, before->origin);
   } else if (source == CONFIG_FROM_FILE && (config_settings[row].flags & CONFIG_NOT_IN_FILE)) {
-    *error = memory_format("%s: %s cannot be set in a file", place, name);
+    *error = memory_format("%s: %s cannot be set in a file", origin, name);
   }
   if (*error) return false;
   if (source < before->source) return true;
@@ -55,7 +57,7 @@ bool config_take(struct config *config, const char *name, const char *text,
   bool names_file = config_is_list(&config_settings[row]) && text[0] != '[';
   char *list = names_file ? config_file_load_list(text, error) : NULL;
   if (names_file && !list) return false;
-  config_set_value(config, (unsigned)row, source, place, names_file ? list : text);
+  config_set_value(config, (unsigned)row, source, origin, names_file ? list : text);
   free(list);
   return true;
 }
@@ -73,10 +75,11 @@ static bool is_service_link(const char *name, const char *value) {
 }
 
 /* The CLI and the test suite use the same prefix and often run from the same shell. */
-static bool is_of_another_program(const char *name) {
-  static const char *const names[] = {"BROKER",       "USER",     "PASSWORD", "PASSWORD_FILE", "TOKEN", "TLS",
-                                      "TLS_CA",       "TLS_CERT", "TLS_KEY", "TLS_SERVER_NAME",
-                                      "TLS_INSECURE", "BUILD",    "VECTORS", "POSTGRES_BIN"};
+static bool is_foreign_variable(const char *name) {
+  static const char *const names[] = {
+      "BROKER",       "USER",   "PASSWORD", "PASSWORD_FILE", "TOKEN",
+      "TLS",          "TLS_CA", "TLS_CERT", "TLS_KEY",       "TLS_SERVER_NAME",
+      "TLS_INSECURE", "BUILD",  "VECTORS",  "POSTGRES_BIN"};
   for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
     if (strcmp(name, names[i]) == 0) return true;
   }
@@ -89,12 +92,12 @@ static bool take_environment(struct config *config, char **error) {
   for (char **variable = environ; *variable && taken; variable++) {
     const char *value = strchr(*variable, '=');
     if (!value || strncmp(*variable, CONFIG_ENVIRONMENT_PREFIX, prefix) != 0) continue;
-    char *place = memory_format("environment %.*s", (int)(value++ - *variable), *variable);
-    const char *name = place + strlen("environment ") + prefix;
-    if (*value && !is_service_link(name, value) && !is_of_another_program(name)) {
-      taken = config_take(config, name, value, CONFIG_FROM_ENVIRONMENT, place, error);
+    char *origin = memory_format("environment %.*s", (int)(value++ - *variable), *variable);
+    const char *name = origin + strlen("environment ") + prefix;
+    if (*value && !is_service_link(name, value) && !is_foreign_variable(name)) {
+      taken = config_take(config, name, value, CONFIG_FROM_ENVIRONMENT, origin, error);
     }
-    free(place);
+    free(origin);
   }
   return taken;
 }
@@ -105,8 +108,8 @@ static bool take_environment(struct config *config, char **error) {
 static bool take_flag(struct config *config, char **argv, int *position, char **error) {
   const char *argument = argv[*position], *next = argv[*position + 1];
   size_t length = strcspn(argument, "=");
-  char *place = memory_format("flag %.*s", (int)length, argument);
-  const char *name = place + strlen("flag --");
+  char *origin = memory_format("flag %.*s", (int)length, argument);
+  const char *name = origin + strlen("flag --");
   int row = config_setting_find(name);
   bool is_switch = row >= 0 && config_settings[row].kind == CONFIG_BOOLEAN, unused;
   const char *value = argument[length] ? argument + length + 1 : NULL;
@@ -118,11 +121,11 @@ static bool take_flag(struct config *config, char **argv, int *position, char **
   }
   bool taken = false;
   if (row >= 0 && !value) {
-    *error = memory_format("%s needs a value", place);
+    *error = memory_format("%s needs a value", origin);
   } else {
-    taken = config_take(config, name, value ? value : "", CONFIG_FROM_FLAG, place, error);
+    taken = config_take(config, name, value ? value : "", CONFIG_FROM_FLAG, origin, error);
   }
-  free(place);
+  free(origin);
   return taken;
 }
 
@@ -170,16 +173,16 @@ static bool read_value(struct config *config, unsigned row, char **error) {
   char *problem = NULL;
   enum config_parsed parsed = config_value_parse(config, setting, value->text, &problem);
   if (parsed == CONFIG_PARSE_OUT_OF_RANGE) {
-    config_warn(config, "%s: %s: %s; using the default, %s", value->place, setting->name, problem,
+    config_warn(config, "%s: %s: %s; using the default, %s", value->origin, setting->name, problem,
                 setting->default_text);
     free(problem);
-    char *place = memory_format("default, as %s is out of range", value->place);
-    config_set_value(config, row, value->source, place, setting->default_text);
-    free(place);
+    char *origin = memory_format("default, as %s is out of range", value->origin);
+    config_set_value(config, row, value->source, origin, setting->default_text);
+    free(origin);
     parsed = config_value_parse(config, setting, setting->default_text, &problem);
   }
   if (parsed == CONFIG_PARSE_OK) return true;
-  *error = memory_format("%s: %s: %s", value->place, setting->name, problem);
+  *error = memory_format("%s: %s: %s", value->origin, setting->name, problem);
   free(problem);
   return false;
 }
@@ -243,10 +246,10 @@ struct config *config_reload(const struct config *current, char **error) {
     const struct config_value *before = &current->values[row], *now = &config->values[row];
     if (config_settings[row].flags & CONFIG_RELOADABLE) continue;
     if (strcmp(before->text, now->text) != 0) {
-      config_warn(config, "%s: changing %s requires a restart", now->place,
+      config_warn(config, "%s: changing %s requires a restart", now->origin,
                   config_settings[row].name);
     }
-    config_set_value(config, row, before->source, before->place, before->text);
+    config_set_value(config, row, before->source, before->origin, before->text);
   }
   if (read_values(config, error)) return config;
   config_free(config);
@@ -266,7 +269,7 @@ void config_replace(struct config *config, struct config *successor) {
 static void free_one(struct config *config) {
   for (unsigned row = 0; row < config_setting_count; row++) {
     config_value_free(config, &config_settings[row]);
-    free(config->values[row].place);
+    free(config->values[row].origin);
     free(config->values[row].text);
   }
   for (unsigned i = 0; i < config->warning_count; i++) free(config->warnings[i]);

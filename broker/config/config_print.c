@@ -93,7 +93,7 @@ static void print_text(const char *text, FILE *out) {
 }
 
 /* True for a host or port setting that does not override its address. */
-static bool says_nothing(const struct config *config, unsigned row) {
+static bool is_unset_part(const struct config *config, unsigned row) {
   return (config_settings[row].flags & CONFIG_PART) &&
          config->values[row].source == CONFIG_FROM_DEFAULT;
 }
@@ -105,7 +105,7 @@ void config_print_effective(const struct config *config, FILE *out) {
   for (unsigned row = 0; row < config_setting_count; row++) {
     const struct config_setting *setting = &config_settings[row];
     const struct config_value *value = &config->values[row];
-    if (says_nothing(config, row)) continue;
+    if (is_unset_part(config, row)) continue;
     /* Comment out settings that a file cannot contain, so that the output is a valid file. */
     fprintf(out, "%s%s: ", setting->flags & CONFIG_NOT_IN_FILE ? "# " : "", setting->name);
     char *masked = setting->kind == CONFIG_DATABASE ? config_mask_database(value->text)
@@ -116,13 +116,13 @@ void config_print_effective(const struct config *config, FILE *out) {
     } else {
       print_text(masked ? masked : value->text, out);
     }
-    fprintf(out, "  # %s\n", value->place);
+    fprintf(out, "  # %s\n", value->origin);
     free(masked);
   }
 }
 
 bool config_next(const struct config *config, unsigned *row, struct config_view *view) {
-  while (*row < config_setting_count && says_nothing(config, *row)) ++*row;
+  while (*row < config_setting_count && is_unset_part(config, *row)) ++*row;
   if (*row == config_setting_count) return false;
   const struct config_setting *setting = &config_settings[*row];
   const struct config_value *value = &config->values[(*row)++];
@@ -139,7 +139,7 @@ bool config_next(const struct config *config, unsigned *row, struct config_view 
 
 const char *config_origin_of(const struct config *config, const char *name) {
   int row = config_setting_find(name);
-  return row < 0 ? NULL : config->values[row].place;
+  return row < 0 ? NULL : config->values[row].origin;
 }
 
 /* Quotes `value` for a libpq "keyword=value" string. */

@@ -55,7 +55,7 @@ struct config_setting {
 /* A setting's unparsed value from the highest-precedence source so far. Lists are JSON text. */
 struct config_value {
   enum config_source source;
-  char *place; /* for messages: "flag --listen", "file x.yaml:3" */
+  char *origin; /* for messages: "flag --listen", "file x.yaml:3" */
   char *text;
 };
 
@@ -84,10 +84,10 @@ const char *config_nearest_name(const char *name);
 #define config_warn(config, ...) config_add_warning(config, memory_format(__VA_ARGS__))
 void config_add_warning(struct config *config, char *text);
 void config_set_value(struct config *config, unsigned row, enum config_source source,
-                      const char *place, const char *text);
+                      const char *origin, const char *text);
 /* Records `text` as the value of the setting `name`. On failure returns false and sets `*error`. */
 bool config_take(struct config *config, const char *name, const char *text,
-                 enum config_source source, const char *place, char **error)
+                 enum config_source source, const char *origin, char **error)
     __attribute__((warn_unused_result));
 
 /* config_value.c */

@@ -14,11 +14,11 @@
 #define GIB (INT64_C(1) << 30)
 
 /* ROW_OF takes an explicit name. The other macros name the setting after its field. */
-#define ROW_OF(title_name, field, type, bits, text, least, most, names, title, line)          \
+#define ROW_OF(title_name, field, type, bits, text, min, max, names, title, line)             \
   {                                                                                           \
     .name = (title_name), .kind = (type), .flags = (bits),                                    \
     .offset = offsetof(struct config, field), .size = sizeof(((struct config *)NULL)->field), \
-    .default_text = (text), .minimum = (least), .maximum = (most), .choices = (names),        \
+    .default_text = (text), .minimum = (min), .maximum = (max), .choices = (names),           \
     .heading = (title), .help = line                                                          \
   }
 #define ROW(title, field, kind, flags, text, line) \
@@ -27,12 +27,12 @@
 /* The first argument of each is the heading that starts here, or NULL. */
 #define TEXT(title, field, text, line) ROW(title, field, CONFIG_TEXT, 0, text, line)
 #define BOOLEAN(title, field, text, line) ROW(title, field, CONFIG_BOOLEAN, 0, text, line)
-#define NUMBER(title, field, text, least, most, line) \
-  ROW_OF(#field, field, CONFIG_NUMBER, 0, text, least, most, NULL, title, line)
+#define NUMBER(title, field, text, min, max, line) \
+  ROW_OF(#field, field, CONFIG_NUMBER, 0, text, min, max, NULL, title, line)
 #define CHOICE(field, text, names, line) \
   ROW_OF(#field, field, CONFIG_CHOICE, CONFIG_RELOADABLE, text, 0, 0, names, NULL, line)
-#define PORT_OF(name, address, text, least, line) \
-  ROW_OF(name, address.port, CONFIG_PORT, CONFIG_PART, text, least, 65535, NULL, NULL, line)
+#define PORT_OF(name, address, text, min, line) \
+  ROW_OF(name, address.port, CONFIG_PORT, CONFIG_PART, text, min, 65535, NULL, NULL, line)
 
 /* In the order of enum report_level and enum report_format. */
 static const char *const log_level_names[] = {"debug", "info", "warn", "error", NULL};

@@ -247,7 +247,7 @@ struct offset_commits *offset_commits_open(const struct database *database) {
       &(struct db_queue_options){.database = database,
                                  .statements = statements,
                                  .statement_count = sizeof statements / sizeof *statements,
-                                 .sessions = 1,
+                                 .connections = 1,
                                  .depth = 1,
                                  .send = offset_commits_send_group,
                                  .end = offset_commits_on_end,

@@ -110,7 +110,7 @@ struct offset_lookups *offset_lookups_open(const struct database *database) {
       &(struct db_queue_options){.database = database,
                                  .statements = statements,
                                  .statement_count = sizeof statements / sizeof *statements,
-                                 .sessions = 1,
+                                 .connections = 1,
                                  .depth = 1,
                                  .send = offset_lookups_send_questions,
                                  .end = offset_lookups_on_end,

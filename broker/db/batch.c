@@ -11,7 +11,7 @@
 void db_batch_begin(struct db_batch *batch, unsigned count) {
   batch->next = NULL;
   batch->call_count = count;
-  batch->answered = 0;
+  batch->completed = 0;
   batch->failed = false;
   batch->wait_was_cancelled = false;
   batch->failure_text = NULL;
@@ -43,7 +43,7 @@ void db_batch_take_error(struct db_batch *batch, const PGresult *result) {
   batch->failure.fault = db_fault_of(batch->failure.sqlstate);
   batch->failure.message = batch->failure_text;
   batch->failure.detail = batch->failure_text + message_size;
-  batch->failure.call = batch->answered;
+  batch->failure.call = batch->completed;
 }
 
 void db_batch_complete(struct db_batch *batch) {
@@ -70,7 +70,7 @@ void db_batch_lose(struct db_batch *batch, const char *reason) {
 void db_batch_take(struct db_batch *batch, const PGresult *result) {
   switch (PQresultStatus(result)) {
     case PGRES_TUPLES_OK:
-      if (!batch->failed && batch->on_result) batch->on_result(batch, batch->answered, result);
+      if (!batch->failed && batch->on_result) batch->on_result(batch, batch->completed, result);
       break;
     case PGRES_COMMAND_OK:
     case PGRES_PIPELINE_ABORTED:

@@ -29,30 +29,30 @@ static void note_largest_row(struct db_bulk *bulk, const PGresult *result) {
 static void keep_result(struct db_bulk *bulk, PGresult *result) {
   struct db_batch *batch = bulk->batch;
   note_largest_row(bulk, result);
-  if (bulk->answered >= bulk->count) {
+  if (bulk->completed >= bulk->count) {
     PQclear(bulk->sync_result);
     bulk->sync_result = result;
   } else if (batch->results_on_worker && PQresultStatus(result) == PGRES_TUPLES_OK) {
-    batch->on_result(batch, bulk->answered, result);
+    batch->on_result(batch, bulk->completed, result);
     PQclear(result);
   } else {
-    PQclear(bulk->results[bulk->answered]);
-    bulk->results[bulk->answered] = result;
+    PQclear(bulk->results[bulk->completed]);
+    bulk->results[bulk->completed] = result;
   }
 }
 
 /* Returns false if the connection broke or the wait expired before the Sync response. */
 static bool receive_results(struct db_bulk *bulk) {
-  const struct db_wait_limit patience = {
+  const struct db_wait_limit wait_limit = {
       .deadline_us = clock_monotonic_us() + bulk->time_limit_ms * 1000,
       .pool = bulk->workers,
-      .is_given_up = &bulk->is_given_up};
+      .is_cancelled = &bulk->is_cancelled};
   bool was_end = false;
-  while (db_await_result(bulk->pg, &patience)) {
+  while (db_await_result(bulk->pg, &wait_limit)) {
     PGresult *result = PQgetResult(bulk->pg);
     if (result == NULL) { /* end of one call's results; twice in a row: end of input */
       if (was_end || PQstatus(bulk->pg) == CONNECTION_BAD) return false;
-      if (bulk->answered < bulk->count) bulk->answered++;
+      if (bulk->completed < bulk->count) bulk->completed++;
       was_end = true;
       continue;
     }

@@ -21,8 +21,8 @@ struct db_bulk {
   unsigned count;                    /* calls in the batch */
   int64_t time_limit_ms;             /* for the whole exchange */
   const struct worker_pool *workers; /* the exchange aborts when they stop */
-  atomic_bool is_given_up;           /* set by the connection to abort */
-  unsigned answered;                 /* calls whose results are complete */
+  atomic_bool is_cancelled;          /* set by the connection to abort */
+  unsigned completed;                /* calls whose results are complete */
   /* output */
   PGresult **results;    /* one per call, or NULL; the connection owns the array */
   PGresult *sync_result; /* an error from the commit, after the last call */

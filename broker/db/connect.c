@@ -32,34 +32,34 @@ char *db_one_line(const char *text) {
  * that libpq adds for each address. */
 static char *describe_failure(const char *text) {
   char *line = db_one_line(*text ? text : "timed out waiting for PostgreSQL");
-  for (char *question; (question = strstr(line, " Is the server running")) != NULL;) {
-    char *rest = question + strcspn(question, "?");
+  for (char *hint; (hint = strstr(line, " Is the server running")) != NULL;) {
+    char *rest = hint + strcspn(hint, "?");
     rest += strspn(rest, "? ;");
     if (*rest) {
       *--rest = ' ';
       *--rest = ';';
     }
-    memmove(question, rest, strlen(rest) + 1);
+    memmove(hint, rest, strlen(rest) + 1);
   }
   return line;
 }
 
 /* Waits for the end of the statement that was sent; false on an error. */
-static bool finish_statement(PGconn *pg, const struct db_wait_limit *patience) {
-  PGresult *result = db_last_result(pg, patience);
+static bool finish_statement(PGconn *pg, const struct db_wait_limit *wait_limit) {
+  PGresult *result = db_last_result(pg, wait_limit);
   ExecStatusType status = PQresultStatus(result);
   PQclear(result);
   return status == PGRES_COMMAND_OK || status == PGRES_TUPLES_OK;
 }
 
-static bool run_sql(PGconn *pg, const char *sql, const struct db_wait_limit *patience) {
-  return PQsendQuery(pg, sql) == 1 && finish_statement(pg, patience);
+static bool run_sql(PGconn *pg, const char *sql, const struct db_wait_limit *wait_limit) {
+  return PQsendQuery(pg, sql) == 1 && finish_statement(pg, wait_limit);
 }
 
 /* Returns 0 on error. PQbackendPID() is not usable: a pooler substitutes its own number. */
-static int query_backend_pid(PGconn *pg, const struct db_wait_limit *patience) {
+static int query_backend_pid(PGconn *pg, const struct db_wait_limit *wait_limit) {
   PGresult *result =
-      PQsendQuery(pg, "SELECT pg_backend_pid()") == 1 ? db_last_result(pg, patience) : NULL;
+      PQsendQuery(pg, "SELECT pg_backend_pid()") == 1 ? db_last_result(pg, wait_limit) : NULL;
   int pid = PQntuples(result) == 1 ? (int)strtol(PQgetvalue(result, 0, 0), NULL, 10) : 0;
   PQclear(result);
   return pid;
@@ -68,8 +68,8 @@ static int query_backend_pid(PGconn *pg, const struct db_wait_limit *patience) {
 /* Each statement begins with a comment by which other brokers recognize the session in
  * pg_stat_activity (sql/functions/internal/cluster/broker_sessions.sql). */
 static bool prepare_all(const struct db_connect *connect, PGconn *pg,
-                        const struct db_wait_limit *patience) {
-  int pid = query_backend_pid(pg, patience);
+                        const struct db_wait_limit *wait_limit) {
+  int pid = query_backend_pid(pg, wait_limit);
   bool is_prepared = pid != 0;
   for (unsigned i = 0; i < connect->statement_count && is_prepared; i++) {
     const struct db_statement *statement = &connect->statements[i];
@@ -78,7 +78,7 @@ static bool prepare_all(const struct db_connect *connect, PGconn *pg,
     char *sql = memory_format("/* broker %016" PRIx64 " pid %d */ %s",
                               connect->database->incarnation, pid, statement->sql);
     is_prepared = PQsendPrepare(pg, statement->name, sql, parameters, statement->types) == 1 &&
-                  finish_statement(pg, patience);
+                  finish_statement(pg, wait_limit);
     free(sql);
   }
   return is_prepared;
@@ -88,7 +88,7 @@ static bool prepare_all(const struct db_connect *connect, PGconn *pg,
  * backend does not notice the disconnect. It would hold its locks and its connection slot until the
  * standby returns, and each retry would add another. Its outcome was reported as unknown, so
  * cancelling is safe, but it makes the commit visible, so the high watermarks are held first. */
-static bool end_abandoned_wait(PGconn *pg, int process, const struct db_wait_limit *patience) {
+static bool end_abandoned_wait(PGconn *pg, int process, const struct db_wait_limit *wait_limit) {
   static const char *const steps[] = {"pgcursus.hold_high_watermarks", "pg_cancel_backend"};
   for (size_t i = 0; process != 0 && i < sizeof steps / sizeof *steps; i++) {
     char sql[256];
@@ -97,7 +97,7 @@ static bool end_abandoned_wait(PGconn *pg, int process, const struct db_wait_lim
              " AND usename = current_user"
              " AND application_name = current_setting('application_name')",
              steps[i], process);
-    if (!run_sql(pg, sql, patience)) return false;
+    if (!run_sql(pg, sql, wait_limit)) return false;
   }
   return true;
 }
@@ -106,29 +106,29 @@ static bool end_abandoned_wait(PGconn *pg, int process, const struct db_wait_lim
 
 /* Queries the server's system identifier and timeline. Returns false if the connection is unusable.
  * If the query fails, the identity stays zero and primary_admit() decides. */
-static bool identify(PGconn *pg, const struct db_wait_limit *patience,
+static bool identify(PGconn *pg, const struct db_wait_limit *wait_limit,
                      struct db_server_identity *server) {
   static const char sql[] =
       "SELECT system_identifier, ('x' || pg_catalog.left(pg_catalog.pg_walfile_name("
       "pg_catalog.pg_current_wal_lsn()), 8))::pg_catalog.bit(32)::pg_catalog.int8"
       " FROM pg_catalog.pg_control_system()";
   *server = (struct db_server_identity){0};
-  PGresult *result = PQsendQuery(pg, sql) == 1 ? db_last_result(pg, patience) : NULL;
-  bool has_answered = result != NULL;
+  PGresult *result = PQsendQuery(pg, sql) == 1 ? db_last_result(pg, wait_limit) : NULL;
+  bool has_responded = result != NULL;
   if (PQresultStatus(result) == PGRES_TUPLES_OK && PQntuples(result) == 1) {
     server->system = (uint64_t)strtoll(PQgetvalue(result, 0, 0), NULL, 10);
     server->timeline = (uint32_t)strtoul(PQgetvalue(result, 0, 1), NULL, 10);
   }
   PQclear(result);
-  return has_answered;
+  return has_responded;
 }
 
 /* Pins the session settings and checks that the server is the current primary. Returns NULL or the
  * reason for rejecting it. */
-static const char *find_objection(PGconn *pg, const struct db_host *host,
-                                  const struct db_wait_limit *patience, struct primary *primary,
-                                  struct db_server_identity *server) {
-  if (!run_sql(pg, session_settings_sql, patience) || !identify(pg, patience, server)) {
+static const char *check_primary(PGconn *pg, const struct db_host *host,
+                                 const struct db_wait_limit *wait_limit, struct primary *primary,
+                                 struct db_server_identity *server) {
+  if (!run_sql(pg, session_settings_sql, wait_limit) || !identify(pg, wait_limit, server)) {
     return PQerrorMessage(pg);
   }
   char *name = db_host_name(host);
@@ -141,34 +141,34 @@ static const char *find_objection(PGconn *pg, const struct db_host *host,
 }
 
 /* If `primary` is given, accepts only the current primary and pins the session settings. */
-static PGconn *find_session(struct db_hosts *hosts, const struct db_wait_limit *patience,
-                            struct primary *primary, struct db_server_identity *server,
-                            char **error) {
+static PGconn *connect_to_any(struct db_hosts *hosts, const struct db_wait_limit *wait_limit,
+                              struct primary *primary, struct db_server_identity *server,
+                              char **error) {
   char *preferred = primary ? primary_host(primary) : NULL;
   db_hosts_prefer(hosts, preferred);
   free(preferred);
-  struct db_race *race = db_race_start(hosts, patience);
+  struct db_race *race = db_race_start(hosts, wait_limit);
   unsigned number;
   PGconn *pg;
   while ((pg = db_race_next(race, &number)) != NULL && primary) {
-    const char *objection = find_objection(pg, &hosts->list[number], patience, primary, server);
-    if (objection == NULL) break;
-    db_race_reject(race, number, objection);
+    const char *problem = check_primary(pg, &hosts->list[number], wait_limit, primary, server);
+    if (problem == NULL) break;
+    db_race_reject(race, number, problem);
     PQfinish(pg);
   }
-  char *answers = db_race_end(race);
-  *error = pg ? NULL : describe_failure(answers);
-  free(answers);
+  char *errors = db_race_end(race);
+  *error = pg ? NULL : describe_failure(errors);
+  free(errors);
   return pg;
 }
 
 PGconn *db_connect_blocking(const char *conninfo, const char *application_name, int64_t timeout_ms,
-                        char **error) {
+                            char **error) {
   struct db_hosts hosts;
   db_hosts_find(&hosts, conninfo, application_name, timeout_ms);
-  const struct db_wait_limit patience = {.deadline_us =
-                                             clock_monotonic_us() + hosts.timeout_ms * 1000};
-  PGconn *pg = find_session(&hosts, &patience, NULL, NULL, error);
+  const struct db_wait_limit wait_limit = {.deadline_us =
+                                               clock_monotonic_us() + hosts.timeout_ms * 1000};
+  PGconn *pg = connect_to_any(&hosts, &wait_limit, NULL, NULL, error);
   db_hosts_release(&hosts);
   return pg;
 }
@@ -191,7 +191,7 @@ static const char keep_payloads_out_of_log[] =
  * contact_since keeps a broker that has only just reconnected from expiring members
  * (sql/functions/internal/group/member_expiry_cutoff.sql). */
 static bool run_common_setup(PGconn *pg, int64_t statement_timeout_ms,
-                             const struct db_wait_limit *patience) {
+                             const struct db_wait_limit *wait_limit) {
   char sql[640];
   snprintf(sql, sizeof sql,
            "SELECT set_config('statement_timeout', '%lld', false),"
@@ -201,22 +201,22 @@ static bool run_common_setup(PGconn *pg, int64_t statement_timeout_ms,
            " set_config('plan_cache_mode', 'force_generic_plan', false),"
            " set_config('pgcursus.contact_since', clock_timestamp()::text, false)",
            (long long)statement_timeout_ms);
-  return run_sql(pg, sql, patience);
+  return run_sql(pg, sql, wait_limit);
 }
 
 static bool set_up(const struct db_connect *connect, PGconn *pg, int lost_process) {
   if (PQsetnonblocking(pg, 1) != 0) return false;
-  const struct db_wait_limit patience = {
+  const struct db_wait_limit wait_limit = {
       .deadline_us = clock_monotonic_us() + connect->database->connect_timeout_ms * 1000,
       .pool = connect->database->connect_workers};
-  if (!run_sql(pg, keep_payloads_out_of_log, &patience)) return false;
-  if (!end_abandoned_wait(pg, lost_process, &patience)) return false;
-  if (!run_common_setup(pg, connect->database->statement_timeout_ms, &patience)) return false;
-  if (!run_sql(pg, "SELECT pgcursus.check_log_epoch()", &patience)) return false;
+  if (!run_sql(pg, keep_payloads_out_of_log, &wait_limit)) return false;
+  if (!end_abandoned_wait(pg, lost_process, &wait_limit)) return false;
+  if (!run_common_setup(pg, connect->database->statement_timeout_ms, &wait_limit)) return false;
+  if (!run_sql(pg, "SELECT pgcursus.check_log_epoch()", &wait_limit)) return false;
   for (const char *const *sql = connect->setup; sql && *sql; sql++) {
-    if (!run_sql(pg, *sql, &patience)) return false;
+    if (!run_sql(pg, *sql, &wait_limit)) return false;
   }
-  return prepare_all(connect, pg, &patience) && PQenterPipelineMode(pg) == 1;
+  return prepare_all(connect, pg, &wait_limit) && PQenterPipelineMode(pg) == 1;
 }
 
 static void ignore_notice(void *argument, const PGresult *result) {
@@ -237,11 +237,11 @@ static void run_connect(struct worker_job *job) {
   struct db_hosts hosts;
   db_hosts_find(&hosts, database->conninfo, database->application_name,
                 database->connect_timeout_ms);
-  const struct db_wait_limit patience = {
+  const struct db_wait_limit wait_limit = {
       .deadline_us = clock_monotonic_us() + hosts.timeout_ms * 1000,
       .pool = database->connect_workers};
   PGconn *pg =
-      find_session(&hosts, &patience, database->primary, &connect->server, &connect->error);
+      connect_to_any(&hosts, &wait_limit, database->primary, &connect->server, &connect->error);
   db_hosts_release(&hosts);
   if (pg == NULL) return;
   PQsetNoticeReceiver(pg, ignore_notice, NULL);

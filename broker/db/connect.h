@@ -35,7 +35,7 @@ void db_connect_start(struct db_connect *connect);
  * target_session_attrs); see db/hosts.h. On failure returns NULL and sets `*error` to one line,
  * which the caller frees. */
 PGconn *db_connect_blocking(const char *conninfo, const char *application_name, int64_t timeout_ms,
-                        char **error) __attribute__((warn_unused_result));
+                            char **error) __attribute__((warn_unused_result));
 
 /* Returns an allocated copy of a libpq message with white space collapsed into single spaces. */
 char *db_one_line(const char *text) __attribute__((returns_nonnull, warn_unused_result));

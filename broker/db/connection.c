@@ -38,7 +38,7 @@
 #define BLOATED_MESSAGE_BYTES (8u << 20)
 
 #define RETRY_FIRST_MS 50
-#define ANSWER_GRACE_MS 5000
+#define RESPONSE_GRACE_MS 5000
 
 struct db_connection {
   struct db_connection_options options;
@@ -47,7 +47,7 @@ struct db_connection {
   ev_io read_watcher;
   ev_io write_watcher;
   ev_timer retry_timer;
-  ev_timer answer_timer;
+  ev_timer response_timer;
   struct deferred deferred; /* handles a failure inside db_connection_send() */
   int64_t retry_delay_ms;
   struct db_batch *head; /* in flight, oldest first */
@@ -60,9 +60,9 @@ struct db_connection {
   bool dispatching; /* callbacks are running, so closing is postponed */
   struct db_connect connect;
   struct db_server_identity server;
-  struct primary_observer follower;
-  char farewell[200]; /* the server's termination notice, if any */
-  size_t unparsed;    /* bytes received since the last complete result */
+  struct primary_observer observer;
+  char termination_notice[200]; /* the server's termination notice, if any */
+  size_t unparsed;              /* bytes received since the last complete result */
   struct db_bulk bulk;
   char **setup; /* ended by NULL */
   struct db_statement *statements;
@@ -139,11 +139,12 @@ static void unwatch_socket(struct db_connection *connection) {
   ev_io_stop(connection->options.database->loop, &connection->write_watcher);
 }
 
-static void restart_answer_timer(struct db_connection *connection) {
-  ev_timer_stop(connection->options.database->loop, &connection->answer_timer);
+static void restart_response_timer(struct db_connection *connection) {
+  ev_timer_stop(connection->options.database->loop, &connection->response_timer);
   if (connection->head == NULL) return;
-  ev_timer_set(&connection->answer_timer, (double)connection->options.response_timeout_ms / 1000.0, 0.);
-  ev_timer_start(connection->options.database->loop, &connection->answer_timer);
+  ev_timer_set(&connection->response_timer,
+               (double)connection->options.response_timeout_ms / 1000.0, 0.);
+  ev_timer_start(connection->options.database->loop, &connection->response_timer);
 }
 
 /* False when the connection is broken. */
@@ -164,7 +165,7 @@ static bool drain_results(struct db_connection *connection) {
     struct db_batch *batch = connection->head;
     PGresult *result = PQgetResult(connection->pg);
     if (result == NULL) { /* the end of one statement's results */
-      if (batch->answered < batch->call_count) batch->answered++;
+      if (batch->completed < batch->call_count) batch->completed++;
       if (PQstatus(connection->pg) == CONNECTION_BAD) return false;
       continue;
     }
@@ -173,7 +174,7 @@ static bool drain_results(struct db_connection *connection) {
       PQclear(result);
       bool is_last = db_batch_ends_connection(batch);
       dequeue_batch(connection);
-      restart_answer_timer(connection);
+      restart_response_timer(connection);
       if (is_last) connection->is_failing = true; /* the callback must send nothing new */
       db_batch_complete(batch);
       if (is_last) return false;
@@ -220,7 +221,7 @@ static void on_writable(struct ev_loop *loop, ev_io *watcher, int events) {
   if (!flush_output(connection)) lose_connection(connection, PQerrorMessage(connection->pg));
 }
 
-static void on_answer_overdue(struct ev_loop *loop, ev_timer *timer, int events) {
+static void on_response_timeout(struct ev_loop *loop, ev_timer *timer, int events) {
   struct db_connection *connection = timer->data;
   (void)loop;
   (void)events;
@@ -238,9 +239,11 @@ static void on_notice(void *argument, const PGresult *result) {
   }
   const char *reason = PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY);
   if (db_fault_of(sqlstate) == DB_FAULT_UNAVAILABLE) {
-    snprintf(connection->farewell, sizeof connection->farewell, "%s", reason ? reason : "");
+    snprintf(connection->termination_notice, sizeof connection->termination_notice, "%s",
+             reason ? reason : "");
   } else if (strncmp(sqlstate, "00", 2) != 0) {
-    report_event(REPORT_WARN, "warning from PostgreSQL", "sqlstate", sqlstate, "reason", reason, NULL);
+    report_event(REPORT_WARN, "warning from PostgreSQL", "sqlstate", sqlstate, "reason", reason,
+                 NULL);
   }
 }
 
@@ -249,11 +252,11 @@ static void on_notice(void *argument, const PGresult *result) {
 /* The callback may send another bulk batch, which overwrites `connection->bulk`. Do not read it
  * afterwards. */
 static void report_bulk(struct db_connection *connection, struct db_batch *batch, bool is_broken,
-                        bool was_refused) {
+                        bool was_rejected) {
   if (!is_broken) {
     connection->is_failing = db_batch_ends_connection(batch);
     db_batch_complete(batch);
-  } else if (was_refused) {
+  } else if (was_rejected) {
     db_batch_complete(batch); /* a call failed before PostgreSQL closed: nothing was committed */
   } else {
     /* A fatal error after the last call may have come after the commit. */
@@ -264,16 +267,16 @@ static void report_bulk(struct db_connection *connection, struct db_batch *batch
 /* Passes the results to their batch. Returns true if PostgreSQL reported that a call failed. */
 static bool take_bulk_results(struct db_connection *connection, struct db_batch *batch) {
   struct db_bulk *bulk = &connection->bulk;
-  for (batch->answered = 0; batch->answered < bulk->count; batch->answered++) {
-    PGresult *result = bulk->results[batch->answered];
+  for (batch->completed = 0; batch->completed < bulk->count; batch->completed++) {
+    PGresult *result = bulk->results[batch->completed];
     if (result) db_batch_take(batch, result);
     PQclear(result);
   }
-  bool was_refused = batch->failed && batch->failure.fault != DB_FAULT_LOST;
+  bool was_rejected = batch->failed && batch->failure.fault != DB_FAULT_LOST;
   if (bulk->sync_result) db_batch_take_error(batch, bulk->sync_result);
   PQclear(bulk->sync_result);
   free(bulk->results);
-  return was_refused;
+  return was_rejected;
 }
 
 static struct db_connection *connection_of_job(struct worker_job *job) {
@@ -291,26 +294,26 @@ static void bulk_done(struct worker_job *job) {
     connection->largest_message = bulk->largest_row;
   }
   bool is_broken = bulk->is_broken;
-  bool was_refused = take_bulk_results(connection, batch);
+  bool was_rejected = take_bulk_results(connection, batch);
   dequeue_batch(connection);
   connection->is_failing = is_broken; /* callbacks must send nothing on it */
   if (!is_broken) watch_socket(connection);
-  report_bulk(connection, batch, is_broken, was_refused);
+  report_bulk(connection, batch, is_broken, was_rejected);
   bool healthy = !is_broken && !connection->is_failing;
   if (healthy && connection->state == DB_READY) {
     /* The worker may have buffered results of later batches. */
     healthy = drain_results(connection);
-    if (connection->state == DB_READY) restart_answer_timer(connection);
+    if (connection->state == DB_READY) restart_response_timer(connection);
   }
   end_dispatch(connection, healthy);
 }
 
 /* Lends the connection to a worker for the oldest batch. If `calls` is NULL, the worker only
  * receives the remaining results. */
-static void lend_session(struct db_connection *connection, const struct db_call *calls) {
+static void lend_to_worker(struct db_connection *connection, const struct db_call *calls) {
   struct db_batch *batch = connection->head;
   unwatch_socket(connection);
-  ev_timer_stop(connection->options.database->loop, &connection->answer_timer);
+  ev_timer_stop(connection->options.database->loop, &connection->response_timer);
   set_state(connection, DB_BULK);
   connection->bulk =
       (struct db_bulk){.job = {.run = db_bulk_run, .done = bulk_done},
@@ -321,7 +324,7 @@ static void lend_session(struct db_connection *connection, const struct db_call 
                        .statements = connection->options.statements,
                        .calls = calls,
                        .count = batch->call_count,
-                       .answered = batch->answered,
+                       .completed = batch->completed,
                        .results = memory_allocate_zeroed(batch->call_count, sizeof(PGresult *))};
   worker_pool_submit(connection->options.database->bulk_workers, &connection->bulk.job);
 }
@@ -334,7 +337,7 @@ static void on_readable(struct ev_loop *loop, ev_io *watcher, int events) {
   if (ioctl(watcher->fd, FIONREAD, &waiting) == 0) connection->unparsed += (size_t)waiting;
   if (connection->head == NULL) connection->unparsed = 0; /* notifications */
   if (connection->unparsed > BULK_RESULT_BYTES && !connection->is_failing) {
-    lend_session(connection, NULL);
+    lend_to_worker(connection, NULL);
     return;
   }
   connection->dispatching = true;
@@ -377,7 +380,7 @@ void db_connection_send(struct db_connection *connection, struct db_batch *batch
   enqueue_batch(connection, batch, count);
   metric_add(connection->statements_total, count);
   if (bytes > BULK_PARAMETER_BYTES && connection->in_flight == 1) {
-    lend_session(connection, calls);
+    lend_to_worker(connection, calls);
     return;
   }
   bool healthy = true;
@@ -389,7 +392,7 @@ void db_connection_send(struct db_connection *connection, struct db_batch *batch
     connection->is_failing = true;
     deferred_schedule(&connection->deferred);
   }
-  if (connection->in_flight == 1) restart_answer_timer(connection);
+  if (connection->in_flight == 1) restart_response_timer(connection);
 }
 
 /* ------------------------------------------------------------------ connecting and reconnecting */
@@ -415,12 +418,12 @@ static void schedule_retry(struct db_connection *connection) {
 }
 
 /* Drops a connection to a former primary without waiting, since it may never respond. */
-static void leave_old_primary(struct primary_observer *follower) {
+static void leave_old_primary(struct primary_observer *observer) {
   struct db_connection *connection =
-      (struct db_connection *)((char *)follower - offsetof(struct db_connection, follower));
+      (struct db_connection *)((char *)observer - offsetof(struct db_connection, observer));
   if (primary_is(connection->options.database->primary, connection->server)) return;
   if (connection->state == DB_BULK) {
-    atomic_store(&connection->bulk.is_given_up, true);
+    atomic_store(&connection->bulk.is_cancelled, true);
   } else if (connection->state == DB_READY) {
     lose_connection(connection, "the server is no longer the primary");
   }
@@ -457,7 +460,7 @@ static void connect_done(struct db_connect *connect) {
   drain_notifications(connection);
   report_state(connection, true, NULL);
   primary_notify_observers(connection->options.database->primary);
-  leave_old_primary(&connection->follower); /* a failover may have happened during setup */
+  leave_old_primary(&connection->observer); /* a failover may have happened during setup */
 }
 
 /* The worker first closes `lost` (may be NULL), because freeing large buffers is slow. */
@@ -479,10 +482,10 @@ static void on_retry(struct ev_loop *loop, ev_timer *timer, int events) {
 }
 
 /* Detaches the PGconn, which the caller must close. */
-static PGconn *detach_session(struct db_connection *connection) {
+static PGconn *detach_pg(struct db_connection *connection) {
   PGconn *pg = connection->pg;
   unwatch_socket(connection);
-  ev_timer_stop(connection->options.database->loop, &connection->answer_timer);
+  ev_timer_stop(connection->options.database->loop, &connection->response_timer);
   deferred_stop(&connection->deferred);
   connection->is_failing = false;
   connection->unparsed = 0;
@@ -513,9 +516,11 @@ static void finish_closing(struct db_connection *connection, bool worker_has_it)
 /* Reconnects. A NULL `reason` means a planned replacement of an idle connection, which is not
  * reported. */
 static void lose_connection(struct db_connection *connection, const char *reason) {
-  char *text = db_one_line(*connection->farewell ? connection->farewell : reason ? reason : "");
-  connection->farewell[0] = '\0';
-  PGconn *lost = detach_session(connection);
+  char *text = db_one_line(*connection->termination_notice ? connection->termination_notice
+                           : reason                        ? reason
+                                                           : "");
+  connection->termination_notice[0] = '\0';
+  PGconn *lost = detach_pg(connection);
   set_state(connection, DB_CONNECTING);
   connection->dispatching = true;
   if (reason) report_state(connection, false, text);
@@ -546,7 +551,7 @@ static void copy_arrays(struct db_connection *connection) {
 }
 
 static void free_connection(struct db_connection *connection) {
-  primary_remove_observer(connection->options.database->primary, &connection->follower);
+  primary_remove_observer(connection->options.database->primary, &connection->observer);
   for (char **text = connection->setup; *text; text++) free(*text);
   free(connection->setup);
   free(connection->statements);
@@ -558,7 +563,8 @@ struct db_connection *db_connection_open(const struct db_connection_options *opt
   connection->options = *options;
   copy_arrays(connection);
   if (options->response_timeout_ms == 0) {
-    connection->options.response_timeout_ms = options->database->statement_timeout_ms + ANSWER_GRACE_MS;
+    connection->options.response_timeout_ms =
+        options->database->statement_timeout_ms + RESPONSE_GRACE_MS;
   }
   if (options->is_needed) db_health_add_connection(options->database->health);
   connection->state = DB_CONNECTING;
@@ -571,12 +577,12 @@ struct db_connection *db_connection_open(const struct db_connection_options *opt
   ev_io_init(&connection->read_watcher, on_readable, -1, EV_READ);
   ev_io_init(&connection->write_watcher, on_writable, -1, EV_WRITE);
   ev_timer_init(&connection->retry_timer, on_retry, 0., 0.);
-  ev_timer_init(&connection->answer_timer, on_answer_overdue, 0., 0.);
+  ev_timer_init(&connection->response_timer, on_response_timeout, 0., 0.);
   deferred_init(&connection->deferred, options->database->loop, on_deferred, connection);
   connection->read_watcher.data = connection->write_watcher.data = connection;
-  connection->retry_timer.data = connection->answer_timer.data = connection;
-  connection->follower.on_change = leave_old_primary;
-  primary_add_observer(options->database->primary, &connection->follower);
+  connection->retry_timer.data = connection->response_timer.data = connection;
+  connection->observer.on_change = leave_old_primary;
+  primary_add_observer(options->database->primary, &connection->observer);
   start_connecting(connection, NULL);
   return connection;
 }
@@ -590,6 +596,6 @@ void db_connection_close(struct db_connection *connection) {
   bool worker_has_it =
       (state == DB_CONNECTING || state == DB_DOWN) && !ev_is_active(&connection->retry_timer);
   ev_timer_stop(connection->options.database->loop, &connection->retry_timer);
-  if (connection->pg) PQfinish(detach_session(connection));
+  if (connection->pg) PQfinish(detach_pg(connection));
   finish_closing(connection, worker_has_it);
 }

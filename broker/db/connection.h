@@ -65,7 +65,7 @@ struct db_batch {
   /* private to db/connection.c and db/batch.c */
   struct db_batch *next;
   unsigned call_count;
-  unsigned answered;
+  unsigned completed;
   bool wait_was_cancelled;
   bool failed;
   struct db_failure failure;

@@ -24,7 +24,7 @@ static CONTROL_STATEMENT(begin_durable_change, .sql = "SELECT pgcursus.begin_dur
 struct control_batch {
   struct db_batch sent; /* first, so callbacks can cast it */
   struct control_pool *pool;
-  struct db_connection *session;
+  struct db_connection *connection;
   struct control_batch *prev, *next; /* in pool->running */
   unsigned count;
   struct control_call *members[CONTROL_BATCH_MAX];
@@ -33,14 +33,14 @@ struct control_batch {
   unsigned call_count;
   bool is_durable; /* its commit waits for the synchronous standbys */
   /* The only member's error, held while a second transaction waits for the standbys. */
-  char *db_error_code, *refusal_detail;
+  char *error_code, *error_detail;
   struct db_array locks[CONTROL_LOCK_KINDS];
   struct db_parameter lock_parameters[CONTROL_LOCK_KINDS];
 };
 
 struct control_pool {
-  struct db_queue *lane;
-  unsigned sessions;
+  struct db_queue *queue;
+  unsigned connections;
   struct control_batch *running; /* utlist */
   struct metric_series *retries_total;
 };
@@ -91,14 +91,14 @@ static bool control_must_wait(const struct control_batch *batch, const struct co
 
 /* Takes the first runnable call and, if it can share a transaction, other calls that can. */
 static void control_choose_calls(struct control_batch *batch) {
-  struct db_queue *lane = batch->pool->lane;
-  struct db_queue_item *queued = db_queue_next(lane, NULL), *next;
+  struct db_queue *queue = batch->pool->queue;
+  struct db_queue_item *queued = db_queue_next(queue, NULL), *next;
   for (; queued && batch->count < CONTROL_BATCH_MAX; queued = next) {
     struct control_call *call = (struct control_call *)queued;
     bool shares = call->statement->lock && !call->runs_alone;
-    next = db_queue_next(lane, queued);
+    next = db_queue_next(queue, queued);
     if ((batch->count > 0 && !shares) || control_must_wait(batch, call)) continue;
-    db_queue_take(lane, queued);
+    db_queue_take(queue, queued);
     batch->members[batch->count++] = call;
     if (!shares) break;
   }
@@ -114,9 +114,9 @@ static void control_encode_locks(struct control_batch *batch) {
   for (unsigned kind = 0; kind < CONTROL_LOCK_KINDS; kind++) {
     db_array_begin(&batch->locks[kind], DB_TEXT);
     for (unsigned i = 0; i < batch->count; i++) {
-      unsigned place = batch->members[i]->statement->locks[kind];
-      if (place == 0) continue;
-      db_array_add_bytes(&batch->locks[kind], control_parameter(batch->members[i], place - 1));
+      unsigned parameter = batch->members[i]->statement->locks[kind];
+      if (parameter == 0) continue;
+      db_array_add_bytes(&batch->locks[kind], control_parameter(batch->members[i], parameter - 1));
     }
     batch->lock_parameters[kind] = db_array_parameter(&batch->locks[kind]);
   }
@@ -126,7 +126,7 @@ static void control_encode_locks(struct control_batch *batch) {
 static void control_on_result(struct db_batch *sent, unsigned index, const PGresult *result) {
   struct control_batch *batch = (struct control_batch *)sent;
   unsigned first = batch->call_count - batch->count;
-  if (index < first || batch->db_error_code) return;
+  if (index < first || batch->error_code) return;
   struct control_call *call = batch->members[index - first];
   PQclear(call->rows);
   call->rows = PQcopyResult(result, PG_COPYRES_ATTRS | PG_COPYRES_TUPLES);
@@ -135,11 +135,11 @@ static void control_on_result(struct db_batch *sent, unsigned index, const PGres
 static void control_on_done(struct db_batch *sent, enum db_outcome outcome,
                             const struct db_failure *failure);
 
-static bool control_send_batch(void *owner, struct db_connection *session) {
+static bool control_send_batch(void *owner, struct db_connection *connection) {
   struct control_pool *pool = owner;
   struct control_batch *batch = memory_allocate_zeroed(1, sizeof *batch);
   batch->pool = pool;
-  batch->session = session;
+  batch->connection = connection;
   DL_APPEND(pool->running, batch);
   control_choose_calls(batch);
   if (batch->count == 0) {
@@ -159,13 +159,13 @@ static bool control_send_batch(void *owner, struct db_connection *session) {
   for (unsigned i = 0; i < batch->count; i++) {
     control_add_call(batch, batch->members[i]->statement, batch->members[i]->parameters);
   }
-  db_connection_send(session, &batch->sent, batch->calls, batch->call_count);
+  db_connection_send(connection, &batch->sent, batch->calls, batch->call_count);
   return true;
 }
 
 /* ------------------------------------------------------------------ outcomes */
 
-static void control_take_refusal(struct control_pool *pool, struct control_call *call,
+static void control_handle_error(struct control_pool *pool, struct control_call *call,
                                  const struct db_failure *failure) {
   switch (failure->fault) {
     case DB_FAULT_REJECTED:
@@ -174,12 +174,11 @@ static void control_take_refusal(struct control_pool *pool, struct control_call 
     case DB_FAULT_CONFLICT:
     case DB_FAULT_BUSY: /* the rollback released its locks */
       metric_add(pool->retries_total, 1);
-      db_queue_retry(pool->lane, &call->queued);
+      db_queue_retry(pool->queue, &call->queued);
       break;
-    case DB_FAULT_MISTAKE:
-      report_event(REPORT_ERROR, "control-plane call failed", "statement",
-                   call->statement->name, "sqlstate", failure->sqlstate, "reason", failure->message,
-                   NULL);
+    case DB_FAULT_PERMANENT:
+      report_event(REPORT_ERROR, "control-plane call failed", "statement", call->statement->name,
+                   "sqlstate", failure->sqlstate, "reason", failure->message, NULL);
       control_finish_call(call, CONTROL_FAILED, failure->message, NULL);
       break;
     case DB_FAULT_EXHAUSTED:
@@ -204,27 +203,28 @@ static void control_conclude_call(struct control_pool *pool, struct control_call
   if (outcome == DB_UNKNOWN) {
     call->maybe_done = call->maybe_done || !statement->is_read_only;
     if (statement->is_read_only || statement->is_repeatable) {
-      db_queue_requeue(pool->lane, &call->queued);
+      db_queue_requeue(pool->queue, &call->queued);
     } else {
       control_finish_call(call, CONTROL_UNAVAILABLE, failure->message, NULL);
     }
   } else if (was_alone) {
-    control_take_refusal(pool, call, failure);
+    control_handle_error(pool, call, failure);
   } else {
     call->runs_alone = true;
-    db_queue_requeue(pool->lane, &call->queued);
+    db_queue_requeue(pool->queue, &call->queued);
   }
 }
 
 /* A rejection rolls back, and a rollback does not wait for standbys, so an empty durable
  * transaction follows. It must use the same connection: another might lead to a new primary that
  * lacks the data behind the rejection. */
-static void control_confirm_refusal(struct control_batch *batch, const struct db_failure *failure) {
-  batch->db_error_code = memory_copy_text(failure->message);
-  batch->refusal_detail = memory_copy_text(failure->detail);
+static void control_confirm_rejection(struct control_batch *batch,
+                                      const struct db_failure *failure) {
+  batch->error_code = memory_copy_text(failure->message);
+  batch->error_detail = memory_copy_text(failure->detail);
   batch->call_count = 0;
   control_add_call(batch, &begin_durable_change, NULL);
-  db_connection_send(batch->session, &batch->sent, batch->calls, batch->call_count);
+  db_connection_send(batch->connection, &batch->sent, batch->calls, batch->call_count);
 }
 
 static void control_on_done(struct db_batch *sent, enum db_outcome outcome,
@@ -232,27 +232,27 @@ static void control_on_done(struct db_batch *sent, enum db_outcome outcome,
   struct control_batch *batch = (struct control_batch *)sent;
   struct control_pool *pool = batch->pool;
   bool is_unconfirmed = batch->is_durable && batch->count == 1 && outcome == DB_ROLLED_BACK &&
-                        failure->fault == DB_FAULT_REJECTED && !batch->db_error_code;
-  if (is_unconfirmed && db_connection_can_send(batch->session)) {
-    control_confirm_refusal(batch, failure);
+                        failure->fault == DB_FAULT_REJECTED && !batch->error_code;
+  if (is_unconfirmed && db_connection_can_send(batch->connection)) {
+    control_confirm_rejection(batch, failure);
     return;
   }
   DL_DELETE(pool->running, batch);
-  if (batch->db_error_code && outcome == DB_COMMITTED) {
-    control_finish_call(batch->members[0], CONTROL_REJECTED, batch->db_error_code,
-                        batch->refusal_detail);
-  } else if (is_unconfirmed || (batch->db_error_code && outcome == DB_UNKNOWN)) {
-    db_queue_requeue(pool->lane, &batch->members[0]->queued); /* it has changed nothing */
+  if (batch->error_code && outcome == DB_COMMITTED) {
+    control_finish_call(batch->members[0], CONTROL_REJECTED, batch->error_code,
+                        batch->error_detail);
+  } else if (is_unconfirmed || (batch->error_code && outcome == DB_UNKNOWN)) {
+    db_queue_requeue(pool->queue, &batch->members[0]->queued); /* it has changed nothing */
   } else {
     for (unsigned i = 0; i < batch->count; i++) {
       control_conclude_call(pool, batch->members[i], batch->count == 1, outcome, failure);
     }
   }
-  free(batch->db_error_code);
-  free(batch->refusal_detail);
+  free(batch->error_code);
+  free(batch->error_detail);
   for (unsigned kind = 0; kind < CONTROL_LOCK_KINDS; kind++) db_array_release(&batch->locks[kind]);
   free(batch);
-  db_queue_dispatch(pool->lane);
+  db_queue_dispatch(pool->queue);
 }
 
 static void control_on_end(void *owner, struct db_queue_item *queued, enum db_queue_end end,
@@ -275,7 +275,7 @@ static struct control_pool *control_choose_pool(struct control *control,
   unsigned changes = 0;
   const struct control_batch *batch;
   DL_FOREACH(pool->running, batch) changes += batch->is_durable;
-  return changes == pool->sessions && readers->sessions > 0 ? readers : pool;
+  return changes == pool->connections && readers->connections > 0 ? readers : pool;
 }
 
 void control_submit(struct control *control, struct control_call *call,
@@ -284,7 +284,7 @@ void control_submit(struct control *control, struct control_call *call,
     call->parameters[i] = db_encode(&call->scalars[i], call->statement->types[i], values[i]);
   }
   call->rows = NULL;
-  db_queue_submit(control_choose_pool(control, call->statement)->lane, &call->queued,
+  db_queue_submit(control_choose_pool(control, call->statement)->queue, &call->queued,
                   call->deadline_us);
 }
 
@@ -300,17 +300,17 @@ static void control_open_pool(struct control_pool *pool, const struct control_op
       [CONTROL_SNAPSHOT] =
           "SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL REPEATABLE "
           "READ, READ ONLY"};
-  pool->sessions = options->connections[isolation];
+  pool->connections = options->connections[isolation];
   pool->retries_total = metric_with(
       metric_counter("pgcursus_control_retries_total",
                      "Control-plane transactions retried after a conflict.", NULL, NULL),
       NULL, NULL);
-  pool->lane = db_queue_open(
+  pool->queue = db_queue_open(
       &(struct db_queue_options){.database = options->database,
                                  .statements = prepared,
                                  .statement_count = count,
                                  .setup = (const char *const[]){setup[isolation], NULL},
-                                 .sessions = options->connections[isolation],
+                                 .connections = options->connections[isolation],
                                  .depth = 1,
                                  .send = control_send_batch,
                                  .end = control_on_end,
@@ -332,6 +332,6 @@ struct control *control_open(const struct control_options *options) {
 }
 
 void control_close(struct control *control) {
-  for (unsigned i = 0; i < CONTROL_ISOLATIONS; i++) db_queue_close(control->pools[i].lane);
+  for (unsigned i = 0; i < CONTROL_ISOLATIONS; i++) db_queue_close(control->pools[i].queue);
   free(control);
 }

@@ -3,7 +3,7 @@
 
 #include <json-c/json.h>
 
-static const char *const words[DB_ERROR_COUNT] = {
+static const char *const code_names[DB_ERROR_COUNT] = {
     [DB_ERROR_TOPIC_NOT_FOUND] = "topic_not_found",
     [DB_ERROR_TOPIC_EXISTS] = "topic_exists",
     [DB_ERROR_TOPIC_REFUSED] = "topic_refused",
@@ -64,9 +64,9 @@ static const char *const words[DB_ERROR_COUNT] = {
     [DB_ERROR_OBJECT_REFUSED] = "object_refused",
 };
 
-enum db_error_code db_error_code_of(struct slice word) {
+enum db_error_code db_error_code_of(struct slice code_name) {
   for (unsigned code = DB_ERROR_UNKNOWN + 1; code < DB_ERROR_COUNT; code++) {
-    if (slice_equals_text(word, words[code])) return (enum db_error_code)code;
+    if (slice_equals_text(code_name, code_names[code])) return (enum db_error_code)code;
   }
   return DB_ERROR_UNKNOWN;
 }
@@ -75,24 +75,24 @@ static struct slice copy(const char *text, struct arena *arena) {
   return slice_text(arena_copy_text(arena, slice_text(text)));
 }
 
-struct db_error db_error_parse(const char *word, const char *fields, struct arena *arena) {
-  struct db_error refusal = {.code = db_error_code_of(slice_text(word))};
+struct db_error db_error_parse(const char *code_name, const char *fields, struct arena *arena) {
+  struct db_error error = {.code = db_error_code_of(slice_text(code_name))};
   struct json_object *object = *fields ? json_tokener_parse(fields) : NULL;
   if (json_object_is_type(object, json_type_object)) {
     json_object_object_foreach(object, name, value) {
-      if (refusal.field_count == DB_ERROR_MAX_FIELDS) break;
-      refusal.fields[refusal.field_count].name = copy(name, arena);
-      refusal.fields[refusal.field_count++].value =
+      if (error.field_count == DB_ERROR_MAX_FIELDS) break;
+      error.fields[error.field_count].name = copy(name, arena);
+      error.fields[error.field_count++].value =
           copy(value ? json_object_get_string(value) : "", arena);
     }
   }
   json_object_put(object);
-  return refusal;
+  return error;
 }
 
-struct slice db_error_field(const struct db_error *refusal, const char *name) {
-  for (unsigned i = 0; i < refusal->field_count; i++) {
-    if (slice_equals_text(refusal->fields[i].name, name)) return refusal->fields[i].value;
+struct slice db_error_field(const struct db_error *error, const char *name) {
+  for (unsigned i = 0; i < error->field_count; i++) {
+    if (slice_equals_text(error->fields[i].name, name)) return error->fields[i].value;
   }
   return slice_of(NULL, 0);
 }

@@ -89,13 +89,13 @@ struct db_error {
   } fields[DB_ERROR_MAX_FIELDS];
 };
 
-enum db_error_code db_error_code_of(struct slice word);
+enum db_error_code db_error_code_of(struct slice code_name);
 
 /* Parses an error raised by SQL: the code's name and a JSON object of fields (or ""). Field names
  * and values are copied to `arena`. */
-struct db_error db_error_parse(const char *word, const char *fields, struct arena *arena);
+struct db_error db_error_parse(const char *code_name, const char *fields, struct arena *arena);
 
 /* Returns the named field, or a slice with NULL data if it is absent. */
-struct slice db_error_field(const struct db_error *refusal, const char *name);
+struct slice db_error_field(const struct db_error *error, const char *name);
 
 #endif

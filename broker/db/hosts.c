@@ -12,7 +12,7 @@
 /* In libpq a later keyword wins, so defaults precede the connection string (expanded from dbname)
  * and required values follow it. Keywords with a NULL value are ignored. */
 static PGconn *start(const struct db_hosts *hosts, const struct db_host *host,
-                     const char *spoiler) {
+                     const char *channel_binding) {
   const char *const keywords[] = {"tcp_user_timeout",
                                   "keepalives_idle",
                                   "keepalives_interval",
@@ -37,7 +37,7 @@ static PGconn *start(const struct db_hosts *hosts, const struct db_host *host,
                                 host->host,
                                 host->address,
                                 host->port,
-                                spoiler,
+                                channel_binding,
                                 NULL};
   return PQconnectStartParams(keywords, values, 1);
 }
@@ -99,7 +99,7 @@ static const char *value_of(const PQconninfoOption *options, const char *keyword
 }
 
 /* Returns false if the lists must be passed to libpq unchanged. */
-static bool take_apart(struct db_hosts *hosts, const PQconninfoOption *options) {
+static bool expand_hosts(struct db_hosts *hosts, const PQconninfoOption *options) {
   const char *names = value_of(options, "host"), *addresses = value_of(options, "hostaddr"),
              *ports = value_of(options, "port"),
              *attributes = value_of(options, "target_session_attrs");
@@ -136,7 +136,7 @@ void db_hosts_find(struct db_hosts *hosts, const char *conninfo, const char *app
   const char *seconds = value_of(options, "connect_timeout");
   if (seconds && strtol(seconds, NULL, 10) > 0)
     hosts->timeout_ms = strtol(seconds, NULL, 10) * 1000;
-  if (!take_apart(hosts, options)) add(hosts, NULL, NULL, NULL);
+  if (!expand_hosts(hosts, options)) add(hosts, NULL, NULL, NULL);
   PQconninfoFree(options);
 }
 

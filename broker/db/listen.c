@@ -21,18 +21,18 @@
 /* After one tick without a response, the broker probes for a new primary. A connection that drops
  * packets is abandoned within PING_TICKS plus RESPONSE_TIMEOUT_MS. */
 #define TICK_SECONDS 0.5
-#define LOOK_TICKS 2u
-#define ANSWER_LIMIT_MS 2500
+#define PING_TICKS 2u
+#define RESPONSE_TIMEOUT_MS 2500
 
-enum { LISTEN, LOOK, STATEMENT_COUNT };
+enum { LISTEN, PING, STATEMENT_COUNT };
 
 static const struct db_statement statements[STATEMENT_COUNT] = {
     [LISTEN] = {"listen", "SELECT pgcursus.listen_for_notifications()", {0}},
-    [LOOK] = {"look",
+    [PING] = {"ping",
               "SELECT (pg_notification_queue_usage() * 1000000)::int4, pg_backend_pid()",
               {0}},
 };
-static const struct db_call calls[STATEMENT_COUNT] = {{.statement = LISTEN}, {.statement = LOOK}};
+static const struct db_call calls[STATEMENT_COUNT] = {{.statement = LISTEN}, {.statement = PING}};
 
 struct listen {
   struct db_batch batch; /* first */
@@ -41,9 +41,9 @@ struct listen {
   ev_timer timer;
   unsigned ticks;
   bool is_connected;
-  bool is_active;      /* listening */
-  bool asks_to_listen; /* the batch in flight includes LISTEN */
-  bool was_refused;    /* as last logged */
+  bool is_active;           /* listening */
+  bool is_listen_in_flight; /* the batch in flight includes LISTEN */
+  bool was_rejected;        /* as last logged */
   int32_t server_process;
   struct metric_series *queue_usage;
 };
@@ -77,25 +77,24 @@ static void listen_on_result(struct db_batch *batch, unsigned call, const PGresu
 static void listen_on_done(struct db_batch *batch, enum db_outcome outcome,
                            const struct db_failure *failure) {
   struct listen *listen = (struct listen *)batch;
-  if (!listen->asks_to_listen) return;
+  if (!listen->is_listen_in_flight) return;
   if (outcome == DB_COMMITTED && listen->is_connected) {
-    listen->was_refused = false;
+    listen->was_rejected = false;
     set_active(listen, true);
-  } else if (outcome == DB_ROLLED_BACK && !listen->was_refused) {
-    listen->was_refused = true;
-    report_event(REPORT_WARN,
-                 "LISTEN failed; falling back to polling until it succeeds",
+  } else if (outcome == DB_ROLLED_BACK && !listen->was_rejected) {
+    listen->was_rejected = true;
+    report_event(REPORT_WARN, "LISTEN failed; falling back to polling until it succeeds",
                  "sqlstate", failure->sqlstate, "reason", failure->message, NULL);
   }
 }
 
-static void listen_look(struct listen *listen) {
+static void listen_ping(struct listen *listen) {
   if (!db_connection_can_send(listen->connection) ||
       db_connection_in_flight(listen->connection) > 0) {
     return;
   }
-  listen->asks_to_listen = !listen->is_active && listen->is_connected;
-  unsigned first = listen->asks_to_listen ? 0 : LOOK;
+  listen->is_listen_in_flight = !listen->is_active && listen->is_connected;
+  unsigned first = listen->is_listen_in_flight ? 0 : PING;
   db_connection_send(listen->connection, &listen->batch, &calls[first], STATEMENT_COUNT - first);
 }
 
@@ -105,8 +104,8 @@ static void listen_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
   (void)events;
   if (listen->is_connected && db_connection_in_flight(listen->connection) > 0) {
     primary_probe(listen->options.database->primary);
-  } else if (++listen->ticks % LOOK_TICKS == 0) {
-    listen_look(listen);
+  } else if (++listen->ticks % PING_TICKS == 0) {
+    listen_ping(listen);
   }
 }
 
@@ -120,7 +119,7 @@ static void listen_on_state(struct db_connection *connection, void *owner, bool 
   set_active(listen, false);
   if (!ready) return;
   ev_timer_again(listen->options.database->loop, &listen->timer); /* restart the tick */
-  listen_look(listen);
+  listen_ping(listen);
 }
 
 static void listen_on_notify(void *owner, const char *channel, const char *payload) {
@@ -136,14 +135,15 @@ struct listen *listen_open(const struct listen_options *options) {
   listen->batch.on_done = listen_on_done;
   listen->queue_usage = metric_with(
       metric_gauge("pgcursus_notification_queue_usage",
-                   "Fraction of PostgreSQL's notification queue in use, between 0 and 1.", NULL, NULL),
+                   "Fraction of PostgreSQL's notification queue in use, between 0 and 1.", NULL,
+                   NULL),
       NULL, NULL);
   db_health_add_connection(options->database->health);
   const struct db_connection_options connection_options = {
       .database = options->database,
       .statements = statements,
       .statement_count = STATEMENT_COUNT,
-      .response_timeout_ms = ANSWER_LIMIT_MS,
+      .response_timeout_ms = RESPONSE_TIMEOUT_MS,
       .on_state = listen_on_state,
       .on_notify = listen_on_notify,
       .owner = listen,

@@ -11,7 +11,7 @@ struct listen;
 
 struct listen_options {
   const struct database *database;
-  /* `kind` is the notification kind passed by the SQL sender (sql/functions/internal/cluster). */
+  /* `kind` is the argument of notify_brokers() in SQL. */
   void (*on_notify)(void *owner, const char *kind, const char *payload);
   /* Called when listening starts or stops. Notifications sent before a start were missed. */
   void (*on_change)(void *owner, bool listening);

@@ -12,11 +12,11 @@
 #include "db/database.h"
 
 struct primary {
-  struct db_connect look; /* first, so the callback can cast it */
+  struct db_connect probe; /* first, so the callback can cast it */
   const struct database *database;
-  bool is_looking;
-  struct db_server_identity settled; /* as last reported to the observers */
-  struct primary_observer *followers;
+  bool is_probing;
+  struct db_server_identity reported; /* as last reported to the observers */
+  struct primary_observer *observers;
   pthread_mutex_t lock; /* protects all fields below */
   struct db_server_identity server;
   char *host;
@@ -42,16 +42,16 @@ static bool is_same(struct db_server_identity one, struct db_server_identity oth
 
 bool primary_admit(struct primary *primary, struct db_server_identity server, const char *host) {
   pthread_mutex_lock(&primary->lock);
-  bool is_silent = server.system == 0 && primary->server.system != 0;
-  bool is_left = is_silent || (server.system == primary->server.system &&
-                               server.timeline < primary->server.timeline);
-  if (!is_left) {
+  bool is_unidentified = server.system == 0 && primary->server.system != 0;
+  bool is_stale = is_unidentified || (server.system == primary->server.system &&
+                                      server.timeline < primary->server.timeline);
+  if (!is_stale) {
     primary->server = server;
     free(primary->host);
     primary->host = memory_copy_text(host);
   }
   pthread_mutex_unlock(&primary->lock);
-  return !is_left;
+  return !is_stale;
 }
 
 char *primary_host(struct primary *primary) {
@@ -61,12 +61,12 @@ char *primary_host(struct primary *primary) {
   return host;
 }
 
-void primary_add_observer(struct primary *primary, struct primary_observer *follower) {
-  DL_APPEND(primary->followers, follower);
+void primary_add_observer(struct primary *primary, struct primary_observer *observer) {
+  DL_APPEND(primary->observers, observer);
 }
 
-void primary_remove_observer(struct primary *primary, struct primary_observer *follower) {
-  DL_DELETE(primary->followers, follower);
+void primary_remove_observer(struct primary *primary, struct primary_observer *observer) {
+  DL_DELETE(primary->observers, observer);
 }
 
 static struct db_server_identity current(struct primary *primary) {
@@ -82,29 +82,28 @@ bool primary_is(struct primary *primary, struct db_server_identity server) {
 
 void primary_notify_observers(struct primary *primary) {
   struct db_server_identity server = current(primary);
-  if (is_same(server, primary->settled)) return;
+  if (is_same(server, primary->reported)) return;
   /* Observers must not reconnect during shutdown. */
   if (worker_pool_is_stopping(primary->database->connect_workers)) return;
-  bool is_first = primary->settled.system == 0;
-  primary->settled = server;
+  bool is_first = primary->reported.system == 0;
+  primary->reported = server;
   if (is_first) return;
-  report_event(REPORT_WARN,
-               "failover detected; closing connections to the former primary", NULL);
-  struct primary_observer *follower, *next;
-  DL_FOREACH_SAFE(primary->followers, follower, next) follower->on_change(follower);
+  report_event(REPORT_WARN, "failover detected; closing connections to the former primary", NULL);
+  struct primary_observer *observer, *next;
+  DL_FOREACH_SAFE(primary->observers, observer, next) observer->on_change(observer);
 }
 
-static void look_done(struct db_connect *look) {
-  struct primary *primary = (struct primary *)look;
-  primary->is_looking = false;
-  PQfinish(look->pg);
-  free(look->error);
+static void probe_done(struct db_connect *probe) {
+  struct primary *primary = (struct primary *)probe;
+  primary->is_probing = false;
+  PQfinish(probe->pg);
+  free(probe->error);
   primary_notify_observers(primary);
 }
 
 void primary_probe(struct primary *primary) {
-  if (primary->is_looking) return;
-  primary->is_looking = true;
-  primary->look = (struct db_connect){.database = primary->database, .done = look_done};
-  db_connect_start(&primary->look);
+  if (primary->is_probing) return;
+  primary->is_probing = true;
+  primary->probe = (struct db_connect){.database = primary->database, .done = probe_done};
+  db_connect_start(&primary->probe);
 }

@@ -21,7 +21,7 @@ struct db_server_identity {
 
 /* Observer of primary changes, embedded in its owner. `on_change` is called on the event loop. */
 struct primary_observer {
-  void (*on_change)(struct primary_observer *follower);
+  void (*on_change)(struct primary_observer *observer);
   struct primary_observer *prev, *next; /* private to db/primary.c */
 };
 
@@ -45,8 +45,8 @@ char *primary_host(struct primary *primary) __attribute__((warn_unused_result));
 
 /* ------------------------------------------------------------------ on the loop */
 
-void primary_add_observer(struct primary *primary, struct primary_observer *follower);
-void primary_remove_observer(struct primary *primary, struct primary_observer *follower);
+void primary_add_observer(struct primary *primary, struct primary_observer *observer);
+void primary_remove_observer(struct primary *primary, struct primary_observer *observer);
 
 /* True if `server` is the current primary. */
 bool primary_is(struct primary *primary, struct db_server_identity server);

@@ -11,130 +11,131 @@
 #include "db/database.h"
 
 #define SWEEP_US 50000 /* interval of deadline checks while items are queued */
-#define PAUSE_FIRST_US 2000
-#define PAUSE_MAX_US 100000
+#define BACKOFF_FIRST_US 2000
+#define BACKOFF_MAX_US 100000
 
 struct db_queue {
   struct db_queue_options options;
-  struct db_connection **sessions;
-  struct db_queue_item *queue; /* utlist, in arrival order */
+  struct db_connection **connections;
+  struct db_queue_item *items; /* utlist, in arrival order */
   uint64_t arrivals;
-  int64_t now_us;       /* time of the last dispatch */
-  struct deferred turn; /* batches the items of one loop iteration */
-  ev_timer timer;       /* for deadlines and backoffs */
+  int64_t now_us;           /* time of the last dispatch */
+  struct deferred deferred; /* batches the items of one loop iteration */
+  ev_timer timer;           /* for deadlines and backoffs */
   bool is_closing;
 };
 
 /* ------------------------------------------------------------------ the queue */
 
-struct db_queue_item *db_queue_next(const struct db_queue *lane,
+struct db_queue_item *db_queue_next(const struct db_queue *queue,
                                     const struct db_queue_item *after) {
-  struct db_queue_item *item = after ? after->next : lane->queue;
-  while (item && item->not_before_us > lane->now_us) item = item->next;
+  struct db_queue_item *item = after ? after->next : queue->items;
+  while (item && item->not_before_us > queue->now_us) item = item->next;
   return item;
 }
 
-void db_queue_take(struct db_queue *lane, struct db_queue_item *item) {
-  DL_DELETE(lane->queue, item);
+void db_queue_take(struct db_queue *queue, struct db_queue_item *item) {
+  DL_DELETE(queue->items, item);
 }
 
 /* Fails the items whose deadline is at or before `until_us`. They are all dequeued first, because
  * the callback may submit again. */
-static void db_queue_end_items(struct db_queue *lane, int64_t until_us, enum db_queue_end end,
+static void db_queue_end_items(struct db_queue *queue, int64_t until_us, enum db_queue_end end,
                                const char *reason) {
   struct db_queue_item *ended = NULL, *item, *next;
-  DL_FOREACH_SAFE(lane->queue, item, next) {
+  DL_FOREACH_SAFE(queue->items, item, next) {
     if (item->deadline_us > until_us) continue;
-    DL_DELETE(lane->queue, item);
+    DL_DELETE(queue->items, item);
     DL_APPEND(ended, item);
   }
   DL_FOREACH_SAFE(ended, item, next) {
-    lane->options.end(lane->options.owner, item, end, reason);
+    queue->options.end(queue->options.owner, item, end, reason);
   }
 }
 
-static void db_queue_arm_timer(struct db_queue *lane, int64_t delay_us) {
-  struct ev_loop *loop = lane->options.database->loop;
+static void db_queue_arm_timer(struct db_queue *queue, int64_t delay_us) {
+  struct ev_loop *loop = queue->options.database->loop;
   double seconds = (double)delay_us / 1e6;
-  if (ev_is_active(&lane->timer) && ev_timer_remaining(loop, &lane->timer) <= seconds) return;
-  ev_timer_stop(loop, &lane->timer);
-  ev_timer_set(&lane->timer, seconds, 0.);
-  ev_timer_start(loop, &lane->timer);
+  if (ev_is_active(&queue->timer) && ev_timer_remaining(loop, &queue->timer) <= seconds) return;
+  ev_timer_stop(loop, &queue->timer);
+  ev_timer_set(&queue->timer, seconds, 0.);
+  ev_timer_start(loop, &queue->timer);
 }
 
 /* Inserts by arrival order. Appending retries at the tail could starve them under contention. */
-static void db_queue_insert(struct db_queue *lane, struct db_queue_item *item) {
-  if (lane->is_closing) {
-    lane->options.end(lane->options.owner, item, DB_QUEUE_UNAVAILABLE, "the broker is shutting down");
+static void db_queue_insert(struct db_queue *queue, struct db_queue_item *item) {
+  if (queue->is_closing) {
+    queue->options.end(queue->options.owner, item, DB_QUEUE_UNAVAILABLE,
+                       "the broker is shutting down");
     return;
   }
-  struct db_queue_item *place = lane->queue;
-  while (place && place->arrival < item->arrival) place = place->next;
-  if (place) {
-    DL_PREPEND_ELEM(lane->queue, place, item);
+  struct db_queue_item *next_item = queue->items;
+  while (next_item && next_item->arrival < item->arrival) next_item = next_item->next;
+  if (next_item) {
+    DL_PREPEND_ELEM(queue->items, next_item, item);
   } else {
-    DL_APPEND(lane->queue, item);
+    DL_APPEND(queue->items, item);
   }
 }
 
-void db_queue_requeue(struct db_queue *lane, struct db_queue_item *item) {
+void db_queue_requeue(struct db_queue *queue, struct db_queue_item *item) {
   /* The item may be resent immediately, in which case the sweep would never see it. */
   if (item->deadline_us <= clock_monotonic_us()) {
-    lane->options.end(lane->options.owner, item, DB_QUEUE_TIMED_OUT, "the request timed out");
+    queue->options.end(queue->options.owner, item, DB_QUEUE_TIMED_OUT, "the request timed out");
     return;
   }
   item->not_before_us = 0;
-  db_queue_insert(lane, item);
+  db_queue_insert(queue, item);
 }
 
-void db_queue_retry(struct db_queue *lane, struct db_queue_item *item) {
-  int64_t pause_us = PAUSE_FIRST_US << (item->attempts < 6 ? item->attempts : 6);
-  if (pause_us > PAUSE_MAX_US) pause_us = PAUSE_MAX_US;
-  pause_us = (int64_t)((double)pause_us * (0.5 + drand48() / 2));
+void db_queue_retry(struct db_queue *queue, struct db_queue_item *item) {
+  int64_t backoff_us = BACKOFF_FIRST_US << (item->attempts < 6 ? item->attempts : 6);
+  if (backoff_us > BACKOFF_MAX_US) backoff_us = BACKOFF_MAX_US;
+  backoff_us = (int64_t)((double)backoff_us * (0.5 + drand48() / 2));
   item->attempts++;
-  item->not_before_us = clock_monotonic_us() + pause_us;
-  db_queue_insert(lane, item);
-  if (!lane->is_closing) db_queue_arm_timer(lane, pause_us);
+  item->not_before_us = clock_monotonic_us() + backoff_us;
+  db_queue_insert(queue, item);
+  if (!queue->is_closing) db_queue_arm_timer(queue, backoff_us);
 }
 
-void db_queue_submit(struct db_queue *lane, struct db_queue_item *item, int64_t deadline_us) {
-  *item = (struct db_queue_item){.deadline_us = deadline_us, .arrival = lane->arrivals++};
-  DL_APPEND(lane->queue, item);
-  deferred_schedule(&lane->turn);
+void db_queue_submit(struct db_queue *queue, struct db_queue_item *item, int64_t deadline_us) {
+  *item = (struct db_queue_item){.deadline_us = deadline_us, .arrival = queue->arrivals++};
+  DL_APPEND(queue->items, item);
+  deferred_schedule(&queue->deferred);
 }
 
 /* ------------------------------------------------------------------ sending */
 
-struct db_connection *db_queue_connection(const struct db_queue *lane) {
+struct db_connection *db_queue_connection(const struct db_queue *queue) {
   struct db_connection *best = NULL;
-  for (unsigned i = 0; i < lane->options.sessions; i++) {
-    struct db_connection *session = lane->sessions[i];
-    unsigned in_flight = db_connection_in_flight(session);
-    if (!db_connection_can_send(session) || in_flight >= lane->options.depth) continue;
-    if (best == NULL || in_flight < db_connection_in_flight(best)) best = session;
+  for (unsigned i = 0; i < queue->options.connections; i++) {
+    struct db_connection *connection = queue->connections[i];
+    unsigned in_flight = db_connection_in_flight(connection);
+    if (!db_connection_can_send(connection) || in_flight >= queue->options.depth) continue;
+    if (best == NULL || in_flight < db_connection_in_flight(best)) best = connection;
   }
   return best;
 }
 
-static bool db_queue_is_down(const struct db_queue *lane) {
-  for (unsigned i = 0; i < lane->options.sessions; i++) {
-    if (db_connection_state(lane->sessions[i]) != DB_DOWN) return false;
+static bool db_queue_is_down(const struct db_queue *queue) {
+  for (unsigned i = 0; i < queue->options.connections; i++) {
+    if (db_connection_state(queue->connections[i]) != DB_DOWN) return false;
   }
   return true;
 }
 
-void db_queue_dispatch(struct db_queue *lane) {
-  deferred_stop(&lane->turn); /* this call replaces a scheduled one */
-  if (lane->is_closing || lane->queue == NULL) return;
-  lane->now_us = clock_monotonic_us();
-  struct db_connection *session;
-  while (lane->queue && (session = db_queue_connection(lane)) != NULL) {
-    if (!lane->options.send(lane->options.owner, session)) break;
+void db_queue_dispatch(struct db_queue *queue) {
+  deferred_stop(&queue->deferred); /* this call replaces a scheduled one */
+  if (queue->is_closing || queue->items == NULL) return;
+  queue->now_us = clock_monotonic_us();
+  struct db_connection *connection;
+  while (queue->items && (connection = db_queue_connection(queue)) != NULL) {
+    if (!queue->options.send(queue->options.owner, connection)) break;
   }
-  if (db_queue_is_down(lane)) {
-    db_queue_end_items(lane, INT64_MAX, DB_QUEUE_UNAVAILABLE, "PostgreSQL is not available");
+  if (db_queue_is_down(queue)) {
+    db_queue_end_items(queue, INT64_MAX, DB_QUEUE_UNAVAILABLE, "PostgreSQL is not available");
   }
-  if (lane->queue) db_queue_arm_timer(lane, SWEEP_US);
+  if (queue->items) db_queue_arm_timer(queue, SWEEP_US);
 }
 
 static void db_queue_on_deferred(void *owner) {
@@ -142,18 +143,18 @@ static void db_queue_on_deferred(void *owner) {
 }
 
 static void db_queue_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
-  struct db_queue *lane = timer->data;
+  struct db_queue *queue = timer->data;
   (void)loop;
   (void)events;
-  int64_t now_us = clock_monotonic_us(), pause_us = SWEEP_US;
-  db_queue_end_items(lane, now_us, DB_QUEUE_TIMED_OUT, "the request timed out");
-  db_queue_dispatch(lane);
+  int64_t now_us = clock_monotonic_us(), backoff_us = SWEEP_US;
+  db_queue_end_items(queue, now_us, DB_QUEUE_TIMED_OUT, "the request timed out");
+  db_queue_dispatch(queue);
   const struct db_queue_item *item;
-  DL_FOREACH(lane->queue, item) {
+  DL_FOREACH(queue->items, item) {
     int64_t left_us = item->not_before_us - now_us;
-    if (left_us > 0 && left_us < pause_us) pause_us = left_us;
+    if (left_us > 0 && left_us < backoff_us) backoff_us = left_us;
   }
-  if (lane->queue) db_queue_arm_timer(lane, pause_us);
+  if (queue->items) db_queue_arm_timer(queue, backoff_us);
 }
 
 /* ------------------------------------------------------------------ opening and closing */
@@ -167,11 +168,11 @@ static void db_queue_on_state(struct db_connection *connection, void *owner, boo
 }
 
 struct db_queue *db_queue_open(const struct db_queue_options *options) {
-  struct db_queue *lane = memory_allocate_zeroed(1, sizeof *lane);
-  lane->options = *options;
-  deferred_init(&lane->turn, options->database->loop, db_queue_on_deferred, lane);
-  ev_timer_init(&lane->timer, db_queue_on_timer, 0., 0.);
-  lane->timer.data = lane;
+  struct db_queue *queue = memory_allocate_zeroed(1, sizeof *queue);
+  queue->options = *options;
+  deferred_init(&queue->deferred, options->database->loop, db_queue_on_deferred, queue);
+  ev_timer_init(&queue->timer, db_queue_on_timer, 0., 0.);
+  queue->timer.data = queue;
   const struct db_connection_options connection_options = {
       .database = options->database,
       .setup = options->setup,
@@ -179,21 +180,22 @@ struct db_queue *db_queue_open(const struct db_queue_options *options) {
       .statement_count = options->statement_count,
       .is_needed = true,
       .on_state = db_queue_on_state,
-      .owner = lane,
+      .owner = queue,
   };
-  lane->sessions = memory_allocate_zeroed(options->sessions, sizeof *lane->sessions);
-  for (unsigned i = 0; i < options->sessions; i++) {
-    lane->sessions[i] = db_connection_open(&connection_options);
+  queue->connections = memory_allocate_zeroed(options->connections, sizeof *queue->connections);
+  for (unsigned i = 0; i < options->connections; i++) {
+    queue->connections[i] = db_connection_open(&connection_options);
   }
-  return lane;
+  return queue;
 }
 
-void db_queue_close(struct db_queue *lane) {
-  lane->is_closing = true;
-  for (unsigned i = 0; i < lane->options.sessions; i++) db_connection_close(lane->sessions[i]);
-  db_queue_end_items(lane, INT64_MAX, DB_QUEUE_UNAVAILABLE, "the broker is shutting down");
-  deferred_stop(&lane->turn);
-  ev_timer_stop(lane->options.database->loop, &lane->timer);
-  free(lane->sessions);
-  free(lane);
+void db_queue_close(struct db_queue *queue) {
+  queue->is_closing = true;
+  for (unsigned i = 0; i < queue->options.connections; i++)
+    db_connection_close(queue->connections[i]);
+  db_queue_end_items(queue, INT64_MAX, DB_QUEUE_UNAVAILABLE, "the broker is shutting down");
+  deferred_stop(&queue->deferred);
+  ev_timer_stop(queue->options.database->loop, &queue->timer);
+  free(queue->connections);
+  free(queue);
 }

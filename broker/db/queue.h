@@ -36,11 +36,11 @@ struct db_queue_options {
   const struct db_statement *statements;
   unsigned statement_count;
   const char *const *setup; /* see struct db_connection_options */
-  unsigned sessions;
+  unsigned connections;
   unsigned depth; /* maximum batches in flight per connection */
   /* Called when items are queued and `connection` can accept a batch. Takes items off the queue and
    * sends them. Returns false if nothing can be sent now. */
-  bool (*send)(void *owner, struct db_connection *session);
+  bool (*send)(void *owner, struct db_connection *connection);
   /* Called when an item fails without being sent (again). */
   void (*end)(void *owner, struct db_queue_item *item, enum db_queue_end end, const char *reason);
   void *owner;
@@ -51,27 +51,28 @@ struct db_queue *db_queue_open(const struct db_queue_options *options)
     __attribute__((returns_nonnull, warn_unused_result));
 
 /* Enqueues an item. The queue is dispatched at the end of this loop iteration. */
-void db_queue_submit(struct db_queue *lane, struct db_queue_item *item, int64_t deadline_us);
+void db_queue_submit(struct db_queue *queue, struct db_queue_item *item, int64_t deadline_us);
 
 /* For `send`: returns the first item that is ready, or the first one after `after`, or NULL. The
  * item stays queued until db_queue_take(). */
-struct db_queue_item *db_queue_next(const struct db_queue *lane, const struct db_queue_item *after);
-void db_queue_take(struct db_queue *lane, struct db_queue_item *item);
+struct db_queue_item *db_queue_next(const struct db_queue *queue,
+                                    const struct db_queue_item *after);
+void db_queue_take(struct db_queue *queue, struct db_queue_item *item);
 
 /* Return a taken item to its original position: db_queue_requeue() for the next batch,
  * db_queue_retry() after a backoff. If the queue is closing the item fails instead;
  * db_queue_requeue() also fails an item whose deadline has passed. */
-void db_queue_requeue(struct db_queue *lane, struct db_queue_item *item);
-void db_queue_retry(struct db_queue *lane, struct db_queue_item *item);
+void db_queue_requeue(struct db_queue *queue, struct db_queue_item *item);
+void db_queue_retry(struct db_queue *queue, struct db_queue_item *item);
 
 /* Sends as many batches as possible. The owner calls it after handling a batch's response. */
-void db_queue_dispatch(struct db_queue *lane);
+void db_queue_dispatch(struct db_queue *queue);
 
 /* Returns the available connection with the fewest batches in flight, or NULL. */
-struct db_connection *db_queue_connection(const struct db_queue *lane);
+struct db_connection *db_queue_connection(const struct db_queue *queue);
 
 /* Closes the connections, reporting batches in flight as DB_UNKNOWN, then fails all queued
  * items. */
-void db_queue_close(struct db_queue *lane);
+void db_queue_close(struct db_queue *queue);
 
 #endif

@@ -18,7 +18,7 @@
 struct db_race;
 
 /* Both arguments must stay valid until db_race_end(). */
-struct db_race *db_race_start(const struct db_hosts *hosts, const struct db_wait_limit *patience)
+struct db_race *db_race_start(const struct db_hosts *hosts, const struct db_wait_limit *wait_limit)
     __attribute__((returns_nonnull, warn_unused_result));
 
 /* Waits for the next established connection, which the caller then owns, and sets `*number` to its

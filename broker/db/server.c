@@ -15,7 +15,7 @@
 
 #define OLDEST_SERVER 150000
 
-#define ANSWER_LIMIT_US 5000000
+#define RESPONSE_TIMEOUT_US 5000000
 #define ROUNDS 10 /* other clients of the pool may mask the symptom */
 
 /* ------------------------------------------------------------------ version */
@@ -64,10 +64,11 @@ static const char advice[] =
 
 /* Runs one statement. Returns the integer that it selects, 0 if it returns no rows, or -1 on an
  * error or timeout. */
-static int ask(PGconn *pg, const char *sql) {
-  const struct db_wait_limit patience = {.deadline_us = clock_monotonic_us() + ANSWER_LIMIT_US};
+static int query_int(PGconn *pg, const char *sql) {
+  const struct db_wait_limit wait_limit = {.deadline_us =
+                                               clock_monotonic_us() + RESPONSE_TIMEOUT_US};
   if (PQsendQuery(pg, sql) != 1) return -1;
-  PGresult *result = db_last_result(pg, &patience);
+  PGresult *result = db_last_result(pg, &wait_limit);
   int process = 0;
   if (PQresultStatus(result) == PGRES_TUPLES_OK && PQntuples(result) == 1) {
     process = (int)strtol(PQgetvalue(result, 0, 0), NULL, 10);
@@ -78,30 +79,31 @@ static int ask(PGconn *pg, const char *sql) {
   return process;
 }
 
-static const char which_process[] = "SELECT pg_catalog.pg_backend_pid()";
+static const char backend_pid_sql[] = "SELECT pg_catalog.pg_backend_pid()";
 
-enum finding { SESSIONS_ARE_OURS, SESSIONS_ARE_SHARED, NO_ANSWER };
+enum finding { SESSIONS_ARE_DEDICATED, SESSIONS_ARE_SHARED, NO_RESPONSE };
 
 /* `other` opens a transaction to pin a backend. Under transaction pooling, `pg` holds none
  * meanwhile. */
-static enum finding look(PGconn *pg, PGconn *other) {
-  int before = ask(pg, which_process);
-  if (before <= 0 || ask(other, "BEGIN") < 0) return NO_ANSWER;
-  int in_between = ask(other, which_process);
+static enum finding probe_pooling(PGconn *pg, PGconn *other) {
+  int before = query_int(pg, backend_pid_sql);
+  if (before <= 0 || query_int(other, "BEGIN") < 0) return NO_RESPONSE;
+  int in_between = query_int(other, backend_pid_sql);
   /* Query `pg` last: it would block if `other` holds the pool's only backend. */
-  bool is_shared = in_between == before || (in_between > 0 && ask(pg, which_process) != before);
-  if (in_between <= 0 || ask(other, "ROLLBACK") < 0) return NO_ANSWER;
-  return is_shared ? SESSIONS_ARE_SHARED : SESSIONS_ARE_OURS;
+  bool is_shared =
+      in_between == before || (in_between > 0 && query_int(pg, backend_pid_sql) != before);
+  if (in_between <= 0 || query_int(other, "ROLLBACK") < 0) return NO_RESPONSE;
+  return is_shared ? SESSIONS_ARE_SHARED : SESSIONS_ARE_DEDICATED;
 }
 
 static char *describe(enum finding finding, const char *error) {
   switch (finding) {
-    case SESSIONS_ARE_OURS:
+    case SESSIONS_ARE_DEDICATED:
       return NULL;
     case SESSIONS_ARE_SHARED:
       return memory_format("PostgreSQL is behind a connection pooler in transaction mode; %s",
                            advice);
-    case NO_ANSWER:
+    case NO_RESPONSE:
       break;
   }
   return memory_format(
@@ -112,14 +114,14 @@ static char *describe(enum finding finding, const char *error) {
 
 static char *find_pooling(PGconn *pg, const char *conninfo) {
   /* A pooler generates its own cancel key, so the PID it reports differs from the backend's. */
-  int process = ask(pg, which_process);
+  int process = query_int(pg, backend_pid_sql);
   if (process <= 0 || process == PQbackendPID(pg)) return NULL;
   char *error;
   PGconn *other =
-      db_connect_blocking(conninfo, "pgcursusd pooler check", ANSWER_LIMIT_US / 1000, &error);
-  enum finding finding = other ? SESSIONS_ARE_OURS : NO_ANSWER;
-  for (int round = 0; round < ROUNDS && finding == SESSIONS_ARE_OURS; round++) {
-    finding = look(pg, other);
+      db_connect_blocking(conninfo, "pgcursusd pooler check", RESPONSE_TIMEOUT_US / 1000, &error);
+  enum finding finding = other ? SESSIONS_ARE_DEDICATED : NO_RESPONSE;
+  for (int round = 0; round < ROUNDS && finding == SESSIONS_ARE_DEDICATED; round++) {
+    finding = probe_pooling(pg, other);
   }
   char *text = describe(finding, other ? PQerrorMessage(other) : error);
   free(error);

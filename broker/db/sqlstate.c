@@ -35,5 +35,5 @@ enum db_fault db_fault_of(const char *sqlstate) {
   for (size_t i = 0; i < sizeof faults / sizeof *faults; i++) {
     if (strncmp(sqlstate, faults[i].prefix, strlen(faults[i].prefix)) == 0) return faults[i].fault;
   }
-  return DB_FAULT_MISTAKE;
+  return DB_FAULT_PERMANENT;
 }

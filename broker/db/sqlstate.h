@@ -7,15 +7,15 @@
 #include <stdbool.h>
 
 enum db_fault {
-  DB_FAULT_MISTAKE,   /* bad statement or parameters; not retriable */
-  DB_FAULT_REJECTED,  /* a pgcursus function raised an error code */
-  DB_FAULT_CONFLICT,  /* serialization failure or deadlock; retry */
-  DB_FAULT_BUSY,      /* lock timeout */
+  DB_FAULT_PERMANENT,   /* bad statement or parameters; not retriable */
+  DB_FAULT_REJECTED,    /* a pgcursus function raised an error code */
+  DB_FAULT_CONFLICT,    /* serialization failure or deadlock; retry */
+  DB_FAULT_BUSY,        /* lock timeout */
   DB_FAULT_TRANSIENT,   /* timed out, cancelled or temporarily impossible */
-  DB_FAULT_EXHAUSTED, /* out of disk space, memory or connections */
-  DB_FAULT_UNAVAILABLE,      /* the server is shutting down or is read-only */
-  DB_FAULT_OUTDATED,  /* prepared statements are stale; reconnect */
-  DB_FAULT_LOST,      /* the connection broke before the response */
+  DB_FAULT_EXHAUSTED,   /* out of disk space, memory or connections */
+  DB_FAULT_UNAVAILABLE, /* the server is shutting down or is read-only */
+  DB_FAULT_OUTDATED,    /* prepared statements are stale; reconnect */
+  DB_FAULT_LOST,        /* the connection broke before the response */
 };
 
 /* True for the warning with which a commit reports success although its wait for a synchronous
@@ -32,7 +32,7 @@ static inline bool db_fault_is_conflict(enum db_fault fault) {
 
 /* True if the same statement may succeed later. */
 static inline bool db_fault_is_retriable(enum db_fault fault) {
-  return fault != DB_FAULT_MISTAKE && fault != DB_FAULT_REJECTED;
+  return fault != DB_FAULT_PERMANENT && fault != DB_FAULT_REJECTED;
 }
 
 #endif

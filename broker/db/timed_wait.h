@@ -12,24 +12,24 @@
 struct worker_pool;
 
 struct db_wait_limit {
-  int64_t deadline_us;            /* monotonic */
-  const struct worker_pool *pool; /* the wait ends when it stops; may be NULL */
-  const atomic_bool *is_given_up; /* or when this becomes true; may be NULL */
+  int64_t deadline_us;             /* monotonic */
+  const struct worker_pool *pool;  /* the wait ends when it stops; may be NULL */
+  const atomic_bool *is_cancelled; /* or when this becomes true; may be NULL */
 };
 
-bool db_wait_expired(const struct db_wait_limit *patience);
+bool db_wait_expired(const struct db_wait_limit *wait_limit);
 
 /* Returns how long to block before checking db_wait_expired() again. */
-int db_wait_poll_ms(const struct db_wait_limit *patience);
+int db_wait_poll_ms(const struct db_wait_limit *wait_limit);
 
 /* Flushes output and waits until PQgetResult() would not block. Returns false if the wait expires
  * or the connection breaks; the connection is then mid-statement and must be closed. */
-bool db_await_result(PGconn *pg, const struct db_wait_limit *patience)
+bool db_await_result(PGconn *pg, const struct db_wait_limit *wait_limit)
     __attribute__((warn_unused_result));
 
 /* Waits for all results of the current statement and returns the last one, which may be an error;
  * PQclear() it. Returns NULL if db_await_result() fails. Not for pipeline mode. */
-PGresult *db_last_result(PGconn *pg, const struct db_wait_limit *patience)
+PGresult *db_last_result(PGconn *pg, const struct db_wait_limit *wait_limit)
     __attribute__((warn_unused_result));
 
 #endif

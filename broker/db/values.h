@@ -33,25 +33,25 @@ union db_scalar {
   uint8_t boolean;
 };
 
-static inline struct db_parameter db_int8(union db_scalar *room, int64_t value) {
-  room->int8 = htobe64((uint64_t)value);
-  return (struct db_parameter){.data = &room->int8, .length = 8};
+static inline struct db_parameter db_int8(union db_scalar *storage, int64_t value) {
+  storage->int8 = htobe64((uint64_t)value);
+  return (struct db_parameter){.data = &storage->int8, .length = 8};
 }
 
-static inline struct db_parameter db_int4(union db_scalar *room, int32_t value) {
-  room->int4 = htobe32((uint32_t)value);
-  return (struct db_parameter){.data = &room->int4, .length = 4};
+static inline struct db_parameter db_int4(union db_scalar *storage, int32_t value) {
+  storage->int4 = htobe32((uint32_t)value);
+  return (struct db_parameter){.data = &storage->int4, .length = 4};
 }
 
-static inline struct db_parameter db_float8(union db_scalar *room, double value) {
-  memcpy(&room->int8, &value, sizeof room->int8);
-  room->int8 = htobe64(room->int8);
-  return (struct db_parameter){.data = &room->int8, .length = 8};
+static inline struct db_parameter db_float8(union db_scalar *storage, double value) {
+  memcpy(&storage->int8, &value, sizeof storage->int8);
+  storage->int8 = htobe64(storage->int8);
+  return (struct db_parameter){.data = &storage->int8, .length = 8};
 }
 
-static inline struct db_parameter db_bool(union db_scalar *room, bool value) {
-  room->boolean = value;
-  return (struct db_parameter){.data = &room->boolean, .length = 1};
+static inline struct db_parameter db_bool(union db_scalar *storage, bool value) {
+  storage->boolean = value;
+  return (struct db_parameter){.data = &storage->boolean, .length = 1};
 }
 
 static inline struct db_parameter db_null(void) {
@@ -89,14 +89,14 @@ static inline struct db_value db_number_if(bool is_given, int64_t number) {
 }
 
 /* Values too large for int4 are clamped to INT32_MAX, which no ID or size reaches. */
-static inline struct db_parameter db_encode(union db_scalar *room, Oid type,
+static inline struct db_parameter db_encode(union db_scalar *storage, Oid type,
                                             struct db_value value) {
   if (value.is_null) return db_null();
-  if (type == DB_INT8) return db_int8(room, value.number);
+  if (type == DB_INT8) return db_int8(storage, value.number);
   if (type == DB_INT4) {
-    return db_int4(room, value.number > INT32_MAX ? INT32_MAX : (int32_t)value.number);
+    return db_int4(storage, value.number > INT32_MAX ? INT32_MAX : (int32_t)value.number);
   }
-  return type == DB_BOOL ? db_bool(room, value.number != 0) : db_bytes(value.bytes);
+  return type == DB_BOOL ? db_bool(storage, value.number != 0) : db_bytes(value.bytes);
 }
 
 static inline bool db_is_null(const PGresult *result, int row, int column) {
@@ -149,12 +149,12 @@ struct db_rows {
 };
 
 static inline int db_find_row(const PGresult *result, int column, struct slice wanted,
-                              bool behind_equals) {
+                              bool after_equals) {
   int low = 0, high = PQntuples(result);
   while (low < high) {
     int middle = low + (high - low) / 2;
     int order = slice_compare(db_get_bytes(result, middle, column), wanted);
-    if (order < 0 || (order == 0 && behind_equals)) {
+    if (order < 0 || (order == 0 && after_equals)) {
       low = middle + 1;
     } else {
       high = middle;

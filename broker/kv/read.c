@@ -151,7 +151,7 @@ struct bucket_lookups *bucket_lookups_open(const struct database *database) {
       &(struct db_queue_options){.database = database,
                                  .statements = statements,
                                  .statement_count = sizeof statements / sizeof *statements,
-                                 .sessions = 1,
+                                 .connections = 1,
                                  .depth = 1,
                                  .send = bucket_lookups_send,
                                  .end = bucket_lookups_on_end,

@@ -7,7 +7,7 @@
 
 #include "base/report.h"
 
-enum { ACCEPTS_PER_TURN = 64 };
+enum { ACCEPTS_PER_ITERATION = 64 };
 #define PAUSE_SECONDS 0.1
 
 static void acceptor_watch(struct acceptor *acceptor, bool watch) {
@@ -46,7 +46,7 @@ static void on_acceptable(struct ev_loop *loop, ev_io *watcher, int revents) {
   (void)loop;
   (void)revents;
   struct acceptor *acceptor = watcher->data;
-  for (unsigned i = 0; i < ACCEPTS_PER_TURN && acceptor->socket_count; i++) {
+  for (unsigned i = 0; i < ACCEPTS_PER_ITERATION && acceptor->socket_count; i++) {
     struct sockaddr_storage address = {0};
     socklen_t length = sizeof address;
     int fd =

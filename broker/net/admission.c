@@ -19,7 +19,7 @@
 
 /* True if the connection holds the grant and has not used it yet. */
 static bool may_exceed_share(const struct connection *connection) {
-  return connection->context->budget->turn == connection->account &&
+  return connection->context->budget->grant == connection->account &&
          connection->account->requests == 0;
 }
 
@@ -58,19 +58,19 @@ static void watch_head(struct net_context *context) {
   ev_timer_start(context->loop, &context->stall);
 }
 
-static void go_on(struct connection *connection) {
+static void resume(struct connection *connection) {
   resume_deadline(connection);
   if (connection->waits_to_begin) connection_deliver_soon(connection);
   connection_update_watcher(connection);
 }
 
-static void give_turn(struct net_context *context) {
+static void give_grant(struct net_context *context) {
   struct connection *head = context->queue;
-  if (!head || context->budget->turn) return;
-  context->budget->turn = head->account;
+  if (!head || context->budget->grant) return;
+  context->budget->grant = head->account;
   context->head_progress_us = clock_monotonic_us();
   watch_head(context);
-  go_on(head);
+  resume(head);
 }
 
 static void join(struct connection *connection) {
@@ -78,7 +78,7 @@ static void join(struct connection *connection) {
   DL_APPEND2(context->queue, connection, queue_prev, queue_next);
   connection->in_queue = true;
   pause_deadline(connection);
-  give_turn(context);
+  give_grant(context);
 }
 
 void admission_leave(struct connection *connection) {
@@ -88,12 +88,12 @@ void admission_leave(struct connection *connection) {
   connection->in_queue = false;
   resume_deadline(connection);
   /* It no longer needs the grant, or it is closed. */
-  if (may_exceed_share(connection)) context->budget->turn = NULL;
+  if (may_exceed_share(connection)) context->budget->grant = NULL;
   watch_head(context);
-  give_turn(context);
+  give_grant(context);
 }
 
-static bool needs_turn(const struct connection *connection) {
+static bool needs_grant(const struct connection *connection) {
   if (!connection->context->budget->is_short || connection->account->requests ||
       connection->state > CONNECTION_ENDED) {
     return false;
@@ -108,7 +108,7 @@ static bool needs_turn(const struct connection *connection) {
  * request has begun. */
 void admission_update(struct connection *connection) {
   if (connection->delivering) return;
-  bool waits = needs_turn(connection);
+  bool waits = needs_grant(connection);
   if (waits && !connection->in_queue) join(connection);
   if (!waits) admission_leave(connection);
 }
@@ -136,14 +136,14 @@ void admission_note_progress(struct connection *connection) {
 void admission_on_relief(struct memory_budget *budget) {
   struct net_context *context = budget->owner;
   if (budget->is_short) {
-    give_turn(context);
+    give_grant(context);
     return;
   }
   struct connection *released = context->queue, *connection, *next;
   context->queue = NULL;
   ev_timer_stop(context->loop, &context->stall);
   DL_FOREACH2(released, connection, queue_next) connection->in_queue = false;
-  DL_FOREACH_SAFE2(released, connection, next, queue_next) go_on(connection);
+  DL_FOREACH_SAFE2(released, connection, next, queue_next) resume(connection);
 }
 
 void admission_on_stall(struct ev_loop *loop, ev_timer *timer, int revents) {

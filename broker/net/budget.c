@@ -22,7 +22,7 @@ void memory_budget_release(struct memory_budget *budget, size_t bytes) {
   budget->used -= bytes;
   if (!budget->is_short || budget->used > budget->limit - budget->limit / 8) return;
   budget->is_short = false;
-  budget->turn = NULL; /* no longer needed */
+  budget->grant = NULL; /* no longer needed */
   if (budget->on_relief) budget->on_relief(budget);
 }
 
@@ -34,22 +34,22 @@ struct memory_account *memory_account_open(struct memory_budget *budget) {
 }
 
 /* Called when the account has no requests left: releases its grant, and frees it if closed. */
-static void settle(struct memory_account *account) {
+static void finish_account(struct memory_account *account) {
   struct memory_budget *budget = account->budget;
-  bool had_turn = budget->turn == account;
+  bool had_grant = budget->grant == account;
   if (account->is_closed) {
     assert(account->used == 0);
     budget->accounts--;
     free(account);
   }
-  if (!had_turn) return;
-  budget->turn = NULL;
+  if (!had_grant) return;
+  budget->grant = NULL;
   if (budget->on_relief) budget->on_relief(budget);
 }
 
 void memory_account_close(struct memory_account *account) {
   account->is_closed = true;
-  if (account->requests == 0) settle(account);
+  if (account->requests == 0) finish_account(account);
 }
 
 void memory_account_begin_request(struct memory_account *account) {
@@ -58,7 +58,7 @@ void memory_account_begin_request(struct memory_account *account) {
 
 void memory_account_end_request(struct memory_account *account) {
   assert(account->requests > 0);
-  if (--account->requests == 0) settle(account);
+  if (--account->requests == 0) finish_account(account);
 }
 
 void memory_account_charge(struct memory_account *account, size_t bytes) {

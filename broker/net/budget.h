@@ -19,7 +19,7 @@ struct memory_budget {
   size_t promised; /* reserved for reads in flight; reduces memory_budget_free() only */
   bool is_short;   /* from exceeding the limit until an eighth is free (hysteresis) */
   unsigned accounts;
-  struct memory_account *turn; /* the account that may exceed its share, or NULL */
+  struct memory_account *grant; /* the account that may exceed its share, or NULL */
   /* Called when the shortage ends or the grant is released. */
   void (*on_relief)(struct memory_budget *budget);
   void *owner;

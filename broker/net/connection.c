@@ -78,7 +78,7 @@ void connection_update_watcher(struct connection *connection) {
   bool begins = reads && !connection->is_reading;
   connection->is_reading = reads;
   if (begins && connection->ops->has_pending_input(connection->transport_state)) {
-    net_context_schedule(connection, TURN_READ); /* already buffered: no socket event */
+    net_context_schedule(connection, PENDING_READ); /* already buffered: no socket event */
   }
 
   ev_io *watcher = &connection->watcher;
@@ -220,7 +220,7 @@ void connection_close_after_output(struct connection *connection, int64_t grace_
   connection_update_watcher(connection);
   connection->deadline_us = clock_monotonic_us() + (grace_ms > 0 ? grace_ms : 0) * 1000;
   connection_arm_timer(connection);
-  net_context_schedule(connection, TURN_FLUSH);
+  net_context_schedule(connection, PENDING_FLUSH);
 }
 
 void connection_close(struct connection *connection, const char *reason) {

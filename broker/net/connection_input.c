@@ -136,7 +136,7 @@ void connection_deliver_soon(struct connection *connection) {
   if (connection->delivering) {
     connection->deliver_again = true;
   } else {
-    net_context_schedule(connection, TURN_DELIVER);
+    net_context_schedule(connection, PENDING_DELIVER);
   }
 }
 
@@ -158,7 +158,7 @@ void connection_hold(struct connection *connection, bool held) {
 
 /* Chooses the destination of the next read and returns its size. A small partial frame moves back
  * to the scratch buffer, and its block is freed instead of grown. */
-static size_t prepare_target(struct connection *connection, size_t most, uint8_t **target) {
+static size_t prepare_target(struct connection *connection, size_t max, uint8_t **target) {
   struct buffer *input = &connection->input;
   size_t unread = connection_unread(connection);
   if (unread <= SCRATCH_CARRY_LIMIT) {
@@ -184,7 +184,7 @@ static size_t prepare_target(struct connection *connection, size_t most, uint8_t
   }
   size_t room = input->capacity - input->length;
   *target = input->data + input->length;
-  return room < most ? room : most;
+  return room < max ? room : max;
 }
 
 static void end_input(struct connection *connection) {
@@ -199,9 +199,9 @@ static const char *read_failure(int error) {
 }
 
 /* Reads once and delivers the input. Returns false if there is nothing more to read now. */
-static bool read_once(struct connection *connection, size_t most, size_t *received) {
+static bool read_once(struct connection *connection, size_t max, size_t *received) {
   uint8_t *target;
-  size_t room = prepare_target(connection, most, &target);
+  size_t room = prepare_target(connection, max, &target);
   ssize_t count = connection->ops->read(connection->fd, connection->transport_state, target, room);
   if (count < 0) {
     int error = errno;
@@ -232,13 +232,13 @@ void connection_read(struct connection *connection) {
   size_t received = 0;
   connection_update_watcher(connection);
   while (received < READ_PER_ITERATION) {
-    size_t most = readable_now(connection);
-    if (most > READ_PER_ITERATION - received) most = READ_PER_ITERATION - received;
-    if (!most || !read_once(connection, most, &received)) break;
+    size_t max = readable_now(connection);
+    if (max > READ_PER_ITERATION - received) max = READ_PER_ITERATION - received;
+    if (!max || !read_once(connection, max, &received)) break;
   }
   if (connection_is_closed(connection)) return;
   connection_update_watcher(connection);
   if (connection->is_reading && connection->ops->has_pending_input(connection->transport_state)) {
-    net_context_schedule(connection, TURN_READ);
+    net_context_schedule(connection, PENDING_READ);
   }
 }

@@ -50,7 +50,7 @@ void connection_write(struct connection *connection, struct buffer *bytes) {
   connection->output_pending += block->bytes.length;
   if (connection_output_is_full(connection)) connection->output_was_full = true;
   memory_budget_charge(connection->context->budget, block->bytes.capacity);
-  net_context_schedule(connection, TURN_FLUSH);
+  net_context_schedule(connection, PENDING_FLUSH);
 }
 
 size_t connection_output_pending(const struct connection *connection) {
@@ -64,7 +64,7 @@ bool connection_output_is_full(const struct connection *connection) {
 void connection_request_drained(struct connection *connection) {
   if (connection_is_closed(connection)) return;
   connection->output_was_full = true;
-  net_context_schedule(connection, TURN_FLUSH);
+  net_context_schedule(connection, PENDING_FLUSH);
 }
 
 void connection_set_write_timeout(struct connection *connection, int64_t milliseconds) {
@@ -72,14 +72,14 @@ void connection_set_write_timeout(struct connection *connection, int64_t millise
 }
 
 /* Describes up to `max` queued bytes as an iovec array. */
-static size_t gather(const struct connection *connection, size_t most, struct iovec *parts,
+static size_t gather(const struct connection *connection, size_t max, struct iovec *parts,
                      size_t *length) {
   size_t count = 0, offset = connection->output_offset;
   *length = 0;
   for (const struct output_block *block = connection->output_first;
-       block && count < PARTS_PER_WRITE && *length < most; block = block->next) {
+       block && count < PARTS_PER_WRITE && *length < max; block = block->next) {
     size_t size = block->bytes.length - offset;
-    if (size > most - *length) size = most - *length;
+    if (size > max - *length) size = max - *length;
     parts[count++] = (struct iovec){.iov_base = block->bytes.data + offset, .iov_len = size};
     *length += size;
     offset = 0;

@@ -36,9 +36,9 @@ enum connection_state {
 
 /* Work scheduled for a connection at the end of the loop iteration. */
 enum {
-  TURN_READ = 1u << 0,    /* the transport has buffered input */
-  TURN_DELIVER = 1u << 1, /* call on_input */
-  TURN_FLUSH = 1u << 2,   /* write */
+  PENDING_READ = 1u << 0,    /* the transport has buffered input */
+  PENDING_DELIVER = 1u << 1, /* call on_input */
+  PENDING_FLUSH = 1u << 2,   /* write */
 };
 
 struct output_block {
@@ -70,8 +70,8 @@ struct connection {
   bool delivering;      /* on_input is on the stack */
   bool deliver_again;   /* on_input must be called again */
   bool output_was_full; /* on_output_drained is pending */
-  unsigned turn_work;
-  bool in_turn_list;
+  unsigned pending_work;
+  bool in_pending_list;
 
   /* Output: a queue of owned blocks, the first of them partly written. */
   struct output_block *output_first, *output_last;
@@ -87,7 +87,7 @@ struct connection {
   int64_t write_progress_us; /* time of the last successful write */
   const char *close_reason;
 
-  struct connection *turn_next;
+  struct connection *pending_next;
   struct connection *queue_prev, *queue_next; /* admission: waits for memory */
   bool in_queue;
   bool waits_to_begin;                          /* a complete request exceeds the share */
@@ -99,9 +99,9 @@ struct connection {
 
   /* Used by the listener. */
   struct connection *list_prev, *list_next;
-  struct connection *stranger_prev, *stranger_next;
+  struct connection *untrusted_prev, *untrusted_next;
   struct connection *sibling_prev, *sibling_next; /* untrusted connections of the same origin */
-  bool is_stranger;
+  bool is_untrusted;
   int64_t accepted_us;
   struct origin *origin; /* source address */
   void (*on_released)(struct connection *connection, void *listener);
@@ -114,9 +114,9 @@ struct net_context {
   struct memory_budget *budget;
   uint8_t *scratch;
 
-  struct connection *turn_first, *turn_last;
+  struct connection *pending_first, *pending_last;
   int64_t handshakes_us; /* spent in this iteration */
-  ev_prepare turn;       /* runs the pending work */
+  ev_prepare prepare;    /* runs the pending work */
   ev_idle wake;          /* keeps the loop from blocking while work is pending */
 
   struct connection *queue; /* admission's FIFO; its head may read */

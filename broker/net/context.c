@@ -10,54 +10,54 @@
 
 void net_context_schedule(struct connection *connection, unsigned work) {
   struct net_context *context = connection->context;
-  connection->turn_work |= work;
-  if (connection->in_turn_list) return;
-  connection->in_turn_list = true;
-  connection->turn_next = NULL;
-  if (context->turn_last) {
-    context->turn_last->turn_next = connection;
+  connection->pending_work |= work;
+  if (connection->in_pending_list) return;
+  connection->in_pending_list = true;
+  connection->pending_next = NULL;
+  if (context->pending_last) {
+    context->pending_last->pending_next = connection;
   } else {
-    context->turn_first = connection;
+    context->pending_first = connection;
   }
-  context->turn_last = connection;
+  context->pending_last = connection;
   if (!ev_is_active(&context->wake)) ev_idle_start(context->loop, &context->wake);
 }
 
 /* Processes all input before any output, so that responses triggered on other connections are still
  * sent in this iteration, in one write. Work scheduled while writing waits for the next
  * iteration. */
-static void run_turn(struct net_context *context) {
-  struct connection *first = context->turn_first;
+static void run_pending(struct net_context *context) {
+  struct connection *first = context->pending_first;
   if (!first) return;
-  context->turn_first = context->turn_last = NULL;
+  context->pending_first = context->pending_last = NULL;
 
-  for (struct connection *c = first; c; c = c->turn_next) {
-    unsigned work = c->turn_work;
-    c->turn_work &= ~(unsigned)(TURN_READ | TURN_DELIVER);
-    if ((work & TURN_READ) && !connection_is_closed(c)) connection_read(c);
-    if ((work & TURN_DELIVER) && !connection_is_closed(c)) connection_deliver(c);
+  for (struct connection *c = first; c; c = c->pending_next) {
+    unsigned work = c->pending_work;
+    c->pending_work &= ~(unsigned)(PENDING_READ | PENDING_DELIVER);
+    if ((work & PENDING_READ) && !connection_is_closed(c)) connection_read(c);
+    if ((work & PENDING_DELIVER) && !connection_is_closed(c)) connection_deliver(c);
   }
   for (struct connection *c = first, *next; c; c = next) {
-    next = c->turn_next;
-    c->in_turn_list = false;
-    unsigned work = c->turn_work;
-    c->turn_work = 0;
+    next = c->pending_next;
+    c->in_pending_list = false;
+    unsigned work = c->pending_work;
+    c->pending_work = 0;
     if (connection_is_closed(c)) {
       connection_free(c);
       continue;
     }
-    if (work & ~(unsigned)TURN_FLUSH) net_context_schedule(c, work & ~(unsigned)TURN_FLUSH);
+    if (work & ~(unsigned)PENDING_FLUSH) net_context_schedule(c, work & ~(unsigned)PENDING_FLUSH);
     /* If the socket is full, its watcher resumes writing. */
-    if ((work & TURN_FLUSH) && !c->write_deadline_us) connection_flush(c);
+    if ((work & PENDING_FLUSH) && !c->write_deadline_us) connection_flush(c);
   }
 }
 
-static void on_turn_end(struct ev_loop *loop, ev_prepare *watcher, int revents) {
+static void on_prepare(struct ev_loop *loop, ev_prepare *watcher, int revents) {
   (void)revents;
   struct net_context *context = watcher->data;
-  run_turn(context);
+  run_pending(context);
   context->handshakes_us = 0;
-  if (!context->turn_first) ev_idle_stop(loop, &context->wake);
+  if (!context->pending_first) ev_idle_stop(loop, &context->wake);
 }
 
 static void on_wake(struct ev_loop *loop, ev_idle *watcher, int revents) {
@@ -105,10 +105,10 @@ struct net_context *net_context_create(struct ev_loop *loop, struct memory_budge
   budget->on_relief = admission_on_relief;
 
   /* Run after all other prepare watchers, so that their output is sent in the same iteration. */
-  ev_prepare_init(&context->turn, on_turn_end);
-  ev_set_priority(&context->turn, EV_MINPRI);
-  context->turn.data = context;
-  ev_prepare_start(loop, &context->turn);
+  ev_prepare_init(&context->prepare, on_prepare);
+  ev_set_priority(&context->prepare, EV_MINPRI);
+  context->prepare.data = context;
+  ev_prepare_start(loop, &context->prepare);
   ev_unref(loop);
   ev_idle_init(&context->wake, on_wake);
   ev_timer_init(&context->stall, admission_on_stall, 0., 0.);
@@ -121,14 +121,14 @@ struct net_context *net_context_create(struct ev_loop *loop, struct memory_budge
 }
 
 void net_context_free(struct net_context *context) {
-  while (context->turn_first) {
-    struct connection *c = context->turn_first;
+  while (context->pending_first) {
+    struct connection *c = context->pending_first;
     assert(connection_is_closed(c));
-    context->turn_first = c->turn_next;
+    context->pending_first = c->pending_next;
     connection_free(c);
   }
   ev_ref(context->loop);
-  ev_prepare_stop(context->loop, &context->turn);
+  ev_prepare_stop(context->loop, &context->prepare);
   ev_idle_stop(context->loop, &context->wake);
   ev_timer_stop(context->loop, &context->stall);
   ev_timer_stop(context->loop, &context->hangup_check);

@@ -38,7 +38,7 @@ enum {
 struct origin {
   uint8_t network[8];
   unsigned connection_count;
-  struct connection *strangers; /* oldest first */
+  struct connection *untrusted; /* oldest first */
   UT_hash_handle hh;
 };
 
@@ -50,13 +50,13 @@ struct listener {
 
   struct connection *connections;
   unsigned connection_count;
-  struct connection *strangers; /* oldest first */
-  int64_t stranger_timeout_us;  /* 0: none */
-  ev_timer stranger_timer;      /* fires by the oldest one's deadline */
+  struct connection *untrusted; /* oldest first */
+  int64_t login_timeout_us;     /* 0: none */
+  ev_timer login_timer;         /* fires by the oldest one's deadline */
   struct origin *origins;
 
-  bool was_full;            /* as last logged */
-  unsigned refused_if_full; /* rejected or evicted since then */
+  bool was_full;                /* as last logged */
+  unsigned rejected_while_full; /* rejected or evicted since then */
 };
 
 static void set_socket_options(int fd) {
@@ -78,96 +78,95 @@ static void set_socket_options(int fd) {
 
 /* Untrusted connections */
 
-static void count_refusal(const char *reason) {
-  static struct metric *refusals;
-  if (!refusals) {
-    refusals = metric_counter(
+static void count_rejection(const char *reason) {
+  static struct metric *rejections;
+  if (!rejections) {
+    rejections = metric_counter(
         "pgcursus_connections_rejected_total",
         "Client connections rejected or closed, by reason: full (max_client_connections), address "
         "(max_connections_per_address), evicted (unused and replaced by a new connection) or login "
         "(authentication timed out).",
         "reason", NULL);
   }
-  metric_add(metric_with(refusals, reason, NULL), 1);
+  metric_add(metric_with(rejections, reason, NULL), 1);
 }
 
 /* The timeout is the same for all, so the oldest connection expires first. */
-static void wait_for_strangers(struct listener *listener) {
-  const struct connection *first = listener->strangers;
-  if (listener->stranger_timeout_us == 0 || first == NULL) return;
-  int64_t left = first->accepted_us + listener->stranger_timeout_us - clock_monotonic_us();
-  ev_timer_set(&listener->stranger_timer, left > 0 ? (double)left / 1e6 : 0., 0.);
-  ev_timer_start(listener->loop, &listener->stranger_timer);
+static void arm_login_timer(struct listener *listener) {
+  const struct connection *first = listener->untrusted;
+  if (listener->login_timeout_us == 0 || first == NULL) return;
+  int64_t left = first->accepted_us + listener->login_timeout_us - clock_monotonic_us();
+  ev_timer_set(&listener->login_timer, left > 0 ? (double)left / 1e6 : 0., 0.);
+  ev_timer_start(listener->loop, &listener->login_timer);
 }
 
-static void add_stranger(struct listener *listener, struct connection *connection) {
-  connection->is_stranger = true;
+static void add_untrusted(struct listener *listener, struct connection *connection) {
+  connection->is_untrusted = true;
   connection->accepted_us = clock_monotonic_us();
-  DL_APPEND2(listener->strangers, connection, stranger_prev, stranger_next);
-  DL_APPEND2(connection->origin->strangers, connection, sibling_prev, sibling_next);
-  if (!ev_is_active(&listener->stranger_timer)) wait_for_strangers(listener);
+  DL_APPEND2(listener->untrusted, connection, untrusted_prev, untrusted_next);
+  DL_APPEND2(connection->origin->untrusted, connection, sibling_prev, sibling_next);
+  if (!ev_is_active(&listener->login_timer)) arm_login_timer(listener);
 }
 
-static void remove_stranger(struct listener *listener, struct connection *connection) {
-  if (!connection->is_stranger) return;
-  connection->is_stranger = false;
-  DL_DELETE2(listener->strangers, connection, stranger_prev, stranger_next);
-  DL_DELETE2(connection->origin->strangers, connection, sibling_prev, sibling_next);
+static void remove_untrusted(struct listener *listener, struct connection *connection) {
+  if (!connection->is_untrusted) return;
+  connection->is_untrusted = false;
+  DL_DELETE2(listener->untrusted, connection, untrusted_prev, untrusted_next);
+  DL_DELETE2(connection->origin->untrusted, connection, sibling_prev, sibling_next);
 }
 
 void listener_trust(struct connection *connection) {
-  remove_stranger(connection->listener, connection);
+  remove_untrusted(connection->listener, connection);
 }
 
-static void on_stranger_timer(struct ev_loop *loop, ev_timer *timer, int revents) {
+static void on_login_timer(struct ev_loop *loop, ev_timer *timer, int revents) {
   (void)loop;
   (void)revents;
   struct listener *listener = timer->data;
-  int64_t latest_us = clock_monotonic_us() - listener->stranger_timeout_us;
+  int64_t latest_us = clock_monotonic_us() - listener->login_timeout_us;
   struct connection *first;
-  while ((first = listener->strangers) && first->accepted_us <= latest_us) {
+  while ((first = listener->untrusted) && first->accepted_us <= latest_us) {
     report_event(REPORT_INFO, "closing a connection", "peer", first->peer, "reason",
                  "authentication timed out", NULL);
-    count_refusal("login");
+    count_rejection("login");
     connection_close(first, "authentication timed out");
   }
-  wait_for_strangers(listener);
+  arm_login_timer(listener);
 }
 
 void listener_set_login_timeout(struct listener *listener, int64_t timeout_ms) {
-  listener->stranger_timeout_us = timeout_ms * 1000;
-  ev_timer_stop(listener->loop, &listener->stranger_timer);
-  wait_for_strangers(listener);
+  listener->login_timeout_us = timeout_ms * 1000;
+  ev_timer_stop(listener->loop, &listener->login_timer);
+  arm_login_timer(listener);
 }
 
 /* Connection limits */
 
 static void note_full(struct listener *listener) {
-  listener->refused_if_full++;
+  listener->rejected_while_full++;
   if (listener->was_full) return;
   listener->was_full = true;
   char count[16];
   snprintf(count, sizeof count, "%u", listener->connection_count);
-  report_event(
-      REPORT_WARN,
-      "connection limit reached; new connections evict unused ones or are "
-      "rejected (see max_client_connections)",
-      "address", listener->acceptor.address, "connections", count, NULL);
+  report_event(REPORT_WARN,
+               "connection limit reached; new connections evict unused ones or are "
+               "rejected (see max_client_connections)",
+               "address", listener->acceptor.address, "connections", count, NULL);
 }
 
 /* Logs recovery only once a tenth of the slots is free, so that a broker at its limit does not log
  * for every connection. */
 static void note_room(struct listener *listener) {
-  unsigned most = listener->options.max_connections;
+  unsigned max = listener->options.max_connections;
   if (!listener->was_full || !listener->acceptor.socket_count ||
-      listener->connection_count > most - (most + 9) / 10)
+      listener->connection_count > max - (max + 9) / 10)
     return;
   char count[16];
-  snprintf(count, sizeof count, "%u", listener->refused_if_full);
+  snprintf(count, sizeof count, "%u", listener->rejected_while_full);
   report_event(REPORT_INFO, "connection count is below the limit again", "address",
                listener->acceptor.address, "rejected", count, NULL);
   listener->was_full = false;
-  listener->refused_if_full = 0;
+  listener->rejected_while_full = 0;
 }
 
 /* Finds a slot for a new connection, which `origin` already counts. At a limit it evicts an
@@ -182,16 +181,15 @@ static const char *make_room(struct listener *listener, int fd, const struct ori
                          origin->connection_count > options->max_connections_per_address;
   if (!is_full && !address_is_full) return NULL;
   if (is_full) note_full(listener);
-  struct connection *stranger = origin->strangers;
-  if (!stranger && !address_is_full) stranger = listener->strangers;
-  if (stranger) {
-    count_refusal("evicted");
-    connection_close(stranger, "evicted by a new connection");
+  struct connection *victim = origin->untrusted;
+  if (!victim && !address_is_full) victim = listener->untrusted;
+  if (victim) {
+    count_rejection("evicted");
+    connection_close(victim, "evicted by a new connection");
     return NULL;
   }
-  count_refusal(address_is_full ? "address" : "full");
-  return address_is_full ? "max_connections_per_address reached"
-                         : "max_client_connections reached";
+  count_rejection(address_is_full ? "address" : "full");
+  return address_is_full ? "max_connections_per_address reached" : "max_client_connections reached";
 }
 
 static void network_of(const struct sockaddr_storage *address, uint8_t network[8]) {
@@ -229,7 +227,7 @@ static void leave_origin(struct listener *listener, struct origin *origin) {
 
 static void on_connection_released(struct connection *connection, void *context) {
   struct listener *listener = context;
-  remove_stranger(listener, connection);
+  remove_untrusted(listener, connection);
   leave_origin(listener, connection->origin);
   DL_DELETE2(listener->connections, connection, list_prev, list_next);
   listener->connection_count--;
@@ -257,7 +255,7 @@ static void add_connection(struct listener *listener, int fd, const char *peer,
   }
   struct connection *connection = connection_create(listener->context, &options);
   connection->origin = origin;
-  add_stranger(listener, connection);
+  add_untrusted(listener, connection);
   DL_APPEND2(listener->connections, connection, list_prev, list_next);
   listener->connection_count++;
   listener->options.on_accept(connection, listener->options.context);
@@ -301,8 +299,8 @@ struct listener *listener_open(struct ev_loop *loop, const struct listener_optio
   listener->context = net_context_create(loop, options->budget);
   listener->options = *options;
   listener->options.host = listener->options.port = NULL;
-  ev_timer_init(&listener->stranger_timer, on_stranger_timer, 0., 0.);
-  listener->stranger_timer.data = listener;
+  ev_timer_init(&listener->login_timer, on_login_timer, 0., 0.);
+  listener->login_timer.data = listener;
   listener->acceptor.on_accept = on_accept;
   listener->acceptor.owner = listener;
   if (!acceptor_open(&listener->acceptor, loop, options->host, options->port, true, reason)) {
@@ -335,8 +333,9 @@ void listener_stop(struct listener *listener) {
 /* Closing one takes it off the list, and may close others with it. */
 void listener_close(struct listener *listener) {
   listener_stop(listener);
-  while (listener->connections) connection_close(listener->connections, "the broker is shutting down");
-  ev_timer_stop(listener->loop, &listener->stranger_timer);
+  while (listener->connections)
+    connection_close(listener->connections, "the broker is shutting down");
+  ev_timer_stop(listener->loop, &listener->login_timer);
   net_context_free(listener->context);
   free(listener);
 }

@@ -57,8 +57,7 @@ static bool use_key(SSL_CTX *context, const char *path, char **reason) {
   }
   bool mismatch = ERR_GET_REASON(ERR_peek_error()) == X509_R_KEY_VALUES_MISMATCH ||
                   ERR_GET_REASON(ERR_peek_error()) == X509_R_KEY_TYPE_MISMATCH;
-  return fail(reason, "private key", path,
-              mismatch ? "key does not match the certificate" : NULL);
+  return fail(reason, "private key", path, mismatch ? "key does not match the certificate" : NULL);
 }
 
 /* Also advertises the CA names, so that a client with several certificates can choose the right
@@ -66,7 +65,8 @@ static bool use_key(SSL_CTX *context, const char *path, char **reason) {
 static bool use_client_ca(SSL_CTX *context, const struct tls_files *files, char **reason) {
   if (!files->client_ca || !*files->client_ca) {
     if (!files->requires_client_certificate) return true;
-    return fail(reason, "client certificates are required", NULL, "no CA certificate is configured");
+    return fail(reason, "client certificates are required", NULL,
+                "no CA certificate is configured");
   }
   if (SSL_CTX_load_verify_file(context, files->client_ca) != 1) {
     return fail(reason, "client CA", files->client_ca, NULL);

@@ -54,13 +54,13 @@ static const BIO_METHOD *socket_method(void) {
   static _Atomic(BIO_METHOD *) kept;
   BIO_METHOD *first = kept;
   if (first) return first;
-  BIO_METHOD *made = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "socket");
-  if (!made) return NULL;
-  BIO_meth_set_write(made, socket_write);
-  BIO_meth_set_read(made, socket_read);
-  BIO_meth_set_ctrl(made, socket_control);
-  if (atomic_compare_exchange_strong(&kept, &first, made)) return made;
-  BIO_meth_free(made);
+  BIO_METHOD *created = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "socket");
+  if (!created) return NULL;
+  BIO_meth_set_write(created, socket_write);
+  BIO_meth_set_read(created, socket_read);
+  BIO_meth_set_ctrl(created, socket_control);
+  if (atomic_compare_exchange_strong(&kept, &first, created)) return created;
+  BIO_meth_free(created);
   return first;
 }
 

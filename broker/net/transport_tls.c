@@ -26,15 +26,15 @@ enum {
 struct tls_state {
   SSL *ssl;
   struct tls_socket socket;
-  char *refused_client; /* name in a rejected certificate, or NULL */
-  const char *peer;     /* owned by the connection */
-  bool has_begun;       /* the first byte was a handshake record */
-  bool is_secure;       /* the handshake is done */
-  bool has_failed;      /* fatal error, already reported */
-  bool has_ended;       /* the peer has finished sending */
-  bool has_finished;    /* this side has finished sending */
-  bool renegotiates;    /* the peer requested renegotiation */
-  bool owes_outcome;    /* an error or EOF followed data and is yet to be returned */
+  char *rejected_client; /* name in a rejected certificate, or NULL */
+  const char *peer;      /* owned by the connection */
+  bool has_begun;        /* the first byte was a handshake record */
+  bool is_secure;        /* the handshake is done */
+  bool has_failed;       /* fatal error, already reported */
+  bool has_ended;        /* the peer has finished sending */
+  bool has_finished;     /* this side has finished sending */
+  bool renegotiates;     /* the peer requested renegotiation */
+  bool owes_outcome;     /* an error or EOF followed data and is yet to be returned */
   bool read_needs_write;
   bool write_needs_read;
 };
@@ -75,13 +75,13 @@ int transport_tls_on_verify(int is_valid, X509_STORE_CTX *verification) {
     X509_NAME_get_text_by_NID(X509_get_subject_name(certificate), NID_commonName, name,
                               sizeof name);
   }
-  free(tls->refused_client);
-  tls->refused_client = memory_copy_text(name);
+  free(tls->rejected_client);
+  tls->rejected_client = memory_copy_text(name);
   return is_valid;
 }
 
 static void describe_certificate(const struct tls_state *tls, char *text, size_t size) {
-  const char *name = tls->refused_client ? tls->refused_client : "";
+  const char *name = tls->rejected_client ? tls->rejected_client : "";
   const char *problem = X509_verify_cert_error_string(SSL_get_verify_result(tls->ssl));
   snprintf(text, size, "client certificate%s%s: %s", *name ? " of " : "", name, problem);
 }
@@ -106,13 +106,13 @@ static void report_failure(struct tls_state *tls, const char *reason) {
 }
 
 /* True if the peer sent nothing, as with a load balancer's health check. This is not an error. */
-static bool said_nothing(const struct tls_state *tls) {
+static bool sent_nothing(const struct tls_state *tls) {
   return SSL_get_state(tls->ssl) == TLS_ST_BEFORE && !tls_ended_in_record(tls->ssl);
 }
 
 /* EOF without close_notify is accepted: frames are length-prefixed, so truncation is detectable. */
 static void note_end(struct tls_state *tls) {
-  bool is_orderly = tls->is_secure ? !tls_ended_in_record(tls->ssl) : said_nothing(tls);
+  bool is_orderly = tls->is_secure ? !tls_ended_in_record(tls->ssl) : sent_nothing(tls);
   if (is_orderly) {
     tls->has_ended = true;
   } else {
@@ -167,13 +167,13 @@ static int note_result(struct tls_state *tls, int result) {
 }
 
 /* OpenSSL answers renegotiation with a warning alert and continues. Treat it as fatal. */
-static void refuse_renegotiation(struct tls_state *tls) {
+static void reject_renegotiation(struct tls_state *tls) {
   if (tls->renegotiates && !tls->has_failed) report_failure(tls, "renegotiation is not allowed");
 }
 
 /* Rejects a plaintext client by its first byte. OpenSSL would wait for five bytes and then report a
  * wrong version number. */
-static void look_at_beginning(struct tls_state *tls, int fd) {
+static void check_first_byte(struct tls_state *tls, int fd) {
   uint8_t first[4];
   ssize_t count = recv(fd, first, sizeof first, MSG_PEEK);
   if (count <= 0) return; /* the following read reports the cause */
@@ -196,7 +196,7 @@ static ssize_t tls_read(int fd, void *state, void *data, size_t length) {
   size_t total = 0, count = 0;
   tls->read_needs_write = false;
   if (!tls->has_begun) {
-    look_at_beginning(tls, fd);
+    check_first_byte(tls, fd);
     if (tls->has_failed) return outcome_of(tls);
   }
   do {
@@ -206,7 +206,7 @@ static ssize_t tls_read(int fd, void *state, void *data, size_t length) {
       tls->read_needs_write = note_result(tls, result) == SSL_ERROR_WANT_WRITE;
       count = 0;
     }
-    refuse_renegotiation(tls);
+    reject_renegotiation(tls);
     total += count;
     /* Continue if this record has more data, or if it was full and another probably follows. */
   } while (count && !tls->has_failed && total < length &&
@@ -285,7 +285,7 @@ static bool tls_is_handshaking(const void *state) {
 }
 
 /* Sends close_notify if the socket accepts it immediately, without waiting for the peer. */
-static void say_goodbye(struct tls_state *tls) {
+static void send_close_notify(struct tls_state *tls) {
   if (tls->has_finished || tls->has_failed || !tls->is_secure) return;
   ERR_clear_error();
   (void)SSL_shutdown(tls->ssl);
@@ -307,7 +307,7 @@ static void tls_certificate_name(const void *state, char *name, size_t size) {
 
 static void tls_finish_output(int fd, void *state) {
   struct tls_state *tls = state;
-  say_goodbye(tls);
+  send_close_notify(tls);
   tls->has_finished = true;
   (void)shutdown(fd, SHUT_WR);
 }
@@ -326,12 +326,12 @@ static void protect_alert(int fd) {
 static void tls_close(int fd, void *state) {
   struct tls_state *tls = state;
   /* Count an interrupted handshake. The code that closed the connection has logged the reason. */
-  if (!tls->is_secure && !tls->has_failed && !said_nothing(tls)) count_handshake("failed");
+  if (!tls->is_secure && !tls->has_failed && !sent_nothing(tls)) count_handshake("failed");
   if (tls->has_failed && !tls->socket.error) protect_alert(fd);
-  say_goodbye(tls);
+  send_close_notify(tls);
   SSL_free(tls->ssl);
   close(fd);
-  free(tls->refused_client);
+  free(tls->rejected_client);
   free(tls);
 }
 

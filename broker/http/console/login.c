@@ -48,7 +48,7 @@ static char *make_cookie(struct api_call *call, const char *principal, long long
   size_t length = out.length;
   users_fingerprint(call->front_end->users, slice_text(principal), mark);
   buffer_append(&out, mark, sizeof mark);
-  token_digest(key, buffer_slice(&out), signature);
+  password_digest(key, buffer_slice(&out), signature);
   buffer_cut(&out, length);
   buffer_append_u8(&out, '.');
   append_hex(&out, slice_of(signature, sizeof signature));
@@ -69,8 +69,8 @@ static const char *read_cookie(struct api_call *call, const char *cookie) {
   struct slice wanted = slice_text(make_cookie(call, principal, until));
   struct slice key = slice_of(call->console->session_key, sizeof call->console->session_key);
   uint8_t digests[2][PASSWORD_HASH_SIZE]; /* compared in constant time */
-  token_digest(key, wanted, digests[0]);
-  token_digest(key, slice_text(cookie), digests[1]);
+  password_digest(key, wanted, digests[0]);
+  password_digest(key, slice_text(cookie), digests[1]);
   return password_hash_equals(digests[0], digests[1]) ? principal : NULL;
 }
 

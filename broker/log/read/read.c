@@ -529,7 +529,7 @@ struct read_pool *read_pool_open(const struct read_options *options) {
                                                         .statements = read_statements,
                                                         .statement_count = READ_STATEMENT_COUNT,
                                                         .setup = setup,
-                                                        .sessions = options->connections,
+                                                        .connections = options->connections,
                                                         .depth = QUERIES_PER_SESSION,
                                                         .send = send_query,
                                                         .end = end_query,

@@ -29,12 +29,12 @@ static void who_knows_the_token_is_let_in(void **state) {
   struct scram scram = challenged("n,,n=user,r=" CLIENT_NONCE);
   assert_true(slice_equals_text(buffer_slice(&scram.user), "user"));
   assert_true(scram_take_proof(&scram, slice_text(FINAL)));
-  token_hash(slice_text("pencil"), slice_of(salt, sizeof salt), 4096, hash);
+  password_hash_sha256(slice_text("pencil"), slice_of(salt, sizeof salt), 4096, hash);
   assert_true(scram_is_proved(&scram, hash));
   scram_prove(&scram, hash, &answer);
   assert_true(
       slice_equals_text(buffer_slice(&answer), "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="));
-  token_hash(slice_text("Pencil"), slice_of(salt, sizeof salt), 4096, hash);
+  password_hash_sha256(slice_text("Pencil"), slice_of(salt, sizeof salt), 4096, hash);
   assert_false(scram_is_proved(&scram, hash));
   buffer_release(&answer);
   scram_release(&scram);

@@ -12,9 +12,9 @@ static void assert_hash(const uint8_t hash[PASSWORD_HASH_SIZE], const char *hexa
 static void hashes_are_pbkdf2_hmac_sha256(void **state) {
   (void)state;
   uint8_t hash[PASSWORD_HASH_SIZE];
-  token_hash(slice_text("passwd"), slice_text("salt"), 1, hash);
+  password_hash_sha256(slice_text("passwd"), slice_text("salt"), 1, hash);
   assert_hash(hash, "55ac046e56e3089fec1691c22544b605f94185216dde0465e68b9d57c20dacbc");
-  token_hash(slice_text("Password"), slice_text("NaCl"), 80000, hash);
+  password_hash_sha256(slice_text("Password"), slice_text("NaCl"), 80000, hash);
   assert_hash(hash, "4ddcd8f60b98be21830cee5ef22701f9641a4418d04c0414aeff08876b34ab56");
 }
 
@@ -22,7 +22,7 @@ static void hashes_are_pbkdf2_hmac_sha256(void **state) {
 static void the_other_hash_is_pbkdf2_hmac_sha512(void **state) {
   (void)state;
   uint8_t hash[PASSWORD_SHA512_SIZE];
-  token_hash_sha512(slice_text("passwd"), slice_text("salt"), 1, hash);
+  password_hash_sha512(slice_text("passwd"), slice_text("salt"), 1, hash);
   assert_hash(hash, "c74319d99499fc3e9013acff597c23c5baf0a0bec5634c46b8352b793e324723");
   assert_hash(hash + 32, "d55caa76b2b25c43402dcfdc06cdcf66f95b7d0429420b39520006749c51a04e");
 }
@@ -31,15 +31,15 @@ static void the_other_hash_is_pbkdf2_hmac_sha512(void **state) {
 static void digests_are_hmac_sha256(void **state) {
   (void)state;
   uint8_t digest[PASSWORD_HASH_SIZE];
-  token_digest(slice_text("Jefe"), slice_text("what do ya want for nothing?"), digest);
+  password_digest(slice_text("Jefe"), slice_text("what do ya want for nothing?"), digest);
   assert_hash(digest, "5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843");
 }
 
 static void an_empty_token_has_a_hash_like_any_other(void **state) {
   (void)state;
   uint8_t hash[PASSWORD_HASH_SIZE], digest[PASSWORD_HASH_SIZE];
-  token_hash(slice_of(NULL, 0), slice_text("salt"), 1, hash);
-  token_digest(slice_text("key"), slice_of(NULL, 0), digest);
+  password_hash_sha256(slice_of(NULL, 0), slice_text("salt"), 1, hash);
+  password_digest(slice_text("key"), slice_of(NULL, 0), digest);
   assert_false(password_hash_equals(hash, digest));
   assert_true(password_hash_equals(hash, hash));
 }

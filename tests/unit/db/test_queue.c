@@ -69,7 +69,7 @@ static int open_all(void **state) {
   group_size = ITEMS;
   again = db_queue_requeue;
   lane = db_queue_open(&(struct db_queue_options){.database = &database,
-                                                  .sessions = 2,
+                                                  .connections = 2,
                                                   .depth = DEPTH,
                                                   .send = send,
                                                   .end = end,

@@ -192,8 +192,8 @@ static void the_race_ends_when_patience_does(void **state) {
   assert_int_equal(run(&answers), -1);
   assert_non_null(strstr(answers, "timed out"));
   free(answers);
-  atomic_bool is_given_up = true;
-  patience = (struct db_wait_limit){.deadline_us = INT64_MAX, .is_given_up = &is_given_up};
+  atomic_bool is_cancelled = true;
+  patience = (struct db_wait_limit){.deadline_us = INT64_MAX, .is_cancelled = &is_cancelled};
   assert_int_equal(run(&answers), -1);
   free(answers);
 }
