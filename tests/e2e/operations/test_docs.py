@@ -124,8 +124,8 @@ def run_lines(checkout, lines):
     return [output[:-1] for output in printed]
 
 
-def test_the_tour_of_the_readme_shows_the_same_records_everywhere(checkout):
-    lines = [line for line in indented("README.md", "Five minutes") if "bench" not in line]
+def test_the_quickstart_shows_the_same_records_in_every_client(checkout):
+    lines = [line for line in indented("docs/quickstart.md", "A five-minute tour") if "bench" not in line]
     _, _, _, own, kcat, _, in_sql, _, afterwards, *_ = run_lines(checkout, ["shopt -s expand_aliases", *lines])
     assert len(own) == 3 and sorted(own) == sorted(kcat) and "(3 rows)" in in_sql
     assert "carol  cherries" in afterwards
