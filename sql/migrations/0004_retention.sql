@@ -1,4 +1,4 @@
--- Retention and compaction (docs/topics.md).
+-- Retention and compaction (docs/guides/topics.md).
 --
 -- Both work on virtual segments: offset ranges that start and end on batch boundaries. Appends do
 -- not maintain them. Housekeeping scans each batch once and closes a segment where Kafka would roll

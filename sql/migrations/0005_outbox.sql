@@ -1,4 +1,4 @@
--- The transactional outbox (docs/outbox.md).
+-- The transactional outbox (docs/guides/outbox.md).
 --
 -- Applications call publish() in their own transactions, which may be long and commit in any order,
 -- so publish() must not take a lock that other sessions wait for. It only inserts into the outbox.

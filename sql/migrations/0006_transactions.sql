@@ -1,4 +1,4 @@
--- Kafka, CRS2 and SRWV transactions (docs/transactions.md).
+-- Kafka, CRS2 and SRWV transactions (docs/guides/transactions.md).
 --
 -- These tables have no foreign keys, whose row locks would make the first append to each partition
 -- write to the transaction's row. Those that every transaction writes have no CHECK constraints

@@ -1,4 +1,5 @@
--- Consumer groups, committed offsets and share groups (docs/groups.md, docs/queues.md).
+-- Consumer groups, committed offsets and share groups
+-- (docs/guides/groups.md, docs/guides/queues.md).
 
 -- Group IDs. A name gets a new one each time it is registered, so that state of an earlier group
 -- with that name is never used.
