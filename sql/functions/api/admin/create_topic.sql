@@ -22,8 +22,8 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _max_count   CONSTANT bigint := 2147483647::bigint;
-  _detail text;
+  _max_count CONSTANT bigint := 2147483647::bigint;
+  _detail    text;
 BEGIN
   PERFORM force_synchronous_commit();
   IF if_not_exists AND EXISTS (SELECT FROM topic_definitions t WHERE t.name = create_topic.topic) THEN

@@ -23,10 +23,10 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _topic      topic_definitions;
-  _current    group_definitions;
-  _fence      commit_fence;
-  _error    jsonb;
+  _topic             topic_definitions;
+  _current           group_definitions;
+  _fence             commit_fence;
+  _error             jsonb;
   _is_read_committed CONSTANT boolean := current_setting('transaction_isolation') = 'read committed';
 BEGIN
   PERFORM force_synchronous_commit();

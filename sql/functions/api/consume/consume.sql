@@ -36,15 +36,15 @@ SET jit = off
 AS $$
 #variable_conflict use_column
 DECLARE
-  _topic      topic_definitions := worker_topic(consume.topic);
-  _fence      commit_fence;
-  _setting_name       text;  -- name of the transaction-local setting that holds the caller's partition
-  _partition  int;
-  _from       bigint;
-  _end        bigint;
-  _count      int := 0;
-  _bytes      bigint := 0::bigint;
-  _record     log_record;
+  _topic        topic_definitions := worker_topic(consume.topic);
+  _fence        commit_fence;
+  _setting_name text;  -- name of the transaction-local setting that holds the caller's partition
+  _partition    int;
+  _from         bigint;
+  _end          bigint;
+  _count        int := 0;
+  _bytes        bigint := 0::bigint;
+  _record       log_record;
 BEGIN
   IF coalesce(consume.max_records, -1) < 0 OR coalesce(consume.max_bytes, -1) < 0 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',

@@ -32,11 +32,11 @@ AS $$
 #variable_conflict use_column
 DECLARE
   _timeout_ms CONSTANT int := 500;
-  _topic    topic_definitions := worker_topic(take.topic);
-  _lease_ms bigint := lease_ms(take.lease);
-  _holder   text := replace(gen_random_uuid()::text, '-', '');
-  _group_id bigint;
-  _taken    record;
+  _topic      topic_definitions := worker_topic(take.topic);
+  _lease_ms   bigint := lease_ms(take.lease);
+  _holder     text := replace(gen_random_uuid()::text, '-', '');
+  _group_id   bigint;
+  _taken      record;
 BEGIN
   IF coalesce(take.max_records, 0) < 1 OR coalesce(take.max_bytes, -1) < 0 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',

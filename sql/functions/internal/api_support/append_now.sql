@@ -12,10 +12,10 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _is_read_committed CONSTANT boolean := current_setting('transaction_isolation') = 'read committed';
-  _block  CONSTANT bytea := header_block(_headers);
-  _found  topic_definitions;
-  _chosen int;
-  _result append_result;
+  _block             CONSTANT bytea := header_block(_headers);
+  _found             topic_definitions;
+  _chosen            int;
+  _result            append_result;
 BEGIN
   PERFORM check_record_size(
     coalesce(octet_length(_payload), 0) + coalesce(octet_length(_key), 0) + coalesce(octet_length(_event_type), 0)

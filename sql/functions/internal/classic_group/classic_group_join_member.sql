@@ -22,11 +22,11 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _g        group_definitions := lock_group(_group);
-  _m        group_members;
-  _result   classic_group_response;
-  _replaced text;      -- the previous member ID of a returning static member
-  _has_changed     boolean;   -- the member is new or its protocols have changed
+  _g           group_definitions := lock_group(_group);
+  _m           group_members;
+  _result      classic_group_response;
+  _replaced    text;      -- the previous member ID of a returning static member
+  _has_changed boolean;   -- the member is new or its protocols have changed
 BEGIN
   -- A retry after a lost response.
   IF _member = '' AND EXISTS (SELECT FROM group_members m

@@ -23,10 +23,10 @@ AS $$
 DECLARE
   -- A filter discards most records, so use larger chunks.
   _chunk_size int := CASE WHEN _key IS NULL AND _text IS NULL THEN _max_count ELSE 5000 END;
-  _low     bigint;
-  _high    bigint;
-  _records bigint;
-  _found   record;
+  _low        bigint;
+  _high       bigint;
+  _records    bigint;
+  _found      record;
 BEGIN
   base_offsets := '{}';
   offsets := '{}';

@@ -28,12 +28,12 @@ SET jit = off
 AS $$
 #variable_conflict use_column
 DECLARE
-  _found     topic_definitions;
-  _deadline  timestamptz := clock_timestamp() + interval '300 ms';
-  _capacity      CONSTANT int := 16777216 / _max_count;
-  _shown     CONSTANT int := least(_max_characters, _capacity);
-  _starts    bigint[];  -- one offset per partition
-  _bounds    record;
+  _found    topic_definitions;
+  _deadline timestamptz := clock_timestamp() + interval '300 ms';
+  _capacity CONSTANT int := 16777216 / _max_count;
+  _shown    CONSTANT int := least(_max_characters, _capacity);
+  _starts   bigint[];  -- one offset per partition
+  _bounds   record;
 BEGIN
   SELECT t.* INTO _found FROM topic_definitions t WHERE t.name = _topic;
   IF NOT FOUND THEN

@@ -10,11 +10,11 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _bucket      record;
+  _bucket     record;
   _timeout_ms int := 100;
-  _expired     bigint;
-  _forgotten   bigint;
-  _expires_at  timestamptz;
+  _expired    bigint;
+  _forgotten  bigint;
+  _expires_at timestamptz;
 BEGIN
   done := 0;
   more := false;

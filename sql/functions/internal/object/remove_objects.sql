@@ -11,7 +11,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _max_count      CONSTANT int := 64;  -- limits both objects and chunks (8 MiB)
+  _max_count CONSTANT int := 64;  -- limits both objects and chunks (8 MiB)
   _left      int := _max_count;
   _count     int;
   _object_id bigint;

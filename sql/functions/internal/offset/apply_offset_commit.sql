@@ -13,7 +13,7 @@ DECLARE
   _log_id    bigint := _fence.log_id;
   _partition int := _partitions[1];
   _offset    bigint := _offsets[1];
-  _error   jsonb;
+  _error     jsonb;
 BEGIN
   IF cardinality(_partitions) = 1 THEN
     -- Fast path: the offset advances and is within the log.

@@ -18,16 +18,16 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _fence      commit_fence;
-  _selector   text;
-  _topics     text[];
-  _counts     int[];
-  _current    bigint;
-  _member_id  text;
-  _first      int;
-  _count      int;
-  _index      int;
-  _partition  int;
+  _fence     commit_fence;
+  _selector  text;
+  _topics    text[];
+  _counts    int[];
+  _current   bigint;
+  _member_id text;
+  _first     int;
+  _count     int;
+  _index     int;
+  _partition int;
 BEGIN
   IF current_setting('transaction_isolation') <> 'read committed' THEN
     PERFORM FROM group_definitions g WHERE g.name = _group FOR SHARE;

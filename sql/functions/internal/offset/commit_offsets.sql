@@ -12,7 +12,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _fence   commit_fence;
+  _fence commit_fence;
   _error jsonb;
 BEGIN
   IF NOT pg_try_advisory_xact_lock_shared(group_lock_key(_group)) THEN

@@ -11,7 +11,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _fence   commit_fence;
+  _fence commit_fence;
   _error jsonb;
 BEGIN
   _fence := check_commit_fence(_group, _topic, _member, _generation, ARRAY[_partition],

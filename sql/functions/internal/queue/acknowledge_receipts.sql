@@ -9,7 +9,7 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _batch   record;
+  _batch record;
   _group text;
   _topic text;
 BEGIN

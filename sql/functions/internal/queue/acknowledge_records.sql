@@ -19,7 +19,7 @@ SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$
 DECLARE
-  _request   record;
+  _request record;
   _had     record;
   _all     int8multirange;
   _missing int8multirange;

@@ -13,13 +13,13 @@ SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 #variable_conflict use_column
 DECLARE
-  _max_deliveries CONSTANT int := 5;
-  _dead_letter_budget      bigint := 1000::bigint;  -- dead-letter limits per call
-  _dead_letter_bytes bigint := 16777216::bigint;
-  _is_exhausted      boolean;
-  _row          queue_deliveries;
-  _rest         int8multirange;
-  _seen         record;
+  _max_deliveries     CONSTANT int := 5;
+  _dead_letter_budget bigint := 1000::bigint;  -- dead-letter limits per call
+  _dead_letter_bytes  bigint := 16777216::bigint;
+  _is_exhausted       boolean;
+  _row                queue_deliveries;
+  _rest               int8multirange;
+  _seen               record;
 BEGIN
   FOR _row IN
     SELECT d.*

@@ -14,7 +14,7 @@ AS $$
 #variable_conflict use_column
 DECLARE
   _group_id bigint;
-  _batch      record;
+  _batch    record;
 BEGIN
   PERFORM pg_advisory_xact_lock_shared(group_lock_key(_group));
   SELECT g.group_id INTO _group_id

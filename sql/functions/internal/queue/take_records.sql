@@ -22,13 +22,13 @@ SET enable_bitmapscan = off
 AS $$
 #variable_conflict use_column
 DECLARE
-  _now   timestamptz := clock_timestamp();
-  _until timestamptz := _now + _lease_ms * interval '1 millisecond';
+  _now             timestamptz := clock_timestamp();
+  _until           timestamptz := _now + _lease_ms * interval '1 millisecond';
   _partition_state record;
-  _busy  int;  -- array index of a partition that another worker has locked
-  _taken boolean := false;
-  _bytes bigint;
-  _next  timestamptz := timestamptz 'infinity';
+  _busy            int;  -- array index of a partition that another worker has locked
+  _taken           boolean := false;
+  _bytes           bigint;
+  _next            timestamptz := timestamptz 'infinity';
 BEGIN
   _max_bytes := least(greatest(_max_bytes, 1), 1099511627776);  -- prevents overflow
   FOR _partition_state IN

@@ -16,12 +16,12 @@ SET enable_bitmapscan = off
 SET enable_sort = off
 AS $$
 DECLARE
-  _batch  record;
-  _capacity   bigint;
-  _first  bigint;
-  _found  bigint;  -- visible records of the batch within the range
-  _deltas int[];
-  _count  bigint := 0::bigint;
+  _batch    record;
+  _capacity bigint;
+  _first    bigint;
+  _found    bigint;  -- visible records of the batch within the range
+  _deltas   int[];
+  _count    bigint := 0::bigint;
 BEGIN
   offsets := '{}';
   next_offset := _from;
