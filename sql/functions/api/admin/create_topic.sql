@@ -37,9 +37,9 @@ EXCEPTION WHEN SQLSTATE 'PC001' THEN
     IF if_not_exists THEN
       RETURN false;
     END IF;
-    RAISE EXCEPTION USING ERRCODE = 'duplicate_object', MESSAGE = format('topic %L exists', topic);
+    RAISE EXCEPTION USING ERRCODE = 'duplicate_object', MESSAGE = format('topic "%s" already exists', topic);
   END IF;
   RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-    MESSAGE = format('topic %L cannot be made: %s', topic, coalesce(_detail::json ->> 'reason', SQLERRM));
+    MESSAGE = format('cannot create topic "%s": %s', topic, coalesce(_detail::json ->> 'reason', SQLERRM));
 END
 $$;
