@@ -43,7 +43,7 @@ static void print_routes(const struct api *api) {
     print_permissions(route->permissions);
     puts("");
     print_parameters(route);
-    if (route->answer) printf("\nAnswer: %s\n", route->answer);
+    if (route->response) printf("\nAnswer: %s\n", route->response);
   }
 }
 

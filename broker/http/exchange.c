@@ -8,10 +8,10 @@
 
 #include "base/memory.h"
 
-void exchange_add_header(struct exchange_answer *answer, const char *name, const char *value) {
-  assert(answer->header_count < EXCHANGE_HEADERS_MAX);
-  answer->headers[answer->header_count].name = name;
-  answer->headers[answer->header_count++].value = value;
+void exchange_add_header(struct exchange_response *response, const char *name, const char *value) {
+  assert(response->header_count < EXCHANGE_HEADERS_MAX);
+  response->headers[response->header_count].name = name;
+  response->headers[response->header_count++].value = value;
 }
 
 /* ------------------------------------------------------------------ request */
@@ -68,26 +68,27 @@ static void note_peer(struct exchange *exchange) {
 
 /* ------------------------------------------------------------------ response */
 
-void exchange_answer(struct exchange *exchange, struct exchange_answer *answer) {
+void exchange_respond(struct exchange *exchange, struct exchange_response *response) {
   assert(exchange->response == NULL);
-  exchange->status = answer->status;
-  struct slice still = answer->still;
-  if (still.data) {
+  exchange->status = response->status;
+  struct slice static_body = response->static_body;
+  if (static_body.data) {
     exchange->response = MHD_create_response_from_buffer(
-        still.length, (void *)(uintptr_t)still.data, MHD_RESPMEM_PERSISTENT);
+        static_body.length, (void *)(uintptr_t)static_body.data, MHD_RESPMEM_PERSISTENT);
   } else {
-    exchange->response = MHD_create_response_from_buffer(answer->body.length, answer->body.data,
+    exchange->response = MHD_create_response_from_buffer(response->body.length, response->body.data,
                                                          MHD_RESPMEM_MUST_FREE);
-    if (exchange->response) answer->body = (struct buffer){0};
+    if (exchange->response) response->body = (struct buffer){0};
   }
-  buffer_release(&answer->body);
-  for (unsigned i = 0; exchange->response && i < answer->header_count; i++) {
-    MHD_add_response_header(exchange->response, answer->headers[i].name, answer->headers[i].value);
+  buffer_release(&response->body);
+  for (unsigned i = 0; exchange->response && i < response->header_count; i++) {
+    MHD_add_response_header(exchange->response, response->headers[i].name,
+                            response->headers[i].value);
   }
   if (!exchange->is_suspended) return;
   exchange->is_suspended = false;
   MHD_resume_connection(exchange->connection);
-  exchange->port->on_answer(exchange->port->owner);
+  exchange->port->on_response(exchange->port->owner);
 }
 
 /* ------------------------------------------------------------------ libmicrohttpd callbacks */
@@ -101,11 +102,11 @@ struct exchange *exchange_create(struct MHD_Connection *connection, const char *
   return exchange;
 }
 
-static void refuse(struct exchange *exchange, unsigned status, const char *text) {
-  struct exchange_answer answer = {.status = status};
-  buffer_append_text(&answer.body, text);
-  exchange_add_header(&answer, MHD_HTTP_HEADER_CONTENT_TYPE, "text/plain; charset=utf-8");
-  exchange_answer(exchange, &answer);
+static void reject(struct exchange *exchange, unsigned status, const char *text) {
+  struct exchange_response response = {.status = status};
+  buffer_append_text(&response.body, text);
+  exchange_add_header(&response, MHD_HTTP_HEADER_CONTENT_TYPE, "text/plain; charset=utf-8");
+  exchange_respond(exchange, &response);
 }
 
 static void end_wait(struct exchange *exchange) {
@@ -129,12 +130,12 @@ enum MHD_Result exchange_run(struct exchange *exchange, const char *method, cons
     *upload_size = 0;
     return MHD_YES;
   }
-  if (!exchange->is_handed_over) {
-    exchange->is_handed_over = true;
+  if (!exchange->is_dispatched) {
+    exchange->is_dispatched = true;
     if (exchange->body.length > EXCHANGE_BODY_MAX) {
-      refuse(exchange, MHD_HTTP_CONTENT_TOO_LARGE, "request body exceeds 1 MiB\n");
+      reject(exchange, MHD_HTTP_CONTENT_TOO_LARGE, "request body exceeds 1 MiB\n");
     } else if (exchange->port->waiting >= EXCHANGE_WAITING_MAX) {
-      refuse(exchange, MHD_HTTP_SERVICE_UNAVAILABLE, "too many concurrent requests; try again\n");
+      reject(exchange, MHD_HTTP_SERVICE_UNAVAILABLE, "too many concurrent requests; try again\n");
     } else {
       handle(context, exchange);
     }

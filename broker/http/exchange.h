@@ -19,22 +19,22 @@ enum {
 };
 
 /* Sending the response takes ownership of `body`. */
-struct exchange_answer {
+struct exchange_response {
   unsigned status;
   struct buffer body;
-  struct slice still; /* static alternative to `body` */
+  struct slice static_body; /* static alternative to `body` */
   struct {
     const char *name, *value; /* copied */
   } headers[EXCHANGE_HEADERS_MAX];
   unsigned header_count;
 };
 
-void exchange_add_header(struct exchange_answer *answer, const char *name, const char *value);
+void exchange_add_header(struct exchange_response *response, const char *name, const char *value);
 
 /* The port that a request arrived on. */
 struct exchange_port {
-  unsigned waiting;               /* requests whose response is not yet queued */
-  void (*on_answer)(void *owner); /* a response is ready: run libmicrohttpd soon */
+  unsigned waiting;                 /* requests whose response is not yet queued */
+  void (*on_response)(void *owner); /* a response is ready: run libmicrohttpd soon */
   void *owner;
 };
 
@@ -48,7 +48,7 @@ struct exchange {
   /* private to http/ */
   struct MHD_Connection *connection;
   struct exchange_port *port;
-  bool is_handed_over, is_suspended, is_waiting;
+  bool is_dispatched, is_suspended, is_waiting;
   unsigned status;
   struct MHD_Response *response; /* NULL until the handler responds */
 };
@@ -62,7 +62,7 @@ const char *exchange_query(const struct exchange *exchange, const char *name);
 bool exchange_credentials(const struct exchange *exchange, struct arena *arena, struct slice *user,
                           struct slice *password);
 
-void exchange_answer(struct exchange *exchange, struct exchange_answer *answer);
+void exchange_respond(struct exchange *exchange, struct exchange_response *response);
 
 /* For http.c, from libmicrohttpd's callbacks. */
 struct exchange *exchange_create(struct MHD_Connection *connection, const char *uri,

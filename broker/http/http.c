@@ -49,7 +49,7 @@ struct http_server {
 
 /* Responses */
 
-struct answer {
+struct response {
   unsigned status;
   const char *content_type;
   struct buffer body;
@@ -77,110 +77,110 @@ static unsigned read_checks(const struct http_server *server, struct http_check 
   return count;
 }
 
-static void answer_live(struct http_server *server, struct answer *answer) {
+static void respond_live(struct http_server *server, struct response *response) {
   (void)server;
-  answer->content_type = application_json;
-  buffer_append_text(&answer->body, "{\"status\":\"live\"}");
+  response->content_type = application_json;
+  buffer_append_text(&response->body, "{\"status\":\"live\"}");
 }
 
-static void answer_ready(struct http_server *server, struct answer *answer) {
+static void respond_ready(struct http_server *server, struct response *response) {
   struct http_check checks[CHECKS_MAX];
   bool ready;
   unsigned count = read_checks(server, checks, &ready);
-  answer->content_type = application_json;
-  answer->status = ready ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE;
+  response->content_type = application_json;
+  response->status = ready ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE;
   struct json_object *object = json_object_new_object(), *states = json_object_new_object();
   json_object_object_add(object, "status", json_object_new_string(ready ? "ready" : "not_ready"));
   for (unsigned i = 0; i < count; i++) {
     json_object_object_add(states, checks[i].name, json_object_new_string(checks[i].state));
   }
   json_object_object_add(object, "checks", states);
-  buffer_append_text(&answer->body,
+  buffer_append_text(&response->body,
                      json_object_to_json_string_ext(
                          object, JSON_C_TO_STRING_PLAIN | JSON_C_TO_STRING_NOSLASHESCAPE));
   json_object_put(object);
 }
 
-static void answer_health(struct http_server *server, struct answer *answer) {
+static void respond_health(struct http_server *server, struct response *response) {
   struct http_check checks[CHECKS_MAX];
   bool ready;
   unsigned count = read_checks(server, checks, &ready);
   if (ready) {
-    buffer_append_text(&answer->body, "OK");
+    buffer_append_text(&response->body, "OK");
     return;
   }
-  answer->status = MHD_HTTP_SERVICE_UNAVAILABLE;
+  response->status = MHD_HTTP_SERVICE_UNAVAILABLE;
   for (unsigned i = 0; i < count; i++) {
     if (check_passes(&checks[i])) continue;
-    buffer_append_format(&answer->body, "%s: %s\n", checks[i].name, checks[i].state);
+    buffer_append_format(&response->body, "%s: %s\n", checks[i].name, checks[i].state);
   }
 }
 
-static void answer_metrics(struct http_server *server, struct answer *answer) {
-  answer->content_type = "text/plain; version=0.0.4; charset=utf-8";
-  server->options.write_metrics(server->options.context, &answer->body);
+static void respond_metrics(struct http_server *server, struct response *response) {
+  response->content_type = "text/plain; version=0.0.4; charset=utf-8";
+  server->options.write_metrics(server->options.context, &response->body);
 }
 
-static void answer_not_found(struct http_server *server, struct answer *answer) {
+static void respond_not_found(struct http_server *server, struct response *response) {
   static const char *const texts[] = {
       [HTTP_HEALTH] = "not found; try /live, /ready or /health\n",
       [HTTP_METRICS] = "not found; try /metrics\n",
       [HTTP_HEALTH | HTTP_METRICS] = "not found; try /live, /ready, /health or /metrics\n",
   };
-  answer->status = MHD_HTTP_NOT_FOUND;
-  buffer_append_text(&answer->body, texts[server->options.serves & (HTTP_HEALTH | HTTP_METRICS)]);
+  response->status = MHD_HTTP_NOT_FOUND;
+  buffer_append_text(&response->body, texts[server->options.serves & (HTTP_HEALTH | HTTP_METRICS)]);
 }
 
-static void answer_method_not_allowed(struct http_server *server, struct answer *answer) {
+static void respond_method_not_allowed(struct http_server *server, struct response *response) {
   (void)server;
-  answer->status = MHD_HTTP_METHOD_NOT_ALLOWED;
-  buffer_append_text(&answer->body, "method not allowed\n");
+  response->status = MHD_HTTP_METHOD_NOT_ALLOWED;
+  buffer_append_text(&response->body, "method not allowed\n");
 }
 
-typedef void answer_function(struct http_server *server, struct answer *answer);
+typedef void handler_function(struct http_server *server, struct response *response);
 
-static answer_function *find_answer(unsigned serves, const char *path, const char *method) {
+static handler_function *find_handler(unsigned serves, const char *path, const char *method) {
   static const struct {
     const char *path;
     unsigned part;
-    answer_function *function;
+    handler_function *function;
   } routes[] = {
-      {"/live", HTTP_HEALTH, answer_live},        {"/ready", HTTP_HEALTH, answer_ready},
-      {"/health", HTTP_HEALTH, answer_health},    {"/", HTTP_HEALTH, answer_health},
-      {"/metrics", HTTP_METRICS, answer_metrics},
+      {"/live", HTTP_HEALTH, respond_live},        {"/ready", HTTP_HEALTH, respond_ready},
+      {"/health", HTTP_HEALTH, respond_health},    {"/", HTTP_HEALTH, respond_health},
+      {"/metrics", HTTP_METRICS, respond_metrics},
   };
   for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++) {
     if (!(serves & routes[i].part) || strcmp(path, routes[i].path) != 0) continue;
     bool reads = strcmp(method, "GET") == 0 || strcmp(method, "HEAD") == 0;
-    return reads ? routes[i].function : answer_method_not_allowed;
+    return reads ? routes[i].function : respond_method_not_allowed;
   }
-  return answer_not_found;
+  return respond_not_found;
 }
 
 /* HTTP */
 
 /* For HEAD, libmicrohttpd omits the body but still sends its length. */
-static enum MHD_Result send_answer(struct MHD_Connection *connection, struct answer *answer) {
-  struct MHD_Response *response = MHD_create_response_from_buffer(
-      answer->body.length, answer->body.data, MHD_RESPMEM_MUST_FREE);
-  if (!response) {
-    buffer_release(&answer->body);
+static enum MHD_Result send_response(struct MHD_Connection *connection, struct response *response) {
+  struct MHD_Response *mhd_response = MHD_create_response_from_buffer(
+      response->body.length, response->body.data, MHD_RESPMEM_MUST_FREE);
+  if (!mhd_response) {
+    buffer_release(&response->body);
     return MHD_NO;
   }
-  MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, answer->content_type);
-  MHD_add_response_header(response, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
-  if (answer->status == MHD_HTTP_METHOD_NOT_ALLOWED) {
-    MHD_add_response_header(response, MHD_HTTP_HEADER_ALLOW, "GET, HEAD");
+  MHD_add_response_header(mhd_response, MHD_HTTP_HEADER_CONTENT_TYPE, response->content_type);
+  MHD_add_response_header(mhd_response, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
+  if (response->status == MHD_HTTP_METHOD_NOT_ALLOWED) {
+    MHD_add_response_header(mhd_response, MHD_HTTP_HEADER_ALLOW, "GET, HEAD");
   }
-  enum MHD_Result result = MHD_queue_response(connection, answer->status, response);
-  MHD_destroy_response(response);
+  enum MHD_Result result = MHD_queue_response(connection, response->status, mhd_response);
+  MHD_destroy_response(mhd_response);
   return result;
 }
 
 /* "/" leads to the console for browsers, and is a health check for other clients. */
 static bool is_for_console(const struct http_server *server, const struct exchange *exchange,
-                           answer_function *found) {
-  if (found == answer_not_found) return server->options.serves & (HTTP_CONSOLE | HTTP_SCHEMAS);
+                           handler_function *found) {
+  if (found == respond_not_found) return server->options.serves & (HTTP_CONSOLE | HTTP_SCHEMAS);
   if (!(server->options.serves & HTTP_CONSOLE)) return false;
   const char *accepted = exchange_header(exchange, MHD_HTTP_HEADER_ACCEPT);
   return strcmp(exchange->path, "/") == 0 && accepted && strstr(accepted, "text/html");
@@ -192,14 +192,14 @@ static enum MHD_Result on_request(void *context, struct MHD_Connection *connecti
   (void)version;
   struct http_server *server = context;
   struct exchange *exchange = *request;
-  answer_function *function = find_answer(server->options.serves, path, method);
+  handler_function *function = find_handler(server->options.serves, path, method);
   if (is_for_console(server, exchange, function)) {
     return exchange_run(exchange, method, upload, upload_size, server->options.on_exchange,
                         server->options.context);
   }
-  struct answer answer = {.status = MHD_HTTP_OK, .content_type = text_plain};
-  function(server, &answer);
-  return send_answer(connection, &answer);
+  struct response response = {.status = MHD_HTTP_OK, .content_type = text_plain};
+  function(server, &response);
+  return send_response(connection, &response);
 }
 
 static void *on_begin(void *context, const char *uri, struct MHD_Connection *connection) {
@@ -316,7 +316,7 @@ struct http_server *http_start(struct ev_loop *loop, const struct http_options *
   server->options.host = server->options.port = NULL;
   ev_timer_init(&server->timer, on_timeout, 0., 0.);
   server->watcher.data = server->timer.data = server;
-  server->port = (struct exchange_port){.on_answer = run_daemon_soon, .owner = server};
+  server->port = (struct exchange_port){.on_response = run_daemon_soon, .owner = server};
   server->acceptor.on_accept = on_accept;
   server->acceptor.owner = server;
   bool started = start_daemon(server);

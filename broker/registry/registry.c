@@ -168,34 +168,33 @@ static struct slice registry_keep(struct request *request, struct buffer *text) 
   return kept;
 }
 
-static void registry_end(struct request *request, const struct registry_answer *answer) {
+static void registry_end(struct request *request, const struct registry_result *result) {
   struct registry_draft *draft = request->state;
   schema_free(draft->schema);
   draft->schema = NULL;
-  draft->on_done(request, answer);
+  draft->on_done(request, result);
 }
 
-static void registry_refuse(struct request *request, enum registry_outcome outcome,
+static void registry_reject(struct request *request, enum registry_outcome outcome,
                             struct slice reason) {
-  registry_end(request, &(struct registry_answer){.outcome = outcome, .reason = reason});
+  registry_end(request, &(struct registry_result){.outcome = outcome, .reason = reason});
 }
 
-static bool registry_is_refusal(const struct control_result *result, enum db_error_code code) {
+static bool registry_is_error(const struct control_result *result, enum db_error_code code) {
   return result->status == CONTROL_REJECTED && db_error_code_of(slice_text(result->code)) == code;
 }
 
 /* An unresolved reference makes the schema invalid. */
 static void registry_fail(struct request *request, const struct control_result *result) {
-  if (registry_is_refusal(result, DB_ERROR_REFERENCE_NOT_FOUND)) {
-    const struct db_error refusal = db_error_parse(result->code, result->detail, &request->arena);
-    const char *reason =
-        arena_format(&request->arena, "unresolved reference %.*s: subject %.*s has no version %.*s",
-                     SLICE_PRINT(db_error_field(&refusal, "name")),
-                     SLICE_PRINT(db_error_field(&refusal, "subject")),
-                     SLICE_PRINT(db_error_field(&refusal, "version")));
-    registry_refuse(request, REGISTRY_INVALID, slice_text(reason));
+  if (registry_is_error(result, DB_ERROR_REFERENCE_NOT_FOUND)) {
+    const struct db_error error = db_error_parse(result->code, result->detail, &request->arena);
+    const char *reason = arena_format(
+        &request->arena, "unresolved reference %.*s: subject %.*s has no version %.*s",
+        SLICE_PRINT(db_error_field(&error, "name")), SLICE_PRINT(db_error_field(&error, "subject")),
+        SLICE_PRINT(db_error_field(&error, "version")));
+    registry_reject(request, REGISTRY_INVALID, slice_text(reason));
   } else {
-    registry_end(request, &(struct registry_answer){.outcome = REGISTRY_FAILED, .result = result});
+    registry_end(request, &(struct registry_result){.outcome = REGISTRY_FAILED, .result = result});
   }
 }
 
@@ -225,12 +224,12 @@ static struct reference_arrays registry_encode_references(struct request *reques
 }
 
 static void registry_on_registered(struct request *request, const struct control_result *result) {
-  if (registry_is_refusal(result, DB_ERROR_SUBJECT_CHANGED)) {
+  if (registry_is_error(result, DB_ERROR_SUBJECT_CHANGED)) {
     registry_begin_to_compare(request);
   } else if (result->status != CONTROL_OK) {
     registry_fail(request, result);
   } else {
-    registry_end(request, &(struct registry_answer){
+    registry_end(request, &(struct registry_result){
                               .schema_id = db_get_int4(result->rows, 0, REGISTERED_ID),
                               .version = db_get_int4(result->rows, 0, REGISTERED_VERSION),
                               .guid = db_get_bytes(result->rows, 0, REGISTERED_GUID)});
@@ -327,7 +326,7 @@ static void registry_on_compared(struct worker_job *job) {
   struct registry_draft *draft = request->state;
   const PGresult *rows = draft->earlier;
   if (draft->reason.data) {
-    registry_refuse(request, REGISTRY_INCOMPATIBLE, draft->reason);
+    registry_reject(request, REGISTRY_INCOMPATIBLE, draft->reason);
     return;
   }
   int32_t below = db_get_int4(rows, PQntuples(rows) - 1, EARLIER_VERSION);
@@ -352,7 +351,7 @@ static void registry_on_earlier(struct request *request, const struct control_re
   } else if (draft->is_new) {
     registry_store(request);
   } else {
-    registry_end(request, &(struct registry_answer){.outcome = REGISTRY_DONE});
+    registry_end(request, &(struct registry_result){.outcome = REGISTRY_DONE});
   }
 }
 
@@ -376,7 +375,7 @@ static void registry_on_found(struct request *request, const struct control_resu
   const struct registry_draft *draft = request->state;
   if (result->status == CONTROL_OK) {
     registry_end(request,
-                 &(struct registry_answer){.schema_id = db_get_int4(result->rows, 0, SCHEMA_ID),
+                 &(struct registry_result){.schema_id = db_get_int4(result->rows, 0, SCHEMA_ID),
                                            .version = db_get_int4(result->rows, 0, SCHEMA_VERSION),
                                            .guid = db_get_bytes(result->rows, 0, SCHEMA_GUID),
                                            .result = result});
@@ -387,7 +386,7 @@ static void registry_on_found(struct request *request, const struct control_resu
   }
 }
 
-static void registry_look_for_same(struct request *request) {
+static void registry_find_identical(struct request *request) {
   const struct registry_draft *draft = request->state;
   request_query(request, draft->is_new ? &find_registered_schema : &find_schema,
                 DB_VALUES(db_text(draft->subject), DB_NULL,
@@ -446,7 +445,7 @@ static void registry_on_parsed(struct worker_job *job) {
   if (draft->schema) {
     draft->on_parsed(request);
   } else {
-    registry_refuse(request, REGISTRY_INVALID, draft->reason);
+    registry_reject(request, REGISTRY_INVALID, draft->reason);
   }
 }
 
@@ -467,8 +466,7 @@ static void registry_on_imports(struct request *request, const struct control_re
 }
 
 /* Checks made before parsing. Returns NULL or the error. */
-static const char *registry_find_objection(struct request *request,
-                                           const struct registry_draft *draft) {
+static const char *registry_precheck(struct request *request, const struct registry_draft *draft) {
   if (!registry_is_storable(draft->text)) return "the schema is not valid UTF-8 text";
   if (draft->reference_count > SCHEMA_MAX_IMPORTS) return "the schema has too many references";
   for (size_t i = 0; i < draft->reference_count && !draft->is_serialized; i++) {
@@ -487,9 +485,9 @@ static void registry_begin(struct request *request, struct registry_draft *draft
   request_set_charge(request, request->charged + PARSED_WEIGHT * draft->text.length);
   request->state = draft;
   draft->on_parsed = on_parsed;
-  const char *objection = registry_find_objection(request, draft);
-  if (objection) {
-    registry_refuse(request, REGISTRY_INVALID, slice_text(objection));
+  const char *error = registry_precheck(request, draft);
+  if (error) {
+    registry_reject(request, REGISTRY_INVALID, slice_text(error));
   } else if (draft->reference_count == 0) {
     registry_parse(request);
   } else {
@@ -505,11 +503,11 @@ static void registry_begin(struct request *request, struct registry_draft *draft
 
 void registry_register(struct request *request, struct registry_draft *draft) {
   draft->is_new = true;
-  registry_begin(request, draft, draft->schema_id ? registry_store : registry_look_for_same);
+  registry_begin(request, draft, draft->schema_id ? registry_store : registry_find_identical);
 }
 
 void registry_find(struct request *request, struct registry_draft *draft) {
-  registry_begin(request, draft, registry_look_for_same);
+  registry_begin(request, draft, registry_find_identical);
 }
 
 void registry_compare(struct request *request, struct registry_draft *draft) {
@@ -518,7 +516,7 @@ void registry_compare(struct request *request, struct registry_draft *draft) {
 
 static void registry_end_serialized(struct request *request) {
   const struct registry_draft *draft = request->state;
-  registry_end(request, &(struct registry_answer){.serialized = draft->serialized});
+  registry_end(request, &(struct registry_result){.serialized = draft->serialized});
 }
 
 void registry_serialize(struct request *request, struct registry_draft *draft) {

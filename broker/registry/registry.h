@@ -33,7 +33,7 @@ enum registry_outcome {
 };
 
 /* Valid only during the callback. */
-struct registry_answer {
+struct registry_result {
   enum registry_outcome outcome;
   struct slice reason;
   struct slice serialized; /* from registry_serialize() */
@@ -51,7 +51,7 @@ struct registry_draft {
   struct slice text;
   const struct registry_reference *references;
   size_t reference_count;
-  void (*on_done)(struct request *request, const struct registry_answer *answer);
+  void (*on_done)(struct request *request, const struct registry_result *result);
   bool keeps_normal_form; /* store the normalized text */
   bool with_deleted;      /* for registry_find() */
   int32_t version;        /* for registry_compare(), and for imports */
@@ -124,14 +124,14 @@ enum schema_column {
   SCHEMA_SUBJECT,   /* list_schemas only */
 };
 enum schema_of_id_column {
-  MEANING_TYPE,
-  MEANING_TEXT,
-  MEANING_REFERS_TO,
-  MEANING_SUBJECTS, /* array */
-  MEANING_VERSIONS, /* array, parallel to the subjects */
-  MEANING_LAST_ID,
-  MEANING_ID,
-  MEANING_GUID,
+  BY_ID_TYPE,
+  BY_ID_TEXT,
+  BY_ID_REFERS_TO,
+  BY_ID_SUBJECTS, /* array */
+  BY_ID_VERSIONS, /* array, parallel to the subjects */
+  BY_ID_MAX_ID,
+  BY_ID_ID,
+  BY_ID_GUID,
 };
 enum subject_settings_column {
   SETTINGS_COMPATIBILITY,

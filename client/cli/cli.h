@@ -11,7 +11,7 @@
 #include "pgcursus.h"
 
 /* Exit statuses. Scripts depend on them. */
-enum { EXIT_DONE = 0, EXIT_REFUSED = 1, EXIT_UNUSABLE = 2 };
+enum { EXIT_DONE = 0, EXIT_REJECTED = 1, EXIT_UNUSABLE = 2 };
 
 #define CLI_COMMON_OPTIONS 18
 #define CLI_PROBLEM 600
@@ -25,9 +25,9 @@ struct cli {
   const char *broker;
   const char *compression;
   const char *user;
-  const char *token;
-  const char *private_token; /* copy of `password` outside argv */
-  const char *token_file;
+  const char *password;
+  const char *private_password; /* copy of `password` outside argv */
+  const char *password_file;
   bool use_tls;
   struct pgcursus_tls tls;
   const char *database;
@@ -64,7 +64,7 @@ bool cli_parse(struct cli *cli, struct option_usage usage, int argc, char **argv
                int maximum, int *word_count, int *status) __attribute__((warn_unused_result));
 
 /* Overwrites the password in argv, where other users could read it. */
-void cli_hide_token(struct cli *cli);
+void cli_hide_password(struct cli *cli);
 
 /* ---- broker requests ------------------------------------------------------------------------- */
 
@@ -82,8 +82,8 @@ enum pgcursus_result cli_call(struct pgcursus *client, const char *command,
 
 /* Sends a request on the shared connection, connecting first if necessary. Retries transient
  * failures for --retry-ms. Reports errors and returns the exit status. */
-int cli_ask(struct cli *cli, const char *command, const struct cli_field *fields, size_t count,
-            struct pgcursus_reply *reply) __attribute__((warn_unused_result));
+int cli_request(struct cli *cli, const char *command, const struct cli_field *fields, size_t count,
+                struct pgcursus_reply *reply) __attribute__((warn_unused_result));
 
 /* Like cli_request(), but returns a non-retriable broker error in `*error` (otherwise NULL) without
  * reporting it. */
@@ -114,7 +114,8 @@ int cli_run_simple(struct cli *cli, const char *command, const struct cli_field 
 /* Prints all frames of a response: text and JSON unchanged, batches as a listing. Reads a STREAM to
  * its end, and both frames of a READ_STREAM. With --json, prints one line per frame or record.
  * Returns the exit status. */
-int cli_print_answer(const struct cli *cli, struct pgcursus *client, struct pgcursus_reply *reply);
+int cli_print_response(const struct cli *cli, struct pgcursus *client,
+                       struct pgcursus_reply *reply);
 
 /* Parses a leading decimal number. Returns 0 if there is none. */
 uint64_t cli_read_number(struct pgcursus_bytes digits);
@@ -139,10 +140,11 @@ struct cli_offsets *cli_list_offsets(struct cli *cli, const char *topic, int32_t
 /* ---- messages and output --------------------------------------------------------------------- */
 
 /* Prints "pgcursus: ..." on stderr and returns EXIT_UNUSABLE. */
-int cli_complain(const char *format, ...) __attribute__((format(printf, 1, 2)));
+int cli_error(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 /* Prints a notice on stderr, unless --quiet is set. */
-void cli_tell(const struct cli *cli, const char *format, ...) __attribute__((format(printf, 2, 3)));
+void cli_notice(const struct cli *cli, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
 
 /* Formats ". Did you mean X?", or an empty string, into `text` and returns it. */
 #define CLI_GUESS 300

@@ -8,7 +8,7 @@
 #include "settings.h"
 
 /* Short, because the user is waiting at the prompt. */
-#define LOOK_UP_TIMEOUT_MS 1000
+#define LOOKUP_TIMEOUT_MS 1000
 
 /* Splits the line itself, because bash splits COMP_WORDS at the colon of an address. */
 static const char bash_script[] =
@@ -60,7 +60,7 @@ static void offer_names(struct cli *cli, const char *command, const char *list) 
   char problem[CLI_PROBLEM];
   struct pgcursus_reply reply;
   int status;
-  cli->timeout_ms = LOOK_UP_TIMEOUT_MS;
+  cli->timeout_ms = LOOKUP_TIMEOUT_MS;
   cli->connect_problem = problem; /* suppresses error output */
   cli->client = cli_connect(cli, &status);
   if (!cli->client || cli_call(cli->client, command, NULL, 0, &reply) != PGCURSUS_OK) return;
@@ -80,10 +80,10 @@ static void offer_contexts(const struct cli *cli) {
 }
 
 /* Completes a placeholder from the help text, such as TOPIC. */
-static void offer_for(struct cli *cli, struct slice meaning) {
-  if (slice_equals_text(meaning, "TOPIC")) offer_names(cli, "LIST", "topics");
-  if (slice_equals_text(meaning, "GROUP")) offer_names(cli, "LIST_GROUPS", "groups");
-  if (slice_equals_text(meaning, "CONTEXT")) offer_contexts(cli);
+static void offer_for(struct cli *cli, struct slice placeholder) {
+  if (slice_equals_text(placeholder, "TOPIC")) offer_names(cli, "LIST", "topics");
+  if (slice_equals_text(placeholder, "GROUP")) offer_names(cli, "LIST_GROUPS", "groups");
+  if (slice_equals_text(placeholder, "CONTEXT")) offer_contexts(cli);
 }
 
 static void offer_options(const struct completion *completion, const struct option_spec *specs,
@@ -97,18 +97,18 @@ static void offer_options(const struct completion *completion, const struct opti
 
 /* Returns the placeholder at `position` in a synopsis such as "GROUP [TOPIC] --to WHERE". A
  * placeholder followed by "..." repeats. */
-static struct slice meaning_of(const char *synopsis, int place) {
+static struct slice placeholder_at(const char *synopsis, int position) {
   struct slice rest = slice_text(synopsis), word, last = {0};
-  while (place >= 0 && text_take_item(&rest, ' ', &word)) {
+  while (position >= 0 && text_take_item(&rest, ' ', &word)) {
     if (word.data[0] == '-') break;
     if (slice_equals_text(word, "...")) return last;
     while (word.length && strchr("[]", word.data[0]))
       word = slice_of(word.data + 1, word.length - 1);
     while (word.length && word.data[word.length - 1] == ']') word.length--;
     last = word;
-    place--;
+    position--;
   }
-  return place < 0 ? last : slice_text("");
+  return position < 0 ? last : slice_text("");
 }
 
 static const struct option_spec *find_option(const struct option_usage *usage, const char *word) {
@@ -140,7 +140,7 @@ static int scan_words(const struct option_usage *usage, int count, char **words,
   return count;
 }
 
-int completion_answer(struct cli *cli, const struct option_usage *usage) {
+int completion_print(struct cli *cli, const struct option_usage *usage) {
   const struct completion *completion = cli->completion;
   const struct option_spec *open;
   int words;
@@ -151,7 +151,7 @@ int completion_answer(struct cli *cli, const struct option_usage *usage) {
     offer_options(completion, usage->options, usage->option_count);
     offer_options(completion, usage->common, usage->common_count);
   } else {
-    offer_for(cli, meaning_of(usage->synopsis, words));
+    offer_for(cli, placeholder_at(usage->synopsis, words));
   }
   return cli_finish_output();
 }
@@ -222,5 +222,5 @@ int cmd_completion(struct cli *cli, int argc, char **argv) {
     fputs(scripts[i].text, stdout);
     return cli_finish_output();
   }
-  return cli_complain("completion: unsupported shell \"%s\": expected bash, zsh or fish", argv[0]);
+  return cli_error("completion: unsupported shell \"%s\": expected bash, zsh or fish", argv[0]);
 }

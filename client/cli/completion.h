@@ -14,6 +14,6 @@ struct completion {
 };
 
 /* Prints one candidate per line. Returns the exit status. */
-int completion_answer(struct cli *cli, const struct option_usage *usage);
+int completion_print(struct cli *cli, const struct option_usage *usage);
 
 #endif

@@ -66,14 +66,14 @@ static bool speaks_http(const struct pgcursus_options *options) {
   struct addrinfo *address = NULL;
   if (getaddrinfo(options->host, options->port, &hints, &address) != 0) return false;
   static const char request[] = "GET /live HTTP/1.0\r\n\r\n";
-  char answer[5] = "";
+  char response[5] = "";
   int fd = socket(address->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
   struct pollfd entry = {.fd = fd, .events = POLLIN};
   bool is_http = fd >= 0 && connect(fd, address->ai_addr, address->ai_addrlen) == 0 &&
                  write(fd, request, sizeof request - 1) == sizeof request - 1 &&
                  poll(&entry, 1, HINT_TIMEOUT_MS) == 1 &&
-                 read(fd, answer, sizeof answer) == sizeof answer &&
-                 memcmp(answer, "HTTP/", sizeof answer) == 0;
+                 read(fd, response, sizeof response) == sizeof response &&
+                 memcmp(response, "HTTP/", sizeof response) == 0;
   if (fd >= 0) close(fd);
   freeaddrinfo(address);
   return is_http;
@@ -105,7 +105,7 @@ static const char *find_hint(const struct pgcursus_options *options) {
 
 /* Reports a connection failure on stderr or in `connect_problem`. Returns the exit status. */
 static int fail_to_connect(const struct cli *cli, const char *problem, const char *hint) {
-  if (!cli->connect_problem) return cli_complain("%s%s", problem, hint);
+  if (!cli->connect_problem) return cli_error("%s%s", problem, hint);
   snprintf(cli->connect_problem, CLI_PROBLEM, "%s", problem);
   return EXIT_UNUSABLE;
 }
@@ -135,20 +135,20 @@ static struct pgcursus *open_client(const struct cli *cli, struct pgcursus_optio
 /* ---- authentication -------------------------------------------------------------------------- */
 
 /* Returns an allocated copy of the password, or reports an error and returns NULL. */
-static char *load_token(const struct cli *cli) {
-  if (!cli->token_file && cli->token) return strdup(cli->token);
-  if (!cli->token_file) {
-    (void)cli_complain(
-        "no password for user %s: use --password-file FILE, or set $PGCURSUS_PASSWORD", cli->user);
+static char *load_password(const struct cli *cli) {
+  if (!cli->password_file && cli->password) return strdup(cli->password);
+  if (!cli->password_file) {
+    (void)cli_error("no password for user %s: use --password-file FILE, or set $PGCURSUS_PASSWORD",
+                    cli->user);
     return NULL;
   }
-  FILE *file = fopen(cli->token_file, "r");
+  FILE *file = fopen(cli->password_file, "r");
   char *line = NULL;
   size_t size = 0;
   ssize_t length = file ? getline(&line, &size, file) : -1;
   if (length < 0) {
-    (void)cli_complain("cannot read a password from %s: %s", cli->token_file,
-                       file ? "the file is empty" : strerror(errno));
+    (void)cli_error("cannot read a password from %s: %s", cli->password_file,
+                    file ? "the file is empty" : strerror(errno));
     free(line);
     line = NULL;
   } else {
@@ -159,19 +159,19 @@ static char *load_token(const struct cli *cli) {
 }
 
 static int authenticate(struct cli *cli, struct pgcursus *client) {
-  char *token = load_token(cli);
-  if (!token) return EXIT_UNUSABLE;
-  const struct cli_field fields[] = {{"principal", cli->user}, {"token", token}};
+  char *password = load_password(cli);
+  if (!password) return EXIT_UNUSABLE;
+  const struct cli_field fields[] = {{"principal", cli->user}, {"token", password}};
   struct pgcursus_reply reply;
   enum pgcursus_result result = cli_call(client, "AUTH", fields, 2, &reply);
-  free(token);
+  free(password);
   if (result == PGCURSUS_OK || !cli->connect_problem) return cli_report(client, result);
-  bool is_refused = result == PGCURSUS_REFUSED;
-  char *reason = is_refused ? explain_refusal(pgcursus_last_error(client))
-                            : memory_copy_text(pgcursus_problem(client));
+  bool is_rejected = result == PGCURSUS_REJECTED;
+  char *reason = is_rejected ? explain_error(pgcursus_last_error(client))
+                             : memory_copy_text(pgcursus_problem(client));
   int status = fail_to_connect(cli, reason, "");
   free(reason);
-  return is_refused ? EXIT_REFUSED : status;
+  return is_rejected ? EXIT_REJECTED : status;
 }
 
 /* ---- connecting ------------------------------------------------------------------------------ */
@@ -183,13 +183,13 @@ struct pgcursus *cli_connect(struct cli *cli, int *status) {
   int count = parse_compressions(cli->compression, compressions);
   if (count < 0) {
     *status =
-        cli_complain("invalid value \"%s\" for --compression: expected none, gzip, snappy or lz4",
-                     cli->compression);
+        cli_error("invalid value \"%s\" for --compression: expected none, gzip, snappy or lz4",
+                  cli->compression);
     return NULL;
   }
   char address[300];
   if (snprintf(address, sizeof address, "%s", cli->broker) >= (int)sizeof address) {
-    *status = cli_complain("--broker: too long");
+    *status = cli_error("--broker: too long");
     return NULL;
   }
   struct pgcursus_options options = {

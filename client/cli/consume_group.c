@@ -30,14 +30,14 @@ static void take_partitions(struct group_member *member, struct pgcursus_bytes l
   free(text);
 }
 
-static void say(const struct group_member *member, const char *what) {
+static void report_assignment(const struct group_member *member, const char *what) {
   struct buffer list = {0};
   for (size_t i = 0; i < member->partition_count; i++) {
     buffer_append_format(&list, "%s%" PRId32, i ? "," : " ", member->partitions[i]);
   }
-  cli_tell(member->cli, "%s: member %s, generation %s, partitions%.*s", what, member->id,
-           member->generation, list.length ? (int)list.length : 5,
-           list.length ? (const char *)list.data : " none");
+  cli_notice(member->cli, "%s: member %s, generation %s, partitions%.*s", what, member->id,
+             member->generation, list.length ? (int)list.length : 5,
+             list.length ? (const char *)list.data : " none");
   buffer_release(&list);
 }
 
@@ -46,7 +46,7 @@ static int join(struct group_member *member) {
       {"group", member->group}, {"topic", member->topic}, {"member", MEMBER_NAME}};
   struct pgcursus_reply reply;
   member->has_joined = false;
-  int status = cli_ask(member->cli, "JOIN_GROUP", fields, 3, &reply);
+  int status = cli_request(member->cli, "JOIN_GROUP", fields, 3, &reply);
   if (status != EXIT_DONE) return status;
   copy_field(member->id, sizeof member->id, pgcursus_ok_field(reply.payload, "member"));
   copy_field(member->generation, sizeof member->generation,
@@ -54,7 +54,7 @@ static int join(struct group_member *member) {
   take_partitions(member, pgcursus_ok_field(reply.payload, "assignments"));
   member->has_joined = member->is_new = true;
   member->heartbeat_at = clock_monotonic_us() + HEARTBEAT_US;
-  say(member, "joined");
+  report_assignment(member, "joined");
   return EXIT_DONE;
 }
 
@@ -87,18 +87,19 @@ static int synchronize(struct group_member *member) {
     if (status != EXIT_DONE) return status;
     if (!error) {
       take_partitions(member, pgcursus_ok_field(reply.payload, "assignments"));
-      say(member, "rebalanced");
+      report_assignment(member, "rebalanced");
       return EXIT_DONE;
     }
     if (is_expelled(error)) return join(member);
-    if (!is_code(error, "GEN_MISMATCH")) return cli_report(member->cli->client, PGCURSUS_REFUSED);
+    if (!is_code(error, "GEN_MISMATCH")) return cli_report(member->cli->client, PGCURSUS_REJECTED);
     copy_field(member->generation, sizeof member->generation,
                pgcursus_error_field(error, "current"));
   }
 }
 
 /* A fenced member syncs or rejoins. Any other error ends the command. */
-static int settle(struct group_member *member, const struct pgcursus_error *error, bool *changed) {
+static int handle_error(struct group_member *member, const struct pgcursus_error *error,
+                        bool *changed) {
   *changed = true;
   if (is_code(error, "GEN_MISMATCH")) {
     copy_field(member->generation, sizeof member->generation,
@@ -107,12 +108,12 @@ static int settle(struct group_member *member, const struct pgcursus_error *erro
   }
   if (is_code(error, "NOT_OWNER")) return synchronize(member);
   if (is_code(error, "offset_regression")) return EXIT_DONE; /* already committed further */
-  return is_expelled(error) ? join(member) : cli_report(member->cli->client, PGCURSUS_REFUSED);
+  return is_expelled(error) ? join(member) : cli_report(member->cli->client, PGCURSUS_REJECTED);
 }
 
 /* ---- heartbeat, commit, leave ---------------------------------------------------------------- */
 
-int group_member_beat(struct group_member *member, bool *changed) {
+int group_member_heartbeat(struct group_member *member, bool *changed) {
   if (clock_monotonic_us() < member->heartbeat_at) return EXIT_DONE;
   const struct cli_field fields[] = {{"group", member->group},
                                      {"topic", member->topic},
@@ -122,7 +123,7 @@ int group_member_beat(struct group_member *member, bool *changed) {
   const struct pgcursus_error *error;
   int status = cli_try(member->cli, "HEARTBEAT", fields, 4, &reply, &error);
   member->heartbeat_at = clock_monotonic_us() + HEARTBEAT_US;
-  return status == EXIT_DONE && error ? settle(member, error, changed) : status;
+  return status == EXIT_DONE && error ? handle_error(member, error, changed) : status;
 }
 
 int group_member_commit(struct group_member *member, const char *offsets, bool *is_committed,
@@ -135,7 +136,7 @@ int group_member_commit(struct group_member *member, const char *offsets, bool *
   const struct pgcursus_error *error;
   int status = cli_try(member->cli, "BATCH_COMMIT", fields, 5, &reply, &error);
   *is_committed = status == EXIT_DONE && !error;
-  return status == EXIT_DONE && error ? settle(member, error, changed) : status;
+  return status == EXIT_DONE && error ? handle_error(member, error, changed) : status;
 }
 
 void group_member_end(struct group_member *member) {

@@ -26,7 +26,7 @@ int group_member_join(struct group_member *member, struct cli *cli, const char *
 
 /* Sends a heartbeat if one is due. Sets `*changed` if the assignment has changed, and never clears
  * it. */
-int group_member_beat(struct group_member *member, bool *changed)
+int group_member_heartbeat(struct group_member *member, bool *changed)
     __attribute__((warn_unused_result));
 
 /* Commits offsets such as "P0:5,P3:17". If a rebalance intervened, commits nothing, sets `*changed`

@@ -39,7 +39,7 @@ PGconn *database_connect(struct cli *cli, int *status) {
   }
   char *message = PQerrorMessage(database);
   message[strcspn(message, "\n")] = '\0';
-  *status = cli_complain(
+  *status = cli_error(
       "database: %s%s", message,
       cli->database ? ""
                     : ". Specify the brokers' database with --database DSN or $PGCURSUS_DATABASE");
@@ -48,38 +48,38 @@ PGconn *database_connect(struct cli *cli, int *status) {
 }
 
 /* Reports SQLSTATE PC001, whose message is a core error code and whose detail is a JSON object. */
-static int report_refusal(const char *word, const char *detail) {
+static int report_rejection(const char *word, const char *detail) {
   struct json_object *fields = json_tokener_parse(detail ? detail : "{}"), *group = NULL;
   (void)json_object_object_get_ex(fields, "group", &group);
   const char *name = group ? json_object_get_string(group) : "";
   if (strcmp(word, "group_not_found") == 0) {
-    (void)cli_complain("group %s does not exist", name);
+    (void)cli_error("group %s does not exist", name);
   } else if (strcmp(word, "group_in_use") == 0) {
-    (void)cli_complain("group %s has active members. Stop its consumers first", name);
+    (void)cli_error("group %s has active members. Stop its consumers first", name);
   } else {
-    (void)cli_complain("%s", word);
+    (void)cli_error("%s", word);
   }
   json_object_put(fields);
-  return EXIT_REFUSED;
+  return EXIT_REJECTED;
 }
 
 int database_report(const PGconn *database, const PGresult *result) {
   if (result == NULL && *PQerrorMessage(database) == '\0') {
-    (void)cli_complain(
+    (void)cli_error(
         "the wait for a synchronous standby was cancelled: the change was made on the primary, but "
         "a failover may undo it");
     return EXIT_UNUSABLE;
   }
   /* invalid_parameter_value, unique_violation, no_data_found, undefined_object, object_in_use,
    * invalid_datetime_format */
-  static const char refusals[] = "22023 23505 P0002 42704 55006 22007";
+  static const char rejections[] = "22023 23505 P0002 42704 55006 22007";
   const char *message = PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY);
   const char *hint = PQresultErrorField(result, PG_DIAG_MESSAGE_HINT);
   const char *state = PQresultErrorField(result, PG_DIAG_SQLSTATE);
   if (state && strcmp(state, "PC001") == 0) {
-    return report_refusal(message, PQresultErrorField(result, PG_DIAG_MESSAGE_DETAIL));
+    return report_rejection(message, PQresultErrorField(result, PG_DIAG_MESSAGE_DETAIL));
   }
-  (void)cli_complain("%s%s%s", message ? message : PQerrorMessage(database), hint ? ". " : "",
-                     hint ? hint : "");
-  return state && strstr(refusals, state) ? EXIT_REFUSED : EXIT_UNUSABLE;
+  (void)cli_error("%s%s%s", message ? message : PQerrorMessage(database), hint ? ". " : "",
+                  hint ? hint : "");
+  return state && strstr(rejections, state) ? EXIT_REJECTED : EXIT_UNUSABLE;
 }

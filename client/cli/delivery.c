@@ -17,7 +17,7 @@
 #define ENTRIES_MAX 10000u
 
 /* Poll interval: there is no event for a pipe being read. */
-#define LOOK_AGAIN_US 20000
+#define POLL_INTERVAL_US 20000
 
 /* How long to wait for room to finish a partly written record. */
 #define STOP_TIMEOUT_MS 1000
@@ -26,7 +26,7 @@ void delivery_begin(struct delivery *delivery, const char *format, bool is_membe
                     bool acknowledges, const struct runner *runner) {
   struct stat output;
   bool is_pipe = fstat(STDOUT_FILENO, &output) == 0 && S_ISFIFO(output.st_mode);
-  *delivery = (struct delivery){.format = format, .is_patient = is_member, .runner = *runner};
+  *delivery = (struct delivery){.format = format, .is_nonblocking = is_member, .runner = *runner};
   delivery->end = runner->command        ? DELIVERY_EXECUTED
                   : acknowledges         ? DELIVERY_ACKNOWLEDGED
                   : is_pipe && is_member ? DELIVERY_READ
@@ -101,14 +101,14 @@ static int write_text(struct delivery *delivery) {
   if (unsent(delivery) == 0) (void)can_write(delivery, 0, 0);
   while (unsent(delivery) > 0) {
     size_t length = unsent(delivery);
-    if (delivery->is_patient && length > PIPE_BUF) length = PIPE_BUF;
-    if (delivery->is_patient && !can_write(delivery, POLLOUT, 0)) return EXIT_DONE;
+    if (delivery->is_nonblocking && length > PIPE_BUF) length = PIPE_BUF;
+    if (delivery->is_nonblocking && !can_write(delivery, POLLOUT, 0)) return EXIT_DONE;
     ssize_t count = write(STDOUT_FILENO, delivery->text.data + delivery->sent, length);
     if (count < 0 && (errno == EINTR || errno == EAGAIN)) return EXIT_DONE;
     if (count < 0) {
       delivery->is_closed = true;
       if (errno == EPIPE) return EXIT_DONE; /* the reader has exited */
-      return cli_complain("cannot write to standard output: %s", strerror(errno));
+      return cli_error("cannot write to standard output: %s", strerror(errno));
     }
     delivery->sent += (size_t)count;
     delivery->written += (uint64_t)count;
@@ -127,7 +127,7 @@ static int read_acknowledgements(struct delivery *delivery) {
   if (poll(&entry, 1, 0) != 1) return EXIT_DONE;
   ssize_t count = read(STDIN_FILENO, text, sizeof text);
   if (count < 0 && errno == EINTR) return EXIT_DONE;
-  if (count < 0) return cli_complain("cannot read acknowledgements: %s", strerror(errno));
+  if (count < 0) return cli_error("cannot read acknowledgements: %s", strerror(errno));
   if (count == 0) delivery->is_closed = true;
   for (ssize_t i = 0; i < count; i++) delivery->acknowledged += text[i] == '\n';
   return EXIT_DONE;
@@ -157,7 +157,7 @@ int64_t delivery_due(const struct delivery *delivery, int64_t now) {
   if (runner->retry_at) return runner->retry_at;
   bool looks = delivery->end == DELIVERY_READ && delivery->count > 0;
   bool waits = runner->pid && runner->pidfd < 0;
-  return looks || waits ? now + LOOK_AGAIN_US : INT64_MAX;
+  return looks || waits ? now + POLL_INTERVAL_US : INT64_MAX;
 }
 
 /* ---- processed records ----------------------------------------------------------------------- */
@@ -210,7 +210,7 @@ static void finish_line(struct delivery *delivery) {
     break;
   }
   delivery->count = kept;
-  delivery->is_patient = true;
+  delivery->is_nonblocking = true;
   while (unsent(delivery) > 0 && can_write(delivery, POLLOUT, STOP_TIMEOUT_MS)) {
     if (write_text(delivery) != EXIT_DONE) return;
   }
@@ -224,7 +224,7 @@ void delivery_stop(struct delivery *delivery) {
   }
   while (runner->pid) {
     struct pollfd entry = {.fd = runner->pidfd, .events = POLLIN};
-    (void)poll(&entry, 1, runner->pidfd < 0 ? LOOK_AGAIN_US / 1000 : -1);
+    (void)poll(&entry, 1, runner->pidfd < 0 ? POLL_INTERVAL_US / 1000 : -1);
     if (runner_work(runner, 0) != EXIT_DONE) return;
   }
 }

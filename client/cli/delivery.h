@@ -29,7 +29,7 @@ struct delivery_entry {
 struct delivery {
   const char *format; /* a valid format string, or "json" */
   enum delivery_end end;
-  bool is_patient; /* set for group members */
+  bool is_nonblocking; /* set for group members */
   struct runner runner;
 
   struct buffer text; /* text.data[sent ..] has not been written */

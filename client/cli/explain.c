@@ -8,8 +8,8 @@
 /* {name} is replaced by that field of the error. A template applies only if all of its fields are
  * present. */
 static const struct {
-  const char *code, *sentence;
-} sentences[] = {
+  const char *code, *message;
+} messages[] = {
     {"topic_not_found", "topic {topic} does not exist"},
     {"group_not_found", "group {group} does not exist"},
     {"partition_not_found", "partition {partition} does not exist"},
@@ -59,21 +59,21 @@ static void append(struct buffer *out, struct pgcursus_bytes bytes) {
 }
 
 /* Returns false, and writes nothing, if a field is missing. */
-static bool fill_in(const char *sentence, const struct pgcursus_error *error, struct buffer *out) {
+static bool fill_in(const char *message, const struct pgcursus_error *error, struct buffer *out) {
   size_t start = out->length;
-  while (*sentence) {
-    size_t plain = strcspn(sentence, "{");
-    buffer_append(out, sentence, plain);
-    sentence += plain;
-    if (!*sentence) break;
-    size_t length = strcspn(++sentence, "}");
-    struct pgcursus_bytes value = field_of(error, sentence, length);
+  while (*message) {
+    size_t plain = strcspn(message, "{");
+    buffer_append(out, message, plain);
+    message += plain;
+    if (!*message) break;
+    size_t length = strcspn(++message, "}");
+    struct pgcursus_bytes value = field_of(error, message, length);
     if (value.length == 0) {
       buffer_cut(out, start);
       return false;
     }
     append(out, value);
-    sentence += length + 1;
+    message += length + 1;
   }
   return true;
 }
@@ -108,7 +108,7 @@ static void write_reason(const struct pgcursus_error *error, struct pgcursus_byt
 
 /* Writes the error's message, reason or code, followed by its other fields except the command
  * name. */
-static void tell_plainly(const struct pgcursus_error *error, struct buffer *out) {
+static void write_generic(const struct pgcursus_error *error, struct buffer *out) {
   struct pgcursus_bytes reason = field_of(error, "reason", 6);
   if (error->message.length) {
     append(out, error->message);
@@ -131,16 +131,16 @@ static void tell_plainly(const struct pgcursus_error *error, struct buffer *out)
   if (*separator == ',') buffer_append_text(out, ")");
 }
 
-char *explain_refusal(const struct pgcursus_error *error) {
+char *explain_error(const struct pgcursus_error *error) {
   struct buffer out = {0};
-  bool is_told = false;
-  for (size_t i = 0; i < sizeof sentences / sizeof *sentences && !is_told; i++) {
-    const char *code = sentences[i].code;
-    is_told = error->code.length == strlen(code) &&
-              memcmp(error->code.data, code, error->code.length) == 0 &&
-              fill_in(sentences[i].sentence, error, &out);
+  bool has_template = false;
+  for (size_t i = 0; i < sizeof messages / sizeof *messages && !has_template; i++) {
+    const char *code = messages[i].code;
+    has_template = error->code.length == strlen(code) &&
+                   memcmp(error->code.data, code, error->code.length) == 0 &&
+                   fill_in(messages[i].message, error, &out);
   }
-  if (!is_told) tell_plainly(error, &out);
+  if (!has_template) write_generic(error, &out);
   buffer_append_u8(&out, '\0');
   return (char *)out.data;
 }

@@ -5,6 +5,6 @@
 #include "pgcursus.h"
 
 /* Returns a message for the error, with a hint if one is known. The caller frees it. */
-char *explain_refusal(const struct pgcursus_error *error);
+char *explain_error(const struct pgcursus_error *error);
 
 #endif

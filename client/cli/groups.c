@@ -89,7 +89,7 @@ static size_t cut_names(struct pgcursus *client, const char *text, size_t length
 
 int groups_list(struct cli *cli, char ***names, size_t *count) {
   struct pgcursus_reply reply;
-  int status = cli_ask(cli, "LIST_GROUPS", NULL, 0, &reply);
+  int status = cli_request(cli, "LIST_GROUPS", NULL, 0, &reply);
   if (status != EXIT_DONE) return status;
   size_t wanted = cli_read_number(pgcursus_ok_field(reply.payload, "count"));
   struct pgcursus_bytes field = pgcursus_ok_field(reply.payload, "groups");
@@ -109,12 +109,12 @@ int group_load(struct cli *cli, const char *name, struct group *group) {
   *group = (struct group){0};
   const struct cli_field fields[] = {{"group", name}};
   struct pgcursus_reply reply;
-  int status = cli_ask(cli, "GROUP_STATUS", fields, 1, &reply);
+  int status = cli_request(cli, "GROUP_STATUS", fields, 1, &reply);
   if (status != EXIT_DONE) return status;
   char *text = memory_copy_slice(slice_of(reply.payload.data, reply.payload.length));
   group->status = json_tokener_parse(text);
   free(text);
-  return group->status ? EXIT_DONE : cli_complain("GROUP_STATUS response is not valid JSON");
+  return group->status ? EXIT_DONE : cli_error("GROUP_STATUS response is not valid JSON");
 }
 
 void group_release(struct group *group) {
@@ -164,7 +164,7 @@ int group_committed(struct cli *cli, const char *group, const char *topic, int32
   const struct cli_field fields[] = {
       {"topic", topic}, {"partition", number}, {"group", group}, {"include_found", "true"}};
   struct pgcursus_reply reply;
-  int status = cli_ask(cli, "FETCH_OFFSET", fields, 4, &reply);
+  int status = cli_request(cli, "FETCH_OFFSET", fields, 4, &reply);
   if (status != EXIT_DONE) return status;
   bool is_found = pgcursus_ok_field(reply.payload, "found").length == 4; /* true */
   uint64_t offset = cli_read_number(pgcursus_ok_field(reply.payload, "offset"));

@@ -10,18 +10,18 @@
 #define CONNECT_TIMEOUT_MS 5000
 
 /* Connections usually fail together, so the cause is reported once. */
-static bool trouble_is_told;
+static bool failure_is_reported;
 
 static int pause_link(struct link *link, const char *reason, int status, int64_t now) {
   bool has_ended = cli_is_stopping();
   int64_t next = has_ended ? 0 : retry_after(&link->retry, link->cli->retry_ms, now);
   if (next == 0) {
     if (has_ended) return EXIT_DONE;
-    (void)cli_complain("%s", reason);
+    (void)cli_error("%s", reason);
     return status;
   }
-  if (!trouble_is_told) cli_tell(link->cli, "%s; retrying", reason);
-  trouble_is_told = true;
+  if (!failure_is_reported) cli_notice(link->cli, "%s; retrying", reason);
+  failure_is_reported = true;
   link->paused_until = next;
   return EXIT_DONE;
 }
@@ -35,15 +35,15 @@ int link_lose(struct link *link, const char *reason, int64_t now) {
   return status;
 }
 
-int link_settle(struct link *link, enum pgcursus_result result, int64_t now) {
+int link_handle_error(struct link *link, enum pgcursus_result result, int64_t now) {
   if (result == PGCURSUS_BROKEN || result == PGCURSUS_TIMEOUT) {
     return link_lose(link, pgcursus_problem(link->client), now);
   }
-  if (result != PGCURSUS_REFUSED || !pgcursus_last_error(link->client)->retryable) {
+  if (result != PGCURSUS_REJECTED || !pgcursus_last_error(link->client)->retryable) {
     return cli_report(link->client, result);
   }
-  char *reason = explain_refusal(pgcursus_last_error(link->client));
-  int status = pause_link(link, reason, EXIT_REFUSED, now);
+  char *reason = explain_error(pgcursus_last_error(link->client));
+  int status = pause_link(link, reason, EXIT_REJECTED, now);
   free(reason);
   return status;
 }
@@ -70,7 +70,7 @@ void link_note_success(struct link *link) {
   if (link->retry.give_up_at == 0) return;
   link->retry = (struct retry){0};
   link->paused_until = 0;
-  trouble_is_told = false;
+  failure_is_reported = false;
 }
 
 bool link_is_open(const struct link *link, int64_t now) {

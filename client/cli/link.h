@@ -23,7 +23,7 @@ int link_connect(struct link *link, int64_t now) __attribute__((warn_unused_resu
 /* Handles a result other than OK and AGAIN. Returns EXIT_DONE if the caller should retry after the
  * backoff, possibly on a new connection; requests in flight are lost. Otherwise reports the error
  * and returns the exit status. */
-int link_settle(struct link *link, enum pgcursus_result result, int64_t now)
+int link_handle_error(struct link *link, enum pgcursus_result result, int64_t now)
     __attribute__((warn_unused_result));
 
 /* Closes the connection and schedules a retry, like link_handle_error(). */

@@ -77,9 +77,9 @@ static void set_up(struct cli *cli) {
        "preference. Default: none."},
       {0, "user", "PRINCIPAL", OPTION_TEXT, &cli->user, 0, 0,
        "Authenticate as PRINCIPAL. Default: $PGCURSUS_USER, or no authentication."},
-      {0, "password-file", "FILE", OPTION_TEXT, &cli->token_file, 0, 0,
+      {0, "password-file", "FILE", OPTION_TEXT, &cli->password_file, 0, 0,
        "Read the password from the first line of FILE. Default: $PGCURSUS_PASSWORD_FILE."},
-      {0, "password", "PASSWORD", OPTION_TEXT, &cli->token, 0, 0,
+      {0, "password", "PASSWORD", OPTION_TEXT, &cli->password, 0, 0,
        "The password. It is recorded in the shell history, so prefer --password-file or "
        "$PGCURSUS_PASSWORD."},
       {0, "tls", NULL, OPTION_FLAG, &cli->use_tls, 0, 0,
@@ -186,7 +186,7 @@ static struct text_nearest guess_command(const char *word) {
 }
 
 /* Lists the subcommands if the first word is a family. Otherwise suggests a command. */
-static int refuse_command(char **words, int count, bool wants_help) {
+static int reject_command(char **words, int count, bool wants_help) {
   if (is_family(words[0])) {
     wants_help = wants_help || (count > 1 && strcmp(words[1], "--help") == 0);
     FILE *to = wants_help ? stdout : stderr;
@@ -196,8 +196,8 @@ static int refuse_command(char **words, int count, bool wants_help) {
   }
   struct text_nearest nearest = guess_command(words[0]);
   char guess[CLI_GUESS];
-  return cli_complain("unknown command %s (see: pgcursus --help)%s", words[0],
-                      cli_guess(&nearest, guess));
+  return cli_error("unknown command %s (see: pgcursus --help)%s", words[0],
+                   cli_guess(&nearest, guess));
 }
 
 static int dispatch(struct cli *cli, int count, char **words) {
@@ -207,7 +207,7 @@ static int dispatch(struct cli *cli, int count, char **words) {
   words += wants_help;
   count -= wants_help;
   const struct cli_command *command = cli_find_command(count, words, &used);
-  if (!command) return refuse_command(words, count, wants_help);
+  if (!command) return reject_command(words, count, wants_help);
   if (!wants_help) return command->run(cli, count - used + 1, words + used - 1);
   char help[] = "--help";
   char *arguments[] = {words[0], help, NULL};
@@ -232,7 +232,7 @@ int main(int argc, char **argv) {
     case OPTIONS_PARSED:
       break;
   }
-  cli_hide_token(&cli);
+  cli_hide_password(&cli);
   int status = count > 0 ? dispatch(&cli, count, argv) : show_main_help(&cli);
   pgcursus_close(cli.client);
   return status;

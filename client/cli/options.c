@@ -33,7 +33,7 @@ static enum option_outcome wrong(const struct option_usage *usage, const char *o
   return OPTIONS_WRONG;
 }
 
-static enum option_outcome refuse_unknown(const struct option_usage *usage, const char *word,
+static enum option_outcome reject_unknown(const struct option_usage *usage, const char *word,
                                           size_t length) {
   char *name = strndup(word + 2, length - 2);
   struct text_nearest nearest = text_nearest_to(name ? name : "");
@@ -104,7 +104,7 @@ static enum option_outcome parse_long(const struct option_usage *usage, const ch
   const char *equals = strchr(name, '=');
   size_t length = equals ? (size_t)(equals - name) : strlen(name);
   const struct option_spec *spec = options_find(usage, name, length, 0);
-  if (!spec) return refuse_unknown(usage, word, length + 2);
+  if (!spec) return reject_unknown(usage, word, length + 2);
   const char *value = equals ? equals + 1 : NULL;
   if (value && spec->kind == OPTION_FLAG) return wrong(usage, word, length + 2, "takes no value");
   if (!value && options_take_value(spec)) {

@@ -14,16 +14,16 @@
 
 /* ---- brokers and topics ---------------------------------------------------------------------- */
 
-static void take_nodes(struct overview *overview, struct json_object *list) {
+static void take_brokers(struct overview *overview, struct json_object *list) {
   size_t count = group_length(list);
-  overview->nodes = memory_allocate_zeroed(count + 1, sizeof *overview->nodes);
+  overview->brokers = memory_allocate_zeroed(count + 1, sizeof *overview->brokers);
   for (size_t i = 0; i < count; i++) {
-    struct json_object *node = json_object_array_get_idx(list, i);
-    overview->nodes[overview->node_count++] =
-        (struct overview_node){.id = memory_copy_text(group_text(node, "id")),
-                               .address = memory_copy_text(group_text(node, "client_addr")),
-                               .is_alive = strcmp(group_text(node, "status"), "active") == 0,
-                               .sessions = -1};
+    struct json_object *broker = json_object_array_get_idx(list, i);
+    overview->brokers[overview->broker_count++] =
+        (struct overview_broker){.id = memory_copy_text(group_text(broker, "id")),
+                                 .address = memory_copy_text(group_text(broker, "client_addr")),
+                                 .is_alive = strcmp(group_text(broker, "status"), "active") == 0,
+                                 .connections = -1};
   }
 }
 
@@ -43,23 +43,23 @@ static void take_topics(struct overview *overview, struct json_object *list) {
     }
     topic->partitions++;
     topic->end += strtoll(group_text(partition, "committed_hwm"), NULL, 10);
-    for (size_t n = 0; n < overview->node_count; n++) {
-      if (strcmp(overview->nodes[n].id, leader) == 0) overview->nodes[n].leads++;
+    for (size_t n = 0; n < overview->broker_count; n++) {
+      if (strcmp(overview->brokers[n].id, leader) == 0) overview->brokers[n].leader_count++;
     }
   }
 }
 
-static int ask_brokers(struct cli *cli, struct overview *overview) {
+static int query_brokers(struct cli *cli, struct overview *overview) {
   struct pgcursus_reply reply;
-  int status = cli_ask(cli, "CLUSTER_STATUS", NULL, 0, &reply);
+  int status = cli_request(cli, "CLUSTER_STATUS", NULL, 0, &reply);
   if (status != EXIT_DONE) return status;
   char *text = memory_copy_slice(slice_of(reply.payload.data, reply.payload.length));
   const char *document = strchr(text, '=');
   struct json_object *cluster = document ? json_tokener_parse(document + 1) : NULL;
   free(text);
-  if (!cluster) return cli_complain("CLUSTER_STATUS response is not valid JSON");
+  if (!cluster) return cli_error("CLUSTER_STATUS response is not valid JSON");
   overview->taken_at = clock_monotonic_us();
-  take_nodes(overview, group_array(cluster, "brokers"));
+  take_brokers(overview, group_array(cluster, "brokers"));
   take_topics(overview, group_array(cluster, "partitions"));
   json_object_put(cluster);
   return EXIT_DONE;
@@ -67,7 +67,7 @@ static int ask_brokers(struct cli *cli, struct overview *overview) {
 
 /* ---- groups ---------------------------------------------------------------------------------- */
 
-static int ask_group(struct cli *cli, const char *name, struct overview_group *row) {
+static int query_group(struct cli *cli, const char *name, struct overview_group *row) {
   struct group group;
   int status = group_load(cli, name, &group);
   if (status == EXIT_DONE) status = group_load_partitions(cli, &group, NULL);
@@ -85,14 +85,14 @@ static int ask_group(struct cli *cli, const char *name, struct overview_group *r
   return status;
 }
 
-static int ask_groups(struct cli *cli, struct overview *overview) {
+static int query_groups(struct cli *cli, struct overview *overview) {
   char **names;
   size_t count;
   int status = groups_list(cli, &names, &count);
   if (status != EXIT_DONE) return status;
   overview->groups = memory_allocate_zeroed(count + 1, sizeof *overview->groups);
   for (size_t i = 0; i < count && i < OVERVIEW_GROUPS && status == EXIT_DONE; i++) {
-    status = ask_group(cli, names[i], &overview->groups[i]);
+    status = query_group(cli, names[i], &overview->groups[i]);
     overview->group_count += status == EXIT_DONE;
   }
   overview->more_groups = count > OVERVIEW_GROUPS ? count - OVERVIEW_GROUPS : 0;
@@ -107,13 +107,14 @@ static int64_t number_at(const PGresult *rows, int row, int column) {
   return strtoll(PQgetvalue(rows, row, column), NULL, 10);
 }
 
-static void take_sessions(struct overview *overview, const PGresult *rows) {
+static void take_connections(struct overview *overview, const PGresult *rows) {
   for (int row = 0; row < PQntuples(rows); row++) {
-    overview->sessions = number_at(rows, row, 2);
-    overview->max_sessions = number_at(rows, row, 3);
-    for (size_t i = 0; i < overview->node_count; i++) {
-      struct overview_node *node = &overview->nodes[i];
-      if (strcmp(node->id, PQgetvalue(rows, row, 0)) == 0) node->sessions = number_at(rows, row, 1);
+    overview->connections = number_at(rows, row, 2);
+    overview->max_connections = number_at(rows, row, 3);
+    for (size_t i = 0; i < overview->broker_count; i++) {
+      struct overview_broker *broker = &overview->brokers[i];
+      if (strcmp(broker->id, PQgetvalue(rows, row, 0)) == 0)
+        broker->connections = number_at(rows, row, 1);
     }
   }
 }
@@ -130,8 +131,8 @@ static void take_holders(struct overview *overview, const PGresult *rows) {
 }
 
 /* Brokers hold a partition lock for milliseconds, so a lock older than a second is a blocker. */
-static int ask_database(struct cli *cli, struct overview *overview) {
-  static const char sessions[] =
+static int query_database(struct cli *cli, struct overview *overview) {
+  static const char connections[] =
       "SELECT substr(application_name, 10), count(*), (SELECT count(*) FROM pg_stat_activity"
       " WHERE backend_type = 'client backend'), current_setting('max_connections')"
       " FROM pg_stat_activity WHERE application_name LIKE 'pgcursus %' GROUP BY 1";
@@ -142,10 +143,10 @@ static int ask_database(struct cli *cli, struct overview *overview) {
   int status;
   PGconn *database = database_connect(cli, &status);
   if (!database) return status;
-  const char *const questions[] = {sessions, holders};
-  void (*const take[])(struct overview *, const PGresult *) = {take_sessions, take_holders};
+  const char *const queries[] = {connections, holders};
+  void (*const take[])(struct overview *, const PGresult *) = {take_connections, take_holders};
   for (int i = 0; i < 2 && status == EXIT_DONE; i++) {
-    PGresult *rows = PQexec(database, questions[i]);
+    PGresult *rows = PQexec(database, queries[i]);
     if (PQresultStatus(rows) == PGRES_TUPLES_OK) {
       take[i](overview, rows);
     } else {
@@ -162,16 +163,16 @@ static int ask_database(struct cli *cli, struct overview *overview) {
 
 int overview_take(struct cli *cli, bool with_groups, struct overview *overview) {
   *overview = (struct overview){0};
-  int status = ask_brokers(cli, overview);
-  if (status == EXIT_DONE && with_groups) status = ask_groups(cli, overview);
-  if (status == EXIT_DONE && cli->database) status = ask_database(cli, overview);
+  int status = query_brokers(cli, overview);
+  if (status == EXIT_DONE && with_groups) status = query_groups(cli, overview);
+  if (status == EXIT_DONE && cli->database) status = query_database(cli, overview);
   return status;
 }
 
 void overview_release(struct overview *overview) {
-  for (size_t i = 0; i < overview->node_count; i++) {
-    free(overview->nodes[i].id);
-    free(overview->nodes[i].address);
+  for (size_t i = 0; i < overview->broker_count; i++) {
+    free(overview->brokers[i].id);
+    free(overview->brokers[i].address);
   }
   for (size_t i = 0; i < overview->topic_count; i++) free(overview->topics[i].name);
   for (size_t i = 0; i < overview->group_count; i++) {
@@ -184,26 +185,26 @@ void overview_release(struct overview *overview) {
                             holder->state, holder->seconds,   holder->waiting};
     for (size_t k = 0; k < sizeof values / sizeof *values; k++) free(values[k]);
   }
-  free(overview->nodes);
+  free(overview->brokers);
   free(overview->topics);
   free(overview->groups);
   free(overview->holders);
   *overview = (struct overview){0};
 }
 
-const struct table_column overview_node_columns[] = {{"BROKER", TABLE_TEXT},
-                                                     {"ADDRESS", TABLE_TEXT},
-                                                     {"ALIVE", TABLE_FLAG},
-                                                     {"LEADER PARTITIONS", TABLE_NUMBER},
-                                                     {"DB CONNECTIONS", TABLE_NUMBER}};
+const struct table_column overview_broker_columns[] = {{"BROKER", TABLE_TEXT},
+                                                       {"ADDRESS", TABLE_TEXT},
+                                                       {"ALIVE", TABLE_FLAG},
+                                                       {"LEADER PARTITIONS", TABLE_NUMBER},
+                                                       {"DB CONNECTIONS", TABLE_NUMBER}};
 
-void overview_add_nodes(const struct overview *overview, struct table *table) {
-  for (size_t i = 0; i < overview->node_count; i++) {
-    const struct overview_node *node = &overview->nodes[i];
-    table_add(table, node->id);
-    table_add(table, node->address);
-    table_add(table, node->is_alive ? "true" : "false");
-    table_add_number(table, node->leads);
-    table_add_format(table, node->sessions < 0 ? "" : "%" PRId64, node->sessions);
+void overview_add_brokers(const struct overview *overview, struct table *table) {
+  for (size_t i = 0; i < overview->broker_count; i++) {
+    const struct overview_broker *broker = &overview->brokers[i];
+    table_add(table, broker->id);
+    table_add(table, broker->address);
+    table_add(table, broker->is_alive ? "true" : "false");
+    table_add_number(table, broker->leader_count);
+    table_add_format(table, broker->connections < 0 ? "" : "%" PRId64, broker->connections);
   }
 }

@@ -9,11 +9,11 @@
 /* Further groups are only counted, because each costs one request per partition. */
 #define OVERVIEW_GROUPS 100u
 
-struct overview_node {
+struct overview_broker {
   char *id, *address;
   bool is_alive;
-  int64_t leads;    /* partitions that it leads */
-  int64_t sessions; /* to PostgreSQL; -1: unknown */
+  int64_t leader_count; /* partitions that it leads */
+  int64_t connections;  /* to PostgreSQL; -1: unknown */
 };
 
 struct overview_topic {
@@ -33,14 +33,14 @@ struct overview_holder {
 
 struct overview {
   int64_t taken_at; /* monotonic microseconds */
-  struct overview_node *nodes;
+  struct overview_broker *brokers;
   struct overview_topic *topics;
   struct overview_group *groups;
   struct overview_holder *holders;
-  size_t node_count, topic_count, group_count, holder_count;
+  size_t broker_count, topic_count, group_count, holder_count;
   size_t more_groups;
   bool has_database;
-  int64_t sessions, max_sessions; /* server-wide; 0: unknown */
+  int64_t connections, max_connections; /* server-wide; 0: unknown */
 };
 
 /* Loads brokers, topics and optionally groups. Returns the exit status. Call overview_release()
@@ -51,7 +51,7 @@ int overview_take(struct cli *cli, bool with_groups, struct overview *overview)
 void overview_release(struct overview *overview);
 
 /* The table of brokers. */
-extern const struct table_column overview_node_columns[5];
-void overview_add_nodes(const struct overview *overview, struct table *table);
+extern const struct table_column overview_broker_columns[5];
+void overview_add_brokers(const struct overview *overview, struct table *table);
 
 #endif

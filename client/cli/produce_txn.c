@@ -24,15 +24,15 @@ int produce_txn_begin(struct produce_txn *txn, struct pgcursus *client) {
 enum pgcursus_result produce_txn_send(struct produce_txn *txn, struct pgcursus *client,
                                       const char *topic, int64_t partition,
                                       struct pgcursus_bytes key, struct pgcursus_bytes payload) {
-  char number[24], place[24];
+  char number[24], partition_text[24];
   snprintf(number, sizeof number, "%" PRIu64, ++txn->number);
-  snprintf(place, sizeof place, "%" PRId64, partition);
+  snprintf(partition_text, sizeof partition_text, "%" PRId64, partition);
   const struct pgcursus_field fields[] = {
       {pgcursus_text("transactional_id"), pgcursus_text(txn->id)},
       {pgcursus_text("producerId"), pgcursus_text(txn->producer)},
       {pgcursus_text("epoch"), pgcursus_text(txn->epoch)},
       {pgcursus_text("topic"), pgcursus_text(topic)},
-      {pgcursus_text("partition"), pgcursus_text(place)},
+      {pgcursus_text("partition"), pgcursus_text(partition_text)},
       {pgcursus_text("seqNum"), pgcursus_text(number)},
       {pgcursus_text("message"), payload},
       {pgcursus_text("key"), key},

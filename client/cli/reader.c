@@ -44,9 +44,9 @@ int64_t reader_due(const struct reader *reader) {
 
 /* Rewinds, so that the records not yet taken are fetched again. */
 static int reader_fail(struct reader *reader, enum pgcursus_result result, int64_t now) {
-  reader->is_asked = false;
+  reader->is_requested = false;
   reader->wanted = reader->offset;
-  return link_settle(&reader->link, result, now);
+  return link_handle_error(&reader->link, result, now);
 }
 
 /* Skips records that retention deleted before they were read. */
@@ -57,12 +57,12 @@ static bool skip_removed(struct reader *reader, const struct pgcursus_error *err
       earliest <= reader->offset) {
     return false;
   }
-  cli_tell(reader->link.cli,
-           "partition %" PRId32 ": records %" PRIu64 " to %" PRIu64
-           " were deleted before they could be read",
-           reader->partition, reader->offset, earliest - 1);
+  cli_notice(reader->link.cli,
+             "partition %" PRId32 ": records %" PRIu64 " to %" PRIu64
+             " were deleted before they could be read",
+             reader->partition, reader->offset, earliest - 1);
   reader->offset = reader->wanted = earliest;
-  reader->is_asked = false;
+  reader->is_requested = false;
   return true;
 }
 
@@ -70,16 +70,16 @@ static bool skip_removed(struct reader *reader, const struct pgcursus_error *err
 static int end_stream(struct reader *reader, struct pgcursus_bytes message, int64_t now) {
   struct pgcursus_bytes reason = pgcursus_ok_field(message, "reason");
   struct slice word = slice_of(reason.data, reason.length);
-  bool passes = slice_equals_text(word, "stopped") || slice_equals_text(word, "timeout") ||
-                slice_equals_text(word, "error");
+  bool is_transient = slice_equals_text(word, "stopped") || slice_equals_text(word, "timeout") ||
+                      slice_equals_text(word, "error");
   char text[120];
   snprintf(text, sizeof text, "partition %" PRId32 ": the broker closed the stream (%.*s)",
            reader->partition, SLICE_PRINT(word));
-  if (!passes) {
-    (void)cli_complain("%s", text);
-    return EXIT_REFUSED;
+  if (!is_transient) {
+    (void)cli_error("%s", text);
+    return EXIT_REJECTED;
   }
-  reader->is_asked = false;
+  reader->is_requested = false;
   reader->wanted = reader->offset;
   return link_lose(&reader->link, text, now);
 }
@@ -88,7 +88,7 @@ static int end_stream(struct reader *reader, struct pgcursus_bytes message, int6
 
 /* Only sends, so buffered records stay valid. A broken connection is detected by the next
  * receive. */
-static int ask(struct reader *reader, int64_t now) {
+static int send_fetch(struct reader *reader, int64_t now) {
   const struct read_options *options = reader->options;
   const struct pgcursus_fetch fetch = {
       .topic = options->topic,
@@ -104,17 +104,17 @@ static int ask(struct reader *reader, int64_t now) {
   enum pgcursus_result result = options->stream ? pgcursus_send_stream(client, &fetch, NULL)
                                                 : pgcursus_send_consume(client, &fetch, NULL);
   if (result == PGCURSUS_INVALID) return cli_report(client, result);
-  reader->is_asked = true;
+  reader->is_requested = true;
   reader->waits_since = now;
   return EXIT_DONE;
 }
 
-static int take_answer(struct reader *reader, const struct pgcursus_reply *reply, int64_t now) {
+static int handle_response(struct reader *reader, const struct pgcursus_reply *reply, int64_t now) {
   const struct read_options *options = reader->options;
   link_note_success(&reader->link);
   reader->waits_since = now;
   if (reply->is_stream_end) return end_stream(reader, reply->payload, now);
-  if (!options->stream) reader->is_asked = false;
+  if (!options->stream) reader->is_requested = false;
   if (reply->payload.length == 0) return EXIT_DONE; /* keepalive */
   struct pgcursus *client = reader->link.client;
   int status = cli_report(client, pgcursus_read_batch(client, reply, &reader->batch));
@@ -124,8 +124,8 @@ static int take_answer(struct reader *reader, const struct pgcursus_reply *reply
   size_t count = reader->batch.record_count;
   if (count > 0) reader->wanted = reader->batch.records[count - 1].offset + 1;
   reader->is_at_end = count == 0 && options->stop_at_end;
-  if (reader->is_asked || reader->is_at_end) return EXIT_DONE;
-  status = ask(reader, now);
+  if (reader->is_requested || reader->is_at_end) return EXIT_DONE;
+  status = send_fetch(reader, now);
   /* A write error is detected by the next receive. */
   if (status == EXIT_DONE) (void)!pgcursus_try_flush(client);
   return status;
@@ -140,21 +140,21 @@ int reader_work(struct reader *reader, int64_t now) {
   if (reader->is_at_end) return EXIT_DONE;
   int status = link_connect(link, now);
   if (status != EXIT_DONE || !link_is_open(link, now)) return status;
-  if (!reader->is_asked) status = ask(reader, now);
+  if (!reader->is_requested) status = send_fetch(reader, now);
   if (status != EXIT_DONE) return status;
   struct pgcursus_reply reply;
   enum pgcursus_result result = pgcursus_try_flush(link->client);
   if (result == PGCURSUS_OK) result = pgcursus_try_receive(link->client, &reply);
   reader->batch = (struct pgcursus_batch){0};
   reader->taken = 0;
-  if (result == PGCURSUS_OK) return take_answer(reader, &reply, now);
+  if (result == PGCURSUS_OK) return handle_response(reader, &reply, now);
   if (result == PGCURSUS_AGAIN) {
     bool is_late = now >= reader_due(reader);
     if (!is_late) return EXIT_DONE;
-    reader->is_asked = false;
+    reader->is_requested = false;
     return link_lose(link, "timed out waiting for a response", now);
   }
-  if (result == PGCURSUS_REFUSED && skip_removed(reader, pgcursus_last_error(link->client))) {
+  if (result == PGCURSUS_REJECTED && skip_removed(reader, pgcursus_last_error(link->client))) {
     return EXIT_DONE;
   }
   return reader_fail(reader, result, now);

@@ -26,7 +26,7 @@ struct reader {
   struct pgcursus_batch batch; /* points into the connection's buffer */
   size_t taken;                /* records taken from the batch */
   uint64_t wanted;             /* next offset to fetch, or expected on the stream */
-  bool is_asked, is_at_end;
+  bool is_requested, is_at_end;
   bool skips_removed; /* on OFFSET_OUT_OF_RANGE, skip to the log start offset */
   int64_t waits_since;
 

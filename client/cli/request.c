@@ -27,30 +27,30 @@ static void find_nearest(struct pgcursus *client, const char *command, const cha
 }
 
 /* Copies everything from the error first, because the name lookup invalidates it. */
-static void report_refusal(struct pgcursus *client) {
+static void report_rejection(struct pgcursus *client) {
   const struct pgcursus_error *error = pgcursus_last_error(client);
   struct slice code = slice_of(error->code.data, error->code.length);
   bool is_topic = slice_equals_text(code, "topic_not_found");
   bool is_group = slice_equals_text(code, "group_not_found");
   struct pgcursus_bytes field = pgcursus_error_field(error, is_topic ? "topic" : "group");
   char *wanted = memory_copy_slice(slice_of(field.data, field.length));
-  char *sentence = explain_refusal(error);
+  char *message = explain_error(error);
   char *wire = cli_is_verbose ? memory_copy_text(error->readable) : NULL;
   char guess[CLI_GUESS] = "";
   if (is_topic) find_nearest(client, "LIST", "topics", wanted, guess);
   if (is_group) find_nearest(client, "LIST_GROUPS", "groups", wanted, guess);
-  (void)cli_complain("%s%s", sentence, guess);
+  (void)cli_error("%s%s", message, guess);
   if (wire) fprintf(stderr, "%s\n", wire);
-  free(sentence);
+  free(message);
   free(wanted);
   free(wire);
 }
 
 int cli_report(struct pgcursus *client, enum pgcursus_result result) {
   if (result == PGCURSUS_OK) return EXIT_DONE;
-  if (result != PGCURSUS_REFUSED) return cli_complain("%s", pgcursus_problem(client));
-  report_refusal(client);
-  return EXIT_REFUSED;
+  if (result != PGCURSUS_REJECTED) return cli_error("%s", pgcursus_problem(client));
+  report_rejection(client);
+  return EXIT_REJECTED;
 }
 
 /* ---- requests -------------------------------------------------------------------------------- */
@@ -77,12 +77,12 @@ static void sleep_until(int64_t due) {
 
 /* Retries for up to --retry-ms. `*error` is set to a non-retriable broker error. With a NULL
  * command, only connects. */
-static int ask_patiently(struct cli *cli, const char *command, const struct cli_field *fields,
-                         size_t count, struct pgcursus_reply *reply,
-                         const struct pgcursus_error **error) {
+static int request_with_retries(struct cli *cli, const char *command,
+                                const struct cli_field *fields, size_t count,
+                                struct pgcursus_reply *reply, const struct pgcursus_error **error) {
   struct link link = {.cli = cli, .client = cli->client};
   int status;
-  bool is_answered = false;
+  bool has_response = false;
   *error = NULL;
   do {
     sleep_until(link.paused_until);
@@ -90,44 +90,44 @@ static int ask_patiently(struct cli *cli, const char *command, const struct cli_
     if (status != EXIT_DONE || !link.client) continue;
     enum pgcursus_result result =
         command ? cli_call(link.client, command, fields, count, reply) : PGCURSUS_OK;
-    if (result == PGCURSUS_REFUSED && !pgcursus_last_error(link.client)->retryable) {
+    if (result == PGCURSUS_REJECTED && !pgcursus_last_error(link.client)->retryable) {
       *error = pgcursus_last_error(link.client);
     }
-    is_answered = result == PGCURSUS_OK || *error;
-    if (!is_answered) status = link_settle(&link, result, clock_monotonic_us());
-  } while (status == EXIT_DONE && !is_answered && !cli_is_stopping());
-  if (is_answered) link_note_success(&link);
+    has_response = result == PGCURSUS_OK || *error;
+    if (!has_response) status = link_handle_error(&link, result, clock_monotonic_us());
+  } while (status == EXIT_DONE && !has_response && !cli_is_stopping());
+  if (has_response) link_note_success(&link);
   cli->client = link.client;
-  if (status != EXIT_DONE || is_answered) return status;
-  return cli_complain("interrupted before the broker responded");
+  if (status != EXIT_DONE || has_response) return status;
+  return cli_error("interrupted before the broker responded");
 }
 
 int cli_open(struct cli *cli) {
   const struct pgcursus_error *error;
   int status = EXIT_DONE;
   if (cli->client) return status;
-  if (cli->retry_ms > 0) return ask_patiently(cli, NULL, NULL, 0, NULL, &error);
+  if (cli->retry_ms > 0) return request_with_retries(cli, NULL, NULL, 0, NULL, &error);
   cli->client = cli_connect(cli, &status);
   return status;
 }
 
 int cli_try(struct cli *cli, const char *command, const struct cli_field *fields, size_t count,
             struct pgcursus_reply *reply, const struct pgcursus_error **error) {
-  if (cli->retry_ms > 0) return ask_patiently(cli, command, fields, count, reply, error);
+  if (cli->retry_ms > 0) return request_with_retries(cli, command, fields, count, reply, error);
   *error = NULL;
   int status = cli_open(cli);
   if (status != EXIT_DONE) return status;
   enum pgcursus_result result = cli_call(cli->client, command, fields, count, reply);
-  if (result != PGCURSUS_REFUSED) return cli_report(cli->client, result);
+  if (result != PGCURSUS_REJECTED) return cli_report(cli->client, result);
   *error = pgcursus_last_error(cli->client);
   return EXIT_DONE;
 }
 
-int cli_ask(struct cli *cli, const char *command, const struct cli_field *fields, size_t count,
-            struct pgcursus_reply *reply) {
+int cli_request(struct cli *cli, const char *command, const struct cli_field *fields, size_t count,
+                struct pgcursus_reply *reply) {
   const struct pgcursus_error *error;
   int status = cli_try(cli, command, fields, count, reply, &error);
-  return status == EXIT_DONE && error ? cli_report(cli->client, PGCURSUS_REFUSED) : status;
+  return status == EXIT_DONE && error ? cli_report(cli->client, PGCURSUS_REJECTED) : status;
 }
 
 struct pgcursus *cli_take_client(struct cli *cli, int *status) {
@@ -146,8 +146,8 @@ int cli_persist(struct cli *cli) {
 int cli_run_simple(struct cli *cli, const char *command, const struct cli_field *fields,
                    size_t count) {
   struct pgcursus_reply reply;
-  int status = cli_ask(cli, command, fields, count, &reply);
-  return status == EXIT_DONE ? cli_print_answer(cli, cli->client, &reply) : status;
+  int status = cli_request(cli, command, fields, count, &reply);
+  return status == EXIT_DONE ? cli_print_response(cli, cli->client, &reply) : status;
 }
 
 /* ---- shared response parsers ----------------------------------------------------------------- */
@@ -182,7 +182,7 @@ struct cli_offsets *cli_list_offsets(struct cli *cli, const char *topic, int32_t
                                      {"since", since_ms ? since : NULL}};
   struct pgcursus_reply reply = {0};
   *count = 0;
-  *status = cli_ask(cli, "LIST_OFFSETS", fields, 3, &reply);
+  *status = cli_request(cli, "LIST_OFFSETS", fields, 3, &reply);
   if (*status != EXIT_DONE) return NULL;
   struct pgcursus_bytes list = pgcursus_ok_field(reply.payload, "offsets");
   struct slice rest = slice_of(list.data, list.length), item;
@@ -197,6 +197,6 @@ struct cli_offsets *cli_list_offsets(struct cli *cli, const char *topic, int32_t
   }
   if (*count == room) return offsets;
   free(offsets);
-  *status = cli_complain("LIST_OFFSETS response has no offsets");
+  *status = cli_error("LIST_OFFSETS response has no offsets");
   return NULL;
 }

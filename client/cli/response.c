@@ -94,10 +94,11 @@ static int follow_stream(const struct cli *cli, struct pgcursus *client,
   return EXIT_DONE;
 }
 
-int cli_print_answer(const struct cli *cli, struct pgcursus *client, struct pgcursus_reply *reply) {
+int cli_print_response(const struct cli *cli, struct pgcursus *client,
+                       struct pgcursus_reply *reply) {
   if (has_two_frames(reply) && is_failure_envelope(reply->payload)) {
     fprintf(stderr, "%.*s\n", (int)reply->payload.length, (const char *)reply->payload.data);
-    return EXIT_REFUSED;
+    return EXIT_REJECTED;
   }
   int status = print_frame(cli, client, reply);
   if (status == EXIT_DONE && has_two_frames(reply)) {

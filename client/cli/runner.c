@@ -20,13 +20,13 @@
 #define FIRST_PAUSE_US 1000000
 #define LONGEST_PAUSE_US 60000000
 
-static void say_number(const char *name, long long number) {
+static void setenv_number(const char *name, long long number) {
   char text[24];
   snprintf(text, sizeof text, "%lld", number);
   setenv(name, text, 1);
 }
 
-static void say_text(const char *name, struct pgcursus_bytes bytes) {
+static void setenv_text(const char *name, struct pgcursus_bytes bytes) {
   char *text = memory_copy_slice(slice_of(bytes.data, bytes.length));
   setenv(name, text, 1);
   free(text);
@@ -57,7 +57,7 @@ static int start(struct runner *runner) {
     return EXIT_DONE;
   }
   runner->pid = 0;
-  return cli_complain("cannot run /bin/sh: %s", strerror(problem));
+  return cli_error("cannot run /bin/sh: %s", strerror(problem));
 }
 
 static bool write_all(int fd, struct slice text) {
@@ -71,17 +71,18 @@ static bool write_all(int fd, struct slice text) {
 
 int runner_begin(struct runner *runner, struct slice text, struct pgcursus_bytes topic,
                  int32_t partition, const struct pgcursus_record *record) {
-  say_text("PGCURSUS_TOPIC", topic);
-  say_number("PGCURSUS_PARTITION", partition);
-  say_number("PGCURSUS_OFFSET", (long long)record->offset);
-  say_text("PGCURSUS_KEY", record->key);
-  say_number("PGCURSUS_TIMESTAMP", record->timestamp_ms);
-  snprintf(runner->place, sizeof runner->place, "partition %" PRId32 ", offset %" PRIu64 " of %.*s",
-           partition, record->offset, (int)topic.length, (const char *)topic.data);
+  setenv_text("PGCURSUS_TOPIC", topic);
+  setenv_number("PGCURSUS_PARTITION", partition);
+  setenv_number("PGCURSUS_OFFSET", (long long)record->offset);
+  setenv_text("PGCURSUS_KEY", record->key);
+  setenv_number("PGCURSUS_TIMESTAMP", record->timestamp_ms);
+  snprintf(runner->record_name, sizeof runner->record_name,
+           "partition %" PRId32 ", offset %" PRIu64 " of %.*s", partition, record->offset,
+           (int)topic.length, (const char *)topic.data);
   runner->failures = 0;
   runner->input = memfd_create("record", MFD_CLOEXEC);
   if (runner->input < 0 || !write_all(runner->input, text)) {
-    return cli_complain("no memory for a record: %s", strerror(errno));
+    return cli_error("no memory for a record: %s", strerror(errno));
   }
   return start(runner);
 }
@@ -96,7 +97,7 @@ void runner_end(struct runner *runner) {
   runner->retry_at = 0;
 }
 
-static int settle_failure(struct runner *runner, int outcome, int64_t now) {
+static int handle_failure(struct runner *runner, int outcome, int64_t now) {
   char reason[60];
   if (WIFSIGNALED(outcome)) {
     snprintf(reason, sizeof reason, "ended by signal %d", WTERMSIG(outcome));
@@ -105,15 +106,15 @@ static int settle_failure(struct runner *runner, int outcome, int64_t now) {
   }
   if (cli_is_stopping()) return EXIT_DONE;
   if (++runner->failures >= runner->attempts) {
-    (void)cli_complain("the command failed for %s (%s), %" PRId64
-                       " times. The record was not committed and will be redelivered",
-                       runner->place, reason, runner->failures);
-    return EXIT_REFUSED;
+    (void)cli_error("the command failed for %s (%s), %" PRId64
+                    " times. The record was not committed and will be redelivered",
+                    runner->record_name, reason, runner->failures);
+    return EXIT_REJECTED;
   }
   int64_t pause_us = FIRST_PAUSE_US;
   for (int64_t i = 1; i < runner->failures && pause_us < LONGEST_PAUSE_US; i++) pause_us *= 2;
-  (void)cli_complain("the command failed for %s (%s); retrying in %" PRId64 " s", runner->place,
-                     reason, pause_us / 1000000);
+  (void)cli_error("the command failed for %s (%s); retrying in %" PRId64 " s", runner->record_name,
+                  reason, pause_us / 1000000);
   runner->retry_at = now + pause_us;
   return EXIT_DONE;
 }
@@ -130,7 +131,7 @@ int runner_work(struct runner *runner, int64_t now) {
   runner->pidfd = -1;
   runner->pid = 0;
   if (!WIFEXITED(outcome) || WEXITSTATUS(outcome) != 0) {
-    return settle_failure(runner, outcome, now);
+    return handle_failure(runner, outcome, now);
   }
   runner_end(runner);
   return EXIT_DONE;

@@ -18,7 +18,7 @@ struct runner {
   int input; /* its stdin, kept for retries; -1: no record */
   int64_t failures;
   int64_t retry_at;
-  char place[400]; /* identifies the record in messages */
+  char record_name[400]; /* identifies the record in messages */
 };
 
 /* Starts the command with `text` as standard input and with $PGCURSUS_TOPIC, _PARTITION, _OFFSET,

@@ -9,105 +9,107 @@
 #include "base/memory.h"
 #include "explain.h"
 
-#define OUTBOX_BYTES (32u * 1024u * 1024u)
+#define SEND_BUFFER_BYTES (32u * 1024u * 1024u)
 
 /* ---- batches --------------------------------------------------------------------------------- */
 
-void parcel_add(struct parcel *parcel, uint64_t line, struct slice key, struct slice payload) {
-  if (parcel->count == parcel->room) {
-    parcel->room = parcel->room ? parcel->room * 2 : 16;
-    parcel->records = memory_resize(parcel->records, parcel->room * sizeof *parcel->records);
+void send_batch_add(struct send_batch *batch, uint64_t line, struct slice key,
+                    struct slice payload) {
+  if (batch->count == batch->room) {
+    batch->room = batch->room ? batch->room * 2 : 16;
+    batch->records = memory_resize(batch->records, batch->room * sizeof *batch->records);
   }
-  if (parcel->count == 0) parcel->first_line = line;
-  parcel->last_line = line;
-  struct parcel_record *record = &parcel->records[parcel->count++];
+  if (batch->count == 0) batch->first_line = line;
+  batch->last_line = line;
+  struct send_batch_record *record = &batch->records[batch->count++];
   record->timestamp_ms = clock_wall_us() / 1000;
-  record->key = parcel->bytes.length;
+  record->key = batch->bytes.length;
   record->key_length = key.length;
-  buffer_append_slice(&parcel->bytes, key);
-  record->payload = parcel->bytes.length;
+  buffer_append_slice(&batch->bytes, key);
+  record->payload = batch->bytes.length;
   record->payload_length = payload.length;
-  buffer_append_slice(&parcel->bytes, payload);
+  buffer_append_slice(&batch->bytes, payload);
 }
 
-static void parcel_empty(struct parcel *parcel) {
-  parcel->count = 0;
-  parcel->bytes.length = 0;
-  parcel->is_stored = false;
+static void send_batch_empty(struct send_batch *batch) {
+  batch->count = 0;
+  batch->bytes.length = 0;
+  batch->is_stored = false;
 }
 
-void parcel_release(struct parcel *parcel) {
-  buffer_release(&parcel->bytes);
-  free(parcel->records);
-  *parcel = (struct parcel){0};
+void send_batch_release(struct send_batch *batch) {
+  buffer_release(&batch->bytes);
+  free(batch->records);
+  *batch = (struct send_batch){0};
 }
 
 /* ---- the ring -------------------------------------------------------------------------------- */
 
-static struct parcel *outbox_at(const struct outbox *outbox, size_t place) {
-  return (struct parcel *)&outbox->parcels[(outbox->first + place) % OUTBOX_PARCELS];
+static struct send_batch *send_buffer_at(const struct send_buffer *sender, size_t slot) {
+  return (struct send_batch *)&sender->batches[(sender->first + slot) % SEND_BUFFER_BATCHES];
 }
 
-bool outbox_has_room(const struct outbox *outbox) {
-  return outbox->count < OUTBOX_PARCELS && outbox->bytes < OUTBOX_BYTES &&
-         !outbox->failure.is_noted && outbox->retry_at == 0;
+bool send_buffer_has_room(const struct send_buffer *sender) {
+  return sender->count < SEND_BUFFER_BATCHES && sender->bytes < SEND_BUFFER_BYTES &&
+         !sender->failure.is_noted && sender->retry_at == 0;
 }
 
 /* Swaps buffers with the ring slot, to reuse their allocations. */
-void outbox_add(struct outbox *outbox, struct parcel *parcel) {
-  struct parcel *place = outbox_at(outbox, outbox->count++);
-  struct parcel emptied = *place;
-  *place = *parcel;
-  *parcel = emptied;
-  parcel_empty(parcel);
-  outbox->bytes += place->bytes.length;
+void send_buffer_add(struct send_buffer *sender, struct send_batch *batch) {
+  struct send_batch *slot = send_buffer_at(sender, sender->count++);
+  struct send_batch emptied = *slot;
+  *slot = *batch;
+  *batch = emptied;
+  send_batch_empty(batch);
+  sender->bytes += slot->bytes.length;
 }
 
-static void outbox_drop_first(struct outbox *outbox) {
-  struct parcel *parcel = outbox_at(outbox, 0);
-  outbox->bytes -= parcel->bytes.length;
-  parcel_empty(parcel);
-  outbox->first = (outbox->first + 1) % OUTBOX_PARCELS;
-  outbox->count--;
+static void send_buffer_drop_first(struct send_buffer *sender) {
+  struct send_batch *batch = send_buffer_at(sender, 0);
+  sender->bytes -= batch->bytes.length;
+  send_batch_empty(batch);
+  sender->first = (sender->first + 1) % SEND_BUFFER_BATCHES;
+  sender->count--;
 }
 
 /* Removes stored batches from the ring and marks the rest as unsent. */
-static void outbox_drop_stored(struct outbox *outbox) {
+static void send_buffer_drop_stored(struct send_buffer *sender) {
   size_t kept = 0;
-  for (size_t i = 0; i < outbox->count; i++) {
-    struct parcel *parcel = outbox_at(outbox, i);
-    if (parcel->is_stored) {
-      outbox->bytes -= parcel->bytes.length;
-      parcel_empty(parcel);
+  for (size_t i = 0; i < sender->count; i++) {
+    struct send_batch *batch = send_buffer_at(sender, i);
+    if (batch->is_stored) {
+      sender->bytes -= batch->bytes.length;
+      send_batch_empty(batch);
     } else {
-      struct parcel *place = outbox_at(outbox, kept++);
-      struct parcel moved = *parcel;
-      *parcel = *place;
-      *place = moved;
+      struct send_batch *slot = send_buffer_at(sender, kept++);
+      struct send_batch moved = *batch;
+      *batch = *slot;
+      *slot = moved;
     }
   }
-  outbox->count = kept;
-  outbox->sent = outbox->answered = 0;
+  sender->count = kept;
+  sender->sent = sender->answered = 0;
 }
 
-bool outbox_is_silent(const struct outbox *outbox) {
-  return !outbox->txn.id && strcmp(outbox->acks, "0") == 0;
+bool send_buffer_is_unacked(const struct send_buffer *sender) {
+  return !sender->txn.id && strcmp(sender->acks, "0") == 0;
 }
 
-uint64_t outbox_first_line(const struct outbox *outbox) {
+uint64_t send_buffer_first_line(const struct send_buffer *sender) {
   uint64_t first = 0;
-  for (size_t i = 0; i < outbox->count; i++) {
-    const struct parcel *parcel = outbox_at(outbox, i);
-    if (!parcel->is_stored && (first == 0 || parcel->first_line < first)) {
-      first = parcel->first_line;
+  for (size_t i = 0; i < sender->count; i++) {
+    const struct send_batch *batch = send_buffer_at(sender, i);
+    if (!batch->is_stored && (first == 0 || batch->first_line < first)) {
+      first = batch->first_line;
     }
   }
   return first;
 }
 
-uint64_t outbox_unanswered(const struct outbox *outbox) {
+uint64_t send_buffer_in_flight(const struct send_buffer *sender) {
   uint64_t records = 0;
-  for (size_t i = outbox->answered; i < outbox->sent; i++) records += outbox_at(outbox, i)->count;
+  for (size_t i = sender->answered; i < sender->sent; i++)
+    records += send_buffer_at(sender, i)->count;
   return records;
 }
 
@@ -115,197 +117,199 @@ uint64_t outbox_unanswered(const struct outbox *outbox) {
 
 /* Keeps the earliest failure, because later batches of the partition fail only from the sequence
  * gap. A batch that was never sent is retriable even without idempotence. */
-static void outbox_note_failure(struct outbox *outbox, size_t place, bool may_pass, int status,
-                                const char *reason) {
-  if (outbox->failure.is_noted && outbox->failure.place <= place) return;
-  outbox->failure.is_noted = true;
-  outbox->failure.may_pass =
-      may_pass && !outbox->txn.id && (outbox->is_numbered || place >= outbox->sent);
-  outbox->failure.place = place;
-  outbox->failure.status = status;
-  snprintf(outbox->failure.reason, sizeof outbox->failure.reason, "%s", reason);
+static void send_buffer_note_failure(struct send_buffer *sender, size_t slot, bool is_retriable,
+                                     int status, const char *reason) {
+  if (sender->failure.is_noted && sender->failure.slot <= slot) return;
+  sender->failure.is_noted = true;
+  sender->failure.is_retriable =
+      is_retriable && !sender->txn.id && (sender->is_numbered || slot >= sender->sent);
+  sender->failure.slot = slot;
+  sender->failure.status = status;
+  snprintf(sender->failure.reason, sizeof sender->failure.reason, "%s", reason);
 }
 
 /* Batches in flight may or may not be stored, which is harmless if they are idempotent. With acks
  * 0, any record may have been lost, so the failure is fatal. */
-static void outbox_lose_connection(struct outbox *outbox, const char *reason) {
-  bool is_silent = outbox_is_silent(outbox);
-  if (outbox->count > 0 || is_silent) {
-    outbox_note_failure(outbox, outbox->answered, !is_silent, EXIT_UNUSABLE, reason);
+static void send_buffer_lose_connection(struct send_buffer *sender, const char *reason) {
+  bool is_unacked = send_buffer_is_unacked(sender);
+  if (sender->count > 0 || is_unacked) {
+    send_buffer_note_failure(sender, sender->answered, !is_unacked, EXIT_UNUSABLE, reason);
   }
-  pgcursus_close(outbox->client);
-  outbox->client = NULL;
+  pgcursus_close(sender->client);
+  sender->client = NULL;
 }
 
-static void outbox_report(const struct outbox *outbox, const char *then) {
-  const struct parcel *parcel = outbox_at(outbox, outbox->failure.place);
-  if (outbox->failure.place == outbox->count) {
-    (void)cli_complain("%s%s", outbox->failure.reason, then);
-  } else if (parcel->count <= 1) {
-    (void)cli_complain("line %" PRIu64 ": %s%s", parcel->first_line, outbox->failure.reason, then);
+static void send_buffer_report(const struct send_buffer *sender, const char *then) {
+  const struct send_batch *batch = send_buffer_at(sender, sender->failure.slot);
+  if (sender->failure.slot == sender->count) {
+    (void)cli_error("%s%s", sender->failure.reason, then);
+  } else if (batch->count <= 1) {
+    (void)cli_error("line %" PRIu64 ": %s%s", batch->first_line, sender->failure.reason, then);
   } else {
-    (void)cli_complain("lines %" PRIu64 " to %" PRIu64 ": %s%s", parcel->first_line,
-                       parcel->last_line, outbox->failure.reason, then);
+    (void)cli_error("lines %" PRIu64 " to %" PRIu64 ": %s%s", batch->first_line, batch->last_line,
+                    sender->failure.reason, then);
   }
 }
 
 /* Once no more responses are expected, schedules a retry or fails. */
-static int outbox_settle(struct outbox *outbox, int64_t now) {
-  if (!outbox->failure.is_noted) return EXIT_DONE;
-  if (outbox->client && outbox->answered < outbox->sent) return EXIT_DONE;
-  bool is_first = outbox->retry.give_up_at == 0;
-  int64_t next = retry_after(&outbox->retry, outbox->cli->retry_ms, now);
-  if (!outbox->failure.may_pass || next == 0 || cli_is_stopping()) {
-    outbox_report(outbox, "");
-    return outbox->failure.status;
+static int send_buffer_handle_failure(struct send_buffer *sender, int64_t now) {
+  if (!sender->failure.is_noted) return EXIT_DONE;
+  if (sender->client && sender->answered < sender->sent) return EXIT_DONE;
+  bool is_first = sender->retry.give_up_at == 0;
+  int64_t next = retry_after(&sender->retry, sender->cli->retry_ms, now);
+  if (!sender->failure.is_retriable || next == 0 || cli_is_stopping()) {
+    send_buffer_report(sender, "");
+    return sender->failure.status;
   }
-  if (is_first && !outbox->cli->quiet) outbox_report(outbox, "; retrying");
-  outbox_drop_stored(outbox);
-  outbox->failure.is_noted = false;
-  outbox->retry_at = next;
+  if (is_first && !sender->cli->quiet) send_buffer_report(sender, "; retrying");
+  send_buffer_drop_stored(sender);
+  sender->failure.is_noted = false;
+  sender->retry_at = next;
   return EXIT_DONE;
 }
 
 /* ---- sending --------------------------------------------------------------------------------- */
 
-static struct pgcursus_bytes view(const struct parcel *parcel, size_t position, size_t length) {
-  return (struct pgcursus_bytes){length ? parcel->bytes.data + position : NULL, length};
+static struct pgcursus_bytes view(const struct send_batch *batch, size_t position, size_t length) {
+  return (struct pgcursus_bytes){length ? batch->bytes.data + position : NULL, length};
 }
 
-static void fill_records(struct outbox *outbox, const struct parcel *parcel) {
-  if (parcel->count > outbox->record_room) {
-    outbox->record_room = parcel->room;
-    outbox->records = memory_resize(outbox->records, outbox->record_room * sizeof *outbox->records);
+static void fill_records(struct send_buffer *sender, const struct send_batch *batch) {
+  if (batch->count > sender->record_room) {
+    sender->record_room = batch->room;
+    sender->records = memory_resize(sender->records, sender->record_room * sizeof *sender->records);
   }
-  for (size_t i = 0; i < parcel->count; i++) {
-    const struct parcel_record *from = &parcel->records[i];
-    outbox->records[i] = (struct pgcursus_record){
-        .key = view(parcel, from->key, from->key_length),
-        .payload = view(parcel, from->payload, from->payload_length),
+  for (size_t i = 0; i < batch->count; i++) {
+    const struct send_batch_record *from = &batch->records[i];
+    sender->records[i] = (struct pgcursus_record){
+        .key = view(batch, from->key, from->key_length),
+        .payload = view(batch, from->payload, from->payload_length),
         .timestamp_ms = from->timestamp_ms,
-        .producer_id = pgcursus_text(outbox->producer_id),
-        .epoch = outbox->epoch,
-        .sequence = outbox->is_numbered ? parcel->first_sequence + i : 0,
+        .producer_id = pgcursus_text(sender->producer_id),
+        .epoch = sender->epoch,
+        .sequence = sender->is_numbered ? batch->first_sequence + i : 0,
     };
   }
 }
 
-static enum pgcursus_result send_parcel(struct outbox *outbox, const struct parcel *parcel) {
-  fill_records(outbox, parcel);
-  const struct pgcursus_record *first = &outbox->records[0];
-  if (outbox->txn.id) {
-    return produce_txn_send(&outbox->txn, outbox->client, outbox->topic, parcel->partition,
+static enum pgcursus_result send_one_batch(struct send_buffer *sender,
+                                           const struct send_batch *batch) {
+  fill_records(sender, batch);
+  const struct pgcursus_record *first = &sender->records[0];
+  if (sender->txn.id) {
+    return produce_txn_send(&sender->txn, sender->client, sender->topic, batch->partition,
                             first->key, first->payload);
   }
-  if (parcel->partition < 0) {
-    return pgcursus_send_publish(outbox->client, outbox->topic, -1, outbox->acks, false, first,
+  if (batch->partition < 0) {
+    return pgcursus_send_publish(sender->client, sender->topic, -1, sender->acks, false, first,
                                  NULL);
   }
-  const struct pgcursus_batch batch = {
-      .topic = pgcursus_text(outbox->topic),
-      .partition = parcel->partition,
-      .acks = pgcursus_text(outbox->acks),
-      .idempotent = outbox->is_numbered,
-      .record_count = parcel->count,
-      .records = outbox->records,
+  const struct pgcursus_batch wire = {
+      .topic = pgcursus_text(sender->topic),
+      .partition = batch->partition,
+      .acks = pgcursus_text(sender->acks),
+      .idempotent = sender->is_numbered,
+      .record_count = batch->count,
+      .records = sender->records,
   };
-  return pgcursus_send_batch(outbox->client, &batch, NULL);
+  return pgcursus_send_batch(sender->client, &wire, NULL);
 }
 
-static void outbox_reconnect(struct outbox *outbox) {
+static void send_buffer_reconnect(struct send_buffer *sender) {
   int status;
   char problem[CLI_PROBLEM] = "";
-  outbox->cli->connect_problem = problem;
-  outbox->client = cli_connect(outbox->cli, &status);
-  outbox->cli->connect_problem = NULL;
-  if (!outbox->client) outbox_note_failure(outbox, outbox->sent, true, status, problem);
+  sender->cli->connect_problem = problem;
+  sender->client = cli_connect(sender->cli, &status);
+  sender->cli->connect_problem = NULL;
+  if (!sender->client) send_buffer_note_failure(sender, sender->sent, true, status, problem);
 }
 
-static void outbox_send(struct outbox *outbox, int64_t now) {
-  if (now < outbox->retry_at || outbox->sent == outbox->count) return;
-  outbox->retry_at = 0;
-  if (!outbox->client && !outbox->failure.is_noted) outbox_reconnect(outbox);
-  while (!outbox->failure.is_noted && outbox->sent < outbox->count) {
-    const struct parcel *parcel = outbox_at(outbox, outbox->sent);
-    enum pgcursus_result result = send_parcel(outbox, parcel);
+static void send_buffer_send(struct send_buffer *sender, int64_t now) {
+  if (now < sender->retry_at || sender->sent == sender->count) return;
+  sender->retry_at = 0;
+  if (!sender->client && !sender->failure.is_noted) send_buffer_reconnect(sender);
+  while (!sender->failure.is_noted && sender->sent < sender->count) {
+    const struct send_batch *batch = send_buffer_at(sender, sender->sent);
+    enum pgcursus_result result = send_one_batch(sender, batch);
     if (result == PGCURSUS_BROKEN) {
-      outbox_lose_connection(outbox, pgcursus_problem(outbox->client));
+      send_buffer_lose_connection(sender, pgcursus_problem(sender->client));
     } else if (result != PGCURSUS_OK) {
-      outbox_note_failure(outbox, outbox->sent, false, EXIT_REFUSED,
-                          pgcursus_problem(outbox->client));
-    } else if (outbox_is_silent(outbox)) {
-      outbox->stored += parcel->count;
-      outbox_drop_first(outbox);
+      send_buffer_note_failure(sender, sender->sent, false, EXIT_REJECTED,
+                               pgcursus_problem(sender->client));
+    } else if (send_buffer_is_unacked(sender)) {
+      sender->stored += batch->count;
+      send_buffer_drop_first(sender);
     } else {
-      if (outbox->answered == outbox->sent++) outbox->last_answer_at = now;
+      if (sender->answered == sender->sent++) sender->last_response_at = now;
     }
   }
 }
 
 /* ---- responses ------------------------------------------------------------------------------- */
 
-static void note_stored(struct outbox *outbox) {
-  struct parcel *parcel = outbox_at(outbox, outbox->answered++);
-  parcel->is_stored = true;
-  outbox->stored += parcel->count;
-  while (outbox->count > 0 && outbox_at(outbox, 0)->is_stored) {
-    outbox_drop_first(outbox);
-    outbox->sent--;
-    outbox->answered--;
-    if (outbox->failure.is_noted) outbox->failure.place--;
-    outbox->retry = (struct retry){0};
+static void note_stored(struct send_buffer *sender) {
+  struct send_batch *batch = send_buffer_at(sender, sender->answered++);
+  batch->is_stored = true;
+  sender->stored += batch->count;
+  while (sender->count > 0 && send_buffer_at(sender, 0)->is_stored) {
+    send_buffer_drop_first(sender);
+    sender->sent--;
+    sender->answered--;
+    if (sender->failure.is_noted) sender->failure.slot--;
+    sender->retry = (struct retry){0};
   }
 }
 
 /* Reads the available responses. Also called when none is expected, to detect a lost connection. */
-static void outbox_take_answers(struct outbox *outbox, int64_t now) {
-  while (outbox->client) {
+static void send_buffer_read_responses(struct send_buffer *sender, int64_t now) {
+  while (sender->client) {
     struct pgcursus_reply reply;
-    enum pgcursus_result result = pgcursus_try_receive(outbox->client, &reply);
+    enum pgcursus_result result = pgcursus_try_receive(sender->client, &reply);
     if (result == PGCURSUS_AGAIN) break;
     if (result == PGCURSUS_OK) {
-      note_stored(outbox);
-    } else if (result == PGCURSUS_REFUSED) {
-      const struct pgcursus_error *error = pgcursus_last_error(outbox->client);
-      char *reason = explain_refusal(error);
-      outbox_note_failure(outbox, outbox->answered, error->retryable, EXIT_REFUSED, reason);
+      note_stored(sender);
+    } else if (result == PGCURSUS_REJECTED) {
+      const struct pgcursus_error *error = pgcursus_last_error(sender->client);
+      char *reason = explain_error(error);
+      send_buffer_note_failure(sender, sender->answered, error->retryable, EXIT_REJECTED, reason);
       free(reason);
-      outbox->answered++;
+      sender->answered++;
     } else {
-      outbox_lose_connection(outbox, pgcursus_problem(outbox->client));
+      send_buffer_lose_connection(sender, pgcursus_problem(sender->client));
       return;
     }
-    outbox->last_answer_at = now;
+    sender->last_response_at = now;
   }
-  bool awaits_answers = outbox->client && outbox->answered < outbox->sent;
-  if (awaits_answers && now - outbox->last_answer_at > outbox->cli->timeout_ms * 1000) {
-    outbox_lose_connection(outbox, "timed out waiting for a response");
+  bool awaits_responses = sender->client && sender->answered < sender->sent;
+  if (awaits_responses && now - sender->last_response_at > sender->cli->timeout_ms * 1000) {
+    send_buffer_lose_connection(sender, "timed out waiting for a response");
   }
 }
 
-int outbox_work(struct outbox *outbox) {
+int send_buffer_work(struct send_buffer *sender) {
   int64_t now = clock_monotonic_us();
-  outbox_take_answers(outbox, now);
-  int status = outbox_settle(outbox, now);
+  send_buffer_read_responses(sender, now);
+  int status = send_buffer_handle_failure(sender, now);
   if (status != EXIT_DONE) return status;
-  outbox_send(outbox, now);
-  if (outbox->client) {
+  send_buffer_send(sender, now);
+  if (sender->client) {
     /* With acks 0, a blocking flush is the only backpressure. */
-    enum pgcursus_result result = outbox_is_silent(outbox) ? pgcursus_flush(outbox->client)
-                                                           : pgcursus_try_flush(outbox->client);
+    enum pgcursus_result result = send_buffer_is_unacked(sender)
+                                      ? pgcursus_flush(sender->client)
+                                      : pgcursus_try_flush(sender->client);
     if (result != PGCURSUS_OK && result != PGCURSUS_AGAIN) {
-      outbox_lose_connection(outbox, pgcursus_problem(outbox->client));
+      send_buffer_lose_connection(sender, pgcursus_problem(sender->client));
     }
   }
-  return outbox_settle(outbox, now);
+  return send_buffer_handle_failure(sender, now);
 }
 
-int64_t outbox_due(const struct outbox *outbox) {
-  return outbox->retry_at ? outbox->retry_at : INT64_MAX;
+int64_t send_buffer_due(const struct send_buffer *sender) {
+  return sender->retry_at ? sender->retry_at : INT64_MAX;
 }
 
-void outbox_release(struct outbox *outbox) {
-  for (size_t i = 0; i < OUTBOX_PARCELS; i++) parcel_release(&outbox->parcels[i]);
-  free(outbox->records);
-  pgcursus_close(outbox->client);
+void send_buffer_release(struct send_buffer *sender) {
+  for (size_t i = 0; i < SEND_BUFFER_BATCHES; i++) send_batch_release(&sender->batches[i]);
+  free(sender->records);
+  pgcursus_close(sender->client);
 }

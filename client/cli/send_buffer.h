@@ -4,37 +4,38 @@
  * stores a partition's batches only in sequence. After a retriable error or a lost connection, all
  * unacknowledged batches are therefore resent in order. Any other failure ends the run at the first
  * line that was not stored. */
-#ifndef PGCURSUS_CLI_OUTBOX_H
-#define PGCURSUS_CLI_OUTBOX_H
+#ifndef PGCURSUS_CLI_SEND_BUFFER_H
+#define PGCURSUS_CLI_SEND_BUFFER_H
 
 #include "base/buffer.h"
 #include "cli.h"
 #include "produce_txn.h"
 #include "retry.h"
 
-#define OUTBOX_PARCELS 64u
+#define SEND_BUFFER_BATCHES 64u
 
 /* A record, as offsets into its batch's bytes. */
-struct parcel_record {
+struct send_batch_record {
   size_t key, key_length, payload, payload_length;
   int64_t timestamp_ms;
 };
 
 /* Records of one partition, sent together and stored atomically. */
-struct parcel {
+struct send_batch {
   int32_t partition; /* -1: the broker chooses; single record */
   uint64_t first_sequence;
   uint64_t first_line, last_line;
   struct buffer bytes;
-  struct parcel_record *records;
+  struct send_batch_record *records;
   size_t count, room;
   bool is_stored;
 };
 
-void parcel_add(struct parcel *parcel, uint64_t line, struct slice key, struct slice payload);
-void parcel_release(struct parcel *parcel);
+void send_batch_add(struct send_batch *batch, uint64_t line, struct slice key,
+                    struct slice payload);
+void send_batch_release(struct send_batch *batch);
 
-struct outbox {
+struct send_buffer {
   struct cli *cli;
   struct pgcursus *client; /* NULL: reconnect before the next send */
   const char *topic, *acks, *producer_id;
@@ -44,18 +45,18 @@ struct outbox {
 
   /* A ring in input order. The first `sent` batches were sent on this connection, and the first
    * `answered` of those have a response. */
-  struct parcel parcels[OUTBOX_PARCELS];
+  struct send_batch batches[SEND_BUFFER_BATCHES];
   size_t first, count, sent, answered;
   size_t bytes; /* total of all batches */
   struct pgcursus_record *records;
   size_t record_room;
   uint64_t stored; /* records; with acks 0: sent */
-  int64_t last_answer_at;
+  int64_t last_response_at;
 
   /* The earliest failed batch. Nothing is sent while a failure is recorded. */
   struct {
-    bool is_noted, may_pass;
-    size_t place;
+    bool is_noted, is_retriable;
+    size_t slot;
     int status; /* exit status */
     char reason[CLI_PROBLEM];
   } failure;
@@ -64,28 +65,28 @@ struct outbox {
 };
 
 /* False while the buffer is full or a failure is being handled. */
-bool outbox_has_room(const struct outbox *outbox);
+bool send_buffer_has_room(const struct send_buffer *sender);
 
 /* Moves the records out of `batch`. Requires send_buffer_has_room(). */
-void outbox_add(struct outbox *outbox, struct parcel *parcel);
+void send_buffer_add(struct send_buffer *sender, struct send_batch *batch);
 
 /* Makes progress without waiting. Reports errors with their line numbers and returns the exit
  * status. */
-int outbox_work(struct outbox *outbox);
+int send_buffer_work(struct send_buffer *sender);
 
 /* When send_buffer_work() must run even without input, in monotonic microseconds. */
-int64_t outbox_due(const struct outbox *outbox);
+int64_t send_buffer_due(const struct send_buffer *sender);
 
 /* True with acks 0, where the outcome of a send is never known. */
-bool outbox_is_silent(const struct outbox *outbox);
+bool send_buffer_is_unacked(const struct send_buffer *sender);
 
 /* The first buffered line that is not known to be stored, or 0. */
-uint64_t outbox_first_line(const struct outbox *outbox);
+uint64_t send_buffer_first_line(const struct send_buffer *sender);
 
 /* The number of records in flight. */
-uint64_t outbox_unanswered(const struct outbox *outbox);
+uint64_t send_buffer_in_flight(const struct send_buffer *sender);
 
 /* Closes the connection and frees everything but the struct. */
-void outbox_release(struct outbox *outbox);
+void send_buffer_release(struct send_buffer *sender);
 
 #endif

@@ -19,13 +19,13 @@ static const struct setting {
   const char *name; /* key in the context file */
   const char *variable;
   enum setting_kind kind;
-  size_t place; /* in struct cli */
+  size_t offset; /* in struct cli */
 } settings[] = {
     {"broker", "PGCURSUS_BROKER", SETTING_TEXT, offsetof(struct cli, broker)},
     {"compression", "PGCURSUS_COMPRESSION", SETTING_TEXT, offsetof(struct cli, compression)},
     {"user", "PGCURSUS_USER", SETTING_TEXT, offsetof(struct cli, user)},
-    {"password", "PGCURSUS_PASSWORD", SETTING_TEXT, offsetof(struct cli, token)},
-    {"password_file", "PGCURSUS_PASSWORD_FILE", SETTING_FILE, offsetof(struct cli, token_file)},
+    {"password", "PGCURSUS_PASSWORD", SETTING_TEXT, offsetof(struct cli, password)},
+    {"password_file", "PGCURSUS_PASSWORD_FILE", SETTING_FILE, offsetof(struct cli, password_file)},
     {"tls", "PGCURSUS_TLS", SETTING_FLAG, offsetof(struct cli, use_tls)},
     {"tls_ca", "PGCURSUS_TLS_CA", SETTING_FILE, offsetof(struct cli, tls.ca_file)},
     {"tls_cert", "PGCURSUS_TLS_CERT", SETTING_FILE, offsetof(struct cli, tls.cert_file)},
@@ -38,11 +38,11 @@ static const struct setting {
 #define SETTING_COUNT (sizeof settings / sizeof *settings)
 
 static const char **text_at(const struct cli *cli, const struct setting *setting) {
-  return (const char **)((uintptr_t)cli + setting->place);
+  return (const char **)((uintptr_t)cli + setting->offset);
 }
 
 static bool *flag_at(const struct cli *cli, const struct setting *setting) {
-  return (bool *)((uintptr_t)cli + setting->place);
+  return (bool *)((uintptr_t)cli + setting->offset);
 }
 
 static bool is_true(const char *value) {
@@ -64,11 +64,11 @@ static const char *variable(const char *name) {
 static void take_settings(struct cli *cli,
                           const char *(*look_up)(const void *, const struct setting *),
                           const void *source) {
-  bool has_token = cli->token || cli->token_file;
+  bool has_password = cli->password || cli->password_file;
   for (size_t i = 0; i < SETTING_COUNT; i++) {
     const struct setting *setting = &settings[i];
     const char *value = look_up(source, setting);
-    if (!value || (has_token && strncmp(setting->name, "password", 8) == 0)) continue;
+    if (!value || (has_password && strncmp(setting->name, "password", 8) == 0)) continue;
     if (setting->kind == SETTING_FLAG) {
       *flag_at(cli, setting) |= is_true(value);
     } else if (!*text_at(cli, setting)) {
@@ -117,7 +117,7 @@ struct json_object *settings_load_file(void) {
   struct json_object *file = json_object_from_file(path);
   if (!json_object_is_type(file, json_type_object) ||
       !json_object_is_type(settings_contexts(file), json_type_object)) {
-    (void)cli_complain("cannot parse context file %s", path);
+    (void)cli_error("cannot parse context file %s", path);
     json_object_put(file);
     file = NULL;
   }
@@ -145,11 +145,11 @@ static bool write_file(const char *path, struct json_object *file) {
 
 int settings_store_file(struct json_object *file) {
   char *path = file_path();
-  if (!path) return cli_complain("cannot save contexts: $HOME is not set");
+  if (!path) return cli_error("cannot save contexts: $HOME is not set");
   char *draft = memory_format("%s.new", path);
   errno = 0;
   bool is_stored = make_folders(path) && write_file(draft, file) && rename(draft, path) == 0;
-  int status = is_stored ? EXIT_DONE : cli_complain("cannot write %s: %s", path, strerror(errno));
+  int status = is_stored ? EXIT_DONE : cli_error("cannot write %s: %s", path, strerror(errno));
   free(draft);
   free(path);
   return status;
@@ -167,7 +167,7 @@ struct json_object *settings_find(struct json_object *file, const char *name) {
     text_offer(&nearest, slice_text(each));
   }
   char guess[CLI_GUESS];
-  (void)cli_complain("context %s does not exist%s", name, cli_guess(&nearest, guess));
+  (void)cli_error("context %s does not exist%s", name, cli_guess(&nearest, guess));
   return NULL;
 }
 
@@ -185,7 +185,7 @@ struct json_object *settings_describe(const struct cli *cli) {
     if (!value) continue;
     char *path = setting->kind == SETTING_FILE ? realpath(value, NULL) : strdup(value);
     if (!path) {
-      (void)cli_complain("%s: %s", value, strerror(errno));
+      (void)cli_error("%s: %s", value, strerror(errno));
       json_object_put(context);
       return NULL;
     }

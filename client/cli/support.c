@@ -43,7 +43,7 @@ bool cli_output_fails(void) {
 
 int cli_finish_output(void) {
   if (!cli_output_fails() || output_error == EPIPE) return EXIT_DONE;
-  return cli_complain("cannot write to standard output: %s", strerror(output_error));
+  return cli_error("cannot write to standard output: %s", strerror(output_error));
 }
 
 /* ---- messages -------------------------------------------------------------------------------- */
@@ -51,11 +51,11 @@ int cli_finish_output(void) {
 bool cli_is_verbose;
 
 bool cli_has_colours(int fd) {
-  const char *objection = getenv("NO_COLOR");
-  return isatty(fd) && !(objection && *objection);
+  const char *no_color = getenv("NO_COLOR");
+  return isatty(fd) && !(no_color && *no_color);
 }
 
-static void tell(const char *colour, const char *format, va_list arguments) {
+static void print_message(const char *colour, const char *format, va_list arguments) {
   cli_clear_progress();
   bool is_coloured = *colour && cli_has_colours(STDERR_FILENO);
   fprintf(stderr, is_coloured ? "%spgcursus:\033[0m " : "pgcursus: ", colour);
@@ -63,19 +63,19 @@ static void tell(const char *colour, const char *format, va_list arguments) {
   fputc('\n', stderr);
 }
 
-int cli_complain(const char *format, ...) {
+int cli_error(const char *format, ...) {
   va_list arguments;
   va_start(arguments, format);
-  tell("\033[31m", format, arguments);
+  print_message("\033[31m", format, arguments);
   va_end(arguments);
   return EXIT_UNUSABLE;
 }
 
-void cli_tell(const struct cli *cli, const char *format, ...) {
+void cli_notice(const struct cli *cli, const char *format, ...) {
   if (cli->quiet) return;
   va_list arguments;
   va_start(arguments, format);
-  tell("", format, arguments);
+  print_message("", format, arguments);
   va_end(arguments);
 }
 
@@ -109,13 +109,13 @@ void cli_clear_progress(void) {
 
 /* ---- options --------------------------------------------------------------------------------- */
 
-void cli_hide_token(struct cli *cli) {
-  if (!cli->token || cli->token == cli->private_token) return;
-  char *copy = memory_copy_text(cli->token);
+void cli_hide_password(struct cli *cli) {
+  if (!cli->password || cli->password == cli->private_password) return;
+  char *copy = memory_copy_text(cli->password);
   /* The option points into argv, which is writable. */
-  char *shown = (char *)(uintptr_t)cli->token;
+  char *shown = (char *)(uintptr_t)cli->password;
   memset(shown, '*', strlen(shown));
-  cli->token = cli->private_token = copy;
+  cli->password = cli->private_password = copy;
 }
 
 bool cli_parse(struct cli *cli, struct option_usage usage, int argc, char **argv, int minimum,
@@ -124,7 +124,7 @@ bool cli_parse(struct cli *cli, struct option_usage usage, int argc, char **argv
   usage.common_count = CLI_COMMON_OPTIONS;
   *word_count = 0;
   if (cli->completion) {
-    *status = completion_answer(cli, &usage);
+    *status = completion_print(cli, &usage);
     return false;
   }
   switch (options_parse(&usage, argc, argv, word_count)) {
@@ -137,9 +137,9 @@ bool cli_parse(struct cli *cli, struct option_usage usage, int argc, char **argv
     case OPTIONS_PARSED:
       break;
   }
-  cli_hide_token(cli);
+  cli_hide_password(cli);
   *status = EXIT_DONE;
   if (*word_count >= minimum && (maximum < 0 || *word_count <= maximum)) return true;
-  *status = cli_complain("usage: pgcursus %s %s", usage.command, usage.synopsis);
+  *status = cli_error("usage: pgcursus %s %s", usage.command, usage.synopsis);
   return false;
 }

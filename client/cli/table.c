@@ -61,11 +61,11 @@ const char *table_lower_title(const struct table_column *column, char blank,
   return text;
 }
 
-void table_add_answer(struct table *table, struct pgcursus_bytes answer) {
+void table_add_response(struct table *table, struct pgcursus_bytes response) {
   for (size_t i = 0; i < table->column_count; i++) {
     char name[TABLE_TITLE];
     table_lower_title(&table->columns[i], '_', name);
-    table_add_bytes(table, pgcursus_ok_field(answer, name));
+    table_add_bytes(table, pgcursus_ok_field(response, name));
   }
 }
 

@@ -44,7 +44,7 @@ void table_add_format(struct table *table, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
 /* Appends a row from a response "OK name=value ...", matching fields to columns by name. */
-void table_add_answer(struct table *table, struct pgcursus_bytes answer);
+void table_add_response(struct table *table, struct pgcursus_bytes response);
 
 /* Prints the rows as text or JSON and frees them. Returns the exit status. */
 int table_print(struct table *table, const struct cli *cli) __attribute__((warn_unused_result));

@@ -145,8 +145,8 @@ static enum pgcursus_result await_input(struct pgcursus *client, size_t length, 
   return PGCURSUS_OK;
 }
 
-static const char *check_answer(struct pgcursus *client, const struct frame_header *header,
-                                struct slice encoded) {
+static const char *check_negotiation(struct pgcursus *client, const struct frame_header *header,
+                                     struct slice encoded) {
   struct slice payload;
   if (header->kind != FRAME_NEGOTIATION_RESPONSE)
     return "the first frame is not a negotiation response";
@@ -185,7 +185,7 @@ static enum pgcursus_result negotiate(struct pgcursus *client,
 
   struct slice encoded =
       slice_of(client_input(client).data + FRAME_HEADER_SIZE, header.encoded_length);
-  reason = check_answer(client, &header, encoded);
+  reason = check_negotiation(client, &header, encoded);
   if (reason) return client_fail(client, PGCURSUS_BROKEN, "handshake failed: %s", reason);
   if (!was_offered(client, options)) {
     return client_fail(client, PGCURSUS_BROKEN,

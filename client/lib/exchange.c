@@ -110,12 +110,12 @@ enum pgcursus_result client_read_some(struct pgcursus *client) {
   struct pgcursus_transport *transport = client->transport;
   compact_input(client);
   size_t room = client->input.length > READ_SIZE ? client->input.length : READ_SIZE;
-  uint8_t *place = buffer_reserve(&client->input, room);
-  if (!place) {
+  uint8_t *out = buffer_reserve(&client->input, room);
+  if (!out) {
     buffer_cut(&client->input, client->input.length);
     return fail_without_memory(client);
   }
-  ssize_t count = transport->read(transport, place, room);
+  ssize_t count = transport->read(transport, out, room);
   if (count > 0) {
     client->input.length += (size_t)count;
     return PGCURSUS_OK;
@@ -157,16 +157,16 @@ static void note_pending(struct pgcursus *client, uint64_t id, uint16_t command)
 
 size_t pgcursus_outstanding(const struct pgcursus *client) {
   size_t count = client->pending_end - client->pending_first;
-  return count > 0 && client->pending[client->pending_first].answered ? count - 1 : count;
+  return count > 0 && client->pending[client->pending_first].has_response ? count - 1 : count;
 }
 
-static enum pgcursus_result refuse_broken(struct pgcursus *client) {
+static enum pgcursus_result check_not_broken(struct pgcursus *client) {
   return client->broken ? PGCURSUS_BROKEN : PGCURSUS_OK;
 }
 
 enum pgcursus_result client_queue(struct pgcursus *client, uint16_t command, struct slice payload,
-                                  bool expects_answer, uint64_t *request_id) {
-  if (refuse_broken(client)) return PGCURSUS_BROKEN;
+                                  bool expects_response, uint64_t *request_id) {
+  if (check_not_broken(client)) return PGCURSUS_BROKEN;
   struct frame_header header = {
       .kind = FRAME_REQUEST,
       .compression = client->compression,
@@ -176,15 +176,15 @@ enum pgcursus_result client_queue(struct pgcursus *client, uint16_t command, str
   if (!reserve_pending(client)) return fail_without_memory(client);
   const char *reason = frame_encode(&client->output, &header, payload);
   if (reason) return client_fail_codec(client, PGCURSUS_INVALID, cannot_send, reason);
-  if (expects_answer) note_pending(client, header.request_id, command);
+  if (expects_response) note_pending(client, header.request_id, command);
   if (request_id) *request_id = header.request_id;
   client->next_request_id++;
   return PGCURSUS_OK;
 }
 
 enum pgcursus_result pgcursus_send_frame(struct pgcursus *client, uint8_t *frame, size_t length,
-                                         bool expects_answer) {
-  if (refuse_broken(client)) return PGCURSUS_BROKEN;
+                                         bool expects_response) {
+  if (check_not_broken(client)) return PGCURSUS_BROKEN;
   if (length < FRAME_HEADER_SIZE) {
     return client_fail(client, PGCURSUS_INVALID, "incomplete frame");
   }
@@ -209,13 +209,13 @@ enum pgcursus_result pgcursus_send_frame(struct pgcursus *client, uint8_t *frame
     if (sent == 0) return fail_without_memory(client);
     return client_fail(client, PGCURSUS_BROKEN, "%s inside a frame", memory_is_exhausted);
   }
-  if (expects_answer) note_pending(client, id, command);
+  if (expects_response) note_pending(client, id, command);
   client->next_request_id++;
   return PGCURSUS_OK;
 }
 
 /* Detects acks 0 in any spelling that the broker accepts. */
-static bool is_silent(uint16_t command, const struct pgcursus_field *fields, size_t count) {
+static bool is_acks_zero(uint16_t command, const struct pgcursus_field *fields, size_t count) {
   if (command != COMMAND_PUBLISH) return false;
   for (size_t i = 0; i < count; i++) {
     if (!slice_equals_text(client_slice(fields[i].name), "acks")) continue;
@@ -234,7 +234,7 @@ static bool is_silent(uint16_t command, const struct pgcursus_field *fields, siz
 
 static enum pgcursus_result queue_fields(struct pgcursus *client, uint16_t command,
                                          const struct pgcursus_field *fields, size_t field_count,
-                                         uint64_t *request_id, bool *silent) {
+                                         uint64_t *request_id, bool *is_unacked) {
   if (field_count > REQUEST_MAX_ARGUMENTS) {
     return client_fail(client, PGCURSUS_INVALID, "more than %u fields", REQUEST_MAX_ARGUMENTS);
   }
@@ -247,13 +247,13 @@ static enum pgcursus_result queue_fields(struct pgcursus *client, uint16_t comma
     request.fields[i].name = client_slice(fields[i].name);
     request.fields[i].value = client_slice(fields[i].value);
   }
-  *silent = is_silent(command, fields, field_count);
+  *is_unacked = is_acks_zero(command, fields, field_count);
   enum pgcursus_result result;
   const char *reason = request_encode(&request, &payload);
   if (reason) {
     result = client_fail_codec(client, PGCURSUS_INVALID, cannot_send, reason);
   } else {
-    result = client_queue(client, command, buffer_slice(&payload), !*silent, request_id);
+    result = client_queue(client, command, buffer_slice(&payload), !*is_unacked, request_id);
   }
   buffer_release(&payload);
   arena_release(&arena);
@@ -263,8 +263,8 @@ static enum pgcursus_result queue_fields(struct pgcursus *client, uint16_t comma
 enum pgcursus_result pgcursus_send(struct pgcursus *client, uint16_t command,
                                    const struct pgcursus_field *fields, size_t field_count,
                                    uint64_t *request_id) {
-  bool silent;
-  return queue_fields(client, command, fields, field_count, request_id, &silent);
+  bool is_unacked;
+  return queue_fields(client, command, fields, field_count, request_id, &is_unacked);
 }
 
 /* ---- responses ------------------------------------------------------------------------------- */
@@ -295,7 +295,7 @@ static enum pgcursus_result decode_error_reply(struct pgcursus *client, struct s
       .fields = fields,
       .readable = text,
   };
-  return PGCURSUS_REFUSED;
+  return PGCURSUS_REJECTED;
 }
 
 /* Responses arrive in request order. A request may get several frames, so its entry stays until the
@@ -303,14 +303,14 @@ static enum pgcursus_result decode_error_reply(struct pgcursus *client, struct s
 static bool take_pending(struct pgcursus *client, const struct frame_header *header) {
   struct pending_request *first = client->pending + client->pending_first;
   size_t count = client->pending_end - client->pending_first;
-  if (count > 1 && first->answered && first->id != header->request_id) {
+  if (count > 1 && first->has_response && first->id != header->request_id) {
     client->pending_first++;
     first++;
     count--;
   }
   if (count == 0 || first->id != header->request_id || first->command != header->command)
     return false;
-  first->answered = true;
+  first->has_response = true;
   bool has_more =
       header->command == COMMAND_READ_STREAM || header->command == COMMAND_READ_STREAM_HISTORY;
   if (header->kind == FRAME_RESPONSE && !has_more) client->pending_first++;
@@ -325,7 +325,7 @@ static enum pgcursus_result accept_reply(struct pgcursus *client, const struct f
   /* Decode first, so that the request stays pending if memory runs out. */
   enum pgcursus_result result =
       header->status == FRAME_ERROR ? decode_error_reply(client, payload) : PGCURSUS_OK;
-  if (result != PGCURSUS_OK && result != PGCURSUS_REFUSED) return result;
+  if (result != PGCURSUS_OK && result != PGCURSUS_REJECTED) return result;
   if (!take_pending(client, header)) {
     return client_fail(client, PGCURSUS_BROKEN, "the broker sent a response out of order");
   }
@@ -428,14 +428,15 @@ enum pgcursus_result pgcursus_receive(struct pgcursus *client, struct pgcursus_r
 enum pgcursus_result pgcursus_call(struct pgcursus *client, uint16_t command,
                                    const struct pgcursus_field *fields, size_t field_count,
                                    struct pgcursus_reply *reply) {
-  if (refuse_broken(client)) return PGCURSUS_BROKEN;
+  if (check_not_broken(client)) return PGCURSUS_BROKEN;
   if (pgcursus_outstanding(client) > 0) {
     return client_fail(client, PGCURSUS_INVALID, "earlier responses are still outstanding");
   }
-  bool silent = false;
-  enum pgcursus_result result = queue_fields(client, command, fields, field_count, NULL, &silent);
+  bool is_unacked = false;
+  enum pgcursus_result result =
+      queue_fields(client, command, fields, field_count, NULL, &is_unacked);
   if (result != PGCURSUS_OK) return result;
-  if (!silent) return pgcursus_receive(client, reply);
+  if (!is_unacked) return pgcursus_receive(client, reply);
   *reply = (struct pgcursus_reply){.command = command};
   return pgcursus_flush(client);
 }

@@ -12,7 +12,7 @@
 struct pending_request {
   uint64_t id;
   uint16_t command;
-  bool answered; /* has received a frame; more may follow */
+  bool has_response; /* has received a frame; more may follow */
 };
 
 struct pgcursus {
@@ -75,7 +75,7 @@ struct slice client_input(const struct pgcursus *client);
 
 /* Queues a request frame and, if a response is expected, marks it as pending. */
 enum pgcursus_result client_queue(struct pgcursus *client, uint16_t command, struct slice payload,
-                                  bool expects_answer, uint64_t *request_id);
+                                  bool expects_response, uint64_t *request_id);
 
 static inline struct slice client_slice(struct pgcursus_bytes bytes) {
   return slice_of(bytes.data, bytes.length);

@@ -34,15 +34,15 @@ static void add_text(struct field_list *list, const char *name, const char *valu
 }
 
 static void add_unsigned(struct field_list *list, const char *name, uint64_t value) {
-  char *place = list->numbers[list->count];
-  snprintf(place, sizeof list->numbers[0], "%" PRIu64, value);
-  add_text(list, name, place);
+  char *out = list->numbers[list->count];
+  snprintf(out, sizeof list->numbers[0], "%" PRIu64, value);
+  add_text(list, name, out);
 }
 
 static void add_signed(struct field_list *list, const char *name, int64_t value) {
-  char *place = list->numbers[list->count];
-  snprintf(place, sizeof list->numbers[0], "%" PRId64, value);
-  add_text(list, name, place);
+  char *out = list->numbers[list->count];
+  snprintf(out, sizeof list->numbers[0], "%" PRId64, value);
+  add_text(list, name, out);
 }
 
 /* Omits default values. `message` goes last, as in the other SDKs. */
@@ -129,7 +129,7 @@ static enum pgcursus_result finish_publish(struct pgcursus *client, struct pgcur
   return result == PGCURSUS_OK ? pgcursus_read_ack(client, &reply, ack) : result;
 }
 
-static enum pgcursus_result refuse_outstanding(struct pgcursus *client) {
+static enum pgcursus_result check_idle(struct pgcursus *client) {
   if (client->broken) return PGCURSUS_BROKEN;
   if (pgcursus_outstanding(client) == 0) return PGCURSUS_OK;
   return client_fail(client, PGCURSUS_INVALID, "earlier responses are still outstanding");
@@ -139,7 +139,7 @@ enum pgcursus_result pgcursus_publish(struct pgcursus *client, const char *topic
                                       const char *acks, bool idempotent,
                                       const struct pgcursus_record *record,
                                       struct pgcursus_ack *ack) {
-  enum pgcursus_result result = refuse_outstanding(client);
+  enum pgcursus_result result = check_idle(client);
   if (result == PGCURSUS_OK) {
     result = pgcursus_send_publish(client, topic, partition, acks, idempotent, record, NULL);
   }
@@ -187,10 +187,10 @@ enum pgcursus_result pgcursus_send_batch(struct pgcursus *client,
     result = client_fail_codec(client, PGCURSUS_INVALID, "the batch cannot be sent", reason);
   } else {
     /* In a batch, "none" is a synonym for acks 0. */
-    bool expects_answer =
+    bool expects_response =
         !slice_equals_text(wire.acks, "0") && !slice_equals_text(wire.acks, "none");
     result =
-        client_queue(client, COMMAND_PUBLISH, buffer_slice(&payload), expects_answer, request_id);
+        client_queue(client, COMMAND_PUBLISH, buffer_slice(&payload), expects_response, request_id);
   }
   buffer_release(&payload);
   arena_release(&arena);
@@ -200,7 +200,7 @@ enum pgcursus_result pgcursus_send_batch(struct pgcursus *client,
 enum pgcursus_result pgcursus_publish_batch(struct pgcursus *client,
                                             const struct pgcursus_batch *batch,
                                             struct pgcursus_ack *ack) {
-  enum pgcursus_result result = refuse_outstanding(client);
+  enum pgcursus_result result = check_idle(client);
   if (result == PGCURSUS_OK) result = pgcursus_send_batch(client, batch, NULL);
   return result == PGCURSUS_OK ? finish_publish(client, ack) : result;
 }
@@ -240,7 +240,7 @@ enum pgcursus_result pgcursus_send_stream(struct pgcursus *client,
 
 enum pgcursus_result pgcursus_consume(struct pgcursus *client, const struct pgcursus_fetch *fetch,
                                       struct pgcursus_batch *batch) {
-  enum pgcursus_result result = refuse_outstanding(client);
+  enum pgcursus_result result = check_idle(client);
   if (result == PGCURSUS_OK) result = pgcursus_send_consume(client, fetch, NULL);
   if (result != PGCURSUS_OK) return result;
   int timeout_ms = client->timeout_ms;

@@ -40,7 +40,7 @@ struct pgcursus_bytes pgcursus_text(const char *text);
 
 enum pgcursus_result {
   PGCURSUS_OK = 0,
-  PGCURSUS_REFUSED,   /* the broker returned an error: pgcursus_last_error() */
+  PGCURSUS_REJECTED,  /* the broker returned an error: pgcursus_last_error() */
   PGCURSUS_INVALID,   /* invalid request, nothing was sent: pgcursus_problem() */
   PGCURSUS_AGAIN,     /* pgcursus_try_*() would block */
   PGCURSUS_TIMEOUT,   /* no complete response in time; the outcome is unknown */
@@ -189,7 +189,7 @@ short pgcursus_poll_events(const struct pgcursus *client);
 /* For load generators: sends a complete frame, already encoded with the negotiated compression. Its
  * request ID is overwritten. `expects_response` is false for acks 0. */
 enum pgcursus_result pgcursus_send_frame(struct pgcursus *client, uint8_t *frame, size_t length,
-                                         bool expects_answer) PGCURSUS_MUST_CHECK;
+                                         bool expects_response) PGCURSUS_MUST_CHECK;
 
 /* ---- records --------------------------------------------------------------------------------- */
 

@@ -38,8 +38,8 @@ static void describe(struct tls_transport *tls) {
   char reason[120];
   tls_describe_error("the broker closed the connection in the handshake", reason, sizeof reason);
   long verified = SSL_get_verify_result(tls->ssl);
-  bool refused = ERR_GET_REASON(ERR_peek_error()) == SSL_R_CERTIFICATE_VERIFY_FAILED;
-  if (refused && verified != X509_V_OK) {
+  bool is_rejected = ERR_GET_REASON(ERR_peek_error()) == SSL_R_CERTIFICATE_VERIFY_FAILED;
+  if (is_rejected && verified != X509_V_OK) {
     snprintf(tls->problem, sizeof tls->problem, "the broker's certificate is not accepted: %s",
              X509_verify_cert_error_string(verified));
   } else {
@@ -48,9 +48,9 @@ static void describe(struct tls_transport *tls) {
 }
 
 /* Maps a failed SSL call to 0 at EOF, or to -1 with errno. */
-static ssize_t outcome(struct tls_transport *tls, int result, short *wants, short usually) {
+static ssize_t outcome(struct tls_transport *tls, int result, short *wants, short default_events) {
   int error = SSL_get_error(tls->ssl, result);
-  *wants = usually;
+  *wants = default_events;
   ssize_t moved = -1;
   errno = EAGAIN;
   switch (error) {

@@ -22,22 +22,22 @@
 
 static void finish(struct api_call *call) {
   struct exchange *exchange = call->exchange;
-  struct exchange_answer reply = call->reply;
+  struct exchange_response reply = call->reply;
   exchange_add_header(&reply, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
   if (reply.body.length) {
     exchange_add_header(&reply, MHD_HTTP_HEADER_CONTENT_TYPE, call->api->content_type);
   }
-  exchange_answer(exchange, &reply);
+  exchange_respond(exchange, &reply);
   call->reply.body = (struct buffer){0};
   request_free(&call->request);
 }
 
-void api_answer(struct api_call *call) {
+void api_respond(struct api_call *call) {
   call->reply.status = call->reply.body.length ? MHD_HTTP_OK : MHD_HTTP_NO_CONTENT;
   finish(call);
 }
 
-void api_refuse(struct api_call *call, unsigned status, const char *error, const char *format,
+void api_reject(struct api_call *call, unsigned status, const char *error, const char *format,
                 ...) {
   char text[1000];
   va_list arguments;
@@ -54,8 +54,8 @@ void api_refuse(struct api_call *call, unsigned status, const char *error, const
 static const struct {
   enum db_error_code code;
   unsigned status;
-  const char *sentence;
-} refusals[] = {
+  const char *message;
+} error_messages[] = {
     {DB_ERROR_TOPIC_NOT_FOUND, 404, "Topic \"{topic}\" does not exist."},
     {DB_ERROR_TOPIC_EXISTS, 409, "Topic \"{topic}\" already exists."},
     {DB_ERROR_TOPIC_REFUSED, 400, "{topic}: {reason}."},
@@ -83,65 +83,65 @@ static const struct {
      "The subject or version must be soft-deleted first, without permanent=true."},
 };
 
-static void append_field(struct buffer *out, const struct db_error *refusal, struct slice name) {
-  for (unsigned i = 0; i < refusal->field_count; i++) {
-    if (slice_equals(refusal->fields[i].name, name)) {
-      buffer_append_slice(out, refusal->fields[i].value);
+static void append_field(struct buffer *out, const struct db_error *db_error, struct slice name) {
+  for (unsigned i = 0; i < db_error->field_count; i++) {
+    if (slice_equals(db_error->fields[i].name, name)) {
+      buffer_append_slice(out, db_error->fields[i].value);
     }
   }
 }
 
-static void refuse_by_rule(struct api_call *call, const struct control_result *result) {
-  struct db_error refusal = db_error_parse(result->code, result->detail, &call->arena);
+static void reject_db_error(struct api_call *call, const struct control_result *result) {
+  struct db_error db_error = db_error_parse(result->code, result->detail, &call->arena);
   unsigned status = MHD_HTTP_CONFLICT;
-  const char *sentence = result->code;
-  for (size_t i = 0; i < sizeof refusals / sizeof *refusals; i++) {
-    if (refusals[i].code != refusal.code) continue;
-    status = refusals[i].status;
-    sentence = refusals[i].sentence;
+  const char *message = result->code;
+  for (size_t i = 0; i < sizeof error_messages / sizeof *error_messages; i++) {
+    if (error_messages[i].code != db_error.code) continue;
+    status = error_messages[i].status;
+    message = error_messages[i].message;
   }
   struct buffer text = {0};
-  for (const char *at = sentence; *at;) {
+  for (const char *at = message; *at;) {
     size_t plain = strcspn(at, "{");
     buffer_append(&text, at, plain);
     at += plain;
     if (*at == '\0') break;
     size_t length = strcspn(at, "}");
-    append_field(&text, &refusal, slice_of(at + 1, length - 1));
+    append_field(&text, &db_error, slice_of(at + 1, length - 1));
     at += length + 1;
   }
-  api_refuse(call, status, result->code, "%.*s", (int)text.length, (const char *)text.data);
+  api_reject(call, status, result->code, "%.*s", (int)text.length, (const char *)text.data);
   buffer_release(&text);
 }
 
-void api_refuse_outcome(struct api_call *call, const struct control_result *result) {
+void api_reject_result(struct api_call *call, const struct control_result *result) {
   switch (result->status) {
     case CONTROL_REJECTED:
-      refuse_by_rule(call, result);
+      reject_db_error(call, result);
       break;
     case CONTROL_UNKNOWN:
-      api_refuse(call, MHD_HTTP_INTERNAL_SERVER_ERROR, "outcome_unknown",
+      api_reject(call, MHD_HTTP_INTERNAL_SERVER_ERROR, "outcome_unknown",
                  "The outcome of the request is unknown: %s.", result->code);
       break;
     case CONTROL_FAILED:
-      api_refuse(call, MHD_HTTP_INTERNAL_SERVER_ERROR, "failed", "The query failed: %s.",
+      api_reject(call, MHD_HTTP_INTERNAL_SERVER_ERROR, "failed", "The query failed: %s.",
                  result->code);
       break;
     case CONTROL_TIMED_OUT:
-      api_refuse(call, MHD_HTTP_SERVICE_UNAVAILABLE, "timed_out", "The query timed out.");
+      api_reject(call, MHD_HTTP_SERVICE_UNAVAILABLE, "timed_out", "The query timed out.");
       break;
     default:
-      api_refuse(call, MHD_HTTP_SERVICE_UNAVAILABLE, "postgresql_unavailable",
+      api_reject(call, MHD_HTTP_SERVICE_UNAVAILABLE, "postgresql_unavailable",
                  "PostgreSQL is unavailable: %s.", result->code);
   }
 }
 
-static void answer_rows(struct request *request, const struct control_result *result) {
+static void respond_rows(struct request *request, const struct control_result *result) {
   struct api_call *call = (struct api_call *)request;
   const struct api_route *route = call->route;
   struct buffer *body = &call->reply.body;
   if (result->status != CONTROL_OK) {
-    api_refuse_outcome(call, result);
+    api_reject_result(call, result);
     return;
   }
   if (route->list) {
@@ -150,18 +150,18 @@ static void answer_rows(struct request *request, const struct control_result *re
     buffer_append_u8(body, '}');
   } else if (!route->is_silent) {
     if (PQntuples(result->rows) == 0) {
-      api_refuse(call, MHD_HTTP_NOT_FOUND, "not_found", "The %s \"%.*s\" does not exist.",
+      api_reject(call, MHD_HTTP_NOT_FOUND, "not_found", "The %s \"%.*s\" does not exist.",
                  route->parameters[0].name, SLICE_PRINT(call->values[0].bytes));
       return;
     }
     json_append_row(body, result->rows, 0);
   }
-  api_answer(call);
+  api_respond(call);
 }
 
 /* ------------------------------------------------------------------ authorization */
 
-struct api_look {
+struct policy_check {
   struct topic_load load; /* first */
   struct api_call *call;
 };
@@ -174,18 +174,18 @@ static void run_route(struct api_call *call) {
   if (call->route->handle) {
     call->route->handle(call);
   } else {
-    request_query(&call->request, call->route->statement, call->values, answer_rows);
+    request_query(&call->request, call->route->statement, call->values, respond_rows);
   }
 }
 
 /* A cached policy may grant access, but a denial is confirmed against a freshly loaded topic. */
 static void on_topic(struct topic_load *load, enum control_status status, struct topic *topic,
                      const char *reason) {
-  struct api_call *call = ((struct api_look *)load)->call;
+  struct api_call *call = ((struct policy_check *)load)->call;
   if (status != CONTROL_OK) {
-    api_refuse_outcome(call, &(struct control_result){.status = status, .code = reason});
+    api_reject_result(call, &(struct control_result){.status = status, .code = reason});
   } else if (topic && !access_allows(&call->request, TOPIC_READ_ACCESS, topic)) {
-    api_refuse(call, MHD_HTTP_FORBIDDEN, "topic_access_denied",
+    api_reject(call, MHD_HTTP_FORBIDDEN, "topic_access_denied",
                "The access policy of topic \"%s\" denies read access.", topic->name);
   } else {
     run_route(call); /* reports a missing topic itself */
@@ -200,10 +200,10 @@ static void check_policy(struct api_call *call) {
     run_route(call);
     return;
   }
-  struct api_look *look = arena_allocate_zeroed(&call->arena, sizeof *look);
-  look->load = (struct topic_load){.on_done = on_topic, .deadline_us = call->deadline_us};
-  look->call = call;
-  topics_load(topics, &look->load, name);
+  struct policy_check *check = arena_allocate_zeroed(&call->arena, sizeof *check);
+  check->load = (struct topic_load){.on_done = on_topic, .deadline_us = call->deadline_us};
+  check->call = call;
+  topics_load(topics, &check->load, name);
 }
 
 static void on_checked(struct request *request, const struct access_result *result) {
@@ -218,18 +218,18 @@ static void on_checked(struct request *request, const struct access_result *resu
       break;
     case ACCESS_UNAUTHENTICATED:
     case ACCESS_UNKNOWN_USER:
-      api_refuse(call, MHD_HTTP_UNAUTHORIZED, "login_required", "Authentication required.");
+      api_reject(call, MHD_HTTP_UNAUTHORIZED, "login_required", "Authentication required.");
       break;
     case ACCESS_NOT_PERMITTED:
-      api_refuse(call, MHD_HTTP_FORBIDDEN, "not_permitted", "Permission \"%s\" is required.",
+      api_reject(call, MHD_HTTP_FORBIDDEN, "not_permitted", "Permission \"%s\" is required.",
                  result->permission);
       break;
     case ACCESS_UNDECIDED:
-      api_refuse_outcome(
-          call, &(struct control_result){.status = result->status, .code = result->reason});
+      api_reject_result(call,
+                        &(struct control_result){.status = result->status, .code = result->reason});
       break;
     default:
-      api_refuse(call, MHD_HTTP_FORBIDDEN, "topic_access_denied",
+      api_reject(call, MHD_HTTP_FORBIDDEN, "topic_access_denied",
                  "Denied by the access policy of a topic.");
   }
 }
@@ -318,7 +318,7 @@ static bool read_parameters(struct api_call *call, char *const path_values[]) {
     Oid type = route->statement ? route->statement->types[i] : parameter->type;
     const char *problem = read_value(parameter, type, text, &call->values[i]);
     if (problem) {
-      api_refuse(call, MHD_HTTP_BAD_REQUEST, "invalid_parameter", "%s %s.", parameter->name,
+      api_reject(call, MHD_HTTP_BAD_REQUEST, "invalid_parameter", "%s %s.", parameter->name,
                  problem);
       return false;
     }
@@ -409,10 +409,10 @@ void api_handle(struct console *console, const struct api *api, struct exchange 
   bool is_known;
   call->route = find_route(api, exchange, &call->arena, path_values, &is_known);
   if (call->route == NULL) {
-    api_refuse(call, is_known ? MHD_HTTP_METHOD_NOT_ALLOWED : MHD_HTTP_NOT_FOUND, "no_such_request",
+    api_reject(call, is_known ? MHD_HTTP_METHOD_NOT_ALLOWED : MHD_HTTP_NOT_FOUND, "no_such_request",
                "Unknown endpoint: %s %s.", exchange->method, exchange->path);
   } else if (!read_body(call)) {
-    api_refuse(call, MHD_HTTP_BAD_REQUEST, "invalid_body", "The body must be a JSON object.");
+    api_reject(call, MHD_HTTP_BAD_REQUEST, "invalid_body", "The body must be a JSON object.");
   } else if (read_parameters(call, path_values)) {
     login_identify(call, check_rights);
   }

@@ -46,7 +46,7 @@ struct api_route {
   const char *list;
   bool is_silent;
   void (*handle)(struct api_call *call);
-  const char *answer; /* describes the response on the reference page */
+  const char *response; /* describes the response on the reference page */
 };
 
 /* `routes` ends with a row whose path is NULL. */
@@ -72,7 +72,7 @@ struct api_call {
   const struct api_route *route;
   struct json_object *body; /* an object, or NULL */
   struct db_value values[API_MAX_PARAMETERS];
-  struct exchange_answer reply;           /* handlers may add headers */
+  struct exchange_response reply;         /* handlers may add headers */
   void (*proceed)(struct api_call *call); /* this and on_key are private to login.c */
   void (*on_key)(struct api_call *call);
   void (*on_free)(struct api_call *call); /* frees handler state; may be NULL */
@@ -92,12 +92,12 @@ int64_t api_number(const struct api_call *call, const char *name);
 
 /* The next three functions send the response and free the call. This one sends `call->reply.body`,
  * or 204 No Content if it is empty. */
-void api_answer(struct api_call *call);
+void api_respond(struct api_call *call);
 /* Sends an error with a machine-readable code and a message. */
-void api_refuse(struct api_call *call, unsigned status, const char *error, const char *format, ...)
+void api_reject(struct api_call *call, unsigned status, const char *error, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 /* Sends the error for any result other than CONTROL_OK. */
-void api_refuse_outcome(struct api_call *call, const struct control_result *result);
+void api_reject_result(struct api_call *call, const struct control_result *result);
 
 /* The authenticated user, or NULL. */
 static inline const char *api_principal(const struct api_call *call) {

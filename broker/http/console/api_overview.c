@@ -15,7 +15,7 @@
 #include "http/json.h"
 
 #define SERVER_AGE_US 10000000
-#define SERVER_PATIENCE_US 1000000
+#define SERVER_TIMEOUT_US 1000000
 #define LIST_LENGTH 5u
 
 static CONTROL_STATEMENT(
@@ -101,11 +101,11 @@ struct top {
 };
 
 static void top_add(struct top *top, struct top_row row) {
-  unsigned place = top->count < LIST_LENGTH ? top->count++ : LIST_LENGTH;
-  for (; place > 0 && top->rows[place - 1].size < row.size; place--) {
-    if (place < LIST_LENGTH) top->rows[place] = top->rows[place - 1];
+  unsigned slot = top->count < LIST_LENGTH ? top->count++ : LIST_LENGTH;
+  for (; slot > 0 && top->rows[slot - 1].size < row.size; slot--) {
+    if (slot < LIST_LENGTH) top->rows[slot] = top->rows[slot - 1];
   }
-  if (place < LIST_LENGTH) top->rows[place] = row;
+  if (slot < LIST_LENGTH) top->rows[slot] = row;
 }
 
 static void append_largest(struct buffer *out, const struct stats_results *stats) {
@@ -153,7 +153,7 @@ static void append_behind(struct buffer *out, const struct stats_results *stats)
   buffer_append_text(out, "],");
 }
 
-static void answer_overview(struct api_call *call) {
+static void respond_overview(struct api_call *call) {
   const struct console *console = call->console;
   struct buffer *body = &call->reply.body;
   buffer_append_u8(body, '{');
@@ -174,7 +174,7 @@ static void answer_overview(struct api_call *call) {
   buffer_append_text(body, ",\"history\":");
   history_append(console->history, body, api_number(call, "after"));
   buffer_append_u8(body, '}');
-  api_answer(call);
+  api_respond(call);
 }
 
 /* ------------------------------------------------------------------ handlers */
@@ -182,13 +182,13 @@ static void answer_overview(struct api_call *call) {
 static void on_server(struct request *request, const struct control_result *result) {
   struct api_call *call = (struct api_call *)request;
   struct console *console = call->console;
-  console->is_asking_server = false;
+  console->is_querying_server = false;
   if (result->status == CONTROL_OK) {
     buffer_cut(&console->server, 0);
     json_append_row(&console->server, result->rows, 0);
     console->server_us = clock_monotonic_us();
   }
-  answer_overview(call);
+  respond_overview(call);
 }
 
 /* Only one request at a time refreshes the server status; the others use the cached copy. */
@@ -196,17 +196,17 @@ void api_show_overview(struct api_call *call) {
   struct console *console = call->console;
   bool is_old = !console->server_us || clock_monotonic_us() - console->server_us > SERVER_AGE_US;
   history_watch(console->history);
-  if (is_old && !console->is_asking_server && db_health_is_ready(console->options.health)) {
-    console->is_asking_server = true;
-    call->deadline_us = call->started_us + SERVER_PATIENCE_US;
+  if (is_old && !console->is_querying_server && db_health_is_ready(console->options.health)) {
+    console->is_querying_server = true;
+    call->deadline_us = call->started_us + SERVER_TIMEOUT_US;
     request_query(&call->request, &show_server, NULL, on_server);
   } else {
-    answer_overview(call);
+    respond_overview(call);
   }
 }
 
 void api_show_history(struct api_call *call) {
   history_watch(call->console->history);
   history_append_group(call->console->history, &call->reply.body, api_text(call, "group"));
-  api_answer(call);
+  api_respond(call);
 }

@@ -45,17 +45,17 @@ static enum produce_verdict check_topic(struct produce *produce, const struct to
     return PRODUCE_RELOAD_TOPIC;
   }
   if (!is_allowed) {
-    api_refuse(call, MHD_HTTP_FORBIDDEN, "topic_access_denied",
+    api_reject(call, MHD_HTTP_FORBIDDEN, "topic_access_denied",
                "The access policy of topic \"%s\" denies write access.", topic->name);
     return PRODUCE_REJECTED;
   }
   if (topic->aggregate_replay) {
-    api_refuse(call, MHD_HTTP_BAD_REQUEST, "topic_refused",
+    api_reject(call, MHD_HTTP_BAD_REQUEST, "topic_refused",
                "Topic \"%s\" accepts only stream events.", topic->name);
     return PRODUCE_REJECTED;
   }
   if (partition >= topic->partition_count) {
-    api_refuse(call, MHD_HTTP_NOT_FOUND, "partition_not_found", "Partition %lld does not exist.",
+    api_reject(call, MHD_HTTP_NOT_FOUND, "partition_not_found", "Partition %lld does not exist.",
                (long long)partition);
     return PRODUCE_REJECTED;
   }
@@ -85,10 +85,10 @@ static bool on_built(struct produce *produce) {
 static void on_no_topic(struct produce *produce, enum control_status status, const char *reason) {
   struct api_call *call = ((struct publish *)produce)->call;
   if (status == CONTROL_OK) {
-    api_refuse(call, MHD_HTTP_NOT_FOUND, "topic_not_found", "Topic \"%.*s\" does not exist.",
+    api_reject(call, MHD_HTTP_NOT_FOUND, "topic_not_found", "Topic \"%.*s\" does not exist.",
                SLICE_PRINT(produce->item.topic));
   } else {
-    api_refuse_outcome(call, &(struct control_result){.status = status, .code = reason});
+    api_reject_result(call, &(struct control_result){.status = status, .code = reason});
   }
 }
 
@@ -97,12 +97,12 @@ static void on_appended(struct append_item *item, const struct append_result *re
   if (result->status == APPEND_OK) {
     buffer_append_format(&call->reply.body, "{\"partition\":%d,\"offset\":%lld}", result->partition,
                          (long long)result->last_offset);
-    api_answer(call);
+    api_respond(call);
   } else if (result->status == APPEND_UNKNOWN) {
-    api_refuse(call, MHD_HTTP_INTERNAL_SERVER_ERROR, "outcome_unknown",
+    api_reject(call, MHD_HTTP_INTERNAL_SERVER_ERROR, "outcome_unknown",
                "The record may or may not have been published: %s.", result->reason);
   } else {
-    api_refuse(call, MHD_HTTP_SERVICE_UNAVAILABLE, "not_published",
+    api_reject(call, MHD_HTTP_SERVICE_UNAVAILABLE, "not_published",
                "The record was not published: %s.",
                *result->reason ? result->reason : "the topic is not accepting records");
   }
@@ -119,7 +119,7 @@ void api_publish_record(struct api_call *call) {
   struct json_object *headers = NULL;
   json_object_object_get_ex(call->body, "headers", &headers);
   if (headers && !json_object_is_type(headers, json_type_object)) {
-    api_refuse(call, MHD_HTTP_BAD_REQUEST, "invalid_parameter", "headers must be an object.");
+    api_reject(call, MHD_HTTP_BAD_REQUEST, "invalid_parameter", "headers must be an object.");
     return;
   }
   publish->call = call;

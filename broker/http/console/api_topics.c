@@ -152,7 +152,7 @@ static void append_topic(struct buffer *out, const struct listed *row, const PGr
 }
 
 /* If the query failed, the record ages are null. */
-static void answer_list(struct request *request, const struct control_result *result) {
+static void respond_list(struct request *request, const struct control_result *result) {
   struct api_call *call = (struct api_call *)request;
   const struct topic_list *list = call->state;
   struct buffer *body = &call->reply.body;
@@ -164,7 +164,7 @@ static void answer_list(struct request *request, const struct control_result *re
   buffer_append_format(body, "],\"total\":%zu,\"seconds_old\":%.0f,\"is_current\":%s}", list->count,
                        (double)(clock_monotonic_us() - list->taken_us) / 1e6,
                        result->status == CONTROL_OK ? "true" : "false");
-  api_answer(call);
+  api_respond(call);
 }
 
 /* Copies the page's strings, because the stats may be replaced during the query. */
@@ -179,25 +179,25 @@ static void keep_texts(struct topic_list *list) {
   }
 }
 
-static void refuse_without_survey(struct api_call *call) {
-  api_refuse(call, MHD_HTTP_SERVICE_UNAVAILABLE, "postgresql_unavailable",
+static void reject_without_stats(struct api_call *call) {
+  api_reject(call, MHD_HTTP_SERVICE_UNAVAILABLE, "postgresql_unavailable",
              "PostgreSQL is unavailable.");
 }
 
-static void on_survey(struct stats_wait *wait, const struct stats_results *results) {
+static void on_stats(struct stats_wait *wait, const struct stats_results *results) {
   struct topic_list *list = (struct topic_list *)wait;
   struct api_call *call = list->call;
   if (results == NULL) {
-    refuse_without_survey(call);
+    reject_without_stats(call);
     return;
   }
   list->taken_us = results->taken_us;
   choose_topics(list, results);
   add_readers(list, results);
   sort_topics(list);
-  size_t skipped = (size_t)api_number(call, "skip"), most = (size_t)api_number(call, "limit");
+  size_t skipped = (size_t)api_number(call, "skip"), max = (size_t)api_number(call, "limit");
   list->from = skipped < list->count ? skipped : list->count;
-  list->to = list->count - list->from > most ? list->from + most : list->count;
+  list->to = list->count - list->from > max ? list->from + max : list->count;
   keep_texts(list);
   struct buffer names = {0};
   for (size_t i = list->from; i < list->to; i++) {
@@ -206,13 +206,13 @@ static void on_survey(struct stats_wait *wait, const struct stats_results *resul
   }
   const char *copy = arena_copy_text(&call->arena, buffer_slice(&names));
   buffer_release(&names);
-  request_query(&call->request, &topic_ages, DB_VALUES(db_text(slice_text(copy))), answer_list);
+  request_query(&call->request, &topic_ages, DB_VALUES(db_text(slice_text(copy))), respond_list);
 }
 
 void api_list_topics(struct api_call *call) {
   struct topic_list *list = arena_allocate_zeroed(&call->arena, sizeof *list);
   list->call = call;
-  list->wait.on_done = on_survey;
+  list->wait.on_done = on_stats;
   call->state = list;
   history_watch(call->console->history);
   stats_wait(call->front_end->stats, &list->wait, call->console->changed_us);
@@ -226,7 +226,7 @@ static void on_groups(struct request *request, const struct control_result *resu
   struct buffer *body = &call->reply.body;
   const char *separator = "";
   if (result->status != CONTROL_OK) {
-    api_refuse_outcome(call, result);
+    api_reject_result(call, result);
     return;
   }
   buffer_append_text(body, "{\"groups\":[");
@@ -239,21 +239,21 @@ static void on_groups(struct request *request, const struct control_result *resu
     separator = ",";
   }
   buffer_append_text(body, "]}");
-  api_answer(call);
+  api_respond(call);
 }
 
-static void ask_for_groups(struct api_call *call, struct db_value hidden) {
+static void query_groups(struct api_call *call, struct db_value hidden) {
   request_query(
       &call->request, &show_groups,
       DB_VALUES(hidden, db_text(api_text(call, "search")), db_number(api_number(call, "limit"))),
       on_groups);
 }
 
-static void on_survey_for_groups(struct stats_wait *wait, const struct stats_results *results) {
+static void on_stats_for_groups(struct stats_wait *wait, const struct stats_results *results) {
   struct api_call *call = ((struct topic_list *)wait)->call;
   struct buffer hidden = {0};
   if (results == NULL) {
-    refuse_without_survey(call);
+    reject_without_stats(call);
     return;
   }
   for (size_t i = 0; i < results->topic_count; i++) {
@@ -263,17 +263,17 @@ static void on_survey_for_groups(struct stats_wait *wait, const struct stats_res
   }
   const char *copy = arena_copy_text(&call->arena, buffer_slice(&hidden));
   buffer_release(&hidden);
-  ask_for_groups(call, db_text(slice_text(copy)));
+  query_groups(call, db_text(slice_text(copy)));
 }
 
 void api_list_groups(struct api_call *call) {
   if (api_sees_all(call)) {
-    ask_for_groups(call, DB_NULL);
+    query_groups(call, DB_NULL);
     return;
   }
   struct topic_list *list = arena_allocate_zeroed(&call->arena, sizeof *list);
   list->call = call;
-  list->wait.on_done = on_survey_for_groups;
+  list->wait.on_done = on_stats_for_groups;
   stats_wait(call->front_end->stats, &list->wait, call->console->changed_us);
 }
 
@@ -284,9 +284,9 @@ static void on_topic_changed(struct request *request, const struct control_resul
   topics_forget(call->front_end->topics, api_text(call, "topic"));
   call->console->changed_us = clock_monotonic_us();
   if (result->status == CONTROL_OK) {
-    api_answer(call);
+    api_respond(call);
   } else {
-    api_refuse_outcome(call, result);
+    api_reject_result(call, result);
   }
 }
 

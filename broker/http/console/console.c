@@ -57,7 +57,7 @@ static bool came_by_proxy(const struct exchange *exchange) {
 }
 
 /* Returns NULL, or the reason for denying access. */
-static const char *find_objection(const struct console *console, struct exchange *exchange) {
+static const char *check_origin(const struct console *console, struct exchange *exchange) {
   const struct config *config = console->front_end.config;
   const struct users *users = console->front_end.users;
   if (came_by_url(exchange, config->console_url)) {
@@ -87,7 +87,7 @@ static bool is_json(const char *type) {
 
 /* CSRF protection for modifying requests. A browser cannot send cross-origin JSON without a CORS
  * preflight, and cannot omit the Origin header. Other clients send no Origin and pass. */
-static bool is_sent_by_stranger(const struct console *console, const struct exchange *exchange) {
+static bool is_cross_site(const struct console *console, const struct exchange *exchange) {
   if (strcmp(exchange->method, "GET") == 0 || strcmp(exchange->method, "HEAD") == 0) return false;
   const char *origin = exchange_header(exchange, MHD_HTTP_HEADER_ORIGIN);
   const char *type = exchange_header(exchange, MHD_HTTP_HEADER_CONTENT_TYPE);
@@ -101,36 +101,35 @@ static bool is_sent_by_stranger(const struct console *console, const struct exch
 
 /* ------------------------------------------------------------------ dispatch */
 
-static void refuse(struct exchange *exchange, unsigned status, const char *sentence) {
-  struct exchange_answer answer = {.status = status};
+static void reject(struct exchange *exchange, unsigned status, const char *message) {
+  struct exchange_response response = {.status = status};
   bool is_api = begins_with(exchange->path, API_PATH);
-  if (is_api) buffer_append_text(&answer.body, "{\"error\":\"not_here\",\"message\":");
+  if (is_api) buffer_append_text(&response.body, "{\"error\":\"not_here\",\"message\":");
   if (is_api) {
-    text_append_json_string(&answer.body, slice_text(sentence));
-    buffer_append_u8(&answer.body, '}');
+    text_append_json_string(&response.body, slice_text(message));
+    buffer_append_u8(&response.body, '}');
   } else {
-    buffer_append_format(&answer.body, "%s\n", sentence);
+    buffer_append_format(&response.body, "%s\n", message);
   }
-  exchange_add_header(&answer, MHD_HTTP_HEADER_CONTENT_TYPE,
+  exchange_add_header(&response, MHD_HTTP_HEADER_CONTENT_TYPE,
                       is_api ? "application/json" : "text/plain; charset=utf-8");
-  exchange_add_header(&answer, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
-  exchange_answer(exchange, &answer);
+  exchange_add_header(&response, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
+  exchange_respond(exchange, &response);
 }
 
 static void send_to_pages(struct exchange *exchange) {
-  struct exchange_answer answer = {.status = MHD_HTTP_SEE_OTHER};
-  exchange_add_header(&answer, MHD_HTTP_HEADER_LOCATION, PAGES_PATH);
-  exchange_add_header(&answer, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
-  exchange_answer(exchange, &answer);
+  struct exchange_response response = {.status = MHD_HTTP_SEE_OTHER};
+  exchange_add_header(&response, MHD_HTTP_HEADER_LOCATION, PAGES_PATH);
+  exchange_add_header(&response, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
+  exchange_respond(exchange, &response);
 }
 
 /* Serializers may connect from any host, like broker clients. Browser requests get the console's
  * origin checks. */
 static void serve_registry(struct console *console, struct exchange *exchange) {
   bool is_from_page = exchange_header(exchange, MHD_HTTP_HEADER_ORIGIN);
-  if (is_sent_by_stranger(console, exchange) ||
-      (is_from_page && find_objection(console, exchange))) {
-    refuse(exchange, MHD_HTTP_FORBIDDEN,
+  if (is_cross_site(console, exchange) || (is_from_page && check_origin(console, exchange))) {
+    reject(exchange, MHD_HTTP_FORBIDDEN,
            "Requests must have Content-Type: application/json and must not be cross-origin.");
   } else {
     api_handle(console, &registry_api, exchange);
@@ -146,25 +145,25 @@ void console_handle(struct console *console, struct exchange *exchange) {
     return;
   }
   if (!parts->config->enable_console) {
-    refuse(exchange, MHD_HTTP_NOT_FOUND, "not found; try /live, /ready or /health");
+    reject(exchange, MHD_HTTP_NOT_FOUND, "not found; try /live, /ready or /health");
     return;
   }
   bool is_page = begins_with(path, PAGES_PATH), is_api = begins_with(path, API_PATH "/");
   if (!is_page && !is_api && strcmp(path, "/") != 0 && strcmp(path, "/console") != 0) {
-    refuse(exchange, MHD_HTTP_NOT_FOUND,
+    reject(exchange, MHD_HTTP_NOT_FOUND,
            "not found; try /live, /ready, /health, /metrics or /console/");
     return;
   }
-  const char *objection = find_objection(console, exchange);
-  if (objection) {
-    refuse(exchange, MHD_HTTP_FORBIDDEN, objection);
-  } else if (is_sent_by_stranger(console, exchange)) {
-    refuse(exchange, MHD_HTTP_FORBIDDEN,
+  const char *denial = check_origin(console, exchange);
+  if (denial) {
+    reject(exchange, MHD_HTTP_FORBIDDEN, denial);
+  } else if (is_cross_site(console, exchange)) {
+    reject(exchange, MHD_HTTP_FORBIDDEN,
            "Requests must have Content-Type: application/json and must not be cross-origin.");
   } else if (is_api) {
     api_handle(console, &console_api, exchange);
   } else if (strcmp(exchange->method, "GET") != 0 && strcmp(exchange->method, "HEAD") != 0) {
-    refuse(exchange, MHD_HTTP_METHOD_NOT_ALLOWED, "method not allowed");
+    reject(exchange, MHD_HTTP_METHOD_NOT_ALLOWED, "method not allowed");
   } else if (is_page) {
     pages_handle(console->pages, exchange);
   } else {

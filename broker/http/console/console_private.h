@@ -23,7 +23,7 @@ struct console {
   /* Cached status of the PostgreSQL server, as JSON. */
   struct buffer server;
   int64_t server_us; /* time of that query */
-  bool is_asking_server;
+  bool is_querying_server;
   bool has_session_key;
   uint8_t session_key[32];
 };

@@ -25,9 +25,9 @@
 #define IDLE_AGE_US 60000000
 #define WATCH_US 15000000 /* a page counts as open this long after a request */
 
-enum figure { RECORDS_IN, BYTES_IN, RECORDS_OUT, BYTES_OUT, LAG, FIGURES };
+enum series { RECORDS_IN, BYTES_IN, RECORDS_OUT, BYTES_OUT, LAG, SERIES_COUNT };
 
-static const char *const figure_names[FIGURES] = {
+static const char *const series_names[SERIES_COUNT] = {
     [RECORDS_IN] = "records_in", [BYTES_IN] = "bytes_in", [RECORDS_OUT] = "records_out",
     [BYTES_OUT] = "bytes_out",   [LAG] = "lag",
 };
@@ -50,7 +50,7 @@ struct history {
   int64_t taken_us; /* stats time of the last point */
   uint64_t count;   /* total points added */
   int64_t times_ms[POINTS];
-  double values[FIGURES][POINTS];
+  double values[SERIES_COUNT][POINTS];
   double delivered[2]; /* record and byte counters at the last point */
   struct track *tracks;
 };
@@ -94,16 +94,16 @@ static void free_track(struct history *history, struct track *track) {
 /* The stats include only the partitions with the highest lag. Others are recorded as unknown, and
  * dropped once they have no point left in the ring. */
 static void add_lags(struct history *history, const struct stats_results *results) {
-  uint64_t place = history->count % POINTS;
+  uint64_t slot = history->count % POINTS;
   for (size_t i = 0; i < results->group_count; i++) {
     struct track *track = find_track(history, &results->groups[i]);
     track->seen = history->count;
-    track->lag[place] = (float)results->groups[i].lag;
+    track->lag[slot] = (float)results->groups[i].lag;
   }
   struct track *track, *next;
   HASH_ITER(hh, history->tracks, track, next) {
     if (track->seen == history->count) continue;
-    track->lag[place] = NAN;
+    track->lag[slot] = NAN;
     if (history->count - track->seen >= POINTS) free_track(history, track);
   }
 }
@@ -111,7 +111,7 @@ static void add_lags(struct history *history, const struct stats_results *result
 static void add_point(struct history *history, const struct stats_results *results) {
   static const char *const counters[] = {"pgcursus_records_delivered_total",
                                          "pgcursus_bytes_delivered_total"};
-  uint64_t place = history->count % POINTS;
+  uint64_t slot = history->count % POINTS;
   double seconds = (double)(results->taken_us - history->taken_us) / 1e6;
   double records = 0, bytes = 0, lag = 0;
   for (size_t i = 0; i < results->topic_count; i++) {
@@ -120,24 +120,24 @@ static void add_point(struct history *history, const struct stats_results *resul
     bytes += topic->records_per_second * topic->record_bytes;
   }
   for (size_t i = 0; i < results->group_count; i++) lag += (double)results->groups[i].lag;
-  history->values[RECORDS_IN][place] = records;
-  history->values[BYTES_IN][place] = bytes;
-  history->values[LAG][place] = lag;
+  history->values[RECORDS_IN][slot] = records;
+  history->values[BYTES_IN][slot] = bytes;
+  history->values[LAG][slot] = lag;
   for (unsigned i = 0; i < 2; i++) {
     double total = metrics_sum(counters[i]);
     if (isnan(total)) total = 0; /* nothing delivered yet */
-    history->values[RECORDS_OUT + i][place] =
+    history->values[RECORDS_OUT + i][slot] =
         history->count ? (total - history->delivered[i]) / seconds : NAN;
     history->delivered[i] = total;
   }
-  history->times_ms[place] = clock_wall_us() / 1000;
+  history->times_ms[slot] = clock_wall_us() / 1000;
   add_lags(history, results);
   history->taken_us = results->taken_us;
   history->count++;
 }
 
 /* Requests fresh stats if they are stale, and adds a point if they have changed. */
-static void look(struct history *history) {
+static void sample(struct history *history) {
   const struct stats_results *results =
       stats_latest(history->parts->stats, is_watched(history) ? WATCHED_AGE_US : IDLE_AGE_US);
   if (results && results->taken_us != history->taken_us) add_point(history, results);
@@ -146,12 +146,12 @@ static void look(struct history *history) {
 static void on_tick(struct ev_loop *loop, ev_timer *timer, int events) {
   (void)loop;
   (void)events;
-  look(timer->data);
+  sample(timer->data);
 }
 
 void history_watch(struct history *history) {
   history->watched_us = clock_monotonic_us();
-  look(history); /* keep the charts consistent with the totals */
+  sample(history); /* keep the charts consistent with the totals */
 }
 
 /* ------------------------------------------------------------------ JSON */
@@ -168,11 +168,11 @@ void history_append(const struct history *history, struct buffer *out, int64_t a
     buffer_append_format(out, "%s%lld", i > first ? "," : "",
                          (long long)history->times_ms[i % POINTS]);
   }
-  for (unsigned figure = 0; figure < FIGURES; figure++) {
-    buffer_append_format(out, "],\"%s\":[", figure_names[figure]);
+  for (unsigned series = 0; series < SERIES_COUNT; series++) {
+    buffer_append_format(out, "],\"%s\":[", series_names[series]);
     for (uint64_t i = first; i < history->count; i++) {
       if (i > first) buffer_append_u8(out, ',');
-      json_append_number(out, history->values[figure][i % POINTS]);
+      json_append_number(out, history->values[series][i % POINTS]);
     }
   }
   buffer_append_text(out, "]}");

@@ -86,12 +86,12 @@ static void on_key(struct request *request, const struct control_result *result)
   struct api_call *call = (struct api_call *)request;
   struct console *console = call->console;
   if (result->status != CONTROL_OK) {
-    api_refuse_outcome(call, result);
+    api_reject_result(call, result);
     return;
   }
   struct slice key = db_get_bytes(result->rows, 0, 0);
   if (key.length != sizeof console->session_key) {
-    api_refuse(call, MHD_HTTP_INTERNAL_SERVER_ERROR, "failed",
+    api_reject(call, MHD_HTTP_INTERNAL_SERVER_ERROR, "failed",
                "The session_key of cluster_settings must have 32 bytes.");
     return;
   }
@@ -118,21 +118,21 @@ static void on_login(struct request *request, const struct access_result *result
       call->proceed(call);
       break;
     case ACCESS_UNDECIDED:
-      api_refuse_outcome(
-          call, &(struct control_result){.status = result->status, .code = result->reason});
+      api_reject_result(call,
+                        &(struct control_result){.status = result->status, .code = result->reason});
       break;
     case ACCESS_LOGIN_TIMED_OUT:
-      api_refuse(call, MHD_HTTP_SERVICE_UNAVAILABLE, "busy",
+      api_reject(call, MHD_HTTP_SERVICE_UNAVAILABLE, "busy",
                  "Too many concurrent logins. Try again.");
       break;
     default:
-      api_refuse(call, MHD_HTTP_UNAUTHORIZED, "login_refused", "Invalid user name or password.");
+      api_reject(call, MHD_HTTP_UNAUTHORIZED, "login_refused", "Invalid user name or password.");
   }
 }
 
 static void take_cookie(struct api_call *call) {
   if (!users_are_read(call->front_end->users)) {
-    api_refuse(call, MHD_HTTP_SERVICE_UNAVAILABLE, "busy", "The broker is starting. Try again.");
+    api_reject(call, MHD_HTTP_SERVICE_UNAVAILABLE, "busy", "The broker is starting. Try again.");
     return;
   }
   const char *principal = read_cookie(call, exchange_cookie(call->exchange, COOKIE));
@@ -143,10 +143,10 @@ static void take_cookie(struct api_call *call) {
 void login_identify(struct api_call *call, void (*proceed)(struct api_call *call)) {
   const struct users *users = call->front_end->users;
   bool is_open = users_are_read(users) && !users_must_log_in(users);
-  struct slice principal, token;
+  struct slice principal, password;
   call->proceed = proceed;
-  if (!is_open && exchange_credentials(call->exchange, &call->arena, &principal, &token)) {
-    access_login(&call->request, principal, token, on_login);
+  if (!is_open && exchange_credentials(call->exchange, &call->arena, &principal, &password)) {
+    access_login(&call->request, principal, password, on_login);
   } else if (!is_open && exchange_cookie(call->exchange, COOKIE)) {
     with_key(call, take_cookie);
   } else {
@@ -167,17 +167,18 @@ void login_show(struct api_call *call) {
     principal = NULL;
     permissions = 0;
   }
-  struct json_object *answer = json_object_new_object(), *names = json_object_new_array();
+  struct json_object *response = json_object_new_object(), *names = json_object_new_array();
   for (const struct config_permission_name *row = config_permission_names; row->name; row++) {
     if (permissions & row->permission)
       json_object_array_add(names, json_object_new_string(row->name));
   }
-  json_object_object_add(answer, "must_log_in", json_object_new_boolean(must_log_in));
-  json_object_object_add(answer, "principal", principal ? json_object_new_string(principal) : NULL);
-  json_object_object_add(answer, "permissions", names);
-  json_object_object_add(answer, "node", json_object_new_string(front_end->node_id));
-  json_append_value(&call->reply.body, answer);
-  api_answer(call);
+  json_object_object_add(response, "must_log_in", json_object_new_boolean(must_log_in));
+  json_object_object_add(response, "principal",
+                         principal ? json_object_new_string(principal) : NULL);
+  json_object_object_add(response, "permissions", names);
+  json_object_object_add(response, "node", json_object_new_string(front_end->node_id));
+  json_append_value(&call->reply.body, response);
+  api_respond(call);
 }
 
 static void remember(struct api_call *call) {
@@ -186,17 +187,17 @@ static void remember(struct api_call *call) {
   login_show(call);
 }
 
-static void on_welcome(struct api_call *call) {
+static void on_authenticated(struct api_call *call) {
   with_key(call, remember);
 }
 
 void login_begin(struct api_call *call) {
-  call->proceed = on_welcome;
+  call->proceed = on_authenticated;
   access_login(&call->request, text_trim(api_text(call, "principal")), api_text(call, "password"),
                on_login);
 }
 
 void login_end(struct api_call *call) {
   set_cookie(call, "", 0);
-  api_answer(call);
+  api_respond(call);
 }

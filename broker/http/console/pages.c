@@ -63,14 +63,14 @@ static const struct page *find_page(const struct pages *pages, const char *name)
 }
 
 /* Forbids external resources, inline scripts and styles, and framing. */
-static void add_policies(struct exchange_answer *answer) {
-  exchange_add_header(answer, "Content-Security-Policy",
+static void add_policies(struct exchange_response *response) {
+  exchange_add_header(response, "Content-Security-Policy",
                       "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
                       "connect-src 'self'; base-uri 'none'; form-action 'none'; "
                       "frame-ancestors 'none'");
-  exchange_add_header(answer, "X-Content-Type-Options", "nosniff");
-  exchange_add_header(answer, "Referrer-Policy", "no-referrer");
-  exchange_add_header(answer, "Cross-Origin-Opener-Policy", "same-origin");
+  exchange_add_header(response, "X-Content-Type-Options", "nosniff");
+  exchange_add_header(response, "Referrer-Policy", "no-referrer");
+  exchange_add_header(response, "Cross-Origin-Opener-Policy", "same-origin");
 }
 
 static bool header_has(const struct exchange *exchange, const char *name, const char *wanted) {
@@ -79,33 +79,33 @@ static bool header_has(const struct exchange *exchange, const char *name, const 
 }
 
 void pages_handle(const struct pages *pages, struct exchange *exchange) {
-  struct exchange_answer answer = {.status = MHD_HTTP_OK};
+  struct exchange_response response = {.status = MHD_HTTP_OK};
   const char *name = exchange->path + strlen(PAGES_PATH);
   const struct page *page = find_page(pages, name);
   if (page == NULL && strncmp(name, "assets/", strlen("assets/")) != 0) {
     page = find_page(pages, first_page);
   }
   if (page == NULL) {
-    answer.status = MHD_HTTP_NOT_FOUND;
-    exchange_answer(exchange, &answer);
+    response.status = MHD_HTTP_NOT_FOUND;
+    exchange_respond(exchange, &response);
     return;
   }
-  add_policies(&answer);
-  exchange_add_header(&answer, MHD_HTTP_HEADER_ETAG, page->tag);
-  exchange_add_header(&answer, MHD_HTTP_HEADER_CACHE_CONTROL, "no-cache"); /* revalidate */
-  exchange_add_header(&answer, MHD_HTTP_HEADER_VARY, MHD_HTTP_HEADER_ACCEPT_ENCODING);
+  add_policies(&response);
+  exchange_add_header(&response, MHD_HTTP_HEADER_ETAG, page->tag);
+  exchange_add_header(&response, MHD_HTTP_HEADER_CACHE_CONTROL, "no-cache"); /* revalidate */
+  exchange_add_header(&response, MHD_HTTP_HEADER_VARY, MHD_HTTP_HEADER_ACCEPT_ENCODING);
   if (header_has(exchange, MHD_HTTP_HEADER_IF_NONE_MATCH, page->tag)) {
-    answer.status = MHD_HTTP_NOT_MODIFIED;
-    exchange_answer(exchange, &answer);
+    response.status = MHD_HTTP_NOT_MODIFIED;
+    exchange_respond(exchange, &response);
     return;
   }
-  exchange_add_header(&answer, MHD_HTTP_HEADER_CONTENT_TYPE, page->content_type);
-  answer.still = slice_text(page->file->text);
+  exchange_add_header(&response, MHD_HTTP_HEADER_CONTENT_TYPE, page->content_type);
+  response.static_body = slice_text(page->file->text);
   if (page->compressed.length && header_has(exchange, MHD_HTTP_HEADER_ACCEPT_ENCODING, "gzip")) {
-    answer.still = buffer_slice(&page->compressed);
-    exchange_add_header(&answer, MHD_HTTP_HEADER_CONTENT_ENCODING, "gzip");
+    response.static_body = buffer_slice(&page->compressed);
+    exchange_add_header(&response, MHD_HTTP_HEADER_CONTENT_ENCODING, "gzip");
   }
-  exchange_answer(exchange, &answer);
+  exchange_respond(exchange, &response);
 }
 
 void pages_close(struct pages *pages) {

@@ -37,7 +37,7 @@ static void find(struct situation *situation, const char *format, ...) {
   va_end(arguments);
 }
 
-static bool database_is_away(struct situation *at) {
+static bool database_is_unavailable(struct situation *at) {
   const struct db_health *health = at->console->options.health;
   find(at, "%s", db_health_text(health));
   return !db_health_is_ready(health);
@@ -47,7 +47,7 @@ static bool standby_is_missing(struct situation *at) {
   return append_waits_for_standby(at->parts->append);
 }
 
-static bool node_is_lost(struct situation *at) {
+static bool broker_is_down(struct situation *at) {
   struct arena arena = {0};
   struct node_list nodes = nodes_list(at->parts->nodes, &arena);
   bool is_lost = false;
@@ -59,7 +59,7 @@ static bool node_is_lost(struct situation *at) {
   return is_lost;
 }
 
-static bool outbox_waits(struct situation *at) {
+static bool outbox_is_delayed(struct situation *at) {
   double seconds = metrics_sum("pgcursus_outbox_delay_seconds");
   find(at, "%.0f", seconds);
   return seconds > 60;
@@ -79,24 +79,24 @@ static bool group_is_behind(struct situation *at) {
 
 static bool connections_run_out(struct situation *at) {
   double open = listener_connection_count(*at->console->options.listener);
-  double most = metrics_sum("pgcursus_connections_max");
-  find(at, "%.0f of %.0f", open, most);
-  return open > 0.9 * most;
+  double max = metrics_sum("pgcursus_connections_max");
+  find(at, "%.0f of %.0f", open, max);
+  return open > 0.9 * max;
 }
 
-static bool sessions_run_out(struct situation *at) {
+static bool db_connections_run_out(struct situation *at) {
   if (at->stats == NULL) return false;
   const struct stats_server *server = &at->stats->server;
   find(at, "%d of %d", server->connections, server->connections_maximum);
   return server->connections > 0.9 * server->connections_maximum;
 }
 
-static bool standby_is_late(struct situation *at) {
+static bool standby_lags(struct situation *at) {
   if (at->stats) find(at, "%.0f", at->stats->server.standby_delay_seconds);
   return at->stats && at->stats->server.standby_delay_seconds > 30;
 }
 
-static bool slot_keeps_much(struct situation *at) {
+static bool slot_retains_wal(struct situation *at) {
   if (at->stats) find(at, "%.1f GiB", (double)at->stats->server.slot_bytes / (1 << 30));
   return at->stats && at->stats->server.slot_bytes > 5LL << 30;
 }
@@ -105,7 +105,7 @@ static bool memory_is_short(struct situation *at) {
   return at->parts->budget->is_short;
 }
 
-static bool news_pile_up(struct situation *at) {
+static bool notification_queue_fills(struct situation *at) {
   double share = metrics_sum("pgcursus_notification_queue_usage");
   find(at, "%.0f %%", share * 100);
   return share > 0.5;
@@ -119,7 +119,7 @@ static bool certificate_expires(struct situation *at) {
   return days < 14;
 }
 
-static bool nobody_logs_in(struct situation *at) {
+static bool authentication_is_off(struct situation *at) {
   return !users_must_log_in(at->parts->users) && !listener_is_local(*at->console->options.listener);
 }
 
@@ -127,40 +127,42 @@ static bool nobody_logs_in(struct situation *at) {
 static const struct {
   bool (*holds)(struct situation *at);
   bool is_urgent; /* something is failing now */
-  const char *sentence, *advice;
+  const char *message, *advice;
 } rows[] = {
-    {database_is_away, true, "PostgreSQL cannot be reached: {}.",
+    {database_is_unavailable, true, "PostgreSQL cannot be reached: {}.",
      "Clients receive retriable errors, and the broker reconnects automatically. Check that the "
      "server is running and accepts this broker's connections."},
     {standby_is_missing, true,
      "Publishes with acks=all are waiting for a missing synchronous standby.",
      "Restore the standby, or remove it from synchronous_standby_names at the cost of durability."},
-    {outbox_waits, true, "Records from publish() have been waiting in the outbox for {} seconds.",
+    {outbox_is_delayed, true,
+     "Records from publish() have been waiting in the outbox for {} seconds.",
      "A session may be holding the partition lock. See the Diagnostics page."},
     {group_is_behind, false, "{}.",
      "Check that its consumers are running. Add consumers, up to one per partition, or speed them "
      "up."},
-    {node_is_lost, false, "Broker {} stopped without a clean shutdown.",
+    {broker_is_down, false, "Broker {} stopped without a clean shutdown.",
      "The other brokers continue to serve clients. Check its log. It is removed from the list "
      "after an hour."},
     {connections_run_out, false, "This broker has {} client connections.",
      "Look for a client that leaks connections, raise max_client_connections, or add a broker."},
-    {sessions_run_out, false, "PostgreSQL has {} connections.",
+    {db_connections_run_out, false, "PostgreSQL has {} connections.",
      "At the limit, new connections are rejected, including psql. Raise max_connections, or reduce "
      "the pools of brokers and applications."},
-    {standby_is_late, false, "A standby is {} seconds behind.",
+    {standby_lags, false, "A standby is {} seconds behind.",
      "A failover could lose that much data written without acks=all, or take that long to "
      "complete."},
-    {slot_keeps_much, false, "A replication slot is retaining {} of WAL.",
+    {slot_retains_wal, false, "A replication slot is retaining {} of WAL.",
      "An inactive slot can fill the disk. See the Diagnostics page."},
     {memory_is_short, false, "In-flight requests have used up request_memory_bytes.",
      "Large requests are delayed; small ones continue. PostgreSQL may be slow, or clients may be "
      "sending bursts."},
-    {news_pile_up, false, "PostgreSQL's notification queue is {} full.",
+    {notification_queue_fills, false, "PostgreSQL's notification queue is {} full.",
      "A session that ran LISTEN is in a long transaction. The PostgreSQL log names it."},
     {certificate_expires, false, "The TLS certificate expires in {} days.",
      "Replace the certificate and send SIGHUP to the brokers."},
-    {nobody_logs_in, false, "Authentication is disabled, so every client is an administrator.",
+    {authentication_is_off, false,
+     "Authentication is disabled, so every client is an administrator.",
      "This broker listens on a non-loopback address. Start it with enable_sasl."},
 };
 
@@ -173,10 +175,10 @@ void warnings_append(const struct console *console, struct buffer *out) {
   for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
     at.detail[0] = '\0';
     if (!rows[i].holds(&at)) continue;
-    const char *gap = strstr(rows[i].sentence, "{}");
+    const char *gap = strstr(rows[i].message, "{}");
     struct buffer text = {0};
-    buffer_append(&text, rows[i].sentence,
-                  gap ? (size_t)(gap - rows[i].sentence) : strlen(rows[i].sentence));
+    buffer_append(&text, rows[i].message,
+                  gap ? (size_t)(gap - rows[i].message) : strlen(rows[i].message));
     if (gap) buffer_append_format(&text, "%s%s", at.detail, gap + 2);
     buffer_append_format(out, "%s{\"is_urgent\":%s,\"sentence\":", separator,
                          rows[i].is_urgent ? "true" : "false");

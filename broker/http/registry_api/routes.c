@@ -65,11 +65,11 @@ static void write_error(struct api_call *call, unsigned status, const char *erro
     .is_required = true                                                               \
   }
 /* New schemas get IDs above the highest one, so imports must leave headroom. */
-#define MOST 2000000000
-#define NUMBER(title, text, least)                                                   \
-  {                                                                                  \
-    .name = title, .help = text, .type = DB_INT8, .minimum = least, .maximum = MOST, \
-    .otherwise = least, .has_default = true                                          \
+#define MAX_IMPORT_ID 2000000000
+#define NUMBER(title, text, min)                                                            \
+  {                                                                                         \
+    .name = title, .help = text, .type = DB_INT8, .minimum = min, .maximum = MAX_IMPORT_ID, \
+    .otherwise = min, .has_default = true                                                   \
   }
 #define FLAG(title, text) \
   { .name = title, .help = text, .type = DB_BOOL }

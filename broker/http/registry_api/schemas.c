@@ -14,9 +14,9 @@
 bool schemas_check_subject(struct api_call *call, enum acl_operation operation) {
   struct slice subject = api_text(call, "subject");
   if (!registry_name_is_valid(subject)) {
-    api_refuse(call, 422, "invalid_subject", "Subject name must be 1 to 1000 bytes long.");
+    api_reject(call, 422, "invalid_subject", "Subject name must be 1 to 1000 bytes long.");
   } else if (!registry_allows(&call->request, subject, operation)) {
-    api_refuse(call, 403, "not_permitted", "Not authorized to access subject \"%.*s\".",
+    api_reject(call, 403, "not_permitted", "Not authorized to access subject \"%.*s\".",
                SLICE_PRINT(subject));
   } else {
     return true;
@@ -34,7 +34,7 @@ static bool read_version(struct api_call *call, int32_t *version) {
   } else if (*end == '\0' && (number == REGISTRY_LATEST || number > 0) && number <= INT32_MAX) {
     *version = (int32_t)number;
   } else {
-    api_refuse(call, 422, "invalid_version", "Version must be a positive integer or \"latest\".");
+    api_reject(call, 422, "invalid_version", "Version must be a positive integer or \"latest\".");
     return false;
   }
   return true;
@@ -53,7 +53,7 @@ static const char *find_given(const struct api_call *call, const char *const nam
 /* Parses the schema in the request. Sends an error and returns NULL if the request is invalid. */
 static struct registry_draft *read_draft(struct api_call *call,
                                          void (*on_done)(struct request *,
-                                                         const struct registry_answer *)) {
+                                                         const struct registry_result *)) {
   static const char *const contracts[] = {
       "metadata", "ruleSet", "ruleset", "schemaTagsToAdd", "schemaTagsToRemove", NULL};
   struct registry_draft *draft = arena_allocate_zeroed(&call->arena, sizeof *draft);
@@ -66,14 +66,14 @@ static struct registry_draft *read_draft(struct api_call *call,
   draft->with_deleted = api_number(call, "deleted") != 0;
   draft->on_done = on_done;
   if (draft->text.length == 0) {
-    api_refuse(call, 422, "invalid_schema", "The request body contains no schema.");
+    api_reject(call, 422, "invalid_schema", "The request body contains no schema.");
   } else if (given) {
-    api_refuse(call, 422, "invalid_schema", "Field \"%s\" is not supported.", given);
+    api_reject(call, 422, "invalid_schema", "Field \"%s\" is not supported.", given);
   } else if (type.length && !schema_type_find(type, &draft->type)) {
-    api_refuse(call, 422, "invalid_schema", "schemaType must be AVRO, JSON or PROTOBUF.");
+    api_reject(call, 422, "invalid_schema", "schemaType must be AVRO, JSON or PROTOBUF.");
   } else if (!registry_read_references(&call->request, references, &draft->references,
                                        &draft->reference_count)) {
-    api_refuse(call, 422, "invalid_schema",
+    api_reject(call, 422, "invalid_schema",
                "Each reference must be an object with name, subject and version.");
   } else {
     return draft;
@@ -81,16 +81,16 @@ static struct registry_draft *read_draft(struct api_call *call,
   return NULL;
 }
 
-static void refuse_draft(struct api_call *call, const struct registry_answer *answer) {
-  switch (answer->outcome) {
+static void reject_draft(struct api_call *call, const struct registry_result *result) {
+  switch (result->outcome) {
     case REGISTRY_INVALID:
-      api_refuse(call, 422, "invalid_schema", "%.*s", SLICE_PRINT(answer->reason));
+      api_reject(call, 422, "invalid_schema", "%.*s", SLICE_PRINT(result->reason));
       break;
     case REGISTRY_INCOMPATIBLE:
-      api_refuse(call, 409, "incompatible_schema", "%.*s", SLICE_PRINT(text_trim(answer->reason)));
+      api_reject(call, 409, "incompatible_schema", "%.*s", SLICE_PRINT(text_trim(result->reason)));
       break;
     default:
-      api_refuse_outcome(call, answer->result);
+      api_reject_result(call, result->result);
   }
 }
 
@@ -99,7 +99,7 @@ static void refuse_draft(struct api_call *call, const struct registry_answer *an
 struct api_call *schemas_call_of(struct request *request, const struct control_result *result) {
   struct api_call *call = (struct api_call *)request;
   if (result->status == CONTROL_OK) return call;
-  api_refuse_outcome(call, result);
+  api_reject_result(call, result);
   return NULL;
 }
 
@@ -107,7 +107,7 @@ struct api_call *schemas_call_of(struct request *request, const struct control_r
 struct page {
   const struct api_call *call;
   struct buffer *out;
-  int64_t place;
+  int64_t slot;
 };
 
 static struct page page_begin(struct api_call *call) {
@@ -117,26 +117,26 @@ static struct page page_begin(struct api_call *call) {
 
 /* Advances, and returns true if the caller should append this element. */
 static bool page_has_next(struct page *page) {
-  int64_t place = page->place++ - api_number(page->call, "offset");
+  int64_t slot = page->slot++ - api_number(page->call, "offset");
   int64_t limit = api_number(page->call, "limit");
-  if (place < 0 || (limit >= 0 && place >= limit)) return false;
-  if (place > 0) buffer_append_u8(page->out, ',');
+  if (slot < 0 || (limit >= 0 && slot >= limit)) return false;
+  if (slot > 0) buffer_append_u8(page->out, ',');
   return true;
 }
 
-static void page_answer(struct api_call *call) {
+static void page_respond(struct api_call *call) {
   buffer_append_u8(&call->reply.body, ']');
-  api_answer(call);
+  api_respond(call);
 }
 
-static void answer_numbers(struct request *request, const struct control_result *result) {
+static void respond_numbers(struct request *request, const struct control_result *result) {
   struct api_call *call = schemas_call_of(request, result);
   if (call == NULL) return;
   struct page page = page_begin(call);
   for (int row = 0; row < PQntuples(result->rows); row++) {
     if (page_has_next(&page)) json_append_column(page.out, result->rows, row, 0);
   }
-  page_answer(call);
+  page_respond(call);
 }
 
 /* Appends the schema members and closes the object. schemaType is omitted for Avro, the default. */
@@ -153,10 +153,10 @@ static void append_schema(struct buffer *out, struct slice type, struct slice te
   buffer_append_u8(out, '}');
 }
 
-static void answer_schema(struct api_call *call, struct slice type, struct slice text,
-                          struct slice refers_to) {
+static void respond_schema(struct api_call *call, struct slice type, struct slice text,
+                           struct slice refers_to) {
   append_schema(&call->reply.body, type, text, refers_to);
-  api_answer(call);
+  api_respond(call);
 }
 
 /* State for converting a schema to its serialized form. */
@@ -165,23 +165,23 @@ struct reshaped {
   struct slice refers_to;
 };
 
-static void on_serialized(struct request *request, const struct registry_answer *answer) {
+static void on_serialized(struct request *request, const struct registry_result *result) {
   struct api_call *call = (struct api_call *)request;
   const struct reshaped *schema = request->state;
-  if (answer->outcome == REGISTRY_DONE) {
-    answer_schema(call, slice_text(schema_type_names[SCHEMA_PROTOBUF]), answer->serialized,
-                  schema->refers_to);
+  if (result->outcome == REGISTRY_DONE) {
+    respond_schema(call, slice_text(schema_type_names[SCHEMA_PROTOBUF]), result->serialized,
+                   schema->refers_to);
   } else {
-    refuse_draft(call, answer);
+    reject_draft(call, result);
   }
 }
 
 /* Sends the schema in the requested `format`. */
-static void answer_schema_as_asked(struct api_call *call, struct slice type, struct slice text,
-                                   struct slice refers_to) {
+static void respond_schema_in_format(struct api_call *call, struct slice type, struct slice text,
+                                     struct slice refers_to) {
   if (!slice_equals_text(api_text(call, "format"), "serialized") ||
       !slice_equals_text(type, schema_type_names[SCHEMA_PROTOBUF])) {
-    answer_schema(call, type, text, refers_to);
+    respond_schema(call, type, text, refers_to);
     return;
   }
   struct reshaped *schema = arena_allocate_zeroed(&call->arena, sizeof *schema);
@@ -209,21 +209,21 @@ static void append_version(struct buffer *out, struct slice subject, const PGres
                        SLICE_PRINT(db_get_bytes(rows, row, SCHEMA_GUID)));
 }
 
-static void answer_version(struct api_call *call, const PGresult *rows) {
+static void respond_version(struct api_call *call, const PGresult *rows) {
   append_version(&call->reply.body, api_text(call, "subject"), rows, 0);
-  answer_schema_as_asked(call, db_get_bytes(rows, 0, SCHEMA_TYPE),
-                         db_get_bytes(rows, 0, SCHEMA_TEXT),
-                         db_get_bytes(rows, 0, SCHEMA_REFERS_TO));
+  respond_schema_in_format(call, db_get_bytes(rows, 0, SCHEMA_TYPE),
+                           db_get_bytes(rows, 0, SCHEMA_TEXT),
+                           db_get_bytes(rows, 0, SCHEMA_REFERS_TO));
 }
 
-static void answer_text(struct api_call *call, struct slice text) {
+static void respond_text(struct api_call *call, struct slice text) {
   buffer_append_slice(&call->reply.body, text);
-  api_answer(call);
+  api_respond(call);
 }
 
 /* ------------------------------------------------------------------ subjects */
 
-static void answer_subjects(struct request *request, const struct control_result *result) {
+static void respond_subjects(struct request *request, const struct control_result *result) {
   struct api_call *call = schemas_call_of(request, result);
   if (call == NULL) return;
   struct page page = page_begin(call);
@@ -233,12 +233,12 @@ static void answer_subjects(struct request *request, const struct control_result
       text_append_json_string(page.out, subject);
     }
   }
-  page_answer(call);
+  page_respond(call);
 }
 
 /* The prefix ":*:" selects all contexts. Only one exists, so it is stripped. */
-static void ask_for_subjects(struct api_call *call,
-                             void (*on_done)(struct request *, const struct control_result *)) {
+static void query_subjects(struct api_call *call,
+                           void (*on_done)(struct request *, const struct control_result *)) {
   struct slice prefix = api_text(call, "subjectPrefix");
   if (prefix.length >= 3 && memcmp(prefix.data, ":*:", 3) == 0) {
     prefix = slice_of(prefix.data + 3, prefix.length - 3);
@@ -251,10 +251,10 @@ static void ask_for_subjects(struct api_call *call,
 }
 
 void schemas_show_subjects(struct api_call *call) {
-  ask_for_subjects(call, answer_subjects);
+  query_subjects(call, respond_subjects);
 }
 
-static void answer_schemas(struct request *request, const struct control_result *result) {
+static void respond_schemas(struct request *request, const struct control_result *result) {
   struct api_call *call = schemas_call_of(request, result);
   if (call == NULL) return;
   struct buffer *out = &call->reply.body;
@@ -267,7 +267,7 @@ static void answer_schemas(struct request *request, const struct control_result 
                   db_get_bytes(rows, row, SCHEMA_REFERS_TO));
   }
   buffer_append_u8(out, ']');
-  api_answer(call);
+  api_respond(call);
 }
 
 /* Pagination happens in SQL, so the query gets only the subjects that the client may see. */
@@ -285,11 +285,11 @@ static void on_subjects_to_show(struct request *request, const struct control_re
       DB_VALUES(db_text(db_array_keep(&subjects, &call->arena)),
                 db_number(api_number(call, "deleted")), db_number(api_number(call, "latestOnly")),
                 db_number(api_number(call, "offset")), db_number(api_number(call, "limit"))),
-      answer_schemas);
+      respond_schemas);
 }
 
 void schemas_show_schemas(struct api_call *call) {
-  ask_for_subjects(call, on_subjects_to_show);
+  query_subjects(call, on_subjects_to_show);
 }
 
 void schemas_show_versions(struct api_call *call) {
@@ -298,11 +298,11 @@ void schemas_show_versions(struct api_call *call) {
       &call->request, &list_subject_versions,
       DB_VALUES(db_text(api_text(call, "subject")), db_number(api_number(call, "deleted")),
                 db_number(api_number(call, "deletedOnly"))),
-      answer_numbers);
+      respond_numbers);
 }
 
-static void ask_for_version(struct api_call *call,
-                            void (*on_done)(struct request *, const struct control_result *)) {
+static void query_version(struct api_call *call,
+                          void (*on_done)(struct request *, const struct control_result *)) {
   int32_t version;
   if (!schemas_check_subject(call, ACL_DESCRIBE) || !read_version(call, &version)) return;
   request_query(&call->request, &find_schema,
@@ -313,20 +313,20 @@ static void ask_for_version(struct api_call *call,
 
 static void on_version(struct request *request, const struct control_result *result) {
   struct api_call *call = schemas_call_of(request, result);
-  if (call) answer_version(call, result->rows);
+  if (call) respond_version(call, result->rows);
 }
 
 void schemas_show_version(struct api_call *call) {
-  ask_for_version(call, on_version);
+  query_version(call, on_version);
 }
 
 static void on_version_text(struct request *request, const struct control_result *result) {
   struct api_call *call = schemas_call_of(request, result);
-  if (call) answer_text(call, db_get_bytes(result->rows, 0, SCHEMA_TEXT));
+  if (call) respond_text(call, db_get_bytes(result->rows, 0, SCHEMA_TEXT));
 }
 
 void schemas_show_version_text(struct api_call *call) {
-  ask_for_version(call, on_version_text);
+  query_version(call, on_version_text);
 }
 
 void schemas_show_referrers(struct api_call *call) {
@@ -335,11 +335,11 @@ void schemas_show_referrers(struct api_call *call) {
   request_query(&call->request, &list_schema_referrers,
                 DB_VALUES(db_text(api_text(call, "subject")), db_number(version),
                           db_number(api_number(call, "deleted"))),
-                answer_numbers);
+                respond_numbers);
 }
 
-static void ask_to_delete(struct api_call *call, struct db_value version,
-                          void (*on_done)(struct request *, const struct control_result *)) {
+static void query_delete(struct api_call *call, struct db_value version,
+                         void (*on_done)(struct request *, const struct control_result *)) {
   request_query(&call->request, &delete_subject_versions,
                 DB_VALUES(db_text(api_text(call, "subject")), version,
                           db_number(api_number(call, "permanent")), db_number(false)),
@@ -354,37 +354,37 @@ static void on_subject_deleted(struct request *request, const struct control_res
     json_append_column(&call->reply.body, result->rows, row, 0);
   }
   buffer_append_u8(&call->reply.body, ']');
-  api_answer(call);
+  api_respond(call);
 }
 
 void schemas_delete_subject(struct api_call *call) {
-  if (schemas_check_subject(call, ACL_DELETE)) ask_to_delete(call, DB_NULL, on_subject_deleted);
+  if (schemas_check_subject(call, ACL_DELETE)) query_delete(call, DB_NULL, on_subject_deleted);
 }
 
 static void on_version_deleted(struct request *request, const struct control_result *result) {
   struct api_call *call = schemas_call_of(request, result);
   if (call == NULL) return;
   json_append_column(&call->reply.body, result->rows, 0, 0);
-  api_answer(call);
+  api_respond(call);
 }
 
 void schemas_delete_version(struct api_call *call) {
   int32_t version;
   if (!schemas_check_subject(call, ACL_DELETE) || !read_version(call, &version)) return;
-  ask_to_delete(call, db_number(version), on_version_deleted);
+  query_delete(call, db_number(version), on_version_deleted);
 }
 
 /* ------------------------------------------------------------------ registering */
 
-static void on_registered(struct request *request, const struct registry_answer *answer) {
+static void on_registered(struct request *request, const struct registry_result *result) {
   struct api_call *call = (struct api_call *)request;
-  if (answer->outcome != REGISTRY_DONE) {
-    refuse_draft(call, answer);
+  if (result->outcome != REGISTRY_DONE) {
+    reject_draft(call, result);
     return;
   }
   buffer_append_format(&call->reply.body, "{\"id\":%d,\"version\":%d,\"guid\":\"%.*s\"}",
-                       answer->schema_id, answer->version, SLICE_PRINT(answer->guid));
-  api_answer(call);
+                       result->schema_id, result->version, SLICE_PRINT(result->guid));
+  api_respond(call);
 }
 
 /* In IMPORT mode, the client supplies the ID and version from the source registry. */
@@ -395,19 +395,19 @@ void schemas_register_version(struct api_call *call) {
   draft->schema_id = (int32_t)api_number(call, "id");
   draft->version = (int32_t)api_number(call, "version");
   if (draft->version && !draft->schema_id) {
-    api_refuse(call, 422, "invalid_version",
+    api_reject(call, 422, "invalid_version",
                "A version can be specified only together with an id.");
   } else {
     registry_register(&call->request, draft);
   }
 }
 
-static void on_found(struct request *request, const struct registry_answer *answer) {
+static void on_found(struct request *request, const struct registry_result *result) {
   struct api_call *call = (struct api_call *)request;
-  if (answer->outcome == REGISTRY_DONE) {
-    answer_version(call, answer->result->rows);
+  if (result->outcome == REGISTRY_DONE) {
+    respond_version(call, result->result->rows);
   } else {
-    refuse_draft(call, answer);
+    reject_draft(call, result);
   }
 }
 
@@ -419,18 +419,18 @@ void schemas_find_version(struct api_call *call) {
 
 /* With `verbose`, the response lists the reasons, and an invalid schema is reported among them
  * instead of as an error. */
-static void on_compared(struct request *request, const struct registry_answer *answer) {
+static void on_compared(struct request *request, const struct registry_result *result) {
   struct api_call *call = (struct api_call *)request;
   struct buffer *out = &call->reply.body;
   bool is_verbose = api_number(call, "verbose") != 0;
-  if (answer->outcome == REGISTRY_FAILED || (answer->outcome == REGISTRY_INVALID && !is_verbose)) {
-    refuse_draft(call, answer);
+  if (result->outcome == REGISTRY_FAILED || (result->outcome == REGISTRY_INVALID && !is_verbose)) {
+    reject_draft(call, result);
     return;
   }
   buffer_append_format(out, "{\"is_compatible\":%s",
-                       answer->outcome == REGISTRY_DONE ? "true" : "false");
+                       result->outcome == REGISTRY_DONE ? "true" : "false");
   if (is_verbose) {
-    struct slice rest = answer->reason, line;
+    struct slice rest = result->reason, line;
     const char *separator = ",\"messages\":[";
     if (rest.length == 0) buffer_append_text(out, separator);
     while (text_take_item(&rest, '\n', &line)) {
@@ -441,7 +441,7 @@ static void on_compared(struct request *request, const struct registry_answer *a
     buffer_append_u8(out, ']');
   }
   buffer_append_u8(out, '}');
-  api_answer(call);
+  api_respond(call);
 }
 
 void schemas_compare_with_all(struct api_call *call) {
@@ -470,8 +470,8 @@ struct holders {
 
 static struct holders holders_of(const PGresult *rows) {
   struct holders holders = {0};
-  db_array_open(&holders.subjects, db_get_bytes(rows, 0, MEANING_SUBJECTS));
-  db_array_open(&holders.versions, db_get_bytes(rows, 0, MEANING_VERSIONS));
+  db_array_open(&holders.subjects, db_get_bytes(rows, 0, BY_ID_SUBJECTS));
+  db_array_open(&holders.versions, db_get_bytes(rows, 0, BY_ID_VERSIONS));
   return holders;
 }
 
@@ -483,8 +483,8 @@ static bool holders_next(struct request *request, struct holders *holders) {
   return false;
 }
 
-static void ask_for_id(struct api_call *call, bool with_deleted,
-                       void (*on_done)(struct request *, const struct control_result *)) {
+static void query_id(struct api_call *call, bool with_deleted,
+                     void (*on_done)(struct request *, const struct control_result *)) {
   request_query(&call->request, &schema_of_id,
                 DB_VALUES(db_number(api_number(call, "id")), db_number(with_deleted)), on_done);
 }
@@ -497,7 +497,7 @@ static struct api_call *call_of_holder(struct request *request,
   if (call == NULL) return NULL;
   holders = holders_of(result->rows);
   if (holders_next(request, &holders)) return call;
-  api_refuse(call, 403, "not_permitted", "Not authorized to access this schema.");
+  api_reject(call, 403, "not_permitted", "Not authorized to access this schema.");
   return NULL;
 }
 
@@ -507,48 +507,48 @@ static void on_schema(struct request *request, const struct control_result *resu
   struct buffer *out = &call->reply.body;
   buffer_append_u8(out, '{');
   if (api_number(call, "fetchMaxId")) {
-    buffer_append_format(out, "\"maxId\":%d,", db_get_int4(result->rows, 0, MEANING_LAST_ID));
+    buffer_append_format(out, "\"maxId\":%d,", db_get_int4(result->rows, 0, BY_ID_MAX_ID));
   }
   buffer_append_format(out, "\"guid\":\"%.*s\",",
-                       SLICE_PRINT(db_get_bytes(result->rows, 0, MEANING_GUID)));
-  answer_schema_as_asked(call, db_get_bytes(result->rows, 0, MEANING_TYPE),
-                         db_get_bytes(result->rows, 0, MEANING_TEXT),
-                         db_get_bytes(result->rows, 0, MEANING_REFERS_TO));
+                       SLICE_PRINT(db_get_bytes(result->rows, 0, BY_ID_GUID)));
+  respond_schema_in_format(call, db_get_bytes(result->rows, 0, BY_ID_TYPE),
+                           db_get_bytes(result->rows, 0, BY_ID_TEXT),
+                           db_get_bytes(result->rows, 0, BY_ID_REFERS_TO));
 }
 
 void schemas_show_schema(struct api_call *call) {
-  ask_for_id(call, true, on_schema);
+  query_id(call, true, on_schema);
 }
 
-static void ask_for_guid(struct api_call *call,
-                         void (*on_done)(struct request *, const struct control_result *)) {
+static void query_guid(struct api_call *call,
+                       void (*on_done)(struct request *, const struct control_result *)) {
   request_query(&call->request, &schema_of_guid, DB_VALUES(db_text(api_text(call, "guid"))),
                 on_done);
 }
 
 void schemas_show_schema_of_guid(struct api_call *call) {
-  ask_for_guid(call, on_schema);
+  query_guid(call, on_schema);
 }
 
 static void on_guid_ids(struct request *request, const struct control_result *result) {
   struct api_call *call = call_of_holder(request, result);
   if (call == NULL) return;
   buffer_append_format(&call->reply.body, "[{\"context\":\".\",\"id\":%d}]",
-                       db_get_int4(result->rows, 0, MEANING_ID));
-  api_answer(call);
+                       db_get_int4(result->rows, 0, BY_ID_ID));
+  api_respond(call);
 }
 
 void schemas_show_guid_ids(struct api_call *call) {
-  ask_for_guid(call, on_guid_ids);
+  query_guid(call, on_guid_ids);
 }
 
 static void on_schema_text(struct request *request, const struct control_result *result) {
   struct api_call *call = call_of_holder(request, result);
-  if (call) answer_text(call, db_get_bytes(result->rows, 0, MEANING_TEXT));
+  if (call) respond_text(call, db_get_bytes(result->rows, 0, BY_ID_TEXT));
 }
 
 void schemas_show_schema_text(struct api_call *call) {
-  ask_for_id(call, true, on_schema_text);
+  query_id(call, true, on_schema_text);
 }
 
 static void on_schema_subjects(struct request *request, const struct control_result *result) {
@@ -559,11 +559,11 @@ static void on_schema_subjects(struct request *request, const struct control_res
   while (holders_next(request, &holders)) {
     if (page_has_next(&page)) text_append_json_string(page.out, holders.subject);
   }
-  page_answer(call);
+  page_respond(call);
 }
 
 void schemas_show_schema_subjects(struct api_call *call) {
-  ask_for_id(call, api_number(call, "deleted") != 0, on_schema_subjects);
+  query_id(call, api_number(call, "deleted") != 0, on_schema_subjects);
 }
 
 static void on_schema_versions(struct request *request, const struct control_result *result) {
@@ -577,23 +577,23 @@ static void on_schema_versions(struct request *request, const struct control_res
     text_append_json_string(page.out, holders.subject);
     buffer_append_format(page.out, ",\"version\":%d}", holders.version);
   }
-  page_answer(call);
+  page_respond(call);
 }
 
 void schemas_show_schema_versions(struct api_call *call) {
-  ask_for_id(call, api_number(call, "deleted") != 0, on_schema_versions);
+  query_id(call, api_number(call, "deleted") != 0, on_schema_versions);
 }
 
 /* ------------------------------------------------------------------ constant responses */
 
 void schemas_show_types(struct api_call *call) {
-  answer_text(call, slice_text("[\"JSON\",\"PROTOBUF\",\"AVRO\"]"));
+  respond_text(call, slice_text("[\"JSON\",\"PROTOBUF\",\"AVRO\"]"));
 }
 
 void schemas_show_contexts(struct api_call *call) {
-  answer_text(call, slice_text("[\".\"]"));
+  respond_text(call, slice_text("[\".\"]"));
 }
 
 void schemas_show_associations(struct api_call *call) {
-  answer_text(call, slice_text("[]"));
+  respond_text(call, slice_text("[]"));
 }

@@ -49,14 +49,14 @@ static bool check_subject_or_all(struct api_call *call, enum acl_operation opera
   return subject_or_all(call).length == 0 || schemas_check_subject(call, operation);
 }
 
-static void answer_setting(struct api_call *call, const char *name, struct slice value) {
+static void respond_setting(struct api_call *call, const char *name, struct slice value) {
   buffer_append_format(&call->reply.body, "{\"%s\":\"%.*s\"}", name, SLICE_PRINT(value));
-  api_answer(call);
+  api_respond(call);
 }
 
-static void refuse_without_setting(struct api_call *call) {
+static void reject_missing_setting(struct api_call *call) {
   const struct setting *setting = setting_of(call);
-  api_refuse(call, 404, setting->missing, "Subject \"%.*s\" has no subject-level %s configured.",
+  api_reject(call, 404, setting->missing, "Subject \"%.*s\" has no subject-level %s configured.",
              SLICE_PRINT(subject_or_all(call)), setting->name);
 }
 
@@ -65,9 +65,9 @@ static void on_setting(struct request *request, const struct control_result *res
   if (call == NULL) return;
   const struct setting *setting = setting_of(call);
   if (db_is_null(result->rows, 0, (int)setting->own) && !api_number(call, "defaultToGlobal")) {
-    refuse_without_setting(call);
+    reject_missing_setting(call);
   } else {
-    answer_setting(call, setting->shown, db_get_bytes(result->rows, 0, (int)setting->effective));
+    respond_setting(call, setting->shown, db_get_bytes(result->rows, 0, (int)setting->effective));
   }
 }
 
@@ -93,8 +93,8 @@ static void on_set(struct request *request, const struct control_result *result)
   struct api_call *call = schemas_call_of(request, result);
   if (call == NULL) return;
   const struct setting *setting = setting_of(call);
-  answer_setting(call, setting->name,
-                 slice_text(setting->find_word(api_text(call, setting->name))));
+  respond_setting(call, setting->name,
+                  slice_text(setting->find_word(api_text(call, setting->name))));
 }
 
 /* Finds a setting that other registries have and this one does not, so that it is rejected instead
@@ -113,9 +113,9 @@ void schemas_set_setting(struct api_call *call) {
   const char *word = setting->find_word(given), *other = find_other(call, setting->name);
   if (!check_subject_or_all(call, ACL_ALTER)) return;
   if (other) {
-    api_refuse(call, 422, setting->invalid, "Setting \"%s\" is not supported.", other);
+    api_reject(call, 422, setting->invalid, "Setting \"%s\" is not supported.", other);
   } else if (word == NULL) {
-    api_refuse(call, 422, setting->invalid, "\"%.*s\" is not a valid %s.", SLICE_PRINT(given),
+    api_reject(call, 422, setting->invalid, "\"%.*s\" is not a valid %s.", SLICE_PRINT(given),
                setting->name);
   } else {
     change_setting(call, word, on_set);
@@ -128,9 +128,9 @@ static void on_unset(struct request *request, const struct control_result *resul
   if (call == NULL) return;
   const struct setting *setting = setting_of(call);
   if (db_is_null(result->rows, 0, (int)setting->effective)) {
-    refuse_without_setting(call);
+    reject_missing_setting(call);
   } else {
-    answer_setting(call, setting->shown, db_get_bytes(result->rows, 0, (int)setting->effective));
+    respond_setting(call, setting->shown, db_get_bytes(result->rows, 0, (int)setting->effective));
   }
 }
 

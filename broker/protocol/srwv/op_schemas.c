@@ -32,7 +32,7 @@ static struct srwv_call *schema_call(struct request *request, const struct contr
   return NULL;
 }
 
-static void schema_fail(struct srwv_call *call, const struct registry_answer *registry_result) {
+static void schema_fail(struct srwv_call *call, const struct registry_result *registry_result) {
   switch (registry_result->outcome) {
     case REGISTRY_INVALID:
       srwv_fail(call, SRWV_INVALID_SCHEMA, "%.*s", SLICE_PRINT(registry_result->reason));
@@ -113,7 +113,7 @@ void srwv_handle_get_subject_versions(struct srwv_call *call) {
 /* ------------------------------------------------------------------ schemas */
 
 static void register_on_done(struct request *request,
-                             const struct registry_answer *registry_result) {
+                             const struct registry_result *registry_result) {
   struct srwv_call *call = (struct srwv_call *)request;
   struct srwv_register_schema_response *response = call->response;
   if (registry_result->outcome != REGISTRY_DONE) {
@@ -175,8 +175,8 @@ static void by_id_on_row(struct request *request, const struct control_result *r
   const struct srwv_get_schema_by_id_request *requested = call->body;
   struct srwv_get_schema_by_id_response *response = call->response;
   struct cursor subjects, versions;
-  uint32_t count = db_array_open(&subjects, db_get_bytes(result->rows, 0, MEANING_SUBJECTS));
-  db_array_open(&versions, db_get_bytes(result->rows, 0, MEANING_VERSIONS));
+  uint32_t count = db_array_open(&subjects, db_get_bytes(result->rows, 0, BY_ID_SUBJECTS));
+  db_array_open(&versions, db_get_bytes(result->rows, 0, BY_ID_VERSIONS));
   for (; count > 0; count--) {
     response->subject = db_array_next(&subjects);
     response->version = db_array_next_int4(&versions);
@@ -188,9 +188,9 @@ static void by_id_on_row(struct request *request, const struct control_result *r
     return;
   }
   response->id = requested->schema_id;
-  schema_respond(call, db_get_bytes(result->rows, 0, MEANING_TYPE),
-                 db_get_bytes(result->rows, 0, MEANING_TEXT),
-                 db_get_bytes(result->rows, 0, MEANING_REFERS_TO));
+  schema_respond(call, db_get_bytes(result->rows, 0, BY_ID_TYPE),
+                 db_get_bytes(result->rows, 0, BY_ID_TEXT),
+                 db_get_bytes(result->rows, 0, BY_ID_REFERS_TO));
 }
 
 void srwv_handle_get_schema_by_id(struct srwv_call *call) {
@@ -263,7 +263,7 @@ void srwv_handle_delete_schema_version(struct srwv_call *call) {
 
 /* ------------------------------------------------------------------ compatibility */
 
-static void check_on_done(struct request *request, const struct registry_answer *registry_result) {
+static void check_on_done(struct request *request, const struct registry_result *registry_result) {
   struct srwv_call *call = (struct srwv_call *)request;
   struct srwv_check_compatibility_response *response = call->response;
   response->is_compatible = registry_result->outcome == REGISTRY_DONE;

@@ -22,7 +22,7 @@ struct compared_pair {
   } key;
   unsigned pass; /* last pass that compared it */
   bool is_open;  /* comparison in progress */
-  bool was_taken;
+  bool was_assumed;
   bool fits;
   bool is_explained; /* its reasons have been recorded */
   UT_hash_handle hh;
@@ -46,7 +46,7 @@ bool comparison_run(struct comparison *comparison, bool (*compare)(struct compar
   return false;
 }
 
-bool comparison_refuse(struct comparison *comparison, const char *format, ...) {
+bool comparison_mismatch(struct comparison *comparison, const char *format, ...) {
   if (comparison->silent || comparison->reason_count >= MAX_REASONS) return false;
   comparison->reason_count++;
   struct slice path = buffer_slice(&comparison->path);
@@ -79,7 +79,7 @@ void comparison_leave(struct comparison *comparison, size_t mark) {
   buffer_cut(&comparison->path, mark);
 }
 
-bool comparison_may_go_on(struct comparison *comparison) {
+bool comparison_step(struct comparison *comparison) {
   if (comparison->depth >= MAX_DEPTH || comparison->steps >= MAX_STEPS)
     comparison->is_exhausted = true;
   comparison->steps++;
@@ -103,7 +103,7 @@ bool comparison_once(struct comparison *comparison, const void *reader, const vo
                                      const void *writer)) {
   struct compared_pair *pair = find_pair(comparison, reader, writer);
   if (pair->is_open) {
-    pair->was_taken |= pair->fits;
+    pair->was_assumed |= pair->fits;
     return pair->fits;
   }
   if (pair->pass != comparison->pass) pair->is_explained = false;
@@ -114,8 +114,8 @@ bool comparison_once(struct comparison *comparison, const void *reader, const vo
   pair->is_open = true;
   pair->is_explained = !comparison->silent;
   if (!compare(comparison, reader, writer)) pair->fits = false;
-  comparison->must_repeat |= !pair->fits && pair->was_taken;
-  pair->was_taken = false;
+  comparison->must_repeat |= !pair->fits && pair->was_assumed;
+  pair->was_assumed = false;
   pair->is_open = false;
   return pair->fits;
 }

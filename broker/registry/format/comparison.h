@@ -32,7 +32,7 @@ struct comparison {
 bool comparison_run(struct comparison *comparison, bool (*compare)(struct comparison *comparison));
 
 /* Records an incompatibility, unless silent. Always returns false. */
-bool comparison_refuse(struct comparison *comparison, const char *format, ...)
+bool comparison_mismatch(struct comparison *comparison, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
 /* Appends a separator and a name, either of which may be empty, to the path. Pass the result to
@@ -41,7 +41,7 @@ size_t comparison_enter(struct comparison *comparison, const char *separator, st
 void comparison_leave(struct comparison *comparison, size_t mark);
 
 /* Call before each step. Returns false once a work limit is reached. */
-bool comparison_may_go_on(struct comparison *comparison) __attribute__((warn_unused_result));
+bool comparison_step(struct comparison *comparison) __attribute__((warn_unused_result));
 
 /* After a mismatch, checking continues only to collect more reasons. */
 static inline bool comparison_wants_more(const struct comparison *comparison, bool fits) {

@@ -52,28 +52,28 @@ static size_t string_length(const uint8_t *at, const uint8_t *end) {
 static bool check_content(struct schema *schema, const struct schema_source *source,
                           struct slice text) {
   const uint8_t *at = text.data, *end = at + text.length;
-  if (!text_is_utf8(text)) return schema_refuse(source, "the schema is not UTF-8");
+  if (!text_is_utf8(text)) return schema_error(source, "the schema is not UTF-8");
   while (at < end) {
     size_t length = number_length(at, end);
     if (length && !is_number_kept(slice_of(at, length)))
-      return schema_refuse(source, "the number %.*s is too large",
-                           (int)(length < 100 ? length : 100), (const char *)at);
+      return schema_error(source, "the number %.*s is too large",
+                          (int)(length < 100 ? length : 100), (const char *)at);
     if (*at == '{' || *at == '[') schema->containers++;
     if (*at == '"') length = string_length(at, end);
     at += length ? length : 1;
   }
   if (schema->containers <= MAX_CONTAINERS) return true;
-  return schema_refuse(source, "the schema has more than %d objects and arrays", MAX_CONTAINERS);
+  return schema_error(source, "the schema has more than %d objects and arrays", MAX_CONTAINERS);
 }
 
-static void refuse_at(const struct schema_source *source, struct slice text, size_t offset,
-                      const char *reason) {
+static void error_at(const struct schema_source *source, struct slice text, size_t offset,
+                     const char *reason) {
   unsigned line = 1, column = 1;
   for (size_t i = 0; i < offset && i < text.length; i++) {
     column = text.data[i] == '\n' ? 1 : column + 1;
     line += text.data[i] == '\n';
   }
-  schema_refuse(source, "line %u, column %u: %s", line, column, reason);
+  schema_error(source, "line %u, column %u: %s", line, column, reason);
 }
 
 struct json_object *json_parse(struct schema *schema, const struct schema_source *source,
@@ -95,11 +95,11 @@ struct json_object *json_parse(struct schema *schema, const struct schema_source
     *document = (struct json_document){schema->documents, value};
     schema->documents = document;
   } else if (error == json_tokener_success) {
-    schema_refuse(source, "null is not a valid schema");
+    schema_error(source, "null is not a valid schema");
   } else {
-    refuse_at(source, text, offset,
-              error == json_tokener_continue ? "unexpected end of input"
-                                             : json_tokener_error_desc(error));
+    error_at(source, text, offset,
+             error == json_tokener_continue ? "unexpected end of input"
+                                            : json_tokener_error_desc(error));
   }
   return value;
 }

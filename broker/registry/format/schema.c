@@ -15,7 +15,7 @@ static const struct schema_language *const languages[] = {
     [SCHEMA_PROTOBUF] = &proto_language,
 };
 
-bool schema_refuse(const struct schema_source *source, const char *format, ...) {
+bool schema_error(const struct schema_source *source, const char *format, ...) {
   va_list arguments;
   va_start(arguments, format);
   vsnprintf(source->problem, source->problem_size, format, arguments);
@@ -23,10 +23,10 @@ bool schema_refuse(const struct schema_source *source, const char *format, ...) 
   return false;
 }
 
-bool schema_refuse_import(const struct schema_source *source, struct slice name) {
+bool schema_import_error(const struct schema_source *source, struct slice name) {
   char problem[500];
   snprintf(problem, sizeof problem, "%s", source->problem);
-  return schema_refuse(source, "reference \"%.*s\": %s", SLICE_PRINT(name), problem);
+  return schema_error(source, "reference \"%.*s\": %s", SLICE_PRINT(name), problem);
 }
 
 struct slice schema_simple_name(struct slice name) {
@@ -44,10 +44,10 @@ static bool check_sizes(const struct schema_source *source) {
   for (size_t i = 0; i < source->import_count && length <= SCHEMA_MAX_BYTES; i++)
     length += source->imports[i].text.length;
   if (length > SCHEMA_MAX_BYTES)
-    return schema_refuse(source, "the schema and its references are longer than %zu bytes",
-                         SCHEMA_MAX_BYTES);
+    return schema_error(source, "the schema and its references are longer than %zu bytes",
+                        SCHEMA_MAX_BYTES);
   if (source->import_count > SCHEMA_MAX_IMPORTS)
-    return schema_refuse(source, "the schema has more than %d references", SCHEMA_MAX_IMPORTS);
+    return schema_error(source, "the schema has more than %d references", SCHEMA_MAX_IMPORTS);
   return true;
 }
 

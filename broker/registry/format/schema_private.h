@@ -34,11 +34,11 @@ struct schema_language {
 extern const struct schema_language avro_language, json_schema_language, proto_language;
 
 /* Records a parse error. Always returns false. */
-bool schema_refuse(const struct schema_source *source, const char *format, ...)
+bool schema_error(const struct schema_source *source, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
 /* Prefixes the recorded error with the import's name. Always returns false. */
-bool schema_refuse_import(const struct schema_source *source, struct slice name);
+bool schema_import_error(const struct schema_source *source, struct slice name);
 
 /* The parts of a dotted name after and before its last dot. */
 struct slice schema_simple_name(struct slice name);

@@ -43,8 +43,8 @@ static int send_one(struct bench *bench, struct bench_connection *connection) {
 
 /* If the outcome is unknown, so is the aggregate's version. The connection then skips to the next
  * aggregate. */
-static void take_back(struct bench *bench, struct bench_connection *connection,
-                      struct bench_request request, bool is_unknown) {
+static void undo_request(struct bench *bench, struct bench_connection *connection,
+                         struct bench_request request, bool is_unknown) {
   struct append_run *run = bench->own;
   uint64_t *count = &run->counts[connection->index];
   (void)request;
@@ -67,15 +67,15 @@ static int take(struct bench *bench, struct bench_connection *connection,
                 const struct pgcursus_reply *reply, enum pgcursus_result result,
                 struct bench_request request) {
   (void)reply;
-  if (result == PGCURSUS_REFUSED) {
-    bench_note_refusal(bench, connection);
+  if (result == PGCURSUS_REJECTED) {
+    bench_note_error(bench, connection);
     return EXIT_DONE;
   }
   bench->requests++;
   bench->records++;
   bench->bytes += (uint64_t)bench->options.size;
-  bench->finished_at = bench->last_answer_at;
-  histogram_add(&bench->latency, bench->last_answer_at - request.sent_at);
+  bench->finished_at = bench->last_response_at;
+  histogram_add(&bench->latency, bench->last_response_at - request.sent_at);
   return EXIT_DONE;
 }
 
@@ -90,7 +90,7 @@ static int bench_append_stream(struct cli *cli, const struct bench_options *opti
                         .kind = "append-stream",
                         .fill = fill,
                         .take = take,
-                        .take_back = take_back,
+                        .undo_request = undo_request,
                         .own = &run};
   int status = bench_prepare_topic(&bench, true);
   if (status == EXIT_DONE) status = bench_open(&bench, (size_t)options->connections);

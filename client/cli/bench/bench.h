@@ -22,11 +22,11 @@ struct bench_request {
 struct bench_connection {
   struct link link;
   size_t index;
-  bool is_troubled;               /* paused until all responses are in and the backoff has passed */
+  bool is_paused;                 /* paused until all responses are in and the backoff has passed */
   struct bench_request *requests; /* ring */
   size_t capacity, first, in_flight;
   bool watches_output;
-  uint32_t turn; /* for the benchmark's use */
+  uint32_t round_robin; /* for the benchmark's use */
 };
 
 struct bench {
@@ -48,18 +48,18 @@ struct bench {
   /* Undoes the accounting for a failed request, so that a later `fill` resends it. `is_unknown`
    * means that the connection was lost and the request may have been executed. Called newest first.
    * May be NULL. */
-  void (*take_back)(struct bench *bench, struct bench_connection *connection,
-                    struct bench_request request, bool is_unknown);
+  void (*undo_request)(struct bench *bench, struct bench_connection *connection,
+                       struct bench_request request, bool is_unknown);
   /* The timer fired. */
   int (*tick)(struct bench *bench);
   void *own;
 
   bool stopping; /* send nothing new; stop when nothing is in flight */
-  int64_t started_at, stop_at, last_answer_at, progress_at;
+  int64_t started_at, stop_at, last_response_at, progress_at;
   int64_t finished_at; /* time of the last counted response */
   uint64_t progress_records;
 
-  size_t troubled; /* connections */
+  size_t paused_count; /* connections */
 
   uint64_t records, bytes, requests, errors; /* from responses */
   uint64_t repeated;                         /* requests retried */
@@ -94,7 +94,7 @@ int bench_flush(struct bench *bench, struct bench_connection *connection);
 int bench_run(struct bench *bench);
 
 /* Counts a broker error, and reports the first one. */
-void bench_note_refusal(struct bench *bench, const struct bench_connection *connection);
+void bench_note_error(struct bench *bench, const struct bench_connection *connection);
 
 /* Prints the result and returns the final exit status. */
 int bench_report(struct bench *bench, int status);

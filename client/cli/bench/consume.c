@@ -20,7 +20,7 @@ struct reader {
   int32_t partition;
   struct scan scan;
   uint64_t end;
-  bool is_asked;
+  bool is_requested;
   struct bench *bench;
   struct expectation *expectations;
   size_t expectation_count, expectation_capacity; /* capacity a power of two */
@@ -33,12 +33,12 @@ struct consume_run {
 
 /* ---- verification ---------------------------------------------------------------------------- */
 
-static struct expectation *find_place(struct expectation *table, size_t capacity,
-                                      uint32_t producer) {
-  size_t place = (producer * 2654435761u) & (capacity - 1);
-  while (table[place].used && table[place].producer != producer)
-    place = (place + 1) & (capacity - 1);
-  return &table[place];
+static struct expectation *find_slot(struct expectation *table, size_t capacity,
+                                     uint32_t producer) {
+  size_t index = (producer * 2654435761u) & (capacity - 1);
+  while (table[index].used && table[index].producer != producer)
+    index = (index + 1) & (capacity - 1);
+  return &table[index];
 }
 
 static void grow_expectations(struct reader *reader) {
@@ -46,7 +46,7 @@ static void grow_expectations(struct reader *reader) {
   struct expectation *table = memory_allocate_zeroed(capacity, sizeof *table);
   for (size_t i = 0; i < reader->expectation_capacity; i++) {
     const struct expectation *each = &reader->expectations[i];
-    if (each->used) *find_place(table, capacity, each->producer) = *each;
+    if (each->used) *find_slot(table, capacity, each->producer) = *each;
   }
   free(reader->expectations);
   reader->expectations = table;
@@ -65,23 +65,23 @@ static void verify_payload(void *own, struct slice payload) {
   }
   if (reader->expectation_count * 2 >= reader->expectation_capacity) grow_expectations(reader);
   struct expectation *expectation =
-      find_place(reader->expectations, reader->expectation_capacity, producer);
+      find_slot(reader->expectations, reader->expectation_capacity, producer);
   if (!expectation->used) {
     *expectation = (struct expectation){.producer = producer, .used = true};
     reader->expectation_count++;
   }
   if (sequence != expectation->next && reader->bench->damaged++ == 0) {
-    (void)cli_complain("partition %" PRId32 ", producer %08" PRIx32 ": sequence %" PRIu64
-                       " instead of %" PRIu64 ", at offset %" PRIu64,
-                       reader->partition, producer, sequence, expectation->next,
-                       reader->scan.expected - 1);
+    (void)cli_error("partition %" PRId32 ", producer %08" PRIx32 ": sequence %" PRIu64
+                    " instead of %" PRIu64 ", at offset %" PRIu64,
+                    reader->partition, producer, sequence, expectation->next,
+                    reader->scan.expected - 1);
   }
   expectation->next = sequence + 1;
 }
 
 /* ---- reading --------------------------------------------------------------------------------- */
 
-static int ask(struct bench *bench, struct bench_connection *connection, uint32_t index) {
+static int send_fetch(struct bench *bench, struct bench_connection *connection, uint32_t index) {
   struct consume_run *run = bench->own;
   struct reader *reader = &run->readers[index];
   struct pgcursus_fetch fetch = {
@@ -93,15 +93,15 @@ static int ask(struct bench *bench, struct bench_connection *connection, uint32_
   };
   int64_t now = clock_monotonic_us();
   enum pgcursus_result result = pgcursus_send_consume(connection->link.client, &fetch, NULL);
-  reader->is_asked = true;
+  reader->is_requested = true;
   return bench_note_request(connection, result, now, index);
 }
 
-static void take_back(struct bench *bench, struct bench_connection *connection,
-                      struct bench_request request, bool is_unknown) {
+static void undo_request(struct bench *bench, struct bench_connection *connection,
+                         struct bench_request request, bool is_unknown) {
   struct consume_run *run = bench->own;
   (void)connection, (void)is_unknown;
-  run->readers[request.tag].is_asked = false;
+  run->readers[request.tag].is_requested = false;
 }
 
 /* Sends one fetch for each of the connection's readers. */
@@ -111,8 +111,8 @@ static int fill(struct bench *bench, struct bench_connection *connection) {
   for (size_t i = connection->index; i < run->reader_count && status == EXIT_DONE;
        i += bench->connection_count) {
     const struct reader *reader = &run->readers[i];
-    bool is_wanted = !reader->is_asked && reader->scan.expected < reader->end;
-    if (is_wanted) status = ask(bench, connection, (uint32_t)i);
+    bool is_wanted = !reader->is_requested && reader->scan.expected < reader->end;
+    if (is_wanted) status = send_fetch(bench, connection, (uint32_t)i);
   }
   return status;
 }
@@ -131,22 +131,21 @@ static int take(struct bench *bench, struct bench_connection *connection,
                 struct bench_request request) {
   struct consume_run *run = bench->own;
   struct reader *reader = &run->readers[request.tag];
-  reader->is_asked = false;
-  if (result == PGCURSUS_REFUSED) {
-    bench_note_refusal(bench, connection);
+  reader->is_requested = false;
+  if (result == PGCURSUS_REJECTED) {
+    bench_note_error(bench, connection);
     bench->stopping = true;
     return EXIT_DONE;
   }
-  histogram_add(&bench->latency, bench->last_answer_at - request.sent_at);
+  histogram_add(&bench->latency, bench->last_response_at - request.sent_at);
   bench->requests++;
-  bench->finished_at = bench->last_answer_at;
+  bench->finished_at = bench->last_response_at;
   uint64_t records = reader->scan.records;
   uint64_t bytes = reader->scan.bytes;
   uint64_t gaps = reader->scan.gaps;
   if (!scan_batch(slice_of(reply->payload.data, reply->payload.length), &reader->scan)) {
-    return cli_complain("partition %" PRId32
-                        ": malformed batch, or offsets out of order, at %" PRIu64,
-                        reader->partition, reader->scan.expected);
+    return cli_error("partition %" PRId32 ": malformed batch, or offsets out of order, at %" PRIu64,
+                     reader->partition, reader->scan.expected);
   }
   bench->records += reader->scan.records - records;
   bench->bytes += reader->scan.bytes - bytes;
@@ -192,7 +191,7 @@ static int bench_consume(struct cli *cli, const struct bench_options *options) {
                         .kind = "consume",
                         .fill = fill,
                         .take = take,
-                        .take_back = take_back,
+                        .undo_request = undo_request,
                         .own = &run};
   int status = bench_prepare_topic(&bench, false);
   if (status == EXIT_DONE && bench.options.connections == 0) {

@@ -71,7 +71,7 @@ static int open_stream(struct bench *bench, struct bench_connection *connection)
       .offset = run->scans[partition].expected,
       .group = group,
   };
-  connection->turn = 1; /* the stream is open */
+  connection->round_robin = 1; /* the stream is open */
   enum pgcursus_result result = pgcursus_send_stream(connection->link.client, &fetch, NULL);
   return bench_note_request(connection, result, clock_monotonic_us(), 0);
 }
@@ -79,7 +79,7 @@ static int open_stream(struct bench *bench, struct bench_connection *connection)
 /* Requests more records. On an open stream, only tracks the next pushed frame as a request. */
 static int expect_records(struct bench *bench, struct bench_connection *connection) {
   if (!bench->options.stream) return poll_partition(bench, connection);
-  if (connection->turn == 0) return open_stream(bench, connection);
+  if (connection->round_robin == 0) return open_stream(bench, connection);
   return bench_note_request(connection, PGCURSUS_OK, clock_monotonic_us(), 0);
 }
 
@@ -90,7 +90,7 @@ static int take_records(struct bench *bench, struct bench_connection *connection
   /* After a stream ends, the connection closes and is reopened. */
   if (reply->is_stream && (reply->is_stream_end || reply->payload.length == 0)) return EXIT_DONE;
   if (!scan_batch(slice_of(reply->payload.data, reply->payload.length), scan)) {
-    return cli_complain("malformed batch, or offsets out of order");
+    return cli_error("malformed batch, or offsets out of order");
   }
   return EXIT_DONE;
 }
@@ -102,7 +102,7 @@ static struct bench_connection *choose_publisher(struct bench *bench) {
   const struct latency_run *run = bench->own;
   for (size_t i = 0; i < run->publishers; i++) {
     struct bench_connection *connection = &bench->connections[(run->sent + i) % run->publishers];
-    if (!connection->is_troubled) return connection;
+    if (!connection->is_paused) return connection;
   }
   return NULL;
 }
@@ -112,7 +112,7 @@ static int publish_one(struct bench *bench, struct bench_connection *connection,
   int32_t partition = (int32_t)(run->sent % (uint64_t)bench->options.partitions);
   const char *problem;
   struct buffer *frame = load_next(&run->load, connection->index, partition, due_at, &problem);
-  if (!frame) return cli_complain("bench: cannot build the request: %s", problem);
+  if (!frame) return cli_error("bench: cannot build the request: %s", problem);
   enum pgcursus_result result =
       pgcursus_send_frame(connection->link.client, frame->data, frame->length, true);
   int status = bench_note_request(connection, result, due_at, (uint32_t)partition);
@@ -157,11 +157,11 @@ static int tick(struct bench *bench) {
 
 /* Retries an unacknowledged record with its original scheduled time. A duplicate is harmless
  * here. */
-static void take_back(struct bench *bench, struct bench_connection *connection,
-                      struct bench_request request, bool is_unknown) {
+static void undo_request(struct bench *bench, struct bench_connection *connection,
+                         struct bench_request request, bool is_unknown) {
   struct latency_run *run = bench->own;
   (void)is_unknown;
-  connection->turn = 0;
+  connection->round_robin = 0;
   if (!is_publisher(bench, connection)) return;
   if (run->again_count == run->again_room) {
     run->again_room = run->again_room ? run->again_room * 2 : 64;
@@ -201,8 +201,8 @@ static void release_streams(struct bench *bench) {
 static int take(struct bench *bench, struct bench_connection *connection,
                 const struct pgcursus_reply *reply, enum pgcursus_result result,
                 struct bench_request request) {
-  if (result == PGCURSUS_REFUSED) {
-    bench_note_refusal(bench, connection);
+  if (result == PGCURSUS_REJECTED) {
+    bench_note_error(bench, connection);
     if (!is_publisher(bench, connection)) bench->stopping = true;
     return EXIT_DONE;
   }
@@ -214,10 +214,10 @@ static int take(struct bench *bench, struct bench_connection *connection,
     return status;
   }
   bench->requests++;
-  bench->finished_at = bench->last_answer_at;
+  bench->finished_at = bench->last_response_at;
   bench->records++;
   bench->bytes += (uint64_t)bench->options.size;
-  histogram_add(&bench->latency, bench->last_answer_at - request.sent_at);
+  histogram_add(&bench->latency, bench->last_response_at - request.sent_at);
   release_streams(bench);
   return EXIT_DONE;
 }
@@ -254,7 +254,7 @@ static int bench_latency(struct cli *cli, const struct bench_options *options) {
                         .kind = "latency",
                         .fill = fill,
                         .take = take,
-                        .take_back = take_back,
+                        .undo_request = undo_request,
                         .tick = tick,
                         .own = &run};
   int status = bench_prepare_topic(&bench, true);
@@ -315,8 +315,7 @@ int cmd_bench_latency(struct cli *cli, int argc, char **argv) {
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 0, 0, &words, &status)) return status;
   if (strcmp(values.acks, "0") == 0)
-    return cli_complain(
-        "bench latency: --acks 0 is not supported, because it has no acknowledgement");
+    return cli_error("bench latency: --acks 0 is not supported, because it has no acknowledgement");
   if (values.stream || values.consume_from) values.end_to_end = true;
   if (values.records == 0 && values.seconds == 0) values.seconds = 5;
   return bench_uses_srwv(&values) ? bench_srwv(cli, "latency", &values)

@@ -22,19 +22,19 @@
 #define SEQUENCE_DIGITS 20u
 #define PAYLOAD_MAGIC 0x50474256u
 
-static void put_u32(uint8_t *place, uint32_t value) {
+static void put_u32(uint8_t *out, uint32_t value) {
   uint32_t big_endian = htobe32(value);
-  memcpy(place, &big_endian, sizeof big_endian);
+  memcpy(out, &big_endian, sizeof big_endian);
 }
 
-static void put_u64(uint8_t *place, uint64_t value) {
+static void put_u64(uint8_t *out, uint64_t value) {
   uint64_t big_endian = htobe64(value);
-  memcpy(place, &big_endian, sizeof big_endian);
+  memcpy(out, &big_endian, sizeof big_endian);
 }
 
-static uint32_t get_u32(const uint8_t *place) {
+static uint32_t get_u32(const uint8_t *out) {
   uint32_t value;
-  memcpy(&value, place, sizeof value);
+  memcpy(&value, out, sizeof value);
   return be32toh(value);
 }
 
@@ -114,7 +114,7 @@ static const char *build_single(const struct load *load, int32_t partition,
   return problem;
 }
 
-static const char *find_places(struct load_template *template) {
+static const char *find_offsets(struct load_template *template) {
   struct arena arena = {0};
   struct batch batch;
   const char *problem = batch_decode(buffer_slice(&template->payload), &arena, &batch);
@@ -168,7 +168,7 @@ static const char *build_batch(const struct load *load, int32_t partition,
   }
   const char *problem = batch_encode(&batch, &template->payload);
   arena_release(&arena);
-  return problem ? problem : find_places(template);
+  return problem ? problem : find_offsets(template);
 }
 
 static const char *encode_frame(const struct load *load, struct load_template *template) {
@@ -184,10 +184,10 @@ static const char *encode_frame(const struct load *load, struct load_template *t
 
 /* ---- patching -------------------------------------------------------------------------------- */
 
-static void patch_producer(uint8_t *place, size_t connection) {
+static void patch_producer(uint8_t *out, size_t connection) {
   char digits[8];
   snprintf(digits, sizeof digits, "%03u", (unsigned)(connection % 1000));
-  memcpy(place + PRODUCER_LENGTH - 3, digits, 3);
+  memcpy(out + PRODUCER_LENGTH - 3, digits, 3);
 }
 
 static void patch_single(const struct load *load, struct load_template *template, size_t connection,
@@ -265,9 +265,9 @@ struct buffer *load_next(struct load *load, size_t connection, int32_t partition
   return *problem ? NULL : &template->frame;
 }
 
-void load_take_back(struct load *load, size_t connection, int32_t partition) {
-  size_t place = connection * (size_t)load->options->partitions + (size_t)partition;
-  load->counts[place] -= (uint64_t)load->options->batch;
+void load_rewind(struct load *load, size_t connection, int32_t partition) {
+  size_t index = connection * (size_t)load->options->partitions + (size_t)partition;
+  load->counts[index] -= (uint64_t)load->options->batch;
 }
 
 void load_close(struct load *load) {

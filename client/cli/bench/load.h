@@ -39,7 +39,7 @@ struct buffer *load_next(struct load *load, size_t connection, int32_t partition
                          const char **problem);
 
 /* Rewinds the sequence so that the last request is built again. */
-void load_take_back(struct load *load, size_t connection, int32_t partition);
+void load_rewind(struct load *load, size_t connection, int32_t partition);
 
 void load_close(struct load *load);
 

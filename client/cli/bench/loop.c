@@ -24,14 +24,14 @@ static int watch(struct bench *bench, struct bench_connection *connection, int o
   if (epoll_ctl(bench->epoll_fd, operation, pgcursus_fd(connection->link.client), &event) == 0) {
     return EXIT_DONE;
   }
-  return cli_complain("epoll: %s", strerror(errno));
+  return cli_error("epoll: %s", strerror(errno));
 }
 
 int bench_open(struct bench *bench, size_t connections) {
   if (bench->connection_count == 0) {
     bench->timer_fd = -1;
     bench->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
-    if (bench->epoll_fd < 0) return cli_complain("epoll: %s", strerror(errno));
+    if (bench->epoll_fd < 0) return cli_error("epoll: %s", strerror(errno));
   }
   size_t first = bench->connection_count;
   size_t size = (first + connections) * sizeof *bench->connections;
@@ -68,7 +68,7 @@ static int create_topic(struct bench *bench) {
       {"event_sourcing", bench->options.event_sourcing ? "true" : NULL},
   };
   struct pgcursus_reply reply;
-  return cli_ask(bench->cli, "CREATE", fields, 3, &reply);
+  return cli_request(bench->cli, "CREATE", fields, 3, &reply);
 }
 
 int bench_prepare_topic(struct bench *bench, bool create) {
@@ -80,13 +80,13 @@ int bench_prepare_topic(struct bench *bench, bool create) {
   if (status == EXIT_DONE && error && create) {
     status = create_topic(bench);
     error = NULL;
-    if (status == EXIT_DONE) status = cli_ask(bench->cli, "METADATA", fields, 1, &reply);
+    if (status == EXIT_DONE) status = cli_request(bench->cli, "METADATA", fields, 1, &reply);
   }
-  if (status == EXIT_DONE && error) status = cli_report(bench->cli->client, PGCURSUS_REFUSED);
+  if (status == EXIT_DONE && error) status = cli_report(bench->cli->client, PGCURSUS_REJECTED);
   if (status != EXIT_DONE) return status;
   bench->options.partitions = cli_read_partition_count(&reply);
   return bench->options.partitions > 0 ? EXIT_DONE
-                                       : cli_complain("METADATA response has no partition count");
+                                       : cli_error("METADATA response has no partition count");
 }
 
 int bench_note_request(struct bench_connection *connection, enum pgcursus_result result,
@@ -105,8 +105,8 @@ int bench_note_request(struct bench_connection *connection, enum pgcursus_result
     connection->capacity = capacity;
     connection->first = 0;
   }
-  size_t place = (connection->first + connection->in_flight++) % connection->capacity;
-  connection->requests[place] = (struct bench_request){sent_at, tag};
+  size_t index = (connection->first + connection->in_flight++) % connection->capacity;
+  connection->requests[index] = (struct bench_request){sent_at, tag};
   return EXIT_DONE;
 }
 
@@ -147,43 +147,43 @@ void bench_resume(struct bench *bench) {
   if (!is_over) bench->stopping = false;
 }
 
-static void take_back(struct bench *bench, struct bench_connection *connection,
-                      struct bench_request request, bool is_unknown) {
+static void undo_request(struct bench *bench, struct bench_connection *connection,
+                         struct bench_request request, bool is_unknown) {
   bench->repeated++;
-  if (bench->take_back) bench->take_back(bench, connection, request, is_unknown);
+  if (bench->undo_request) bench->undo_request(bench, connection, request, is_unknown);
 }
 
 /* Pauses the connection. The link decides whether the error is fatal. */
-static int note_trouble(struct bench *bench, struct bench_connection *connection,
-                        enum pgcursus_result result) {
-  int status = link_settle(&connection->link, result, clock_monotonic_us());
+static int pause_connection(struct bench *bench, struct bench_connection *connection,
+                            enum pgcursus_result result) {
+  int status = link_handle_error(&connection->link, result, clock_monotonic_us());
   if (status != EXIT_DONE) return status;
-  if (!connection->is_troubled) bench->troubled++;
-  connection->is_troubled = true;
+  if (!connection->is_paused) bench->paused_count++;
+  connection->is_paused = true;
   return EXIT_DONE;
 }
 
 static int lose_connection(struct bench *bench, struct bench_connection *connection,
                            enum pgcursus_result result) {
-  int status = note_trouble(bench, connection, result);
+  int status = pause_connection(bench, connection, result);
   connection->watches_output = false;
   while (status == EXIT_DONE && connection->in_flight > 0) {
     size_t last = (connection->first + --connection->in_flight) % connection->capacity;
-    take_back(bench, connection, connection->requests[last], true);
+    undo_request(bench, connection, connection->requests[last], true);
   }
   return status;
 }
 
 /* True for a retriable error, and for the sequence gap errors that follow one. */
-static bool is_passing(const struct bench_connection *connection, enum pgcursus_result result) {
-  if (result != PGCURSUS_REFUSED) return false;
-  return connection->is_troubled || pgcursus_last_error(connection->link.client)->retryable;
+static bool is_retriable(const struct bench_connection *connection, enum pgcursus_result result) {
+  if (result != PGCURSUS_REJECTED) return false;
+  return connection->is_paused || pgcursus_last_error(connection->link.client)->retryable;
 }
 
 /* ---- traffic --------------------------------------------------------------------------------- */
 
 /* With acks 0 there are no responses, so writability drives the connection. */
-static bool is_silent(const struct bench *bench) {
+static bool is_unacked(const struct bench *bench) {
   return bench->options.acks && strcmp(bench->options.acks, "0") == 0;
 }
 
@@ -193,7 +193,7 @@ int bench_flush(struct bench *bench, struct bench_connection *connection) {
   if (result != PGCURSUS_OK && result != PGCURSUS_AGAIN) {
     return lose_connection(bench, connection, result);
   }
-  bool wanted = result == PGCURSUS_AGAIN || (is_silent(bench) && !bench->stopping);
+  bool wanted = result == PGCURSUS_AGAIN || (is_unacked(bench) && !bench->stopping);
   if (wanted == connection->watches_output) return EXIT_DONE;
   connection->watches_output = wanted;
   return watch(bench, connection, EPOLL_CTL_MOD);
@@ -201,7 +201,7 @@ int bench_flush(struct bench *bench, struct bench_connection *connection) {
 
 static int drive(struct bench *bench, struct bench_connection *connection) {
   int status = EXIT_DONE;
-  if (!bench->stopping && !connection->is_troubled) status = bench->fill(bench, connection);
+  if (!bench->stopping && !connection->is_paused) status = bench->fill(bench, connection);
   return status == EXIT_DONE ? bench_flush(bench, connection) : status;
 }
 
@@ -210,18 +210,18 @@ static int serve(struct bench *bench, struct bench_connection *connection) {
     struct pgcursus_reply reply;
     enum pgcursus_result result = pgcursus_try_receive(connection->link.client, &reply);
     if (result == PGCURSUS_AGAIN) break;
-    if (result != PGCURSUS_OK && result != PGCURSUS_REFUSED) {
+    if (result != PGCURSUS_OK && result != PGCURSUS_REJECTED) {
       return lose_connection(bench, connection, result);
     }
     struct bench_request request = next_request(connection);
-    bench->last_answer_at = clock_monotonic_us();
+    bench->last_response_at = clock_monotonic_us();
     int status = EXIT_DONE;
-    if (is_passing(connection, result)) {
-      if (!connection->is_troubled) status = note_trouble(bench, connection, result);
-      take_back(bench, connection, request, false);
+    if (is_retriable(connection, result)) {
+      if (!connection->is_paused) status = pause_connection(bench, connection, result);
+      undo_request(bench, connection, request, false);
     } else {
       status = bench->take(bench, connection, &reply, result, request);
-      if (result == PGCURSUS_OK && !connection->is_troubled) link_note_success(&connection->link);
+      if (result == PGCURSUS_OK && !connection->is_paused) link_note_success(&connection->link);
     }
     if (status == EXIT_DONE) status = drive(bench, connection);
     if (status != EXIT_DONE) return status;
@@ -230,17 +230,17 @@ static int serve(struct bench *bench, struct bench_connection *connection) {
 }
 
 /* Resumes paused connections that have reconnected and have nothing in flight. */
-static int mend(struct bench *bench, int64_t now) {
+static int resume_connections(struct bench *bench, int64_t now) {
   int status = EXIT_DONE;
-  for (size_t i = 0; bench->troubled > 0 && i < bench->connection_count; i++) {
+  for (size_t i = 0; bench->paused_count > 0 && i < bench->connection_count; i++) {
     struct bench_connection *connection = &bench->connections[i];
-    if (!connection->is_troubled || connection->in_flight > 0) continue;
+    if (!connection->is_paused || connection->in_flight > 0) continue;
     bool was_lost = connection->link.client == NULL;
     status = link_connect(&connection->link, now);
     if (status != EXIT_DONE) return status;
     if (!link_is_open(&connection->link, now)) continue;
-    connection->is_troubled = false;
-    bench->troubled--;
+    connection->is_paused = false;
+    bench->paused_count--;
     if (was_lost) status = watch(bench, connection, EPOLL_CTL_ADD);
     if (status == EXIT_DONE) status = drive(bench, connection);
     if (status != EXIT_DONE) return status;
@@ -248,8 +248,8 @@ static int mend(struct bench *bench, int64_t now) {
   return status;
 }
 
-void bench_note_refusal(struct bench *bench, const struct bench_connection *connection) {
-  if (bench->errors++ == 0) (void)cli_report(connection->link.client, PGCURSUS_REFUSED);
+void bench_note_error(struct bench *bench, const struct bench_connection *connection) {
+  if (bench->errors++ == 0) (void)cli_report(connection->link.client, PGCURSUS_REJECTED);
 }
 
 static bool is_idle(const struct bench *bench) {
@@ -281,13 +281,13 @@ static bool check_time(struct bench *bench, int64_t now) {
     bench->stopping = true;
   }
   show_progress(bench, now);
-  if (bench->troubled > 0) bench->last_answer_at = now; /* retries have their own deadline */
-  return now - bench->last_answer_at <= bench->cli->timeout_ms * 1000 || is_silent(bench);
+  if (bench->paused_count > 0) bench->last_response_at = now; /* retries have their own deadline */
+  return now - bench->last_response_at <= bench->cli->timeout_ms * 1000 || is_unacked(bench);
 }
 
 static int start(struct bench *bench) {
   int status = EXIT_DONE;
-  bench->started_at = bench->progress_at = bench->last_answer_at = clock_monotonic_us();
+  bench->started_at = bench->progress_at = bench->last_response_at = clock_monotonic_us();
   if (bench->options.seconds > 0) {
     bench->stop_at = bench->started_at + bench->options.seconds * 1000000;
   }
@@ -305,10 +305,10 @@ int bench_run(struct bench *bench) {
   while (status == EXIT_DONE && !(bench->stopping && is_idle(bench))) {
     struct epoll_event events[EVENTS_AT_ONCE];
     int count = epoll_wait(bench->epoll_fd, events, EVENTS_AT_ONCE, 100);
-    if (count < 0 && errno != EINTR) return cli_complain("epoll: %s", strerror(errno));
+    if (count < 0 && errno != EINTR) return cli_error("epoll: %s", strerror(errno));
     int64_t now = clock_monotonic_us();
-    if (!check_time(bench, now)) return cli_complain("timed out waiting for a response");
-    if (bench->troubled > 0 && !bench->stopping) status = mend(bench, now);
+    if (!check_time(bench, now)) return cli_error("timed out waiting for a response");
+    if (bench->paused_count > 0 && !bench->stopping) status = resume_connections(bench, now);
     for (int i = 0; i < count && status == EXIT_DONE; i++) {
       struct bench_connection *connection = events[i].data.ptr;
       status = connection ? serve(bench, connection) : serve_timer(bench);

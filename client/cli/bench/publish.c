@@ -7,14 +7,14 @@
 #include "bench/load.h"
 
 /* With acks 0, the number of requests queued per writable event. */
-#define SILENT_BURST 4
+#define UNACKED_BURST 4
 
 struct publish_run {
   struct load load;
   uint64_t sent;
 };
 
-static bool is_silent(const struct bench *bench) {
+static bool is_unacked(const struct bench *bench) {
   return strcmp(bench->options.acks, "0") == 0;
 }
 
@@ -23,20 +23,20 @@ static int send_one(struct bench *bench, struct bench_connection *connection) {
   struct publish_run *run = bench->own;
   struct bench_options *options = &bench->options;
   int32_t partition =
-      (int32_t)((connection->index + connection->turn++) % (uint64_t)options->partitions);
+      (int32_t)((connection->index + connection->round_robin++) % (uint64_t)options->partitions);
   const char *problem;
   struct buffer *frame = load_next(&run->load, connection->index, partition, 0, &problem);
-  if (!frame) return cli_complain("bench: cannot build the request: %s", problem);
+  if (!frame) return cli_error("bench: cannot build the request: %s", problem);
   int64_t now = clock_monotonic_us();
   enum pgcursus_result result =
-      pgcursus_send_frame(connection->link.client, frame->data, frame->length, !is_silent(bench));
+      pgcursus_send_frame(connection->link.client, frame->data, frame->length, !is_unacked(bench));
   int status = EXIT_DONE;
   run->sent += (uint64_t)options->batch;
-  if (is_silent(bench)) {
+  if (is_unacked(bench)) {
     bench->records += (uint64_t)options->batch;
     bench->bytes += (uint64_t)(options->batch * options->size);
     bench->requests++;
-    bench->last_answer_at = bench->finished_at = now;
+    bench->last_response_at = bench->finished_at = now;
   } else {
     status = bench_note_request(connection, result, now, (uint32_t)partition);
   }
@@ -45,23 +45,23 @@ static int send_one(struct bench *bench, struct bench_connection *connection) {
 }
 
 /* A request with unknown outcome is retried only if it is idempotent. */
-static void take_back(struct bench *bench, struct bench_connection *connection,
-                      struct bench_request request, bool is_unknown) {
+static void undo_request(struct bench *bench, struct bench_connection *connection,
+                         struct bench_request request, bool is_unknown) {
   struct publish_run *run = bench->own;
   uint64_t records = (uint64_t)bench->options.batch;
   if (is_unknown && !bench->options.idempotent) {
     bench->unanswered += records;
     return;
   }
-  load_take_back(&run->load, connection->index, (int32_t)request.tag);
+  load_rewind(&run->load, connection->index, (int32_t)request.tag);
   run->sent -= records;
   bench_resume(bench);
 }
 
 static int fill(struct bench *bench, struct bench_connection *connection) {
   int status = EXIT_DONE;
-  if (is_silent(bench)) {
-    for (int i = 0; i < SILENT_BURST && status == EXIT_DONE && !bench->stopping; i++) {
+  if (is_unacked(bench)) {
+    for (int i = 0; i < UNACKED_BURST && status == EXIT_DONE && !bench->stopping; i++) {
       if (pgcursus_try_flush(connection->link.client) == PGCURSUS_AGAIN) break;
       status = send_one(bench, connection);
     }
@@ -78,22 +78,22 @@ static int take(struct bench *bench, struct bench_connection *connection,
                 const struct pgcursus_reply *reply, enum pgcursus_result result,
                 struct bench_request request) {
   (void)reply;
-  if (result == PGCURSUS_REFUSED) {
-    bench_note_refusal(bench, connection);
+  if (result == PGCURSUS_REJECTED) {
+    bench_note_error(bench, connection);
     return EXIT_DONE;
   }
   bench->requests++;
-  bench->finished_at = bench->last_answer_at;
+  bench->finished_at = bench->last_response_at;
   bench->records += (uint64_t)bench->options.batch;
   bench->bytes += (uint64_t)(bench->options.batch * bench->options.size);
-  histogram_add(&bench->latency, bench->last_answer_at - request.sent_at);
+  histogram_add(&bench->latency, bench->last_response_at - request.sent_at);
   return EXIT_DONE;
 }
 
 /* With acks 0, records are counted when sent. A final round trip confirms that the broker has read
  * them. */
-static int settle(struct bench *bench) {
-  if (!is_silent(bench)) return EXIT_DONE;
+static int confirm_delivery(struct bench *bench) {
+  if (!is_unacked(bench)) return EXIT_DONE;
   int status = EXIT_DONE;
   for (size_t i = 0; i < bench->connection_count && status == EXIT_DONE; i++) {
     struct pgcursus *client = bench->connections[i].link.client;
@@ -108,7 +108,7 @@ static int check_options(struct bench_options *options) {
   if (options->records == 0 && options->seconds == 0) options->seconds = 5;
   if (!options->acks) options->acks = options->idempotent ? "all" : "1";
   if (options->verify && options->size < LOAD_MIN_VERIFIED_SIZE) {
-    return cli_complain("bench: --verify needs --size %d or more", LOAD_MIN_VERIFIED_SIZE);
+    return cli_error("bench: --verify needs --size %d or more", LOAD_MIN_VERIFIED_SIZE);
   }
   return EXIT_DONE;
 }
@@ -120,7 +120,7 @@ static int bench_publish(struct cli *cli, const struct bench_options *options) {
                         .kind = "publish",
                         .fill = fill,
                         .take = take,
-                        .take_back = take_back,
+                        .undo_request = undo_request,
                         .own = &run};
   int status = bench_prepare_topic(&bench, true);
   if (status == EXIT_DONE) status = bench_open(&bench, (size_t)options->connections);
@@ -128,7 +128,7 @@ static int bench_publish(struct cli *cli, const struct bench_options *options) {
     load_open(&run.load, &bench.options,
               (int)pgcursus_negotiated(bench.connections[0].link.client));
     status = bench_run(&bench);
-    if (status == EXIT_DONE) status = settle(&bench);
+    if (status == EXIT_DONE) status = confirm_delivery(&bench);
     status = bench_report(&bench, status);
     load_close(&run.load);
   }

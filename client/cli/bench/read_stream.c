@@ -29,7 +29,7 @@ static int look_up_version(struct bench *bench, int64_t *version) {
   const struct read_run *run = bench->own;
   const struct cli_field fields[] = {{"topic", bench->options.topic}, {"key", run->key}};
   struct pgcursus_reply reply;
-  int status = cli_ask(bench->cli, "STREAM_VERSION", fields, 2, &reply);
+  int status = cli_request(bench->cli, "STREAM_VERSION", fields, 2, &reply);
   if (status != EXIT_DONE) return status;
   *version = (int64_t)cli_read_number(pgcursus_ok_field(reply.payload, "version"));
   return EXIT_DONE;
@@ -101,8 +101,8 @@ static int fill(struct bench *bench, struct bench_connection *connection) {
 }
 
 /* An error response has no second frame. */
-static void take_back(struct bench *bench, struct bench_connection *connection,
-                      struct bench_request request, bool is_unknown) {
+static void undo_request(struct bench *bench, struct bench_connection *connection,
+                         struct bench_request request, bool is_unknown) {
   (void)bench, (void)request, (void)is_unknown;
   connection->in_flight = 0;
 }
@@ -110,8 +110,8 @@ static void take_back(struct bench *bench, struct bench_connection *connection,
 static int take(struct bench *bench, struct bench_connection *connection,
                 const struct pgcursus_reply *reply, enum pgcursus_result result,
                 struct bench_request request) {
-  if (result == PGCURSUS_REFUSED) {
-    bench_note_refusal(bench, connection);
+  if (result == PGCURSUS_REJECTED) {
+    bench_note_error(bench, connection);
     connection->in_flight = 0; /* no second frame follows */
     bench->stopping = true;
     return EXIT_DONE;
@@ -119,17 +119,17 @@ static int take(struct bench *bench, struct bench_connection *connection,
   if (request.tag == FRAME_ENVELOPE) return EXIT_DONE;
   struct scan scan = {.expected = 0};
   if (!scan_batch(slice_of(reply->payload.data, reply->payload.length), &scan)) {
-    return cli_complain("malformed batch, or offsets out of order");
+    return cli_error("malformed batch, or offsets out of order");
   }
   if (scan.records < (uint64_t)bench->options.batch) {
-    return cli_complain("%" PRIu64 " events received, %" PRId64 " expected", scan.records,
-                        bench->options.batch);
+    return cli_error("%" PRIu64 " events received, %" PRId64 " expected", scan.records,
+                     bench->options.batch);
   }
   bench->records += scan.records;
   bench->bytes += scan.bytes;
   bench->requests++;
-  bench->finished_at = bench->last_answer_at;
-  histogram_add(&bench->latency, bench->last_answer_at - request.sent_at);
+  bench->finished_at = bench->last_response_at;
+  histogram_add(&bench->latency, bench->last_response_at - request.sent_at);
   if (bench->options.records > 0 && bench->records >= (uint64_t)bench->options.records) {
     bench->stopping = true;
   }
@@ -145,7 +145,7 @@ static int bench_read_stream(struct cli *cli, const struct bench_options *option
                         .kind = "read-stream",
                         .fill = fill,
                         .take = take,
-                        .take_back = take_back,
+                        .undo_request = undo_request,
                         .own = &run};
   int status = prepare_stream(&bench);
   if (status == EXIT_DONE) status = bench_open(&bench, (size_t)options->connections);

@@ -90,6 +90,6 @@ int bench_report(struct bench *bench, int status) {
   }
   int output = cli_finish_output();
   if (status == EXIT_DONE) status = output;
-  if (status == EXIT_DONE && (bench->errors > 0 || bench->damaged > 0)) status = EXIT_REFUSED;
+  if (status == EXIT_DONE && (bench->errors > 0 || bench->damaged > 0)) status = EXIT_REJECTED;
   return status;
 }

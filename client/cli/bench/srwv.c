@@ -32,7 +32,7 @@
 /* Bytes per fetched record besides its payload: offset, timestamp and three lengths. */
 #define RECORD_OVERHEAD 28
 
-struct peer {
+struct client {
   int fd;
   int32_t partition;
   int64_t sent_at;
@@ -41,95 +41,96 @@ struct peer {
   uint32_t key; /* next key index */
 };
 
-struct answer {
+struct response {
   uint16_t opcode, error;
   struct slice payload;
 };
 
 /* ---- connections ----------------------------------------------------------------------------- */
 
-static int dial(const struct cli *cli, struct peer *peer) {
+static int dial(const struct cli *cli, struct client *client) {
   char host[300];
   const char *colon = strrchr(cli->broker, ':');
   int length = colon ? (int)(colon - cli->broker) : (int)strlen(cli->broker), yes = 1;
   struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *found;
   snprintf(host, sizeof host, "%.*s", length, cli->broker);
   if (getaddrinfo(host, colon ? colon + 1 : "9000", &hints, &found)) {
-    return cli_complain("cannot resolve %s", cli->broker);
+    return cli_error("cannot resolve %s", cli->broker);
   }
-  peer->fd = socket(found->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  int refused = connect(peer->fd, found->ai_addr, found->ai_addrlen);
+  client->fd = socket(found->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  int failed = connect(client->fd, found->ai_addr, found->ai_addrlen);
   freeaddrinfo(found);
-  if (refused) return cli_complain("cannot connect to %s: %s", cli->broker, strerror(errno));
-  setsockopt(peer->fd, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof yes);
+  if (failed) return cli_error("cannot connect to %s: %s", cli->broker, strerror(errno));
+  setsockopt(client->fd, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof yes);
   return EXIT_DONE;
 }
 
-static int send_bytes(struct peer *peer, struct slice bytes) {
+static int send_bytes(struct client *client, struct slice bytes) {
   while (bytes.length > 0) {
-    ssize_t written = write(peer->fd, bytes.data, bytes.length);
-    if (written < 0 && errno != EINTR) return cli_complain("write: %s", strerror(errno));
+    ssize_t written = write(client->fd, bytes.data, bytes.length);
+    if (written < 0 && errno != EINTR) return cli_error("write: %s", strerror(errno));
     if (written > 0) bytes = slice_of(bytes.data + written, bytes.length - (size_t)written);
   }
-  peer->sent_at = clock_monotonic_us();
+  client->sent_at = clock_monotonic_us();
   return EXIT_DONE;
 }
 
 /* Encodes a request into the connection's request buffer. */
-static void make_request(struct peer *peer, uint16_t opcode, const struct message_layout *layout,
-                         const void *message) {
-  buffer_cut(&peer->request, 0);
-  buffer_append_u16(&peer->request, 0);
-  buffer_append_u32(&peer->request, 1);
-  buffer_append_u16(&peer->request, opcode);
-  buffer_append_u32(&peer->request, 0);
-  message_encode(layout, 0, message, &peer->request);
-  buffer_patch_u32(&peer->request, 8, (uint32_t)peer->request.length - SRWV_REQUEST_HEADER_SIZE);
+static void make_request(struct client *client, uint16_t opcode,
+                         const struct message_layout *layout, const void *message) {
+  buffer_cut(&client->request, 0);
+  buffer_append_u16(&client->request, 0);
+  buffer_append_u32(&client->request, 1);
+  buffer_append_u16(&client->request, opcode);
+  buffer_append_u32(&client->request, 0);
+  message_encode(layout, 0, message, &client->request);
+  buffer_patch_u32(&client->request, 8,
+                   (uint32_t)client->request.length - SRWV_REQUEST_HEADER_SIZE);
 }
 
 /* Parses the next buffered frame. Its bytes stay valid until take_done(). */
-static bool take_frame(const struct peer *peer, struct answer *answer) {
-  struct cursor cursor = cursor_over(buffer_slice(&peer->input));
+static bool take_frame(const struct client *client, struct response *response) {
+  struct cursor cursor = cursor_over(buffer_slice(&client->input));
   (void)cursor_take(&cursor, 6);
-  answer->opcode = cursor_u16(&cursor);
-  answer->error = cursor_u16(&cursor);
-  answer->payload = cursor_bytes(&cursor);
+  response->opcode = cursor_u16(&cursor);
+  response->error = cursor_u16(&cursor);
+  response->payload = cursor_bytes(&cursor);
   return !cursor.failed;
 }
 
-static void take_done(struct peer *peer, const struct answer *answer) {
-  buffer_drop_front(&peer->input, SRWV_RESPONSE_HEADER_SIZE + answer->payload.length);
+static void take_done(struct client *client, const struct response *response) {
+  buffer_drop_front(&client->input, SRWV_RESPONSE_HEADER_SIZE + response->payload.length);
 }
 
-static int read_more(struct peer *peer) {
-  uint8_t *room = buffer_reserve(&peer->input, 256 << 10);
-  ssize_t count = read(peer->fd, room, 256 << 10);
-  if (count <= 0) return cli_complain("the broker closed the connection");
-  peer->input.length += (size_t)count;
+static int read_more(struct client *client) {
+  uint8_t *room = buffer_reserve(&client->input, 256 << 10);
+  ssize_t count = read(client->fd, room, 256 << 10);
+  if (count <= 0) return cli_error("the broker closed the connection");
+  client->input.length += (size_t)count;
   return EXIT_DONE;
 }
 
 /* Sends the request and waits for a successful response. */
-static int call(struct peer *peer) {
-  struct answer answer;
-  int status = send_bytes(peer, buffer_slice(&peer->request));
-  while (status == EXIT_DONE && !take_frame(peer, &answer)) status = read_more(peer);
+static int call(struct client *client) {
+  struct response response;
+  int status = send_bytes(client, buffer_slice(&client->request));
+  while (status == EXIT_DONE && !take_frame(client, &response)) status = read_more(client);
   if (status != EXIT_DONE) return status;
-  take_done(peer, &answer);
-  return answer.error ? cli_complain("the broker returned error %u", answer.error) : EXIT_DONE;
+  take_done(client, &response);
+  return response.error ? cli_error("the broker returned error %u", response.error) : EXIT_DONE;
 }
 
-static int greet(const struct cli *cli, struct peer *peer) {
-  int status = dial(cli, peer);
-  buffer_cut(&peer->request, 0);
-  buffer_append_text(&peer->request, "SRWV");
-  buffer_append_u8(&peer->request, SRWV_VERSION);
-  return status == EXIT_DONE ? call(peer) : status;
+static int handshake(const struct cli *cli, struct client *client) {
+  int status = dial(cli, client);
+  buffer_cut(&client->request, 0);
+  buffer_append_text(&client->request, "SRWV");
+  buffer_append_u8(&client->request, SRWV_VERSION);
+  return status == EXIT_DONE ? call(client) : status;
 }
 
 /* ---- requests -------------------------------------------------------------------------------- */
 
-static void make_produce(const struct bench *bench, struct peer *peer) {
+static void make_produce(const struct bench *bench, struct client *client) {
   const struct bench_options *options = &bench->options;
   struct buffer records = {0};
   uint8_t *payload = memory_allocate((size_t)options->size);
@@ -147,51 +148,51 @@ static void make_produce(const struct bench *bench, struct peer *peer) {
     buffer_append_u32(&records, 0); /* headers */
   }
   const struct srwv_produce_request request = {.topic = slice_text(options->topic),
-                                               .partition = peer->partition,
+                                               .partition = client->partition,
                                                .record_count = (int32_t)options->batch,
                                                .records = buffer_slice(&records)};
-  make_request(peer, PRODUCE, &srwv_produce_request_layout, &request);
+  make_request(client, PRODUCE, &srwv_produce_request_layout, &request);
   buffer_release(&records);
   free(payload);
 }
 
-static void make_fetch(const struct bench *bench, struct peer *peer) {
+static void make_fetch(const struct bench *bench, struct client *client) {
   const struct bench_options *options = &bench->options;
   const struct srwv_fetch_request request = {
       .topic = slice_text(options->topic),
-      .partition = peer->partition,
-      .offset = (int64_t)peer->offset,
+      .partition = client->partition,
+      .offset = (int64_t)client->offset,
       .max_bytes = (int32_t)(options->batch * (options->size + RECORD_OVERHEAD)),
       .max_wait_ms = 1000};
-  make_request(peer, FETCH, &srwv_fetch_request_layout, &request);
+  make_request(client, FETCH, &srwv_fetch_request_layout, &request);
 }
 
 static bool uses_bucket(const struct bench *bench) {
   return strcmp(bench->kind, "put") == 0 || strcmp(bench->kind, "get") == 0;
 }
 
-static void make_kv_request(const struct bench *bench, struct peer *peer, bool is_put) {
+static void make_kv_request(const struct bench *bench, struct client *client, bool is_put) {
   static const char value[65536];
   char key[16];
-  snprintf(key, sizeof key, "key-%u", peer->key);
-  peer->key = (peer->key + 1) % KV_KEYS;
+  snprintf(key, sizeof key, "key-%u", client->key);
+  client->key = (client->key + 1) % KV_KEYS;
   if (is_put) {
     const struct srwv_kv_put_request request = {
         .bucket = slice_text(bench->options.topic),
         .key = slice_text(key),
         .value = slice_of(value, (size_t)bench->options.size)};
-    make_request(peer, KV_PUT, &srwv_kv_put_request_layout, &request);
+    make_request(client, KV_PUT, &srwv_kv_put_request_layout, &request);
   } else {
     const struct srwv_kv_get_request request = {.bucket = slice_text(bench->options.topic),
                                                 .key = slice_text(key)};
-    make_request(peer, KV_GET, &srwv_kv_get_request_layout, &request);
+    make_request(client, KV_GET, &srwv_kv_get_request_layout, &request);
   }
 }
 
 /* ---- responses ------------------------------------------------------------------------------- */
 
 /* Counts the records of a Fetch response and advances the offset. */
-static int take_records(struct bench *bench, struct peer *peer, struct slice payload) {
+static int take_records(struct bench *bench, struct client *client, struct slice payload) {
   struct cursor cursor = cursor_over(payload);
   (void)cursor_u64(&cursor); /* end offset */
   for (uint32_t left = cursor_u32(&cursor); left > 0 && !cursor.failed; left--) {
@@ -200,24 +201,25 @@ static int take_records(struct bench *bench, struct peer *peer, struct slice pay
     uint32_t key_length = cursor_u32(&cursor);
     if (key_length != UINT32_MAX) (void)cursor_take(&cursor, key_length);
     bench->bytes += cursor_bytes(&cursor).length;
-    if (cursor_u32(&cursor) != 0) return cli_complain("the topic has records with headers");
-    bench->gaps += offset - peer->offset;
-    peer->offset = offset + 1;
+    if (cursor_u32(&cursor) != 0) return cli_error("the topic has records with headers");
+    bench->gaps += offset - client->offset;
+    client->offset = offset + 1;
     bench->records++;
   }
-  return cursor.failed ? cli_complain("malformed response") : EXIT_DONE;
+  return cursor.failed ? cli_error("malformed response") : EXIT_DONE;
 }
 
-static int take_answer(struct bench *bench, struct peer *peer, const struct answer *answer) {
-  bench->finished_at = bench->last_answer_at = clock_monotonic_us();
-  if (answer->error) {
+static int handle_response(struct bench *bench, struct client *client,
+                           const struct response *response) {
+  bench->finished_at = bench->last_response_at = clock_monotonic_us();
+  if (response->error) {
     bench->errors++;
     return EXIT_DONE;
   }
   bench->requests++;
-  histogram_add(&bench->latency, bench->finished_at - peer->sent_at);
-  if (answer->opcode == SRWV_OPCODE_FETCH_RESPONSE) {
-    return take_records(bench, peer, answer->payload);
+  histogram_add(&bench->latency, bench->finished_at - client->sent_at);
+  if (response->opcode == SRWV_OPCODE_FETCH_RESPONSE) {
+    return take_records(bench, client, response->payload);
   }
   bench->records += (uint64_t)bench->options.batch;
   bench->bytes += (uint64_t)(bench->options.batch * bench->options.size);
@@ -232,41 +234,42 @@ static bool is_over(const struct bench *bench) {
 }
 
 /* Builds the next request. Returns false if the connection is finished. */
-static bool prepare_next(const struct bench *bench, struct peer *peer) {
+static bool prepare_next(const struct bench *bench, struct client *client) {
   if (is_over(bench)) return false;
   if (strcmp(bench->kind, "publish") == 0) return true;
   if (uses_bucket(bench)) {
-    make_kv_request(bench, peer, strcmp(bench->kind, "put") == 0);
+    make_kv_request(bench, client, strcmp(bench->kind, "put") == 0);
     return true;
   }
-  if (peer->offset >= peer->end) return false;
-  make_fetch(bench, peer);
+  if (client->offset >= client->end) return false;
+  make_fetch(bench, client);
   return true;
 }
 
-static int exchange(struct bench *bench, struct peer *peers, struct pollfd *sockets, size_t count) {
+static int exchange(struct bench *bench, struct client *clients, struct pollfd *sockets,
+                    size_t count) {
   size_t busy = 0;
   int status = EXIT_DONE;
   for (size_t i = 0; i < count && status == EXIT_DONE; i++) {
-    sockets[i] = (struct pollfd){.fd = peers[i].fd, .events = POLLIN};
-    if (!prepare_next(bench, &peers[i])) continue;
-    status = send_bytes(&peers[i], buffer_slice(&peers[i].request));
+    sockets[i] = (struct pollfd){.fd = clients[i].fd, .events = POLLIN};
+    if (!prepare_next(bench, &clients[i])) continue;
+    status = send_bytes(&clients[i], buffer_slice(&clients[i].request));
     busy++;
   }
   while (busy > 0 && status == EXIT_DONE) {
     if (poll(sockets, (nfds_t)count, (int)bench->cli->timeout_ms) == 0) {
-      return cli_complain("timed out waiting for a response");
+      return cli_error("timed out waiting for a response");
     }
     for (size_t i = 0; i < count && status == EXIT_DONE; i++) {
-      struct answer answer;
+      struct response response;
       if (!sockets[i].revents) continue;
-      status = read_more(&peers[i]);
-      if (status != EXIT_DONE || !take_frame(&peers[i], &answer)) continue;
-      status = take_answer(bench, &peers[i], &answer);
-      take_done(&peers[i], &answer);
+      status = read_more(&clients[i]);
+      if (status != EXIT_DONE || !take_frame(&clients[i], &response)) continue;
+      status = handle_response(bench, &clients[i], &response);
+      take_done(&clients[i], &response);
       if (status != EXIT_DONE) continue;
-      if (prepare_next(bench, &peers[i])) {
-        status = send_bytes(&peers[i], buffer_slice(&peers[i].request));
+      if (prepare_next(bench, &clients[i])) {
+        status = send_bytes(&clients[i], buffer_slice(&clients[i].request));
       } else {
         busy--;
       }
@@ -277,22 +280,22 @@ static int exchange(struct bench *bench, struct peer *peers, struct pollfd *sock
 
 /* ---- latency from publish to push ------------------------------------------------------------ */
 
-static int subscribe(const struct bench *bench, struct peer *peer) {
+static int subscribe(const struct bench *bench, struct client *client) {
   struct srwv_subscribe_request_partitions from = {.partition = 0, .start_offset = -1};
   struct srwv_subscribe_request request = {.subscription_id = slice_text("bench"),
                                            .topic = slice_text(bench->options.topic)};
   request.partitions.items = &from;
   request.partitions.count = 1;
-  make_request(peer, SUBSCRIBE, &srwv_subscribe_request_layout, &request);
-  int status = call(peer);
+  make_request(client, SUBSCRIBE, &srwv_subscribe_request_layout, &request);
+  int status = call(client);
   if (status != EXIT_DONE) return status;
   const struct srwv_stream_ack_request credit = {.subscription_id = slice_text("bench"),
                                                  .credit_bytes = INT64_MAX / 2};
-  make_request(peer, STREAM_ACK, &srwv_stream_ack_request_layout, &credit);
-  return call(peer);
+  make_request(client, STREAM_ACK, &srwv_stream_ack_request_layout, &credit);
+  return call(client);
 }
 
-static int measure(struct bench *bench, struct peer *publisher, struct peer *reader) {
+static int measure(struct bench *bench, struct client *publisher, struct client *reader) {
   int64_t interval_us = 1000000 / bench->options.rate;
   int status = subscribe(bench, reader);
   publisher->partition = 0;
@@ -300,7 +303,7 @@ static int measure(struct bench *bench, struct peer *publisher, struct peer *rea
   usleep(100000); /* the broker delays the first push this long */
   for (int64_t due = clock_monotonic_us(); !is_over(bench) && status == EXIT_DONE;
        due += interval_us) {
-    struct answer push;
+    struct response push;
     int64_t early_us = due - clock_monotonic_us();
     if (early_us > 0) usleep((useconds_t)early_us);
     int64_t sent_at = clock_monotonic_us();
@@ -309,41 +312,41 @@ static int measure(struct bench *bench, struct peer *publisher, struct peer *rea
     if (status != EXIT_DONE) break;
     histogram_add(&bench->end_to_end, clock_monotonic_us() - sent_at);
     take_done(reader, &push);
-    struct answer answer;
-    while (status == EXIT_DONE && !take_frame(publisher, &answer)) status = read_more(publisher);
-    if (status == EXIT_DONE) status = take_answer(bench, publisher, &answer);
-    take_done(publisher, &answer);
+    struct response response;
+    while (status == EXIT_DONE && !take_frame(publisher, &response)) status = read_more(publisher);
+    if (status == EXIT_DONE) status = handle_response(bench, publisher, &response);
+    take_done(publisher, &response);
   }
   return status;
 }
 
 /* ---- setup ----------------------------------------------------------------------------------- */
 
-static int find_ends(struct bench *bench, struct peer *peers, size_t count) {
+static int find_ends(struct bench *bench, struct client *clients, size_t count) {
   int status;
   size_t partitions = 0;
   struct cli_offsets *offsets =
       cli_list_offsets(bench->cli, bench->options.topic, -1, 0, &partitions, &status);
   for (size_t i = 0; offsets && i < count; i++) {
-    peers[i].offset = offsets[i % partitions].earliest;
-    peers[i].end = offsets[i % partitions].latest;
+    clients[i].offset = offsets[i % partitions].earliest;
+    clients[i].end = offsets[i % partitions].latest;
   }
   free(offsets);
   return status;
 }
 
 /* Creates the bucket, which may already exist, and writes every key. */
-static int fill_bucket(const struct bench *bench, struct peer *peer) {
+static int fill_bucket(const struct bench *bench, struct client *client) {
   const struct srwv_kv_create_bucket_request request = {
       .name = slice_text(bench->options.topic), .max_history = 1, .max_value_bytes = 1 << 20};
-  struct answer answer;
-  make_request(peer, KV_CREATE_BUCKET, &srwv_kv_create_bucket_request_layout, &request);
-  int status = send_bytes(peer, buffer_slice(&peer->request));
-  while (status == EXIT_DONE && !take_frame(peer, &answer)) status = read_more(peer);
-  if (status == EXIT_DONE) take_done(peer, &answer);
+  struct response response;
+  make_request(client, KV_CREATE_BUCKET, &srwv_kv_create_bucket_request_layout, &request);
+  int status = send_bytes(client, buffer_slice(&client->request));
+  while (status == EXIT_DONE && !take_frame(client, &response)) status = read_more(client);
+  if (status == EXIT_DONE) take_done(client, &response);
   for (unsigned i = 0; i < KV_KEYS && status == EXIT_DONE; i++) {
-    make_kv_request(bench, peer, true);
-    status = call(peer);
+    make_kv_request(bench, client, true);
+    status = call(client);
   }
   return status;
 }
@@ -362,30 +365,30 @@ int bench_srwv(struct cli *cli, const char *kind, const struct bench_options *op
   if (bench.options.connections == 0) bench.options.connections = bench.options.partitions;
   if (measures) bench.options.connections = 2;
   size_t count = (size_t)bench.options.connections;
-  struct peer *peers = memory_allocate_zeroed(count, sizeof *peers);
+  struct client *clients = memory_allocate_zeroed(count, sizeof *clients);
   struct pollfd *sockets = memory_allocate_zeroed(count, sizeof *sockets);
   for (size_t i = 0; i < count && status == EXIT_DONE; i++) {
-    status = greet(cli, &peers[i]);
-    peers[i].key = (uint32_t)(i * KV_KEYS / count);
+    status = handshake(cli, &clients[i]);
+    clients[i].key = (uint32_t)(i * KV_KEYS / count);
     if (uses_bucket(&bench)) continue;
-    peers[i].partition = (int32_t)((int64_t)i % bench.options.partitions);
-    if (!consumes) make_produce(&bench, &peers[i]);
+    clients[i].partition = (int32_t)((int64_t)i % bench.options.partitions);
+    if (!consumes) make_produce(&bench, &clients[i]);
   }
-  if (status == EXIT_DONE && uses_bucket(&bench)) status = fill_bucket(&bench, &peers[0]);
-  if (status == EXIT_DONE && consumes) status = find_ends(&bench, peers, count);
+  if (status == EXIT_DONE && uses_bucket(&bench)) status = fill_bucket(&bench, &clients[0]);
+  if (status == EXIT_DONE && consumes) status = find_ends(&bench, clients, count);
   bench.started_at = clock_monotonic_us();
   if (options->seconds) bench.stop_at = bench.started_at + options->seconds * 1000000;
   if (status == EXIT_DONE) {
-    status =
-        measures ? measure(&bench, &peers[0], &peers[1]) : exchange(&bench, peers, sockets, count);
+    status = measures ? measure(&bench, &clients[0], &clients[1])
+                      : exchange(&bench, clients, sockets, count);
     status = bench_report(&bench, status);
   }
   for (size_t i = 0; i < count; i++) {
-    if (peers[i].fd > 0) close(peers[i].fd);
-    buffer_release(&peers[i].request);
-    buffer_release(&peers[i].input);
+    if (clients[i].fd > 0) close(clients[i].fd);
+    buffer_release(&clients[i].request);
+    buffer_release(&clients[i].input);
   }
-  free(peers);
+  free(clients);
   free(sockets);
   return status;
 }
@@ -415,7 +418,7 @@ int cmd_bench_kv(struct cli *cli, int argc, char **argv) {
   if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;
   const char *kind = argv[0];
   if (strcmp(kind, "put") != 0 && strcmp(kind, "get") != 0) {
-    return cli_complain("bench kv: unknown operation \"%s\": expected put or get", kind);
+    return cli_error("bench kv: unknown operation \"%s\": expected put or get", kind);
   }
   if (values.seconds == 0) values.seconds = 5;
   return bench_srwv(cli, kind, &values);

@@ -43,7 +43,7 @@ static int send(struct bench *bench, struct bench_connection *connection, const 
 
 #define FIELD(name, value) \
   { pgcursus_text(name), pgcursus_text(value) }
-#define SESSION(producer)                                                               \
+#define PRODUCER_FIELDS(producer)                                                       \
   FIELD("transactional_id", (producer)->id), FIELD("producerId", (producer)->producer), \
       FIELD("epoch", (producer)->epoch)
 
@@ -61,20 +61,20 @@ static int send_step(struct bench *bench, struct bench_connection *connection) {
       return send(bench, connection, "INIT_PRODUCER_ID", fields, 1);
     }
     case STEP_BEGIN: {
-      const struct pgcursus_field fields[] = {SESSION(producer)};
+      const struct pgcursus_field fields[] = {PRODUCER_FIELDS(producer)};
       return send(bench, connection, "BEGIN_TXN", fields, 3);
     }
     case STEP_PUBLISH: {
       snprintf(number, sizeof number, "%" PRId64, ++producer->sent);
       const struct pgcursus_field fields[] = {
-          SESSION(producer), FIELD("topic", topic), FIELD("partition", partition),
+          PRODUCER_FIELDS(producer), FIELD("topic", topic), FIELD("partition", partition),
           FIELD("seqNum", number), FIELD("message", run->payload)};
       return send(bench, connection, "TXN_PUBLISH", fields, 7);
     }
     case STEP_OFFSETS: {
       /* Its own partition is guaranteed to have reached this offset. */
       snprintf(number, sizeof number, "P%s:%" PRId64, partition, producer->offset + 1);
-      const struct pgcursus_field fields[] = {SESSION(producer),
+      const struct pgcursus_field fields[] = {PRODUCER_FIELDS(producer),
                                               FIELD("topic", topic),
                                               FIELD("group", producer->id),
                                               FIELD("member", producer->member),
@@ -83,7 +83,7 @@ static int send_step(struct bench *bench, struct bench_connection *connection) {
       return send(bench, connection, "SEND_OFFSETS_TO_TXN", fields, 8);
     }
     default: {
-      const struct pgcursus_field fields[] = {SESSION(producer), FIELD("result", "commit")};
+      const struct pgcursus_field fields[] = {PRODUCER_FIELDS(producer), FIELD("result", "commit")};
       return send(bench, connection, "END_TXN", fields, 4);
     }
   }
@@ -118,29 +118,30 @@ static void note_transaction(struct bench *bench, struct producer *producer) {
   run->transactions++;
   producer->offset++;
   producer->sent = producer->published = 0;
-  bench->finished_at = bench->last_answer_at;
+  bench->finished_at = bench->last_response_at;
   bench->records += (uint64_t)bench->options.batch;
   bench->bytes += (uint64_t)(bench->options.batch * bench->options.size);
-  histogram_add(&bench->latency, bench->last_answer_at - producer->began_at);
+  histogram_add(&bench->latency, bench->last_response_at - producer->began_at);
   int64_t wanted = bench->options.records;
   if (wanted > 0 && bench->records >= (uint64_t)wanted) bench->stopping = true;
 }
 
 /* Once all responses are in, restarts with INIT_PRODUCER_ID, which aborts the open transaction. */
-static void begin_anew(const struct bench_connection *connection, struct producer *producer) {
+static void restart_transaction(const struct bench_connection *connection,
+                                struct producer *producer) {
   producer->failed = connection->in_flight > 0;
   if (producer->failed) return;
   producer->step = STEP_INIT;
   producer->sent = producer->published = 0;
 }
 
-static void take_back(struct bench *bench, struct bench_connection *connection,
-                      struct bench_request request, bool is_unknown) {
+static void undo_request(struct bench *bench, struct bench_connection *connection,
+                         struct bench_request request, bool is_unknown) {
   struct txn_run *run = bench->own;
   struct producer *producer = &run->producers[connection->index];
   (void)request;
   if (is_unknown && producer->step == STEP_END) bench->unanswered += (uint64_t)bench->options.batch;
-  begin_anew(connection, producer);
+  restart_transaction(connection, producer);
 }
 
 static int take(struct bench *bench, struct bench_connection *connection,
@@ -149,9 +150,9 @@ static int take(struct bench *bench, struct bench_connection *connection,
   struct txn_run *run = bench->own;
   struct producer *producer = &run->producers[connection->index];
   (void)request;
-  if (result == PGCURSUS_REFUSED) bench_note_refusal(bench, connection);
-  if (result == PGCURSUS_REFUSED || producer->failed) {
-    begin_anew(connection, producer);
+  if (result == PGCURSUS_REJECTED) bench_note_error(bench, connection);
+  if (result == PGCURSUS_REJECTED || producer->failed) {
+    restart_transaction(connection, producer);
     return EXIT_DONE;
   }
   bench->requests++;
@@ -216,7 +217,7 @@ static int bench_transactions(struct cli *cli, const struct bench_options *optio
                         .kind = "transactions",
                         .fill = fill,
                         .take = take,
-                        .take_back = take_back,
+                        .undo_request = undo_request,
                         .own = &run};
   int status = bench_prepare_topic(&bench, true);
   if (status == EXIT_DONE) status = bench_open(&bench, (size_t)options->connections);

@@ -4,30 +4,31 @@
 #include "overview.h"
 
 /* Warn when fewer PostgreSQL connections than this are free. */
-#define SPARE_SESSIONS 10
+#define SPARE_CONNECTIONS 10
 
 static int count_problems(const struct cli *cli, const struct overview *overview) {
   int problems = 0;
-  for (size_t i = 0; i < overview->node_count; i++) {
-    const struct overview_node *node = &overview->nodes[i];
-    if (node->is_alive) continue;
+  for (size_t i = 0; i < overview->broker_count; i++) {
+    const struct overview_broker *broker = &overview->brokers[i];
+    if (broker->is_alive) continue;
     problems++;
-    (void)cli_complain("broker %s at %s is down", node->id, node->address);
+    (void)cli_error("broker %s at %s is down", broker->id, broker->address);
   }
   for (size_t i = 0; i < overview->holder_count; i++) {
     const struct overview_holder *holder = &overview->holders[i];
     problems++;
-    (void)cli_complain("%s has held the lock on partition %s of topic %s for %s s (%s)",
-                       *holder->application ? holder->application : "a session", holder->partition,
-                       holder->topic, holder->seconds, holder->state);
+    (void)cli_error("%s has held the lock on partition %s of topic %s for %s s (%s)",
+                    *holder->application ? holder->application : "a session", holder->partition,
+                    holder->topic, holder->seconds, holder->state);
   }
-  if (overview->max_sessions > 0 && overview->sessions + SPARE_SESSIONS > overview->max_sessions) {
+  if (overview->max_connections > 0 &&
+      overview->connections + SPARE_CONNECTIONS > overview->max_connections) {
     problems++;
-    (void)cli_complain("PostgreSQL has %" PRId64 " of %" PRId64 " connections", overview->sessions,
-                       overview->max_sessions);
+    (void)cli_error("PostgreSQL has %" PRId64 " of %" PRId64 " connections", overview->connections,
+                    overview->max_connections);
   }
   if (problems == 0) {
-    cli_tell(
+    cli_notice(
         cli, "no problems found%s",
         overview->has_database ? "" : " on the brokers; add --database to check PostgreSQL too");
   }
@@ -49,10 +50,10 @@ int cmd_cluster(struct cli *cli, int argc, char **argv) {
   struct overview overview;
   status = overview_take(cli, false, &overview);
   if (status == EXIT_DONE) {
-    struct table table = TABLE(overview_node_columns);
-    overview_add_nodes(&overview, &table);
+    struct table table = TABLE(overview_broker_columns);
+    overview_add_brokers(&overview, &table);
     status = table_print(&table, cli);
-    if (count_problems(cli, &overview) > 0 && status == EXIT_DONE) status = EXIT_REFUSED;
+    if (count_problems(cli, &overview) > 0 && status == EXIT_DONE) status = EXIT_REJECTED;
   }
   overview_release(&overview);
   return status;

@@ -74,8 +74,7 @@ static int begin_alone(struct consumer *consumer) {
   int status = EXIT_DONE;
   bool is_pattern = strpbrk(options->topic, "*?") != NULL;
   if (is_pattern && (options->partition < 0 || strchr("l-@", *options->offset))) {
-    return cli_complain(
-        "consume: a topic pattern requires -p, and -o must be earliest or an offset");
+    return cli_error("consume: a topic pattern requires -p, and -o must be earliest or an offset");
   }
   if (!is_pattern && !(options->partition >= 0 && is_number(options->offset))) {
     offsets = cli_list_offsets(consumer->cli, options->topic, (int32_t)options->partition,
@@ -198,13 +197,14 @@ static int commit_done(struct consumer *consumer) {
 static int keep_membership(struct consumer *consumer) {
   int status = commit_done(consumer);
   if (consumer->member == NULL || status != EXIT_DONE) return status;
-  if (!consumer->has_changed) status = group_member_beat(consumer->member, &consumer->has_changed);
+  if (!consumer->has_changed)
+    status = group_member_heartbeat(consumer->member, &consumer->has_changed);
   return status == EXIT_DONE && consumer->has_changed ? follow_assignment(consumer) : status;
 }
 
 /* ---- the loop -------------------------------------------------------------------------------- */
 
-static int hand_over(struct consumer *consumer, struct reader *reader) {
+static int deliver_records(struct consumer *consumer, struct reader *reader) {
   int status = EXIT_DONE;
   const struct pgcursus_record *record;
   while (status == EXIT_DONE && consumer->left != 0 && delivery_has_room(&consumer->delivery) &&
@@ -222,7 +222,7 @@ static int work(struct consumer *consumer, int64_t now) {
   consumer->read.max_records = is_last ? (unsigned)consumer->left : 0;
   for (size_t i = 0; i < consumer->count && consumer->left != 0 && status == EXIT_DONE; i++) {
     status = reader_work(&consumer->readers[i], now);
-    if (status == EXIT_DONE) status = hand_over(consumer, &consumer->readers[i]);
+    if (status == EXIT_DONE) status = deliver_records(consumer, &consumer->readers[i]);
   }
   if (status == EXIT_DONE) status = delivery_work(&consumer->delivery, now);
   return status == EXIT_DONE ? keep_membership(consumer) : status;
@@ -259,7 +259,7 @@ static int wait_for_more(struct consumer *consumer, int64_t now) {
   delivery_watch(&consumer->delivery, consumer->entries + consumer->count);
   int wait_ms = due <= now ? 0 : (int)((due - now + 999) / 1000);
   int ready = poll(consumer->entries, consumer->count + DELIVERY_POLL_ENTRIES, wait_ms);
-  return ready < 0 && errno != EINTR ? cli_complain("poll: %s", strerror(errno)) : EXIT_DONE;
+  return ready < 0 && errno != EINTR ? cli_error("poll: %s", strerror(errno)) : EXIT_DONE;
 }
 
 static int run_consumer(struct consumer *consumer) {
@@ -337,36 +337,36 @@ static int consume(struct cli *cli, const struct consume_options *options, int64
 
 /* ---- options --------------------------------------------------------------------------------- */
 
-static int check_place(const struct consume_options *options, int64_t *since_ms) {
+static int check_start(const struct consume_options *options, int64_t *since_ms) {
   const char *offset = options->offset;
   *since_ms = 0;
   if (*offset == '@') {
     if (when_parse(offset + 1, clock_wall_us() / 1000, since_ms)) return EXIT_DONE;
-    return cli_complain("consume: invalid time \"%s\": expected for example %s", offset + 1,
-                        WHEN_FORMS);
+    return cli_error("consume: invalid time \"%s\": expected for example %s", offset + 1,
+                     WHEN_FORMS);
   }
-  bool is_place = strcmp(offset, "earliest") == 0 || strcmp(offset, "latest") == 0 ||
-                  is_number(offset) || (*offset == '-' && is_number(offset + 1));
-  if (is_place) return EXIT_DONE;
-  return cli_complain(
+  bool is_offset = strcmp(offset, "earliest") == 0 || strcmp(offset, "latest") == 0 ||
+                   is_number(offset) || (*offset == '-' && is_number(offset + 1));
+  if (is_offset) return EXIT_DONE;
+  return cli_error(
       "consume: invalid value \"%s\" for -o: expected earliest, latest, an offset, -N or @TIME",
       offset);
 }
 
 static int check_options(const struct consume_options *options) {
   if (options->group && options->partition >= 0) {
-    return cli_complain(
+    return cli_error(
         "consume: -p cannot be used with -g, because the group assigns the partitions");
   }
   if (options->stream && (options->stop_at_end || strpbrk(options->topic, "*?"))) {
-    return cli_complain("consume: --stream cannot be used with -e or a topic pattern");
+    return cli_error("consume: --stream cannot be used with -e or a topic pattern");
   }
   if (options->acknowledges && (!options->group || options->command)) {
-    return cli_complain("consume: --ack requires -g and cannot be used with --exec");
+    return cli_error("consume: --ack requires -g and cannot be used with --exec");
   }
   if (strcmp(options->format, "json") == 0) return EXIT_DONE;
   const char *problem = format_check(options->format);
-  return problem ? cli_complain("consume: -f: %s", problem) : EXIT_DONE;
+  return problem ? cli_error("consume: -f: %s", problem) : EXIT_DONE;
 }
 
 int cmd_consume(struct cli *cli, int argc, char **argv) {
@@ -428,6 +428,6 @@ int cmd_consume(struct cli *cli, int argc, char **argv) {
   values.topic = argv[0];
   if (cli->json) values.format = "json";
   status = check_options(&values);
-  if (status == EXIT_DONE) status = check_place(&values, &since_ms);
+  if (status == EXIT_DONE) status = check_start(&values, &since_ms);
   return status == EXIT_DONE ? consume(cli, &values, since_ms) : status;
 }

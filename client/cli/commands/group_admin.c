@@ -21,17 +21,17 @@ struct seek {
 
 /* Converts --to into the target argument of reset_offset(). */
 static int read_target(const char *target, char *text, size_t size) {
-  bool is_place = strcmp(target, "earliest") == 0 || strcmp(target, "latest") == 0 ||
-                  (*target && target[strspn(target, "0123456789")] == '\0');
-  if (is_place) {
+  bool is_offset = strcmp(target, "earliest") == 0 || strcmp(target, "latest") == 0 ||
+                   (*target && target[strspn(target, "0123456789")] == '\0');
+  if (is_offset) {
     snprintf(text, size, "%s", target);
     return EXIT_DONE;
   }
   int64_t time_ms;
   struct tm parts;
   if (!when_parse(target, clock_wall_us() / 1000, &time_ms)) {
-    return cli_complain(
-        "group seek: --to must be an offset, earliest, latest, or a time such as %s", WHEN_FORMS);
+    return cli_error("group seek: --to must be an offset, earliest, latest, or a time such as %s",
+                     WHEN_FORMS);
   }
   time_t seconds = time_ms / 1000;
   (void)gmtime_r(&seconds, &parts);
@@ -62,9 +62,9 @@ static int print_seek(const struct cli *cli, const PGresult *result, bool is_dry
     skipped += change > 0 ? change : 0;
   }
   int status = table_print(&table, cli);
-  cli_tell(cli, "%" PRId64 " records %s replayed, %" PRId64 " %s skipped%s", again,
-           is_dry ? "would be" : "will be", skipped, is_dry ? "would be" : "will be",
-           is_dry ? "; nothing was changed" : "");
+  cli_notice(cli, "%" PRId64 " records %s replayed, %" PRId64 " %s skipped%s", again,
+             is_dry ? "would be" : "will be", skipped, is_dry ? "would be" : "will be",
+             is_dry ? "; nothing was changed" : "");
   return status;
 }
 
@@ -93,8 +93,8 @@ static int seek(struct cli *cli, const struct seek *options, const char *group, 
   if (PQresultStatus(result) != PGRES_TUPLES_OK) {
     status = database_report(database, result);
   } else if (PQntuples(result) == 0) {
-    (void)cli_complain("group %s does not exist or has no topics", group);
-    status = EXIT_REFUSED;
+    (void)cli_error("group %s does not exist or has no topics", group);
+    status = EXIT_REJECTED;
   } else {
     status = print_seek(cli, result, options->is_dry);
   }
@@ -133,7 +133,7 @@ int cmd_group_seek(struct cli *cli, int argc, char **argv) {
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, 2, &words, &status)) return status;
-  if (!options.target) return cli_complain("group seek: --to is required");
+  if (!options.target) return cli_error("group seek: --to is required");
   return seek(cli, &options, argv[0], words > 1 ? argv[1] : NULL);
 }
 

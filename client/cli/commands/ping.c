@@ -16,18 +16,18 @@ static int ping_once(struct cli *cli, double connect_ms) {
                                                 {"RESPONSE MS", TABLE_NUMBER}};
   struct pgcursus_reply reply;
   int64_t start = clock_monotonic_us();
-  int status = cli_ask(cli, "HELP", NULL, 0, &reply);
+  int status = cli_request(cli, "HELP", NULL, 0, &reply);
   if (status != EXIT_DONE) return status;
-  double answer_ms = milliseconds_since(start);
+  double response_ms = milliseconds_since(start);
   if (!cli->json) {
-    printf("%s: response in %.3f ms\n", cli->broker, answer_ms);
+    printf("%s: response in %.3f ms\n", cli->broker, response_ms);
     return cli_finish_output();
   }
   struct table table = TABLE(columns);
   table_add(&table, cli->broker);
   table_add(&table, pgcursus_compression_name(pgcursus_negotiated(cli->client)));
   table_add_format(&table, "%.3f", connect_ms);
-  table_add_format(&table, "%.3f", answer_ms);
+  table_add_format(&table, "%.3f", response_ms);
   return table_print(&table, cli);
 }
 

@@ -30,18 +30,18 @@ struct produce_options {
 /* The batch being filled for a partition. */
 struct partition_state {
   uint64_t next_sequence;
-  struct parcel open;
+  struct send_batch open;
 };
 
 struct producer {
   struct cli *cli;
   struct produce_options options;
   struct line_reader input;
-  struct outbox outbox;
+  struct send_buffer sender;
   struct partition_state *partitions; /* one entry if -p is given or the broker chooses */
   int32_t partition_count;
-  int32_t turn;
-  bool is_placed; /* the client knows the partition, so it can batch */
+  int32_t round_robin;
+  bool knows_partition; /* the client knows the partition, so it can batch */
   bool partitions_by_key, is_compacted;
   char own_id[64];      /* unique to this run */
   int64_t linger_until; /* when open batches are sent; 0: none are open */
@@ -65,35 +65,35 @@ static void split_line(const struct produce_options *options, struct slice line,
 
 static struct partition_state *choose_partition(struct producer *producer, struct slice key) {
   if (producer->partition_count == 1) return &producer->partitions[0];
-  int32_t index = producer->turn;
+  int32_t index = producer->round_robin;
   if (key.length > 0 && producer->partitions_by_key) {
     index = pgcursus_partition_of_key((struct pgcursus_bytes){key.data, key.length},
                                       producer->partition_count);
   } else {
-    producer->turn = (producer->turn + 1) % producer->partition_count;
+    producer->round_robin = (producer->round_robin + 1) % producer->partition_count;
   }
   return &producer->partitions[index];
 }
 
-static void close_parcel(struct producer *producer, struct partition_state *state) {
-  bool is_chosen_here = producer->is_placed && producer->options.partition < 0;
+static void close_batch(struct producer *producer, struct partition_state *state) {
+  bool is_chosen_here = producer->knows_partition && producer->options.partition < 0;
   state->open.partition = is_chosen_here ? (int32_t)(state - producer->partitions)
                                          : (int32_t)producer->options.partition;
   state->open.first_sequence = state->next_sequence;
   state->next_sequence += state->open.count;
-  outbox_add(&producer->outbox, &state->open);
+  send_buffer_add(&producer->sender, &state->open);
 }
 
 /* Batches the buffered lines while the send buffer has room. */
 static void take_lines(struct producer *producer) {
   struct slice line, key, payload;
-  while (outbox_has_room(&producer->outbox) && lines_next(&producer->input, &line)) {
+  while (send_buffer_has_room(&producer->sender) && lines_next(&producer->input, &line)) {
     split_line(&producer->options, line, &key, &payload);
     struct partition_state *state = choose_partition(producer, key);
-    parcel_add(&state->open, producer->input.line, key, payload);
-    if (!producer->is_placed || state->open.count == (size_t)producer->options.batch ||
+    send_batch_add(&state->open, producer->input.line, key, payload);
+    if (!producer->knows_partition || state->open.count == (size_t)producer->options.batch ||
         state->open.bytes.length >= BATCH_BYTES) {
-      close_parcel(producer, state);
+      close_batch(producer, state);
     } else if (producer->linger_until == 0) {
       producer->linger_until = clock_monotonic_us() + producer->options.linger_ms * 1000;
     }
@@ -101,19 +101,19 @@ static void take_lines(struct producer *producer) {
 }
 
 /* Queues the partial batches. Those that do not fit wait for the next iteration. */
-static void close_parcels(struct producer *producer) {
+static void close_batches(struct producer *producer) {
   for (int32_t i = 0; i < producer->partition_count; i++) {
     if (producer->partitions[i].open.count == 0) continue;
-    if (!outbox_has_room(&producer->outbox)) return;
-    close_parcel(producer, &producer->partitions[i]);
+    if (!send_buffer_has_room(&producer->sender)) return;
+    close_batch(producer, &producer->partitions[i]);
   }
   producer->linger_until = 0;
 }
 
 /* Partial batches are sent only when nothing is in flight, and grow in the meantime. Slow input is
  * therefore sent line by line and fast input in large batches. */
-static bool waits_for_the_clock(const struct producer *producer) {
-  return producer->linger_until && producer->outbox.count == 0;
+static bool is_lingering(const struct producer *producer) {
+  return producer->linger_until && producer->sender.count == 0;
 }
 
 /* ---- the loop -------------------------------------------------------------------------------- */
@@ -122,7 +122,7 @@ static void show_progress(struct producer *producer, int64_t now) {
   if (now - producer->progress_at < 500000 || !cli_shows_progress(producer->cli)) return;
   producer->progress_at = now;
   double seconds = (double)(now - producer->started_at) / 1e6;
-  uint64_t count = producer->outbox.stored;
+  uint64_t count = producer->sender.stored;
   cli_show_progress("%" PRIu64 " records, %.0f/s", count, (double)count / seconds);
 }
 
@@ -130,9 +130,9 @@ static void show_progress(struct producer *producer, int64_t now) {
  * update. */
 static int wait_limit(const struct producer *producer, int64_t now) {
   int64_t until = now + 500000;
-  int64_t due = outbox_due(&producer->outbox);
+  int64_t due = send_buffer_due(&producer->sender);
   if (due < until) until = due;
-  if (waits_for_the_clock(producer) && producer->linger_until < until) {
+  if (is_lingering(producer) && producer->linger_until < until) {
     until = producer->linger_until;
   }
   return until <= now ? 0 : (int)((until - now) / 1000 + 1);
@@ -143,8 +143,8 @@ static int wait_for_more(struct producer *producer, bool input_pending) {
   int64_t now = clock_monotonic_us();
   show_progress(producer, now);
   struct line_reader *input = &producer->input;
-  struct pgcursus *client = producer->outbox.client;
-  bool has_room = outbox_has_room(&producer->outbox);
+  struct pgcursus *client = producer->sender.client;
+  bool has_room = send_buffer_has_room(&producer->sender);
   bool wants_input = has_room && !input->ended && !input_pending;
   bool opens_file = wants_input && input->fd < 0;
   struct pollfd entries[2] = {
@@ -154,11 +154,11 @@ static int wait_for_more(struct producer *producer, bool input_pending) {
   };
   bool is_ready = opens_file || (input_pending && has_room);
   if (poll(entries, 2, is_ready ? 0 : wait_limit(producer, now)) < 0 && errno != EINTR) {
-    return cli_complain("poll: %s", strerror(errno));
+    return cli_error("poll: %s", strerror(errno));
   }
   if (!wants_input || (!opens_file && entries[1].revents == 0)) return EXIT_DONE;
   const char *problem = lines_fill(input);
-  return problem ? cli_complain("cannot read %s: %s", lines_name(input), problem) : EXIT_DONE;
+  return problem ? cli_error("cannot read %s: %s", lines_name(input), problem) : EXIT_DONE;
 }
 
 static bool has_pending_input(const struct producer *producer) {
@@ -170,11 +170,11 @@ static int run_producer(struct producer *producer) {
     if (cli_is_stopping() && !producer->input.ended) lines_stop(&producer->input);
     take_lines(producer);
     bool is_at_end = producer->input.ended && !has_pending_input(producer);
-    bool is_due = waits_for_the_clock(producer) && clock_monotonic_us() >= producer->linger_until;
-    if (is_due || is_at_end) close_parcels(producer);
-    int status = outbox_work(&producer->outbox);
+    bool is_due = is_lingering(producer) && clock_monotonic_us() >= producer->linger_until;
+    if (is_due || is_at_end) close_batches(producer);
+    int status = send_buffer_work(&producer->sender);
     if (status != EXIT_DONE) return status;
-    if (is_at_end && !producer->linger_until && producer->outbox.count == 0) return EXIT_DONE;
+    if (is_at_end && !producer->linger_until && producer->sender.count == 0) return EXIT_DONE;
     status = wait_for_more(producer, has_pending_input(producer));
     if (status != EXIT_DONE) return status;
   }
@@ -197,16 +197,17 @@ static int look_up_topic(struct producer *producer) {
   int status = cli_try(producer->cli, "METADATA", fields, 1, &reply, &error);
   if (status != EXIT_DONE) return status;
   if (error) {
-    bool can_do_without = producer->is_placed || !options->idempotent;
+    bool can_do_without = producer->knows_partition || !options->idempotent;
     if (can_do_without && strcmp(error->class_name, "authorization") == 0) return EXIT_DONE;
-    return cli_report(producer->cli->client, PGCURSUS_REFUSED);
+    return cli_report(producer->cli->client, PGCURSUS_REJECTED);
   }
   producer->partitions_by_key = has_word(&reply, "partitioner", "hash_key");
   producer->is_compacted = has_word(&reply, "cleanup_policy", "compact");
-  if (producer->is_placed) return EXIT_DONE;
+  if (producer->knows_partition) return EXIT_DONE;
   producer->partition_count = cli_read_partition_count(&reply);
-  producer->is_placed = producer->partition_count > 0;
-  return producer->is_placed ? EXIT_DONE : cli_complain("METADATA response has no partition count");
+  producer->knows_partition = producer->partition_count > 0;
+  return producer->knows_partition ? EXIT_DONE
+                                   : cli_error("METADATA response has no partition count");
 }
 
 /* By default, records get sequence numbers under a random producer ID. With --producer-id the
@@ -215,22 +216,22 @@ static int look_up_topic(struct producer *producer) {
  * would leave one behind permanently. */
 static int prepare_numbering(struct producer *producer) {
   const struct produce_options *options = &producer->options;
-  struct outbox *outbox = &producer->outbox;
+  struct send_buffer *sender = &producer->sender;
   bool is_own = options->producer_id == NULL;
   bool awaits_all = strcmp(options->acks, "all") == 0 || strcmp(options->acks, "-1") == 0;
-  outbox->is_numbered = producer->is_placed && awaits_all &&
+  sender->is_numbered = producer->knows_partition && awaits_all &&
                         (options->idempotent || (is_own && !producer->is_compacted));
-  outbox->producer_id = is_own ? OWN_ID : options->producer_id;
-  if (!is_own || !producer->is_placed) return EXIT_DONE;
+  sender->producer_id = is_own ? OWN_ID : options->producer_id;
+  if (!is_own || !producer->knows_partition) return EXIT_DONE;
   uint64_t random;
   if (getrandom(&random, sizeof random, 0) != sizeof random) {
-    return cli_complain("cannot generate a random number: %s", strerror(errno));
+    return cli_error("cannot generate a random number: %s", strerror(errno));
   }
   /* Start at a random partition, so that short runs spread evenly. */
-  producer->turn = (int32_t)(random % (uint64_t)producer->partition_count);
-  if (!outbox->is_numbered) return EXIT_DONE;
+  producer->round_robin = (int32_t)(random % (uint64_t)producer->partition_count);
+  if (!sender->is_numbered) return EXIT_DONE;
   snprintf(producer->own_id, sizeof producer->own_id, OWN_ID "-%016" PRIx64, random);
-  outbox->producer_id = producer->own_id;
+  sender->producer_id = producer->own_id;
   return EXIT_DONE;
 }
 
@@ -238,33 +239,33 @@ static int prepare(struct producer *producer) {
   const struct produce_options *options = &producer->options;
   int status = EXIT_DONE;
   producer->partition_count = 1;
-  producer->is_placed = options->partition >= 0 && !options->transactional_id;
+  producer->knows_partition = options->partition >= 0 && !options->transactional_id;
   if (!options->transactional_id) status = look_up_topic(producer);
   if (status == EXIT_DONE) status = prepare_numbering(producer);
-  if (status == EXIT_DONE) producer->outbox.client = cli_take_client(producer->cli, &status);
+  if (status == EXIT_DONE) producer->sender.client = cli_take_client(producer->cli, &status);
   if (status != EXIT_DONE) return status;
   producer->partitions =
       memory_allocate_zeroed((size_t)producer->partition_count, sizeof *producer->partitions);
   for (int32_t i = 0; i < producer->partition_count; i++) producer->partitions[i].next_sequence = 1;
   return options->transactional_id
-             ? produce_txn_begin(&producer->outbox.txn, producer->outbox.client)
+             ? produce_txn_begin(&producer->sender.txn, producer->sender.client)
              : EXIT_DONE;
 }
 
 static void release_producer(struct producer *producer) {
   for (int32_t i = 0; producer->partitions && i < producer->partition_count; i++) {
-    parcel_release(&producer->partitions[i].open);
+    send_batch_release(&producer->partitions[i].open);
   }
   free(producer->partitions);
-  outbox_release(&producer->outbox);
+  send_buffer_release(&producer->sender);
   lines_close(&producer->input);
 }
 
 /* The first line read that is not known to be stored, or 0. */
 static uint64_t first_line_left(const struct producer *producer) {
-  uint64_t first = outbox_first_line(&producer->outbox);
+  uint64_t first = send_buffer_first_line(&producer->sender);
   for (int32_t i = 0; producer->partitions && i < producer->partition_count; i++) {
-    const struct parcel *open = &producer->partitions[i].open;
+    const struct send_batch *open = &producer->partitions[i].open;
     if (open->count > 0 && (first == 0 || open->first_line < first)) first = open->first_line;
   }
   return first;
@@ -272,41 +273,41 @@ static uint64_t first_line_left(const struct producer *producer) {
 
 /* Reports how far publishing got, so that the user can resume. */
 static void report_stop(const struct producer *producer) {
-  const struct outbox *outbox = &producer->outbox;
-  if (outbox_is_silent(outbox)) {
-    (void)cli_complain("stopped: %" PRIu64 " records were sent; the number stored is unknown",
-                       outbox->stored);
+  const struct send_buffer *sender = &producer->sender;
+  if (send_buffer_is_unacked(sender)) {
+    (void)cli_error("stopped: %" PRIu64 " records were sent; the number stored is unknown",
+                    sender->stored);
     return;
   }
   uint64_t first = first_line_left(producer);
   uint64_t before = first > 0 ? first - 1 : producer->input.line;
-  uint64_t unanswered = outbox_unanswered(outbox);
+  uint64_t unanswered = send_buffer_in_flight(sender);
   char later[120] = "", unknown[120] = "";
-  if (outbox->stored > before) {
+  if (sender->stored > before) {
     snprintf(later, sizeof later, ", and %" PRIu64 " later ones, in other partitions or batches",
-             outbox->stored - before);
+             sender->stored - before);
   }
   if (unanswered > 0) {
     snprintf(unknown, sizeof unknown,
              "; %" PRIu64 " were not acknowledged and may or may not be stored", unanswered);
   }
-  (void)cli_complain("stopped before line %" PRIu64 ": %" PRIu64 " lines before it are stored%s%s",
-                     before + 1, before, later, unknown);
+  (void)cli_error("stopped before line %" PRIu64 ": %" PRIu64 " lines before it are stored%s%s",
+                  before + 1, before, later, unknown);
 }
 
 /* Commits only if all input was published. A rejected record or an interrupt aborts the
  * transaction. */
 static int end_transaction(struct producer *producer, int status) {
-  struct outbox *outbox = &producer->outbox;
+  struct send_buffer *sender = &producer->sender;
   bool commit = status == EXIT_DONE && !cli_is_stopping();
   int reconnected = EXIT_DONE;
-  if (!outbox->client) outbox->client = cli_connect(producer->cli, &reconnected);
-  int ended = outbox->client ? produce_txn_end(&outbox->txn, outbox->client, commit) : reconnected;
+  if (!sender->client) sender->client = cli_connect(producer->cli, &reconnected);
+  int ended = sender->client ? produce_txn_end(&sender->txn, sender->client, commit) : reconnected;
   if (commit && ended == EXIT_DONE) return EXIT_DONE;
-  (void)cli_complain("nothing was published: the transaction %s",
-                     commit ? "was not committed" : "was aborted");
+  (void)cli_error("nothing was published: the transaction %s",
+                  commit ? "was not committed" : "was aborted");
   if (status != EXIT_DONE) return status;
-  return ended == EXIT_DONE ? EXIT_REFUSED : ended;
+  return ended == EXIT_DONE ? EXIT_REJECTED : ended;
 }
 
 static int produce(struct cli *cli, const struct produce_options *options, char **files,
@@ -314,7 +315,7 @@ static int produce(struct cli *cli, const struct produce_options *options, char 
   int status;
   struct producer producer = {.cli = cli,
                               .options = *options,
-                              .outbox = {.cli = cli,
+                              .sender = {.cli = cli,
                                          .topic = options->topic,
                                          .acks = options->acks,
                                          .epoch = options->epoch,
@@ -334,8 +335,8 @@ static int produce(struct cli *cli, const struct produce_options *options, char 
   }
   if (status == EXIT_DONE && cli_shows_progress(cli)) {
     cli_clear_progress();
-    fprintf(stderr, "%" PRIu64 " records %s\n", producer.outbox.stored,
-            outbox_is_silent(&producer.outbox) ? "sent" : "published");
+    fprintf(stderr, "%" PRIu64 " records %s\n", producer.sender.stored,
+            send_buffer_is_unacked(&producer.sender) ? "sent" : "published");
   }
   release_producer(&producer);
   return status;
@@ -344,23 +345,23 @@ static int produce(struct cli *cli, const struct produce_options *options, char 
 /* Rejects conflicting options and fills in defaults. */
 static int check_options(struct produce_options *options) {
   if (options->key && options->separator)
-    return cli_complain("produce: -k and -K cannot be used together");
+    return cli_error("produce: -k and -K cannot be used together");
   if (options->separator && !*options->separator)
-    return cli_complain("produce: -K requires a non-empty separator");
+    return cli_error("produce: -K requires a non-empty separator");
   if (options->separator && strcmp(options->separator, "\\t") == 0) options->separator = "\t";
   if (!options->acks) options->acks = "all";
   static const char *const acks[] = {"0", "1", "-1", "all"};
   bool known = false;
   for (size_t i = 0; i < 4; i++) known = known || strcmp(options->acks, acks[i]) == 0;
   if (!known)
-    return cli_complain("produce: invalid value \"%s\" for --acks: expected 0, 1, -1 or all",
-                        options->acks);
+    return cli_error("produce: invalid value \"%s\" for --acks: expected 0, 1, -1 or all",
+                     options->acks);
   if (options->idempotent && !options->producer_id) {
-    return cli_complain("produce: --idempotent requires --producer-id");
+    return cli_error("produce: --idempotent requires --producer-id");
   }
   if (options->transactional_id &&
       (options->idempotent || options->batch > 0 || options->producer_id)) {
-    return cli_complain(
+    return cli_error(
         "produce: --transactional-id cannot be used with --idempotent, --batch or --producer-id");
   }
   if (options->batch == 0) options->batch = DEFAULT_BATCH;

@@ -26,31 +26,31 @@ static void check_fields(const char *command, const struct request_fields *reque
     }
     if (!is_known) {
       char guess[CLI_GUESS];
-      (void)cli_complain("raw: %s has no field %s and ignores it%s", known->command, wanted,
-                         cli_guess(&nearest, guess));
+      (void)cli_error("raw: %s has no field %s and ignores it%s", known->command, wanted,
+                      cli_guess(&nearest, guess));
     }
     free(wanted);
   }
 }
 
-static int refuse_command(const char *name) {
+static int reject_command(const char *name) {
   struct text_nearest nearest = text_nearest_to(name);
   for (const struct command_fields *each = command_fields; each->command; each++) {
     text_offer(&nearest, slice_text(each->command));
   }
   char guess[CLI_GUESS];
-  return cli_complain("raw: unknown command %s%s", name, cli_guess(&nearest, guess));
+  return cli_error("raw: unknown command %s%s", name, cli_guess(&nearest, guess));
 }
 
 static int send_request(struct cli *cli, struct slice name, struct arena *arena,
                         const struct request_fields *request) {
   char *command = arena_copy_text(arena, name);
   uint16_t number = pgcursus_command_by_name(command);
-  if (number == 0) return refuse_command(command);
+  if (number == 0) return reject_command(command);
   if (request->positional_count > 0) {
-    return cli_complain("raw: %.*s is not of the form field=value",
-                        (int)request->positionals[0].length,
-                        (const char *)request->positionals[0].data);
+    return cli_error("raw: %.*s is not of the form field=value",
+                     (int)request->positionals[0].length,
+                     (const char *)request->positionals[0].data);
   }
   struct pgcursus_field *fields =
       arena_allocate(arena, ((size_t)request->field_count + 1) * sizeof *fields);
@@ -65,7 +65,7 @@ static int send_request(struct cli *cli, struct slice name, struct arena *arena,
   struct pgcursus_reply reply;
   status = cli_report(cli->client,
                       pgcursus_call(cli->client, number, fields, request->field_count, &reply));
-  return status == EXIT_DONE ? cli_print_answer(cli, cli->client, &reply) : status;
+  return status == EXIT_DONE ? cli_print_response(cli, cli->client, &reply) : status;
 }
 
 static int send_line(struct cli *cli, struct slice line) {
@@ -73,7 +73,7 @@ static int send_line(struct cli *cli, struct slice line) {
   struct slice name;
   struct request_fields request;
   const char *reason = request_parse_line(line, &arena, &name, &request);
-  int status = reason ? cli_complain("raw: %s", reason) : send_request(cli, name, &arena, &request);
+  int status = reason ? cli_error("raw: %s", reason) : send_request(cli, name, &arena, &request);
   arena_release(&arena);
   return status;
 }
@@ -87,7 +87,7 @@ static int send_words(struct cli *cli, int count, char **words) {
   for (int i = 1; i < count && status == EXIT_DONE; i++) {
     const char *equals = strchr(words[i], '=');
     if (!equals) {
-      status = cli_complain("raw: %s is not of the form field=value", words[i]);
+      status = cli_error("raw: %s is not of the form field=value", words[i]);
     } else {
       struct request_field *field = &request.fields[request.field_count++];
       field->name = slice_of(words[i], (size_t)(equals - words[i]));

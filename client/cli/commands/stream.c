@@ -13,20 +13,20 @@ struct append_options {
 };
 
 /* Prints the version, offset and partition of a stored event or snapshot. */
-static int print_place(const struct cli *cli, struct pgcursus_bytes answer) {
+static int print_position(const struct cli *cli, struct pgcursus_bytes response) {
   static const struct table_column columns[] = {
       {"VERSION", TABLE_NUMBER}, {"OFFSET", TABLE_NUMBER}, {"PARTITION", TABLE_NUMBER}};
   struct table table = TABLE(columns);
-  table_add_answer(&table, answer);
+  table_add_response(&table, response);
   return table_print(&table, cli);
 }
 
 /* Prints the value of the response's only field. */
-static int print_document(struct pgcursus_bytes answer) {
-  const char *text = answer.data;
-  const char *value = memchr(text, '=', answer.length);
+static int print_document(struct pgcursus_bytes response) {
+  const char *text = response.data;
+  const char *value = memchr(text, '=', response.length);
   size_t skipped = value ? (size_t)(value + 1 - text) : 0;
-  printf("%.*s\n", (int)(answer.length - skipped), text + skipped);
+  printf("%.*s\n", (int)(response.length - skipped), text + skipped);
   return cli_finish_output();
 }
 
@@ -51,7 +51,7 @@ static int look_up_next_version(struct cli *cli, const char *topic, const char *
                                 size_t size) {
   const struct cli_field fields[] = {{"topic", topic}, {"key", key}};
   struct pgcursus_reply reply;
-  int status = cli_ask(cli, "STREAM_VERSION", fields, 2, &reply);
+  int status = cli_request(cli, "STREAM_VERSION", fields, 2, &reply);
   if (status != EXIT_DONE) return status;
   uint64_t current = cli_read_number(pgcursus_ok_field(reply.payload, "version"));
   snprintf(version, size, "%" PRIu64, current + 1);
@@ -97,7 +97,7 @@ static int append_event(struct cli *cli, const char *topic, const char *key,
   if (status != EXIT_DONE) return status;
   struct pgcursus_reply reply;
   status = cli_report(cli->client, call_append(cli->client, topic, key, &options, message, &reply));
-  return status == EXIT_DONE ? print_place(cli, reply.payload) : status;
+  return status == EXIT_DONE ? print_position(cli, reply.payload) : status;
 }
 
 int cmd_stream_append(struct cli *cli, int argc, char **argv) {
@@ -135,7 +135,7 @@ int cmd_stream_append(struct cli *cli, int argc, char **argv) {
   if (words == 3) return append_event(cli, argv[0], argv[1], values, pgcursus_text(argv[2]));
   size_t length = 0;
   char *payload = read_standard_input(&length);
-  if (!payload) return cli_complain("cannot read standard input");
+  if (!payload) return cli_error("cannot read standard input");
   status = append_event(cli, argv[0], argv[1], values, (struct pgcursus_bytes){payload, length});
   free(payload);
   return status;
@@ -147,7 +147,7 @@ static int print_stream(const struct cli *cli, struct pgcursus_reply *reply) {
   struct pgcursus_bytes envelope = reply->payload;
   size_t beginning = envelope.length < 200 ? envelope.length : 200;
   if (!cli->json || memmem(envelope.data, beginning, failure, sizeof failure - 1)) {
-    return cli_print_answer(cli, cli->client, reply);
+    return cli_print_response(cli, cli->client, reply);
   }
   printf("%.*s\n", (int)envelope.length, (const char *)envelope.data);
   int status = cli_report(cli->client, pgcursus_receive(cli->client, reply));
@@ -186,7 +186,7 @@ int cmd_stream_read(struct cli *cli, int argc, char **argv) {
   const struct cli_field fields[] = {
       {"topic", argv[0]}, {"key", argv[1]}, {"from_version", from}, {"max_events", maximum}};
   struct pgcursus_reply reply;
-  status = cli_ask(cli, "READ_STREAM", fields, 4, &reply);
+  status = cli_request(cli, "READ_STREAM", fields, 4, &reply);
   return status == EXIT_DONE ? print_stream(cli, &reply) : status;
 }
 
@@ -202,11 +202,11 @@ int cmd_stream_version(struct cli *cli, int argc, char **argv) {
   if (!cli_parse(cli, usage, argc, argv, 2, 2, &words, &status)) return status;
   const struct cli_field fields[] = {{"topic", argv[0]}, {"key", argv[1]}};
   struct pgcursus_reply reply;
-  status = cli_ask(cli, "STREAM_VERSION", fields, 2, &reply);
+  status = cli_request(cli, "STREAM_VERSION", fields, 2, &reply);
   if (status != EXIT_DONE) return status;
   if (!cli->json) return print_document(reply.payload);
   struct table table = TABLE(columns);
-  table_add_answer(&table, reply.payload);
+  table_add_response(&table, reply.payload);
   return table_print(&table, cli);
 }
 
@@ -228,16 +228,16 @@ int cmd_stream_snapshot(struct cli *cli, int argc, char **argv) {
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 2, 3, &words, &status)) return status;
   if ((words == 3) != (version != NULL)) {
-    return cli_complain("stream snapshot: PAYLOAD and --version must be given together");
+    return cli_error("stream snapshot: PAYLOAD and --version must be given together");
   }
   const struct cli_field fields[] = {{"topic", argv[0]},
                                      {"key", argv[1]},
                                      {"version", version},
                                      {"message", words == 3 ? argv[2] : NULL}};
   struct pgcursus_reply reply;
-  status = cli_ask(cli, words == 3 ? "SAVE_SNAPSHOT" : "READ_SNAPSHOT", fields, 4, &reply);
+  status = cli_request(cli, words == 3 ? "SAVE_SNAPSHOT" : "READ_SNAPSHOT", fields, 4, &reply);
   if (status != EXIT_DONE) return status;
-  return words == 3 ? print_place(cli, reply.payload) : print_document(reply.payload);
+  return words == 3 ? print_position(cli, reply.payload) : print_document(reply.payload);
 }
 
 int cmd_stream_prove(struct cli *cli, int argc, char **argv) {
@@ -261,6 +261,6 @@ int cmd_stream_prove(struct cli *cli, int argc, char **argv) {
   const struct cli_field fields[] = {
       {"topic", argv[0]}, {"match_id", argv[1]}, {"expected_last_sequence", expected}};
   struct pgcursus_reply reply;
-  status = cli_ask(cli, "AGGREGATE_REPLAY_PROOF", fields, 3, &reply);
+  status = cli_request(cli, "AGGREGATE_REPLAY_PROOF", fields, 3, &reply);
   return status == EXIT_DONE ? print_document(reply.payload) : status;
 }

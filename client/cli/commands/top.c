@@ -51,7 +51,7 @@ static int compare_ranked(const void *a, const void *b) {
 }
 
 static void add_topics(struct table *table, const struct overview *new, const struct overview *old,
-                       size_t most) {
+                       size_t max) {
   struct ranked *order = memory_allocate_zeroed(new->topic_count + 1, sizeof *order);
   for (size_t i = 0; i < new->topic_count; i++) {
     const struct overview_topic *topic = &new->topics[i];
@@ -62,7 +62,7 @@ static void add_topics(struct table *table, const struct overview *new, const st
     }
   }
   qsort(order, new->topic_count, sizeof *order, compare_ranked);
-  for (size_t i = 0; i < new->topic_count &&i < most; i++) {
+  for (size_t i = 0; i < new->topic_count &&i < max; i++) {
     const struct overview_topic *topic = &new->topics[order[i].index];
     table_add(table, topic->name);
     table_add_number(table, topic->partitions);
@@ -73,13 +73,13 @@ static void add_topics(struct table *table, const struct overview *new, const st
 }
 
 static void add_groups(struct table *table, const struct overview *new, const struct overview *old,
-                       size_t most) {
+                       size_t max) {
   struct ranked *order = memory_allocate_zeroed(new->group_count + 1, sizeof *order);
   for (size_t i = 0; i < new->group_count; i++) {
     order[i] = (struct ranked){.index = i, .weight = new->groups[i].lag};
   }
   qsort(order, new->group_count, sizeof *order, compare_ranked);
-  for (size_t i = 0; i < new->group_count &&i < most; i++) {
+  for (size_t i = 0; i < new->group_count &&i < max; i++) {
     const struct overview_group *group = &new->groups[order[i].index];
     double rate = 0;
     for (size_t k = 0; k < old->group_count; k++) {
@@ -113,20 +113,20 @@ static void add_holders(struct table *table, const struct overview *overview) {
 /* Renders all tables. The caller cuts off lines that do not fit the screen. */
 static void write_page(const struct overview *new, const struct overview *old, bool is_bold,
                        size_t lines, struct buffer *out) {
-  struct table tables[] = {TABLE(overview_node_columns), TABLE(topic_columns), TABLE(group_columns),
-                           TABLE(holder_columns)};
-  size_t taken = new->node_count + new->holder_count + 12;
-  size_t most = lines > taken + 6 ? (lines - taken) / 2 : 3;
+  struct table tables[] = {TABLE(overview_broker_columns), TABLE(topic_columns),
+                           TABLE(group_columns), TABLE(holder_columns)};
+  size_t taken = new->broker_count + new->holder_count + 12;
+  size_t max = lines > taken + 6 ? (lines - taken) / 2 : 3;
   char clock[16];
   time_t now = time(NULL);
   struct tm parts;
   strftime(clock, sizeof clock, "%H:%M:%S", localtime_r(&now, &parts));
   buffer_append_format(
       out, "%s  brokers: %zu, topics: %zu, groups: %zu; rates are records per second\n\n", clock,
-      new->node_count, new->topic_count, new->group_count + new->more_groups);
-  overview_add_nodes(new, &tables[0]);
-  add_topics(&tables[1], new, old, most);
-  add_groups(&tables[2], new, old, most);
+      new->broker_count, new->topic_count, new->group_count + new->more_groups);
+  overview_add_brokers(new, &tables[0]);
+  add_topics(&tables[1], new, old, max);
+  add_groups(&tables[2], new, old, max);
   add_holders(&tables[3], new);
   for (size_t i = 0; i < 4; i++) {
     bool is_shown = i < 3 || new->holder_count > 0;
@@ -142,11 +142,11 @@ static void write_page(const struct overview *new, const struct overview *old, b
 }
 
 static void write_json(const struct overview *new, const struct overview *old, struct buffer *out) {
-  struct table tables[] = {TABLE(overview_node_columns), TABLE(topic_columns), TABLE(group_columns),
-                           TABLE(holder_columns)};
+  struct table tables[] = {TABLE(overview_broker_columns), TABLE(topic_columns),
+                           TABLE(group_columns), TABLE(holder_columns)};
   static const char *const names[] = {
       "{\"brokers\":", ",\"topics\":", ",\"groups\":", ",\"held\":"};
-  overview_add_nodes(new, &tables[0]);
+  overview_add_brokers(new, &tables[0]);
   add_topics(&tables[1], new, old, SIZE_MAX);
   add_groups(&tables[2], new, old, SIZE_MAX);
   add_holders(&tables[3], new);

@@ -55,8 +55,8 @@ static void list_topic_options(struct topic_fields *fields, struct option_spec *
   memcpy(options, list, sizeof list);
 }
 
-static int ask_create(struct cli *cli, const char *topic, const struct topic_fields *values,
-                      struct pgcursus_reply *reply) {
+static int request_create(struct cli *cli, const char *topic, const struct topic_fields *values,
+                          struct pgcursus_reply *reply) {
   const struct cli_field fields[] = {
       {"topic", topic},
       {"partitions", values->partitions},
@@ -73,7 +73,7 @@ static int ask_create(struct cli *cli, const char *topic, const struct topic_fie
       {"read_acl", values->read_acl},
       {"write_acl", values->write_acl},
   };
-  return cli_ask(cli, "CREATE", fields, sizeof fields / sizeof *fields, reply);
+  return cli_request(cli, "CREATE", fields, sizeof fields / sizeof *fields, reply);
 }
 
 /* The topic configuration in CREATE and METADATA responses. */
@@ -94,7 +94,7 @@ static const struct table_column definition_columns[] = {
 };
 
 /* The summary omits default values, and the columns after the ACLs. */
-static bool is_usual(const char *value) {
+static bool is_default(const char *value) {
   static const char *const usual[] = {"delete", "0", "hash_key", "false", "open", ""};
   for (size_t i = 0; value && i < sizeof usual / sizeof *usual; i++) {
     if (strcmp(value, usual[i]) == 0) return true;
@@ -102,18 +102,18 @@ static bool is_usual(const char *value) {
   return value == NULL;
 }
 
-#define SAID_COLUMNS 11
+#define SUMMARY_COLUMNS 11
 
 /* "Topic orders has 8 partitions (retention hours 72)." */
-static int print_definition(const struct cli *cli, struct pgcursus_bytes answer) {
+static int print_definition(const struct cli *cli, struct pgcursus_bytes response) {
   struct table table = TABLE(definition_columns);
-  table_add_answer(&table, answer);
+  table_add_response(&table, response);
   if (cli->json) return table_print(&table, cli);
   bool has_one = strcmp(table.cells[1], "1") == 0;
   printf("Topic %s has %s partition%s", table.cells[0], table.cells[1], has_one ? "" : "s");
   const char *separator = " (";
-  for (size_t i = 2; i < SAID_COLUMNS; i++) {
-    if (is_usual(table.cells[i])) continue;
+  for (size_t i = 2; i < SUMMARY_COLUMNS; i++) {
+    if (is_default(table.cells[i])) continue;
     char title[TABLE_TITLE];
     printf("%s%s %s", separator, table_lower_title(&table.columns[i], ' ', title), table.cells[i]);
     separator = ", ";
@@ -142,7 +142,7 @@ int cmd_topic_create(struct cli *cli, int argc, char **argv) {
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;
   struct pgcursus_reply reply;
-  status = ask_create(cli, argv[0], &values, &reply);
+  status = request_create(cli, argv[0], &values, &reply);
   return status == EXIT_DONE ? print_definition(cli, reply.payload) : status;
 }
 
@@ -153,26 +153,26 @@ static bool has_create_fields(const struct topic_fields *values) {
          values->auth_policy || values->read_acl || values->write_acl;
 }
 
-static int ask_metadata(struct cli *cli, const char *topic, struct pgcursus_reply *reply) {
+static int request_metadata(struct cli *cli, const char *topic, struct pgcursus_reply *reply) {
   const struct cli_field fields[] = {{"topic", topic}};
-  return cli_ask(cli, "METADATA", fields, 1, reply);
+  return cli_request(cli, "METADATA", fields, 1, reply);
 }
 
 /* CREATE updates an existing topic but would also create a missing one, so check with METADATA
  * first. min_in_sync_replicas has its own command, which also accepts `default`. */
 static int alter_topic(struct cli *cli, const char *topic, const struct topic_fields *values) {
   struct pgcursus_reply reply;
-  int status = ask_metadata(cli, topic, &reply);
+  int status = request_metadata(cli, topic, &reply);
   if (status == EXIT_DONE && has_create_fields(values)) {
     struct topic_fields others = *values;
     others.min_in_sync_replicas = NULL;
-    status = ask_create(cli, topic, &others, &reply);
+    status = request_create(cli, topic, &others, &reply);
   }
   if (status == EXIT_DONE && values->min_in_sync_replicas) {
     const struct cli_field fields[] = {{"topic", topic},
                                        {"min_in_sync_replicas", values->min_in_sync_replicas}};
-    status = cli_ask(cli, "ALTER_TOPIC_CONFIG", fields, 2, &reply);
-    if (status == EXIT_DONE) status = ask_metadata(cli, topic, &reply);
+    status = cli_request(cli, "ALTER_TOPIC_CONFIG", fields, 2, &reply);
+    if (status == EXIT_DONE) status = request_metadata(cli, topic, &reply);
   }
   return status == EXIT_DONE ? print_definition(cli, reply.payload) : status;
 }
@@ -194,7 +194,7 @@ int cmd_topic_alter(struct cli *cli, int argc, char **argv) {
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;
   if (!has_create_fields(&values) && !values.min_in_sync_replicas) {
-    return cli_complain("topic alter: nothing to change (see: pgcursus topic alter --help)");
+    return cli_error("topic alter: nothing to change (see: pgcursus topic alter --help)");
   }
   return alter_topic(cli, argv[0], &values);
 }
@@ -236,10 +236,10 @@ int cmd_topic_describe(struct cli *cli, int argc, char **argv) {
   const struct cli_field fields[] = {{"topic", argv[0]}};
   if (cli->json) return cli_run_simple(cli, "DESCRIBE", fields, 1);
   struct pgcursus_reply reply;
-  status = ask_metadata(cli, argv[0], &reply);
+  status = request_metadata(cli, argv[0], &reply);
   if (status != EXIT_DONE) return status;
   struct table table = TABLE(definition_columns);
-  table_add_answer(&table, reply.payload);
+  table_add_response(&table, reply.payload);
   struct pgcursus_bytes field = pgcursus_ok_field(reply.payload, "leaders");
   char *leaders = memory_copy_slice(slice_of(field.data, field.length));
   status = table_print_properties(&table, cli);
@@ -271,11 +271,11 @@ static int print_topics(struct cli *cli, struct slice names) {
     for (size_t i = 0; i < count; i++) records += offsets[i].latest - offsets[i].earliest;
     free(offsets);
     struct pgcursus_reply reply;
-    if (status == EXIT_DONE) status = ask_metadata(cli, topic, &reply);
+    if (status == EXIT_DONE) status = request_metadata(cli, topic, &reply);
     free(topic);
     if (status != EXIT_DONE) break;
     size_t row = table.cell_count;
-    table_add_answer(&table, reply.payload);
+    table_add_response(&table, reply.payload);
     free(table.cells[row + 2]);
     table.cells[row + 2] = memory_format("%llu", (unsigned long long)records);
   }
@@ -300,7 +300,7 @@ int cmd_topic_list(struct cli *cli, int argc, char **argv) {
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 0, 0, &words, &status)) return status;
   struct pgcursus_reply reply;
-  status = cli_ask(cli, "LIST", NULL, 0, &reply);
+  status = cli_request(cli, "LIST", NULL, 0, &reply);
   if (status != EXIT_DONE) return status;
   struct pgcursus_bytes field = pgcursus_ok_field(reply.payload, "topics");
   char *names = memory_copy_slice(slice_of(field.data, field.length));
@@ -314,14 +314,14 @@ int cmd_topic_list(struct cli *cli, int argc, char **argv) {
 
 /* Prints a sentence, or the response fields with --json. */
 static int print_outcome(const struct cli *cli, const struct table_column *columns, size_t count,
-                         struct pgcursus_bytes answer, const char *sentence) {
+                         struct pgcursus_bytes response, const char *message) {
   if (cli->json) {
     struct table table = {.columns = columns, .column_count = count};
-    table_add_answer(&table, answer);
+    table_add_response(&table, response);
     return table_print(&table, cli);
   }
-  struct pgcursus_bytes topic = pgcursus_ok_field(answer, "topic");
-  printf("Topic %.*s %s.\n", (int)topic.length, (const char *)topic.data, sentence);
+  struct pgcursus_bytes topic = pgcursus_ok_field(response, "topic");
+  printf("Topic %.*s %s.\n", (int)topic.length, (const char *)topic.data, message);
   return cli_finish_output();
 }
 
@@ -347,7 +347,7 @@ int cmd_topic_delete(struct cli *cli, int argc, char **argv) {
     const struct cli_field fields[] = {{"topic", argv[i]},
                                        {"if_exists", if_exists ? "true" : NULL}};
     struct pgcursus_reply reply;
-    status = cli_ask(cli, "DELETE", fields, 2, &reply);
+    status = cli_request(cli, "DELETE", fields, 2, &reply);
     if (status != EXIT_DONE) break;
     bool was_there = pgcursus_ok_field(reply.payload, "deleted").length == 4; /* true */
     status = print_outcome(cli, columns, 2, reply.payload, was_there ? "deleted" : "did not exist");
@@ -378,13 +378,13 @@ int cmd_topic_truncate(struct cli *cli, int argc, char **argv) {
   char revision[32];
   struct pgcursus_reply reply;
   if (!expected) {
-    status = ask_metadata(cli, argv[0], &reply);
+    status = request_metadata(cli, argv[0], &reply);
     if (status != EXIT_DONE) return status;
     struct pgcursus_bytes field = pgcursus_ok_field(reply.payload, "revision");
     snprintf(revision, sizeof revision, "%llu", (unsigned long long)cli_read_number(field));
     expected = revision;
   }
   const struct cli_field fields[] = {{"topic", argv[0]}, {"expected_revision", expected}};
-  status = cli_ask(cli, "TRUNCATE", fields, 2, &reply);
+  status = cli_request(cli, "TRUNCATE", fields, 2, &reply);
   return status == EXIT_DONE ? print_outcome(cli, columns, 3, reply.payload, "truncated") : status;
 }

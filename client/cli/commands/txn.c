@@ -26,10 +26,10 @@ int cmd_txn_status(struct cli *cli, int argc, char **argv) {
   if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;
   const struct cli_field fields[] = {{"transactional_id", argv[0]}};
   struct pgcursus_reply reply;
-  status = cli_ask(cli, "TXN_STATUS", fields, 1, &reply);
+  status = cli_request(cli, "TXN_STATUS", fields, 1, &reply);
   if (status != EXIT_DONE) return status;
   struct table table = TABLE(columns);
-  table_add_answer(&table, reply.payload);
+  table_add_response(&table, reply.payload);
   return table_print(&table, cli);
 }
 
@@ -70,14 +70,14 @@ int cmd_txn_list(struct cli *cli, int argc, char **argv) {
   if (!cli_parse(cli, usage, argc, argv, 0, 0, &words, &status)) return status;
   const struct cli_field fields[] = {{"list", "true"}};
   struct pgcursus_reply reply;
-  status = cli_ask(cli, "TXN_STATUS", fields, 1, &reply);
+  status = cli_request(cli, "TXN_STATUS", fields, 1, &reply);
   if (status != EXIT_DONE) return status;
   char *text = memory_copy_slice(slice_of(reply.payload.data, reply.payload.length));
   struct json_object *list = json_tokener_parse(text);
   free(text);
   if (!json_object_is_type(list, json_type_array)) {
     json_object_put(list);
-    return cli_complain("TXN_STATUS response is not a list");
+    return cli_error("TXN_STATUS response is not a list");
   }
   struct table table = TABLE(columns);
   for (size_t i = 0; i < group_length(list); i++) {
@@ -104,6 +104,6 @@ int cmd_txn_abort(struct cli *cli, int argc, char **argv) {
   if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;
   const struct cli_field fields[] = {{"transactional_id", argv[0]}};
   struct pgcursus_reply reply;
-  status = cli_ask(cli, "TXN_STATUS", fields, 1, &reply);
-  return status == EXIT_DONE ? cli_ask(cli, "INIT_PRODUCER_ID", fields, 1, &reply) : status;
+  status = cli_request(cli, "TXN_STATUS", fields, 1, &reply);
+  return status == EXIT_DONE ? cli_request(cli, "INIT_PRODUCER_ID", fields, 1, &reply) : status;
 }

@@ -13,7 +13,7 @@
 #include "database.h"
 #include "table.h"
 
-enum { TOKEN_LENGTH = 43, TOKEN_TYPED_MAX = 4096, TOKEN_SHORT = 20 };
+enum { GENERATED_LENGTH = 43, MAX_PASSWORD_LENGTH = 4096, SHORT_PASSWORD = 20 };
 
 /* ---- password input -------------------------------------------------------------------------- */
 
@@ -23,77 +23,78 @@ static bool read_line(FILE *file, char *line, size_t size) {
   return true;
 }
 
-static int read_token_file(const char *path, char *token, size_t size) {
+static int read_password_file(const char *path, char *password, size_t size) {
   FILE *file = strcmp(path, "-") == 0 ? stdin : fopen(path, "r");
-  if (!file) return cli_complain("cannot read a password from %s: %s", path, strerror(errno));
-  bool read = read_line(file, token, size);
+  if (!file) return cli_error("cannot read a password from %s: %s", path, strerror(errno));
+  bool read = read_line(file, password, size);
   if (file != stdin) fclose(file);
-  return read && *token ? EXIT_DONE : cli_complain("no password found in %s", path);
+  return read && *password ? EXIT_DONE : cli_error("no password found in %s", path);
 }
 
 /* Prompts on the terminal with echo disabled. */
-static bool ask(FILE *terminal, const char *question, char *answer, size_t size) {
+static bool ask(FILE *terminal, const char *prompt, char *response, size_t size) {
   struct termios shown, hidden;
   bool is_terminal = tcgetattr(fileno(terminal), &shown) == 0;
   hidden = shown;
   hidden.c_lflag &= ~(tcflag_t)ECHO;
   if (is_terminal) (void)tcsetattr(fileno(terminal), TCSAFLUSH, &hidden);
-  fputs(question, terminal);
+  fputs(prompt, terminal);
   fflush(terminal);
-  bool read = read_line(terminal, answer, size);
+  bool read = read_line(terminal, response, size);
   if (is_terminal) (void)tcsetattr(fileno(terminal), TCSAFLUSH, &shown);
   fputc('\n', terminal);
   return read;
 }
 
-static int ask_token(char *token, size_t size) {
-  char again[TOKEN_TYPED_MAX + 2];
+static int prompt_password(char *password, size_t size) {
+  char again[MAX_PASSWORD_LENGTH + 2];
   FILE *terminal = fopen("/dev/tty", "r+");
-  if (!terminal) return cli_complain("cannot prompt for a password without a terminal");
-  bool read = ask(terminal, "Password: ", token, size) &&
+  if (!terminal) return cli_error("cannot prompt for a password without a terminal");
+  bool read = ask(terminal, "Password: ", password, size) &&
               ask(terminal, "Confirm password: ", again, sizeof again);
   fclose(terminal);
-  bool same = read && strcmp(token, again) == 0;
+  bool same = read && strcmp(password, again) == 0;
   explicit_bzero(again, sizeof again);
-  if (!read || !*token) return cli_complain("no password was given");
-  return same ? EXIT_DONE : cli_complain("the passwords do not match");
+  if (!read || !*password) return cli_error("no password was given");
+  return same ? EXIT_DONE : cli_error("the passwords do not match");
 }
 
 /* Generates 258 random bits in base64url. */
-static void make_token(char token[TOKEN_LENGTH + 1]) {
+static void generate_password(char password[GENERATED_LENGTH + 1]) {
   static const char letters[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-  uint8_t bytes[TOKEN_LENGTH];
+  uint8_t bytes[GENERATED_LENGTH];
   random_bytes(bytes, sizeof bytes);
-  for (int i = 0; i < TOKEN_LENGTH; i++) token[i] = letters[bytes[i] & 63];
-  token[TOKEN_LENGTH] = '\0';
+  for (int i = 0; i < GENERATED_LENGTH; i++) password[i] = letters[bytes[i] & 63];
+  password[GENERATED_LENGTH] = '\0';
   explicit_bzero(bytes, sizeof bytes);
 }
 
 /* ---- user add -------------------------------------------------------------------------------- */
 
 struct user_add {
-  const char *permissions, *token_file;
-  bool ask, keep_token, replace;
+  const char *permissions, *password_file;
+  bool ask, keep_password, replace;
 };
 
-static int choose_token(const struct cli *cli, const struct user_add *add, bool *is_made,
-                        char *token, size_t size) {
+static int choose_password(const struct cli *cli, const struct user_add *add, bool *is_generated,
+                           char *password, size_t size) {
   int status = EXIT_DONE;
-  *is_made = !add->token_file && !add->ask;
-  if (*is_made) {
-    make_token(token);
+  *is_generated = !add->password_file && !add->ask;
+  if (*is_generated) {
+    generate_password(password);
     return status;
   }
-  status = add->token_file ? read_token_file(add->token_file, token, size) : ask_token(token, size);
+  status = add->password_file ? read_password_file(add->password_file, password, size)
+                              : prompt_password(password, size);
   if (status != EXIT_DONE) return status;
-  if (strlen(token) > TOKEN_TYPED_MAX) {
-    return cli_complain("password must not exceed %d bytes", TOKEN_TYPED_MAX);
+  if (strlen(password) > MAX_PASSWORD_LENGTH) {
+    return cli_error("password must not exceed %d bytes", MAX_PASSWORD_LENGTH);
   }
-  if (strlen(token) < TOKEN_SHORT && !cli->quiet) {
+  if (strlen(password) < SHORT_PASSWORD && !cli->quiet) {
     fprintf(stderr,
             "pgcursus: a password of %zu characters may be guessed; omit --password-file and --ask "
             "to generate a random one\n",
-            strlen(token));
+            strlen(password));
   }
   return status;
 }
@@ -117,23 +118,23 @@ static struct buffer array_literal(const char *names) {
 
 /* A NULL `password` keeps the current one. */
 static PGresult *store_user(PGconn *database, const char *principal, const struct user_add *add,
-                            const char *token) {
+                            const char *password) {
   uint8_t salt[PASSWORD_SALT_SIZE], hash[PASSWORD_HASH_SIZE + PASSWORD_SHA512_SIZE];
   char iterations[16];
   snprintf(iterations, sizeof iterations, "%d", PASSWORD_HASH_ITERATIONS);
-  if (token) {
+  if (password) {
     random_bytes(salt, sizeof salt);
-    const struct slice text = slice_text(token), salted = slice_of(salt, sizeof salt);
+    const struct slice text = slice_text(password), salted = slice_of(salt, sizeof salt);
     password_hash_sha256(text, salted, PASSWORD_HASH_ITERATIONS, hash);
     password_hash_sha512(text, salted, PASSWORD_HASH_ITERATIONS, hash + PASSWORD_HASH_SIZE);
   }
   struct buffer permissions = array_literal(add->permissions);
   const char *values[] = {principal,
                           (const char *)permissions.data,
-                          token ? (const char *)salt : NULL,
-                          token ? iterations : NULL,
-                          token ? (const char *)hash : NULL,
-                          add->replace || add->keep_token ? "t" : "f"};
+                          password ? (const char *)salt : NULL,
+                          password ? iterations : NULL,
+                          password ? (const char *)hash : NULL,
+                          add->replace || add->keep_password ? "t" : "f"};
   const int lengths[] = {0, 0, sizeof salt, 0, sizeof hash, 0};
   const int formats[] = {0, 0, 1, 0, 1, 0};
   PGresult *result = database_change(database,
@@ -145,38 +146,39 @@ static PGresult *store_user(PGconn *database, const char *principal, const struc
 }
 
 /* Only the password goes to stdout, so that it can be redirected to a file. */
-static int print_user(const struct cli *cli, const char *principal, const char *token) {
+static int print_user(const struct cli *cli, const char *principal, const char *password) {
   static const struct table_column columns[] = {{"PRINCIPAL", TABLE_TEXT},
                                                 {"PASSWORD", TABLE_TEXT}};
   if (cli->json) {
     struct table table = TABLE(columns);
     table_add(&table, principal);
-    table_add(&table, token);
+    table_add(&table, password);
     return table_print(&table, cli);
   }
-  if (token) puts(token);
+  if (password) puts(password);
   return cli_finish_output();
 }
 
 static int add_user(struct cli *cli, const struct user_add *add, const char *principal) {
-  char token[TOKEN_TYPED_MAX + 2];
-  bool is_made = false;
+  char password[MAX_PASSWORD_LENGTH + 2];
+  bool is_generated = false;
   int status = EXIT_DONE;
-  if (!add->keep_token) status = choose_token(cli, add, &is_made, token, sizeof token);
+  if (!add->keep_password)
+    status = choose_password(cli, add, &is_generated, password, sizeof password);
   PGconn *database = status == EXIT_DONE ? database_connect(cli, &status) : NULL;
   if (!database) return status;
-  PGresult *result = store_user(database, principal, add, add->keep_token ? NULL : token);
+  PGresult *result = store_user(database, principal, add, add->keep_password ? NULL : password);
   if (PQresultStatus(result) != PGRES_TUPLES_OK) {
     status = database_report(database, result);
   } else {
     if (!cli->quiet) {
       bool is_new = strcmp(PQgetvalue(result, 0, 0), "t") == 0;
       fprintf(stderr, "user %s %s%s\n", principal, is_new ? "added" : "changed",
-              is_made ? "; the password is shown only once" : "");
+              is_generated ? "; the password is shown only once" : "");
     }
-    status = print_user(cli, principal, is_made ? token : NULL);
+    status = print_user(cli, principal, is_generated ? password : NULL);
   }
-  explicit_bzero(token, sizeof token);
+  explicit_bzero(password, sizeof password);
   PQclear(result);
   PQfinish(database);
   return status;
@@ -188,11 +190,11 @@ int cmd_user_add(struct cli *cli, int argc, char **argv) {
       {0, "permissions", "LIST", OPTION_TEXT, &add.permissions, 0, 0,
        "Comma-separated permissions: admin, topic.read, topic.write, group, transaction or *. "
        "Required."},
-      {0, "password-file", "FILE", OPTION_TEXT, &add.token_file, 0, 0,
+      {0, "password-file", "FILE", OPTION_TEXT, &add.password_file, 0, 0,
        "Read the new user's password from the first line of FILE; - is standard input."},
       {0, "replace", NULL, OPTION_FLAG, &add.replace, 0, 0,
        "Replace the password and permissions of an existing user."},
-      {0, "keep-password", NULL, OPTION_FLAG, &add.keep_token, 0, 0,
+      {0, "keep-password", NULL, OPTION_FLAG, &add.keep_password, 0, 0,
        "Change the permissions only."},
       {0, "ask", NULL, OPTION_FLAG, &add.ask, 0, 0, "Prompt for the password on the terminal."},
   };
@@ -211,7 +213,7 @@ int cmd_user_add(struct cli *cli, int argc, char **argv) {
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;
-  if (!add.permissions) return cli_complain("user add: --permissions is required");
+  if (!add.permissions) return cli_error("user add: --permissions is required");
   return add_user(cli, &add, argv[0]);
 }
 
@@ -235,8 +237,8 @@ int cmd_user_remove(struct cli *cli, int argc, char **argv) {
   if (PQresultStatus(result) != PGRES_TUPLES_OK) {
     status = database_report(database, result);
   } else if (strcmp(PQgetvalue(result, 0, 0), "t") != 0) {
-    (void)cli_complain("user %s does not exist in the database", argv[0]);
-    status = EXIT_REFUSED;
+    (void)cli_error("user %s does not exist in the database", argv[0]);
+    status = EXIT_REJECTED;
   } else {
     status = EXIT_DONE;
   }

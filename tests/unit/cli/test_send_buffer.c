@@ -12,7 +12,7 @@
 
 static char complaint[1000];
 
-int cli_complain(const char *format, ...) {
+int cli_error(const char *format, ...) {
   va_list arguments;
   va_start(arguments, format);
   vsnprintf(complaint, sizeof complaint, format, arguments);
@@ -42,36 +42,36 @@ enum pgcursus_result produce_txn_send(struct produce_txn *txn, struct pgcursus *
 struct run {
   struct client_fixture fixture;
   struct cli cli;
-  struct outbox outbox;
+  struct send_buffer sender;
 };
 
 static int begin(void **state) {
   struct run *run = calloc(1, sizeof *run);
   client_fixture_open(&run->fixture);
   run->cli.timeout_ms = run->cli.retry_ms = 60000;
-  run->outbox = (struct outbox){.cli = &run->cli,
-                                .client = client_fixture_connect(&run->fixture, PGCURSUS_NONE),
-                                .topic = "t",
-                                .acks = "all",
-                                .producer_id = "p",
-                                .is_numbered = true};
+  run->sender = (struct send_buffer){.cli = &run->cli,
+                                     .client = client_fixture_connect(&run->fixture, PGCURSUS_NONE),
+                                     .topic = "t",
+                                     .acks = "all",
+                                     .producer_id = "p",
+                                     .is_numbered = true};
   *state = run;
   return 0;
 }
 
 static int end(void **state) {
   struct run *run = *state;
-  outbox_release(&run->outbox);
+  send_buffer_release(&run->sender);
   client_fixture_close(&run->fixture);
   free(run);
   return 0;
 }
 
 static void add(struct run *run, int32_t partition, uint64_t sequence, uint64_t line) {
-  struct parcel parcel = {.partition = partition, .first_sequence = sequence};
-  parcel_add(&parcel, line, slice_text(""), slice_text("x"));
-  outbox_add(&run->outbox, &parcel);
-  parcel_release(&parcel);
+  struct send_batch batch = {.partition = partition, .first_sequence = sequence};
+  send_batch_add(&batch, line, slice_text(""), slice_text("x"));
+  send_buffer_add(&run->sender, &batch);
+  send_batch_release(&batch);
 }
 
 static void accept(struct run *run, uint64_t request) {
@@ -107,7 +107,7 @@ static void send_three(struct run *run) {
   add(run, 0, 1, 1);
   add(run, 1, 1, 2);
   add(run, 0, 2, 3);
-  assert_int_equal(outbox_work(&run->outbox), EXIT_DONE);
+  assert_int_equal(send_buffer_work(&run->sender), EXIT_DONE);
   assert_sent(run, 0, 1);
   assert_sent(run, 1, 1);
   assert_sent(run, 0, 2);
@@ -118,22 +118,22 @@ static void what_is_not_stored_is_sent_again_in_its_order(void **state) {
   send_three(run);
   refuse(run, 1, "cluster_metadata_unavailable", true);
   accept(run, 2);
-  assert_int_equal(outbox_work(&run->outbox), EXIT_DONE);
+  assert_int_equal(send_buffer_work(&run->sender), EXIT_DONE);
   assert_int_equal(run->fixture.to_broker.length, 0); /* not while an answer is due */
   refuse(run, 3, "broker_error", false);              /* the gap that the first one left */
-  assert_int_equal(outbox_work(&run->outbox), EXIT_DONE);
-  assert_false(outbox_has_room(&run->outbox));
-  run->outbox.retry_at = 1; /* the pause is over */
-  assert_int_equal(outbox_work(&run->outbox), EXIT_DONE);
+  assert_int_equal(send_buffer_work(&run->sender), EXIT_DONE);
+  assert_false(send_buffer_has_room(&run->sender));
+  run->sender.retry_at = 1; /* the pause is over */
+  assert_int_equal(send_buffer_work(&run->sender), EXIT_DONE);
   assert_sent(run, 0, 1);
   assert_sent(run, 0, 2);
   assert_int_equal(run->fixture.to_broker.length, 0);
   accept(run, 4);
   accept(run, 5);
-  assert_int_equal(outbox_work(&run->outbox), EXIT_DONE);
-  assert_int_equal(run->outbox.stored, 3);
-  assert_int_equal(run->outbox.count, 0);
-  assert_true(outbox_has_room(&run->outbox));
+  assert_int_equal(send_buffer_work(&run->sender), EXIT_DONE);
+  assert_int_equal(run->sender.stored, 3);
+  assert_int_equal(run->sender.count, 0);
+  assert_true(send_buffer_has_room(&run->sender));
 }
 
 static void what_will_not_pass_ends_the_run(void **state) {
@@ -142,28 +142,28 @@ static void what_will_not_pass_ends_the_run(void **state) {
   accept(run, 1);
   accept(run, 2);
   refuse(run, 3, "topic_not_found", false);
-  assert_int_equal(outbox_work(&run->outbox), EXIT_REFUSED);
+  assert_int_equal(send_buffer_work(&run->sender), EXIT_REJECTED);
   assert_non_null(strstr(complaint, "line 3: topic not found"));
-  assert_int_equal(outbox_first_line(&run->outbox), 3);
+  assert_int_equal(send_buffer_first_line(&run->sender), 3);
 }
 
 static void without_numbers_nothing_is_sent_twice(void **state) {
   struct run *run = *state;
-  run->outbox.is_numbered = false;
+  run->sender.is_numbered = false;
   add(run, 0, 0, 1);
-  assert_int_equal(outbox_work(&run->outbox), EXIT_DONE);
+  assert_int_equal(send_buffer_work(&run->sender), EXIT_DONE);
   refuse(run, 1, "cluster_metadata_unavailable", true);
-  assert_int_equal(outbox_work(&run->outbox), EXIT_REFUSED);
+  assert_int_equal(send_buffer_work(&run->sender), EXIT_REJECTED);
 }
 
 static void it_gives_up_when_nothing_gets_through_for_too_long(void **state) {
   struct run *run = *state;
   send_three(run);
   run->fixture.closes = true;
-  assert_int_equal(outbox_work(&run->outbox), EXIT_DONE);
+  assert_int_equal(send_buffer_work(&run->sender), EXIT_DONE);
   assert_non_null(strstr(complaint, "retrying"));
-  run->outbox.retry_at = run->outbox.retry.give_up_at = 1;
-  assert_int_equal(outbox_work(&run->outbox), EXIT_UNUSABLE);
+  run->sender.retry_at = run->sender.retry.give_up_at = 1;
+  assert_int_equal(send_buffer_work(&run->sender), EXIT_UNUSABLE);
   assert_non_null(strstr(complaint, "line 1: nobody there"));
 }
 

@@ -34,7 +34,7 @@ static void fill_table(struct table *table) {
   table_add(table, "true");
   table_add_number(table, 0);
   table_add(table, "a,b");
-  table_add_answer(table, pgcursus_text("OK topic=t next_offset= ready=false kept=72"));
+  table_add_response(table, pgcursus_text("OK topic=t next_offset= ready=false kept=72"));
 }
 
 static void a_table_is_aligned_and_shows_what_is_missing(void **state) {
@@ -65,11 +65,11 @@ static void its_json_has_the_columns_by_name_and_type(void **state) {
 
 /* ---- sentences ------------------------------------------------------------------------------- */
 
-static void assert_explained(const char *code, struct pgcursus_field field, const char *sentence) {
+static void assert_explained(const char *code, struct pgcursus_field field, const char *message) {
   const struct pgcursus_error error = {
       .code = pgcursus_text(code), .field_count = 1, .fields = &field};
-  char *text = explain_refusal(&error);
-  assert_string_equal(text, sentence);
+  char *text = explain_error(&error);
+  assert_string_equal(text, message);
   free(text);
 }
 

@@ -97,7 +97,8 @@ static void an_error_is_a_refusal_and_the_connection_goes_on(void **state) {
   add_error(&session->fixture, COMMAND_LIST, 1);
   client_fixture_respond(&session->fixture, COMMAND_HELP, 2, "OK");
   struct pgcursus_reply reply;
-  assert_int_equal(pgcursus_call(session->client, COMMAND_LIST, NULL, 0, &reply), PGCURSUS_REFUSED);
+  assert_int_equal(pgcursus_call(session->client, COMMAND_LIST, NULL, 0, &reply),
+                   PGCURSUS_REJECTED);
   const struct pgcursus_error *error = pgcursus_last_error(session->client);
   assert_string_equal(error->class_name, "authorization");
   assert_false(error->retryable);

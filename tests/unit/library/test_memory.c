@@ -89,7 +89,7 @@ static void exchange(enum compression compression, unsigned place) {
   SURVIVES(PGCURSUS_OK, pgcursus_send_batch(client, &published, NULL));
   SURVIVES(PGCURSUS_OK, pgcursus_receive(client, &reply));
   SURVIVES(PGCURSUS_OK, pgcursus_send(client, COMMAND_DESCRIBE, &topic, 1, NULL));
-  SURVIVES(PGCURSUS_REFUSED, pgcursus_receive(client, &reply));
+  SURVIVES(PGCURSUS_REJECTED, pgcursus_receive(client, &reply));
   assert_string_equal(pgcursus_last_error(client)->readable,
                       "ERROR: topic_not_found class=not_found retryable=false topic=t");
   SURVIVES(PGCURSUS_OK, pgcursus_send_consume(client, &fetch, NULL));

@@ -40,7 +40,7 @@ static void reading(void **state) {
        RECORD("{'name':'f','type':'int'},{'name':'g','type':'int'}"), "fields g and f would both"},
 
       {"names must be the same", "{'type':'record','name':'S','fields':[]}", RECORD(""),
-       "record R has another name than the reader's record S"},
+       "record R has a different name than the reader's record S"},
       {"the namespace may change", "{'type':'record','name':'a.R','fields':[]}", RECORD(""), NULL},
       {"a type's alias is its old name",
        "{'type':'record','name':'a.S','aliases':['R'],'fields':[]}",
@@ -82,10 +82,10 @@ static void parsing(void **state) {
        "size':1}},{'name':'i','type':'F'}]}",
        NULL},
       {"no JSON", "{'type':\n 'int',}", "line 2, column 8"},
-      {"JSON that ends too early", "{'type':", "ends too early"},
-      {"nothing", "", "ends too early"},
-      {"null", "null", "null is no schema"},
-      {"a number", "5", "a type is a name, an object or an array"},
+      {"JSON that ends too early", "{'type':", "unexpected end of input"},
+      {"nothing", "", "unexpected end of input"},
+      {"null", "null", "null is not a valid schema"},
+      {"a number", "5", "a type must be a name, an object or an array"},
       {"a number that JSON readers change", "{'type':'int','x':18446744073709551616}", "too large"},
       {"a type that nobody knows", FIELD("'x.Foo'"),
        "field 'f' of record 'R': the type 'x.Foo' is not defined"},
@@ -99,21 +99,22 @@ static void parsing(void **state) {
        "the field 'f' twice"},
       {"a symbol twice", ENUM("'a','a'"), "the symbol 'a' twice"},
       {"an enum's default", "{'type':'enum','name':'E','symbols':['a'],'default':'b'}",
-       "none of its symbols"},
+       "not one of its symbols"},
       {"a branch twice", "['int',{'type':'int','logicalType':'date'}]", "contains int twice"},
       {"a union in a union", "['null',['int']]", "directly contains a union"},
       {"a negative size", "{'type':'fixed','name':'F','size':-1}", "size"},
       {"a default of another type", RECORD("{'name':'f','type':'int','default':'1'}"),
-       "field 'f' of record 'R': its default is no value of its type, int"},
+       "field 'f' of record 'R': invalid default for type int"},
       {"a default that is too large", RECORD("{'name':'f','type':'int','default':2147483648}"),
-       "its default"},
+       "invalid default"},
       {"a default of any branch", RECORD("{'name':'f','type':['null','string'],'default':'a'}"),
        NULL},
       {"a default of a record",
        RECORD("{'name':'f','type':{'type':'record','name':'S','fields':[{'name':'a','type':'int'},"
               "{'name':'b','type':'int','default':1}]},'default':{'a':1}}"),
        NULL},
-      {"a default within itself", RECORD("{'name':'f','type':'R','default':{}}"), "its default"},
+      {"a default within itself", RECORD("{'name':'f','type':'R','default':{}}"),
+       "invalid default"},
   };
   check_parsing(SCHEMA_AVRO, cases, COUNT(cases));
 }
@@ -171,7 +172,7 @@ static void imports(void **state) {
 
   char problem[200], *quoted = schema_quote("['x.Outer','Other']");
   assert_null(schema_parse(SCHEMA_AVRO, slice_text(quoted), imports, 3, problem, sizeof problem));
-  assert_string_equal(problem, "reference \"broken\": line 1, column 2: it ends too early");
+  assert_string_equal(problem, "reference \"broken\": line 1, column 2: unexpected end of input");
   free(quoted);
 }
 

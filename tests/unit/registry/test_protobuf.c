@@ -109,7 +109,7 @@ static void parsing(void **state) {
       {"a statement that nobody knows", PROTO3 "\nmassage M {}", "line 2: expected message, enum"},
       {"no number", PROTO3 "message M {\n int32 a;\n}", "line 2: expected =, found ;"},
       {"a number that is too large", MESSAGE("int32 a=536870912;"), "a number from 1 to 536870911"},
-      {"a text that does not end", PROTO3 "import 'x;", "a text that ends on its line"},
+      {"a text that does not end", PROTO3 "import 'x;", "a closing quote on the same line"},
       {"a body that does not end", PROTO3 "message M {", "found the end"},
       {"a number twice", MESSAGE("int32 a=1; int32 b=1;"), "'a' and 'b' both have the number 1"},
       {"a name twice", MESSAGE("int32 a=1; int32 a=2;"), "has two fields 'a'"},
@@ -121,9 +121,9 @@ static void parsing(void **state) {
       {"a label that is missing", OLD_MESSAGE("int32 a=1;"),
        "expected optional, required or repeated"},
       {"a label that is gone", MESSAGE("required int32 a=1;"), "expected optional or repeated"},
-      {"keys that are no keys", MESSAGE("map<double,int32> a=1;"), "its key is no integer"},
+      {"keys that are no keys", MESSAGE("map<double,int32> a=1;"), "the key must be an integer"},
       {"an empty enum", PROTO3 "enum E {}", "enum 'E' has no values"},
-      {"base64 that is none of ours", "AAAA", "no FileDescriptorProto"},
+      {"base64 that is none of ours", "AAAA", "not a valid FileDescriptorProto"},
   };
   check_parsing(SCHEMA_PROTOBUF, cases, COUNT(cases));
 }

@@ -31,20 +31,20 @@ static const struct avro_type *parse_type(struct parser *parser, struct json_obj
                                           struct slice space);
 
 /* Records an error with its location. Returns NULL. */
-static void *refuse(struct parser *parser, const char *format, ...)
+static void *parse_error(struct parser *parser, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-static void *refuse(struct parser *parser, const char *format, ...) {
+static void *parse_error(struct parser *parser, const char *format, ...) {
   va_list arguments;
   char text[500];
   va_start(arguments, format);
   vsnprintf(text, sizeof text, format, arguments);
   va_end(arguments);
   if (parser->field.length)
-    schema_refuse(parser->source, "field \"%.*s\" of record \"%.*s\": %s",
-                  SLICE_PRINT(parser->field), SLICE_PRINT(parser->record), text);
+    schema_error(parser->source, "field \"%.*s\" of record \"%.*s\": %s",
+                 SLICE_PRINT(parser->field), SLICE_PRINT(parser->record), text);
   else
-    schema_refuse(parser->source, "%s", text);
+    schema_error(parser->source, "%s", text);
   return NULL;
 }
 
@@ -113,7 +113,7 @@ static bool parse_import(struct parser *parser, size_t number) {
   parser->is_in_import = outer.is_in_import;
   parser->record = outer.record;
   parser->field = outer.field;
-  return is_parsed || schema_refuse_import(parser->source, import->name);
+  return is_parsed || schema_import_error(parser->source, import->name);
 }
 
 /* Parses imports until one defines the name, starting with the import of that name. */
@@ -135,7 +135,8 @@ static const struct avro_type *find_type(struct parser *parser, struct slice nam
                                          struct slice space) {
   const struct avro_type *type = find_primitive(name);
   if (type) return type;
-  if (!is_full_name(name)) return refuse(parser, "invalid type name \"%.*s\"", SLICE_PRINT(name));
+  if (!is_full_name(name))
+    return parse_error(parser, "invalid type name \"%.*s\"", SLICE_PRINT(name));
   struct slice full = join_name(parser, space, name);
   type = find_defined(parser, full);
   if (!type) type = find_defined(parser, name);
@@ -143,7 +144,7 @@ static const struct avro_type *find_type(struct parser *parser, struct slice nam
   if (!parse_imports_for(parser, full)) return NULL;
   type = find_defined(parser, full);
   if (!type) type = find_defined(parser, name);
-  return type ? type : refuse(parser, "the type \"%.*s\" is not defined", SLICE_PRINT(full));
+  return type ? type : parse_error(parser, "the type \"%.*s\" is not defined", SLICE_PRINT(full));
 }
 
 static struct avro_type *new_type(struct parser *parser, enum avro_kind kind,
@@ -173,19 +174,19 @@ static bool parse_names(struct parser *parser, struct json_object *array,
 static bool define_type(struct parser *parser, struct avro_type *type, struct slice space) {
   struct json_object *own_space = json_member(type->definition, "namespace");
   struct slice name = json_string(json_member(type->definition, "name")), *aliases = NULL;
-  if (!name.data) return refuse(parser, "a %s has no name", avro_kind_names[type->kind]);
+  if (!name.data) return parse_error(parser, "a %s has no name", avro_kind_names[type->kind]);
   type->name = join_name(parser, own_space ? json_string(own_space) : space, name);
   if (!is_full_name(type->name) || find_primitive(type->name))
-    return refuse(parser, "\"%.*s\" cannot be the name of a type", SLICE_PRINT(type->name));
+    return parse_error(parser, "\"%.*s\" cannot be the name of a type", SLICE_PRINT(type->name));
   if (find_defined(parser, type->name))
-    return refuse(parser, "the type \"%.*s\" is defined twice", SLICE_PRINT(type->name));
+    return parse_error(parser, "the type \"%.*s\" is defined twice", SLICE_PRINT(type->name));
   if (HASH_COUNT(parser->named) >= MAX_NAMED_TYPES)
-    return refuse(parser, "the schema has more than %d named types", MAX_NAMED_TYPES);
+    return parse_error(parser, "the schema has more than %d named types", MAX_NAMED_TYPES);
 
   if (!parse_names(parser, json_member(type->definition, "aliases"), is_full_name, &aliases,
                    &type->alias_count))
-    return refuse(parser, "the aliases of \"%.*s\" must be an array of names",
-                  SLICE_PRINT(type->name));
+    return parse_error(parser, "the aliases of \"%.*s\" must be an array of names",
+                       SLICE_PRINT(type->name));
   for (size_t i = 0; i < type->alias_count; i++)
     aliases[i] = join_name(parser, schema_namespace(type->name), aliases[i]);
   type->aliases = aliases;
@@ -202,18 +203,18 @@ static bool parse_enum(struct parser *parser, struct avro_type *type) {
   struct json_object *other = json_member(type->definition, "default");
   struct slice *names = NULL;
   if (!symbols || !parse_names(parser, symbols, is_name, &names, &type->symbol_count))
-    return refuse(parser, "the symbols of enum \"%.*s\" must be an array of names",
-                  SLICE_PRINT(type->name));
+    return parse_error(parser, "the symbols of enum \"%.*s\" must be an array of names",
+                       SLICE_PRINT(type->name));
   type->symbols = names;
-  const struct slice *twice = name_index_build(&type->symbol_index, &parser->schema->arena, names,
-                                               type->symbol_count, sizeof *names);
-  if (twice)
-    return refuse(parser, "enum \"%.*s\" has the symbol \"%.*s\" twice", SLICE_PRINT(type->name),
-                  SLICE_PRINT(*twice));
+  const struct slice *duplicate = name_index_build(&type->symbol_index, &parser->schema->arena,
+                                                   names, type->symbol_count, sizeof *names);
+  if (duplicate)
+    return parse_error(parser, "enum \"%.*s\" has the symbol \"%.*s\" twice",
+                       SLICE_PRINT(type->name), SLICE_PRINT(*duplicate));
   type->has_default = other != NULL;
   if (other && !name_index_find(&type->symbol_index, json_string(other)))
-    return refuse(parser, "the default of enum \"%.*s\" is not one of its symbols",
-                  SLICE_PRINT(type->name));
+    return parse_error(parser, "the default of enum \"%.*s\" is not one of its symbols",
+                       SLICE_PRINT(type->name));
   return true;
 }
 
@@ -222,8 +223,8 @@ static bool parse_size(struct parser *parser, struct avro_type *type) {
   type->size = json_object_get_int64(size);
   if (json_object_is_type(size, json_type_int) && type->size >= 0 && type->size <= INT32_MAX)
     return true;
-  return refuse(parser, "the size of fixed \"%.*s\" must be a non-negative integer",
-                SLICE_PRINT(type->name));
+  return parse_error(parser, "the size of fixed \"%.*s\" must be a non-negative integer",
+                     SLICE_PRINT(type->name));
 }
 
 /* Case-insensitive. */
@@ -243,27 +244,27 @@ static bool parse_field(struct parser *parser, struct json_object *value, struct
   field->definition = value;
   field->name = json_string(json_member(value, "name"));
   if (!is_name(field->name))
-    return refuse(parser, "record \"%.*s\" has a field without a valid name",
-                  SLICE_PRINT(parser->record));
+    return parse_error(parser, "record \"%.*s\" has a field without a valid name",
+                       SLICE_PRINT(parser->record));
   parser->field = field->name;
-  if (!type) return refuse(parser, "missing type");
+  if (!type) return parse_error(parser, "missing type");
   if (!parse_names(parser, json_member(value, "aliases"), is_text, &aliases, &field->alias_count))
-    return refuse(parser, "aliases must be an array of names");
+    return parse_error(parser, "aliases must be an array of names");
   field->aliases = aliases;
   if (!parse_order(json_member(value, "order"), field))
-    return refuse(parser, "order must be ascending, descending or ignore");
+    return parse_error(parser, "order must be ascending, descending or ignore");
   field->type = parse_type(parser, type, space);
   if (!field->type) return false;
   struct json_object *other = NULL;
   field->has_default = json_object_object_get_ex(value, "default", &other);
   if (!field->has_default || avro_is_value(field->type, other, &parser->default_steps)) return true;
-  return refuse(parser, "invalid default for type %s%.*s", AVRO_PRINT(field->type));
+  return parse_error(parser, "invalid default for type %s%.*s", AVRO_PRINT(field->type));
 }
 
 static bool parse_record(struct parser *parser, struct avro_type *type) {
   struct json_object *fields = json_member(type->definition, "fields");
   if (!json_object_is_type(fields, json_type_array))
-    return refuse(parser, "record \"%.*s\" has no fields", SLICE_PRINT(type->name));
+    return parse_error(parser, "record \"%.*s\" has no fields", SLICE_PRINT(type->name));
   struct slice outer_record = parser->record, outer_field = parser->field;
   size_t count = json_object_array_length(fields);
   struct avro_field *list =
@@ -279,11 +280,11 @@ static bool parse_record(struct parser *parser, struct avro_type *type) {
   type->field_count = count;
   parser->record = outer_record;
   parser->field = outer_field;
-  const struct slice *twice =
+  const struct slice *duplicate =
       name_index_build(&type->field_index, &parser->schema->arena, list, count, sizeof *list);
-  if (!twice) return true;
-  return refuse(parser, "record \"%.*s\" has the field \"%.*s\" twice", SLICE_PRINT(type->name),
-                SLICE_PRINT(*twice));
+  if (!duplicate) return true;
+  return parse_error(parser, "record \"%.*s\" has the field \"%.*s\" twice",
+                     SLICE_PRINT(type->name), SLICE_PRINT(*duplicate));
 }
 
 static const struct avro_type *parse_union(struct parser *parser, struct json_object *array,
@@ -296,19 +297,20 @@ static const struct avro_type *parse_union(struct parser *parser, struct json_ob
   for (size_t i = 0; i < count; i++) {
     const struct avro_type *branch = parse_type(parser, json_object_array_get_idx(array, i), space);
     if (!branch) return NULL;
-    if (branch->kind == AVRO_UNION) return refuse(parser, "a union directly contains a union");
+    if (branch->kind == AVRO_UNION) return parse_error(parser, "a union directly contains a union");
     type->branches[i] = branch;
     type->branch_names[i] = branch->name;
   }
-  const struct slice *twice =
+  const struct slice *duplicate =
       name_index_build(&type->branch_index, arena, type->branch_names, count, sizeof(struct slice));
-  return twice ? refuse(parser, "a union contains %.*s twice", SLICE_PRINT(*twice)) : type;
+  return duplicate ? parse_error(parser, "a union contains %.*s twice", SLICE_PRINT(*duplicate))
+                   : type;
 }
 
 static const struct avro_type *parse_container(struct parser *parser, struct avro_type *type,
                                                const char *member, struct slice space) {
   struct json_object *items = json_member(type->definition, member);
-  if (!items) return refuse(parser, "%s has no \"%s\"", avro_kind_names[type->kind], member);
+  if (!items) return parse_error(parser, "%s has no \"%s\"", avro_kind_names[type->kind], member);
   type->items = parse_type(parser, items, space);
   return type->items ? type : NULL;
 }
@@ -316,7 +318,7 @@ static const struct avro_type *parse_container(struct parser *parser, struct avr
 static const struct avro_type *parse_object(struct parser *parser, struct json_object *object,
                                             struct slice space) {
   struct slice name = json_string(json_member(object, "type"));
-  if (!name.data) return refuse(parser, "\"type\" must be a string");
+  if (!name.data) return parse_error(parser, "\"type\" must be a string");
   if (slice_equals_text(name, "array"))
     return parse_container(parser, new_type(parser, AVRO_ARRAY, object), "items", space);
   if (slice_equals_text(name, "map"))
@@ -352,7 +354,7 @@ static const struct avro_type *parse_type(struct parser *parser, struct json_obj
     case json_type_object:
       return parse_object(parser, value, space);
     default:
-      return refuse(parser, "a type must be a name, an object or an array");
+      return parse_error(parser, "a type must be a name, an object or an array");
   }
 }
 

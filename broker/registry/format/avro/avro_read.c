@@ -32,15 +32,15 @@ static bool field_fits(struct comparison *comparison, const struct avro_field *f
   for (size_t i = 0; i < field->alias_count; i++) {
     const struct avro_field *other = name_index_find(&writer->field_index, field->aliases[i]);
     if (source && other && source != other)
-      return comparison_refuse(comparison,
-                               "the writer's fields %.*s and %.*s would both be read as it",
-                               SLICE_PRINT(source->name), SLICE_PRINT(other->name));
+      return comparison_mismatch(comparison,
+                                 "the writer's fields %.*s and %.*s would both be read as it",
+                                 SLICE_PRINT(source->name), SLICE_PRINT(other->name));
     if (other) source = other;
   }
   if (source) return types_fit(comparison, field->type, source->type);
   return field->has_default ||
-         comparison_refuse(comparison,
-                           "the reader's field has no default, and the writer has no such field");
+         comparison_mismatch(comparison,
+                             "the reader's field has no default, and the writer has no such field");
 }
 
 static bool records_fit(struct comparison *comparison, const void *reader_type,
@@ -61,8 +61,8 @@ static bool enums_fit(struct comparison *comparison, const struct avro_type *rea
   bool fits = true;
   for (size_t i = 0; i < writer->symbol_count; i++) {
     if (name_index_find(&reader->symbol_index, writer->symbols[i])) continue;
-    fits = comparison_refuse(comparison, "the reader's enum has no symbol %.*s and no default",
-                             SLICE_PRINT(writer->symbols[i]));
+    fits = comparison_mismatch(comparison, "the reader's enum has no symbol %.*s and no default",
+                               SLICE_PRINT(writer->symbols[i]));
   }
   return fits;
 }
@@ -70,9 +70,9 @@ static bool enums_fit(struct comparison *comparison, const struct avro_type *rea
 static bool named_fit(struct comparison *comparison, const struct avro_type *reader,
                       const struct avro_type *writer) {
   if (!names_fit(reader, writer))
-    return comparison_refuse(comparison,
-                             "the writer's %s%.*s has a different name than the reader's %s%.*s",
-                             AVRO_PRINT(writer), AVRO_PRINT(reader));
+    return comparison_mismatch(comparison,
+                               "the writer's %s%.*s has a different name than the reader's %s%.*s",
+                               AVRO_PRINT(writer), AVRO_PRINT(reader));
   switch (reader->kind) {
     case AVRO_RECORD:
       return comparison_once(comparison, reader, writer, records_fit);
@@ -80,8 +80,8 @@ static bool named_fit(struct comparison *comparison, const struct avro_type *rea
       return enums_fit(comparison, reader, writer);
     default:
       if (reader->size == writer->size) return true;
-      return comparison_refuse(comparison, "the writer's fixed has %lld bytes, the reader's %lld",
-                               (long long)writer->size, (long long)reader->size);
+      return comparison_mismatch(comparison, "the writer's fixed has %lld bytes, the reader's %lld",
+                                 (long long)writer->size, (long long)reader->size);
   }
 }
 
@@ -118,8 +118,8 @@ static bool reader_union_fits(struct comparison *comparison, const struct avro_t
   if (!fits && meant) fits = types_fit(comparison, meant, writer);
   comparison_leave(comparison, mark);
   if (fits || meant) return fits;
-  return comparison_refuse(comparison, "the reader's union has no branch for the writer's %s%.*s",
-                           AVRO_PRINT(writer));
+  return comparison_mismatch(comparison, "the reader's union has no branch for the writer's %s%.*s",
+                             AVRO_PRINT(writer));
 }
 
 static bool items_fit(struct comparison *comparison, const struct avro_type *reader,
@@ -133,13 +133,13 @@ static bool items_fit(struct comparison *comparison, const struct avro_type *rea
 
 static bool types_fit(struct comparison *comparison, const struct avro_type *reader,
                       const struct avro_type *writer) {
-  if (!comparison_may_go_on(comparison)) return false;
+  if (!comparison_step(comparison)) return false;
   if (writer->kind == AVRO_UNION) return writer_union_fits(comparison, reader, writer);
   if (reader->kind == AVRO_UNION) return reader_union_fits(comparison, reader, writer);
   if (reader->kind != writer->kind) {
     if (promotions[writer->kind] & 1u << reader->kind) return true;
-    return comparison_refuse(comparison, "the writer's %s%.*s cannot be read as %s%.*s",
-                             AVRO_PRINT(writer), AVRO_PRINT(reader));
+    return comparison_mismatch(comparison, "the writer's %s%.*s cannot be read as %s%.*s",
+                               AVRO_PRINT(writer), AVRO_PRINT(reader));
   }
   if (reader->kind < AVRO_PRIMITIVES) return true;
   if (reader->kind == AVRO_ARRAY || reader->kind == AVRO_MAP)

@@ -11,7 +11,7 @@
 #define MAX_ADDRESSES 10000
 
 struct json_address {
-  struct json_place place;
+  struct json_location location;
   UT_hash_handle hh;
 };
 
@@ -57,12 +57,13 @@ static struct json_address *find_address(const struct json_library *library, str
 }
 
 /* The first definition of a URI wins. */
-static void add_address(struct json_library *library, struct slice uri, struct json_place place) {
+static void add_address(struct json_library *library, struct slice uri,
+                        struct json_location location) {
   if (uri.length == 0 || find_address(library, uri) ||
       HASH_COUNT(library->addresses) >= MAX_ADDRESSES)
     return;
   struct json_address *address = arena_allocate_zeroed(&library->schema->arena, sizeof *address);
-  address->place = place;
+  address->location = location;
   HASH_ADD_KEYPTR(hh, library->addresses, uri.data, uri.length, address);
 }
 
@@ -72,43 +73,43 @@ static struct slice id_of(struct json_object *value, enum json_draft draft) {
 }
 
 /* Indexes every ID and anchor in a subtree. */
-static void add_addresses(struct json_library *library, struct json_place place) {
+static void add_addresses(struct json_library *library, struct json_location location) {
   static const char *const anchors[] = {"$anchor", "$dynamicAnchor"};
   struct arena *arena = &library->schema->arena;
-  struct slice uri = place.resource->uri, id = id_of(place.value, place.resource->draft);
-  if (json_object_is_type(place.value, json_type_array)) {
-    for (size_t i = 0; i < json_object_array_length(place.value); i++)
-      add_addresses(library,
-                    (struct json_place){json_object_array_get_idx(place.value, i), place.resource});
+  struct slice uri = location.resource->uri, id = id_of(location.value, location.resource->draft);
+  if (json_object_is_type(location.value, json_type_array)) {
+    for (size_t i = 0; i < json_object_array_length(location.value); i++)
+      add_addresses(library, (struct json_location){json_object_array_get_idx(location.value, i),
+                                                    location.resource});
     return;
   }
-  if (!json_object_is_type(place.value, json_type_object)) return;
+  if (!json_object_is_type(location.value, json_type_object)) return;
   if (starts_with(id, "#")) {
     add_address(library,
                 slice_text(arena_format(arena, "%.*s%.*s", SLICE_PRINT(uri), SLICE_PRINT(id))),
-                place);
-  } else if (id.length && place.value != place.resource->root) {
+                location);
+  } else if (id.length && location.value != location.resource->root) {
     struct json_resource *resource = arena_allocate(arena, sizeof *resource);
     *resource =
-        (struct json_resource){join_uri(arena, uri, id), place.value, place.resource->draft};
-    place.resource = resource;
-    add_address(library, resource->uri, place);
+        (struct json_resource){join_uri(arena, uri, id), location.value, location.resource->draft};
+    location.resource = resource;
+    add_address(library, resource->uri, location);
   }
   for (size_t i = 0; i < 2; i++) {
-    struct slice anchor = json_string(json_member(place.value, anchors[i]));
+    struct slice anchor = json_string(json_member(location.value, anchors[i]));
     if (anchor.length)
       add_address(library,
-                  slice_text(arena_format(arena, "%.*s#%.*s", SLICE_PRINT(place.resource->uri),
+                  slice_text(arena_format(arena, "%.*s#%.*s", SLICE_PRINT(location.resource->uri),
                                           SLICE_PRINT(anchor))),
-                  place);
+                  location);
   }
-  json_object_object_foreach(place.value, name, value) {
+  json_object_object_foreach(location.value, name, value) {
     (void)name;
-    add_addresses(library, (struct json_place){value, place.resource});
+    add_addresses(library, (struct json_location){value, location.resource});
   }
 }
 
-static enum json_draft draft_of(struct json_object *value, enum json_draft usual) {
+static enum json_draft draft_of(struct json_object *value, enum json_draft default_draft) {
   static const struct {
     const char *part;
     enum json_draft draft;
@@ -121,26 +122,26 @@ static enum json_draft draft_of(struct json_object *value, enum json_draft usual
   for (size_t i = 0; uri.length && i < sizeof drafts / sizeof *drafts; i++)
     if (memmem(uri.data, uri.length, drafts[i].part, strlen(drafts[i].part)))
       return drafts[i].draft;
-  return usual;
+  return default_draft;
 }
 
 /* Indexes a document under both `uri` and its own ID. */
-static struct json_place add_text(struct json_library *library, struct json_object *value,
-                                  struct slice uri, enum json_draft usual) {
+static struct json_location add_text(struct json_library *library, struct json_object *value,
+                                     struct slice uri, enum json_draft default_draft) {
   struct arena *arena = &library->schema->arena;
   struct json_resource *resource = arena_allocate(arena, sizeof *resource);
-  *resource = (struct json_resource){uri, value, draft_of(value, usual)};
+  *resource = (struct json_resource){uri, value, draft_of(value, default_draft)};
   struct slice id = id_of(value, resource->draft);
-  struct json_place place = {value, resource};
-  add_address(library, uri, place);
+  struct json_location location = {value, resource};
+  add_address(library, uri, location);
   if (id.length && !starts_with(id, "#")) resource->uri = join_uri(arena, uri, id);
-  add_address(library, resource->uri, place);
-  add_addresses(library, place);
-  return place;
+  add_address(library, resource->uri, location);
+  add_addresses(library, location);
+  return location;
 }
 
 bool json_library_open(struct json_library *library, struct schema *schema,
-                       const struct schema_source *source, struct json_place *top) {
+                       const struct schema_source *source, struct json_location *top) {
   *library = (struct json_library){.schema = schema, .source = source};
   struct json_object *value = json_parse(schema, source, source->text);
   if (value) *top = add_text(library, value, slice_of(NULL, 0), JSON_DRAFT_7);
@@ -151,19 +152,19 @@ void json_library_close(struct json_library *library) {
   HASH_CLEAR(hh, library->addresses);
 }
 
-struct json_place json_step(const struct json_library *library, struct json_place place,
-                            struct json_object *value) {
-  struct slice id = id_of(value, place.resource->draft);
-  place.value = value;
-  if (id.length == 0 || starts_with(id, "#")) return place;
-  struct slice uri = join_uri(&library->schema->arena, place.resource->uri, id);
+struct json_location json_step(const struct json_library *library, struct json_location location,
+                               struct json_object *value) {
+  struct slice id = id_of(value, location.resource->draft);
+  location.value = value;
+  if (id.length == 0 || starts_with(id, "#")) return location;
+  struct slice uri = join_uri(&library->schema->arena, location.resource->uri, id);
   const struct json_address *address = find_address(library, uri);
-  return address && address->place.value == value ? address->place : place;
+  return address && address->location.value == value ? address->location : location;
 }
 
 /* An import's name matches either the reference as written or its resolved URI. */
 static bool load_import(struct json_library *library, struct slice reference, struct slice uri,
-                        enum json_draft usual, struct json_place *place) {
+                        enum json_draft default_draft, struct json_location *location) {
   const struct schema_source *source = library->source;
   for (size_t i = 0; i < source->import_count; i++) {
     const struct schema_import *import = &source->imports[i];
@@ -172,12 +173,12 @@ static bool load_import(struct json_library *library, struct slice reference, st
     struct slice wanted = starts_with(reference, "./") ? without_start(reference, 2) : reference;
     if (!slice_equals(name, wanted) && !slice_equals(import->name, uri)) continue;
     struct json_object *value = json_parse(library->schema, source, import->text);
-    if (!value) return schema_refuse_import(source, import->name);
-    *place = add_text(library, value, uri, usual);
+    if (!value) return schema_import_error(source, import->name);
+    *location = add_text(library, value, uri, default_draft);
     return true;
   }
-  return schema_refuse(source, "the $ref \"%.*s\" matches no schema or reference",
-                       SLICE_PRINT(reference));
+  return schema_error(source, "the $ref \"%.*s\" matches no schema or reference",
+                      SLICE_PRINT(reference));
 }
 
 /* Unescapes a JSON Pointer token (RFC 6901, and RFC 3986 for percent-encoding). */
@@ -207,9 +208,9 @@ static char *decode_part(struct arena *arena, struct slice part) {
 static struct json_object *find_part(struct json_object *value, const char *name) {
   if (json_object_is_type(value, json_type_array)) {
     char *end;
-    unsigned long place = strtoul(name, &end, 10);
-    return *name && !*end && place < json_object_array_length(value)
-               ? json_object_array_get_idx(value, place)
+    unsigned long location = strtoul(name, &end, 10);
+    return *name && !*end && location < json_object_array_length(value)
+               ? json_object_array_get_idx(value, location)
                : NULL;
   }
   struct json_object *found = json_member(value, name);
@@ -219,23 +220,23 @@ static struct json_object *find_part(struct json_object *value, const char *name
 }
 
 static bool follow_pointer(const struct json_library *library, struct slice pointer,
-                           struct json_place *place) {
+                           struct json_location *location) {
   struct slice part;
   pointer = without_start(pointer, 1);
-  while (place->value && text_take_item(&pointer, '/', &part))
-    *place = json_step(library, *place,
-                       find_part(place->value, decode_part(&library->schema->arena, part)));
-  return place->value != NULL;
+  while (location->value && text_take_item(&pointer, '/', &part))
+    *location = json_step(library, *location,
+                          find_part(location->value, decode_part(&library->schema->arena, part)));
+  return location->value != NULL;
 }
 
-bool json_resolve(struct json_library *library, struct json_place from, struct slice reference,
-                  struct json_place *found) {
+bool json_resolve(struct json_library *library, struct json_location from, struct slice reference,
+                  struct json_location *found) {
   struct arena *arena = &library->schema->arena;
   struct slice path = text_before(reference, '#');
   struct slice fragment = without_start(reference, path.length + (path.length < reference.length));
   struct slice uri = path.length ? join_uri(arena, from.resource->uri, path) : from.resource->uri;
   const struct json_address *address = path.length ? find_address(library, uri) : NULL;
-  *found = address ? address->place : (struct json_place){from.resource->root, from.resource};
+  *found = address ? address->location : (struct json_location){from.resource->root, from.resource};
   if (path.length && !address && !load_import(library, path, uri, from.resource->draft, found))
     return false;
   if (fragment.length == 0) return true;
@@ -245,9 +246,9 @@ bool json_resolve(struct json_library *library, struct json_place from, struct s
     struct slice anchor = slice_text(
         arena_format(arena, "%.*s#%.*s", SLICE_PRINT(found->resource->uri), SLICE_PRINT(fragment)));
     address = find_address(library, anchor);
-    if (address) *found = address->place;
+    if (address) *found = address->location;
     if (address) return true;
   }
-  return schema_refuse(library->source, "the $ref \"%.*s\" cannot be resolved",
-                       SLICE_PRINT(reference));
+  return schema_error(library->source, "the $ref \"%.*s\" cannot be resolved",
+                      SLICE_PRINT(reference));
 }

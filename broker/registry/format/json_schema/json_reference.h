@@ -15,7 +15,7 @@ struct json_resource {
   enum json_draft draft;
 };
 
-struct json_place {
+struct json_location {
   struct json_object *value;
   const struct json_resource *resource; /* the enclosing resource, or its own */
 };
@@ -28,15 +28,15 @@ struct json_library {
 
 /* Parses the main document. Records an error and returns false if it is not JSON. */
 bool json_library_open(struct json_library *library, struct schema *schema,
-                       const struct schema_source *source, struct json_place *top);
+                       const struct schema_source *source, struct json_location *top);
 void json_library_close(struct json_library *library);
 
 /* Descends to a member or element, entering its resource if it has an $id. */
-struct json_place json_step(const struct json_library *library, struct json_place place,
-                            struct json_object *value);
+struct json_location json_step(const struct json_library *library, struct json_location location,
+                               struct json_object *value);
 
 /* Records an error and returns false if the reference cannot be resolved. */
-bool json_resolve(struct json_library *library, struct json_place from, struct slice reference,
-                  struct json_place *found);
+bool json_resolve(struct json_library *library, struct json_location from, struct slice reference,
+                  struct json_location *found);
 
 #endif

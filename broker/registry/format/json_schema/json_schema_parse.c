@@ -17,7 +17,7 @@ struct parsed {
 struct pending {
   struct pending *next;
   struct json_schema *reference;
-  struct json_place target;
+  struct json_location target;
 };
 
 struct parser {
@@ -74,31 +74,33 @@ static const struct keyword {
     {"enum", JSON_ANYTHING, json_type_array, JSON_DRAFT_4},
 };
 
-static void *refuse(struct parser *parser, const char *format, ...)
+static void *parse_error(struct parser *parser, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-static void *refuse(struct parser *parser, const char *format, ...) {
+static void *parse_error(struct parser *parser, const char *format, ...) {
   va_list arguments;
   char text[300];
   va_start(arguments, format);
   vsnprintf(text, sizeof text, format, arguments);
   va_end(arguments);
   struct slice path = buffer_slice(&parser->path);
-  schema_refuse(parser->library.source, "%.*s%s%s", SLICE_PRINT(path), path.length ? ": " : "",
-                text);
+  schema_error(parser->library.source, "%.*s%s%s", SLICE_PRINT(path), path.length ? ": " : "",
+               text);
   return NULL;
 }
 
-static const struct json_schema *parse_place(struct parser *parser, struct json_place place);
+static const struct json_schema *parse_location(struct parser *parser,
+                                                struct json_location location);
 
 /* Parses a subschema: a keyword's value, or its member `name`. */
-static const struct json_schema *parse_below(struct parser *parser, struct json_place place,
+static const struct json_schema *parse_below(struct parser *parser, struct json_location location,
                                              const char *keyword, struct slice name,
                                              struct json_object *value) {
   size_t mark = parser->path.length;
   buffer_append_format(&parser->path, name.length ? "/%s/" : "/%s", keyword);
   buffer_append_slice(&parser->path, name);
-  const struct json_schema *schema = parse_place(parser, json_step(&parser->library, place, value));
+  const struct json_schema *schema =
+      parse_location(parser, json_step(&parser->library, location, value));
   buffer_cut(&parser->path, mark);
   return schema;
 }
@@ -117,15 +119,15 @@ static struct json_parts new_parts(struct parser *parser, size_t count) {
 }
 
 /* Parses an array of subschemas. */
-static bool parse_list(struct parser *parser, struct json_place place, const char *keyword,
+static bool parse_list(struct parser *parser, struct json_location location, const char *keyword,
                        struct json_parts *parts) {
-  struct json_object *array = json_member(place.value, keyword);
+  struct json_object *array = json_member(location.value, keyword);
   size_t count = json_object_is_type(array, json_type_array) ? json_object_array_length(array) : 0;
   *parts = new_parts(parser, count);
   for (size_t i = 0; i < count; i++) {
     char number[24];
     snprintf(number, sizeof number, "%zu", i);
-    parts->items[i].schema = parse_below(parser, place, keyword, slice_text(number),
+    parts->items[i].schema = parse_below(parser, location, keyword, slice_text(number),
                                          json_object_array_get_idx(array, i));
     if (!parts->items[i].schema) return false;
   }
@@ -135,9 +137,9 @@ static bool parse_list(struct parser *parser, struct json_place place, const cha
 
 /* Parses an object of named subschemas. Array values are lists of property names, and are read
  * during the comparison. */
-static bool parse_members(struct parser *parser, struct json_place place, const char *keyword,
+static bool parse_members(struct parser *parser, struct json_location location, const char *keyword,
                           struct json_parts *parts) {
-  struct json_object *object = json_member(place.value, keyword);
+  struct json_object *object = json_member(location.value, keyword);
   if (!object) return true;
   *parts = new_parts(parser, (size_t)json_object_object_length(object));
   json_object_object_foreach(object, name, value) {
@@ -146,7 +148,7 @@ static bool parse_members(struct parser *parser, struct json_place place, const 
     part->name = slice_text(name);
     part->has_default = json_object_is_type(value, json_type_object) &&
                         json_object_object_get_ex(value, "default", NULL);
-    part->schema = parse_below(parser, place, keyword, part->name, value);
+    part->schema = parse_below(parser, location, keyword, part->name, value);
     if (!part->schema) return false;
     parts->count++;
   }
@@ -156,11 +158,12 @@ static bool parse_members(struct parser *parser, struct json_place place, const 
 }
 
 /* Parses an optional subschema. One that accepts everything is stored as NULL. */
-static bool parse_one(struct parser *parser, struct json_place place, const char *keyword,
+static bool parse_one(struct parser *parser, struct json_location location, const char *keyword,
                       const struct json_schema **schema) {
   struct json_object *value = NULL;
-  if (!json_object_object_get_ex(place.value, keyword, &value)) return true;
-  const struct json_schema *found = parse_below(parser, place, keyword, slice_of(NULL, 0), value);
+  if (!json_object_object_get_ex(location.value, keyword, &value)) return true;
+  const struct json_schema *found =
+      parse_below(parser, location, keyword, slice_of(NULL, 0), value);
   *schema = found && found->kind == JSON_ANYTHING ? NULL : found;
   return found != NULL;
 }
@@ -171,7 +174,7 @@ static bool parse_names(struct parser *parser, struct json_object *array,
   struct slice *names = arena_allocate(parser->arena, (count + 1) * sizeof *names);
   for (size_t i = 0; i < count; i++) {
     names[i] = json_string(json_object_array_get_idx(array, i));
-    if (!names[i].data) return refuse(parser, "\"required\" must contain only strings");
+    if (!names[i].data) return parse_error(parser, "\"required\" must contain only strings");
   }
   (void)name_index_build(index, parser->arena, names, count, sizeof *names);
   return true;
@@ -181,44 +184,48 @@ static bool parse_patterns(struct parser *parser, struct json_parts *patterns) {
   for (size_t i = 0; i < patterns->count; i++) {
     struct json_part *part = &patterns->items[i];
     part->pattern = json_pattern_parse(parser->arena, part->name);
-    if (!part->pattern) return refuse(parser, "invalid pattern \"%.*s\"", SLICE_PRINT(part->name));
+    if (!part->pattern)
+      return parse_error(parser, "invalid pattern \"%.*s\"", SLICE_PRINT(part->name));
   }
   return true;
 }
 
-static bool parse_object(struct parser *parser, struct json_place place, struct json_schema *node) {
-  bool is_modern = place.resource->draft >= JSON_DRAFT_2019;
-  return parse_members(parser, place, "properties", &node->parts) &&
-         parse_members(parser, place, "patternProperties", &node->patterns) &&
+static bool parse_object(struct parser *parser, struct json_location location,
+                         struct json_schema *node) {
+  bool is_modern = location.resource->draft >= JSON_DRAFT_2019;
+  return parse_members(parser, location, "properties", &node->parts) &&
+         parse_members(parser, location, "patternProperties", &node->patterns) &&
          parse_patterns(parser, &node->patterns) &&
-         parse_members(parser, place, is_modern ? "dependentSchemas" : "dependencies",
+         parse_members(parser, location, is_modern ? "dependentSchemas" : "dependencies",
                        &node->dependencies) &&
-         parse_names(parser, json_member(place.value, "required"), &node->required) &&
-         parse_one(parser, place, "additionalProperties", &node->additional) &&
-         (!is_modern || parse_one(parser, place, "unevaluatedProperties", &node->unevaluated));
+         parse_names(parser, json_member(location.value, "required"), &node->required) &&
+         parse_one(parser, location, "additionalProperties", &node->additional) &&
+         (!is_modern || parse_one(parser, location, "unevaluatedProperties", &node->unevaluated));
 }
 
 /* Before 2020-12, tuples use items and additionalItems instead of prefixItems and items. */
-static bool parse_array(struct parser *parser, struct json_place place, struct json_schema *node) {
-  bool has_prefix = place.resource->draft >= JSON_DRAFT_2020;
-  struct json_object *items = json_member(place.value, "items");
-  if (!parse_list(parser, place, has_prefix ? "prefixItems" : "items", &node->parts)) return false;
+static bool parse_array(struct parser *parser, struct json_location location,
+                        struct json_schema *node) {
+  bool has_prefix = location.resource->draft >= JSON_DRAFT_2020;
+  struct json_object *items = json_member(location.value, "items");
+  if (!parse_list(parser, location, has_prefix ? "prefixItems" : "items", &node->parts))
+    return false;
   if (!json_object_is_type(items, json_type_array) &&
-      !parse_one(parser, place, "items",
+      !parse_one(parser, location, "items",
                  has_prefix && node->parts.count ? &node->additional : &node->inner))
     return false;
-  return (has_prefix || parse_one(parser, place, "additionalItems", &node->additional)) &&
-         (place.resource->draft < JSON_DRAFT_2019 ||
-          parse_one(parser, place, "unevaluatedItems", &node->unevaluated));
+  return (has_prefix || parse_one(parser, location, "additionalItems", &node->additional)) &&
+         (location.resource->draft < JSON_DRAFT_2019 ||
+          parse_one(parser, location, "unevaluatedItems", &node->unevaluated));
 }
 
 /* Parses the constraints for one instance type. */
-static const struct json_schema *parse_type(struct parser *parser, struct json_place place,
+static const struct json_schema *parse_type(struct parser *parser, struct json_location location,
                                             enum json_kind kind, bool is_integer) {
-  struct json_schema *node = new_node(parser, kind, place.value);
+  struct json_schema *node = new_node(parser, kind, location.value);
   node->is_integer = is_integer;
-  if (kind == JSON_OBJECT && !parse_object(parser, place, node)) return NULL;
-  if (kind == JSON_ARRAY && !parse_array(parser, place, node)) return NULL;
+  if (kind == JSON_OBJECT && !parse_object(parser, location, node)) return NULL;
+  if (kind == JSON_ARRAY && !parse_array(parser, location, node)) return NULL;
   return node;
 }
 
@@ -248,7 +255,7 @@ static const struct json_schema *join(struct parser *parser, enum json_kind kind
   return node;
 }
 
-static bool add_type(struct parser *parser, struct json_place place, struct json_object *name,
+static bool add_type(struct parser *parser, struct json_location location, struct json_object *name,
                      struct statements *statements) {
   static const struct {
     const char *name;
@@ -262,23 +269,24 @@ static bool add_type(struct parser *parser, struct json_place place, struct json
     if (statements->types & 1u << types[i].kind) return true;
     statements->types |= 1u << types[i].kind;
     return add(statements,
-               parse_type(parser, place, types[i].kind, slice_equals_text(wanted, "integer")));
+               parse_type(parser, location, types[i].kind, slice_equals_text(wanted, "integer")));
   }
-  return refuse(parser, "unknown type \"%.*s\"", SLICE_PRINT(wanted));
+  return parse_error(parser, "unknown type \"%.*s\"", SLICE_PRINT(wanted));
 }
 
 /* `type` may be a name, or an array of them. */
-static bool add_types(struct parser *parser, struct json_place place,
+static bool add_types(struct parser *parser, struct json_location location,
                       struct statements *statements) {
-  struct json_object *types = json_member(place.value, "type");
+  struct json_object *types = json_member(location.value, "type");
   struct statements alternatives = {0};
   if (!types) return true;
   if (!json_object_is_type(types, json_type_array))
-    return add_type(parser, place, types, statements);
+    return add_type(parser, location, types, statements);
   for (size_t i = 0; i < json_object_array_length(types); i++)
-    if (!add_type(parser, place, json_object_array_get_idx(types, i), &alternatives)) return false;
+    if (!add_type(parser, location, json_object_array_get_idx(types, i), &alternatives))
+      return false;
   statements->types |= alternatives.types;
-  return add(statements, join(parser, JSON_ANY_OF, place.value, &alternatives));
+  return add(statements, join(parser, JSON_ANY_OF, location.value, &alternatives));
 }
 
 static bool has_type(struct json_object *value, enum json_type type) {
@@ -287,32 +295,32 @@ static bool has_type(struct json_object *value, enum json_type type) {
 }
 
 /* Whether the keyword is present and defined in the schema's draft. */
-static bool has_keyword(struct json_place place, const struct keyword *keyword,
+static bool has_keyword(struct json_location location, const struct keyword *keyword,
                         struct json_object **value) {
-  return place.resource->draft >= keyword->since &&
-         json_object_object_get_ex(place.value, keyword->name, value);
+  return location.resource->draft >= keyword->since &&
+         json_object_object_get_ex(location.value, keyword->name, value);
 }
 
-static bool check_keywords(struct parser *parser, struct json_place place) {
+static bool check_keywords(struct parser *parser, struct json_location location) {
   for (size_t i = 0; i < sizeof keywords / sizeof *keywords; i++) {
     struct json_object *value = NULL;
-    if (has_keyword(place, &keywords[i], &value) && !has_type(value, keywords[i].type))
-      return refuse(parser, "\"%s\" has a value of the wrong type", keywords[i].name);
+    if (has_keyword(location, &keywords[i], &value) && !has_type(value, keywords[i].type))
+      return parse_error(parser, "\"%s\" has a value of the wrong type", keywords[i].name);
   }
   return true;
 }
 
 /* Keywords for a type that `type` does not name still apply to instances of that type. */
-static bool add_other_types(struct parser *parser, struct json_place place,
+static bool add_other_types(struct parser *parser, struct json_location location,
                             struct statements *statements) {
   for (size_t i = 0; i < sizeof keywords / sizeof *keywords; i++) {
     struct json_object *value = NULL;
     enum json_kind subject = keywords[i].subject;
     if (subject == JSON_ANYTHING || statements->types & 1u << subject ||
-        !has_keyword(place, &keywords[i], &value))
+        !has_keyword(location, &keywords[i], &value))
       continue;
     statements->types |= 1u << subject;
-    if (!add(statements, parse_type(parser, place, subject, false))) return false;
+    if (!add(statements, parse_type(parser, location, subject, false))) return false;
   }
   return true;
 }
@@ -333,7 +341,7 @@ static const struct slice *index_values(struct arena *arena, struct json_object 
 }
 
 /* Removes duplicate subschemas. */
-static void drop_twins(struct json_object *array, struct json_parts *parts) {
+static void drop_duplicates(struct json_object *array, struct json_parts *parts) {
   struct arena arena = {0};
   struct name_index index;
   const struct slice *texts = index_values(&arena, array, &index);
@@ -345,37 +353,37 @@ static void drop_twins(struct json_object *array, struct json_parts *parts) {
 }
 
 /* allOf, anyOf and oneOf. */
-static bool add_alternatives(struct parser *parser, struct json_place place,
+static bool add_alternatives(struct parser *parser, struct json_location location,
                              struct statements *statements) {
   static const struct {
     const char *keyword;
     enum json_kind kind;
   } lists[] = {{"allOf", JSON_ALL_OF}, {"anyOf", JSON_ANY_OF}, {"oneOf", JSON_ONE_OF}};
   for (size_t i = 0; i < sizeof lists / sizeof *lists; i++) {
-    if (!json_member(place.value, lists[i].keyword)) continue;
-    struct json_schema *node = new_node(parser, lists[i].kind, place.value);
-    if (!parse_list(parser, place, lists[i].keyword, &node->parts)) return false;
-    drop_twins(json_member(place.value, lists[i].keyword), &node->parts);
+    if (!json_member(location.value, lists[i].keyword)) continue;
+    struct json_schema *node = new_node(parser, lists[i].kind, location.value);
+    if (!parse_list(parser, location, lists[i].keyword, &node->parts)) return false;
+    drop_duplicates(json_member(location.value, lists[i].keyword), &node->parts);
     (void)add(statements, node);
   }
   return true;
 }
 
-static bool add_values(struct parser *parser, struct json_place place,
+static bool add_values(struct parser *parser, struct json_location location,
                        struct statements *statements) {
-  struct json_object *values = json_member(place.value, "enum"), *excluded = NULL;
+  struct json_object *values = json_member(location.value, "enum"), *excluded = NULL;
   if (values) {
-    struct json_schema *node = new_node(parser, JSON_ENUM, place.value);
+    struct json_schema *node = new_node(parser, JSON_ENUM, location.value);
     (void)index_values(parser->arena, values, &node->values);
     (void)add(statements, node);
   }
-  if (json_object_object_get_ex(place.value, "const", NULL))
-    (void)add(statements, new_node(parser, JSON_CONST, place.value));
-  if (json_member(place.value, "if"))
-    (void)add(statements, new_node(parser, JSON_CONDITION, place.value));
-  if (!json_object_object_get_ex(place.value, "not", &excluded)) return true;
-  struct json_schema *node = new_node(parser, JSON_NOT, place.value);
-  node->inner = parse_below(parser, place, "not", slice_of(NULL, 0), excluded);
+  if (json_object_object_get_ex(location.value, "const", NULL))
+    (void)add(statements, new_node(parser, JSON_CONST, location.value));
+  if (json_member(location.value, "if"))
+    (void)add(statements, new_node(parser, JSON_CONDITION, location.value));
+  if (!json_object_object_get_ex(location.value, "not", &excluded)) return true;
+  struct json_schema *node = new_node(parser, JSON_NOT, location.value);
+  node->inner = parse_below(parser, location, "not", slice_of(NULL, 0), excluded);
   return node->inner && add(statements, node);
 }
 
@@ -385,47 +393,50 @@ static bool is_meta_schema(struct slice reference) {
   return reference.length && memmem(reference.data, reference.length, host, sizeof host - 1);
 }
 
-static bool add_reference(struct parser *parser, struct json_place place,
+static bool add_reference(struct parser *parser, struct json_location location,
                           struct statements *statements) {
   static const char *const keywords_of_references[] = {"$ref", "$dynamicRef", "$recursiveRef"};
   for (size_t i = 0; i < 3; i++) {
-    struct slice reference = json_string(json_member(place.value, keywords_of_references[i]));
+    struct slice reference = json_string(json_member(location.value, keywords_of_references[i]));
     if (!reference.data || is_meta_schema(reference)) continue;
     struct pending *pending = arena_allocate(parser->arena, sizeof *pending);
     *pending =
-        (struct pending){parser->pending, new_node(parser, JSON_REFERENCE, place.value), {0}};
-    if (!json_resolve(&parser->library, place, reference, &pending->target)) return false;
+        (struct pending){parser->pending, new_node(parser, JSON_REFERENCE, location.value), {0}};
+    if (!json_resolve(&parser->library, location, reference, &pending->target)) return false;
     parser->pending = pending;
     (void)add(statements, pending->reference);
   }
   return true;
 }
 
-static const struct json_schema *parse_statements(struct parser *parser, struct json_place place) {
+static const struct json_schema *parse_statements(struct parser *parser,
+                                                  struct json_location location) {
   struct statements statements = {0};
-  if (!add_reference(parser, place, &statements)) return NULL;
+  if (!add_reference(parser, location, &statements)) return NULL;
   /* Up to draft 7, keywords beside $ref are ignored. */
-  if (statements.count && place.resource->draft < JSON_DRAFT_2019)
+  if (statements.count && location.resource->draft < JSON_DRAFT_2019)
     return statements.items[0].schema;
-  if (!check_keywords(parser, place) || !add_values(parser, place, &statements) ||
-      !add_types(parser, place, &statements) || !add_other_types(parser, place, &statements) ||
-      !add_alternatives(parser, place, &statements))
+  if (!check_keywords(parser, location) || !add_values(parser, location, &statements) ||
+      !add_types(parser, location, &statements) ||
+      !add_other_types(parser, location, &statements) ||
+      !add_alternatives(parser, location, &statements))
     return NULL;
-  return join(parser, JSON_ALL_OF, place.value, &statements);
+  return join(parser, JSON_ALL_OF, location.value, &statements);
 }
 
-static const struct json_schema *parse_place(struct parser *parser, struct json_place place) {
-  if (json_object_is_type(place.value, json_type_boolean))
-    return json_object_get_boolean(place.value) ? &anything : &nothing;
-  if (!json_object_is_type(place.value, json_type_object))
-    return refuse(parser, "a schema must be an object or a boolean");
+static const struct json_schema *parse_location(struct parser *parser,
+                                                struct json_location location) {
+  if (json_object_is_type(location.value, json_type_boolean))
+    return json_object_get_boolean(location.value) ? &anything : &nothing;
+  if (!json_object_is_type(location.value, json_type_object))
+    return parse_error(parser, "a schema must be an object or a boolean");
   struct parsed *parsed = NULL;
-  HASH_FIND_PTR(parser->parsed, &place.value, parsed);
+  HASH_FIND_PTR(parser->parsed, &location.value, parsed);
   if (parsed) return parsed->schema;
-  const struct json_schema *schema = parse_statements(parser, place);
+  const struct json_schema *schema = parse_statements(parser, location);
   if (!schema) return NULL;
   parsed = arena_allocate_zeroed(parser->arena, sizeof *parsed);
-  parsed->value = place.value;
+  parsed->value = location.value;
   parsed->schema = schema;
   HASH_ADD_PTR(parser->parsed, value, parsed);
   return schema;
@@ -435,7 +446,7 @@ static bool parse_references(struct parser *parser) {
   while (parser->pending) {
     struct pending *pending = parser->pending;
     parser->pending = pending->next;
-    pending->reference->inner = parse_place(parser, pending->target);
+    pending->reference->inner = parse_location(parser, pending->target);
     if (!pending->reference->inner) return false;
   }
   return true;
@@ -444,11 +455,11 @@ static bool parse_references(struct parser *parser) {
 static bool parse_text(struct schema *schema, const struct schema_source *source) {
   struct json_schema_text *text = (struct json_schema_text *)schema;
   struct parser parser = {.arena = &schema->arena};
-  struct json_place top;
+  struct json_location top;
   bool is_parsed = false;
   if (json_library_open(&parser.library, schema, source, &top)) {
     text->value = top.value;
-    text->top = parse_place(&parser, top);
+    text->top = parse_location(&parser, top);
     is_parsed = text->top && parse_references(&parser);
   }
   HASH_CLEAR(hh, parser.parsed);

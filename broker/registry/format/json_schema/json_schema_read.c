@@ -77,8 +77,8 @@ static bool limits_fit(struct comparison *comparison, const struct json_schema *
     struct json_object *written = number_of(writer, limits->keyword);
     double more = json_object_get_double(read) - json_object_get_double(written);
     if (!read || (written && more * limits->direction >= 0)) continue;
-    fits = comparison_refuse(comparison, "the reader's %s is stricter than the writer's",
-                             limits->keyword);
+    fits = comparison_mismatch(comparison, "the reader's %s is stricter than the writer's",
+                               limits->keyword);
   }
   return fits;
 }
@@ -90,7 +90,7 @@ static bool strings_fit(struct comparison *comparison, const struct json_schema 
   struct slice written = json_string(json_member(writer->source, "pattern"));
   bool fits = limits_fit(comparison, reader, writer, limits);
   if (!read.data || (written.data && slice_equals(read, written))) return fits;
-  return comparison_refuse(comparison, "the reader has a pattern that the writer does not have");
+  return comparison_mismatch(comparison, "the reader has a pattern that the writer does not have");
 }
 
 static bool numbers_fit(struct comparison *comparison, const struct json_schema *reader,
@@ -104,12 +104,12 @@ static bool numbers_fit(struct comparison *comparison, const struct json_schema 
   struct json_object *written = number_of(writer, "multipleOf");
   bool fits = limits_fit(comparison, reader, writer, limits);
   if (reader->is_integer && !writer->is_integer)
-    fits = comparison_refuse(comparison,
-                             "the reader accepts only integers, but the writer allows any number");
+    fits = comparison_mismatch(
+        comparison, "the reader accepts only integers, but the writer allows any number");
   if (!read) return fits;
   double times = written ? json_object_get_double(written) / json_object_get_double(read) : NAN;
   if (fabs(times - round(times)) <= 1e-9 * fabs(times)) return fits;
-  return comparison_refuse(comparison, "the reader's multipleOf is stricter than the writer's");
+  return comparison_mismatch(comparison, "the reader's multipleOf is stricter than the writer's");
 }
 
 /* The schema for an unlisted property, or for an item past the prefix. */
@@ -117,7 +117,7 @@ static const struct json_schema *rest_of(struct comparison *comparison,
                                          const struct json_schema *schema, struct slice name) {
   for (size_t i = 0; i < schema->patterns.count; i++) {
     comparison->steps += MATCH_STEPS;
-    if (!comparison_may_go_on(comparison)) return &nothing;
+    if (!comparison_step(comparison)) return &nothing;
     if (json_pattern_matches(schema->patterns.items[i].pattern, name))
       return schema->patterns.items[i].schema;
   }
@@ -139,7 +139,7 @@ static bool property_fits(struct comparison *comparison, const struct json_schem
   bool fits = schemas_fit(comparison, read ? read->schema : rest_of(comparison, reader, name),
                           written ? written->schema : rest_of(comparison, writer, name));
   if (read && !read->has_default && requires(reader, name) && !(written && requires(writer, name)))
-    fits = comparison_refuse(
+    fits = comparison_mismatch(
         comparison,
         "the reader requires it and has no default, and the writer does not require it");
   comparison_leave(comparison, mark);
@@ -182,11 +182,11 @@ static bool companions_fit(struct comparison *comparison, const struct json_sche
     if (!json_object_is_type(names, json_type_array)) continue;
     for (size_t i = 0; i < json_object_array_length(names); i++) {
       struct slice other = json_string(json_object_array_get_idx(names, i));
-      if (!comparison_may_go_on(comparison)) return false;
+      if (!comparison_step(comparison)) return false;
       if (has_name(comparison, known, other)) continue;
       fits =
-          comparison_refuse(comparison, "the reader requires %.*s beside %s, the writer does not",
-                            SLICE_PRINT(other), name);
+          comparison_mismatch(comparison, "the reader requires %.*s beside %s, the writer does not",
+                              SLICE_PRINT(other), name);
     }
   }
   return fits;
@@ -237,8 +237,8 @@ static bool arrays_fit(struct comparison *comparison, const struct json_schema *
   fits &= rest_fits(comparison, "/unevaluatedItems", reader->unevaluated, writer->unevaluated);
   if (json_object_get_boolean(json_member(reader->source, "uniqueItems")) &&
       !json_object_get_boolean(json_member(writer->source, "uniqueItems")))
-    fits =
-        comparison_refuse(comparison, "the reader requires unique items, but the writer does not");
+    fits = comparison_mismatch(comparison,
+                               "the reader requires unique items, but the writer does not");
   return limits_fit(comparison, reader, writer, limits) && fits;
 }
 
@@ -248,8 +248,8 @@ static bool enums_fit(struct comparison *comparison, const struct json_schema *r
   for (size_t i = 0; i < writer->values.count; i++) {
     const struct slice *value = writer->values.names[i];
     if (name_index_find(&reader->values, *value)) continue;
-    fits =
-        comparison_refuse(comparison, "the reader's enum does not have %.*s", SLICE_PRINT(*value));
+    fits = comparison_mismatch(comparison, "the reader's enum does not have %.*s",
+                               SLICE_PRINT(*value));
   }
   return fits;
 }
@@ -258,7 +258,7 @@ static bool constants_fit(struct comparison *comparison, const struct json_schem
                           const struct json_schema *writer) {
   return json_object_equal(json_member(reader->source, "const"),
                            json_member(writer->source, "const")) ||
-         comparison_refuse(comparison, "the reader's constant differs from the writer's");
+         comparison_mismatch(comparison, "the reader's constant differs from the writer's");
 }
 
 /* A bipartite matching between the subschemas of reader and writer. */
@@ -293,34 +293,34 @@ static bool find_partner(struct matching *matching, size_t number) {
 /* Whether every subschema of the shorter list is matched. Marks the writer's unmatched ones in
  * `is_unmatched`. */
 static bool match_parts(struct comparison *comparison, const struct json_parts *read,
-                        const struct json_parts *written, bool *is_lonely) {
+                        const struct json_parts *written, bool *is_unmatched) {
   struct arena *arena = &comparison->arena;
   struct matching matching = {comparison, read, written,
                               arena_allocate_zeroed(arena, read->count * sizeof(size_t)),
                               arena_allocate(arena, read->count)};
   size_t pairs = 0;
-  for (size_t i = 0; i < written->count && comparison_may_go_on(comparison); i++) {
+  for (size_t i = 0; i < written->count && comparison_step(comparison); i++) {
     memset(matching.was_tried, 0, read->count);
-    is_lonely[i] = !find_partner(&matching, i);
-    pairs += !is_lonely[i];
+    is_unmatched[i] = !find_partner(&matching, i);
+    pairs += !is_unmatched[i];
   }
   return pairs == (read->count < written->count ? read->count : written->count);
 }
 
 /* Explains a failed matching by comparing subschemas at the same index. Falls back to a generic
  * reason if that yields none, as for a pair that is still being compared. */
-static bool refuse_parts(struct comparison *comparison, const struct json_schema *reader,
-                         const struct json_schema *writer, const bool *is_lonely) {
+static bool explain_unmatched(struct comparison *comparison, const struct json_schema *reader,
+                              const struct json_schema *writer, const bool *is_unmatched) {
   unsigned known = comparison->reason_count;
   for (size_t i = 0; i < reader->parts.count && i < writer->parts.count; i++) {
     char name[40] = "";
-    if (!is_lonely[i]) continue;
+    if (!is_unmatched[i]) continue;
     if (!reader->is_implied) snprintf(name, sizeof name, "/%s/%zu", kind_names[reader->kind], i);
     (void)part_fits(comparison, name, slice_of(NULL, 0), reader->parts.items[i].schema,
                     writer->parts.items[i].schema);
     if (comparison->silent || comparison->reason_count > known) return false;
   }
-  return comparison_refuse(
+  return comparison_mismatch(
       comparison, "the writer's %s subschemas cannot be matched one-to-one with the reader's",
       kind_names[writer->kind]);
 }
@@ -332,15 +332,15 @@ static bool alternatives_fit(struct comparison *comparison, const struct json_sc
                   (read == 1 && written == 1) || (written == 1 && reader->kind == JSON_ONE_OF) ||
                   (read == 1 && writer->kind == JSON_ALL_OF);
   if (!is_wider)
-    return comparison_refuse(comparison, "the writer has %s, the reader %s",
-                             kind_names[writer->kind], kind_names[reader->kind]);
+    return comparison_mismatch(comparison, "the writer has %s, the reader %s",
+                               kind_names[writer->kind], kind_names[reader->kind]);
   if (written < read && reader->kind == JSON_ALL_OF)
-    return comparison_refuse(comparison, "the reader has more allOf constraints than the writer");
+    return comparison_mismatch(comparison, "the reader has more allOf constraints than the writer");
   if (written > read && writer->kind != JSON_ALL_OF)
-    return comparison_refuse(comparison, "the writer has more alternatives than the reader");
-  bool *is_lonely = arena_allocate_zeroed(&comparison->arena, written);
-  return match_parts(comparison, &reader->parts, &writer->parts, is_lonely) ||
-         refuse_parts(comparison, reader, writer, is_lonely);
+    return comparison_mismatch(comparison, "the writer has more alternatives than the reader");
+  bool *is_unmatched = arena_allocate_zeroed(&comparison->arena, written);
+  return match_parts(comparison, &reader->parts, &writer->parts, is_unmatched) ||
+         explain_unmatched(comparison, reader, writer, is_unmatched);
 }
 
 /* Compares a single schema with a combination. One matching subschema suffices. */
@@ -366,8 +366,8 @@ static bool pair_fits(struct comparison *comparison, const void *reader_schema,
   if (is_list != was_list && any_fits(comparison, reader, writer)) return true;
   if (reader->kind == JSON_ANYTHING || writer->kind == JSON_NOTHING) return true;
   if (reader->kind != writer->kind)
-    return comparison_refuse(comparison, "the writer has %s, the reader takes %s",
-                             kind_names[writer->kind], kind_names[reader->kind]);
+    return comparison_mismatch(comparison, "the writer has %s, the reader takes %s",
+                               kind_names[writer->kind], kind_names[reader->kind]);
   switch (reader->kind) {
     case JSON_NUMBER:
       return numbers_fit(comparison, reader, writer);
@@ -383,7 +383,7 @@ static bool pair_fits(struct comparison *comparison, const void *reader_schema,
       return constants_fit(comparison, reader, writer);
     case JSON_NOT: /* the writer must exclude all that the reader does */
       return fits_silently(comparison, writer->inner, reader->inner) ||
-             comparison_refuse(comparison, "the reader excludes more than the writer");
+             comparison_mismatch(comparison, "the reader excludes more than the writer");
     default:
       return true;
   }
@@ -391,7 +391,7 @@ static bool pair_fits(struct comparison *comparison, const void *reader_schema,
 
 static bool schemas_fit(struct comparison *comparison, const struct json_schema *reader,
                         const struct json_schema *writer) {
-  return comparison_may_go_on(comparison) &&
+  return comparison_step(comparison) &&
          comparison_once(comparison, follow(reader), follow(writer), pair_fits);
 }
 

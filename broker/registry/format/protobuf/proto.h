@@ -100,7 +100,7 @@ struct proto_message {
   struct proto_options options;
   bool is_map_entry;
   bool is_owned;  /* see is_owner */
-  uint32_t place; /* index in its parent's list */
+  uint32_t index; /* index in its parent's list */
   struct name_index field_index;
   struct proto_field **by_number; /* the fields, sorted */
 };

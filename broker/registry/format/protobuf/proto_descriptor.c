@@ -10,7 +10,7 @@
 enum member_type {
   MEMBER_TEXT,   /* struct slice; also undecoded messages */
   MEMBER_NUMBER, /* int32_t */
-  MEMBER_PLACE,  /* int32_t stored as value + 1; 0: absent */
+  MEMBER_INDEX,  /* int32_t stored as value + 1; 0: absent */
   MEMBER_FLAG,   /* bool */
   MEMBER_TEXTS,  /* repeated variants */
   MEMBER_NUMBERS,
@@ -49,7 +49,7 @@ static const struct member field_members[] = {FIELD(1, MEMBER_TEXT, name),
                                               FIELD(6, MEMBER_TEXT, type_name),
                                               FIELD(7, MEMBER_TEXT, default_value),
                                               FIELD(8, MEMBER_TEXT, options.bytes),
-                                              FIELD(9, MEMBER_PLACE, oneof),
+                                              FIELD(9, MEMBER_INDEX, oneof),
                                               FIELD(10, MEMBER_TEXT, json_name),
                                               FIELD(17, MEMBER_FLAG, is_proto3_optional)};
 static const struct layout field_layout = LAYOUT(proto_field, field_members);
@@ -126,33 +126,33 @@ static bool read_struct(struct arena *arena, const struct layout *layout, struct
                         void *target, unsigned depth);
 
 static bool read_member(struct arena *arena, const struct member *member,
-                        const struct proto_entry *entry, void *place, unsigned depth) {
+                        const struct proto_entry *entry, void *address, unsigned depth) {
   bool is_text =
       member->type == MEMBER_TEXT || member->type == MEMBER_TEXTS || member->type == MEMBER_STRUCTS;
   if (entry->wire != (is_text ? PROTO_LENGTH : PROTO_VARINT)) return false;
   switch (member->type) {
     case MEMBER_TEXT:
-      *(struct slice *)place = entry->bytes;
+      *(struct slice *)address = entry->bytes;
       return true;
     case MEMBER_NUMBER:
-      *(int32_t *)place = (int32_t)entry->value;
+      *(int32_t *)address = (int32_t)entry->value;
       return true;
-    case MEMBER_PLACE:
-      *(int32_t *)place = (int32_t)(uint32_t)(entry->value + 1);
+    case MEMBER_INDEX:
+      *(int32_t *)address = (int32_t)(uint32_t)(entry->value + 1);
       return true;
     case MEMBER_FLAG:
-      *(bool *)place = entry->value;
+      *(bool *)address = entry->value;
       return true;
     case MEMBER_TEXTS:
-      *(struct slice *)proto_add(place, arena, sizeof(struct slice)) = entry->bytes;
+      *(struct slice *)proto_add(address, arena, sizeof(struct slice)) = entry->bytes;
       return true;
     case MEMBER_NUMBERS:
-      *(int32_t *)proto_add(place, arena, sizeof(int32_t)) = (int32_t)entry->value;
+      *(int32_t *)proto_add(address, arena, sizeof(int32_t)) = (int32_t)entry->value;
       return true;
     default:
       return depth < MAX_DEPTH &&
              read_struct(arena, member->layout, entry->bytes,
-                         proto_add(place, arena, member->layout->size), depth + 1);
+                         proto_add(address, arena, member->layout->size), depth + 1);
   }
 }
 
@@ -191,21 +191,21 @@ static void write_item(const struct member *member, const void *item, struct buf
     default:
       proto_put_number(
           out, member->number, PROTO_VARINT,
-          (uint64_t)(int64_t)(*(const int32_t *)item - (member->type == MEMBER_PLACE)));
+          (uint64_t)(int64_t)(*(const int32_t *)item - (member->type == MEMBER_INDEX)));
   }
 }
 
 static void write_struct(const struct layout *layout, const void *source, struct buffer *out) {
   for (unsigned i = 0; i < layout->count; i++) {
     const struct member *member = &layout->members[i];
-    const void *place = (const char *)source + member->offset;
-    const struct proto_list *list = place;
-    bool has_value = member->type == MEMBER_TEXT    ? ((const struct slice *)place)->data != NULL
-                     : member->type == MEMBER_FLAG  ? *(const bool *)place
-                     : member->type == MEMBER_PLACE ? *(const int32_t *)place != 0
+    const void *address = (const char *)source + member->offset;
+    const struct proto_list *list = address;
+    bool has_value = member->type == MEMBER_TEXT    ? ((const struct slice *)address)->data != NULL
+                     : member->type == MEMBER_FLAG  ? *(const bool *)address
+                     : member->type == MEMBER_INDEX ? *(const int32_t *)address != 0
                                                     : true;
     if (member->type < MEMBER_TEXTS) {
-      if (has_value) write_item(member, place, out);
+      if (has_value) write_item(member, address, out);
       continue;
     }
     for (uint32_t j = 0; j < list->count; j++) write_item(member, list->items[j], out);
@@ -230,7 +230,7 @@ bool proto_parse_file(struct arena *arena, const struct schema_source *source, s
   struct slice copy = slice_of(arena_copy_text(arena, text), text.length);
   if (!decode_base64(arena, copy, &bytes)) return proto_parse_text(arena, source, copy, file);
   if (!read_struct(arena, &file_layout, bytes, file, 0))
-    return schema_refuse(source, "the base64 data is not a valid FileDescriptorProto");
+    return schema_error(source, "the base64 data is not a valid FileDescriptorProto");
   file->was_serialized = true;
   return true;
 }

@@ -37,7 +37,7 @@ static bool load_file(struct linker *linker, struct slice path) {
   struct proto_file *file = proto_add(&linker->schema->files, linker->arena, sizeof *file);
   file->path = path;
   return proto_parse_file(linker->arena, linker->source, text, file) ||
-         schema_refuse_import(linker->source, path);
+         schema_import_error(linker->source, path);
 }
 
 /* The list grows during the iteration. */
@@ -53,8 +53,8 @@ static bool load_imports(struct linker *linker) {
 static bool join_name(struct linker *linker, struct slice scope, struct slice name,
                       struct slice *full) {
   if (scope.length + name.length + 2 > PROTO_MAX_NAME)
-    return schema_refuse(linker->source, "a fully qualified name is longer than %d bytes",
-                         PROTO_MAX_NAME);
+    return schema_error(linker->source, "a fully qualified name is longer than %d bytes",
+                        PROTO_MAX_NAME);
   *full = scope.length ? slice_text(arena_format(linker->arena, "%.*s.%.*s", SLICE_PRINT(scope),
                                                  SLICE_PRINT(name)))
                        : name;
@@ -62,13 +62,13 @@ static bool join_name(struct linker *linker, struct slice scope, struct slice na
 }
 
 /* Only a descriptor can contain an empty name. */
-static bool refuse_unnamed(const struct linker *linker) {
-  return schema_refuse(linker->source, "a type or a field has no name");
+static bool error_unnamed(const struct linker *linker) {
+  return schema_error(linker->source, "a type or a field has no name");
 }
 
 static bool define_type(struct linker *linker, const struct proto_file *file, struct slice scope,
                         struct proto_type *type) {
-  if (type->name.length == 0) return refuse_unnamed(linker);
+  if (type->name.length == 0) return error_unnamed(linker);
   type->file = file;
   proto_append(&linker->types, linker->arena, type);
   return join_name(linker, scope, type->name, &type->full_name);
@@ -95,35 +95,35 @@ static bool define_all(struct linker *linker) {
     const struct proto_file *file = schema->files.items[i];
     if (!define_types(linker, file, file->package, &file->messages, &file->enums)) return false;
   }
-  const struct slice *twice = name_index_build_list(&schema->types, linker->arena,
-                                                    linker->types.items, linker->types.count);
-  return !twice ||
-         schema_refuse(linker->source, "the type \"%.*s\" is defined twice", SLICE_PRINT(*twice));
+  const struct slice *duplicate = name_index_build_list(&schema->types, linker->arena,
+                                                        linker->types.items, linker->types.count);
+  return !duplicate || schema_error(linker->source, "the type \"%.*s\" is defined twice",
+                                    SLICE_PRINT(*duplicate));
 }
 
 /* Resolves `*name` and replaces it with the fully qualified name. */
 static struct proto_type *find_type(struct linker *linker, struct slice scope, struct slice *name) {
   linker->steps += (unsigned)scope.length + 1;
   if (linker->steps > MAX_STEPS) {
-    schema_refuse(linker->source, "the schema refers to too many types");
+    schema_error(linker->source, "the schema refers to too many types");
     return NULL;
   }
   struct proto_type *type = proto_find(&linker->schema->types, scope, *name);
   if (type)
     *name = slice_text(arena_format(linker->arena, ".%.*s", SLICE_PRINT(type->full_name)));
   else
-    schema_refuse(linker->source,
-                  "\"%.*s\" refers to \"%.*s\", which is defined neither here nor in an import",
-                  SLICE_PRINT(scope), SLICE_PRINT(*name));
+    schema_error(linker->source,
+                 "\"%.*s\" refers to \"%.*s\", which is defined neither here nor in an import",
+                 SLICE_PRINT(scope), SLICE_PRINT(*name));
   return type;
 }
 
 static bool link_field(struct linker *linker, struct slice scope, struct proto_field *field) {
   field->full_name = field->name;
-  if (field->name.length == 0) return refuse_unnamed(linker);
+  if (field->name.length == 0) return error_unnamed(linker);
   if (field->kind < 0 || field->kind >= PROTO_KINDS)
-    return schema_refuse(linker->source, "field \"%.*s\" has an invalid type",
-                         SLICE_PRINT(field->name));
+    return schema_error(linker->source, "field \"%.*s\" has an invalid type",
+                        SLICE_PRINT(field->name));
   if (field->kind && proto_kind_names[field->kind]) {
     field->type_name = slice_of(NULL, 0);
     return true;
@@ -155,8 +155,8 @@ static bool own_types(struct linker *linker, struct slice scope, const struct pr
                   slice_equals(schema_namespace(type->full_name), scope) &&
                   has_name_of(linker, field, field->type);
     if (field->kind == PROTO_GROUP && (!is_own || type->is_owned))
-      return schema_refuse(linker->source, "the group \"%.*s\" has no definition of its own",
-                           SLICE_PRINT(field->name));
+      return schema_error(linker->source, "the group \"%.*s\" has no definition of its own",
+                          SLICE_PRINT(field->name));
     field->is_owner = is_own && !type->is_owned;
     if (is_own) type->is_owned = true;
   }
@@ -185,15 +185,15 @@ static bool index_fields(struct linker *linker, struct proto_message *message) {
   for (uint32_t i = 1; i < fields->count; i++) {
     const struct proto_field *field = message->by_number[i], *other = message->by_number[i - 1];
     if (field->number == other->number)
-      return schema_refuse(linker->source,
-                           "message \"%.*s\": \"%.*s\" and \"%.*s\" both have the number %d",
-                           SLICE_PRINT(message->full_name), SLICE_PRINT(other->name),
-                           SLICE_PRINT(field->name), field->number);
+      return schema_error(linker->source,
+                          "message \"%.*s\": \"%.*s\" and \"%.*s\" both have the number %d",
+                          SLICE_PRINT(message->full_name), SLICE_PRINT(other->name),
+                          SLICE_PRINT(field->name), field->number);
   }
-  const struct slice *twice =
+  const struct slice *duplicate =
       name_index_build_list(&message->field_index, linker->arena, fields->items, fields->count);
-  return !twice || schema_refuse(linker->source, "message \"%.*s\" has two fields \"%.*s\"",
-                                 SLICE_PRINT(message->full_name), SLICE_PRINT(*twice));
+  return !duplicate || schema_error(linker->source, "message \"%.*s\" has two fields \"%.*s\"",
+                                    SLICE_PRINT(message->full_name), SLICE_PRINT(*duplicate));
 }
 
 static bool link_oneofs(struct linker *linker, const struct proto_message *message) {
@@ -201,16 +201,16 @@ static bool link_oneofs(struct linker *linker, const struct proto_message *messa
     struct proto_field *field = message->by_number[i];
     if (field->oneof == 0) continue;
     if (field->oneof < 0 || (uint32_t)field->oneof > message->oneofs.count)
-      return schema_refuse(linker->source, "field \"%.*s\" belongs to an undefined oneof",
-                           SLICE_PRINT(field->name));
+      return schema_error(linker->source, "field \"%.*s\" belongs to an undefined oneof",
+                          SLICE_PRINT(field->name));
     struct proto_oneof *oneof = message->oneofs.items[field->oneof - 1];
     proto_append(&oneof->fields, linker->arena, field);
   }
   for (uint32_t i = 0; i < message->oneofs.count; i++) {
     const struct proto_oneof *oneof = message->oneofs.items[i];
     if (oneof->fields.count == 0)
-      return schema_refuse(linker->source, "the oneof \"%.*s\" has no fields",
-                           SLICE_PRINT(oneof->name));
+      return schema_error(linker->source, "the oneof \"%.*s\" has no fields",
+                          SLICE_PRINT(oneof->name));
   }
   return true;
 }
@@ -238,16 +238,16 @@ static bool check_map_entry(struct linker *linker, struct proto_message *message
   if (message->fields.count == 2 && message->by_number[0]->number == 1 &&
       message->by_number[1]->number == 2 && !(other & 1u << message->by_number[0]->kind))
     return true;
-  return schema_refuse(linker->source, "map \"%.*s\": the key must be an integer, bool or string",
-                       SLICE_PRINT(message->full_name));
+  return schema_error(linker->source, "map \"%.*s\": the key must be an integer, bool or string",
+                      SLICE_PRINT(message->full_name));
 }
 
 static bool link_enums(const struct linker *linker, const struct proto_list *enums) {
   for (uint32_t i = 0; i < enums->count; i++) {
     const struct proto_enum *type = enums->items[i];
     if (type->values.count == 0 || type->values.count > MAX_ENUM_VALUES)
-      return schema_refuse(linker->source, "enum \"%.*s\" has no values, or more than %d",
-                           SLICE_PRINT(type->full_name), MAX_ENUM_VALUES);
+      return schema_error(linker->source, "enum \"%.*s\" has no values, or more than %d",
+                          SLICE_PRINT(type->full_name), MAX_ENUM_VALUES);
   }
   return true;
 }
@@ -255,7 +255,7 @@ static bool link_enums(const struct linker *linker, const struct proto_list *enu
 static bool link_messages(struct linker *linker, const struct proto_list *messages) {
   for (uint32_t i = 0; i < messages->count; i++) {
     struct proto_message *message = messages->items[i];
-    message->place = i;
+    message->index = i;
     for (uint32_t j = 0; j < message->fields.count; j++)
       if (!link_field(linker, message->full_name, message->fields.items[j])) return false;
     if (!index_fields(linker, message) || !link_oneofs(linker, message) ||

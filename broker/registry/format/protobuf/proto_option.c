@@ -335,7 +335,7 @@ static bool read_default(struct reader *reader, struct proto_field *field,
 }
 
 /* The default JSON name of foo_bar is fooBar. */
-static bool is_usual_json_name(const struct proto_field *field) {
+static bool is_default_json_name(const struct proto_field *field) {
   struct slice name = field->name, json_name = field->json_name;
   size_t length = 0;
   for (size_t i = 0; i < name.length; i++) {
@@ -360,7 +360,7 @@ static void read_field_words(struct reader *reader, struct proto_field *field) {
     options->items[kept++] = option;
   }
   options->count = kept;
-  if (is_usual_json_name(field)) field->json_name.length = 0;
+  if (is_default_json_name(field)) field->json_name.length = 0;
 }
 
 static void read_fields(struct reader *reader, const struct proto_list *fields) {

@@ -384,7 +384,7 @@ static bool parse_statement(struct parser *parser) {
 bool proto_parse_text(struct arena *arena, const struct schema_source *source, struct slice text,
                       struct proto_file *file) {
   if (!text_is_utf8(text) || (text.length && memchr(text.data, 0, text.length)))
-    return schema_refuse(source, "the schema is not UTF-8 or contains a NUL byte");
+    return schema_error(source, "the schema is not UTF-8 or contains a NUL byte");
   struct parser parser = {.scan = proto_scan(text, source), .arena = arena, .file = file};
   if (!parse_syntax(&parser)) return false;
   while (parser.scan.token != PROTO_TOKEN_END)

@@ -46,8 +46,8 @@ static bool types_fit(struct comparison *comparison, const struct proto_field *r
                       const struct proto_field *writer) {
   enum family family = family_of(writer);
   if (family_of(reader) != family)
-    return comparison_refuse(comparison, "the writer's type, %s, cannot be read as %s",
-                             type_name(writer), type_name(reader));
+    return comparison_mismatch(comparison, "the writer's type, %s, cannot be read as %s",
+                               type_name(writer), type_name(reader));
   if (family == MAP) {
     const struct proto_message *read = map_entry(reader), *written = map_entry(writer);
     bool fits = types_fit(comparison, read->by_number[0], written->by_number[0]);
@@ -55,9 +55,9 @@ static bool types_fit(struct comparison *comparison, const struct proto_field *r
   }
   if (family != MESSAGE && family != GROUP) return true;
   if (!slice_equals(local_name(reader->type), local_name(writer->type)))
-    return comparison_refuse(comparison, "the writer's message is %.*s, the reader's %.*s",
-                             SLICE_PRINT(writer->type->full_name),
-                             SLICE_PRINT(reader->type->full_name));
+    return comparison_mismatch(comparison, "the writer's message is %.*s, the reader's %.*s",
+                               SLICE_PRINT(writer->type->full_name),
+                               SLICE_PRINT(reader->type->full_name));
   return comparison_once(comparison, reader->type, writer->type, messages_fit);
 }
 
@@ -69,11 +69,11 @@ static bool labels_fit(struct comparison *comparison, const struct proto_field *
   bool is_number = family != TEXT && family != MESSAGE && family != GROUP && family != MAP;
   if (reader->label == writer->label) return true;
   if (reader->label == PROTO_REQUIRED)
-    return comparison_refuse(comparison, "the reader requires it, and the writer does not");
+    return comparison_mismatch(comparison, "the reader requires it, and the writer does not");
   if (!is_number || (writer->label != PROTO_REPEATED && !(reader->has_label && writer->has_label)))
     return true;
-  return comparison_refuse(comparison,
-                           "a number cannot change between optional, required and repeated");
+  return comparison_mismatch(comparison,
+                             "a number cannot change between optional, required and repeated");
 }
 
 /* The explicit oneof's index + 1, or 0. */
@@ -108,7 +108,7 @@ static bool oneofs_fit(struct comparison *comparison, const struct proto_message
       if (!field) continue;
       if (!first) first = field;
       if (first == field || (oneof_of(field) && oneof_of(field) == oneof_of(first))) continue;
-      fits = comparison_refuse(
+      fits = comparison_mismatch(
           comparison, "the reader's oneof %.*s excludes %.*s beside %.*s, the writer does not",
           SLICE_PRINT(oneof->name), SLICE_PRINT(field->name), SLICE_PRINT(first->name));
       break;
@@ -128,22 +128,23 @@ static bool is_oneof_gone(const struct proto_message *reader, const struct proto
   return true;
 }
 
-static bool may_go(struct comparison *comparison, const struct proto_message *reader,
-                   const struct proto_message *writer, const struct proto_field *field) {
+static bool may_remove(struct comparison *comparison, const struct proto_message *reader,
+                       const struct proto_message *writer, const struct proto_field *field) {
   if (oneof_of(field) == 0)
     return field->label != PROTO_REQUIRED ||
-           comparison_refuse(comparison, "the writer requires it, and the reader does not have it");
+           comparison_mismatch(comparison,
+                               "the writer requires it, and the reader does not have it");
   const struct proto_oneof *oneof = writer->oneofs.items[field->oneof - 1];
   return is_oneof_gone(reader, oneof) ||
-         comparison_refuse(comparison, "it is missing in the reader's oneof %.*s",
-                           SLICE_PRINT(oneof->name));
+         comparison_mismatch(comparison, "it is missing in the reader's oneof %.*s",
+                             SLICE_PRINT(oneof->name));
 }
 
 static bool field_fits(struct comparison *comparison, const struct proto_message *reader,
                        const struct proto_message *writer, const struct proto_field *written) {
   const struct proto_field *read = find_number(reader, written->number);
-  if (!comparison_may_go_on(comparison)) return false;
-  if (!read) return may_go(comparison, reader, writer, written);
+  if (!comparison_step(comparison)) return false;
+  if (!read) return may_remove(comparison, reader, writer, written);
   return types_fit(comparison, read, written) && labels_fit(comparison, read, written);
 }
 
@@ -158,9 +159,9 @@ static bool fields_fit(struct comparison *comparison, const struct proto_message
   for (uint32_t i = 0; i < reader->fields.count; i++) {
     const struct proto_field *read = reader->by_number[i];
     if (read->label != PROTO_REQUIRED || find_number(writer, read->number)) continue;
-    fits = comparison_refuse(comparison,
-                             "the reader requires the field %.*s, and the writer does not have it",
-                             SLICE_PRINT(read->name));
+    fits = comparison_mismatch(
+        comparison, "the reader requires the field %.*s, and the writer does not have it",
+        SLICE_PRINT(read->name));
   }
   return fits;
 }
@@ -179,7 +180,7 @@ static bool definitions_fit(struct comparison *comparison, struct slice scope,
     if (reader && !reader->is_enum)
       fits &= comparison_once(comparison, reader, writer, messages_fit);
     else
-      fits = comparison_refuse(comparison, "the reader does not have this message");
+      fits = comparison_mismatch(comparison, "the reader does not have this message");
     comparison_leave(comparison, mark);
   }
   return fits;
@@ -188,7 +189,7 @@ static bool definitions_fit(struct comparison *comparison, struct slice scope,
 static bool messages_fit(struct comparison *comparison, const void *reader_message,
                          const void *writer_message) {
   const struct proto_message *reader = reader_message, *writer = writer_message;
-  if (!comparison_may_go_on(comparison)) return false;
+  if (!comparison_step(comparison)) return false;
   bool fits = oneofs_fit(comparison, reader, writer);
   fits &= fields_fit(comparison, reader, writer);
   return definitions_fit(comparison, reader->full_name, &writer->messages) && fits;
@@ -199,7 +200,7 @@ bool proto_reads(struct comparison *comparison) {
   const struct proto_file *writer = ((const struct proto_schema *)comparison->writer)->file;
   bool fits =
       slice_equals(reader->package, writer->package) ||
-      comparison_refuse(comparison, "the writer's package is \"%.*s\", the reader's \"%.*s\"",
-                        SLICE_PRINT(writer->package), SLICE_PRINT(reader->package));
+      comparison_mismatch(comparison, "the writer's package is \"%.*s\", the reader's \"%.*s\"",
+                          SLICE_PRINT(writer->package), SLICE_PRINT(reader->package));
   return definitions_fit(comparison, reader->package, &writer->messages) && fits;
 }

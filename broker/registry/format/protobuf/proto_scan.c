@@ -33,8 +33,8 @@ bool proto_fail(struct proto_scanner *scanner, const char *expected) {
   struct slice found = scanner->written;
   if (found.length > 50) found.length = 50;
   if (found.length == 0) found = slice_text("the end");
-  return schema_refuse(scanner->source, "line %u: expected %s, found %.*s", line_of(scanner),
-                       expected, SLICE_PRINT(found));
+  return schema_error(scanner->source, "line %u: expected %s, found %.*s", line_of(scanner),
+                      expected, SLICE_PRINT(found));
 }
 
 /* Skips whitespace and comments. */
@@ -137,9 +137,9 @@ bool proto_take_word(struct proto_scanner *scanner, const char *what, struct sli
 }
 
 /* Reads up to `max` digits in a base of at most 16. */
-static uint32_t read_digits(struct slice *rest, unsigned base, unsigned most) {
+static uint32_t read_digits(struct slice *rest, unsigned base, unsigned max) {
   uint32_t value = 0;
-  while (rest->length && most--) {
+  while (rest->length && max--) {
     uint8_t byte = rest->data[0], letter = (uint8_t)(byte | 0x20);
     unsigned digit = is_digit(byte)                   ? byte - (unsigned)'0'
                      : letter >= 'a' && letter <= 'f' ? letter - (unsigned)'a' + 10

@@ -39,10 +39,10 @@ static void write_quoted(struct buffer *out, struct slice text, bool is_bytes) {
 /* Uses the fewest digits that round-trip. */
 static void write_real(struct buffer *out, double value, bool is_single) {
   char text[40];
-  int digits = is_single ? 6 : 15, most = is_single ? 9 : 17;
+  int digits = is_single ? 6 : 15, max = is_single ? 9 : 17;
   do {
     snprintf(text, sizeof text, "%.*g", digits, value);
-  } while (++digits <= most &&
+  } while (++digits <= max &&
            (is_single ? (double)strtof(text, NULL) != value : strtod(text, NULL) != value));
   buffer_append_text(out, isnan(value) ? "nan" : text);
 }
@@ -272,7 +272,7 @@ static void write_fields(struct writer *writer, const struct proto_message *mess
         field->oneof && !field->is_proto3_optional ? message->oneofs.items[field->oneof - 1] : NULL;
     if (field->is_owner)
       write_messages_before(writer, &message->messages, next_message,
-                            ((const struct proto_message *)field->type)->place);
+                            ((const struct proto_message *)field->type)->index);
     if (!oneof)
       write_field(writer, field);
     else if (oneof->fields.items[0] == field)
@@ -381,17 +381,17 @@ static void write_services(struct writer *writer, const struct proto_list *servi
   }
 }
 
-static bool has_place(const struct proto_list *places, uint32_t place) {
-  for (uint32_t i = 0; i < places->count; i++)
-    if (*(const int32_t *)places->items[i] == (int32_t)place) return true;
+static bool has_index(const struct proto_list *indexes, uint32_t index) {
+  for (uint32_t i = 0; i < indexes->count; i++)
+    if (*(const int32_t *)indexes->items[i] == (int32_t)index) return true;
   return false;
 }
 
 static void write_imports(struct buffer *out, const struct proto_file *file) {
   for (uint32_t i = 0; i < file->imports.count; i++) {
     buffer_append_text(out, "import ");
-    if (has_place(&file->public_imports, i)) buffer_append_text(out, "public ");
-    if (has_place(&file->weak_imports, i)) buffer_append_text(out, "weak ");
+    if (has_index(&file->public_imports, i)) buffer_append_text(out, "public ");
+    if (has_index(&file->weak_imports, i)) buffer_append_text(out, "weak ");
     write_quoted(out, *(const struct slice *)file->imports.items[i], false);
     buffer_append_text(out, ";\n");
   }
