@@ -203,3 +203,10 @@ def test_retention_and_compaction_follow_the_configs_on_every_broker(database, s
             wait_until(lambda: len(reader.fetch("erased")) == 1, 30 * SLOWNESS, what="compaction")
         assert surgewave.call("trigger_log_compaction")["success"]
         assert sql(database, "SELECT count(*) FROM pgcursus.records WHERE topic = 'lagging'") == [["2"]]
+
+
+def test_validation_errors_name_the_object(kafka):
+    assert kafka.create("a b", {})[1].startswith('invalid topic name "a b": expected ')
+    assert kafka.create("named_twice", {})[0] == 0
+    assert kafka.create("named_twice", {})[1] == 'topic "named_twice" already exists'
+    assert kafka.alter("a b", {"retention.ms": "1"})[1].startswith('invalid topic name "a b"')
