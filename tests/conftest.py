@@ -77,7 +77,7 @@ def pair(make_cluster, scratch):
 
 
 @pytest.fixture(scope="module")
-def lasting_pair(make_cluster, scratch):
+def shared_pair(make_cluster, scratch):
     """A pair for the tests that leave it as they found it."""
     pair = deployment.Pair(make_cluster, tempfile.mkdtemp(prefix="standby-", dir=scratch))
     yield pair
@@ -85,10 +85,10 @@ def lasting_pair(make_cluster, scratch):
 
 
 @pytest.fixture
-def replicated(lasting_pair):
-    yield lasting_pair
-    lasting_pair.standby.start()
-    harness.wait_until(lasting_pair.standby.is_synchronous, 20 * harness.SLOWNESS, what="synchronous standby")
+def replicated(shared_pair):
+    yield shared_pair
+    shared_pair.standby.start()
+    harness.wait_until(shared_pair.standby.is_synchronous, 20 * harness.SLOWNESS, what="synchronous standby")
 
 
 @pytest.fixture
@@ -103,20 +103,20 @@ class SharedBrokers:
     """Two nodes on one database, replaced when a test has broken one."""
 
     def __init__(self, cluster, directory):
-        self.fleet, self.dsn, self.nodes = Fleet(directory), cluster.create_database(), {}
+        self.fleet, self.dsn, self.brokers = Fleet(directory), cluster.create_database(), {}
 
-    def node(self, name):
-        if name not in self.nodes:
-            self.nodes[name] = self.fleet.start(self.dsn)
-        return self.nodes[name]
+    def broker(self, name):
+        if name not in self.brokers:
+            self.brokers[name] = self.fleet.start(self.dsn)
+        return self.brokers[name]
 
     def check(self):
-        for name, broker in list(self.nodes.items()):
+        for name, broker in list(self.brokers.items()):
             try:
                 broker.check()
             except harness.BrokerFault:
                 self.fleet.brokers.remove(broker)
-                del self.nodes[name]
+                del self.brokers[name]
                 broker.kill()
                 raise
 
@@ -130,13 +130,13 @@ def shared(cluster, scratch):
 
 @pytest.fixture
 def broker(shared):
-    yield shared.node("first")
+    yield shared.broker("first")
     shared.check()
 
 
 @pytest.fixture
 def second_broker(shared):
-    yield shared.node("second")
+    yield shared.broker("second")
     shared.check()
 
 

@@ -73,7 +73,7 @@ class Shop:
 
 @pytest.fixture(scope="module")
 def shop(shared):
-    trade = Shop(shared.node("first"))
+    trade = Shop(shared.broker("first"))
     yield trade
     trade.close()
 
@@ -102,7 +102,7 @@ def test_from_nothing_to_a_record_by_clicks(browser, start_broker, database):
     browser.fill("Type the topic’s name", "steps")
     browser.click("Delete the topic")
     browser.see("No topics yet")
-    assert browser.complaints() == []
+    assert browser.logged_errors() == []
 
 
 def test_records_come_live_and_are_found(browser, broker, shop, client):
@@ -134,7 +134,7 @@ def test_a_group_is_rewound_by_clicks(browser, broker, shop):
     browser.click("Reset offsets")
     browser.click("earliest offset")
     browser.see("replayed")
-    browser.picture("rewind")
+    browser.screenshot("rewind")
     browser.click("Reset 4 partitions")
     wait_until(lambda: sql(broker.dsn, committed) == [["0"]], what="the first offset")
 
@@ -149,14 +149,14 @@ def test_a_queue_shows_what_is_in_work(browser, broker, client, make_topic):
 
 
 def test_a_blocked_partition_is_explained_by_clicks(browser, broker, shop):
-    with SqlSession(broker.dsn + "&application_name=shop") as forgetful:
-        forgetful.run("BEGIN")
-        forgetful.run("SELECT pgcursus.publish_now('clicks', 'k', 'v', 0)")
+    with SqlSession(broker.dsn + "&application_name=shop") as idle_session:
+        idle_session.run("BEGIN")
+        idle_session.run("SELECT pgcursus.publish_now('clicks', 'k', 'v', 0)")
         browser.open(broker)
         browser.see("1 partition locked by a SQL session")
         browser.click("Open diagnostics")
         browser.see("(shop)", "clicks / 0", "The session is idle and has not committed")
-        browser.picture("diagnostics")
+        browser.screenshot("diagnostics")
         remedy = browser.run("return document.querySelector('.do code').textContent")
         assert sql(broker.dsn, remedy) == [["t"]]
         browser.see("No partition is locked by a SQL session")
@@ -196,7 +196,7 @@ def test_without_postgresql_it_says_so_and_shows_what_was_known(browser, make_cl
 
 def test_every_page_fits_a_telephone_and_names_its_controls(browser, broker, shop):
     browser.driver.get("about:blank")  # the last test's page goes on asking a broker that has ended
-    browser.complaints()
+    browser.logged_errors()
     for theme, width in (("dark", 400), ("light", 1200)):
         browser.resize(width, 760, theme)
         for page in PAGES:
@@ -218,7 +218,7 @@ def test_every_page_fits_a_telephone_and_names_its_controls(browser, broker, sho
                 )
                 == []
             )
-    assert browser.complaints() == []
+    assert browser.logged_errors() == []
 
 
 def test_pictures_for_the_documents(browser, broker, shop):
@@ -233,4 +233,4 @@ def test_pictures_for_the_documents(browser, broker, shop):
         if name == "records":
             browser.run("document.querySelectorAll('.fold')[1].click()")
             browser.see('"customer"')
-        browser.picture(name)
+        browser.screenshot(name)

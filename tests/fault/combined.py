@@ -285,7 +285,7 @@ class Run:
                 exists = "SELECT 1 FROM pgcursus.topics WHERE topic = %s"
                 wait_for(
                     f"topic {name} is created",
-                    lambda: not self.cluster.query(exists, [name]) and client.refusal("create_topic", **fields),
+                    lambda: not self.cluster.query(exists, [name]) and client.error_code("create_topic", **fields),
                 )
         self.cluster.query("SELECT pgcursus.create_bucket(%s)", [BUCKET])
         self.cluster.query(
@@ -329,7 +329,7 @@ class Run:
             for topic, number in partitions_of(*(name for name in TOPICS if not TOPICS[name].is_compacted)):
                 wait_for(
                     "DeleteRecords succeeds",
-                    lambda: client.refusal(
+                    lambda: client.error_code(
                         "delete_records",
                         topic=topic,
                         partition=number,

@@ -191,7 +191,7 @@ class Srwv(Workload):
         return srwv_wire.Client(self.any_broker(), timeout=SOCKET_TIMEOUT)
 
     def is_expected(self, error):
-        return error.code in self.RETRIABLE if isinstance(error, srwv_wire.Refused) else super().is_expected(error)
+        return error.code in self.RETRIABLE if isinstance(error, srwv_wire.Rejected) else super().is_expected(error)
 
     def send(self, write, payload):
         return self.connection.call(
@@ -407,7 +407,7 @@ class SrwvConsumer(Srwv, Consumer):
                 offset=offset,
             )["error_code"]
             if code:
-                raise srwv_wire.Refused(code)
+                raise srwv_wire.Rejected(code)
 
         self.perform(self.new_commit(partition, offset), request)
 

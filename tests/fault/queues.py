@@ -14,7 +14,7 @@ import time
 import queue_rules as rules
 import world as stage
 from history import Operation
-from srwv_wire import Client, Refused
+from srwv_wire import Client, Rejected
 from srwv_worker import ACCEPT, RELEASE, Worker
 from world import LOST, harness
 
@@ -45,7 +45,7 @@ class Party(stage.Client):
         found, trouble, outcome = {}, None, None
         try:
             found, outcome = work() or {}, "OK"
-        except Refused as refused:
+        except Rejected as refused:
             trouble = refused.code
             if refused.code in GONE:
                 outcome = refused.code
@@ -110,9 +110,9 @@ class Hand(Party):
 
             def work():
                 self.worker.connection = self.connection
-                error = self.worker.settle(*runs)[partition]
+                error = self.worker.acknowledge(*runs)[partition]
                 if error:
-                    raise Refused(error)
+                    raise Rejected(error)
 
             self.attempt("ACK" if outcome == ACCEPT else "RELEASE", work, jobs=own)
 

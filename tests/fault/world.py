@@ -248,7 +248,7 @@ class Client:
         except LOST:
             self.drop()  # some may have arrived
         return [
-            self.conclude(operation, lambda: connection.answer(next(sent, None), command), read)
+            self.conclude(operation, lambda: connection.response(next(sent, None), command), read)
             for operation, (_, _, read) in zip(operations, requests)
         ]
 

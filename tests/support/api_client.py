@@ -11,23 +11,23 @@ class Api:
     def __init__(self, broker, **headers):
         self.address, self.headers = broker.http, headers
 
-    def ask(self, method, path, body=None, **headers):
+    def request(self, method, path, body=None, **headers):
         connection = http.client.HTTPConnection(self.address, timeout=120)
         sent = {"Host": "localhost:9080"} | self.headers | {k.replace("_", "-"): v for k, v in headers.items()}
         if body is not None:
             sent.setdefault("Content-Type", "application/json")
         try:
             connection.request(method, path, None if body is None else json.dumps(body), sent)
-            answer = connection.getresponse()
-            text = answer.read()
-            return answer.status, json.loads(text) if text[:1] == b"{" else text, dict(answer.getheaders())
+            response = connection.getresponse()
+            text = response.read()
+            return response.status, json.loads(text) if text[:1] == b"{" else text, dict(response.getheaders())
         finally:
             connection.close()
 
     def get(self, path, **query):
-        status, answer, _ = self.ask("GET", "/api/v1" + path + "?" + urllib.parse.urlencode(query))
-        assert status == 200, answer
-        return answer
+        status, response, _ = self.request("GET", "/api/v1" + path + "?" + urllib.parse.urlencode(query))
+        assert status == 200, response
+        return response
 
     def post(self, path, body):
-        return self.ask("POST", "/api/v1" + path, body)[:2]
+        return self.request("POST", "/api/v1" + path, body)[:2]

@@ -9,7 +9,7 @@ def port_of(address):
     return int(address.rpartition(":")[2])
 
 
-class Nodes:
+class BalancedBrokers:
     """Three brokers on one database behind HAProxy; each keeps its ports over restarts."""
 
     def __init__(self, start_broker, dsn):
@@ -21,18 +21,18 @@ class Nodes:
     def ports(self):
         return [(port_of(broker.listen), port_of(broker.http)) for broker in self.brokers]
 
-    def start_again(self, number):
+    def restart(self, number):
         old = self.brokers[number]
         self.brokers[number] = self.start_broker(self.dsn, listen=old.listen, http=old.http)
 
 
 @pytest.fixture
-def nodes(start_broker, database):
-    return Nodes(start_broker, database)
+def balanced(start_broker, database):
+    return BalancedBrokers(start_broker, database)
 
 
 @pytest.fixture
-def haproxy(nodes, scratch):
-    with HAProxy(nodes.ports(), scratch) as proxy:
+def haproxy(balanced, scratch):
+    with HAProxy(balanced.ports(), scratch) as proxy:
         yield proxy
         proxy.check()

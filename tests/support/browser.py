@@ -90,11 +90,11 @@ class Browser:
             field.send_keys(text)
         return field
 
-    def complaints(self):
+    def logged_errors(self):
         """What the browser had to say: broken scripts, refused styles."""
         return [entry["message"] for entry in self.driver.get_log("browser") if entry["level"] == "SEVERE"]
 
-    def picture(self, name):
+    def screenshot(self, name):
         """For docs/, when asked for."""
         folder = os.environ.get("CONSOLE_PICTURES")
         if folder:

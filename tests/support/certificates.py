@@ -13,7 +13,7 @@ def _openssl(*arguments, text=None):
 KEYS = {"ecdsa": ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"], "rsa": ["-newkey", "rsa:2048"]}
 
 
-class Authority:
+class CertificateAuthority:
     """A CA. `issue` gives (certificate, key) paths."""
 
     def __init__(self, directory, name="ca"):

@@ -10,7 +10,7 @@ from harness import CLI, SLOWNESS
 ENVIRONMENT = {k: v for k, v in os.environ.items() if not k.startswith("PGCURSUS_")}
 
 
-class Running:
+class BackgroundCommand:
     """A command that runs on, with its output in files."""
 
     def __init__(self, folder, address, *arguments, **more):
@@ -23,8 +23,8 @@ class Running:
     def numbers(self):
         return [int(line) for line in self.out.read_text().splitlines()]
 
-    def end(self, ask=True):
-        if ask:
+    def end(self, terminate=True):
+        if terminate:
             self.process.terminate()
         status = self.process.wait(60 * SLOWNESS)
         return status, self.errors.read_text()
@@ -35,7 +35,7 @@ def start(tmp_path):
     started = []
 
     def run(*arguments, **more):
-        started.append(Running(tmp_path, *arguments, **more))
+        started.append(BackgroundCommand(tmp_path, *arguments, **more))
         return started[-1]
 
     yield run

@@ -2,8 +2,8 @@
 
 
 def member_of(client, group, topic, name="m"):
-    answer = client.call("JOIN_GROUP", group=group, member=name, topic=topic).ok_fields
-    return answer["member"], int(answer["generation"])
+    response = client.call("JOIN_GROUP", group=group, member=name, topic=topic).ok_fields
+    return response["member"], int(response["generation"])
 
 
 class Consumer:
@@ -23,7 +23,7 @@ class Consumer:
         return self.client.call("BATCH_COMMIT", **self.fields(offsets=offsets, **changes)).text
 
     def consume(self, partition=0, offset=0, client=None, **more):
-        answer = (client or self.client).consume(
+        response = (client or self.client).consume(
             self.topic, partition, offset, member=self.member, group=self.group, generation=self.generation, **more
         )
-        return [record.offset for record in answer.records]
+        return [record.offset for record in response.records]

@@ -9,9 +9,9 @@ class Txn:
         self.init()
 
     def init(self):
-        answer = self.client.call("INIT_PRODUCER_ID", transactional_id=self.name).ok_fields
-        assert answer["transactional_id"] == self.name
-        self.producer, self.epoch = answer["producerId"], int(answer["epoch"])
+        response = self.client.call("INIT_PRODUCER_ID", transactional_id=self.name).ok_fields
+        assert response["transactional_id"] == self.name
+        self.producer, self.epoch = response["producerId"], int(response["epoch"])
         return self
 
     @property
@@ -26,15 +26,15 @@ class Txn:
     def publish(self, topic, message, number=None, **more):
         self.number = number or self.number + 1
         fields = self.session | dict(topic=topic, message=message, seqNum=str(self.number)) | more
-        answer = self.client.call("TXN_PUBLISH", **fields).ok_fields
-        assert (answer["appended"], answer["topic"], answer["state"]) == ("true", topic, "open")
-        return int(answer["partition"])
+        response = self.client.call("TXN_PUBLISH", **fields).ok_fields
+        assert (response["appended"], response["topic"], response["state"]) == ("true", topic, "open")
+        return int(response["partition"])
 
     def end(self, result="commit", client=None):
-        answer = (client or self.client).call("END_TXN", result=result, **self.session).ok_fields
-        return answer["state"], int(answer["messages"]), int(answer["offsets"])
+        response = (client or self.client).call("END_TXN", result=result, **self.session).ok_fields
+        return response["state"], int(response["messages"]), int(response["offsets"])
 
     def status(self, client=None):
-        answer = (client or self.client).call("TXN_STATUS", transactional_id=self.name).ok_fields
-        assert answer["mode"] == "exactly_once"
-        return answer["state"], int(answer["messages"]), int(answer["participants"]), int(answer["offsets"])
+        response = (client or self.client).call("TXN_STATUS", transactional_id=self.name).ok_fields
+        assert response["mode"] == "exactly_once"
+        return response["state"], int(response["messages"]), int(response["participants"]), int(response["offsets"])

@@ -452,7 +452,7 @@ class Client:
         del self.buffer[: HEADER.size + head[5]]
         return finish_frame(head, body, self.compression)
 
-    def answer(self, request_id=None, command=None):
+    def response(self, request_id=None, command=None):
         """The next frame, checked to belong to the request; raises BrokerError for an error."""
         frame = self.recv()
         if request_id is not None and frame.request_id != request_id:
@@ -464,10 +464,10 @@ class Client:
         return frame
 
     def call(self, command, /, **fields):
-        return self.answer(self.send(command, fields), command)
+        return self.response(self.send(command, fields), command)
 
     def publish_batch(self, batch):
-        return self.answer(self.send_payload("PUBLISH", encode_batch(batch)), "PUBLISH").json
+        return self.response(self.send_payload("PUBLISH", encode_batch(batch)), "PUBLISH").json
 
     def publish(self, topic, message, partition=0, producer="p", acks="1", **more):
         fields = dict(topic=topic, producerId=producer, acks=acks, message=message, **more)

@@ -129,9 +129,9 @@ class PgBouncer(Process):
         self.dsn = re.sub(r":\d+/", f":{self.port}/", dsn)
         more = {"user": "postgres"} if os.getuid() == 0 else {}
         super().__init__(["pgbouncer", config], f"{config}.log", **more)
-        wait_until(self._answers, 10 * SLOWNESS, what="PgBouncer")
+        wait_until(self._is_listening, 10 * SLOWNESS, what="PgBouncer")
 
-    def _answers(self):
+    def _is_listening(self):
         self.check()
         with socket.socket() as sock:
             return sock.connect_ex(("127.0.0.1", self.port)) == 0
@@ -305,8 +305,8 @@ class IdempotentProducer(threading.Thread):
                         message=f"{self.name_in_log}-{sent}",
                     ),
                 )
-            answer = client.answer(command="PUBLISH").json
-            self.offsets.append(answer["last_offset"])
+            response = client.response(command="PUBLISH").json
+            self.offsets.append(response["last_offset"])
             self.acknowledged_at.append(time.monotonic())
 
 

@@ -313,8 +313,8 @@ class Broker:
 
     def metric(self, name):
         """The sum of a metric's series."""
-        with urllib.request.urlopen(f"http://{self.http}/metrics", timeout=20 * SLOWNESS) as answer:
-            lines = answer.read().decode().splitlines()
+        with urllib.request.urlopen(f"http://{self.http}/metrics", timeout=20 * SLOWNESS) as response:
+            lines = response.read().decode().splitlines()
         values = [float(line.split()[-1]) for line in lines if re.match(rf"{name}[ {{]", line)]
         assert values, f"no metric {name}"
         return sum(values)
@@ -376,7 +376,7 @@ class Load:
     def __init__(self, brokers, topic, partitions, threads=4, acks="all", pause=0.0):
         self.brokers, self.topic, self.partitions, self.acks = brokers, topic, partitions, acks
         self.pause = pause
-        self.acked, self.refusals, self.wrong, self.sent = {}, [], [], 0
+        self.acked, self.rejections, self.wrong, self.sent = {}, [], [], 0
         self.times = []  # seconds that each acknowledgement took
         self.lock = threading.Lock()
         self.stopping = threading.Event()
@@ -408,13 +408,13 @@ class Load:
                 with self.lock:
                     self.sent += 1
                 start = time.monotonic()
-                answer = client.publish(self.topic, name, partition, f"p{number}", self.acks)
+                response = client.publish(self.topic, name, partition, f"p{number}", self.acks)
                 with self.lock:
                     self.times.append(time.monotonic() - start)
-                    self.acked[name] = (partition, answer["last_offset"])
+                    self.acked[name] = (partition, response["last_offset"])
             except crs2.BrokerError as error:
                 with self.lock:
-                    (self.refusals if error.retryable else self.wrong).append(error)
+                    (self.rejections if error.retryable else self.wrong).append(error)
                 time.sleep(0.02)
             except Exception as problem:  # a lost or garbled connection: allowed to none of these tests
                 with self.lock:
@@ -439,8 +439,8 @@ class Load:
                 assert [r.offset for r in records] == list(range(len(records))), "offsets are not dense"
                 by_name = {r.payload: r.offset for r in records}
                 assert len(by_name) == len(records), "a record is there twice"
-                for name, (place, offset) in self.acked.items():
-                    if place == partition:
+                for name, (acked_partition, offset) in self.acked.items():
+                    if acked_partition == partition:
                         assert by_name.get(name) == offset, f"acknowledged {name} at {offset}: {by_name.get(name)}"
                 order = {}
                 for record in records:

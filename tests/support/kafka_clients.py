@@ -151,8 +151,8 @@ class Aiokafka:
         def offset_at(self, topic, milliseconds):
             from aiokafka import TopicPartition
 
-            place = TopicPartition(topic, 0)
-            return self.wait(self.consumer.offsets_for_times({place: milliseconds}))[place].offset
+            partition = TopicPartition(topic, 0)
+            return self.wait(self.consumer.offsets_for_times({partition: milliseconds}))[partition].offset
 
         def close(self):
             self.wait(self.consumer.stop())

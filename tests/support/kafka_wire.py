@@ -215,9 +215,9 @@ def sized(data):
 
 def encode_batch(records, magic=2, crc=None, record_count=None, body=b"", **header):
     """`records` are pairs of key and value, texts or None. Or there are none, and `body` is in their place."""
-    for place, record in enumerate(records):
+    for index, record in enumerate(records):
         key, value = (None if text is None else text.encode() for text in record)
-        inner = b"\0" + varint(0) + varint(place) + sized(key) + sized(value) + varint(0)
+        inner = b"\0" + varint(0) + varint(index) + sized(key) + sized(value) + varint(0)
         body += varint(len(inner)) + inner
     now = int(time.time() * 1000)
     count = len(records) if record_count is None else record_count

@@ -18,29 +18,29 @@ from crs2client import Batch, BrokerError, Record
 from harness import CLI, Broker, Cluster, dsn_with, sql, wait_until
 
 # Nothing runs out of time, however old the database: what housekeeping removes it removes for its size.
-FOR_EVER = 9_000_000_000_000
-LASTING = dict(
-    transaction_timeout_ms=FOR_EVER,
-    consumer_session_timeout_ms=FOR_EVER,
-    producer_state_ttl_ms=FOR_EVER,
-    transactional_id_expiration_ms=FOR_EVER,
-    broker_expiration_ms=FOR_EVER,
+FOREVER = 9_000_000_000_000
+NO_EXPIRY = dict(
+    transaction_timeout_ms=FOREVER,
+    consumer_session_timeout_ms=FOREVER,
+    producer_state_ttl_ms=FOREVER,
+    transactional_id_expiration_ms=FOREVER,
+    broker_expiration_ms=FOREVER,
     log_retention_hours=2_400_000,
 )
-SETTINGS = LASTING | dict(
+SETTINGS = NO_EXPIRY | dict(
     log_segment_bytes=300,
     log_retention_check_interval_ms=50,
     log_compaction_check_interval_ms=50,
-    transaction_cleanup_interval_ms=FOR_EVER,
+    transaction_cleanup_interval_ms=FOREVER,
 )
-TOKEN = "of billing, for years"
+PASSWORD = "of billing, for years"
 PAYLOAD = "x" * 100  # three make a segment
 
 
 # ---- filling it -----------------------------------------------------------------------------------
 
 
-def claim_of(dsn, group):
+def membership_of(dsn, group):
     """What the only member of a group has to say of itself."""
     member, generation = sql(
         dsn,
@@ -57,14 +57,14 @@ def session_of(dsn, name):
     return dict(transactional_id=name, producerId=producer, epoch=epoch)
 
 
-def run_transaction(node, client, name, topic="plain", result=None):
+def run_transaction(broker, client, name, topic="plain", result=None):
     """A record, an event and a staged offset; it stays open without a result."""
-    answer = client.call("INIT_PRODUCER_ID", transactional_id=name).ok_fields
-    session = dict(transactional_id=name, producerId=answer["producerId"], epoch=answer["epoch"])
+    response = client.call("INIT_PRODUCER_ID", transactional_id=name).ok_fields
+    session = dict(transactional_id=name, producerId=response["producerId"], epoch=response["epoch"])
     client.call("BEGIN_TXN", **session)
     client.call("TXN_PUBLISH", topic=topic, partition=0, message=f"{name} {PAYLOAD}", seqNum=1, **session)
     client.call("TXN_APPEND_STREAM", topic="events", key=name, expected_version=1, message="e", seqNum=1, **session)
-    client.call("SEND_OFFSETS_TO_TXN", offsets="P1:1", **session, **claim_of(node.dsn, "readers"))
+    client.call("SEND_OFFSETS_TO_TXN", offsets="P1:1", **session, **membership_of(broker.dsn, "readers"))
     if result:
         client.call("END_TXN", result=result, **session)
 
@@ -87,9 +87,9 @@ def create_topics(client):
     client.call("CREATE", topic="gone", partitions=1)
 
 
-def populate(node):
+def populate(broker):
     """Uses every feature. The node has SETTINGS; it is killed at the end, as its traces are rows too."""
-    with node.client() as client:
+    with broker.client() as client:
         create_topics(client)
         for partition in range(2):
             client.publish_batch(
@@ -115,7 +115,7 @@ def populate(node):
                 )
             )
         sql(
-            node.dsn,
+            broker.dsn,
             """SELECT pgcursus.publish('plain', 'k', 'by SQL', 0, headers => '{"trace": "4f1"}',
                                                  idempotency_key => 'once')""",
         )
@@ -136,7 +136,7 @@ def populate(node):
             )
         client.call("SAVE_SNAPSHOT", topic="events", key="order", version=2, message="state")
         sql(
-            node.dsn,
+            broker.dsn,
             """
             SELECT pgcursus.set_topic_configs('plain', '{}', '{"color": "red"}', 'delete', false, false),
                    pgcursus.add_acl_entries('{topic}', '{plain}', '{literal}', '{User:billing}', '{*}', '{read}', '{allow}'),
@@ -146,48 +146,51 @@ def populate(node):
                    pgcursus.register_schema('plain-value', 0, 'AVRO', '"key"', 'key', '{key}', '{plain-key}', '{1}')""",
         )
         sql(
-            node.dsn,
+            broker.dsn,
             "SELECT pgcursus.create_bucket('settings'); SELECT pgcursus.kv_put('settings', 'colour', 'red');"
             " SELECT pgcursus.create_object_store('backups'); SELECT pgcursus.object_put('backups', 'notes', 'milk')",
         )
-        sql(node.dsn, "SELECT pgcursus.take('workers', 'numbered', 1, '1 h'), pgcursus.set_queue_start('workers', false)")
+        sql(
+            broker.dsn,
+            "SELECT pgcursus.take('workers', 'numbered', 1, '1 h'), pgcursus.set_queue_start('workers', false)",
+        )
         client.call("JOIN_GROUP", topic="plain", group="readers", member="m")
-        client.call("COMMIT_OFFSET", partition=0, offset=2, **claim_of(node.dsn, "readers"))
+        client.call("COMMIT_OFFSET", partition=0, offset=2, **membership_of(broker.dsn, "readers"))
         for name, topic, result in (
             ("done", "plain", "commit"),
             ("undone", "plain", "abort"),
             ("removed", "numbered", "commit"),
             ("open", "plain", None),
         ):
-            run_transaction(node, client, name, topic, result)
+            run_transaction(broker, client, name, topic, result)
         sql(
-            node.dsn,
+            broker.dsn,
             """SET search_path = pgcursus;
                          SELECT store_heartbeat(group_id, member_id) FROM group_members;
                          SELECT raise_stable_floor(log_id, 0) FROM topic_definition('plain')""",
         )
-        with srwv_wire.Client(node.listen) as waiting:
+        with srwv_wire.Client(broker.listen) as waiting:
             transaction = waiting.call("cross_topic_txn_begin", timeout_seconds=900)["transaction_id"]
             waiting.call("cross_topic_txn_add_write", transaction_id=transaction, topic="plain", value=b"waits")
             waiting.call("nack", topic="plain", partition=0, offset=0)
         for number in range(10, 16):  # with these the last of `removed` goes
             client.publish("numbered", PAYLOAD, acks="all", isIdempotent=True, seqNum=number)
     subprocess.run(
-        [CLI, "user", "add", "billing", "--permissions", "*", "--password-file", "-", "--database", node.dsn],
-        input=TOKEN,
+        [CLI, "user", "add", "billing", "--permissions", "*", "--password-file", "-", "--database", broker.dsn],
+        input=PASSWORD,
         text=True,
         check=True,
         capture_output=True,
     )
     sql(
-        node.dsn,
+        broker.dsn,
         "SELECT pgcursus.create_delegation_token('token-' || gen_random_uuid(), sha256('t'), 'billing', 'billing', '{}', 0)",
     )
     transient = {"removed_logs", "outbox_records", "outbox_key_states"}
     after_replication_events = {"high_watermarks", "log_epoch_ends"}
-    wait_until(lambda: empty_tables(node.dsn) <= transient | after_replication_events, what="rows in every table")
-    node.kill()
-    sql(node.dsn, "SELECT pgcursus.delete_topic('gone', false); SELECT pgcursus.publish('plain', 'k', 'staged', 1)")
+    wait_until(lambda: empty_tables(broker.dsn) <= transient | after_replication_events, what="rows in every table")
+    broker.kill()
+    sql(broker.dsn, "SELECT pgcursus.delete_topic('gone', false); SELECT pgcursus.publish('plain', 'k', 'staged', 1)")
 
 
 def empty_tables(dsn):
@@ -230,7 +233,7 @@ def shown(dsn, columns):
     return {name: sorted(sql(dsn, query)) for name, query in queries.items()}
 
 
-def node_functions(dsn):
+def broker_functions(dsn):
     """What nodes call: names, types of the arguments, how many of these may be left out, types of the result's columns."""
     return sql(
         dsn,
@@ -260,26 +263,28 @@ def serves(new, old):
 # ---- going on -------------------------------------------------------------------------------------
 
 
-def refusal(call, *arguments, **fields):
+def result_or_code(call, *arguments, **fields):
     try:
         return call(*arguments, **fields)
     except BrokerError as error:
         return error.code
 
 
-def go_on(node):
+def resume_clients(broker):
     """Every client of populate() goes on where it was."""
-    dsn = node.dsn
-    claim = claim_of(dsn, "readers")
-    with node.client() as client:
+    dsn = broker.dsn
+    membership = membership_of(dsn, "readers")
+    with broker.client() as client:
 
         def publish(number):
             return client.publish("numbered", PAYLOAD, acks="all", isIdempotent=True, seqNum=number)["last_offset"]
 
         latest = publish(15)
         assert latest == publish(15) and publish(16) == latest + 1, "the producer is not known any more"
-        client.call("COMMIT_OFFSET", partition=0, offset=3, **claim)
-        assert refusal(client.call, "COMMIT_OFFSET", partition=0, offset=2, **claim) != "OK", "an offset fell"
+        client.call("COMMIT_OFFSET", partition=0, offset=3, **membership)
+        assert (
+            result_or_code(client.call, "COMMIT_OFFSET", partition=0, offset=2, **membership) != "OK"
+        ), "an offset fell"
 
         before = client.consume_all("plain")
         session = session_of(dsn, "open")

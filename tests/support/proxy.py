@@ -27,7 +27,7 @@ class Proxy:
         self.listener.close()
         self.cut()
 
-    def lose_answer_to(self, text):
+    def drop_response_to(self, text):
         """The session that sends `text` next hears nothing any more; what it sends still arrives. From then on new
         connections are accepted, and that is all, until the next cut."""
         self.triggered.clear()

@@ -3,7 +3,7 @@
 BATCH = {"maximum": "8192"}
 
 
-def refusals(command):
+def rejections(command):
     """name -> (changes of a good request, code, fields) of the checks that both make."""
     own, syntax = {"command": command}, f"invalid_{command.lower()}_syntax"
     return {

@@ -13,26 +13,26 @@ class Registry:
         if user:
             self.headers["Authorization"] = "Basic " + base64.b64encode(user.encode()).decode()
 
-    def ask(self, method, path, body=None, **headers):
+    def request(self, method, path, body=None, **headers):
         connection = http.client.HTTPConnection(self.address, timeout=60)
         try:
             connection.request(method, path, body and json.dumps(body), self.headers | headers)
-            answer = connection.getresponse()
-            text = answer.read()
-            return answer.status, json.loads(text) if "json" in answer.getheader("Content-Type") else text
+            response = connection.getresponse()
+            text = response.read()
+            return response.status, json.loads(text) if "json" in response.getheader("Content-Type") else text
         finally:
             connection.close()
 
     def get(self, path):
-        status, answer = self.ask("GET", path)
-        assert status == 200, answer
-        return answer
+        status, response = self.request("GET", path)
+        assert status == 200, response
+        return response
 
     def register(self, subject, text, **fields):
-        return self.ask("POST", f"/subjects/{subject}/versions", {"schema": text} | fields)
+        return self.request("POST", f"/subjects/{subject}/versions", {"schema": text} | fields)
 
-    def refusal(self, *question):
+    def error_code(self, *request):
         """The number of the error, whose first digits are the status."""
-        status, answer = self.ask(*question)
-        assert str(answer["error_code"]).startswith(str(status))
-        return answer["error_code"]
+        status, response = self.request(*request)
+        assert str(response["error_code"]).startswith(str(status))
+        return response["error_code"]

@@ -14,7 +14,7 @@ import time
 TABLE = pathlib.Path(__file__).resolve().parent.parent.parent / "broker/protocol/srwv/wire/messages.tsv"
 NUMBERS = {"bool": "b", "int8": "b", "int16": "h", "uint16": "H", "int32": "i", "int64": "q"}
 STREAMING, LAST, QUIET = 2, 16, 8
-ANSWERS = {
+RESPONSE_LAYOUTS = {
     "ping": "pong",
     "produce": "produce_ack",
     "produce_batch": "produce_batch_ack",
@@ -74,7 +74,7 @@ MESSAGES["request", "delete_acls"] = ("0802", MESSAGES["request", "describe_acls
 MESSAGES["request", "share_group_join"] = ("0F04", MESSAGES["request", "share_group_heartbeat"][1])
 
 
-class Refused(Exception):
+class Rejected(Exception):
     def __init__(self, code, text="", fields=None):
         super().__init__(f"{code} {text}")
         self.code, self.text, self.fields = code, text, fields
@@ -182,20 +182,22 @@ def decode_record(reader, has_headers=True):
     return record
 
 
-def decode_records(answer, has_headers):
-    reader = Reader(answer.pop("records"))
-    records = [decode_record(reader, has_headers) for _ in range(answer.pop("record_count"))]
+def decode_records(response, has_headers):
+    reader = Reader(response.pop("records"))
+    records = [decode_record(reader, has_headers) for _ in range(response.pop("record_count"))]
     assert reader.at == len(reader.data), "bytes behind the last record"
-    return dict(answer, records=records)
+    return dict(response, records=records)
 
 
 class Client:
-    def __init__(self, address, timeout=60.0, authority=None):
+    def __init__(self, address, timeout=60.0, ca_certificate=None):
         host, _, port = address.rpartition(":")
         self.socket = socket.create_connection((host, int(port)), timeout)
-        if authority:
-            self.socket = ssl.create_default_context(cafile=authority).wrap_socket(self.socket, server_hostname=host)
-        self.last, self.sent, self.answers, self.pushes = 0, {}, {}, []
+        if ca_certificate:
+            self.socket = ssl.create_default_context(cafile=ca_certificate).wrap_socket(
+                self.socket, server_hostname=host
+            )
+        self.last, self.sent, self.responses, self.pushes = 0, {}, {}, []
         self.socket.sendall(b"SRWV\x01")
         assert self.frame()[3:] == (1, 0, b"\1\1\1\0\0")
 
@@ -244,30 +246,30 @@ class Client:
             push = decode_records(decode(MESSAGES["data", "stream_record"][1], Reader(payload)), False)
             self.pushes.append(dict(push, is_last=bool(flags & LAST)))
         else:
-            self.answers[request] = opcode, code, payload
+            self.responses[request] = opcode, code, payload
 
     def finish(self, request):
-        while request not in self.answers:
+        while request not in self.responses:
             self.take()
-        opcode, code, payload = self.answers.pop(request)
+        opcode, code, payload = self.responses.pop(request)
         name, reader = self.sent.pop(request), Reader(payload)
         if opcode == 0xFF00:
-            raise Refused(code, decode(MESSAGES["response", "error"][1], reader)["message"])
-        found = decode(MESSAGES["response", ANSWERS.get(name, name)][1], reader)
+            raise Rejected(code, decode(MESSAGES["response", "error"][1], reader)["message"])
+        found = decode(MESSAGES["response", RESPONSE_LAYOUTS.get(name, name)][1], reader)
         assert reader.at == len(payload), "bytes behind the answer"
         if code:
-            raise Refused(code, fields=found)
+            raise Rejected(code, fields=found)
         return decode_records(found, True) if name == "fetch" else found
 
     def call(self, name, /, **fields):
         return self.finish(self.begin(name, **fields))
 
-    def refusal(self, name, /, **fields):
+    def error_code(self, name, /, **fields):
         """The code of a request that must be refused; 0 when it is not."""
         try:
             self.call(name, **fields)
-        except Refused as refused:
-            return refused.code
+        except Rejected as rejected:
+            return rejected.code
         return 0
 
     def push(self, within=60.0):

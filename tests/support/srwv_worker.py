@@ -16,7 +16,7 @@ class Worker:
         self.id, self.epoch = joined["member_id"], joined["member_epoch"]
         [self.assigned] = joined["assignment"]
 
-    def parts(self, settled=()):
+    def parts(self, acknowledgements=()):
         """The partitions for a request, with what became of (partition, first, last, types) of them."""
         return [
             {
@@ -26,7 +26,7 @@ class Worker:
                         "partition": p,
                         "acknowledgements": [
                             {"first_offset": first, "last_offset": last, "types": bytes(types)}
-                            for partition, first, last, types in settled
+                            for partition, first, last, types in acknowledgements
                             if partition == p
                         ],
                     }
@@ -35,14 +35,14 @@ class Worker:
             }
         ]
 
-    def begin(self, wait_ms=0, settled=(), max_bytes=1 << 20):
+    def begin(self, wait_ms=0, acknowledgements=(), max_bytes=1 << 20):
         return self.connection.begin(
             "share_fetch",
             group_id=self.group,
             member_id=self.id,
             max_wait_ms=wait_ms,
             max_bytes=max_bytes,
-            topics=self.parts(settled),
+            topics=self.parts(acknowledgements),
         )
 
     def finish(self, number):
@@ -51,23 +51,23 @@ class Worker:
         jobs = []
         for part in topic["partitions"]:
             reader = Reader(part["records"] or b"")
-            for lot in part["acquired"]:
+            for acquired in part["acquired"]:
                 while (
                     reader.at < len(reader.data)
-                    and struct.unpack_from(">q", reader.data, reader.at)[0] <= lot["last_offset"]
+                    and struct.unpack_from(">q", reader.data, reader.at)[0] <= acquired["last_offset"]
                 ):
                     record = decode_record(reader)
-                    assert record["offset"] >= lot["first_offset"]
-                    jobs.append((part["partition"], record["offset"], lot["delivery_count"], record["value"]))
+                    assert record["offset"] >= acquired["first_offset"]
+                    jobs.append((part["partition"], record["offset"], acquired["delivery_count"], record["value"]))
             assert reader.at == len(reader.data), "records that were not acquired"
         return jobs
 
     def fetch(self, wait_ms=0, **fields):
         return self.finish(self.begin(wait_ms, **fields))
 
-    def settle(self, *settled):
+    def acknowledge(self, *acknowledgements):
         """The error of each partition."""
-        answer = self.connection.call(
-            "share_acknowledge", group_id=self.group, member_id=self.id, topics=self.parts(settled)
+        response = self.connection.call(
+            "share_acknowledge", group_id=self.group, member_id=self.id, topics=self.parts(acknowledgements)
         )
-        return [part["error_code"] for part in answer["topics"][0]["partitions"]]
+        return [part["error_code"] for part in response["topics"][0]["partitions"]]

@@ -13,7 +13,7 @@ PROBES = json.loads((pathlib.Path(__file__).resolve().parents[1] / "vectors" / "
 
 
 # Who speaks another protocol reads in that protocol why the connection closes.
-ANSWERS_TO_OTHERS = {
+OTHER_PROTOCOL_RESPONSES = {
     "handshake_http": rb"HTTP/1\.1 400 ",
     "handshake_old_text_command": rb"\0\0\0.ERROR: UNSUPPORTED_PROTOCOL_VERSION ",
 }
@@ -35,8 +35,8 @@ def outcome_of(broker, case):
         if case.get("half_close"):
             client.sock.shutdown(socket.SHUT_WR)
         client.sock.settimeout(case.get("timeout", 60.0))
-        if case["name"] in ANSWERS_TO_OTHERS:
-            assert re.match(ANSWERS_TO_OTHERS[case["name"]], everything_from(client), re.DOTALL)
+        if case["name"] in OTHER_PROTOCOL_RESPONSES:
+            assert re.match(OTHER_PROTOCOL_RESPONSES[case["name"]], everything_from(client), re.DOTALL)
             return "close"
         try:
             frame = client.recv()

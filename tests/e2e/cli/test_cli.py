@@ -8,7 +8,7 @@ import subprocess
 import pytest
 
 from harness import BROKER, CLI, SLOWNESS
-from refusal import same
+from rejection import same
 
 LINES = b"first\nsecond line = 2\n\xff\xfe bytes\tand tabs\nmessage=x acks=0\n" + b"x" * 100_000 + b"\n"
 

@@ -11,7 +11,7 @@ from harness import CLI, wait_until
 pytestmark = pytest.mark.slow
 
 
-def test_a_rolling_restart_is_not_noticed(nodes, haproxy, start):  # noqa: F811
+def test_a_rolling_restart_is_not_noticed(balanced, haproxy, start):  # noqa: F811
     address = haproxy.address
     producer = start(address, "produce", "t", stdin=subprocess.PIPE)
     consumers = [start(address, "consume", "t", *options) for options in ([], ["--stream"], ["-g", "g"])]
@@ -21,21 +21,21 @@ def test_a_rolling_restart_is_not_noticed(nodes, haproxy, start):  # noqa: F811
     latency = start(address, "bench", "latency", "-t", "latency", "-c", 4, "-r", 50, "-s", 300, "--stream", "-j")
     fed = 0
 
-    def go_on():
+    def feed_and_wait():
         nonlocal fed
         for _ in range(5):
             feed(producer, range(fed, fed + 40))
             fed += 40
             wait_until(lambda: all(len(each.numbers()) >= fed for each in consumers), what="the records")
 
-    go_on()
+    feed_and_wait()
     for number in range(3):
-        nodes.brokers[number].stop()
-        go_on()
-        nodes.start_again(number)
-        go_on()
+        balanced.brokers[number].stop()
+        feed_and_wait()
+        balanced.restart(number)
+        feed_and_wait()
     producer.process.stdin.close()
-    assert producer.end(ask=False)[0] == 0, producer.errors.read_text()
+    assert producer.end(terminate=False)[0] == 0, producer.errors.read_text()
     for each in consumers:
         assert each.end()[0] == 0, each.errors.read_text()
         assert sorted(each.numbers()) == list(range(fed))

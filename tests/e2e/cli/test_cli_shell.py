@@ -27,7 +27,15 @@ def test_a_context_names_a_broker_with_its_login(shell, broker, second_broker, t
     assert shell("context", "add", "here", "-b", broker.listen)[0] == 0
     assert (
         shell(
-            "context", "add", "there", "-b", second_broker.listen, "--user", "ann", "--password-file", f"{tmp_path}/token"
+            "context",
+            "add",
+            "there",
+            "-b",
+            second_broker.listen,
+            "--user",
+            "ann",
+            "--password-file",
+            f"{tmp_path}/token",
         )[0]
         == 0
     )
@@ -82,7 +90,10 @@ def test_the_cluster_is_looked_at(shell, broker, shared, topic, client):
     options = ["-b", broker.listen, "--database", shared.dsn, "--json"]
     seen = json.loads(shell(*options, "top", "--once", "--interval-ms", "100")[1])
     assert {"topic": topic, "partitions": 1, "published": 1, "rate": 0} in seen["topics"]
-    assert any(node["address"] == broker.listen and node["alive"] and node["db_connections"] > 5 for node in seen["brokers"])
+    assert any(
+        target["address"] == broker.listen and target["alive"] and target["db_connections"] > 5
+        for target in seen["brokers"]
+    )
     with SqlSession(shared.dsn) as session:
         session.run(f"BEGIN; SELECT pgcursus.publish_now('{topic}', NULL, 'x'); SELECT pg_sleep(1.1)")
         status, out, errors = shell(*options, "cluster")

@@ -10,9 +10,9 @@ from harness import SANITIZED, Load
 pytestmark = pytest.mark.slow
 
 
-def follow(node, topic, partition, stop, out):
+def tail(broker, topic, partition, stop, out):
     """Reads a partition while it is written; ends at an empty answer after `stop`."""
-    with node.client() as client:
+    with broker.client() as client:
         while True:
             last_round = stop.is_set()
             records = client.consume(topic, partition, len(out), wait_ms=200).records
@@ -22,24 +22,24 @@ def follow(node, topic, partition, stop, out):
                 return
 
 
-def run_load(nodes, topic, partitions, acks, records):
+def run_load(brokers, topic, partitions, acks, records):
     stop, seen, threads = threading.Event(), [[] for _ in range(partitions)], []
     for partition in range(partitions):
         thread = threading.Thread(
-            target=follow, args=(nodes[partition % len(nodes)], topic, partition, stop, seen[partition])
+            target=tail, args=(brokers[partition % len(brokers)], topic, partition, stop, seen[partition])
         )
         thread.start()
         threads.append(thread)
-    with Load(nodes, topic, partitions, threads=16, acks=acks) as load:
+    with Load(brokers, topic, partitions, threads=16, acks=acks) as load:
         load.wait_for_acks(records, 60)
     stop.set()
     for thread in threads:
         thread.join(120)
         assert not thread.is_alive()
-    assert load.refusals == [] and load.wrong == []
-    load.verify(nodes[0])
+    assert load.rejections == [] and load.wrong == []
+    load.verify(brokers[0])
     for partition, payloads in enumerate(seen):
-        mine = {name for name, (place, _) in load.acked.items() if place == partition}
+        mine = {name for name, (acked_partition, _) in load.acked.items() if acked_partition == partition}
         assert len(payloads) == len(set(payloads)) and set(payloads) == mine, "the consumer saw each record once"
 
 
@@ -53,17 +53,17 @@ def test_sixteen_producers_on_one_partition(broker, second_broker, make_topic):
 
 
 def test_a_node_killed_under_load_loses_nothing(start_broker, database):
-    nodes = [start_broker(database) for _ in range(2)]
-    with nodes[0].client() as client:
+    brokers = [start_broker(database) for _ in range(2)]
+    with brokers[0].client() as client:
         client.call("CREATE", topic="t", partitions=2)
-    with Load(nodes, "t", 2, threads=8) as load:
+    with Load(brokers, "t", 2, threads=8) as load:
         load.wait_for_acks(300)
-        nodes[1].kill()
+        brokers[1].kill()
         load.wait_for_acks(300)
     # Those on the killed node lost their connections, as they should; nothing else went wrong.
     assert load.wrong and not [p for p in load.wrong if hasattr(p, "code")]
     load.wrong.clear()
-    load.verify(nodes[0])
+    load.verify(brokers[0])
 
 
 def test_batches_in_flight_on_a_killed_node_are_sent_again_to_another_and_stored_once(start_broker, database):

@@ -7,7 +7,7 @@ import pytest
 
 from crs2client import Batch, BrokerError, Record
 from harness import sql
-from refusal import Text, batch_refused, check, refused
+from rejection import Text, batch_rejected, check, rejected
 
 DIGEST = b"03494afd4248c42f5fa1237bf2eeebe751ab8d9c977d55405fcb17469dbd91f8"
 
@@ -38,8 +38,8 @@ def append(client, *arguments, **more):
 
 
 def proof(client, topic, key, /, **fields):
-    answer = client.call("AGGREGATE_REPLAY_PROOF", topic=topic, match_id=key, **fields).text
-    return json.loads(answer.removeprefix("OK proof="))
+    response = client.call("AGGREGATE_REPLAY_PROOF", topic=topic, match_id=key, **fields).text
+    return json.loads(response.removeprefix("OK proof="))
 
 
 def unproven(client, status, topic, key, /, command="AGGREGATE_REPLAY_PROOF", kind="proof", **fields):
@@ -56,28 +56,30 @@ def unproven(client, status, topic, key, /, command="AGGREGATE_REPLAY_PROOF", ki
 
 def test_identity_fields_are_checked_in_order(client, matches):
     base = dict(topic=matches, key="k", version=1)
-    refused(client, "APPEND_STREAM", dict(base), "missing_message")
+    rejected(client, "APPEND_STREAM", dict(base), "missing_message")
     base["message"] = "m"
-    refused(client, "APPEND_STREAM", dict(base, schema_version="x"), "missing_event_id")
+    rejected(client, "APPEND_STREAM", dict(base, schema_version="x"), "missing_event_id")
     base["event_id"] = "e"
-    refused(client, "APPEND_STREAM", dict(base, schema_version="x"), "missing_producer_id")
-    refused(client, "APPEND_STREAM", dict(base, producerId="a b"), "invalid_producer_id", command="APPEND_STREAM")
+    rejected(client, "APPEND_STREAM", dict(base, schema_version="x"), "missing_producer_id")
+    rejected(client, "APPEND_STREAM", dict(base, producerId="a b"), "invalid_producer_id", command="APPEND_STREAM")
     base["producerId"] = "p"
     for sequence in ({}, {"seqNum": ""}, {"seqNum": "0"}, {"seqNum": "-1"}, {"seqNum": "x"}):
-        refused(client, "APPEND_STREAM", dict(base, **sequence, epoch="x"), "invalid_producer_sequence")
+        rejected(client, "APPEND_STREAM", dict(base, **sequence, epoch="x"), "invalid_producer_sequence")
     base["seqNum"] = 1
     for epoch in ("-1", "x", ""):
-        refused(client, "APPEND_STREAM", dict(base, epoch=epoch, schema_version="x"), "invalid_producer_epoch")
-    refused(client, "APPEND_STREAM", dict(base, event_id=b"\xff"), "invalid_event_id", reason=Text("UTF-8"))
-    refused(client, "APPEND_STREAM", dict(base, schema_version="x"), "invalid_schema_version")
+        rejected(client, "APPEND_STREAM", dict(base, epoch=epoch, schema_version="x"), "invalid_producer_epoch")
+    rejected(client, "APPEND_STREAM", dict(base, event_id=b"\xff"), "invalid_event_id", reason=Text("UTF-8"))
+    rejected(client, "APPEND_STREAM", dict(base, schema_version="x"), "invalid_schema_version")
     assert client.call("APPEND_STREAM", **base).text.startswith("OK version=1 offset=0 ")
 
 
 def test_an_exact_repeat_gets_the_first_answer(client, second_client, matches):
     first = append(client, matches, "match-42", 1, "e1", message="started")
     assert first == "OK version=1 offset=0 partition=3"
-    for node in (client, second_client, client):
-        assert append(node, matches, "match-42", 1, "e1", sequence=9, message="started", producerId="else") == first
+    for connection in (client, second_client, client):
+        assert (
+            append(connection, matches, "match-42", 1, "e1", sequence=9, message="started", producerId="else") == first
+        )
     records = client.consume(matches, 3).records
     assert [(r.event_id, r.payload_digest, r.producer_id, r.seq_num, r.epoch, r.version) for r in records] == [
         (b"e1", DIGEST, b"p-match-42", 1, 0, 3)
@@ -86,44 +88,44 @@ def test_an_exact_repeat_gets_the_first_answer(client, second_client, matches):
 
 def test_conflicts_of_identity(client, matches):
     append(client, matches, "match-42", 1, "e1")
-    refused(
+    rejected(
         client,
         "APPEND_STREAM",
         fields_of(matches, "match-42", 1, "e1", message="else"),
         "aggregate_identity_conflict",
         sequence="1",
     )
-    refused(
+    rejected(
         client,
         "APPEND_STREAM",
         fields_of(matches, "match-42", 1, "e2", message="match-42-1"),
         "aggregate_identity_conflict",
         sequence="1",
     )
-    refused(
+    rejected(
         client, "APPEND_STREAM", fields_of(matches, "match-42", 2, "e1"), "aggregate_identity_conflict", event_id="e1"
     )
-    refused(
+    rejected(
         client, "APPEND_STREAM", fields_of(matches, "match-42", 7, "e1"), "aggregate_identity_conflict", event_id="e1"
     )
-    refused(
+    rejected(
         client, "APPEND_STREAM", fields_of(matches, "match-42", 7, "e2"), "version_conflict", current="1", expected="7"
     )
 
 
 def test_the_producer_rule(client, matches):
     append(client, matches, "k", 1)
-    refused(
+    rejected(
         client, "APPEND_STREAM", fields_of(matches, "k", 2, sequence=3), "append_stream_failed", reason=Text("2", "3")
     )
-    refused(
+    rejected(
         client,
         "APPEND_STREAM",
         fields_of(matches, "k", 2, sequence=1),
         "append_stream_failed",
         reason=Text("has used sequence 1"),
     )
-    refused(
+    rejected(
         client,
         "APPEND_STREAM",
         fields_of(matches, "k", 2, sequence=2, producerId="new"),
@@ -131,7 +133,7 @@ def test_the_producer_rule(client, matches):
         reason=Text("1", "2"),
     )
     append(client, matches, "k", 2, sequence=1, epoch=4)
-    refused(
+    rejected(
         client,
         "APPEND_STREAM",
         fields_of(matches, "k", 3, sequence=2),
@@ -150,18 +152,18 @@ def test_what_retention_took_cannot_be_compared(client, matches, broker):
         "DELETE FROM pgcursus.record_batches WHERE log_id ="
         f" (SELECT log_id FROM pgcursus.topic_definition('{matches}'))",
     )
-    refused(client, "APPEND_STREAM", fields_of(matches, "k", 1), "aggregate_proof_unavailable", sequence="1")
+    rejected(client, "APPEND_STREAM", fields_of(matches, "k", 1), "aggregate_proof_unavailable", sequence="1")
 
 
 def test_other_writes_are_refused(client, matches):
-    refused(
+    rejected(
         client,
         "PUBLISH",
         dict(topic=matches, producerId="p", message="m", acks="all"),
         "aggregate_publish_requires_append_stream",
         topic=matches,
     )
-    batch_refused(
+    batch_rejected(
         client,
         Batch(matches, records=[Record(b"x")], acks="all"),
         "aggregate_publish_requires_append_stream",
@@ -170,13 +172,13 @@ def test_other_writes_are_refused(client, matches):
 
 
 def test_the_same_event_sent_to_two_nodes_at_once_is_one(broker, second_broker, client, matches):
-    gate, answers = threading.Barrier(4), []
+    gate, responses = threading.Barrier(4), []
 
     def send(number):
         with (broker, second_broker)[number % 2].client() as connection:
             for version in range(1, 21):
                 gate.wait(120)
-                answers.append((version, append(connection, matches, "k", version)))
+                responses.append((version, append(connection, matches, "k", version)))
 
     threads = [threading.Thread(target=send, args=(n,)) for n in range(4)]
     for thread in threads:
@@ -184,8 +186,8 @@ def test_the_same_event_sent_to_two_nodes_at_once_is_one(broker, second_broker, 
     for thread in threads:
         thread.join(120)
     for version in range(1, 21):
-        assert [a for v, a in answers if v == version] == [
-            f"OK version={version} offset={version - 1} partition={answers[0][1].rpartition('=')[2]}"
+        assert [a for v, a in responses if v == version] == [
+            f"OK version={version} offset={version - 1} partition={responses[0][1].rpartition('=')[2]}"
         ] * 4
     assert proof(client, matches, "k")["event_count"] == 20
 
@@ -209,10 +211,10 @@ def test_a_complete_proof(client, second_client, matches):
         '"last_event_id":"e2","sequence_complete":true,"retention_complete_from_sequence_one":true,"proof_hwm":2,'
         '"status":"complete"}'
     )
-    for node in (client, second_client):
+    for connection in (client, second_client):
         for more in ({}, {"partition": 3}, {"expected_last_sequence": 2}):
-            assert node.call("AGGREGATE_REPLAY_PROOF", topic=matches, match_id="match-42", **more).text == want
-        assert node.call("AGGREGATE_REPLAY_PROOF", topic=matches, key="match-42").text == want
+            assert connection.call("AGGREGATE_REPLAY_PROOF", topic=matches, match_id="match-42", **more).text == want
+        assert connection.call("AGGREGATE_REPLAY_PROOF", topic=matches, key="match-42").text == want
 
 
 PROOF_COMMANDS = {"AGGREGATE_REPLAY_PROOF": {}, "AGGREGATE_EVENT_RANGE_READ": dict(from_sequence=1, to_sequence=1)}
@@ -221,12 +223,12 @@ PROOF_COMMANDS = {"AGGREGATE_REPLAY_PROOF": {}, "AGGREGATE_EVENT_RANGE_READ": di
 @pytest.mark.parametrize("command", PROOF_COMMANDS)
 def test_the_target_comes_first(client, make_topic, matches, new_name, command):
     more, missing, plain = PROOF_COMMANDS[command], new_name(), make_topic(event_sourcing="true")
-    refused(client, command, dict(more, match_id="k"), "missing_topic")
-    refused(client, command, dict(more, topic=missing), "missing_match_id")
-    refused(client, command, dict(topic=missing, match_id="k"), "topic_not_found", topic=missing)
-    refused(client, command, dict(topic=plain, match_id="k"), "aggregate_replay_not_enabled", topic=plain)
+    rejected(client, command, dict(more, match_id="k"), "missing_topic")
+    rejected(client, command, dict(more, topic=missing), "missing_match_id")
+    rejected(client, command, dict(topic=missing, match_id="k"), "topic_not_found", topic=missing)
+    rejected(client, command, dict(topic=plain, match_id="k"), "aggregate_replay_not_enabled", topic=plain)
     for partition in ("2", "x", "", "-1"):
-        refused(
+        rejected(
             client,
             command,
             dict(
@@ -240,7 +242,7 @@ def test_the_target_comes_first(client, make_topic, matches, new_name, command):
 
 @pytest.mark.parametrize("value", ["0", "x", "", "-1"])
 def test_the_expected_last_sequence_is_positive(client, matches, value):
-    refused(
+    rejected(
         client,
         "AGGREGATE_REPLAY_PROOF",
         dict(topic=matches, match_id="k", expected_last_sequence=value),
@@ -310,18 +312,18 @@ def test_incomplete_proofs(client, matches, broker):
 
 
 def read_range(client, topic, first, last, **more):
-    answer = client.call(
+    response = client.call(
         "AGGREGATE_EVENT_RANGE_READ", topic=topic, match_id="match-42", from_sequence=first, to_sequence=last, **more
     ).text
-    return json.loads(answer.removeprefix("OK range="))
+    return json.loads(response.removeprefix("OK range="))
 
 
 def test_a_range(client, second_client, matches):
     for version in range(1, 5):
         append(client, matches, "match-42", version, event_type=f"T{version}", message=f'"{version}"')
-    for node in (client, second_client):
-        got = read_range(node, matches, 2, 3)
-        assert list(got) == ["proof", "events"] and got["proof"] == proof(node, matches, "match-42")
+    for connection in (client, second_client):
+        got = read_range(connection, matches, 2, 3)
+        assert list(got) == ["proof", "events"] and got["proof"] == proof(connection, matches, "match-42")
         assert got["events"] == [
             {
                 "offset": v - 1,
@@ -343,7 +345,7 @@ def test_range_failures(client, matches):
     base = dict(topic=matches, match_id="match-42")
 
     def fails(fields, code, **want):
-        refused(client, "AGGREGATE_EVENT_RANGE_READ", dict(base, **fields), code, **want)
+        rejected(client, "AGGREGATE_EVENT_RANGE_READ", dict(base, **fields), code, **want)
 
     for value in ({}, {"from_sequence": "0"}, {"from_sequence": "x"}):
         fails(dict(value, to_sequence="x"), "invalid_from_sequence")
@@ -364,7 +366,7 @@ def test_range_failures(client, matches):
 def test_a_range_that_does_not_fit_a_frame(client, matches):
     append(client, matches, "match-42", 1)
     append(client, matches, "match-42", 2, message=b"\x01" * (11 << 20))  # six times as long in JSON
-    refused(
+    rejected(
         client,
         "AGGREGATE_EVENT_RANGE_READ",
         dict(topic=matches, match_id="match-42", from_sequence=1, to_sequence=2),

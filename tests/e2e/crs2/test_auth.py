@@ -10,7 +10,7 @@ import pytest
 
 import crs2client as crs2
 from harness import BROKER, CLI, SANITIZER_REPORT, sql, wait_until
-from refusal import refused
+from rejection import rejected
 
 USERS = [
     {"principal": "root", "token": "root-token", "permissions": ["*"]},
@@ -45,25 +45,25 @@ def sasl(shared_sasl):
 
 
 @pytest.fixture
-def stranger(sasl):
+def anonymous(sasl):
     with sasl.client() as client:
         yield client
 
 
-def login(client, principal, token):
-    return client.call("AUTH", principal=principal, token=token).text
+def login(client, principal, password):
+    return client.call("AUTH", principal=principal, token=password).text
 
 
-def logged_in(broker, principal, token):
+def logged_in(broker, principal, password):
     client = broker.client()
-    login(client, principal, token)
+    login(client, principal, password)
     return client
 
 
-def may_log_in(broker, principal, token):
+def may_log_in(broker, principal, password):
     with broker.client() as client:
         try:
-            login(client, principal, token)
+            login(client, principal, password)
             return True
         except crs2.BrokerError as error:
             assert error.code == "authentication_failed", error
@@ -73,15 +73,15 @@ def may_log_in(broker, principal, token):
 # ---- AUTH -----------------------------------------------------------------------------------------
 
 
-def test_a_right_token_is_accepted(stranger):
-    assert login(stranger, "alice", "secret") == "OK principal=alice authenticated=true"
-    assert stranger.call("LIST").text == "OK count=0 topics="
+def test_a_right_token_is_accepted(anonymous):
+    assert login(anonymous, "alice", "secret") == "OK principal=alice authenticated=true"
+    assert anonymous.call("LIST").text == "OK count=0 topics="
 
 
-def test_the_principal_is_trimmed_and_the_token_is_not(stranger):
-    assert login(stranger, "  alice ", "secret") == "OK principal=alice authenticated=true"
-    assert login(stranger, "Bob", " spaced ").startswith("OK principal=Bob ")
-    refused(stranger, "AUTH", {"principal": "Bob", "token": "spaced"}, "authentication_failed", mechanism="PLAIN")
+def test_the_principal_is_trimmed_and_the_token_is_not(anonymous):
+    assert login(anonymous, "  alice ", "secret") == "OK principal=alice authenticated=true"
+    assert login(anonymous, "Bob", " spaced ").startswith("OK principal=Bob ")
+    rejected(anonymous, "AUTH", {"principal": "Bob", "token": "spaced"}, "authentication_failed", mechanism="PLAIN")
 
 
 @pytest.mark.parametrize(
@@ -95,8 +95,8 @@ def test_the_principal_is_trimmed_and_the_token_is_not(stranger):
     ],
     ids=str,
 )
-def test_a_missing_part_is_invalid(stranger, fields):
-    refused(stranger, "AUTH", fields, "invalid_auth", command="AUTH")
+def test_a_missing_part_is_invalid(anonymous, fields):
+    rejected(anonymous, "AUTH", fields, "invalid_auth", command="AUTH")
 
 
 @pytest.mark.parametrize(
@@ -115,102 +115,104 @@ def test_a_missing_part_is_invalid(stranger, fields):
     ],
     ids=lambda f: repr(f)[:60],
 )
-def test_anything_else_fails(stranger, fields):
-    refused(stranger, "AUTH", fields, "authentication_failed", mechanism="PLAIN")
-    assert stranger.is_open()
+def test_anything_else_fails(anonymous, fields):
+    rejected(anonymous, "AUTH", fields, "authentication_failed", mechanism="PLAIN")
+    assert anonymous.is_open()
 
 
-def test_a_failed_attempt_changes_nothing(stranger):
-    login(stranger, "alice", "secret")
+def test_a_failed_attempt_changes_nothing(anonymous):
+    login(anonymous, "alice", "secret")
     for fields in ({"principal": "Bob", "token": "nope"}, {"principal": "alice", "token": "nope"}):
-        refused(stranger, "AUTH", fields, "authentication_failed", mechanism="PLAIN")
-    assert stranger.call("LIST").text.startswith("OK count=")
+        rejected(anonymous, "AUTH", fields, "authentication_failed", mechanism="PLAIN")
+    assert anonymous.call("LIST").text.startswith("OK count=")
 
 
-def test_a_later_login_replaces_the_first(stranger):
-    login(stranger, "alice", "secret")
-    login(stranger, "Bob", " spaced ")
-    refused(stranger, "LIST", {}, "NOT_AUTHORIZED_FOR_OPERATION", command="LIST", permission="topic.read")
+def test_a_later_login_replaces_the_first(anonymous):
+    login(anonymous, "alice", "secret")
+    login(anonymous, "Bob", " spaced ")
+    rejected(anonymous, "LIST", {}, "NOT_AUTHORIZED_FOR_OPERATION", command="LIST", permission="topic.read")
 
 
 def test_with_sasl_off_no_principal_is_valid(client):
-    refused(client, "AUTH", {"principal": "alice", "token": "secret"}, "authentication_failed", mechanism="PLAIN")
-    refused(client, "LIST", {"principal": "alice", "auth_token": "secret"}, "authentication_failed", mechanism="PLAIN")
-    refused(client, "LIST", {"principal": "alice"}, "invalid_auth", reason="principal_and_auth_token_required")
+    rejected(client, "AUTH", {"principal": "alice", "token": "secret"}, "authentication_failed", mechanism="PLAIN")
+    rejected(client, "LIST", {"principal": "alice", "auth_token": "secret"}, "authentication_failed", mechanism="PLAIN")
+    rejected(client, "LIST", {"principal": "alice"}, "invalid_auth", reason="principal_and_auth_token_required")
 
 
 # ---- inline ---------------------------------------------------------------------------------------
 
 
-def test_a_request_may_bring_its_login(stranger):
-    assert stranger.call("LIST", principal="alice", auth_token="secret").text.startswith("OK count=")
-    assert stranger.call("LIST").text.startswith("OK count="), "as by AUTH, for the requests that follow"
+def test_a_request_may_bring_its_login(anonymous):
+    assert anonymous.call("LIST", principal="alice", auth_token="secret").text.startswith("OK count=")
+    assert anonymous.call("LIST").text.startswith("OK count="), "as by AUTH, for the requests that follow"
 
 
 @pytest.mark.parametrize(
     "fields", [{"principal": "alice"}, {"auth_token": "secret"}, {"principal": "alice", "auth_token": ""}], ids=str
 )
 @pytest.mark.parametrize("command", ["LIST", "CREATE", "PUBLISH"])
-def test_half_a_login_is_invalid(stranger, command, fields):
-    refused(stranger, command, fields, "invalid_auth", reason="principal_and_auth_token_required")
+def test_half_a_login_is_invalid(anonymous, command, fields):
+    rejected(anonymous, command, fields, "invalid_auth", reason="principal_and_auth_token_required")
 
 
-def test_a_wrong_inline_login_fails_before_everything_else(stranger):
+def test_a_wrong_inline_login_fails_before_everything_else(anonymous):
     for command in ("CREATE", "PUBLISH", "CONSUME"):
-        refused(
-            stranger, command, {"principal": "alice", "auth_token": "nope"}, "authentication_failed", mechanism="PLAIN"
+        rejected(
+            anonymous, command, {"principal": "alice", "auth_token": "nope"}, "authentication_failed", mechanism="PLAIN"
         )
-    login(stranger, "alice", "secret")
-    refused(stranger, "LIST", {"principal": "alice", "auth_token": "nope"}, "authentication_failed", mechanism="PLAIN")
-    assert stranger.call("LIST").text.startswith("OK count="), "the identity of before stays"
+    login(anonymous, "alice", "secret")
+    rejected(
+        anonymous, "LIST", {"principal": "alice", "auth_token": "nope"}, "authentication_failed", mechanism="PLAIN"
+    )
+    assert anonymous.call("LIST").text.startswith("OK count="), "the identity of before stays"
 
 
-def test_commands_without_permissions_ignore_inline_logins(stranger):
-    assert stranger.call("EXIT", principal="alice", auth_token="nope").text == "OK"
+def test_commands_without_permissions_ignore_inline_logins(anonymous):
+    assert anonymous.call("EXIT", principal="alice", auth_token="nope").text == "OK"
 
 
-def test_a_batch_acts_as_the_connection_does(sasl, stranger, new_name):
+def test_a_batch_acts_as_the_connection_does(sasl, anonymous, new_name):
     name = new_name()
     with logged_in(sasl, "root", "root-token") as root:
         root.call("CREATE", topic=name, partitions=1)
     batch = crs2.Batch(name, 0, [crs2.Record(b"x")])
     with pytest.raises(crs2.BrokerError) as caught:
-        stranger.publish_batch(batch)
+        anonymous.publish_batch(batch)
     assert (caught.value.code, caught.value.fields) == ("authentication_required", {"command": "PUBLISH"})
-    login(stranger, "alice", "secret")
+    login(anonymous, "alice", "secret")
     with pytest.raises(crs2.BrokerError) as caught:
-        stranger.publish_batch(batch)
+        anonymous.publish_batch(batch)
     assert caught.value.fields == {"command": "PUBLISH", "permission": "topic.write"}
-    login(stranger, "Bob", " spaced ")
-    assert stranger.publish_batch(batch)["last_offset"] == 0
+    login(anonymous, "Bob", " spaced ")
+    assert anonymous.publish_batch(batch)["last_offset"] == 0
 
 
 # ---- permissions ----------------------------------------------------------------------------------
 
 
-def test_without_a_login_only_what_needs_none_is_answered(stranger):
-    refused(stranger, "LIST", {}, "authentication_required", command="LIST")
-    refused(stranger, "CONSUME", {}, "authentication_required", command="CONSUME")
-    assert stranger.is_open()
+def test_without_a_login_only_what_needs_none_is_answered(anonymous):
+    rejected(anonymous, "LIST", {}, "authentication_required", command="LIST")
+    rejected(anonymous, "CONSUME", {}, "authentication_required", command="CONSUME")
+    assert anonymous.is_open()
 
 
-def test_the_first_missing_permission_is_named(stranger):
-    login(stranger, "alice", "secret")
-    refused(stranger, "CREATE", {"topic": "t"}, "NOT_AUTHORIZED_FOR_OPERATION", command="CREATE", permission="admin")
-    refused(stranger, "CONSUME", {}, "NOT_AUTHORIZED_FOR_OPERATION", command="CONSUME", permission="group")
-    login(stranger, "Bob", " spaced ")
-    refused(stranger, "CONSUME", {}, "NOT_AUTHORIZED_FOR_OPERATION", command="CONSUME", permission="topic.read")
+def test_the_first_missing_permission_is_named(anonymous):
+    login(anonymous, "alice", "secret")
+    rejected(anonymous, "CREATE", {"topic": "t"}, "NOT_AUTHORIZED_FOR_OPERATION", command="CREATE", permission="admin")
+    rejected(anonymous, "CONSUME", {}, "NOT_AUTHORIZED_FOR_OPERATION", command="CONSUME", permission="group")
+    login(anonymous, "Bob", " spaced ")
+    rejected(anonymous, "CONSUME", {}, "NOT_AUTHORIZED_FOR_OPERATION", command="CONSUME", permission="topic.read")
 
 
-def test_the_policy_of_the_topic_comes_after_permissions(sasl, stranger, new_name):
+def test_the_policy_of_the_topic_comes_after_permissions(sasl, anonymous, new_name):
     name = new_name()
     with logged_in(sasl, "root", "root-token") as root:
         root.call("CREATE", topic=name, auth_policy="acl", read_acl="alice", write_acl="root")
         root.publish(name, "x")
-    login(stranger, "alice", "secret")
-    assert stranger.call("LIST_OFFSETS", topic=name).text.startswith("OK ")
-    login(stranger, "Bob", " spaced ")
-    refused(stranger, "PUBLISH", {"topic": name}, "NOT_AUTHORIZED_FOR_TOPIC", operation="write", topic=name)
+    login(anonymous, "alice", "secret")
+    assert anonymous.call("LIST_OFFSETS", topic=name).text.startswith("OK ")
+    login(anonymous, "Bob", " spaced ")
+    rejected(anonymous, "PUBLISH", {"topic": name}, "NOT_AUTHORIZED_FOR_TOPIC", operation="write", topic=name)
 
 
 # ---- users of the table ---------------------------------------------------------------------------
@@ -250,33 +252,33 @@ def test_a_broker_without_users_starts_and_says_so(empty_sasl):
 def test_the_life_of_a_user(empty_sasl, database, manage):
     first, second = empty_sasl
     status, out, _ = manage(database, "add", "carol", "--permissions", "topic.read,group")
-    token = out.rstrip("\n")
-    assert status == 0 and len(token) >= 40
-    for node in empty_sasl:
-        wait_until(lambda: may_log_in(node, "carol", token), what="the new user")
-        assert not may_log_in(node, "carol", token[:-1])
-        assert may_log_in(node, "carol", token), "again, which is the short way"
+    password = out.rstrip("\n")
+    assert status == 0 and len(password) >= 40
+    for broker in empty_sasl:
+        wait_until(lambda: may_log_in(broker, "carol", password), what="the new user")
+        assert not may_log_in(broker, "carol", password[:-1])
+        assert may_log_in(broker, "carol", password), "again, which is the short way"
     assert manage(database, "list")[1].split()[-3:-1] == ["carol", "group,topic.read"]
 
-    with logged_in(first, "carol", token) as client:
-        refused(client, "CREATE", {"topic": "t"}, "NOT_AUTHORIZED_FOR_OPERATION", command="CREATE", permission="admin")
+    with logged_in(first, "carol", password) as client:
+        rejected(client, "CREATE", {"topic": "t"}, "NOT_AUTHORIZED_FOR_OPERATION", command="CREATE", permission="admin")
         assert manage(database, "add", "carol", "--permissions", "admin", "--keep-password")[0] == 0
         wait_until(lambda: "permission=admin" not in outcome(client, "CREATE"), what="the new permission")
-        assert may_log_in(first, "carol", token)
+        assert may_log_in(first, "carol", password)
 
         status, out, _ = manage(database, "add", "carol", "--permissions", "admin", "--replace")
         new = out.rstrip("\n")
-        assert status == 0 and new != token
-        for node in empty_sasl:
-            wait_until(lambda: may_log_in(node, "carol", new), what="the new token")
-            assert not may_log_in(node, "carol", token)
+        assert status == 0 and new != password
+        for broker in empty_sasl:
+            wait_until(lambda: may_log_in(broker, "carol", new), what="the new token")
+            assert not may_log_in(broker, "carol", password)
         assert client.is_open() and "authentication" not in outcome(client, "CREATE"), "who is in stays in"
 
         assert manage(database, "remove", "carol")[0] == 0
         wait_until(lambda: outcome(client, "CREATE").startswith("authentication_failed"), what="the removal")
-        refused(client, "CREATE", {}, "authentication_failed", principal="carol")
-    for node in empty_sasl:
-        wait_until(lambda: not may_log_in(node, "carol", new), what="the removal")
+        rejected(client, "CREATE", {}, "authentication_failed", principal="carol")
+    for broker in empty_sasl:
+        wait_until(lambda: not may_log_in(broker, "carol", new), what="the removal")
     status, _, errors = manage(database, "remove", "carol")
     assert status == 1 and "no user carol" in errors
 
@@ -290,17 +292,20 @@ def outcome(client, command):
 
 
 def test_tokens_come_from_files_and_standard_input(empty_sasl, database, manage, tmp_path):
-    node = empty_sasl[0]
+    broker = empty_sasl[0]
     file = tmp_path / "token"
     file.write_text("a token of one line\nand no more\n")
     assert manage(database, "add", "filed", "--permissions", "*", "--password-file", file)[:2] == (0, "")
-    assert manage(database, "add", "piped", "--permissions", "*", "--password-file", "-", data=b"short\n")[:2] == (0, "")
-    wait_until(lambda: may_log_in(node, "piped", "short"))
-    assert may_log_in(node, "filed", "a token of one line")
+    assert manage(database, "add", "piped", "--permissions", "*", "--password-file", "-", data=b"short\n")[:2] == (
+        0,
+        "",
+    )
+    wait_until(lambda: may_log_in(broker, "piped", "short"))
+    assert may_log_in(broker, "filed", "a token of one line")
     # The token of the administrator's own shell must not become somebody else's.
     status, out, _ = manage(database, "add", "made", "--permissions", "*", PGCURSUS_PASSWORD="mine")
-    wait_until(lambda: may_log_in(node, "made", out.rstrip("\n")))
-    assert not may_log_in(node, "made", "mine")
+    wait_until(lambda: may_log_in(broker, "made", out.rstrip("\n")))
+    assert not may_log_in(broker, "made", "mine")
 
 
 @pytest.mark.parametrize(
@@ -342,7 +347,7 @@ def test_a_user_of_the_file_hides_one_of_the_table(start_broker, database, manag
     wait_until(lambda: may_log_in(broker, "zoe", "zoe"))
     assert may_log_in(broker, "alice", "secret") and not may_log_in(broker, "alice", "other")
     with logged_in(broker, "alice", "secret") as client:
-        refused(client, "CREATE", {}, "NOT_AUTHORIZED_FOR_OPERATION", command="CREATE", permission="admin")
+        rejected(client, "CREATE", {}, "NOT_AUTHORIZED_FOR_OPERATION", command="CREATE", permission="admin")
 
 
 def test_users_of_the_file_are_read_again_at_sighup(start_broker, database, tmp_path):
@@ -353,7 +358,7 @@ def test_users_of_the_file_are_read_again_at_sighup(start_broker, database, tmp_
         broker.process.send_signal(signal.SIGHUP)
         wait_until(lambda: may_log_in(broker, "root", "newer"), what="the new token")
         assert not may_log_in(broker, "root", "root-token")
-        refused(client, "LIST", {}, "authentication_failed", principal="alice")
+        rejected(client, "LIST", {}, "authentication_failed", principal="alice")
         file.write_text("[{principal: root}]")
         broker.process.send_signal(signal.SIGHUP)
         wait_until(lambda: any("invalid configuration" in e.get("message", "") for e in broker.events()))
@@ -394,26 +399,26 @@ def test_tokens_are_nowhere_to_be_read(start_broker, database, users_file, manag
     assert shown.returncode == 0 and "alice" in shown.stdout and "root-token" not in shown.stdout
 
 
-def seconds_of_refusals(broker, principals, turns=20, most=400):
+def min_rejection_seconds(broker, principals, min_attempts=20, max_attempts=400):
     """The quickest refusal of each, taken in turns until they are alike: what else the machine does only adds to it."""
-    quickest = dict.fromkeys(principals, 60.0)
+    fastest = dict.fromkeys(principals, 60.0)
     with broker.client() as client:
-        for turn in range(most):
+        for attempt in range(max_attempts):
             for principal in principals:
                 start = time.monotonic()
                 with pytest.raises(crs2.BrokerError):
                     login(client, principal, "wrong")
-                quickest[principal] = min(quickest[principal], time.monotonic() - start)
-            if turn >= turns and max(quickest.values()) < 2 * min(quickest.values()):
+                fastest[principal] = min(fastest[principal], time.monotonic() - start)
+            if attempt >= min_attempts and max(fastest.values()) < 2 * min(fastest.values()):
                 break
-    return quickest.values()
+    return fastest.values()
 
 
 def test_a_refusal_takes_as_long_for_a_principal_that_does_not_exist(start_broker, database, users_file, manage):
     broker = start_broker(database, enable_sasl=True, sasl_users=users_file, handshake_timeout_ms=600000)
     assert manage(database, "add", "tim", "--permissions", "*")[0] == 0
     wait_until(lambda: any(e.get("users") == "1" for e in broker.events()))
-    times = seconds_of_refusals(broker, ("tim", "alice", "nobody"))
+    times = min_rejection_seconds(broker, ("tim", "alice", "nobody"))
     assert max(times) < 2 * min(times), times
     assert min(times) > 0.001, "a refusal costs a hash"
 

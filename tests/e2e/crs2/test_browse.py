@@ -6,13 +6,13 @@ import pytest
 
 from crs2client import Batch, Record
 from harness import sql
-from refusal import refused
+from rejection import rejected
 
 
 def browse(client, topic, **fields):
     request = client.send("BROWSE_MESSAGES", dict(topic=topic, partition="0") | {k: str(v) for k, v in fields.items()})
-    page = json.loads(client.answer(request).payload)
-    batch = client.answer(request).batch
+    page = json.loads(client.response(request).payload)
+    batch = client.response(request).batch
     assert (page.pop("status"), batch.topic, batch.partition) == ("OK", topic, 0)
     return [r.offset for r in batch.records], page
 
@@ -83,13 +83,13 @@ def test_what_retention_has_removed_is_passed_over(client, filled, shared):
     ids=str,
 )
 def test_browse_refuses(client, topic, changes, code, want):
-    refused(client, "BROWSE_MESSAGES", {"topic": topic, "partition": "0"} | changes, code, **want)
+    rejected(client, "BROWSE_MESSAGES", {"topic": topic, "partition": "0"} | changes, code, **want)
 
 
 def test_the_topic_s_policy_holds(client, new_name):
     topic = new_name()
     client.call("CREATE", topic=topic, partitions=1, auth_policy="deny_read")
-    refused(
+    rejected(
         client,
         "BROWSE_MESSAGES",
         {"topic": topic, "partition": "0"},

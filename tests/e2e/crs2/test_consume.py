@@ -10,10 +10,10 @@ import reading
 from crs2client import Batch, Record
 from fleet import Fleet
 from harness import SLOWNESS, wait_until
-from refusal import Text, refused, refused_in_order, same
+from rejection import Text, rejected, rejected_in_order, same
 
 WAIT = {"maximum": "30000"}
-REFUSALS = reading.refusals("CONSUME") | {
+REJECTIONS = reading.rejections("CONSUME") | {
     "offset_missing": ({"offset": None}, "invalid_consume_syntax", {}),
     "offset_empty": ({"offset": ""}, "invalid_consume_syntax", {}),
     "member_missing": ({"member": None}, "invalid_consume_syntax", {}),
@@ -31,15 +31,15 @@ def request_of(topic, changes):
     return {name: value for name, value in fields.items() if value is not None}
 
 
-@pytest.mark.parametrize("case", REFUSALS)
+@pytest.mark.parametrize("case", REJECTIONS)
 def test_consume_refuses(client, topic, case):
-    changes, code, fields = REFUSALS[case]
-    refused(client, "CONSUME", request_of(topic, changes), code, **fields)
+    changes, code, fields = REJECTIONS[case]
+    rejected(client, "CONSUME", request_of(topic, changes), code, **fields)
 
 
 def test_consume_checks_in_the_order_of_the_specification(client, make_topic):
     topic = make_topic(auth_policy="deny_read")
-    refused_in_order(
+    rejected_in_order(
         client,
         "CONSUME",
         reading.ALL_WRONG | {"wait_ms": "x"},
@@ -57,7 +57,7 @@ def test_consume_checks_in_the_order_of_the_specification(client, make_topic):
 def test_consume_where_reading_is_denied(client, make_topic):
     for policy in ("deny_read", "acl"):
         topic = make_topic(auth_policy=policy, read_acl="*")
-        refused(client, "CONSUME", request_of(topic, {}), "NOT_AUTHORIZED_FOR_TOPIC", operation="read", topic=topic)
+        rejected(client, "CONSUME", request_of(topic, {}), "NOT_AUTHORIZED_FOR_TOPIC", operation="read", topic=topic)
 
 
 @pytest.mark.parametrize(
@@ -117,7 +117,7 @@ def test_the_end_of_the_partition(client, topic, isolation):
 @pytest.mark.parametrize("offset", [2, 99, (1 << 63) - 1, 1 << 63, (1 << 64) - 1])
 def test_an_offset_beyond_the_end_is_out_of_range(client, topic, isolation, offset):
     client.publish(topic, "x")
-    refused(
+    rejected(
         client,
         "CONSUME",
         request_of(topic, {"offset": offset, "isolation": isolation, "wait_ms": 20000}),
@@ -191,8 +191,8 @@ def test_a_wait_at_the_end_is_over_on_time(client, make_topic):
 def test_a_wait_for_what_does_not_exist_is_refused_at_once(client, new_name, topic):
     start = time.monotonic()
     name = new_name()
-    refused(client, "CONSUME", request_of(name, {"wait_ms": 20000}), "topic_not_found", topic=name)
-    refused(
+    rejected(client, "CONSUME", request_of(name, {"wait_ms": 20000}), "topic_not_found", topic=name)
+    rejected(
         client, "CONSUME", request_of(topic, {"wait_ms": 20000, "partition": 3}), "partition_not_found", partition="3"
     )
     assert time.monotonic() - start < 15
@@ -203,30 +203,30 @@ def test_data_that_is_there_is_not_waited_for(client, topic):
     assert timed(client, topic, wait_ms=25000)[1] < 15
 
 
-def wakes(waiting, publishing, topic, offset=0):
+def is_woken(waiting, publishing, topic, offset=0):
     """Whether a poll that waits is answered with what is published meanwhile."""
     request_id = waiting.send("CONSUME", request_of(topic, {"wait_ms": 25000, "offset": offset}))
     time.sleep(0.2)
     publishing.publish(topic, "wake")
-    return [r.payload for r in waiting.answer(request_id).batch.records] == [b"wake"]
+    return [r.payload for r in waiting.response(request_id).batch.records] == [b"wake"]
 
 
 @pytest.fixture(scope="module")
-def attentive(cluster, scratch):
+def unpolled_broker(cluster, scratch):
     """A broker of whose readers none looks by himself: who is woken was told."""
     fleet = Fleet(scratch)
     yield fleet.start(cluster.create_database(), wait_poll_interval_ms=3600000)
     fleet.stop()
 
 
-def test_a_local_append_wakes_the_waiting(attentive):
-    with attentive.client() as client, attentive.client() as other:
+def test_a_local_append_wakes_the_waiting(unpolled_broker):
+    with unpolled_broker.client() as client, unpolled_broker.client() as other:
         client.call("CREATE", topic="local", partitions=1)
-        assert all(wakes(client, other, "local", n) for n in range(5))
+        assert all(is_woken(client, other, "local", n) for n in range(5))
 
 
 def test_an_append_on_another_node_wakes_the_waiting(client, second_client, topic):
-    assert all(wakes(client, second_client, topic, n) for n in range(3))
+    assert all(is_woken(client, second_client, topic, n) for n in range(3))
 
 
 def test_requests_in_flight_on_one_connection_are_answered_in_order(client, topic):
@@ -236,10 +236,10 @@ def test_requests_in_flight_on_one_connection_are_answered_in_order(client, topi
     assert time.monotonic() - start > 0.79, "one request at a time on a connection"
 
 
-def test_many_waiting_clients_are_all_woken(attentive):
-    with attentive.client() as client:
+def test_many_waiting_clients_are_all_woken(unpolled_broker):
+    with unpolled_broker.client() as client:
         client.call("CREATE", topic="many", partitions=1)
-        waiting = [attentive.client() for _ in range(50)]
+        waiting = [unpolled_broker.client() for _ in range(50)]
         for one in waiting:
             one.send("CONSUME", request_of("many", {"wait_ms": 25000}))
         time.sleep(0.2)
@@ -273,19 +273,19 @@ def test_a_client_that_leaves_frees_its_wait(start_broker, database):
         assert len(client.consume("t").records) == 1
 
 
-def test_no_wake_up_is_lost_between_reading_and_waiting(attentive):
+def test_no_wake_up_is_lost_between_reading_and_waiting(unpolled_broker):
     """A record is published as soon as the one before it was seen, while its reader asks for it."""
     seen = queue.SimpleQueue()
 
-    def follow():
-        with attentive.client() as follower:
+    def tail():
+        with unpolled_broker.client() as reader:
             for offset in range(300):
-                batch = follower.consume("race", offset=offset, wait_ms=25000)
+                batch = reader.consume("race", offset=offset, wait_ms=25000)
                 seen.put([r.offset for r in batch.records])
 
-    with attentive.client() as client:
+    with unpolled_broker.client() as client:
         client.call("CREATE", topic="race", partitions=1)
-        thread = threading.Thread(target=follow, daemon=True)
+        thread = threading.Thread(target=tail, daemon=True)
         thread.start()
         for offset in range(300):
             client.publish("race", "x")
@@ -313,16 +313,16 @@ def test_patterns_read_matching_topics_in_order_of_name(client, new_name):
     assert read(stem + "-*b") == [b"3", b"2"]
     assert read(stem + "-?*b") == [b"3"]
     assert read(stem + "-*", batch=2) == [b"0", b"1"]
-    refused(client, "CONSUME", request_of(stem + "?*-[ab]", {}), "topic_not_found", topic=stem + "?*-[ab]")
+    rejected(client, "CONSUME", request_of(stem + "?*-[ab]", {}), "topic_not_found", topic=stem + "?*-[ab]")
 
 
 def test_one_failing_topic_fails_the_pattern(client, new_name):
     stem = new_name()
     client.call("CREATE", topic=stem + "-a", partitions=2)
     client.call("CREATE", topic=stem + "-b", partitions=1)
-    refused(client, "CONSUME", request_of(stem + "-*", {"partition": 1}), "partition_not_found", partition="1")
+    rejected(client, "CONSUME", request_of(stem + "-*", {"partition": 1}), "partition_not_found", partition="1")
     client.call("CREATE", topic=stem + "-c", partitions=2, auth_policy="deny_read")
-    refused(
+    rejected(
         client, "CONSUME", request_of(stem + "-*", {}), "NOT_AUTHORIZED_FOR_TOPIC", operation="read", topic=stem + "-*"
     )  # not the name, which LIST hides
 
@@ -335,7 +335,7 @@ def test_a_pattern_wait_is_woken_by_any_of_its_topics(broker, client, new_name):
     time.sleep(0.1)
     with broker.client() as other:
         other.publish(stem + "-b", "x")
-    assert [r.payload for r in client.answer(request_id).batch.records] == [b"x"]
+    assert [r.payload for r in client.response(request_id).batch.records] == [b"x"]
 
 
 # ---- other nodes ----------------------------------------------------------------------------------
@@ -352,7 +352,7 @@ def test_an_acknowledged_record_is_readable_on_every_node_at_once(client, second
 def test_a_new_topic_is_known_on_every_node_at_once(client, second_client, new_name):
     for _ in range(10):
         name = new_name()
-        refused(second_client, "CONSUME", request_of(name, {}), "topic_not_found", topic=name)
+        rejected(second_client, "CONSUME", request_of(name, {}), "topic_not_found", topic=name)
         client.call("CREATE", topic=name, partitions=1)
         assert second_client.publish(name, "x")["last_offset"] == 0
 
@@ -360,7 +360,7 @@ def test_a_new_topic_is_known_on_every_node_at_once(client, second_client, new_n
 def test_a_policy_change_is_obeyed_on_every_node_at_once(client, second_client, topic):
     second_client.publish(topic, "x")
     client.call("CREATE", topic=topic, auth_policy="deny_write")
-    refused(
+    rejected(
         second_client,
         "PUBLISH",
         dict(topic=topic, partition=0, producerId="p", message="y"),
@@ -369,7 +369,7 @@ def test_a_policy_change_is_obeyed_on_every_node_at_once(client, second_client, 
         topic=topic,
     )
     client.call("CREATE", topic=topic, auth_policy="open", min_in_sync_replicas=3)
-    refused(
+    rejected(
         second_client,
         "PUBLISH",
         dict(topic=topic, partition=0, producerId="p", message="y", acks="all"),
@@ -383,7 +383,7 @@ def test_a_refusal_is_never_made_from_what_a_node_remembers(client, second_clien
     """Once a change that allows something is acknowledged, no node may go on refusing."""
     for _ in range(10):
         client.call("CREATE", topic=topic, auth_policy="deny_write")
-        refused(
+        rejected(
             second_client,
             "PUBLISH",
             dict(topic=topic, partition=0, producerId="p", message="y"),
@@ -394,7 +394,7 @@ def test_a_refusal_is_never_made_from_what_a_node_remembers(client, second_clien
         client.call("CREATE", topic=topic, auth_policy="open")
         second_client.publish(topic, "x")
         client.call("CREATE", topic=topic, auth_policy="deny_read")
-        refused(client, "CONSUME", request_of(topic, {}), "NOT_AUTHORIZED_FOR_TOPIC", operation="read", topic=topic)
+        rejected(client, "CONSUME", request_of(topic, {}), "NOT_AUTHORIZED_FOR_TOPIC", operation="read", topic=topic)
         client.call("CREATE", topic=topic, auth_policy="open")
         second_client.consume(topic)
 
@@ -404,4 +404,4 @@ def test_reads_through_compression_of_a_large_answer(broker, topic):
     with broker.client([1]) as client:
         client.publish(topic, payload)
         request_id = client.send("CONSUME", request_of(topic, {}))
-        assert same(client.answer(request_id).batch.records[0].payload, payload)
+        assert same(client.response(request_id).batch.records[0].payload, payload)

@@ -8,7 +8,7 @@ import pytest
 import crs2client as crs2
 from crs2client import BrokerError
 from harness import SLOWNESS, SqlSession, sql, wait_until
-from refusal import Text, check, refused
+from rejection import Text, check, rejected
 
 STREAM, OK = 5, 1
 
@@ -27,13 +27,13 @@ def append(client, topic, key, version, message=None, **more):
 def frames(client, command="READ_STREAM", /, **fields):
     """Envelope and records of an answer, whose frames are checked; an envelope that is a failure comes alone."""
     request = client.send(command, fields)
-    first = client.answer(request, command)
+    first = client.response(request, command)
     assert (first.kind, first.status) == (STREAM, OK)
     envelope = json.loads(first.payload)
     if envelope["status"] == "ERROR":
         assert client.is_open()
         return envelope, None
-    second = client.answer(request, command)
+    second = client.response(request, command)
     assert (second.kind, second.status) == (STREAM, OK)
     batch = second.batch
     assert (batch.topic, batch.partition, batch.acks, batch.idempotent) == (
@@ -68,19 +68,19 @@ COMMANDS = {
 @pytest.mark.parametrize("command", COMMANDS)
 def test_topic_and_key_come_first(client, topic, new_name, command):
     more, missing = COMMANDS[command], new_name()
-    refused(client, command, dict(more, key="k"), "missing_topic")
-    refused(client, command, dict(more, topic="", key=""), "missing_topic")
-    refused(client, command, dict(more, topic=missing), "missing_key")
-    refused(client, command, dict(more, topic=missing, key=""), "missing_key")
-    refused(client, command, dict(topic=missing, key="k"), "topic_not_found", topic=missing)
-    refused(client, command, dict(topic="a b", key="k"), "topic_not_found", topic="a b")
-    refused(client, command, dict(topic=topic, key="k"), "event_sourcing_not_enabled", topic=topic)
+    rejected(client, command, dict(more, key="k"), "missing_topic")
+    rejected(client, command, dict(more, topic="", key=""), "missing_topic")
+    rejected(client, command, dict(more, topic=missing), "missing_key")
+    rejected(client, command, dict(more, topic=missing, key=""), "missing_key")
+    rejected(client, command, dict(topic=missing, key="k"), "topic_not_found", topic=missing)
+    rejected(client, command, dict(topic="a b", key="k"), "topic_not_found", topic="a b")
+    rejected(client, command, dict(topic=topic, key="k"), "event_sourcing_not_enabled", topic=topic)
 
 
 def test_no_refusal_is_made_from_what_a_node_remembers(client, new_name, broker):
     name = new_name()
     client.call("CREATE", topic=name, partitions=1)
-    refused(client, "STREAM_VERSION", dict(topic=name, key="k"), "event_sourcing_not_enabled", topic=name)
+    rejected(client, "STREAM_VERSION", dict(topic=name, key="k"), "event_sourcing_not_enabled", topic=name)
     sql(
         broker.dsn,
         f"UPDATE pgcursus.topic_definitions SET event_sourcing = true, revision = revision + 1"
@@ -95,14 +95,14 @@ def test_no_refusal_is_made_from_what_a_node_remembers(client, new_name, broker)
 def test_an_event_is_appended_and_a_repeat_conflicts(client, events):
     fields = dict(topic=events, key="order-123", version=1, event_type="OrderCreated", message='{"customer":"alice"}')
     assert client.call("APPEND_STREAM", **fields).text == "OK version=1 offset=0 partition=2"
-    refused(client, "APPEND_STREAM", fields, "version_conflict", current="1", expected="1")
+    rejected(client, "APPEND_STREAM", fields, "version_conflict", current="1", expected="1")
     assert client.call("STREAM_VERSION", topic=events, key="order-123").text == "OK version=1"
 
 
 def test_only_the_next_version_is_taken(client, events):
     append(client, events, "k", 1)
     for version in (0, 1, 3, 2**63 - 1):
-        refused(
+        rejected(
             client,
             "APPEND_STREAM",
             dict(topic=events, key="k", version=version, message="m"),
@@ -110,7 +110,7 @@ def test_only_the_next_version_is_taken(client, events):
             current="1",
             expected=str(version),
         )
-    refused(
+    rejected(
         client,
         "APPEND_STREAM",
         dict(topic=events, key="new", version=2, message="m"),
@@ -123,42 +123,42 @@ def test_only_the_next_version_is_taken(client, events):
 
 def test_fields_are_checked_in_order(client, events):
     base = dict(topic=events, key="k")
-    refused(client, "APPEND_STREAM", dict(base, schema_version="x"), "missing_version")
-    refused(client, "APPEND_STREAM", dict(base, version=""), "missing_version")
+    rejected(client, "APPEND_STREAM", dict(base, schema_version="x"), "missing_version")
+    rejected(client, "APPEND_STREAM", dict(base, version=""), "missing_version")
     for version in ("x", "-1", "+1", "1.0", " 1", str(2**63), str(2**64)):
-        refused(client, "APPEND_STREAM", dict(base, version=version), "invalid_version")
-    refused(client, "APPEND_STREAM", dict(base, version=9, schema_version="x"), "missing_message")
-    refused(client, "APPEND_STREAM", dict(base, version=9, message="", schema_version="x"), "missing_message")
+        rejected(client, "APPEND_STREAM", dict(base, version=version), "invalid_version")
+    rejected(client, "APPEND_STREAM", dict(base, version=9, schema_version="x"), "missing_message")
+    rejected(client, "APPEND_STREAM", dict(base, version=9, message="", schema_version="x"), "missing_message")
     for schema in ("", "x", "-1", str(2**32)):
-        refused(
+        rejected(
             client, "APPEND_STREAM", dict(base, version=9, message="m", schema_version=schema), "invalid_schema_version"
         )
-    refused(
+    rejected(
         client,
         "APPEND_STREAM",
         dict(base, version=9, message="m", event_type=b"\xff"),
         "invalid_event_type",
         reason=Text("UTF-8"),
     )
-    refused(
+    rejected(
         client,
         "APPEND_STREAM",
         dict(base, version=9, message="m", metadata=b"a\0"),
         "invalid_metadata",
         reason=Text("UTF-8"),
     )
-    refused(
+    rejected(
         client,
         "APPEND_STREAM",
         dict(topic=events, key="k" * 65536, version=1, message="m"),
         "invalid_key",
         reason=Text("65535"),
     )
-    refused(client, "APPEND_STREAM", dict(base, version=9, message="m"), "version_conflict", current="0", expected="9")
+    rejected(client, "APPEND_STREAM", dict(base, version=9, message="m"), "version_conflict", current="0", expected="9")
 
 
 def test_the_internal_topic_takes_no_events(client):
-    refused(
+    rejected(
         client,
         "APPEND_STREAM",
         dict(topic="__consumer_offsets", key="k", version=1, message="m"),
@@ -184,8 +184,8 @@ def test_any_bytes_and_any_fields_come_back(client, second_client, events):
         event_id="e",
     )
     client.call("APPEND_STREAM", topic=events, key=key, version=2, message=" padded ")
-    for node in (client, second_client):
-        first, second = frames(node, topic=events, key=key)[1]
+    for connection in (client, second_client):
+        first, second = frames(connection, topic=events, key=key)[1]
         assert (
             first.payload,
             first.key,
@@ -211,8 +211,8 @@ def test_events_are_ordinary_records(client, second_client, events):
     partition = int(append(client, events, "order-1", 1, event_type="T", metadata="m").rpartition("=")[2])
     client.publish(events, "plain", partition=partition)
     append(client, events, "order-1", 2)
-    for node in (client, second_client):
-        got = node.consume(events, partition).records
+    for connection in (client, second_client):
+        got = connection.consume(events, partition).records
         assert [(r.payload, r.key, r.aggregate_version, r.event_type, r.metadata) for r in got] == [
             (b"order-1-1", b"order-1", 1, b"T", b"m"),
             (b"plain", b"", 0, b"", b""),
@@ -228,8 +228,8 @@ def test_a_stream_keeps_its_partition_when_partitions_are_added(client, second_c
         append(client, name, key, 1)
     client.call("CREATE", topic=name, partitions=16)
     for key in keys:
-        for node, version in ((client, 2), (second_client, 3)):
-            assert append(node, name, key, version).endswith("partition=0")
+        for connection, version in ((client, 2), (second_client, 3)):
+            assert append(connection, name, key, version).endswith("partition=0")
         assert versions(client, name, key) == [1, 2, 3]
     new = {append(client, name, f"new{n}", 1).rpartition("=")[2] for n in range(20)}
     assert len(new) > 3
@@ -286,10 +286,10 @@ def test_two_that_begin_a_stream_in_different_partitions_have_one_winner(client,
         session.run(end)
         if end == "COMMIT":
             with pytest.raises(BrokerError) as caught:
-                client.answer(request, "APPEND_STREAM")
+                client.response(request, "APPEND_STREAM")
             check(caught.value, "version_conflict", current="1", expected="1")
         else:
-            assert client.answer(request, "APPEND_STREAM").text == f"OK version=1 offset=0 partition={mine}"
+            assert client.response(request, "APPEND_STREAM").text == f"OK version=1 offset=0 partition={mine}"
     assert versions(client, topic, "key") == [1]
 
 
@@ -300,8 +300,8 @@ def test_streams_that_share_group_commits_do_not_mix(broker, events):
         try:
             with broker.client() as connection:
                 for version in range(1, length + 1):
-                    answer = append(connection, events, f"s{number}", version)
-                    assert answer.startswith(f"OK version={version} offset=")
+                    response = append(connection, events, f"s{number}", version)
+                    assert response.startswith(f"OK version={version} offset=")
         except Exception as fault:  # pylint: disable=broad-except
             faults.append(fault)
 
@@ -331,9 +331,9 @@ def test_an_event_is_readable_while_an_older_transaction_is_open(client, second_
         SELECT t.transaction_id, d.log_id, {partition}, 1 FROM t, pgcursus.topic_definition('{events}') d""",
     )
     append(client, events, "k", 2)
-    for node in (client, second_client):
-        assert node.call("STREAM_VERSION", topic=events, key="k").text == "OK version=2"
-        assert versions(node, events, "k") == [1, 2]
+    for connection in (client, second_client):
+        assert connection.call("STREAM_VERSION", topic=events, key="k").text == "OK version=2"
+        assert versions(connection, events, "k") == [1, 2]
 
 
 # ---- READ_STREAM ----------------------------------------------------------------------------------
@@ -342,11 +342,11 @@ def test_an_event_is_readable_while_an_older_transaction_is_open(client, second_
 def test_the_envelope_of_a_stream(client, events):
     for version in range(1, 6):
         append(client, events, "order-123", version)
-    text = client.answer(client.send("READ_STREAM", dict(topic=events, key="order-123"))).text
+    text = client.response(client.send("READ_STREAM", dict(topic=events, key="order-123"))).text
     assert text == f'{{"status":"OK","topic":"{events}","key":"order-123","partition":2,"count":5}}'
     assert len(client.recv().batch.records) == 5
     client.call("SAVE_SNAPSHOT", topic=events, key="order-123", version=3, message='the "state"')
-    text = client.answer(client.send("READ_STREAM", dict(topic=events, key="order-123"))).text
+    text = client.response(client.send("READ_STREAM", dict(topic=events, key="order-123"))).text
     assert text == (
         f'{{"status":"OK","topic":"{events}","key":"order-123","partition":2,"count":2,'
         '"snapshot":{"version":3,"payload":"the \\"state\\""}}'
@@ -367,7 +367,7 @@ def test_a_long_stream_is_read_whole(client, second_client, make_topic):
     requests = [send("long", version) for version in range(1, 600)] + [send("other", 1)]
     requests += [send("long", version) for version in range(600, count + 1)]
     for request in requests:
-        client.answer(request, "APPEND_STREAM")
+        client.response(request, "APPEND_STREAM")
     envelope, records = frames(second_client, topic=topic, key="long")
     assert envelope["count"] == count
     assert [(r.aggregate_version, r.offset, r.payload.decode()) for r in records] == [
@@ -385,7 +385,7 @@ def test_an_unknown_key_is_an_empty_stream(client, events):
 
 @pytest.mark.parametrize("value", ["0", "x", "", "-1", str(2**63)])
 def test_a_bad_from_version_is_an_envelope_of_its_own(client, events, value):
-    text = client.answer(client.send("READ_STREAM", dict(topic=events, key="k", from_version=value, max_events="x")))
+    text = client.response(client.send("READ_STREAM", dict(topic=events, key="k", from_version=value, max_events="x")))
     assert text.text == '{"error":"invalid_from_version","status":"ERROR"}'
     failed(client, "invalid_from_version", topic=events, key="k", from_version=value)
 
@@ -415,11 +415,11 @@ def test_pages(client, events):
 
 def test_page_limits(client, events):
     for value in ("0", "4097", "x", "", "-1"):
-        refused(
+        rejected(
             client, "READ_STREAM", dict(topic=events, key="k", max_events=value, max_bytes="x"), "invalid_max_events"
         )
     for value in ("1023", "33554433", "x", ""):
-        refused(client, "READ_STREAM", dict(topic=events, key="k", max_bytes=value), "invalid_max_bytes")
+        rejected(client, "READ_STREAM", dict(topic=events, key="k", max_bytes=value), "invalid_max_bytes")
     assert versions(client, events, "k", max_events=4096, max_bytes=33554432) == []
     for version in range(1, 301):
         append(client, events, "many", version, message="m")
@@ -429,7 +429,7 @@ def test_page_limits(client, events):
 
 def test_events_that_do_not_fit_are_refused(client, events):
     append(client, events, "k", 1, message="x" * 1024, event_type="t", metadata="mm")
-    refused(
+    rejected(
         client,
         "READ_STREAM",
         dict(topic=events, key="k", max_bytes=1024),
@@ -440,7 +440,7 @@ def test_events_that_do_not_fit_are_refused(client, events):
     )
     for version in range(1, 4):
         append(client, events, "big", version, message=b"x" * (22 << 20))
-    refused(client, "READ_STREAM", dict(topic=events, key="big"), "stream_requires_pagination")
+    rejected(client, "READ_STREAM", dict(topic=events, key="big"), "stream_requires_pagination")
     assert versions(client, events, "big", max_bytes=33554432, from_version=3) == [3]
 
 
@@ -452,7 +452,7 @@ def test_what_retention_took_is_told(client, events, broker):
         f"DELETE FROM pgcursus.record_batches b USING pgcursus.topic_definition('{events}') t"
         " WHERE b.log_id = t.log_id AND b.base_offset < 2",
     )
-    refused(client, "READ_STREAM", dict(topic=events, key="k"), "stream_index_failed", reason=Text("1 to 3"))
+    rejected(client, "READ_STREAM", dict(topic=events, key="k"), "stream_index_failed", reason=Text("1 to 3"))
     assert versions(client, events, "k", from_version=3) == [3]
     client.call("SAVE_SNAPSHOT", topic=events, key="k", version=2, message="s")
     assert versions(client, events, "k") == [3]
@@ -471,14 +471,14 @@ def test_snapshots_are_kept_and_only_go_forward(client, second_client, events):
     assert client.call("SAVE_SNAPSHOT", **base, version=2, message="a").text == "OK version=2 partition=2"
     assert client.call("SAVE_SNAPSHOT", **base, version=2, message='"b"\n').text == "OK version=2 partition=2"
     assert second_client.call("READ_SNAPSHOT", **base).text == 'OK snapshot={"version":2,"payload":"\\"b\\"\\n"}'
-    refused(
+    rejected(
         client,
         "SAVE_SNAPSHOT",
         dict(base, version=1, message="c"),
         "snapshot_save_failed",
         reason=Text("snapshot version regression"),
     )
-    refused(
+    rejected(
         client,
         "SAVE_SNAPSHOT",
         dict(base, version=4, message="c"),
@@ -491,11 +491,11 @@ def test_snapshots_are_kept_and_only_go_forward(client, second_client, events):
 
 def test_snapshot_fields_are_checked_in_order(client, events):
     base = dict(topic=events, key="k")
-    refused(client, "SAVE_SNAPSHOT", dict(base), "missing_version")
-    refused(client, "SAVE_SNAPSHOT", dict(base, version="x"), "invalid_version")
-    refused(client, "SAVE_SNAPSHOT", dict(base, version=5), "missing_message")
-    refused(client, "SAVE_SNAPSHOT", dict(base, version=5, message=""), "missing_message")
-    refused(
+    rejected(client, "SAVE_SNAPSHOT", dict(base), "missing_version")
+    rejected(client, "SAVE_SNAPSHOT", dict(base, version="x"), "invalid_version")
+    rejected(client, "SAVE_SNAPSHOT", dict(base, version=5), "missing_message")
+    rejected(client, "SAVE_SNAPSHOT", dict(base, version=5, message=""), "missing_message")
+    rejected(
         client,
         "SAVE_SNAPSHOT",
         dict(base, version=5, message="m"),
@@ -507,7 +507,7 @@ def test_snapshot_fields_are_checked_in_order(client, events):
 
 def test_a_snapshot_that_could_not_be_read_is_not_saved(client, events):
     append(client, events, "k", 1)
-    refused(
+    rejected(
         client,
         "SAVE_SNAPSHOT",
         dict(topic=events, key="k", version=1, message=b"\x01" * (12 << 20)),
@@ -526,7 +526,7 @@ def test_history_ignores_snapshots(client, events):
     for version in range(1, 6):
         append(client, events, "order-123", version)
     client.call("SAVE_SNAPSHOT", topic=events, key="order-123", version=4, message="s")
-    text = client.answer(client.send("READ_STREAM_HISTORY", dict(topic=events, key="order-123", max_records=2))).text
+    text = client.response(client.send("READ_STREAM_HISTORY", dict(topic=events, key="order-123", max_records=2))).text
     assert text == (
         f'{{"status":"OK","topic":"{events}","key":"order-123","partition":2,"next_version":3,'
         '"head_version":5,"completeness":"complete","has_more":true}'
@@ -572,7 +572,7 @@ def test_history_failures(client, topic, events):
 
     fails("missing_topic_or_key", key="k")
     fails("missing_topic_or_key", topic=events)
-    refused(client, "READ_STREAM_HISTORY", dict(topic=topic, key="k"), "event_sourcing_not_enabled", topic=topic)
+    rejected(client, "READ_STREAM_HISTORY", dict(topic=topic, key="k"), "event_sourcing_not_enabled", topic=topic)
     append(client, events, "k", 1, message="x" * 100)
     base = dict(topic=events, key="k")
     for value in ("0", "x", ""):
@@ -610,15 +610,15 @@ def test_each_command_needs_its_permission(start_broker, database, new_name, tmp
     users = tmp_path / "users.yaml"
     users.write_text(
         "".join(
-            f"- {{principal: {who}, token: t, permissions: [{may}]}}\n"
-            for who, may in (("admin", "admin"), ("writer", "topic.write"), ("reader", "topic.read"))
+            f"- {{principal: {principal}, token: t, permissions: [{permission}]}}\n"
+            for principal, permission in (("admin", "admin"), ("writer", "topic.write"), ("reader", "topic.read"))
         )
     )
     broker = start_broker(database, enable_sasl="true", sasl_users=str(users))
     name = new_name()
 
-    def as_user(who):
-        return dict(principal=who, auth_token="t")
+    def as_user(principal):
+        return dict(principal=principal, auth_token="t")
 
     with broker.client() as connection:
         connection.call("CREATE", topic=name, event_sourcing="true", **as_user("admin"))

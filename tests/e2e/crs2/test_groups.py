@@ -9,16 +9,16 @@ import pytest
 
 import crs2client as crs2
 from harness import SLOWNESS, sql, wait_until
-from refusal import Text, refused
+from rejection import Text, rejected
 
 TIME = r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d+Z"
 
 
 def join(client, group, member="m", **fields):
     """The new member as (id, generation, assignment)."""
-    answer = client.call("JOIN_GROUP", group=group, member=member, **fields)
-    text = answer.text
-    fields = answer.ok_fields
+    response = client.call("JOIN_GROUP", group=group, member=member, **fields)
+    text = response.text
+    fields = response.ok_fields
     assigned = fields.get("assignments", fields.get("topic_assignments"))
     assert list(fields) in (
         ["generation", "member", "assignments"],
@@ -47,7 +47,7 @@ def named(command):
 
 REGISTER = named("REGISTER_GROUP")
 ONE = Text("exactly one")
-REGISTER_REFUSALS = {
+REGISTER_REJECTIONS = {
     "nothing": ({}, "missing_topic", REGISTER),
     "group_only": ({"group": "g"}, "missing_topic", REGISTER),
     "two_selectors": ({"topic": "a", "pattern": "b"}, "invalid_subscription", {**REGISTER, "reason": ONE}),
@@ -74,11 +74,11 @@ REGISTER_REFUSALS = {
 }
 
 
-@pytest.mark.parametrize("case", REGISTER_REFUSALS)
+@pytest.mark.parametrize("case", REGISTER_REJECTIONS)
 def test_register_refuses(client, topic, case):
-    fields, code, want = REGISTER_REFUSALS[case]
+    fields, code, want = REGISTER_REJECTIONS[case]
     fields = {name: value.replace("{t}", topic) for name, value in fields.items()}
-    refused(client, "REGISTER_GROUP", fields, code, **want)
+    rejected(client, "REGISTER_GROUP", fields, code, **want)
 
 
 def test_register_answers_what_was_sent_and_is_idempotent(client, make_topic, group):
@@ -93,7 +93,7 @@ def test_register_answers_what_was_sent_and_is_idempotent(client, make_topic, gr
     pattern = first[:-1] + "?"
     found = client.call("REGISTER_GROUP", group=group + "2", pattern=pattern).ok_fields
     assert found["pattern"] == pattern and first in found["topics"].split(",")
-    refused(client, "REGISTER_GROUP", {"group": group, "topic": first}, "register_group_failed", reason=Text(group))
+    rejected(client, "REGISTER_GROUP", {"group": group, "topic": first}, "register_group_failed", reason=Text(group))
     status = client.call("GROUP_STATUS", group=group).json
     assert (status["generation"], status["members"], status["state"]) == (0, [], "Dead")
 
@@ -101,7 +101,7 @@ def test_register_answers_what_was_sent_and_is_idempotent(client, make_topic, gr
 # ---- JOIN, SYNC, LEAVE, HEARTBEAT: refusals -------------------------------------------------------
 
 
-def member_refusals(command):
+def member_rejections(command):
     c = named(command)
     base = {"group": "{g}", "topic": "{t}", "member": "{m}", "generation": "1"}
     rows = {
@@ -153,13 +153,13 @@ def member_refusals(command):
 
 
 COMMANDS = ("JOIN_GROUP", "SYNC_GROUP", "LEAVE_GROUP", "HEARTBEAT")
-MEMBER_REFUSALS = {(command, name): row for command in COMMANDS for name, row in member_refusals(command).items()}
+MEMBER_REJECTIONS = {(command, name): row for command in COMMANDS for name, row in member_rejections(command).items()}
 
 
 @pytest.fixture(scope="module")
 def stable(request, shared):
     """A group with one member, which these tests only ask wrong things of."""
-    with shared.node("first").client() as client:
+    with shared.broker("first").client() as client:
         client.call("CREATE", topic="stable-topic", partitions=2)
         return {
             "g": "stable-group",
@@ -168,10 +168,10 @@ def stable(request, shared):
         }
 
 
-@pytest.mark.parametrize("case", MEMBER_REFUSALS, ids="-".join)
+@pytest.mark.parametrize("case", MEMBER_REJECTIONS, ids="-".join)
 def test_member_commands_refuse(client, stable, case):
-    fields, code, want = MEMBER_REFUSALS[case]
-    refused(
+    fields, code, want = MEMBER_REJECTIONS[case]
+    rejected(
         client,
         case[0],
         {k: v.format(**stable) for k, v in fields.items()},
@@ -181,8 +181,8 @@ def test_member_commands_refuse(client, stable, case):
 
 
 def test_join_refuses_what_it_would_have_to_register(client, group):
-    refused(client, "JOIN_GROUP", {"group": group, "member": "m", "topic": "nope"}, "topic_not_found", topic="nope")
-    refused(
+    rejected(client, "JOIN_GROUP", {"group": group, "member": "m", "topic": "nope"}, "topic_not_found", topic="nope")
+    rejected(
         client,
         "JOIN_GROUP",
         {"group": group, "member": "m" * 245, "topic": "nope"},
@@ -203,7 +203,7 @@ def test_members_share_the_partitions_and_learn_it_by_synchronizing(client, seco
     fields = dict(group=group, topic=wide, member=first)
     want = {"current": "2", "requested": "1", "group": group, "member": first}
     for command in ("JOIN_GROUP", "SYNC_GROUP", "HEARTBEAT", "LEAVE_GROUP"):
-        refused(client, command, {**fields, "generation": 1}, "GEN_MISMATCH", **want)
+        rejected(client, command, {**fields, "generation": 1}, "GEN_MISMATCH", **want)
     assert client.call("SYNC_GROUP", **fields, generation=2).text == "OK assignments=[0,1]"
     assert client.call("JOIN_GROUP", **fields, generation=2).text == (
         f"OK generation=2 member={first} assignments=[0,1] resumed=true"
@@ -211,7 +211,7 @@ def test_members_share_the_partitions_and_learn_it_by_synchronizing(client, seco
     assert second_client.call("LEAVE_GROUP", group=group, topic=wide, member=second).text == (
         f"OK group={group} member={second} left=true"
     )
-    refused(
+    rejected(
         client,
         "LEAVE_GROUP",
         dict(group=group, topic=wide, member=second),
@@ -241,7 +241,7 @@ def test_subscriptions_share_out_all_their_topics(client, make_topic, group):
     assert join(client, group, "m9", topic=a)[2] == "[]"
     join(client, group, "m9")
     assert join(client, group, "m99")[2] == ""
-    refused(
+    rejected(
         client,
         "JOIN_GROUP",
         {"group": group, "member": "x", "topic": "nope"},
@@ -288,8 +288,8 @@ def test_status_shows_members_and_assignments(client, make_topic, new_name):
     client.call("REGISTER_GROUP", group=many + "p", pattern=pattern)
     found = client.call("GROUP_STATUS", group=many + "p").json
     assert (found["topic_name"], found["topic_pattern"]) == (pattern, pattern)
-    refused(client, "GROUP_STATUS", {"group": "nope"}, "group_not_found", group="nope")
-    refused(client, "GROUP_STATUS", {}, "missing_group", command="GROUP_STATUS")
+    rejected(client, "GROUP_STATUS", {"group": "nope"}, "group_not_found", group="nope")
+    rejected(client, "GROUP_STATUS", {}, "missing_group", command="GROUP_STATUS")
 
 
 def test_groups_are_listed_in_order_and_only_when_registered(start_broker, database):
@@ -303,7 +303,7 @@ def test_groups_are_listed_in_order_and_only_when_registered(start_broker, datab
         assert client.call("LIST_GROUPS").text == "OK count=3 groups=B,a,b"
         client.call("DELETE", topic="t")
         assert client.call("LIST_GROUPS").text == "OK count=0 groups="
-        refused(client, "GROUP_STATUS", {"group": "a"}, "group_not_found", group="a")
+        rejected(client, "GROUP_STATUS", {"group": "a"}, "group_not_found", group="a")
 
 
 def test_new_partitions_are_given_to_the_members(client, second_client, make_topic, group):
@@ -345,7 +345,7 @@ def test_heartbeats_tell_the_generation_and_notice_a_change_on_another_node(clie
         what="news of the new generation",
     )
     assert client.call("HEARTBEAT", **fields).text == f"OK member={first} generation=2"
-    refused(
+    rejected(
         client, "HEARTBEAT", {**fields, "topic": "nope"}, "topic_not_assigned_to_group", expected=wide, actual="nope"
     )
     second_client.call("LEAVE_GROUP", **fields)
@@ -378,8 +378,8 @@ def test_heartbeats_of_one_node_are_written_together(start_broker, database):
 
 
 def _metrics(broker):
-    with urllib.request.urlopen(f"http://{broker.http}/metrics", timeout=60) as answer:
-        lines = answer.read().decode().splitlines()
+    with urllib.request.urlopen(f"http://{broker.http}/metrics", timeout=60) as response:
+        lines = response.read().decode().splitlines()
     return {line.split(" ")[0]: float(line.split(" ")[1]) for line in lines if line and line[0] != "#"}
 
 
@@ -387,20 +387,20 @@ def test_silent_members_expire_together_and_beating_ones_stay(start_broker, data
     broker = start_broker(database, consumer_session_timeout_ms=5000, consumer_heartbeat_check_ms=200)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=4)
-        lively = join(client, "g", "a", topic="t")[0]
+        survivor = join(client, "g", "a", topic="t")[0]
         for name in ("b", "c"):
             join(client, "g", name, topic="t")
         # Both have been silent for equally long.
         sql(
             database,
             f"UPDATE pgcursus.group_members SET last_heartbeat = clock_timestamp() - interval '4 s'"
-            f" WHERE member_id <> '{lively}'",
+            f" WHERE member_id <> '{survivor}'",
         )
         generations = set()
 
         def only_one_left():
-            answer = client.call("HEARTBEAT", group="g", member=lively, topic="t").ok_fields
-            generations.add(int(answer["generation"]))
+            response = client.call("HEARTBEAT", group="g", member=survivor, topic="t").ok_fields
+            generations.add(int(response["generation"]))
             return client.call("GROUP_STATUS", group="g").json["member_count"] == 1
 
         wait_until(only_one_left, within=15 * SLOWNESS, every=0.2, what="expiry of two members")
@@ -408,7 +408,7 @@ def test_silent_members_expire_together_and_beating_ones_stay(start_broker, data
         assert generations == {3, 4}, "a sweep is one step"
         end = time.monotonic() + 7
         while time.monotonic() < end:
-            client.call("HEARTBEAT", group="g", member=lively, topic="t", generation=4)
+            client.call("HEARTBEAT", group="g", member=survivor, topic="t", generation=4)
             time.sleep(0.3)
         status = client.call("GROUP_STATUS", group="g").json
         assert [m["assignments"] for m in status["members"]] == [[0, 1, 2, 3]]
@@ -432,12 +432,12 @@ def test_joins_that_disconnect_leave_no_ghosts(start_broker, database):
 
 def test_find_coordinator_names_a_live_node(client):
     listed = json.loads(client.call("LIST_CLUSTER").text.removeprefix("OK brokers="))
-    live = {node["client_addr"] for node in listed if node["status"] == "active"}
+    live = {broker["client_addr"] for broker in listed if broker["status"] == "active"}
     for key in ("group", "transactional_id", "txn", "transaction"):
         found = client.call("FIND_COORDINATOR", **{key: "x"})
         assert found.text.startswith("OK coordinator_id=")
         assert f"{found.ok_fields['host']}:{found.ok_fields['port']}" in live
-    refused(client, "FIND_COORDINATOR", {}, "missing_coordinator_key", command="FIND_COORDINATOR")
+    rejected(client, "FIND_COORDINATOR", {}, "missing_coordinator_key", command="FIND_COORDINATOR")
 
 
 # ---- groups of the configuration ------------------------------------------------------------------
@@ -449,8 +449,8 @@ def _configured(tmp_path, text):
     return {"static_consumer_groups": path}
 
 
-def _refusals(node):
-    return {e["group"]: e["code"] for e in node.events() if "of the configuration is not registered" in e["message"]}
+def _rejections(broker):
+    return {e["group"]: e["code"] for e in broker.events() if "of the configuration is not registered" in e["message"]}
 
 
 def test_groups_of_the_configuration_are_registered_before_clients_are_served(start_broker, database, tmp_path):
@@ -468,19 +468,19 @@ def test_groups_of_the_configuration_are_registered_before_clients_are_served(st
         """,
     )
     for _ in range(2):  # the second finds what the first registered
-        node = start_broker(database, **settings)
-        with node.client() as client:
+        broker = start_broker(database, **settings)
+        with broker.client() as client:
             assert client.call("LIST_GROUPS").text == "OK count=3 groups=one,other,two"
             assert client.call("GROUP_STATUS", group="one").json["topic_name"] == "a"
             assert client.call("GROUP_STATUS", group="two").json["topics"] == ["a", "b"]
             assert client.call("GROUP_STATUS", group="other").json["topic_name"] == "b"
-        assert _refusals(node) == {"wrong": "group_differs", "other": "group_differs"}
+        assert _rejections(broker) == {"wrong": "group_differs", "other": "group_differs"}
 
 
 def test_a_group_of_the_configuration_waits_for_its_topics(start_broker, database, tmp_path):
-    node = start_broker(database, **_configured(tmp_path, "- {name: g, topics: [a, b]}"))
-    with node.client() as client:
-        assert _refusals(node) == {"g": "topic_not_found"}
+    broker = start_broker(database, **_configured(tmp_path, "- {name: g, topics: [a, b]}"))
+    with broker.client() as client:
+        assert _rejections(broker) == {"g": "topic_not_found"}
         for topic in ("c", "a"):
             client.call("CREATE", topic=topic, partitions=1)
             assert client.call("LIST_GROUPS").text == "OK count=0 groups="

@@ -5,7 +5,7 @@ import socket
 import pytest
 
 import crs2client as crs2
-from refusal import refused
+from rejection import rejected
 
 
 @pytest.mark.parametrize("first", [0, 1, 2, 3])
@@ -30,7 +30,7 @@ def test_shifted_metadata_number_is_an_internal_command_in_the_plain_numbering(c
     number = crs2.SHIFTED_COMMANDS["METADATA"]
     request_id = client.send(number, {"topic": topic})
     with pytest.raises(crs2.BrokerError) as caught:
-        client.answer(request_id)
+        client.response(request_id)
     assert caught.value.code == "internal_command_unauthorized"
 
 
@@ -44,7 +44,7 @@ def test_requests_sent_right_behind_the_handshake_are_answered(broker):
         hello = crs2.encode_frame(1, 46, 0, 0, crs2.negotiation_payload())
         client.send_raw(hello + crs2.encode_frame(3, 13, 0, 5, crs2.encode_request()))
         assert client.recv().kind == crs2.NEGOTIATION_RESPONSE
-        assert client.answer(5, "HELP").text.startswith("OK commands=")
+        assert client.response(5, "HELP").text.startswith("OK commands=")
 
 
 @pytest.mark.parametrize("compression", [1, 2, 3])
@@ -52,7 +52,7 @@ def test_errors_and_empty_answers_are_compressed_too(broker, compression, new_na
     # recv() insists on the negotiated flags of every frame.
     with broker.client([compression]) as client:
         name = new_name()
-        refused(client, "DESCRIBE", {"topic": name}, "topic_not_found", topic=name)
+        rejected(client, "DESCRIBE", {"topic": name}, "topic_not_found", topic=name)
         assert client.is_open()
 
 

@@ -8,12 +8,14 @@ import pytest
 import crs2client as crs2
 from crs2_consumer import Consumer
 from harness import SLOWNESS, sql, wait_until
-from refusal import Text, check, refused
+from rejection import Text, check, rejected
 
 
 def committed(client, group, topic, partition=0):
-    answer = client.call("FETCH_OFFSET", topic=topic, partition=partition, group=group, include_found="true").ok_fields
-    return int(answer["offset"]) if answer["found"] == "true" else None
+    response = client.call(
+        "FETCH_OFFSET", topic=topic, partition=partition, group=group, include_found="true"
+    ).ok_fields
+    return int(response["offset"]) if response["found"] == "true" else None
 
 
 @pytest.fixture
@@ -43,7 +45,7 @@ def reader(consumer):
 FETCH, COMMIT, BATCH = ({"command": name} for name in ("FETCH_OFFSET", "COMMIT_OFFSET", "BATCH_COMMIT"))
 WRONG_TOPIC = {"expected": "{topic}", "actual": "nope"}
 ENTRY = ("invalid_batch_commit_entry", {"reason": Text()})
-REFUSALS = {
+REJECTIONS = {
     "FETCH_OFFSET": {
         "no_topic": ({"topic": None}, "missing_topic", FETCH),
         "no_partition": ({"partition": None}, "missing_partition", FETCH),
@@ -116,23 +118,23 @@ REFUSALS = {
 
 
 @pytest.fixture(scope="module")
-def standing(shared):
+def fixed_consumer(shared):
     """A member that these tests only ask wrong things for."""
-    with shared.node("first").client() as client:
+    with shared.broker("first").client() as client:
         client.call("CREATE", topic="standing-topic", partitions=3)
         yield Consumer(client, "standing-group", "standing-topic")
 
 
-@pytest.mark.parametrize("case", [(c, n) for c, rows in REFUSALS.items() for n in rows], ids="-".join)
-def test_offset_commands_refuse(client, standing, case):
-    changes, code, want = REFUSALS[case[0]][case[1]]
-    fields = standing.fields(partition="0", offset="1", offsets="P0:1") | changes
-    fill_in = dict(topic=standing.topic, group=standing.group, member=standing.member)
+@pytest.mark.parametrize("case", [(c, n) for c, rows in REJECTIONS.items() for n in rows], ids="-".join)
+def test_offset_commands_refuse(client, fixed_consumer, case):
+    changes, code, want = REJECTIONS[case[0]][case[1]]
+    fields = fixed_consumer.fields(partition="0", offset="1", offsets="P0:1") | changes
+    fill_in = dict(topic=fixed_consumer.topic, group=fixed_consumer.group, member=fixed_consumer.member)
     want = {name: value.format(**fill_in) if isinstance(value, str) else value for name, value in want.items()}
     fields = {k: v for k, v in fields.items() if v is not None}
-    refused(client, case[0], fields, code, **want)
+    rejected(client, case[0], fields, code, **want)
     if case[0] == "COMMIT_OFFSET":
-        refused(client, case[0], fields | {"validate_only": "true"}, code, **want)
+        rejected(client, case[0], fields | {"validate_only": "true"}, code, **want)
 
 
 # ---- committing -----------------------------------------------------------------------------------
@@ -242,7 +244,7 @@ def test_members_of_subscriptions_commit_their_part(client, make_topic, group):
     fields = dict(group=group, member=joined["member"], generation=1)
     assert client.call("COMMIT_OFFSET", topic=b, partition=0, offset=3, **fields).text == "OK"
     assert client.call("BATCH_COMMIT", topic=a, offsets="P0:1,P1:2", **fields).text == "OK batched=2"
-    refused(
+    rejected(
         client,
         "COMMIT_OFFSET",
         dict(topic=b, partition=1, offset=3, **fields),
@@ -261,14 +263,14 @@ def test_a_group_registered_again_has_no_offsets(client, make_topic, group):
     first.commit(0, 5)
     client.call("LEAVE_GROUP", **first.fields())
     client.call("DELETE", topic=topic)
-    refused(client, "FETCH_OFFSET", dict(topic=topic, partition=0, group=group), "group_not_found", group=group)
+    rejected(client, "FETCH_OFFSET", dict(topic=topic, partition=0, group=group), "group_not_found", group=group)
     client.call("CREATE", topic=topic, partitions=1)
     again = Consumer(client, group, topic)
     assert committed(client, group, topic) is None
-    answer = client.call(
+    response = client.call(
         "FETCH_OFFSET", topic=topic, partition=0, group=group, include_found="true", include_epoch="true"
     )
-    assert answer.ok_fields["registration_epoch"] == "3"
+    assert response.ok_fields["registration_epoch"] == "3"
     with pytest.raises(crs2.BrokerError) as caught:
         again.commit(0, 1, registration_epoch=1)
     check(caught.value, "group_epoch_mismatch", group=group)
@@ -397,8 +399,8 @@ def test_every_topic_of_a_pattern_has_its_own_offset(client, new_name):
         )
 
     def poll(**more):
-        answer = client.consume(f"{stem}.*", 0, 2, member=joined["member"], group=stem, generation=1, **more)
-        return [record.payload.decode() for record in answer.records]
+        response = client.consume(f"{stem}.*", 0, 2, member=joined["member"], group=stem, generation=1, **more)
+        return [record.payload.decode() for record in response.records]
 
     assert poll(batch=2) == ["a3", "b1"]
     assert poll(batch=3) == ["b2", "b3", "c2"]
@@ -463,29 +465,29 @@ def test_what_is_not_known_is_never_shown_as_0(make_cluster, start_broker):
             assert caught.value.retryable, (command, caught.value)
         cluster.start()
         wait_until(
-            lambda: _when_back(lambda: committed(client, "g", "t")) in (7, 8),
+            lambda: _unless_retryable(lambda: committed(client, "g", "t")) in (7, 8),
             within=30 * SLOWNESS,
             what="the offset after the restart",
         )
         members = wait_until(
-            lambda: _when_back(lambda: client.call("GROUP_STATUS", group="g").json["members"]),
+            lambda: _unless_retryable(lambda: client.call("GROUP_STATUS", group="g").json["members"]),
             what="the group after the restart",
         )
         assert len(members) == 1, "an outage expires nobody"
     cluster.stop()
 
 
-def _when_back(ask):
+def _unless_retryable(call):
     try:
-        return ask()
+        return call()
     except crs2.BrokerError as error:
         assert error.retryable, error
         return None
 
 
 def test_offsets_survive_the_death_of_a_node_between_commits(start_broker, database):
-    nodes = [start_broker(database) for _ in range(2)]
-    with nodes[0].client() as client:
+    brokers = [start_broker(database) for _ in range(2)]
+    with brokers[0].client() as client:
         client.call("CREATE", topic="t", partitions=1)
         fill(client, "t", 100000)
         own = Consumer(client, "g", "t")
@@ -502,11 +504,11 @@ def test_offsets_survive_the_death_of_a_node_between_commits(start_broker, datab
         thread = threading.Thread(target=commit_on)
         thread.start()
         wait_until(lambda: len(acknowledged) > 50, what="commits")
-        nodes[0].kill()
+        brokers[0].kill()
         thread.join(120)
-    with nodes[1].client() as client:
+    with brokers[1].client() as client:
         assert committed(client, "g", "t") in (acknowledged[-1], acknowledged[-1] + 1)
         own.client = client
         assert own.commit(0, acknowledged[-1] + 1) == "OK"
-        answer = client.call("HEARTBEAT", group="g", member=own.member, topic="t", generation=1)
-        assert answer.ok_fields["generation"] == "1", "any node serves any member"
+        response = client.call("HEARTBEAT", group="g", member=own.member, topic="t", generation=1)
+        assert response.ok_fields["generation"] == "1", "any node serves any member"

@@ -6,7 +6,7 @@ import time
 import pytest
 
 from crs2client import COMMANDS, INTERNAL_COMMANDS, Batch, BrokerError, Record, encode_batch
-from refusal import check, refused
+from rejection import check, rejected
 
 ADMIN, READ, WRITE, GROUP, TRANSACTION = "admin", "topic.read", "topic.write", "group", "transaction"
 
@@ -78,7 +78,7 @@ def users_file(scratch):
 
 
 @pytest.fixture(scope="module")
-def guarded(cluster, scratch, users_file):
+def sasl_broker(cluster, scratch, users_file):
     """A broker with authentication on."""
     from fleet import Fleet
 
@@ -98,11 +98,11 @@ def logged_in(broker, name):
 
 
 @pytest.fixture
-def as_user(guarded):
+def as_user(sasl_broker):
     clients = []
 
     def open_client(name=None):
-        clients.append(logged_in(guarded, name) if name else guarded.client())
+        clients.append(logged_in(sasl_broker, name) if name else sasl_broker.client())
         return clients[-1]
 
     yield open_client
@@ -113,11 +113,11 @@ def as_user(guarded):
 PROTECTED = [name for name in COMMANDS if name not in INTERNAL_COMMANDS + ["NEGOTIATE"] and MATRIX.get(name) != []]
 
 
-def refusal_of(client, command, fields):
+def error_of(client, command, fields):
     """The code and fields of the refusal; None when the command was carried out."""
     request = client.send(command, fields)
     try:
-        client.answer(request, command)
+        client.response(request, command)
     except BrokerError as error:
         return error
     return None
@@ -130,14 +130,14 @@ def test_every_command_stands_in_the_matrix():
 def test_nothing_protected_is_done_for_a_stranger(as_user):
     client = as_user()
     for command in PROTECTED:
-        refused(client, command, {}, "authentication_required", command=command)
+        rejected(client, command, {}, "authentication_required", command=command)
     batch = Batch("t", 0, [Record(b"x", producer_id="p")])
     with pytest.raises(BrokerError) as caught:
         client.publish_batch(batch)
     check(caught.value, "authentication_required", command="PUBLISH")
     assert client.call("HELP").text.startswith("OK")
     for command in INTERNAL_COMMANDS:
-        refused(client, command, {}, "internal_command_unauthorized", command=command)
+        rejected(client, command, {}, "internal_command_unauthorized", command=command)
 
 
 @pytest.mark.parametrize("user", USERS)
@@ -147,7 +147,7 @@ def test_the_matrix(as_user, user):
     held = {p.lower() for p in USERS[user]}
     for command in PROTECTED:
         missing = [p for p in MATRIX[command] if p not in held and "*" not in held]
-        error = refusal_of(client, command, {})
+        error = error_of(client, command, {})
         if missing:
             check(error, "NOT_AUTHORIZED_FOR_OPERATION", command=command, permission=missing[0])
         else:
@@ -162,7 +162,7 @@ def test_a_coordinator_is_found_by_permission_of_what_it_coordinates(as_user):
         "transaction": TRANSACTION,
     }.items():
         other = "agent" if needed == GROUP else "member"
-        refused(
+        rejected(
             as_user(other),
             "FIND_COORDINATOR",
             {field: "x"},
@@ -170,7 +170,7 @@ def test_a_coordinator_is_found_by_permission_of_what_it_coordinates(as_user):
             command="FIND_COORDINATOR",
             permission=needed,
         )
-    refused(
+    rejected(
         as_user("agent"),
         "FIND_COORDINATOR",
         {"group": "g", "transactional_id": "x"},
@@ -193,7 +193,7 @@ def test_auth(as_user):
         {"principal": "  ", "token": "x"},
         {"principal": "reader", "token": ""},
     ):
-        refused(client, "AUTH", fields, "invalid_auth", command="AUTH")
+        rejected(client, "AUTH", fields, "invalid_auth", command="AUTH")
     for principal, token in [
         ("reader", "nope"),
         ("Reader", "token-of-reader"),
@@ -202,31 +202,31 @@ def test_auth(as_user):
         ("reader", "token-of-reade"),
         ("reader", "\0"),
     ]:
-        refused(client, "AUTH", {"principal": principal, "token": token}, "authentication_failed", mechanism="PLAIN")
-        refused(client, "LIST", {}, "authentication_required", command="LIST")
+        rejected(client, "AUTH", {"principal": principal, "token": token}, "authentication_failed", mechanism="PLAIN")
+        rejected(client, "LIST", {}, "authentication_required", command="LIST")
     assert client.call("AUTH", principal=" reader ", token="token-of-reader").text == (
         "OK principal=reader authenticated=true"
     )
     assert client.call("LIST").text.startswith("OK count=")
-    refused(client, "AUTH", {"principal": "reader", "token": "nope"}, "authentication_failed", mechanism="PLAIN")
+    rejected(client, "AUTH", {"principal": "reader", "token": "nope"}, "authentication_failed", mechanism="PLAIN")
     assert client.call("LIST").text.startswith("OK count="), "a failed attempt changes nothing"
     client.call("AUTH", principal="writer", token="token-of-writer")
-    refused(client, "LIST", {}, "NOT_AUTHORIZED_FOR_OPERATION", command="LIST", permission=READ)
+    rejected(client, "LIST", {}, "NOT_AUTHORIZED_FOR_OPERATION", command="LIST", permission=READ)
 
 
 def test_inline_authentication(as_user):
     client = as_user()
     only_one = {"reason": "principal_and_auth_token_required"}
-    refused(client, "LIST", {"principal": "reader"}, "invalid_auth", **only_one)
-    refused(client, "METADATA", {"topic": "t", "auth_token": "x"}, "invalid_auth", **only_one)
+    rejected(client, "LIST", {"principal": "reader"}, "invalid_auth", **only_one)
+    rejected(client, "METADATA", {"topic": "t", "auth_token": "x"}, "invalid_auth", **only_one)
     for command in PROTECTED:
-        refused(
+        rejected(
             client, command, {"principal": "reader", "auth_token": "nope"}, "authentication_failed", mechanism="PLAIN"
         )
-    refused(client, "LIST", {}, "authentication_required", command="LIST")
+    rejected(client, "LIST", {}, "authentication_required", command="LIST")
     assert client.call("LIST", principal="reader", auth_token="token-of-reader").text.startswith("OK count=")
     assert client.call("LIST").text.startswith("OK count="), "the connection is authenticated from then on"
-    refused(
+    rejected(
         client,
         "CREATE",
         {"principal": "writer", "auth_token": "token-of-writer", "topic": "t"},
@@ -234,7 +234,7 @@ def test_inline_authentication(as_user):
         command="CREATE",
         permission=ADMIN,
     )
-    refused(client, "LIST", {}, "NOT_AUTHORIZED_FOR_OPERATION", command="LIST", permission=READ)
+    rejected(client, "LIST", {}, "NOT_AUTHORIZED_FOR_OPERATION", command="LIST", permission=READ)
     # It is looked at on protected commands only.
     assert client.call("EXIT", principal="reader").text == "OK"
 
@@ -242,7 +242,7 @@ def test_inline_authentication(as_user):
 def test_inline_authentication_works_on_every_protected_command(as_user):
     client = as_user()
     for command in PROTECTED:
-        error = refusal_of(client, command, {"principal": "root", "auth_token": "token-of-root"})
+        error = error_of(client, command, {"principal": "root", "auth_token": "token-of-root"})
         assert error is None or not error.code.startswith(("NOT_AUTHORIZED", "authentication", "invalid_auth")), command
         assert error is None or error.code != "unknown_command", command
 
@@ -266,7 +266,7 @@ def make_topics(client, stem):
 
 
 def expect(client, command, fields, allowed, operation):
-    error = refusal_of(client, command, fields)
+    error = error_of(client, command, fields)
     if allowed:
         assert error is None or not error.code.startswith("NOT_AUTHORIZED"), (command, fields, error)
     else:
@@ -302,7 +302,7 @@ def test_policies_without_authentication(client, new_name):
         assert (topic in listed) == (None in readers)
         for command in ("METADATA", "DESCRIBE"):  # these look at the policy with authentication only
             client.call(command, topic=topic)
-    error = refusal_of(client, "CONSUME", dict(topic=topics["open"][:-4] + "*", partition=0, offset=0, member="m"))
+    error = error_of(client, "CONSUME", dict(topic=topics["open"][:-4] + "*", partition=0, offset=0, member="m"))
     assert error.code == "NOT_AUTHORIZED_FOR_TOPIC", "a pattern is refused with the first topic it may not read"
 
 
@@ -374,7 +374,7 @@ def test_a_changed_policy_counts_at_once(as_user, new_name):
         itertools.cycle([("deny_write", "NOT_AUTHORIZED_FOR_TOPIC"), ("open", None)]), 6
     ):
         admin.call("CREATE", topic=topic, auth_policy=policy)
-        error = refusal_of(publisher, "PUBLISH", dict(topic=topic, producerId="p", message="x"))
+        error = error_of(publisher, "PUBLISH", dict(topic=topic, producerId="p", message="x"))
         assert (error and error.code) == code
 
 
@@ -384,13 +384,13 @@ def test_a_long_poll_gets_nothing_that_was_forbidden_while_it_waited(as_user, ne
     topic = new_name()
     admin.call("CREATE", topic=topic, partitions=1)
     reader.consume(topic)
-    asked = topic[:-1] + "?" if pattern else topic
-    waiting = reader.send("CONSUME", dict(topic=asked, partition=0, offset=0, member="m", wait_ms=20000))
+    requested = topic[:-1] + "?" if pattern else topic
+    waiting = reader.send("CONSUME", dict(topic=requested, partition=0, offset=0, member="m", wait_ms=20000))
     time.sleep(0.2)
     admin.call("CREATE", topic=topic, auth_policy="deny_read")
     writer.publish(topic, "secret")
     with pytest.raises(BrokerError) as caught:
-        reader.answer(waiting)
+        reader.response(waiting)
     assert (caught.value.code, caught.value.fields["operation"]) == ("NOT_AUTHORIZED_FOR_TOPIC", "read")
 
 
@@ -402,10 +402,10 @@ def test_checks_come_in_the_order_of_the_specification(as_user, new_name):
     admin.call("CREATE", topic=topic, partitions=1, auth_policy="deny_write")
     client = as_user()
     bad = {"topic": topic, "principal": "reader"}
-    refused(client, "PUBLISH", bad, "invalid_auth", reason="principal_and_auth_token_required")
-    refused(client, "PUBLISH", bad | {"auth_token": "x"}, "authentication_failed", mechanism="PLAIN")
-    refused(client, "PUBLISH", {"topic": topic}, "authentication_required", command="PUBLISH")
-    refused(
+    rejected(client, "PUBLISH", bad, "invalid_auth", reason="principal_and_auth_token_required")
+    rejected(client, "PUBLISH", bad | {"auth_token": "x"}, "authentication_failed", mechanism="PLAIN")
+    rejected(client, "PUBLISH", {"topic": topic}, "authentication_required", command="PUBLISH")
+    rejected(
         client,
         "PUBLISH",
         bad | {"auth_token": "token-of-reader"},
@@ -414,12 +414,12 @@ def test_checks_come_in_the_order_of_the_specification(as_user, new_name):
         permission=WRITE,
     )
     writer = as_user("writer")
-    refused(
+    rejected(
         writer, "PUBLISH", {"topic": topic, "acks": "7"}, "NOT_AUTHORIZED_FOR_TOPIC", operation="write", topic=topic
     )
-    error = refusal_of(writer, "PUBLISH", {"topic": new_name(), "acks": "7"})
+    error = error_of(writer, "PUBLISH", {"topic": new_name(), "acks": "7"})
     assert error.class_name == "validation", "a topic that does not exist has no policy; syntax comes next"
-    refused(
+    rejected(
         as_user("reader"), "DELETE", {"topic": ""}, "NOT_AUTHORIZED_FOR_OPERATION", command="DELETE", permission=ADMIN
     )
 
@@ -428,7 +428,7 @@ def test_a_batch_is_decoded_before_anything_is_asked(as_user):
     client = as_user()
     request = client.send_payload("PUBLISH", encode_batch(Batch("t", 0, [Record(b"x")]))[:-1])
     with pytest.raises(BrokerError) as caught:
-        client.answer(request)
+        client.response(request)
     assert caught.value.code == "batch_decode_failed"
     with pytest.raises(BrokerError) as caught:
         client.publish_batch(Batch("__consumer_offsets", 0, [Record(b"x", producer_id="p")]))

@@ -7,7 +7,7 @@ import pytest
 import crs2client as crs2
 from crs2client import BrokerError
 from harness import sql
-from refusal import Text, refused, refused_in_order, same
+from rejection import Text, rejected, rejected_in_order, same
 
 EVERY_BYTE = bytes(range(256))
 IDEMPOTENT_ACKS = {"reason": "idempotent publish requires acks=all or acks=-1"}
@@ -15,7 +15,7 @@ P = {"command": "PUBLISH"}
 TXN = ("transaction_metadata_forbidden", P)
 
 # name: (request over the defaults, None removes a field; code; fields)
-REFUSALS = {
+REJECTIONS = {
     "topic_missing": ({"topic": None}, "missing_topic", P),
     "topic_empty": ({"topic": ""}, "missing_topic", P),
     "message_missing": ({"message": None}, "missing_message", P),
@@ -67,22 +67,22 @@ def request_of(topic, changes):
     return {name: value for name, value in fields.items() if value is not None}
 
 
-@pytest.mark.parametrize("case", REFUSALS)
+@pytest.mark.parametrize("case", REJECTIONS)
 def test_publish_refuses_and_stores_nothing(client, topic, case):
-    changes, code, fields = REFUSALS[case]
-    refused(client, "PUBLISH", request_of(topic, changes), code, **fields)
+    changes, code, fields = REJECTIONS[case]
+    rejected(client, "PUBLISH", request_of(topic, changes), code, **fields)
     assert client.consume(topic).records == []
 
 
 # With acks=0 every refusal is silent, as long as that value itself was understood.
-SILENT = [case for case in REFUSALS if "acks" not in REFUSALS[case][0] and case != "idempotent_with_acks_1"]
+SILENT = [case for case in REJECTIONS if "acks" not in REJECTIONS[case][0] and case != "idempotent_with_acks_1"]
 
 
 @pytest.mark.parametrize("case", SILENT + ["idempotent_with_acks_0", "unknown_topic"])
 def test_publish_with_acks_0_refuses_silently(client, topic, case, new_name):
     changes = {"idempotent_with_acks_0": {"isIdempotent": "true"}, "unknown_topic": {"topic": new_name()}}.get(
         case
-    ) or REFUSALS[case][0]
+    ) or REJECTIONS[case][0]
     client.send("PUBLISH", request_of(topic, changes | {"acks": "0"}))
     help_id = client.send("HELP")
     assert client.recv().request_id == help_id, "the next answer belongs to the next request"
@@ -125,12 +125,12 @@ def test_publish_checks_in_the_order_of_the_specification(client, make_topic):
         ("transaction_metadata_forbidden", {"transactional_id": ""}),
         ("insufficient_in_sync_replicas", {}),
     ]
-    refused_in_order(client, "PUBLISH", fields, steps)
+    rejected_in_order(client, "PUBLISH", fields, steps)
 
 
 def test_publish_to_an_unknown_topic(client, new_name):
     name = new_name()
-    refused(client, "PUBLISH", request_of(name, {}), "topic_not_found", topic=name)
+    rejected(client, "PUBLISH", request_of(name, {}), "topic_not_found", topic=name)
 
 
 @pytest.mark.parametrize("name", ["'; DROP SCHEMA pgcursus CASCADE; --", "a\0b", b"\xff", "a\nb", "über", "x" * 5000])
@@ -142,7 +142,7 @@ def test_odd_topic_names_are_just_unknown(client, name):
 
 def test_publish_to_an_aggregate_replay_topic(client, make_topic):
     topic = make_topic(event_sourcing=True, idempotent=True, aggregate_replay=True)
-    refused(
+    rejected(
         client, "PUBLISH", request_of(topic, {"acks": "all"}), "aggregate_publish_requires_append_stream", topic=topic
     )
 
@@ -150,13 +150,13 @@ def test_publish_to_an_aggregate_replay_topic(client, make_topic):
 @pytest.mark.parametrize("policy", ["deny_write", "acl"])
 def test_publish_where_writing_is_denied(client, make_topic, policy):
     topic = make_topic(auth_policy=policy, write_acl="*")
-    refused(client, "PUBLISH", request_of(topic, {}), "NOT_AUTHORIZED_FOR_TOPIC", operation="write", topic=topic)
+    rejected(client, "PUBLISH", request_of(topic, {}), "NOT_AUTHORIZED_FOR_TOPIC", operation="write", topic=topic)
 
 
 @pytest.mark.parametrize("acks", ["all", "-1"])
 def test_too_few_replicas_refuse_acks_all_only(client, make_topic, acks):
     topic = make_topic(min_in_sync_replicas=2)
-    refused(
+    rejected(
         client, "PUBLISH", request_of(topic, {"acks": acks}), "insufficient_in_sync_replicas", current="1", required="2"
     )
     assert client.publish(topic, "x", acks="1")["last_offset"] == 0, "acks=1 ignores the minimum"
@@ -178,8 +178,8 @@ def test_the_acknowledgement_is_compact_json_in_order(start_broker, database):
 
 def test_large_sequence_numbers_and_epochs_come_back_exactly(client, topic):
     top, low = (1 << 63) - 1, -(1 << 63)
-    answer = client.publish(topic, "x", seqNum=top, epoch=low)
-    assert (answer["seq_start"], answer["seq_end"], answer["producer_epoch"]) == (top, top, low)
+    response = client.publish(topic, "x", seqNum=top, epoch=low)
+    assert (response["seq_start"], response["seq_end"], response["producer_epoch"]) == (top, top, low)
     record = client.consume(topic).records[0]
     assert (record.seq_num, record.epoch, record.producer_id) == (top, low, b"p")
 
@@ -246,7 +246,7 @@ def test_every_byte_comes_back_as_sent(broker, topic, compression):
 
 def test_message_is_not_trimmed_and_swallows_nothing(client, topic):
     fields = [("message", b"  a=b message=c \n"), ("topic", topic), ("key", " k "), ("producerId", "p"), ("acks", "1")]
-    client.answer(client.send("PUBLISH", fields))
+    client.response(client.send("PUBLISH", fields))
     record = client.consume(topic).records[0]
     assert (record.payload, record.key) == (b"  a=b message=c \n", b" k ")
 
@@ -392,13 +392,15 @@ def test_idempotent_decision(client, topic, case):
     request = request_of(topic, dict(acks="all", isIdempotent="true", seqNum=seq, epoch=epoch))
     before = len(client.consume(topic).records)
     if outcome == "stale":
-        refused(client, "PUBLISH", request, "stale_producer_epoch", producer="p", current=str(state[0]), got=str(epoch))
+        rejected(
+            client, "PUBLISH", request, "stale_producer_epoch", producer="p", current=str(state[0]), got=str(epoch)
+        )
     elif isinstance(outcome, str):
-        refused(client, "PUBLISH", request, "broker_error", reason=Text(outcome))
+        rejected(client, "PUBLISH", request, "broker_error", reason=Text(outcome))
     else:
-        answer = client.call("PUBLISH", **request).json
-        assert (answer["last_offset"], answer["seq_start"], answer["seq_end"]) == (outcome, seq, seq)
-        assert answer["producer_epoch"] == epoch
+        response = client.call("PUBLISH", **request).json
+        assert (response["last_offset"], response["seq_start"], response["seq_end"]) == (outcome, seq, seq)
+        assert response["producer_epoch"] == epoch
     appended = isinstance(outcome, int) and outcome == before
     assert len(client.consume(topic).records) == before + appended
     if state and case in ("gap", "older_epoch", "newer_epoch_not_1", "unnumbered"):
@@ -408,7 +410,7 @@ def test_idempotent_decision(client, topic, case):
 
 def test_a_gap_names_what_was_expected(client, topic):
     idempotent(client, topic, 1)
-    refused(
+    rejected(
         client,
         "PUBLISH",
         request_of(topic, dict(acks="all", isIdempotent="true", seqNum=3)),
@@ -434,7 +436,7 @@ def test_sequences_are_kept_per_partition_and_producer(client, make_topic):
 
 def test_the_flag_of_the_topic_makes_every_publish_idempotent(client, make_topic):
     topic = make_topic(idempotent=True)
-    refused(client, "PUBLISH", request_of(topic, {"seqNum": "1"}), "invalid_acks", **IDEMPOTENT_ACKS)
+    rejected(client, "PUBLISH", request_of(topic, {"seqNum": "1"}), "invalid_acks", **IDEMPOTENT_ACKS)
     for _ in range(2):
         assert client.publish(topic, "x", acks="all", seqNum=1, isIdempotent="false")["last_offset"] == 0
 
@@ -442,7 +444,7 @@ def test_the_flag_of_the_topic_makes_every_publish_idempotent(client, make_topic
 def test_the_setting_of_the_broker_makes_every_publish_idempotent(start_broker, database):
     with start_broker(database, enable_idempotence=True).client() as client:
         client.call("CREATE", topic="t", partitions=1)
-        refused(client, "PUBLISH", request_of("t", {"seqNum": "1"}), "invalid_acks", **IDEMPOTENT_ACKS)
+        rejected(client, "PUBLISH", request_of("t", {"seqNum": "1"}), "invalid_acks", **IDEMPOTENT_ACKS)
         assert [client.publish("t", "x", acks="all", seqNum=n)["last_offset"] for n in (1, 1, 2)] == [0, 0, 1]
 
 

@@ -6,7 +6,7 @@ import pytest
 
 import crs2client as crs2
 from crs2client import Batch, BrokerError, Record
-from refusal import Text, batch_refused, same
+from rejection import Text, batch_rejected, same
 
 EVERY_BYTE = bytes(range(256))
 
@@ -41,7 +41,7 @@ FORBIDDEN = {
 @pytest.mark.parametrize("case", FORBIDDEN)
 def test_transaction_and_control_fields_refuse_the_whole_batch(client, topic, case):
     batch = Batch(topic, records=[Record(b"good"), Record(b"bad", **FORBIDDEN[case]), Record(b"good")])
-    batch_refused(client, batch, "transaction_metadata_forbidden", command="PUBLISH")
+    batch_rejected(client, batch, "transaction_metadata_forbidden", command="PUBLISH")
     assert payloads(client, topic) == []
 
 
@@ -49,46 +49,46 @@ def test_broken_batches_are_answered_even_if_they_meant_acks_0(client, topic):
     payload = crs2.encode_batch(batch_of(topic, b"x", acks="0"))
     request_id = client.send_payload("PUBLISH", payload[:-1])
     with pytest.raises(BrokerError) as caught:
-        client.answer(request_id, "PUBLISH")
+        client.response(request_id, "PUBLISH")
     assert (caught.value.code, list(caught.value.fields)) == ("batch_decode_failed", ["reason"])
     assert client.is_open() and payloads(client, topic) == []
 
 
 def test_a_batch_for_the_internal_topic(client):
-    batch_refused(
+    batch_rejected(
         client, batch_of("__consumer_offsets", b"x"), "internal_topic_write_forbidden", topic="__consumer_offsets"
     )
 
 
 def test_a_batch_for_an_unknown_topic(client, new_name):
     name = new_name()
-    batch_refused(client, batch_of(name, b"x"), "topic_not_found", topic=name)
+    batch_rejected(client, batch_of(name, b"x"), "topic_not_found", topic=name)
 
 
 @pytest.mark.parametrize("name", [b"'; DROP SCHEMA pgcursus CASCADE; --", b"a\0b", b"\xff", b"", b"a b"])
 def test_odd_topic_names_are_just_unknown(client, name):
     request_id = client.send_payload("PUBLISH", crs2.encode_batch(batch_of(name, b"x")))
     with pytest.raises(BrokerError) as caught:
-        client.answer(request_id)
+        client.response(request_id)
     assert caught.value.code in ("topic_not_found", "missing_topic")
     assert client.is_open()
 
 
 def test_a_batch_where_writing_is_denied(client, make_topic):
     topic = make_topic(auth_policy="deny_write")
-    batch_refused(
+    batch_rejected(
         client, batch_of(topic, b"x", partition=9), "NOT_AUTHORIZED_FOR_TOPIC", operation="write", topic=topic
     )
 
 
 def test_a_batch_for_an_aggregate_replay_topic(client, make_topic):
     topic = make_topic(event_sourcing=True, idempotent=True, aggregate_replay=True)
-    batch_refused(client, batch_of(topic, b"x", acks="all"), "aggregate_publish_requires_append_stream", topic=topic)
+    batch_rejected(client, batch_of(topic, b"x", acks="all"), "aggregate_publish_requires_append_stream", topic=topic)
 
 
 @pytest.mark.parametrize("partition", [-1, 1, 2147483647, -2147483648])
 def test_a_batch_for_a_partition_that_is_not_there(client, topic, partition):
-    batch_refused(client, batch_of(topic, b"x", partition=partition), "partition_not_found", partition=str(partition))
+    batch_rejected(client, batch_of(topic, b"x", partition=partition), "partition_not_found", partition=str(partition))
 
 
 def test_a_batch_without_records(client, topic):
@@ -100,13 +100,13 @@ def test_a_batch_without_records(client, topic):
 
 def test_an_idempotent_batch_needs_acks_all(client, topic):
     batch = batch_of(topic, b"x", idempotent=True, acks="1")
-    batch_refused(client, batch, "invalid_acks", reason="idempotent publish requires acks=all or acks=-1")
+    batch_rejected(client, batch, "invalid_acks", reason="idempotent publish requires acks=all or acks=-1")
     assert payloads(client, topic) == []
 
 
 def test_a_batch_with_too_few_replicas(client, make_topic):
     topic = make_topic(min_in_sync_replicas=2)
-    batch_refused(client, batch_of(topic, b"x", acks="-1"), "insufficient_in_sync_replicas", current="1", required="2")
+    batch_rejected(client, batch_of(topic, b"x", acks="-1"), "insufficient_in_sync_replicas", current="1", required="2")
     assert payloads(client, topic) == []
 
 
@@ -147,7 +147,7 @@ def test_acks_0_and_none_store_without_an_answer(client, topic, acks):
 def test_the_acknowledgement_names_first_and_last(client, topic):
     records = [Record(b"a", producer_id=b"p", seq_num=7, epoch=1), Record(b"b", producer_id=b"q", seq_num=3, epoch=2)]
     request_id = client.send_payload("PUBLISH", crs2.encode_batch(Batch(topic, records=records)))
-    text = client.answer(request_id).text
+    text = client.response(request_id).text
     assert text.startswith(
         '{"status":"OK","last_offset":1,"producer_id":"q","producer_epoch":2,"seq_start":7,"seq_end":3,"leader":"'
     )
@@ -208,8 +208,8 @@ def test_records_of_version_3_are_read_and_version_2_is_written(client, topic):
 def test_event_id_and_digest_are_kept_in_a_record_of_version_3(client, second_client, topic):
     sent = [Record(b"a", event_id=b"id-1", payload_digest=b"00ff"), Record(b"b"), Record(b"c", event_id=b"id-3")]
     client.publish_batch(Batch(topic, records=sent))
-    for node in (client, second_client):  # the other one has it from the database
-        got = node.consume(topic).records
+    for connection in (client, second_client):  # the other one has it from the database
+        got = connection.consume(topic).records
         assert [(r.version, r.event_id, r.payload_digest) for r in got] == [
             (3, b"id-1", b"00ff"),
             (2, b"", b""),
@@ -278,43 +278,43 @@ def test_a_batch_larger_than_one_stored_row_is_whole_at_every_moment(broker, cli
 def test_duplicates_in_front_are_skipped_and_the_rest_is_appended(client, topic):
     client.publish_batch(batch_of(topic, *[b"pad"] * 10))
     client.publish_batch(numbered(topic, 1, 2, 3))
-    answer = client.publish_batch(numbered(topic, 2, 3, 4, 5))
-    assert (answer["last_offset"], answer["seq_start"], answer["seq_end"]) == (14, 2, 5)
-    answer = client.publish_batch(numbered(topic, 4, 5))
-    assert (answer["last_offset"], answer["seq_start"], answer["seq_end"]) == (14, 4, 5)
+    response = client.publish_batch(numbered(topic, 2, 3, 4, 5))
+    assert (response["last_offset"], response["seq_start"], response["seq_end"]) == (14, 2, 5)
+    response = client.publish_batch(numbered(topic, 4, 5))
+    assert (response["last_offset"], response["seq_start"], response["seq_end"]) == (14, 4, 5)
     assert payloads(client, topic)[10:] == [b"s1", b"s2", b"s3", b"s4", b"s5"]
-    batch_refused(
+    batch_rejected(
         client,
         numbered(topic, 6, 8),
         "broker_error",
         reason=Text("idempotency gap", "producer p", "expected 7", "got 8"),
     )
     assert len(payloads(client, topic)) == 15
-    answer = client.publish_batch(numbered(topic, 6, 6, 7))
-    assert (answer["last_offset"], answer["seq_start"], answer["seq_end"]) == (16, 6, 7)
+    response = client.publish_batch(numbered(topic, 6, 6, 7))
+    assert (response["last_offset"], response["seq_start"], response["seq_end"]) == (16, 6, 7)
     assert payloads(client, topic)[15:] == [b"s6", b"s7"]
 
 
 def test_a_repeated_batch_names_its_original_offset(client, second_client, topic):
     for first in (1, 4, 7):
         client.publish_batch(numbered(topic, first, first + 1, first + 2))
-    for node in (client, second_client):
-        assert node.publish_batch(numbered(topic, 1, 2, 3))["last_offset"] == 2
-        assert node.publish_batch(numbered(topic, 5))["last_offset"] == 4
-        assert node.publish_batch(numbered(topic, 3, 4, 5))["last_offset"] == 4
-        assert node.publish_batch(numbered(topic, 7, 8, 9))["last_offset"] == 8
+    for connection in (client, second_client):
+        assert connection.publish_batch(numbered(topic, 1, 2, 3))["last_offset"] == 2
+        assert connection.publish_batch(numbered(topic, 5))["last_offset"] == 4
+        assert connection.publish_batch(numbered(topic, 3, 4, 5))["last_offset"] == 4
+        assert connection.publish_batch(numbered(topic, 7, 8, 9))["last_offset"] == 8
 
 
 def test_a_batch_that_does_not_start_at_1_is_refused(client, topic):
-    batch_refused(client, numbered(topic, 2, 3), "broker_error", reason=Text("idempotency error"))
+    batch_rejected(client, numbered(topic, 2, 3), "broker_error", reason=Text("idempotency error"))
     assert payloads(client, topic) == []
 
 
 def test_an_older_epoch_refuses_the_whole_batch(client, topic):
     client.publish_batch(numbered(topic, 1, 2, epoch=5))
-    batch_refused(client, numbered(topic, 3, epoch=4), "stale_producer_epoch", producer="p", current="5", got="4")
+    batch_rejected(client, numbered(topic, 3, epoch=4), "stale_producer_epoch", producer="p", current="5", got="4")
     client.publish_batch(numbered(topic, 1, epoch=6))
-    batch_refused(client, numbered(topic, 3, epoch=5), "stale_producer_epoch", producer="p", current="6", got="5")
+    batch_rejected(client, numbered(topic, 3, epoch=5), "stale_producer_epoch", producer="p", current="6", got="5")
     assert payloads(client, topic) == [b"s1", b"s2", b"s1"]
 
 
@@ -324,7 +324,7 @@ def test_a_batch_of_several_producers_is_judged_record_by_record(client, topic):
         return Batch(topic, records=records, acks="all", idempotent=True)
 
     assert client.publish_batch(mixed((b"a", 1), (b"b", 1), (b"a", 2)))["last_offset"] == 2
-    batch_refused(client, mixed((b"a", 3), (b"b", 3)), "broker_error", reason=Text("idempotency gap"))
+    batch_rejected(client, mixed((b"a", 3), (b"b", 3)), "broker_error", reason=Text("idempotency gap"))
     assert client.publish_batch(mixed((b"a", 2), (b"b", 2), (b"a", 3)))["last_offset"] == 4
     assert payloads(client, topic) == [b"a1", b"b1", b"a2", b"b2", b"a3"]
 
@@ -335,7 +335,7 @@ def test_a_producer_id_that_is_deduplicated_has_a_greatest_length(client, topic)
     assert client.publish_batch(numbered(topic, 1, 2, producer=longest))["last_offset"] == 1
     assert client.publish_batch(numbered(topic, 1, 2, producer=longest))["last_offset"] == 1
     for producer in (longer, huge):
-        batch_refused(
+        batch_rejected(
             client,
             numbered(topic, 1, producer=producer),
             "batch_decode_failed",
@@ -358,19 +358,19 @@ def test_records_without_producer_or_number_are_never_duplicates(client, topic):
 
 
 def test_two_nodes_that_get_the_same_batch_store_it_once(broker, second_broker, client, topic):
-    gate, answers = threading.Barrier(6), []
+    gate, responses = threading.Barrier(6), []
 
-    def send(node):
-        with node.client() as connection:
+    def send(target):
+        with target.client() as connection:
             gate.wait(120)
-            answers.append(connection.publish_batch(numbered(topic, *range(1, 51)))["last_offset"])
+            responses.append(connection.publish_batch(numbered(topic, *range(1, 51)))["last_offset"])
 
     threads = [threading.Thread(target=send, args=((broker, second_broker)[n % 2],)) for n in range(6)]
     for thread in threads:
         thread.start()
     for thread in threads:
         thread.join(120)
-    assert answers == [49] * 6
+    assert responses == [49] * 6
     assert payloads(client, topic) == [b"s%d" % n for n in range(1, 51)]
 
 
@@ -385,7 +385,7 @@ def test_a_large_idempotent_batch_is_split_and_repeated_without_a_trace(client, 
 def test_a_large_idempotent_batch_with_a_gap_leaves_nothing(client, topic):
     big = [Record(b"x" * 1000, producer_id=b"p", seq_num=n, epoch=1) for n in range(1, 2001)]
     big.append(Record(b"gap", producer_id=b"p", seq_num=5000, epoch=1))
-    batch_refused(
+    batch_rejected(
         client, Batch(topic, records=big, acks="all", idempotent=True), "broker_error", reason=Text("idempotency gap")
     )
     assert payloads(client, topic) == []

@@ -9,16 +9,16 @@ import reading
 from crs2_stream import Stream
 from crs2client import Batch, Closed, Record
 from harness import SLOWNESS, sql, wait_until
-from refusal import Text, check, refused_in_order
+from rejection import Text, check, rejected_in_order
 
-REFUSALS = reading.refusals("STREAM") | {
+REJECTIONS = reading.rejections("STREAM") | {
     "group_missing": ({"group": None}, "invalid_stream_syntax", {}),
     "group_empty": ({"group": ""}, "invalid_stream_syntax", {}),
     "topic_pattern": ({"topic": "no-*"}, "topic_not_found", {"topic": "no-*"}),
 }
 
 
-def refused_stream(client, fields, code, **expected):
+def stream_rejected(client, fields, code, **expected):
     """The refusal is one stream frame with status ERROR, and the connection stays usable."""
     request_id = client.send("STREAM", {name: value for name, value in fields.items() if value is not None})
     frame = client.recv()
@@ -28,15 +28,15 @@ def refused_stream(client, fields, code, **expected):
     assert client.is_open()
 
 
-@pytest.mark.parametrize("case", REFUSALS)
+@pytest.mark.parametrize("case", REJECTIONS)
 def test_stream_refuses(client, topic, case):
-    changes, code, fields = REFUSALS[case]
-    refused_stream(client, dict(topic=topic, partition="0", group="g") | changes, code, **fields)
+    changes, code, fields = REJECTIONS[case]
+    stream_rejected(client, dict(topic=topic, partition="0", group="g") | changes, code, **fields)
 
 
 def test_stream_checks_in_the_order_of_the_specification(client, make_topic):
     topic = make_topic(auth_policy="deny_read")
-    refused_in_order(
+    rejected_in_order(
         client,
         "STREAM",
         reading.ALL_WRONG,
@@ -229,7 +229,7 @@ def test_no_more_streams_than_the_setting_allows(start_broker, database, new_nam
         client.publish(topic, "x")
         with Stream(broker, topic, group="a") as a, Stream(broker, topic, group="b") as b:
             a.payloads(1), b.payloads(1)
-            refused_stream(client, dict(topic=topic, partition=0, group="c"), "command_failed", reason=Text())
+            stream_rejected(client, dict(topic=topic, partition=0, group="c"), "command_failed", reason=Text())
         wait_until(lambda: broker.metric("pgcursus_connections") == 1, what="the end of the streams")
         with Stream(broker, topic, group="c") as c:
             assert c.payloads(1) == [b"x"]

@@ -8,13 +8,13 @@ import pytest
 
 from crs2client import BrokerError
 from harness import SLOWNESS, SqlSession, sql, wait_until
-from refusal import Text, refused
+from rejection import Text, rejected
 
 INTERNAL = "__consumer_offsets"
 LONG = "x" * 250
 
 # command: {name: (fields, code, fields of the refusal)}; the topic is an existing one unless named.
-REFUSALS = {
+REJECTIONS = {
     "ALTER_TOPIC_CONFIG": {
         "topic_missing": ({"topic": None}, "missing_topic", {"command": "ALTER_TOPIC_CONFIG"}),
         "topic_empty": ({"topic": ""}, "missing_topic", {"command": "ALTER_TOPIC_CONFIG"}),
@@ -102,37 +102,37 @@ REFUSALS = {
         ),
     },
 }
-CASES = [(command, case) for command, cases in REFUSALS.items() for case in cases]
+CASES = [(command, case) for command, cases in REJECTIONS.items() for case in cases]
 
 
 @pytest.mark.parametrize("command,case", CASES, ids=[f"{command}-{case}" for command, case in CASES])
 def test_refusals(client, topic, command, case):
-    request, code, fields = REFUSALS[command][case]
+    request, code, fields = REJECTIONS[command][case]
     request = {"topic": topic} | request
     if code == "topic_revision_conflict":
         fields = fields | {"topic": topic}
     before = client.call("METADATA", topic=topic).text
-    refused(client, command, {k: v for k, v in request.items() if v is not None}, code, **fields)
+    rejected(client, command, {k: v for k, v in request.items() if v is not None}, code, **fields)
     assert client.call("METADATA", topic=topic).text == before
 
 
 def test_checks_come_in_the_order_of_the_specification(client, topic):
     bad = {"topic": "a/b", "min_in_sync_replicas": "", "if_exists": "maybe", "expected_revision": ""}
     for command in ("ALTER_TOPIC_CONFIG", "DELETE", "TRUNCATE"):
-        refused(client, command, bad, "invalid_topic_name", topic="a/b", reason=Text())
+        rejected(client, command, bad, "invalid_topic_name", topic="a/b", reason=Text())
     for command in ("DELETE", "TRUNCATE"):
-        refused(
+        rejected(
             client, command, bad | {"topic": INTERNAL}, f"internal_topic_{command.lower()}_forbidden", topic=INTERNAL
         )
-    refused(
+    rejected(
         client,
         "ALTER_TOPIC_CONFIG",
         {"topic": "no-such", "min_in_sync_replicas": "x"},
         "invalid_min_in_sync_replicas",
         value="x",
     )
-    refused(client, "DELETE", {"topic": "no-such", "if_exists": "x"}, "invalid_if_exists", value="x")
-    refused(client, "TRUNCATE", {"topic": "no-such", "expected_revision": "x"}, "invalid_expected_revision", value="x")
+    rejected(client, "DELETE", {"topic": "no-such", "if_exists": "x"}, "invalid_if_exists", value="x")
+    rejected(client, "TRUNCATE", {"topic": "no-such", "expected_revision": "x"}, "invalid_expected_revision", value="x")
 
 
 # ---- what they do ---------------------------------------------------------------------------------
@@ -167,13 +167,15 @@ def test_delete_is_complete_and_a_namesake_inherits_nothing(client, second_clien
     for sequence in (1, 2, 3):
         second_client.publish(name, "old", producer="p", acks="all", seqNum=sequence, epoch=7)
     assert client.call("DELETE", topic=name).text == f"OK topic={name} deleted=true"
-    for node in (client, second_client):
+    for connection in (client, second_client):
         for command in ("METADATA", "DESCRIBE", "LIST_OFFSETS"):
-            refused(node, command, {"topic": name}, "topic_not_found", topic=name)
-        refused(node, "CONSUME", dict(topic=name, partition=0, offset=0, member="m"), "topic_not_found", topic=name)
-        refused(node, "PUBLISH", dict(topic=name, producerId="p", message="x"), "topic_not_found", topic=name)
-        assert name not in node.call("LIST").ok_fields["topics"].split(",")
-    refused(second_client, "DELETE", {"topic": name}, "topic_not_found", topic=name)
+            rejected(connection, command, {"topic": name}, "topic_not_found", topic=name)
+        rejected(
+            connection, "CONSUME", dict(topic=name, partition=0, offset=0, member="m"), "topic_not_found", topic=name
+        )
+        rejected(connection, "PUBLISH", dict(topic=name, producerId="p", message="x"), "topic_not_found", topic=name)
+        assert name not in connection.call("LIST").ok_fields["topics"].split(",")
+    rejected(second_client, "DELETE", {"topic": name}, "topic_not_found", topic=name)
     assert second_client.call("DELETE", topic=name, if_exists=" TRUE ").text == f"OK topic={name} deleted=false"
 
     fresh = second_client.call("CREATE", topic=name, partitions=1).ok_fields
@@ -195,12 +197,12 @@ def test_truncate_empties_and_keeps_the_definition(client, second_client, make_t
     after = client.call("METADATA", topic=name).ok_fields
     assert second_client.call("METADATA", topic=name).ok_fields["lifecycle_epoch"] == "2"
     assert after == before | {"revision": "2", "lifecycle_epoch": "2", "epochs": "1,1"}
-    for node in (client, second_client):
-        assert node.call("LIST_OFFSETS", topic=name).ok_fields["offsets"] == (
+    for connection in (client, second_client):
+        assert connection.call("LIST_OFFSETS", topic=name).ok_fields["offsets"] == (
             "P0:earliest=0:latest=0:leo=0:hwm=0,P1:earliest=0:latest=0:leo=0:hwm=0"
         )
-        assert node.consume(name).records == []
-    refused(
+        assert connection.consume(name).records == []
+    rejected(
         second_client,
         "TRUNCATE",
         {"topic": name, "expected_revision": 1},
@@ -220,14 +222,14 @@ def test_active_members_block_and_inactive_groups_go_along(client, second_client
     group = f"group-of-{name}"
 
     def join():
-        answer = second_client.call("JOIN_GROUP", group=group, member="m", topic=name).ok_fields
-        return {"group": group, "topic": name, "member": answer["member"], "generation": answer["generation"]}
+        response = second_client.call("JOIN_GROUP", group=group, member="m", topic=name).ok_fields
+        return {"group": group, "topic": name, "member": response["member"], "generation": response["generation"]}
 
     member = join()
     client.publish(name, "x")
     second_client.call("COMMIT_OFFSET", partition=0, offset=1, **member)
     for command, code in (("DELETE", "topic_delete_blocked"), ("TRUNCATE", "topic_truncate_blocked")):
-        refused(
+        rejected(
             client,
             command,
             {"topic": name, "expected_revision": 9, "if_exists": True},
@@ -238,22 +240,24 @@ def test_active_members_block_and_inactive_groups_go_along(client, second_client
     assert client.call("DELETE", topic=other).ok_fields["deleted"] == "true", "another topic is not blocked"
     second_client.call("LEAVE_GROUP", **member)
     assert client.call("TRUNCATE", topic=name, expected_revision=1).ok_fields["revision"] == "2"
-    for node in (client, second_client):
-        refused(node, "HEARTBEAT", member, "group_not_found", group=group)
+    for connection in (client, second_client):
+        rejected(connection, "HEARTBEAT", member, "group_not_found", group=group)
     member = join()
     assert second_client.call("FETCH_OFFSET", group=group, topic=name, partition=0).text == "OK offset=0"
     second_client.call("LEAVE_GROUP", **member)
     assert client.call("DELETE", topic=name).ok_fields["deleted"] == "true"
-    refused(second_client, "GROUP_STATUS", {"group": group}, "group_not_found", group=group)
+    rejected(second_client, "GROUP_STATUS", {"group": group}, "group_not_found", group=group)
 
 
 def test_an_open_transaction_blocks(client, second_client, topic):
-    who = {"transactional_id": f"tx-of-{topic}"}
-    who |= {k: v for k, v in client.call("INIT_PRODUCER_ID", **who).ok_fields.items() if k in ("producerId", "epoch")}
-    client.call("BEGIN_TXN", **who)
-    client.call("TXN_PUBLISH", topic=topic, partition=0, seqNum=1, message="x", **who)
-    refused(second_client, "DELETE", {"topic": topic}, "topic_delete_blocked", topic=topic, reason=Text("tx-of-"))
-    refused(
+    producer = {"transactional_id": f"tx-of-{topic}"}
+    producer |= {
+        k: v for k, v in client.call("INIT_PRODUCER_ID", **producer).ok_fields.items() if k in ("producerId", "epoch")
+    }
+    client.call("BEGIN_TXN", **producer)
+    client.call("TXN_PUBLISH", topic=topic, partition=0, seqNum=1, message="x", **producer)
+    rejected(second_client, "DELETE", {"topic": topic}, "topic_delete_blocked", topic=topic, reason=Text("tx-of-"))
+    rejected(
         second_client,
         "TRUNCATE",
         {"topic": topic, "expected_revision": 9},
@@ -261,13 +265,13 @@ def test_an_open_transaction_blocks(client, second_client, topic):
         topic=topic,
         reason=Text("tx-of-"),
     )
-    client.call("END_TXN", result="commit", **who)
+    client.call("END_TXN", result="commit", **producer)
     assert [r.payload for r in second_client.consume(topic).records] == [b"x"]
     assert client.call("TRUNCATE", topic=topic, expected_revision=1).ok_fields["revision"] == "2"
     assert second_client.consume(topic).records == []
-    assert client.call("TXN_STATUS", **who).text.startswith("OK"), "the transaction's outcome is not forgotten"
+    assert client.call("TXN_STATUS", **producer).text.startswith("OK"), "the transaction's outcome is not forgotten"
     assert second_client.call("DELETE", topic=topic).ok_fields["deleted"] == "true"
-    assert client.call("TXN_STATUS", **who).text.startswith("OK")
+    assert client.call("TXN_STATUS", **producer).text.startswith("OK")
 
 
 def test_what_postgresql_refuses_is_named_and_changes_nothing(start_broker, database):
@@ -284,17 +288,17 @@ def test_what_postgresql_refuses_is_named_and_changes_nothing(start_broker, data
               FOR EACH ROW EXECUTE FUNCTION public.fail()""",
         )
         why = Text("made of cheese")
-        refused(client, "CREATE", {"topic": "new"}, "create_topic_failed", topic="new", reason=why)
-        refused(client, "CREATE", {"topic": "t", "retention_hours": 1}, "create_topic_failed", topic="t", reason=why)
-        refused(
+        rejected(client, "CREATE", {"topic": "new"}, "create_topic_failed", topic="new", reason=why)
+        rejected(client, "CREATE", {"topic": "t", "retention_hours": 1}, "create_topic_failed", topic="t", reason=why)
+        rejected(
             client,
             "ALTER_TOPIC_CONFIG",
             {"topic": "t", "min_in_sync_replicas": 2},
             "alter_topic_config_failed",
             reason=why,
         )
-        refused(client, "DELETE", {"topic": "t"}, "delete_topic_failed", topic="t", reason=why)
-        refused(
+        rejected(client, "DELETE", {"topic": "t"}, "delete_topic_failed", topic="t", reason=why)
+        rejected(
             client, "TRUNCATE", {"topic": "t", "expected_revision": 1}, "truncate_topic_failed", topic="t", reason=why
         )
         sql(
@@ -303,7 +307,7 @@ def test_what_postgresql_refuses_is_named_and_changes_nothing(start_broker, data
             CREATE OR REPLACE FUNCTION public.fail() RETURNS trigger LANGUAGE plpgsql AS
               $$BEGIN RAISE EXCEPTION 'no space left on device' USING ERRCODE = 'disk_full'; END$$""",
         )
-        refused(client, "DELETE", {"topic": "t"}, "delete_topic_failed", topic="t", reason=Text("no space left"))
+        rejected(client, "DELETE", {"topic": "t"}, "delete_topic_failed", topic="t", reason=Text("no space left"))
         sql(database, "DROP TRIGGER fail ON pgcursus.topic_definitions")
         assert revision(client, "t") == (1, 1) and len(client.consume("t").records) == 1
         assert client.publish("t", "y")["last_offset"] == 1
@@ -317,14 +321,17 @@ def test_long_polls_of_a_deleted_topic_end_at_once(broker, second_broker, client
     with broker.client() as here, second_broker.client() as there:
         here.consume(topic), there.consume(topic)  # both nodes know the topic
         waiting = [
-            (node, node.send("CONSUME", dict(topic=topic, partition=0, offset=1, member="m", wait_ms=20000)))
-            for node in (here, there)
+            (
+                connection,
+                connection.send("CONSUME", dict(topic=topic, partition=0, offset=1, member="m", wait_ms=20000)),
+            )
+            for connection in (here, there)
         ]
         time.sleep(0.2)
         client.call("DELETE", topic=topic)
-        for node, request in waiting:
+        for connection, request in waiting:
             with pytest.raises(BrokerError) as caught:
-                node.answer(request)
+                connection.response(request)
             assert caught.value.code == "topic_not_found"
 
 
@@ -333,12 +340,12 @@ def test_long_polls_of_a_truncated_topic_learn_that_their_offset_is_gone(broker,
     with broker.client() as here, second_broker.client() as there:
         here.consume(topic), there.consume(topic)
         poll = dict(topic=topic, partition=0, offset=1, member="m", wait_ms=20000)
-        waiting = [(node, node.send("CONSUME", poll)) for node in (here, there)]
+        waiting = [(connection, connection.send("CONSUME", poll)) for connection in (here, there)]
         time.sleep(0.2)
         client.call("TRUNCATE", topic=topic, expected_revision=1)
-        for node, request in waiting:
+        for connection, request in waiting:
             with pytest.raises(BrokerError) as caught:
-                node.answer(request)
+                connection.response(request)
             assert (caught.value.code, caught.value.fields) == (
                 "OFFSET_OUT_OF_RANGE",
                 {"requested": "1", "earliest": "0", "latest": "0"},
@@ -353,8 +360,8 @@ def test_deletion_waits_for_a_publishing_transaction_and_then_takes_it_along(bro
         time.sleep(0.3)
         other.call("METADATA", topic=name)
         session.run("COMMIT")
-        assert client.answer(request).text == f"OK topic={name} deleted=true"
-    refused(client, "METADATA", {"topic": name}, "topic_not_found", topic=name)
+        assert client.response(request).text == f"OK topic={name} deleted=true"
+    rejected(client, "METADATA", {"topic": name}, "topic_not_found", topic=name)
 
 
 def test_deletion_gives_up_in_time_and_lets_publishers_through_meanwhile(start_broker, database):
@@ -368,7 +375,7 @@ def test_deletion_gives_up_in_time_and_lets_publishers_through_meanwhile(start_b
                 published += publisher.publish("t", "x", 0)["last_offset"] >= 0
             assert published >= 3, "a deletion that waits must not keep every partition"
             with pytest.raises(BrokerError) as caught:
-                client.answer(request)
+                client.response(request)
             assert (caught.value.code, caught.value.fields) == ("request_timeout", {"outcome": "not_accepted"})
             session.run("COMMIT")
         assert len(client.consume("t", 1).records) == 1, "nothing was deleted"
@@ -377,26 +384,26 @@ def test_deletion_gives_up_in_time_and_lets_publishers_through_meanwhile(start_b
 
 def in_parallel(work):
     """Runs the functions at the same time and returns what each returned, or the broker's refusal."""
-    answers, gate = [None] * len(work), threading.Barrier(len(work))
+    responses, gate = [None] * len(work), threading.Barrier(len(work))
 
     def run(number):
         gate.wait(120)
         try:
-            answers[number] = work[number]()
+            responses[number] = work[number]()
         except BrokerError as error:
-            answers[number] = error
+            responses[number] = error
 
     threads = [threading.Thread(target=run, args=(n,)) for n in range(len(work))]
     for thread in threads:
         thread.start()
     for thread in threads:
         thread.join(120)
-    return answers
+    return responses
 
 
 @pytest.fixture
 def eight_clients(broker, second_broker):
-    clients = [node.client() for node in (broker, second_broker) for _ in range(4)]
+    clients = [target.client() for target in (broker, second_broker) for _ in range(4)]
     yield clients
     for client in clients:
         client.close()
@@ -405,22 +412,22 @@ def eight_clients(broker, second_broker):
 def test_of_simultaneous_truncations_one_happens(eight_clients, make_topic):
     name = make_topic(partitions=2)
     for round_number in (1, 2, 3):
-        answers = in_parallel(
+        responses = in_parallel(
             [lambda c=c: c.call("TRUNCATE", topic=name, expected_revision=round_number) for c in eight_clients]
         )
-        codes = sorted(a.code for a in answers if isinstance(a, BrokerError))
+        codes = sorted(a.code for a in responses if isinstance(a, BrokerError))
         assert codes == ["topic_revision_conflict"] * 7
         assert revision(eight_clients[0], name) == (round_number + 1, round_number + 1)
 
 
 def test_of_simultaneous_deletions_one_happens(eight_clients, make_topic):
     name = make_topic(partitions=2)
-    answers = in_parallel(
+    responses = in_parallel(
         [lambda c=c, n=n: c.call("DELETE", topic=name, if_exists=n % 2 == 0) for n, c in enumerate(eight_clients)]
     )
-    texts = [a.text for a in answers if not isinstance(a, BrokerError)]
+    texts = [a.text for a in responses if not isinstance(a, BrokerError)]
     assert texts.count(f"OK topic={name} deleted=true") == 1
-    assert {a.code for a in answers if isinstance(a, BrokerError)} <= {"topic_not_found"}
+    assert {a.code for a in responses if isinstance(a, BrokerError)} <= {"topic_not_found"}
     assert len(texts) >= 4, "if_exists never refuses"
 
 
@@ -433,8 +440,10 @@ def test_patches_and_alterations_of_different_fields_all_survive(eight_clients, 
         ("CREATE", {"partitions": 3}),
         ("CREATE", {"retention_bytes": 7}),
     ]
-    answers = in_parallel([lambda c=c, r=r: c.call(r[0], topic=name, **r[1]) for c, r in zip(eight_clients, requests)])
-    assert not [a for a in answers if isinstance(a, BrokerError)]
+    responses = in_parallel(
+        [lambda c=c, r=r: c.call(r[0], topic=name, **r[1]) for c, r in zip(eight_clients, requests)]
+    )
+    assert not [a for a in responses if isinstance(a, BrokerError)]
     fields = eight_clients[7].call("CREATE", topic=name).ok_fields
     assert [
         fields[n]
@@ -482,13 +491,13 @@ def test_no_record_outlives_its_log_and_none_acknowledged_later_is_lost(broker, 
     deadline, switches = time.monotonic() + 3, 0
     with broker.client() as here, second_broker.client() as there:
         while time.monotonic() < deadline or switches < 6:
-            node, other = (here, there) if switches % 2 else (there, here)
+            connection, other = (here, there) if switches % 2 else (there, here)
             time.sleep(0.05)
             switch_began = time.monotonic()
             if switches % 3:
-                node.call("TRUNCATE", topic=name, expected_revision=revision(other, name)[0])
+                connection.call("TRUNCATE", topic=name, expected_revision=revision(other, name)[0])
             else:
-                node.call("DELETE", topic=name)
+                connection.call("DELETE", topic=name)
                 other.call("CREATE", topic=name, partitions=1)
             switch_ended, switches = time.monotonic(), switches + 1
         wait_until(
@@ -503,10 +512,10 @@ def test_no_record_outlives_its_log_and_none_acknowledged_later_is_lost(broker, 
     assert not [w for p in publishers for w in p.wrong]
     found = {r.payload: r.offset for r in records}
     assert [r.offset for r in records] == list(range(len(records))) and len(found) == len(records)
-    acked = {record: answer for p in publishers for record, answer in p.acked.items()}
+    acked = {record: response for p in publishers for record, response in p.acked.items()}
     survivors = [record for record in found if record in acked and acked[record][1] < switch_began]
     assert not survivors, "records of an old log are there"
-    later = {record: answer[2] for record, answer in acked.items() if answer[0] > switch_ended}
+    later = {record: response[2] for record, response in acked.items() if response[0] > switch_ended}
     assert {record: found.get(record) for record in later} == later
 
     wait_until(

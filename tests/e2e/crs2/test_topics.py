@@ -6,7 +6,7 @@ import pytest
 
 import crs2client as crs2
 from crs2client import COMMANDS, INTERNAL_COMMANDS, BrokerError
-from refusal import Text, refused
+from rejection import Text, rejected
 
 POSITIVE = {"reason": "must be a positive integer"}
 HELP = (
@@ -47,7 +47,7 @@ def line(topic, **changes):
 # ---- CREATE: refusals -----------------------------------------------------------------------------
 
 # name: (definition made before or None, request without topic, code, fields)
-REFUSALS = {
+REJECTIONS = {
     "partitions_zero": (None, {"partitions": 0}, "invalid_partitions", POSITIVE),
     "partitions_negative": (None, {"partitions": -1}, "invalid_partitions", POSITIVE),
     "partitions_empty": (None, {"partitions": ""}, "invalid_partitions", POSITIVE),
@@ -198,26 +198,26 @@ REFUSALS = {
 }
 
 
-@pytest.mark.parametrize("case", REFUSALS)
+@pytest.mark.parametrize("case", REJECTIONS)
 def test_create_refuses(client, new_name, case):
-    before, request, code, fields = REFUSALS[case]
+    before, request, code, fields = REJECTIONS[case]
     name = new_name()
     if before is not None:
         first = client.call("CREATE", topic=name, **before).text
     if code == "create_topic_failed":
         fields = fields | {"topic": name}
-    refused(client, "CREATE", {"topic": name} | request, code, **fields)
+    rejected(client, "CREATE", {"topic": name} | request, code, **fields)
     # Nothing else happened: the old definition stands, and a new topic was not made.
     if before is not None:
         assert client.call("CREATE", topic=name).text == first
     else:
-        refused(client, "METADATA", {"topic": name}, "topic_not_found", topic=name)
+        rejected(client, "METADATA", {"topic": name}, "topic_not_found", topic=name)
 
 
 @pytest.mark.parametrize("name", ["", None])
 def test_create_without_a_name_is_refused(client, name):
     fields = {} if name is None else {"topic": name}
-    refused(client, "CREATE", fields, "missing_topic", expected=Text())
+    rejected(client, "CREATE", fields, "missing_topic", expected=Text())
 
 
 @pytest.mark.parametrize(
@@ -249,7 +249,7 @@ def test_create_without_a_name_is_refused(client, name):
 )
 def test_create_refuses_names_outside_the_alphabet(client, name):
     shown = name.decode(errors="surrogateescape") if isinstance(name, bytes) else name
-    refused(client, "CREATE", {"topic": name}, "invalid_topic_name", topic=shown, reason=Text())
+    rejected(client, "CREATE", {"topic": name}, "invalid_topic_name", topic=shown, reason=Text())
 
 
 @pytest.mark.parametrize("stem", ["A.b_c-D=9", "-", "=", "...", "x" * 200])
@@ -313,22 +313,22 @@ def test_create_checks_in_the_order_of_the_specification(client):
         "invalid_topic_policy",
         "invalid_topic_policy",
     ]
-    refused(client, "CREATE", fields, "invalid_min_in_sync_replicas", value="2", replication_factor="1")
+    rejected(client, "CREATE", fields, "invalid_min_in_sync_replicas", value="2", replication_factor="1")
     fields["min_in_sync_replicas"] = 1
-    refused(client, "CREATE", fields, "invalid_topic_policy", reason=Text("retention_hours"))
+    rejected(client, "CREATE", fields, "invalid_topic_policy", reason=Text("retention_hours"))
     fields["retention_hours"] = 0
-    refused(client, "CREATE", fields, "invalid_topic_policy", field="cleanup_policy", reason=Text())
+    rejected(client, "CREATE", fields, "invalid_topic_policy", field="cleanup_policy", reason=Text())
 
 
 def test_capacity_limits_are_kept(start_broker, database):
     broker = start_broker(database, max_topics=2, max_partitions_per_topic=3, max_partitions=5)
     with broker.client() as client:
-        refused(client, "CREATE", {"topic": "a", "partitions": 4}, "create_topic_failed", topic="a", reason=Text())
+        rejected(client, "CREATE", {"topic": "a", "partitions": 4}, "create_topic_failed", topic="a", reason=Text())
         client.call("CREATE", topic="a", partitions=3)
-        refused(client, "CREATE", {"topic": "b", "partitions": 3}, "create_topic_failed", topic="b", reason=Text())
+        rejected(client, "CREATE", {"topic": "b", "partitions": 3}, "create_topic_failed", topic="b", reason=Text())
         client.call("CREATE", topic="b", partitions=2)
-        refused(client, "CREATE", {"topic": "b", "partitions": 3}, "create_topic_failed", topic="b", reason=Text())
-        refused(client, "CREATE", {"topic": "c", "partitions": 1}, "create_topic_failed", topic="c", reason=Text())
+        rejected(client, "CREATE", {"topic": "b", "partitions": 3}, "create_topic_failed", topic="b", reason=Text())
+        rejected(client, "CREATE", {"topic": "c", "partitions": 1}, "create_topic_failed", topic="c", reason=Text())
         assert client.call("LIST").text == "OK count=2 topics=a,b"
 
 
@@ -393,7 +393,7 @@ def test_a_large_replication_factor_is_never_cut(client, new_name):
         assert client.call("CREATE", topic=name, replication_factor=big).text == line(name, replication_factor=big)
     except BrokerError as error:
         assert error.code in ("create_topic_failed", "invalid_replication_factor")
-        refused(client, "METADATA", {"topic": name}, "topic_not_found", topic=name)
+        rejected(client, "METADATA", {"topic": name}, "topic_not_found", topic=name)
 
 
 def test_patches_raise_the_revision_once_per_effective_change(client, new_name):
@@ -455,8 +455,8 @@ def test_simultaneous_patches_of_different_fields_all_survive(broker, second_bro
         client.call("CREATE", topic=name, partitions=1)
     gate = threading.Barrier(len(patches))
 
-    def patch(node, fields):
-        with node.client() as client:
+    def patch(target, fields):
+        with target.client() as client:
             gate.wait(120)
             client.call("CREATE", topic=name, **fields)
 
@@ -478,26 +478,26 @@ def test_simultaneous_patches_of_different_fields_all_survive(broker, second_bro
 
 
 def test_simultaneous_creators_make_one_topic(broker, second_broker, new_name):
-    name, answers, gate = new_name(), [], threading.Barrier(8)
+    name, responses, gate = new_name(), [], threading.Barrier(8)
 
-    def create(node):
-        with node.client() as client:
+    def create(target):
+        with target.client() as client:
             gate.wait(120)
-            answers.append(client.call("CREATE", topic=name, partitions=2).text)
+            responses.append(client.call("CREATE", topic=name, partitions=2).text)
 
     threads = [threading.Thread(target=create, args=((broker, second_broker)[n % 2],)) for n in range(8)]
     for thread in threads:
         thread.start()
     for thread in threads:
         thread.join(120)
-    assert answers == [line(name, partitions=2)] * 8
+    assert responses == [line(name, partitions=2)] * 8
 
 
 def test_the_internal_topic_is_reserved(client):
     name = "__consumer_offsets"
-    refused(client, "CREATE", {"topic": name}, "create_topic_failed", topic=name, reason=Text())
+    rejected(client, "CREATE", {"topic": name}, "create_topic_failed", topic=name, reason=Text())
     for command in ("DESCRIBE", "METADATA", "LIST_OFFSETS"):
-        refused(client, command, {"topic": name}, "topic_not_found", topic=name)
+        rejected(client, command, {"topic": name}, "topic_not_found", topic=name)
     assert name not in client.call("LIST").ok_fields["topics"].split(",")
 
 
@@ -533,10 +533,10 @@ def test_describe_has_the_keys_in_order(client, make_topic):
         partitions=2, retention_hours=1, retention_bytes=2, read_acl="a,b", write_acl="c", min_in_sync_replicas=1
     )
     client.publish(name, "x", partition=1)
-    answer = client.call("DESCRIBE", topic=name).json
-    assert list(answer) == ["status", "topic", "definition", "partitions"]
-    assert (answer["status"], answer["topic"]) == ("OK", name)
-    definition = answer["definition"]
+    response = client.call("DESCRIBE", topic=name).json
+    assert list(response) == ["status", "topic", "definition", "partitions"]
+    assert (response["status"], response["topic"]) == ("OK", name)
+    definition = response["definition"]
     assert list(definition) == [
         "name",
         "revision",
@@ -557,7 +557,7 @@ def test_describe_has_the_keys_in_order(client, make_topic):
         ("write_acl", ["c"]),
         ("min_in_sync_replicas", 1),
     ]
-    for number, partition in enumerate(answer["partitions"]):
+    for number, partition in enumerate(response["partitions"]):
         assert list(partition) == ["id", "leader", "replicas", "isr", "leo", "hwm"]
         assert (partition["id"], partition["leo"], partition["hwm"]) == (number, number, number)
         assert partition["leader"].count(":") == 1
@@ -602,14 +602,14 @@ def test_list_offsets_prints_each_partition(client, make_topic):
 
 @pytest.mark.parametrize("partition", ["x", "1.0", " 0", "0x0", 1 << 64])
 def test_list_offsets_refuses_malformed_partitions(client, topic, partition):
-    refused(
+    rejected(
         client, "LIST_OFFSETS", {"topic": topic, "partition": partition}, "invalid_partition", command="LIST_OFFSETS"
     )
 
 
 @pytest.mark.parametrize("partition", [-1, 1, 7, 1 << 32, (1 << 63) - 1])
 def test_list_offsets_refuses_partitions_that_are_not_there(client, topic, partition):
-    refused(
+    rejected(
         client,
         "LIST_OFFSETS",
         {"topic": topic, "partition": partition},
@@ -620,7 +620,7 @@ def test_list_offsets_refuses_partitions_that_are_not_there(client, topic, parti
 
 def test_list_offsets_refuses_unreadable_topics(client, make_topic):
     name = make_topic(auth_policy="deny_read")
-    refused(
+    rejected(
         client,
         "LIST_OFFSETS",
         {"topic": name, "partition": "x"},
@@ -639,10 +639,10 @@ MISSING = {
 
 @pytest.mark.parametrize("command", MISSING)
 def test_reading_commands_need_a_known_topic(client, new_name, command):
-    refused(client, command, {}, "missing_topic", **MISSING[command])
-    refused(client, command, {"topic": ""}, "missing_topic", **MISSING[command])
+    rejected(client, command, {}, "missing_topic", **MISSING[command])
+    rejected(client, command, {"topic": ""}, "missing_topic", **MISSING[command])
     name = new_name()
-    refused(client, command, {"topic": name}, "topic_not_found", topic=name)
+    rejected(client, command, {"topic": name}, "topic_not_found", topic=name)
 
 
 @pytest.mark.parametrize("name", ["'; DROP TABLE x; --", "a\0b", "über", b"\xff\xfe", "x" * 100_000, "a\nb c"])
@@ -663,7 +663,7 @@ PUBLIC = [name for name in COMMANDS if name not in INTERNAL_COMMANDS + ["NEGOTIA
 def test_every_public_command_answers(client, command):
     request_id = client.send(command, {"topic": "made-by-public-commands", "group": "g", "member": "m"})
     try:
-        client.answer(request_id, command)
+        client.response(request_id, command)
     except BrokerError as error:
         assert error.code and error.class_name
     assert client.is_open()
@@ -680,33 +680,33 @@ def test_streaming_commands_refuse_with_an_error_frame(client, command):
 
 @pytest.mark.parametrize("command", INTERNAL_COMMANDS)
 def test_internal_commands_are_never_executed_for_a_client(client, command):
-    refused(client, command, {"topic": "t", "internal_token": "x"}, "internal_command_unauthorized", command=command)
+    rejected(client, command, {"topic": "t", "internal_token": "x"}, "internal_command_unauthorized", command=command)
 
 
 def test_unknown_fields_and_any_order_are_accepted(client, new_name):
     name = new_name()
     fields = [("zzz", "1"), ("partitions", "2"), ("topic", name), ("_x", ""), ("toPic", "y")]
     request_id = client.send("CREATE", fields)
-    assert client.answer(request_id).text == line(name, partitions=2)
+    assert client.response(request_id).text == line(name, partitions=2)
     request_id = client.send("CREATE", [("toPic", name)])
     with pytest.raises(BrokerError) as caught:
-        client.answer(request_id)
+        client.response(request_id)
     assert caught.value.code == "missing_topic", "field names are case-sensitive"
 
 
 def test_positional_arguments_are_ignored_by_commands_with_fields(client, topic):
     request_id = client.send("METADATA", {"topic": topic}, positionals=["a", "b"])
-    assert client.answer(request_id).ok_fields["topic"] == topic
+    assert client.response(request_id).ok_fields["topic"] == topic
 
 
 @pytest.mark.parametrize("command", ["LIST", "HELP", "LIST_GROUPS", "LIST_CLUSTER", "CLUSTER_STATUS"])
 def test_commands_without_fields_ignore_any(client, command):
     request_id = client.send(command, {"topic": "x", "y": ""}, positionals=["z"])
-    assert client.answer(request_id).text.startswith("OK ")
+    assert client.response(request_id).text.startswith("OK ")
 
 
 def test_authentication_fails_while_it_is_switched_off(client):
-    refused(client, "AUTH", {"principal": "a", "token": "b"}, "authentication_failed", mechanism="PLAIN")
-    refused(client, "AUTH", {"principal": " ", "token": "b"}, "invalid_auth", command="AUTH")
-    refused(client, "LIST", {"principal": "a", "auth_token": "b"}, "authentication_failed", mechanism="PLAIN")
-    refused(client, "LIST", {"principal": "a"}, "invalid_auth", reason="principal_and_auth_token_required")
+    rejected(client, "AUTH", {"principal": "a", "token": "b"}, "authentication_failed", mechanism="PLAIN")
+    rejected(client, "AUTH", {"principal": " ", "token": "b"}, "invalid_auth", command="AUTH")
+    rejected(client, "LIST", {"principal": "a", "auth_token": "b"}, "authentication_failed", mechanism="PLAIN")
+    rejected(client, "LIST", {"principal": "a"}, "invalid_auth", reason="principal_and_auth_token_required")

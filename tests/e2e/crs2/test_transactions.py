@@ -13,7 +13,7 @@ import harness
 from crs2_producer import Txn
 from crs2client import BrokerError
 from proxy import Proxy
-from refusal import Text, check, refused
+from rejection import Text, check, rejected
 
 MARKER = b"__cursus_txn_control_marker__"
 
@@ -55,14 +55,14 @@ def C(command):
     return {"command": command}
 
 
-SESSION_REFUSALS = {
+SESSION_REJECTIONS = {
     "id_missing": ({"transactional_id": None}, "missing_transactional_id", None),
     "id_with_blank": ({"transactional_id": "a b"}, "invalid_transactional_id", None),
     "producer_missing": ({"producerId": None}, "missing_producer_id", None),
     "producer_with_blank": ({"producerId": "a b"}, "invalid_producer_id", None),
     "epoch_word": ({"epoch": "x"}, "invalid_epoch", {"reason": Text()}),
 }
-PUBLISH_REFUSALS = SESSION_REFUSALS | {
+PUBLISH_REJECTIONS = SESSION_REJECTIONS | {
     "topic_missing": ({"topic": None}, "missing_topic", None),
     "message_missing": ({"message": ""}, "missing_message", None),
     "partition_word": ({"partition": "x"}, "invalid_partition", {"reason": Text()}),
@@ -101,11 +101,11 @@ def changed(fields, changes):
     return {name: value for name, value in (fields | changes).items() if value is not None}
 
 
-@pytest.mark.parametrize("case", PUBLISH_REFUSALS)
+@pytest.mark.parametrize("case", PUBLISH_REJECTIONS)
 def test_txn_publish_refuses_and_stores_nothing(client, topic, txn, case):
-    changes, code, fields = PUBLISH_REFUSALS[case]
+    changes, code, fields = PUBLISH_REJECTIONS[case]
     request = changed(txn.session | dict(topic=topic, message="x", seqNum="1"), changes)
-    refused(client, "TXN_PUBLISH", request, code, **(C("TXN_PUBLISH") if fields is None else fields))
+    rejected(client, "TXN_PUBLISH", request, code, **(C("TXN_PUBLISH") if fields is None else fields))
     assert everything(client, topic) == []
 
 
@@ -136,16 +136,16 @@ def test_txn_publish_checks_in_order(client, make_topic, txn, new_name):
 
 
 @pytest.mark.parametrize("command", ["BEGIN_TXN", "END_TXN"])
-@pytest.mark.parametrize("case", SESSION_REFUSALS)
+@pytest.mark.parametrize("case", SESSION_REJECTIONS)
 def test_begin_and_end_check_their_session(client, txn, command, case):
-    changes, code, fields = SESSION_REFUSALS[case]
+    changes, code, fields = SESSION_REJECTIONS[case]
     request = changed(txn.session | {"result": "abort"}, changes)
-    refused(client, command, request, code, **(C(command) if fields is None else fields))
+    rejected(client, command, request, code, **(C(command) if fields is None else fields))
 
 
 def test_begin_refusals(client, txn):
     fenced = dict(transactional_id=txn.name, current_epoch="1")
-    refused(
+    rejected(
         client,
         "BEGIN_TXN",
         txn.session | {"transactional_id": "never"},
@@ -153,11 +153,11 @@ def test_begin_refusals(client, txn):
         reason=Text("never"),
     )
     txn.init()
-    refused(client, "BEGIN_TXN", txn.session | {"epoch": "0"}, "producer_fenced", requested_epoch="0", **fenced)
-    refused(client, "BEGIN_TXN", txn.session | {"producerId": "p"}, "producer_fenced", requested_epoch="1", **fenced)
-    refused(client, "BEGIN_TXN", txn.session | {"epoch": "2"}, "transaction_begin_failed", reason=Text("2"))
+    rejected(client, "BEGIN_TXN", txn.session | {"epoch": "0"}, "producer_fenced", requested_epoch="0", **fenced)
+    rejected(client, "BEGIN_TXN", txn.session | {"producerId": "p"}, "producer_fenced", requested_epoch="1", **fenced)
+    rejected(client, "BEGIN_TXN", txn.session | {"epoch": "2"}, "transaction_begin_failed", reason=Text("2"))
     txn.begin()
-    refused(
+    rejected(
         client, "BEGIN_TXN", txn.session, "producer_reinitialization_required", transactional_id=txn.name, epoch="1"
     )
 
@@ -165,7 +165,7 @@ def test_begin_refusals(client, txn):
 @pytest.mark.parametrize("result", [None, "", "x", "committed"])
 def test_end_refuses_other_results(client, txn, result):
     txn.begin()
-    refused(
+    rejected(
         client, "END_TXN", changed(txn.session, {"result": result}), "invalid_transaction_result", value=result or ""
     )
     assert txn.status()[0] == "open"
@@ -180,10 +180,10 @@ def test_end_takes_its_result_by_every_name_in_any_case(client, txn, name):
 
 
 def test_status_and_init_refusals(client):
-    refused(client, "TXN_STATUS", {}, "missing_transactional_id", command="TXN_STATUS")
-    refused(client, "TXN_STATUS", {"transactional_id": "never"}, "transaction_not_found", reason=Text("never"))
-    refused(client, "INIT_PRODUCER_ID", {}, "missing_transactional_id", command="INIT_PRODUCER_ID")
-    refused(
+    rejected(client, "TXN_STATUS", {}, "missing_transactional_id", command="TXN_STATUS")
+    rejected(client, "TXN_STATUS", {"transactional_id": "never"}, "transaction_not_found", reason=Text("never"))
+    rejected(client, "INIT_PRODUCER_ID", {}, "missing_transactional_id", command="INIT_PRODUCER_ID")
+    rejected(
         client,
         "INIT_PRODUCER_ID",
         {"transactional_id": "a\x7f"},
@@ -206,15 +206,15 @@ def test_the_worked_run(client, topic, new_name):
     assert txn.end() == ("committed", 1, 0)
     assert committed(client, topic) == [(0, b"a"), (1, b"b")]
     assert txn.end() == ("committed", 1, 0)
-    refused(
+    rejected(
         client, "END_TXN", txn.session | {"result": "abort"}, "transaction_already_committed", transactional_id=txn.name
     )
-    refused(
+    rejected(
         client, "BEGIN_TXN", txn.session, "producer_reinitialization_required", transactional_id=txn.name, epoch="0"
     )
     old = txn.session
     assert txn.init().epoch == 1
-    refused(
+    rejected(
         client,
         "TXN_PUBLISH",
         old | dict(topic=topic, message="x", seqNum="2"),
@@ -227,7 +227,7 @@ def test_the_worked_run(client, topic, new_name):
 
 def test_ends_by_state(client, topic, txn):
     aborted = ("transaction_aborted", {"transactional_id": txn.name})
-    refused(client, "END_TXN", txn.session | {"result": "commit"}, aborted[0], **aborted[1])
+    rejected(client, "END_TXN", txn.session | {"result": "commit"}, aborted[0], **aborted[1])
     assert txn.status() == ("aborted", 0, 0, 0)
     assert txn.end("abort") == ("aborted", 0, 0)
     txn.begin()
@@ -236,8 +236,8 @@ def test_ends_by_state(client, topic, txn):
     assert txn.status() == ("open", 1, 1, 0)
     assert txn.end("abort") == ("aborted", 1, 0)
     assert txn.end("abort") == ("aborted", 1, 0)
-    refused(client, "END_TXN", txn.session | {"result": "commit"}, aborted[0], **aborted[1])
-    refused(
+    rejected(client, "END_TXN", txn.session | {"result": "commit"}, aborted[0], **aborted[1])
+    rejected(
         client,
         "TXN_PUBLISH",
         txn.session | dict(topic=topic, message="x", seqNum="2"),
@@ -250,15 +250,15 @@ def test_ends_by_state(client, topic, txn):
 def test_requests_sent_again_append_once_wherever_they_are_sent(client, second_client, make_topic, txn):
     topic = make_topic(partitions=4)
     txn.begin()
-    places = [txn.publish(topic, f"m{n}", number=n, partition="-1") for n in range(1, 9)]
-    assert sorted(places) == [0, 0, 1, 1, 2, 2, 3, 3], "without a key records take turns"
+    partitions = [txn.publish(topic, f"m{n}", number=n, partition="-1") for n in range(1, 9)]
+    assert sorted(partitions) == [0, 0, 1, 1, 2, 2, 3, 3], "without a key records take turns"
     keyed = txn.publish(topic, "k", number=9, key="user-1")
     assert keyed == 0
     again = Txn.__new__(Txn)
     again.__dict__ = txn.__dict__ | {"client": second_client}
-    assert [again.publish(topic, f"m{n}", number=n) for n in range(1, 9)] == places
+    assert [again.publish(topic, f"m{n}", number=n) for n in range(1, 9)] == partitions
     assert again.publish(topic, "other", number=1, partition="2") == 2, "another requested partition"
-    refused(
+    rejected(
         second_client,
         "TXN_PUBLISH",
         txn.session | dict(topic=topic, message="other", seqNum="1"),
@@ -347,8 +347,8 @@ def test_a_reader_waits_for_the_end_of_a_transaction(broker, second_broker, clie
         assert time.monotonic() - start > 0.29
     got = {}
 
-    def wait(name, node):
-        with node.client() as reader:
+    def wait(name, target):
+        with target.client() as reader:
             got[name] = committed(reader, topic, wait_ms="25000")
 
     threads = [threading.Thread(target=wait, args=pair) for pair in enumerate((broker, second_broker))]
@@ -411,8 +411,10 @@ def test_a_new_session_ends_and_fences_the_old_one(client, second_client, topic,
     new.publish(topic, "new")
     fence = dict(transactional_id=txn.name, current_epoch=str(new.epoch), requested_epoch=str(txn.epoch))
     for result in ("commit", "abort"):
-        refused(client, "END_TXN", txn.session | {"result": result}, "producer_fenced", **fence)
-    refused(client, "TXN_PUBLISH", txn.session | dict(topic=topic, message="x", seqNum="9"), "producer_fenced", **fence)
+        rejected(client, "END_TXN", txn.session | {"result": result}, "producer_fenced", **fence)
+    rejected(
+        client, "TXN_PUBLISH", txn.session | dict(topic=topic, message="x", seqNum="9"), "producer_fenced", **fence
+    )
     assert new.status() == ("open", 1, 1, 0)
     assert new.end() == ("committed", 1, 0)
     assert [p for _, p in committed(client, topic)] == [b"new"]
@@ -454,14 +456,14 @@ def test_deadlines_are_kept_by_touch_and_by_housekeeping(database, start_broker)
         touched.publish("t", "x")
         left.publish("t", "y")
         time.sleep(4.1)
-        refused(
+        rejected(
             client,
             "TXN_PUBLISH",
             touched.session | dict(topic="t", message="z", seqNum="2"),
             "transaction_publish_failed",
             reason="transaction touched is aborted",
         )
-        refused(
+        rejected(
             client, "END_TXN", touched.session | {"result": "commit"}, "transaction_aborted", transactional_id="touched"
         )
         assert touched.end("abort") == ("aborted", 1, 0)
@@ -514,27 +516,29 @@ class Member:
 
     def __init__(self, client, group, topic):
         self.client, self.group, self.topic = client, group, topic
-        answer = client.call("JOIN_GROUP", topic=topic, group=group, member="w").ok_fields
-        self.member, self.generation = answer["member"], answer["generation"]
+        response = client.call("JOIN_GROUP", topic=topic, group=group, member="w").ok_fields
+        self.member, self.generation = response["member"], response["generation"]
 
     @property
-    def claim(self):
+    def membership(self):
         return dict(topic=self.topic, group=self.group, member=self.member, generation=self.generation)
 
     def stage(self, txn, offsets, client=None):
-        text = (client or self.client).call("SEND_OFFSETS_TO_TXN", offsets=offsets, **txn.session, **self.claim).text
+        text = (
+            (client or self.client).call("SEND_OFFSETS_TO_TXN", offsets=offsets, **txn.session, **self.membership).text
+        )
         assert text == f"OK transactional_id={txn.name} staged_offsets={offsets.count(':')}"
 
     def commit(self, offset, partition=0):
-        self.client.call("COMMIT_OFFSET", partition=str(partition), offset=str(offset), **self.claim)
+        self.client.call("COMMIT_OFFSET", partition=str(partition), offset=str(offset), **self.membership)
 
     def committed(self, client=None, partition=0):
-        answer = (
+        response = (
             (client or self.client)
             .call("FETCH_OFFSET", topic=self.topic, partition=str(partition), group=self.group)
             .ok_fields
         )
-        return int(answer["offset"])
+        return int(response["offset"])
 
 
 @pytest.fixture
@@ -561,10 +565,10 @@ def test_staged_offsets_are_the_group_s_when_the_transaction_commits(client, sec
 
 def test_nothing_beyond_the_end_is_staged(client, member, txn):
     txn.begin()
-    refused(
+    rejected(
         client,
         "SEND_OFFSETS_TO_TXN",
-        txn.session | member.claim | {"offsets": "P0:20,P1:21"},
+        txn.session | member.membership | {"offsets": "P0:20,P1:21"},
         "OFFSET_OUT_OF_RANGE",
         partition="1",
         requested="21",
@@ -586,7 +590,7 @@ def test_an_ordinary_commit_meanwhile_is_not_undone(client, member, txn):
     txn.begin()
     member.stage(txn, "P0:10")
     member.commit(12)
-    refused(
+    rejected(
         client,
         "END_TXN",
         txn.session | {"result": "commit"},
@@ -606,7 +610,7 @@ def test_a_rebalance_between_staging_and_commit_refuses_the_commit(client, membe
     txn.publish(topic, "out")
     member.stage(txn, "P0:5")
     client.call("JOIN_GROUP", topic=member.topic, group=member.group, member="other")
-    refused(
+    rejected(
         client,
         "END_TXN",
         txn.session | {"result": "commit"},
@@ -619,7 +623,7 @@ def test_a_rebalance_between_staging_and_commit_refuses_the_commit(client, membe
     assert committed(client, topic) == []
 
 
-OFFSET_REFUSALS = SESSION_REFUSALS | {
+OFFSET_REJECTIONS = SESSION_REJECTIONS | {
     "topic_missing": ({"topic": ""}, "missing_topic", None),
     "group_missing": ({"group": None}, "missing_group", None),
     "group_with_blank": ({"group": "a b"}, "invalid_group", None),
@@ -639,18 +643,18 @@ OFFSET_REFUSALS = SESSION_REFUSALS | {
 }
 
 
-@pytest.mark.parametrize("case", OFFSET_REFUSALS)
+@pytest.mark.parametrize("case", OFFSET_REJECTIONS)
 def test_send_offsets_refuses(client, member, txn, case):
-    changes, code, fields = OFFSET_REFUSALS[case]
-    request = changed(txn.session | member.claim | {"offsets": "P0:1"}, changes)
-    refused(client, "SEND_OFFSETS_TO_TXN", request, code, **(C("SEND_OFFSETS_TO_TXN") if fields is None else fields))
+    changes, code, fields = OFFSET_REJECTIONS[case]
+    request = changed(txn.session | member.membership | {"offsets": "P0:1"}, changes)
+    rejected(client, "SEND_OFFSETS_TO_TXN", request, code, **(C("SEND_OFFSETS_TO_TXN") if fields is None else fields))
 
 
 def test_send_offsets_checks_owner_scope_and_order(client, make_topic, member, txn, new_name):
     txn.begin()
-    request = txn.session | member.claim | {"offsets": "P0:4,P1:4"}
+    request = txn.session | member.membership | {"offsets": "P0:4,P1:4"}
     other = make_topic()
-    refused(
+    rejected(
         client,
         "SEND_OFFSETS_TO_TXN",
         request | {"topic": other, "offsets": "x"},
@@ -658,11 +662,11 @@ def test_send_offsets_checks_owner_scope_and_order(client, make_topic, member, t
         expected=member.topic,
         actual=other,
     )
-    refused(client, "SEND_OFFSETS_TO_TXN", request | {"group": "no-such"}, "group_not_found", group="no-such")
-    refused(
+    rejected(client, "SEND_OFFSETS_TO_TXN", request | {"group": "no-such"}, "group_not_found", group="no-such")
+    rejected(
         client, "SEND_OFFSETS_TO_TXN", request | {"member": "no"}, "member_not_found", member="no", group=member.group
     )
-    refused(
+    rejected(
         client,
         "SEND_OFFSETS_TO_TXN",
         request | {"generation": "9"},
@@ -672,7 +676,7 @@ def test_send_offsets_checks_owner_scope_and_order(client, make_topic, member, t
         group=member.group,
         member=member.member,
     )
-    refused(
+    rejected(
         client,
         "SEND_OFFSETS_TO_TXN",
         request | {"offsets": "P0:4,P9:1"},
@@ -683,7 +687,7 @@ def test_send_offsets_checks_owner_scope_and_order(client, make_topic, member, t
         generation=member.generation,
     )
     member.commit(3, partition=1)
-    refused(
+    rejected(
         client,
         "SEND_OFFSETS_TO_TXN",
         request | {"offsets": "P0:4,P1:2"},
@@ -692,7 +696,7 @@ def test_send_offsets_checks_owner_scope_and_order(client, make_topic, member, t
     )
     assert txn.status()[3] == 0, "a refused call stages nothing"
     member.stage(txn, "P0:4,P1:4")
-    refused(
+    rejected(
         client,
         "SEND_OFFSETS_TO_TXN",
         request | {"offsets": "P0:5,P1:3"},
@@ -700,8 +704,12 @@ def test_send_offsets_checks_owner_scope_and_order(client, make_topic, member, t
         reason=Text("decrease from 4 to 3"),
     )
     second = Member(client, new_name(), member.topic)
-    refused(
-        client, "SEND_OFFSETS_TO_TXN", request | second.claim, "transaction_offsets_failed", reason=Text(member.group)
+    rejected(
+        client,
+        "SEND_OFFSETS_TO_TXN",
+        request | second.membership,
+        "transaction_offsets_failed",
+        reason=Text(member.group),
     )
     assert txn.end() == ("committed", 0, 2)
     assert (member.committed(), member.committed(partition=1)) == (4, 4)
@@ -729,17 +737,17 @@ def version_of(client, topic, key):
 def test_an_event_in_a_transaction_counts_with_the_commit(client, second_client, events, txn):
     before = version_of(client, events, "k")
     txn.begin()
-    answer = append_event(client, txn, events, "k", 1, 1, event_type="made", metadata="m").ok_fields
-    assert answer == dict(
+    response = append_event(client, txn, events, "k", 1, 1, event_type="made", metadata="m").ok_fields
+    assert response == dict(
         transactional_id=txn.name,
         appended="true",
         topic=events,
-        partition=answer["partition"],
+        partition=response["partition"],
         version="1",
         state="open",
     )
-    assert append_event(second_client, txn, events, "k", 1, 1, event_type="made", metadata="m").ok_fields == answer
-    refused(
+    assert append_event(second_client, txn, events, "k", 1, 1, event_type="made", metadata="m").ok_fields == response
+    rejected(
         second_client,
         "APPEND_STREAM",
         dict(topic=events, key="k", version="1", message="x", producerId="p"),
@@ -752,7 +760,7 @@ def test_an_event_in_a_transaction_counts_with_the_commit(client, second_client,
     assert txn.end() == ("committed", 1, 0)
     assert version_of(second_client, events, "k") != before
     client.call("APPEND_STREAM", topic=events, key="k", version="2", message="x", producerId="p")
-    records = client.consume(events, int(answer["partition"])).records
+    records = client.consume(events, int(response["partition"])).records
     assert [(r.aggregate_version, r.event_type, r.metadata, r.schema_version) for r in records] == [
         (1, b"made", b"m", 1),
         (2, b"", b"", 1),
@@ -766,7 +774,7 @@ def test_an_aborted_event_leaves_its_version_free(client, events, txn):
     client.call("APPEND_STREAM", topic=events, key="k", version="1", message="x", producerId="p")
 
 
-EVENT_REFUSALS = {
+EVENT_REJECTIONS = {
     "id_missing": ({"transactional_id": None}, "missing_transactional_id", None),
     "topic_missing": ({"topic": None}, "missing_topic", None),
     "key_missing": ({"key": None}, "missing_key", None),
@@ -784,11 +792,11 @@ EVENT_REFUSALS = {
 }
 
 
-@pytest.mark.parametrize("case", EVENT_REFUSALS)
+@pytest.mark.parametrize("case", EVENT_REJECTIONS)
 def test_txn_append_stream_refuses(client, events, txn, case):
-    changes, code, fields = EVENT_REFUSALS[case]
+    changes, code, fields = EVENT_REJECTIONS[case]
     request = changed(txn.session | dict(topic=events, key="k", expected_version="1", seqNum="1", message="e"), changes)
-    refused(client, "TXN_APPEND_STREAM", request, code, **(C("TXN_APPEND_STREAM") if fields is None else fields))
+    rejected(client, "TXN_APPEND_STREAM", request, code, **(C("TXN_APPEND_STREAM") if fields is None else fields))
     assert all(client.consume(events, p, isolation="read_uncommitted").records == [] for p in (0, 1))
 
 
@@ -797,15 +805,15 @@ def test_txn_append_stream_refuses_by_topic_and_stream(client, make_topic, topic
     request = txn.session | dict(topic=events, key="k", expected_version="1", seqNum="1", message="e")
     replay = make_topic(event_sourcing=True, idempotent=True, aggregate_replay=True)
     denied = make_topic(event_sourcing=True, auth_policy="deny_write")
-    refused(client, "TXN_APPEND_STREAM", request | {"topic": topic}, "event_sourcing_not_enabled", topic=topic)
-    refused(
+    rejected(client, "TXN_APPEND_STREAM", request | {"topic": topic}, "event_sourcing_not_enabled", topic=topic)
+    rejected(
         client,
         "TXN_APPEND_STREAM",
         request | {"topic": replay},
         "aggregate_publish_requires_append_stream",
         topic=replay,
     )
-    refused(
+    rejected(
         client,
         "TXN_APPEND_STREAM",
         request | {"topic": denied},
@@ -813,7 +821,7 @@ def test_txn_append_stream_refuses_by_topic_and_stream(client, make_topic, topic
         operation="write",
         topic=denied,
     )
-    refused(
+    rejected(
         client,
         "TXN_APPEND_STREAM",
         request | {"expected_version": "2"},
@@ -822,14 +830,14 @@ def test_txn_append_stream_refuses_by_topic_and_stream(client, make_topic, topic
         current="0",
     )
     append_event(client, txn, events, "k", 1, 1)
-    refused(
+    rejected(
         client,
         "TXN_APPEND_STREAM",
         request | {"message": "other"},
         "transaction_stream_failed",
         reason=Text("conflicts with existing client sequence"),
     )
-    refused(
+    rejected(
         client, "TXN_APPEND_STREAM", request | {"seqNum": "2"}, "transaction_stream_failed", reason=Text("reserved")
     )
     txn.end("abort")
@@ -853,10 +861,10 @@ def test_a_whole_transaction_may_be_sent_at_once(client, topic, txn):
     frames += [request(TXN_PUBLISH, n, record(txn, topic, n)) for n in range(1, 101)]
     frames += [request(END_TXN, 101, txn.session | {"result": "commit"})]
     client.send_raw(b"".join(frames))
-    answers = [client.recv() for _ in frames]
-    assert [a.request_id for a in answers] == [1000] + list(range(1, 102))
-    assert all(a.status == crs2.OK for a in answers)
-    assert answers[-1].text.endswith("state=committed messages=100 offsets=0")
+    responses = [client.recv() for _ in frames]
+    assert [a.request_id for a in responses] == [1000] + list(range(1, 102))
+    assert all(a.status == crs2.OK for a in responses)
+    assert responses[-1].text.endswith("state=committed messages=100 offsets=0")
     assert committed(client, topic, batch=200) == [(n - 1, f"m{n}".encode()) for n in range(1, 101)]
 
 
@@ -882,9 +890,9 @@ def test_a_refusal_among_them_is_answered_in_its_place(client, topic, txn):
     txn.begin()
     wrong = {3: {"seqNum": "0"}, 5: {"topic": "no-such-topic"}, 7: {"partition": "9"}, 8: {"message": ""}}
     client.send_raw(b"".join(request(TXN_PUBLISH, n, record(txn, topic, n) | wrong.get(n, {})) for n in range(1, 11)))
-    answers = [client.recv() for _ in range(10)]
-    assert [a.request_id for a in answers] == list(range(1, 11))
-    assert [a.request_id for a in answers if a.status != crs2.OK] == list(wrong)
+    responses = [client.recv() for _ in range(10)]
+    assert [a.request_id for a in responses] == list(range(1, 11))
+    assert [a.request_id for a in responses if a.status != crs2.OK] == list(wrong)
     assert txn.end() == ("committed", 6, 0)
 
 
@@ -905,9 +913,9 @@ def test_other_requests_wait_for_the_records_before_them(client, topic, txn):
     frames = [request(TXN_PUBLISH, n, record(txn, topic, n)) for n in range(1, 21)]
     frames.insert(10, request(crs2.COMMANDS["TXN_STATUS"], 99, {"transactional_id": txn.name}))
     client.send_raw(b"".join(frames))
-    answers = [client.recv() for _ in frames]
-    assert [a.request_id for a in answers] == list(range(1, 11)) + [99] + list(range(11, 21))
-    assert "messages=10 " in answers[10].text
+    responses = [client.recv() for _ in frames]
+    assert [a.request_id for a in responses] == list(range(1, 11)) + [99] + list(range(11, 21))
+    assert "messages=10 " in responses[10].text
 
 
 def test_a_client_that_leaves_records_behind_harms_nobody(broker, client, topic, txn):
@@ -948,7 +956,7 @@ def test_a_full_disk_is_worth_another_try(start_broker, database):
             "CREATE TRIGGER full_disk BEFORE INSERT ON pgcursus.transaction_states"
             " EXECUTE FUNCTION pgcursus.full_disk()",
         )
-        refused(client, "BEGIN_TXN", txn.session, "transaction_sync_failed", reason="no space left on device")
+        rejected(client, "BEGIN_TXN", txn.session, "transaction_sync_failed", reason="no space left on device")
 
 
 def test_a_commit_whose_answer_is_lost_is_never_called_refused(start_broker, database):
@@ -961,14 +969,14 @@ def test_a_commit_whose_answer_is_lost_is_never_called_refused(start_broker, dat
             client.call("CREATE", topic="t", partitions=1)
             txn = Txn(client, "x").begin()
             txn.publish("t", "m")
-            proxy.lose_answer_to(b"\0transaction_end\0")  # the call, not its preparation by some new session
+            proxy.drop_response_to(b"\0transaction_end\0")  # the call, not its preparation by some new session
             client.send("END_TXN", txn.session | {"result": "commit"})
             assert proxy.triggered.wait(10 * harness.SLOWNESS)
             state = "SELECT state FROM pgcursus.transaction_states"
             harness.wait_until(lambda: harness.sql(database, state) == [["committed"]], what="the commit")
             proxy.cut(mute=True)
             with pytest.raises(BrokerError) as caught:
-                client.answer()
+                client.response()
             check(caught.value, "transaction_sync_failed", reason=Text("may have been made"))
             proxy.cut()
             harness.wait_until(lambda: broker.metric("pgcursus_database_ready") == 1, what="PostgreSQL")

@@ -25,53 +25,53 @@ def api(broker):
 
 def test_only_this_machine_and_the_consoles_own_pages_get_in(api):
     topics = "/api/v1/topics"
-    assert api.ask("GET", topics)[0] == 200
-    assert api.ask("GET", topics, Host="evil.example.com")[0] == 403  # a name that was made to point here
-    assert api.ask("GET", topics, X_Forwarded_For="10.0.0.7")[0] == 403
+    assert api.request("GET", topics)[0] == 200
+    assert api.request("GET", topics, Host="evil.example.com")[0] == 403  # a name that was made to point here
+    assert api.request("GET", topics, X_Forwarded_For="10.0.0.7")[0] == 403
     create = {"topic": "from-elsewhere"}
-    assert api.ask("POST", topics, create, Origin="http://evil.example.com")[0] == 403
-    assert api.ask("POST", topics, create, Origin="null")[0] == 403
-    assert api.ask("POST", topics, create, Content_Type="text/plain")[0] == 403
-    assert api.ask("GET", "/api/v1/topics/from-elsewhere")[0] == 404
-    status, page, headers = api.ask("GET", "/console/groups/any")
+    assert api.request("POST", topics, create, Origin="http://evil.example.com")[0] == 403
+    assert api.request("POST", topics, create, Origin="null")[0] == 403
+    assert api.request("POST", topics, create, Content_Type="text/plain")[0] == 403
+    assert api.request("GET", "/api/v1/topics/from-elsewhere")[0] == 404
+    status, page, headers = api.request("GET", "/console/groups/any")
     assert status == 200 and b"<html" in page and "script-src 'self'" in headers["Content-Security-Policy"]
-    assert api.ask("GET", "/console/groups/any", If_None_Match=headers["ETag"])[0] == 304
+    assert api.request("GET", "/console/groups/any", If_None_Match=headers["ETag"])[0] == 304
 
 
 def test_users_have_the_rights_that_they_have_everywhere(start_broker, database):
     broker = start_broker(database, enable_sasl=True, sasl_users=USERS, console_url="https://console.example.com")
     api = Api(broker)
-    assert api.ask("GET", "/api/v1/topics")[0] == 401
+    assert api.request("GET", "/api/v1/topics")[0] == 401
     assert api.post("/session", {"principal": "boss", "password": "wrong"})[0] == 401
-    status, answer, headers = api.ask("POST", "/api/v1/session", {"principal": "boss", "password": "secret"})
+    status, response, headers = api.request("POST", "/api/v1/session", {"principal": "boss", "password": "secret"})
     cookie = headers["Set-Cookie"]
-    assert status == 200 and "admin" in answer["permissions"] and "HttpOnly; SameSite=Strict" in cookie
+    assert status == 200 and "admin" in response["permissions"] and "HttpOnly; SameSite=Strict" in cookie
     api.headers["Cookie"] = cookie.partition(";")[0]
     assert api.post("/topics", {"topic": "pay", "auth_policy": "acl", "read_acl": ["boss"]})[0] == 204
     assert api.post("/topics", {"topic": "news"})[0] == 204
     assert api.get("/topics")["total"] == 2
     other = start_broker(database, enable_sasl=True, sasl_users=USERS, console_url="https://console.example.com")
     assert Api(other, **api.headers).get("/topics")["total"] == 2, "every broker takes the cookie"
-    proxied = Api(broker, Host="10.0.0.7:9080").ask(
+    proxied = Api(broker, Host="10.0.0.7:9080").request(
         "POST", "/api/v1/session", {"principal": "boss", "password": "secret"}, X_Forwarded_Host="console.example.com"
     )
     assert "; Secure" in proxied[2]["Set-Cookie"]
     forged = api.headers["Cookie"][:-1] + ("0" if api.headers["Cookie"][-1] != "0" else "1")
-    assert api.ask("GET", "/api/v1/topics", Cookie=forged)[0] == 401
+    assert api.request("GET", "/api/v1/topics", Cookie=forged)[0] == 401
 
     reader = Api(broker, Authorization="Basic cmVhZGVyOm90aGVy", Host="console.example.com", X_Forwarded_For="1.2.3.4")
     reader.headers["X-Forwarded-For"] = reader.headers.pop("X_Forwarded_For")
     assert [row["topic"] for row in reader.get("/topics")["topics"]] == ["news"]
-    assert reader.ask("GET", "/api/v1/topics/pay/records")[0] == 403
-    assert reader.ask("GET", "/api/v1/topics/news/records")[0] == 200
-    assert reader.ask("DELETE", "/api/v1/topics/news")[0] == 403
-    assert reader.ask("GET", "/api/v1/blockers")[0] == 403
+    assert reader.request("GET", "/api/v1/topics/pay/records")[0] == 403
+    assert reader.request("GET", "/api/v1/topics/news/records")[0] == 200
+    assert reader.request("DELETE", "/api/v1/topics/news")[0] == 403
+    assert reader.request("GET", "/api/v1/blockers")[0] == 403
 
 
 def test_console_registry_and_names_in_metrics_can_be_switched_off(start_broker, database, api):
     broker = start_broker(database, enable_console=False, enable_schema_registry=False, metrics_max_series=0)
     for path in "/console/topics", "/api/v1/topics", "/subjects":
-        assert (api.ask("GET", path)[0], Api(broker).ask("GET", path)[0]) == (200, 404)
+        assert (api.request("GET", path)[0], Api(broker).request("GET", path)[0]) == (200, 404)
     sql(
         database,
         "SELECT pgcursus.create_topic('hush'); SELECT pgcursus.publish_now('hush', 'k', 'v');"
@@ -80,35 +80,35 @@ def test_console_registry_and_names_in_metrics_can_be_switched_off(start_broker,
     broker.stop()
     broker = start_broker(database, metrics_max_series=0)  # its first survey sees the topic
     wait_until(lambda: metric_of(broker, "pgcursus_metrics_omitted_series"), what="a survey")
-    assert b"hush" not in Api(broker).ask("GET", "/metrics")[1]
+    assert b"hush" not in Api(broker).request("GET", "/metrics")[1]
 
 
 def test_another_token_ends_what_was_logged_in_with_the_old_one(start_broker, database):
     api = Api(start_broker(database, enable_sasl=True, sasl_users=USERS))
 
-    def set_token(token):
-        digest = hashlib.pbkdf2_hmac("sha256", token.encode(), b"s" * 16, 4096).hex()
+    def set_password(password):
+        digest = hashlib.pbkdf2_hmac("sha256", password.encode(), b"s" * 16, 4096).hex()
         sql(database, f"SELECT pgcursus.set_user('ann', '{{topic.read}}', '{'s' * 16}', 4096, '\\x{digest}', true)")
 
-    set_token("old")
+    set_password("old")
     wait_until(lambda: api.post("/session", {"principal": "ann", "password": "old"})[0] == 200, what="ann")
-    api.headers["Cookie"] = api.ask("POST", "/api/v1/session", {"principal": "ann", "password": "old"})[2][
+    api.headers["Cookie"] = api.request("POST", "/api/v1/session", {"principal": "ann", "password": "old"})[2][
         "Set-Cookie"
     ].partition(";")[0]
-    assert api.ask("GET", "/api/v1/topics")[0] == 200
-    set_token("new")
-    wait_until(lambda: api.ask("GET", "/api/v1/topics")[0] == 401, what="the end of the login")
+    assert api.request("GET", "/api/v1/topics")[0] == 200
+    set_password("new")
+    wait_until(lambda: api.request("GET", "/api/v1/topics")[0] == 401, what="the end of the login")
 
 
 def test_pages_of_records_follow_one_another_through_all_partitions(api, make_topic):
     topic = make_topic(3)
     sent = []
     for n in range(23):
-        status, answer = api.post(
+        status, response = api.post(
             f"/topics/{topic}/records",
             {"payload": json.dumps({"n": n}), "key": "odd" if n % 2 else "even", "partition": n * n % 3},
         )
-        assert status == 200, answer
+        assert status == 200, response
         sent.append(n)
     path = f"/topics/{topic}/records"
 
@@ -131,10 +131,10 @@ def test_pages_of_records_follow_one_another_through_all_partitions(api, make_to
     assert numbers(api.get(path, cursor=newest, backwards="false")) == []
     api.post(path, {"payload": '{"n": 99}'})
     assert numbers(api.get(path, cursor=newest, backwards="false")) == [99]
-    assert api.ask("GET", f"/api/v1{path}?at=yesteryear")[0] == 400
+    assert api.request("GET", f"/api/v1{path}?at=yesteryear")[0] == 400
     assert api.post(path, {"payload": "cut\0off"})[0] == api.post(path, {"headers": ["none"]})[0] == 400
     api.post(path, {"payload": "x" * 40000})
-    assert [len(api.get(path, limit=most, characters=1 << 24)["records"][0]["payload"]) for most in (1, 500)] == [
+    assert [len(api.get(path, limit=limit, characters=1 << 24)["records"][0]["payload"]) for limit in (1, 500)] == [
         40000,
         (1 << 24) // 500,
     ], "an answer has a limit, whatever is asked for"
@@ -147,29 +147,29 @@ def test_a_group_is_moved_as_the_preview_said(api, client, make_topic, new_name)
     client.call("REGISTER_GROUP", topic=topic, group=group)
     path = "/groups/" + urllib.parse.quote(group, safe="")
     back = {"topic": topic, "target": "latest", "preview": True}
-    status, answer = api.post(path + "/offsets", back)
-    assert (status, answer["partitions"][0]["next_offset"]) == (200, 5)
+    status, response = api.post(path + "/offsets", back)
+    assert (status, response["partitions"][0]["next_offset"]) == (200, 5)
     assert api.get(path)["parts"][0]["lag"] == 5
     assert api.post(path + "/offsets", back | {"preview": False})[0] == 200
     assert api.get(path)["parts"][0]["lag"] == 0
-    status, answer = api.post(path + "/offsets", back | {"target": "77"})
-    assert status == 400 and "77" in answer["message"]
+    status, response = api.post(path + "/offsets", back | {"target": "77"})
+    assert status == 400 and "77" in response["message"]
     wait_until(
         lambda: [row for row in api.get(path + "/history")["partitions"] if row["partition"] == 0], what="history"
     )
     assert group in [row["group"] for row in api.get("/groups", search=group[:-1])["groups"]]
-    assert api.ask("DELETE", "/api/v1" + path)[0] == 204
-    assert api.ask("GET", "/api/v1" + path)[0] == 404
+    assert api.request("DELETE", "/api/v1" + path)[0] == 204
+    assert api.request("GET", "/api/v1" + path)[0] == 404
 
 
 def test_a_broker_that_stops_answers_first(start_broker, database):
     broker = start_broker(database)
     with concurrent.futures.ThreadPoolExecutor() as pool, SqlSession(database) as session:
         session.run("BEGIN; LOCK TABLE pgcursus.group_members")
-        asked = pool.submit(Api(broker).ask, "GET", "/api/v1/groups/any")
+        requested = pool.submit(Api(broker).request, "GET", "/api/v1/groups/any")
         wait_until(lambda: sql(database, "SELECT 1 FROM pg_locks WHERE NOT granted"), what="a request that waits")
         broker.terminate()
         wait_until(lambda: "stopping" in broker.log_text(), what="the end")
         session.run("COMMIT")
-        assert asked.result()[0] == 404
+        assert requested.result()[0] == 404
     broker.stop()

@@ -12,53 +12,53 @@ from harness import ROOT, free_port, metric_of, sql, wait_until
 
 
 @pytest.fixture
-def ask(broker):
-    def ask(path, method="GET", address=None):
+def http_request(broker):
+    def http_request(path, method="GET", address=None):
         connection = http.client.HTTPConnection(address or broker.http, timeout=60)
         try:
             connection.request(method, path)
-            answer = connection.getresponse()
-            return answer.status, answer.read(), dict(answer.getheaders())
+            response = connection.getresponse()
+            return response.status, response.read(), dict(response.getheaders())
         finally:
             connection.close()
 
-    return ask
+    return http_request
 
 
-def test_live(ask):
-    status, body, _ = ask("/live")
+def test_live(http_request):
+    status, body, _ = http_request("/live")
     assert (status, json.loads(body)) == (200, {"status": "live"})
 
 
 @pytest.mark.smoke
-def test_ready_names_its_checks(ask):
-    status, body, _ = ask("/ready")
-    answer = json.loads(body)
-    assert (status, answer["status"]) == (200, "ready")
-    assert answer["checks"] and set(answer["checks"].values()) == {"ok"}
+def test_ready_names_its_checks(http_request):
+    status, body, _ = http_request("/ready")
+    response = json.loads(body)
+    assert (status, response["status"]) == (200, "ready")
+    assert response["checks"] and set(response["checks"].values()) == {"ok"}
 
 
 @pytest.mark.parametrize("path", ["/health", "/"])
-def test_health_is_plain_ok(ask, path):
-    status, body, _ = ask(path)
+def test_health_is_plain_ok(http_request, path):
+    status, body, _ = http_request(path)
     assert (status, body.strip()) == (200, b"OK")
 
 
 @pytest.mark.parametrize("path", ["/live", "/ready", "/health", "/", "/metrics"])
-def test_head_is_get_without_a_body(ask, path):
-    status, body, _ = ask(path, "HEAD")
+def test_head_is_get_without_a_body(http_request, path):
+    status, body, _ = http_request(path, "HEAD")
     assert (status, body) == (200, b"")
 
 
 @pytest.mark.parametrize("method", ["POST", "PUT", "DELETE", "OPTIONS"])
 @pytest.mark.parametrize("path", ["/live", "/ready", "/health", "/"])
-def test_other_methods_are_not_allowed(ask, path, method):
-    status, _, headers = ask(path, method)
+def test_other_methods_are_not_allowed(http_request, path, method):
+    status, _, headers = http_request(path, method)
     assert (status, headers.get("Allow")) == (405, "GET, HEAD")
 
 
-def test_unknown_paths_are_not_found(ask):
-    assert ask("/no-such-page")[0] == 404
+def test_unknown_paths_are_not_found(http_request):
+    assert http_request("/no-such-page")[0] == 404
 
 
 SAMPLE = re.compile(
@@ -67,9 +67,9 @@ SAMPLE = re.compile(
 )
 
 
-def test_metrics_are_in_the_format_of_prometheus(ask, client, topic):
+def test_metrics_are_in_the_format_of_prometheus(http_request, client, topic):
     client.publish(topic, "x")
-    status, body, headers = ask("/metrics")
+    status, body, headers = http_request("/metrics")
     assert status == 200 and headers["Content-Type"].startswith("text/plain")
     lines = body.decode().splitlines()
     samples = [line for line in lines if line and not line.startswith("#")]
@@ -94,11 +94,11 @@ def test_what_a_rule_refused_is_not_counted_as_a_fault(broker, client, make_topi
     assert (count("CREATE"), count("PUBLISH")) == (created + 1, published + 1)
 
 
-def test_published_records_are_counted(ask, client, topic):
+def test_published_records_are_counted(http_request, client, topic):
     def total():
         return sum(
             float(line.split()[-1])
-            for line in ask("/metrics")[1].decode().splitlines()
+            for line in http_request("/metrics")[1].decode().splitlines()
             if line.startswith("pgcursus_records_appended_total")
         )
 
@@ -108,7 +108,7 @@ def test_published_records_are_counted(ask, client, topic):
     assert total() == before + 10
 
 
-def test_what_groups_have_not_read_and_what_topics_hold(ask, start_broker, database, new_name):
+def test_what_groups_have_not_read_and_what_topics_hold(http_request, start_broker, database, new_name):
     broker, topic = start_broker(database), new_name()
     with broker.client() as client:
         client.call("CREATE", topic=topic, partitions=1)
@@ -123,7 +123,7 @@ def test_what_groups_have_not_read_and_what_topics_hold(ask, start_broker, datab
     assert metric_of(broker, "process_resident_memory_bytes") > 5e6
 
     # What the dashboard and the alerts ask for is there.
-    page = ask("/metrics", address=broker.http)[1].decode()
+    page = http_request("/metrics", address=broker.http)[1].decode()
     wanted = set()
     for path in ("grafana/pgcursus.json", "prometheus/alerts.yaml"):
         wanted |= set(re.findall(r"\b(?:pgcursus|process)_\w+", (ROOT / "deploy" / path).read_text()))
@@ -133,7 +133,7 @@ def test_what_groups_have_not_read_and_what_topics_hold(ask, start_broker, datab
     assert {name for name in shown if f"# TYPE {name} " not in page} == set()
 
 
-def test_garbage_on_the_http_port_harms_nobody(broker, ask):
+def test_garbage_on_the_http_port_harms_nobody(broker, http_request):
     host, _, port = broker.http.rpartition(":")
     for data in (b"\0" * 100, b"GET /" + b"x" * 100_000 + b" HTTP/1.1\r\n\r\n", b"GET /live HTTP/9.9\r\n\r\n"):
         with socket.create_connection((host, int(port)), 5) as sock:
@@ -143,19 +143,19 @@ def test_garbage_on_the_http_port_harms_nobody(broker, ask):
                 sock.recv(4096)
             except OSError:
                 pass
-    assert ask("/live")[0] == 200
+    assert http_request("/live")[0] == 200
 
 
-def test_the_exporter_can_be_switched_off(ask, start_broker, database):
+def test_the_exporter_can_be_switched_off(http_request, start_broker, database):
     quiet = start_broker(database, enable_exporter=False, exporter_port=free_port())
-    assert ask("/metrics", address=quiet.http)[0] == 404
-    assert ask("/live", address=quiet.http)[0] == 200
+    assert http_request("/metrics", address=quiet.http)[0] == 404
+    assert http_request("/live", address=quiet.http)[0] == 200
     assert all("exporter" not in event for event in quiet.events())
 
 
-def test_the_exporter_may_have_a_port_of_its_own(ask, start_broker, database):
+def test_the_exporter_may_have_a_port_of_its_own(http_request, start_broker, database):
     port = free_port()
     broker = start_broker(database, exporter_port=port)
     for address in (broker.http, f"127.0.0.1:{port}"):
-        assert b"pgcursus_connections 0" in ask("/metrics", address=address)[1]
-    assert ask("/live", address=f"127.0.0.1:{port}")[0] == 404
+        assert b"pgcursus_connections 0" in http_request("/metrics", address=address)[1]
+    assert http_request("/live", address=f"127.0.0.1:{port}")[0] == 404

@@ -10,7 +10,7 @@ import pytest
 
 from harness import sql, wait_until
 from registry_client import Registry
-from srwv_wire import Client, Refused
+from srwv_wire import Client, Rejected
 
 USERS = json.dumps(
     [
@@ -67,7 +67,7 @@ def test_every_protocol_sees_the_same_schemas(broker, registry, surgewave, new_n
         "guid": guid(record(a="int", b=("int", 0))),
         "schema": record(a="int", b=("int", 0)),
     }
-    with pytest.raises(Refused, match="73"):
+    with pytest.raises(Rejected, match="73"):
         surgewave.call("register_schema", subject=subject, schema_type="avro", schema=record(a="string"))
     assert sql(
         broker.dsn, f"SELECT version, is_latest FROM pgcursus.schemas WHERE subject = '{subject}' ORDER BY 1"
@@ -77,8 +77,8 @@ def test_every_protocol_sees_the_same_schemas(broker, registry, surgewave, new_n
 def test_surgewaves_requests_do_all_that_http_does(registry, surgewave, new_name):
     subject = new_name()
 
-    def refused(code, name, **fields):
-        with pytest.raises(Refused, match=f"^{code} "):
+    def rejected(code, name, **fields):
+        with pytest.raises(Rejected, match=f"^{code} "):
             surgewave.call(name, **fields)
 
     surgewave.call("set_compatibility_config", subject=subject, compatibility="ForwardTransitive")
@@ -87,19 +87,19 @@ def test_surgewaves_requests_do_all_that_http_does(registry, surgewave, new_name
         "is_global": False,
     }
     assert registry.get(f"/config/{subject}") == {"compatibilityLevel": "FORWARD_TRANSITIVE"}
-    refused(50, "set_compatibility_config", subject=subject, compatibility="SOME")
+    rejected(50, "set_compatibility_config", subject=subject, compatibility="SOME")
     surgewave.call("register_schema", subject=subject, schema=record(a="int"))
-    answer = surgewave.call("check_compatibility", subject=subject, schema=record(b="int"))
-    assert not answer["is_compatible"] and "R.a" in answer["messages"][1]
+    response = surgewave.call("check_compatibility", subject=subject, schema=record(b="int"))
+    assert not response["is_compatible"] and "R.a" in response["messages"][1]
     long_one = record(a="int", **{f"b{number}": "int" for number in range(1500)})
     assert registry.register(subject, long_one)[0] == 200
-    refused(9, "get_schema_by_version", subject=subject, version=-1)  # what a string of this protocol cannot hold
-    refused(74, "register_schema", subject=subject, schema_type="FlatBuffers", schema="table T {}")
-    refused(2, "register_schema", subject="", schema=record(a="int"))
+    rejected(9, "get_schema_by_version", subject=subject, version=-1)  # what a string of this protocol cannot hold
+    rejected(74, "register_schema", subject=subject, schema_type="FlatBuffers", schema="table T {}")
+    rejected(2, "register_schema", subject="", schema=record(a="int"))
     assert surgewave.call("delete_schema_version", subject=subject, version=1) == {"deleted_version": 1}
     assert surgewave.call("get_subject_versions", subject=subject, include_deleted=True)["versions"] == [1, 2]
     assert surgewave.call("delete_subject", subject=subject, permanent=True)["deleted_versions"] == [1, 2]
-    refused(71, "get_subject_versions", subject=subject, include_deleted=True)
+    rejected(71, "get_subject_versions", subject=subject, include_deleted=True)
     assert subject not in surgewave.call("list_subjects", include_deleted=True)["subjects"]
     assert surgewave.call("get_schema_types")["types"] == ["AVRO", "JSON", "PROTOBUF"]
 
@@ -110,7 +110,7 @@ def test_a_subject_says_what_its_next_schema_must_get_along_with(registry, new_n
 
     def fits(compatibility, *texts):
         subject = new_name()
-        assert registry.ask("PUT", f"/config/{subject}", {"compatibility": compatibility}) == (
+        assert registry.request("PUT", f"/config/{subject}", {"compatibility": compatibility}) == (
             200,
             {"compatibility": compatibility},
         )
@@ -142,10 +142,10 @@ def test_schemas_refer_to_others(registry, new_name):
     meaning = {"guid": guid(text, *references), "schema": text, "references": references}
     assert registry.get(f"/schemas/ids/{registered['id']}") == meaning
     assert registry.get(f"/subjects/{part}/versions/1/referencedby") == [registered["id"]]
-    assert registry.refusal("DELETE", f"/subjects/{part}") == 42206
+    assert registry.error_code("DELETE", f"/subjects/{part}") == 42206
     wider = [{"name": "R", "subject": part, "version": registry.register(part, record(a="long"))[1]["version"]}]
     assert registry.register(whole, text, references=wider)[1]["version"] == 2
-    assert registry.ask("POST", f"/subjects/{whole}", {"schema": text, "references": references})[1]["version"] == 1
+    assert registry.request("POST", f"/subjects/{whole}", {"schema": text, "references": references})[1]["version"] == 1
 
 
 def test_a_record_may_name_its_schema_by_a_hash(registry, new_name):
@@ -157,14 +157,14 @@ def test_a_record_may_name_its_schema_by_a_hash(registry, new_name):
     assert registry.get(f"{path}/ids") == [{"context": ".", "id": registered["id"]}]
     # Also when the schema is there already.
     assert registry.register(new_name(), text)[1]["guid"] == registered["guid"]
-    assert registry.refusal("GET", "/schemas/guids/none") == 40403
+    assert registry.error_code("GET", "/schemas/guids/none") == 40403
 
 
 def test_schemas_are_listed_with_their_subjects(registry, new_name):
     prefix = new_name()
     for subject, field in ("a", "int"), ("a", "long"), ("b", "string"):
         registry.register(f"{prefix}-{subject}", record(a=field))
-    assert registry.ask("DELETE", f"/subjects/{prefix}-b")[0] == 200
+    assert registry.request("DELETE", f"/subjects/{prefix}-b")[0] == 200
 
     def listed(query=""):
         return [(s["subject"][-1], s["version"]) for s in registry.get(f"/schemas?subjectPrefix={prefix}{query}")]
@@ -181,26 +181,26 @@ def test_what_is_not_there_has_the_numbers_that_clients_know(registry, new_name)
     subject, unknown = new_name(), new_name()
     registry.register(subject, record(a="int"))
     versions = f"/subjects/{subject}/versions"
-    assert registry.refusal("GET", f"/subjects/{unknown}/versions") == 40401
-    assert registry.refusal("GET", f"{versions}/2") == 40402
-    assert registry.refusal("GET", f"{versions}/last") == 42202
-    assert registry.refusal("GET", "/schemas/ids/1000000000") == 40403
-    assert registry.refusal("POST", f"/subjects/{subject}", {"schema": record(a="long")}) == 40403
-    assert registry.refusal("POST", versions, {"schema": record(a="string")}) == 40901
-    assert registry.refusal("POST", versions, {"schema": "{"}) == 42201
-    assert registry.refusal("POST", versions, {"schema": record(a="long"), "ruleSet": {"domainRules": []}}) == 42201
-    assert registry.refusal("GET", f"/config/{subject}") == 40408
-    assert registry.refusal("PUT", f"/config/{subject}", {"compatibility": "SOME"}) == 42203
-    assert registry.refusal("PUT", f"/mode/{subject}", {"mode": "SOME"}) == 42204
-    assert registry.ask("PUT", f"/mode/{subject}", {"mode": "READONLY"})[0] == 200
-    assert registry.refusal("POST", versions, {"schema": record(a="long")}) == 42205
-    assert registry.ask("DELETE", f"/mode/{subject}") == (200, {"mode": "READONLY"})
+    assert registry.error_code("GET", f"/subjects/{unknown}/versions") == 40401
+    assert registry.error_code("GET", f"{versions}/2") == 40402
+    assert registry.error_code("GET", f"{versions}/last") == 42202
+    assert registry.error_code("GET", "/schemas/ids/1000000000") == 40403
+    assert registry.error_code("POST", f"/subjects/{subject}", {"schema": record(a="long")}) == 40403
+    assert registry.error_code("POST", versions, {"schema": record(a="string")}) == 40901
+    assert registry.error_code("POST", versions, {"schema": "{"}) == 42201
+    assert registry.error_code("POST", versions, {"schema": record(a="long"), "ruleSet": {"domainRules": []}}) == 42201
+    assert registry.error_code("GET", f"/config/{subject}") == 40408
+    assert registry.error_code("PUT", f"/config/{subject}", {"compatibility": "SOME"}) == 42203
+    assert registry.error_code("PUT", f"/mode/{subject}", {"mode": "SOME"}) == 42204
+    assert registry.request("PUT", f"/mode/{subject}", {"mode": "READONLY"})[0] == 200
+    assert registry.error_code("POST", versions, {"schema": record(a="long")}) == 42205
+    assert registry.request("DELETE", f"/mode/{subject}") == (200, {"mode": "READONLY"})
     for path, numbers in ((f"{versions}/1", (40407, 40406)), (f"/subjects/{subject}", (40405, 40404))):
         registry.register(subject, record(a="int"))
-        assert registry.refusal("DELETE", path + "?permanent=true") == numbers[0]
-        assert registry.ask("DELETE", path)[0] == 200
-        assert registry.refusal("DELETE", path) == numbers[1]
-    assert registry.ask("DELETE", f"/subjects/{subject}?permanent=true") == (200, [1, 2])
+        assert registry.error_code("DELETE", path + "?permanent=true") == numbers[0]
+        assert registry.request("DELETE", path)[0] == 200
+        assert registry.error_code("DELETE", path) == numbers[1]
+    assert registry.request("DELETE", f"/subjects/{subject}?permanent=true") == (200, [1, 2])
 
 
 def test_schemas_of_another_registry_keep_their_ids(registry, new_name, start_broker, database):
@@ -209,13 +209,13 @@ def test_schemas_of_another_registry_keep_their_ids(registry, new_name, start_br
         registry.register(subject, text)
     old = [registry.get(f"/subjects/{subject}/versions/{version}") for version in (1, 2)]
     path = f"/subjects/{subject}/versions"
-    assert copy.refusal("POST", path, old[0]) == 42205
-    assert copy.ask("PUT", "/mode", {"mode": "IMPORT"})[0] == 200
+    assert copy.error_code("POST", path, old[0]) == 42205
+    assert copy.request("PUT", "/mode", {"mode": "IMPORT"})[0] == 200
     for schema in old[::-1]:
-        assert copy.ask("POST", path, schema) == (200, {name: schema[name] for name in ("id", "version", "guid")})
-    assert copy.refusal("POST", path, old[0] | {"id": old[1]["id"]}) == 42207
-    assert copy.refusal("POST", path, old[0] | {"id": 2**31 - 1}) == 400, "none would be left for new schemas"
-    assert copy.ask("DELETE", "/mode")[0] == 200
+        assert copy.request("POST", path, schema) == (200, {name: schema[name] for name in ("id", "version", "guid")})
+    assert copy.error_code("POST", path, old[0] | {"id": old[1]["id"]}) == 42207
+    assert copy.error_code("POST", path, old[0] | {"id": 2**31 - 1}) == 400, "none would be left for new schemas"
+    assert copy.request("DELETE", "/mode")[0] == 200
     assert [copy.get(f"{path}/{version}") for version in (1, 2)] == old
     new = copy.register(subject, record(a="double"))[1]
     assert (new["id"], new["version"]) == (max(s["id"] for s in old) + 1, 3)
@@ -223,62 +223,63 @@ def test_schemas_of_another_registry_keep_their_ids(registry, new_name, start_br
 
 def test_why_a_schema_does_not_fit_is_told_to_who_asks(registry, new_name):
     subject = new_name()
-    question = f"/compatibility/subjects/{subject}/versions"
-    assert registry.ask("POST", f"{question}/latest", {"schema": record(a="int")}) == (200, {"is_compatible": True})
+    query = f"/compatibility/subjects/{subject}/versions"
+    assert registry.request("POST", f"{query}/latest", {"schema": record(a="int")}) == (200, {"is_compatible": True})
     registry.register(subject, record(a="int"))
-    assert registry.ask("POST", question, {"schema": record(a="string")}) == (200, {"is_compatible": False})
-    messages = registry.ask("POST", f"{question}/1?verbose=True", {"schema": record(a="string")})[1]["messages"]
+    assert registry.request("POST", query, {"schema": record(a="string")}) == (200, {"is_compatible": False})
+    messages = registry.request("POST", f"{query}/1?verbose=True", {"schema": record(a="string")})[1]["messages"]
     assert subject in messages[0] and "R.a" in messages[1]
-    assert registry.ask("POST", f"{question}?verbose=true", {"schema": record(a="long")}) == (
+    assert registry.request("POST", f"{query}?verbose=true", {"schema": record(a="long")}) == (
         200,
         {"is_compatible": True, "messages": []},
     )
 
 
 def test_nodes_that_register_at_once_break_no_rule(broker, second_broker, new_name):
-    nodes = [Registry(broker), Registry(second_broker)] * 4
+    brokers = [Registry(broker), Registry(second_broker)] * 4
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
 
         def register(subject, texts):
-            return list(pool.map(lambda node, text: node.register(subject, text)[1], nodes, texts))
+            return list(pool.map(lambda target, text: target.register(subject, text)[1], brokers, texts))
 
         assert len({(r["id"], r["version"]) for r in register(new_name(), [record(a="int")] * 8)}) == 1
         # Each adds a field that the others do not know: after the first none can read what it has written.
         subject = new_name()
-        assert nodes[0].ask("PUT", f"/config/{subject}", {"compatibility": "BACKWARD_TRANSITIVE"})[0] == 200
-        answers = register(subject, [record(**{f"f{number}": "int"}) for number in range(8)])
-        assert sorted(r.get("error_code", 0) for r in answers) == [0] + [40901] * 7
+        assert brokers[0].request("PUT", f"/config/{subject}", {"compatibility": "BACKWARD_TRANSITIVE"})[0] == 200
+        responses = register(subject, [record(**{f"f{number}": "int"}) for number in range(8)])
+        assert sorted(r.get("error_code", 0) for r in responses) == [0] + [40901] * 7
 
 
 def test_large_schemas_hold_up_no_records(registry, surgewave, broker, new_name):
     subject, large = new_name(), bytes(2 << 20)
     parts = [{"type": "object", "properties": {f"p{number}": {"maxLength": 1}}} for number in range(3000)]
     assert registry.register(subject, json.dumps({"anyOf": parts}), schemaType="JSON")[0] == 200
-    question = {
+    query = {
         "schema": json.dumps({"anyOf": [{"title": "other"} | part for part in reversed(parts)]}),
         "schemaType": "JSON",
     }
     surgewave.call("kv_create_bucket", name=subject, max_history=1, max_value_bytes=len(large))
     surgewave.call("kv_put", bucket=subject, key="k", value=large)
     with concurrent.futures.ThreadPoolExecutor() as pool, Client(broker.listen) as client:
-        answers = [
-            pool.submit(registry.ask, "POST", f"/compatibility/subjects/{subject}/versions", question) for _ in range(4)
+        responses = [
+            pool.submit(registry.request, "POST", f"/compatibility/subjects/{subject}/versions", query)
+            for _ in range(4)
         ]
         time.sleep(0.3)
         assert client.call("kv_get", bucket=subject, key="k")["value"] == large
-        assert not any(answer.done() for answer in answers)
+        assert not any(response.done() for response in responses)
 
 
 def test_subjects_are_for_who_may(start_broker, database):
     broker = start_broker(database, enable_sasl=True, sasl_users=USERS)
     boss, writer, reader = (Registry(broker, user) for user in ("boss:b", "writer:w", "reader:r"))
-    assert Registry(broker).ask("GET", "/subjects")[0] == 401
-    assert Registry(broker, "boss:wrong").ask("GET", "/subjects")[0] == 401
+    assert Registry(broker).request("GET", "/subjects")[0] == 401
+    assert Registry(broker, "boss:wrong").request("GET", "/subjects")[0] == 401
     assert reader.register("orders-value", record(a="int"))[0] == 403
     registered = writer.register("orders-value", record(a="int"))[1]
     assert reader.get("/subjects") == ["orders-value"]
-    assert writer.ask("PUT", "/config", {"compatibility": "NONE"})[0] == 403
-    assert boss.ask("PUT", "/config", {"compatibility": "NONE"})[0] == 200
+    assert writer.request("PUT", "/config", {"compatibility": "NONE"})[0] == 403
+    assert boss.request("PUT", "/config", {"compatibility": "NONE"})[0] == 200
     # An entry about the subject closes it to all whom none lets in.
     sql(
         broker.dsn,
@@ -286,15 +287,15 @@ def test_subjects_are_for_who_may(start_broker, database):
                                                       '{write}', '{allow}')""",
     )
     wait_until(lambda: reader.get("/subjects") == [], what="the entry")
-    assert reader.ask("GET", f"/schemas/ids/{registered['id']}")[0] == 403
+    assert reader.request("GET", f"/schemas/ids/{registered['id']}")[0] == 403
     assert writer.register("orders-value", record(a="string"))[0] == 200
-    assert writer.ask("DELETE", "/subjects/orders-value")[0] == 403
+    assert writer.request("DELETE", "/subjects/orders-value")[0] == 403
 
 
 def test_a_page_from_elsewhere_changes_nothing(registry, new_name):
     path, schema = f"/subjects/{new_name()}/versions", {"schema": record(a="int")}
-    assert registry.ask("POST", path, schema, Origin="http://evil.example.com")[0] == 403
+    assert registry.request("POST", path, schema, Origin="http://evil.example.com")[0] == 403
     evil = {"Host": "evil.example.com", "Origin": "http://evil.example.com"}  # a name that was made to point here
-    assert registry.ask("POST", path, schema, **evil)[0] == 403
-    assert registry.ask("POST", path, schema, **{"Content-Type": "text/plain"})[0] == 403
-    assert registry.refusal("GET", path) == 40401
+    assert registry.request("POST", path, schema, **evil)[0] == 403
+    assert registry.request("POST", path, schema, **{"Content-Type": "text/plain"})[0] == 403
+    assert registry.error_code("GET", path) == 40401

@@ -43,23 +43,23 @@ def difference(want, got, where=""):
         )
     if isinstance(want, list) and isinstance(got, list) and len(want) == len(got):
         return next(
-            (found for place, pair in enumerate(zip(want, got)) if (found := difference(*pair, f"{where}.{place}"))),
+            (found for index, pair in enumerate(zip(want, got)) if (found := difference(*pair, f"{where}.{index}"))),
             None,
         )
     return None if want == got else f"{where}: {want!r} was expected, {got!r} came"
 
 
 class Conversation:
-    def __init__(self, nodes):
-        self.nodes, self.connections, self.parked = nodes, {}, {}
+    def __init__(self, brokers):
+        self.brokers, self.connections, self.parked = brokers, {}, {}
         self.names = {"u": uuid.uuid4().hex[:8]}
 
     def connection(self, number):
         if number not in self.connections:
-            self.connections[number] = kafka_wire.Client(self.nodes[(number - 1) % len(self.nodes)].listen)
+            self.connections[number] = kafka_wire.Client(self.brokers[(number - 1) % len(self.brokers)].listen)
         return self.connections[number]
 
-    def answer(self, step, connection):
+    def response(self, step, connection):
         try:
             return connection.finish()
         except (EOFError, ConnectionError):
@@ -77,15 +77,15 @@ class Conversation:
             if "park" in step:
                 self.parked[step["park"]] = connection
                 return
-            answer = self.answer(step, connection)
+            response = self.response(step, connection)
         elif "collect" in step:
-            answer = self.answer(step, self.parked.pop(step["collect"]))
+            response = self.response(step, self.parked.pop(step["collect"]))
         else:
             return
-        problem = difference(fill(step.get("expect", {}), self.names), answer)
+        problem = difference(fill(step.get("expect", {}), self.names), response)
         assert problem is None, f"{step}\n{problem}"
         for name, path in step.get("save", {}).items():
-            found = answer
+            found = response
             for part in path.split("."):
                 found = found[int(part) if isinstance(found, list) else part]
             self.names[name] = found
@@ -117,7 +117,7 @@ def test_a_transactional_id_has_one_producer_in_all_protocols(broker, topic):
             base_sequence=0,
             attributes=16,
         )
-        answer = kafka.call(
+        response = kafka.call(
             "produce",
             12,
             transactional_id=topic,
@@ -125,7 +125,7 @@ def test_a_transactional_id_has_one_producer_in_all_protocols(broker, topic):
             timeout_ms=10000,
             topic_data=[{"name": topic, "partition_data": [{"records": batch}]}],
         )
-        return answer["responses"][0]["partition_responses"][0]["error_code"]
+        return response["responses"][0]["partition_responses"][0]["error_code"]
 
     assert produce() == 0
     with broker.client() as client:
@@ -164,7 +164,7 @@ def test_transactions_of_version_2_go_on_when_the_epoch_is_exhausted(broker, top
             producer_id=producer_id,
             producer_epoch=producer_epoch,
         )
-        answer = client.call(
+        response = client.call(
             "produce",
             12,
             transactional_id=topic,
@@ -172,20 +172,20 @@ def test_transactions_of_version_2_go_on_when_the_epoch_is_exhausted(broker, top
             timeout_ms=10000,
             topic_data=[{"name": topic, "partition_data": [{"records": batch}]}],
         )
-        return answer["responses"][0]["partition_responses"][0]["error_code"]
+        return response["responses"][0]["partition_responses"][0]["error_code"]
 
     sessions = [(first, 32765)]
     for commit in (True, False, True, False):
         producer_id, epoch = sessions[-1]
         assert produce(str(commit), producer_id, epoch) == 0
-        answer, retry = (
+        response, retry = (
             client.call(
                 "end_txn", 5, transactional_id=topic, producer_id=producer_id, producer_epoch=epoch, committed=commit
             )
             for _ in range(2)
         )
-        assert answer["error_code"] == 0 and retry == answer
-        sessions.append((answer["producer_id"], answer["producer_epoch"]))
+        assert response["error_code"] == 0 and retry == response
+        sessions.append((response["producer_id"], response["producer_epoch"]))
     second = sessions[-1][0]
     assert second != first and sessions[1:] == [(first, 32766), (second, 0), (second, 1), (second, 2)]
     assert produce("zombie", first, 2) == 49  # INVALID_PRODUCER_ID_MAPPING
@@ -228,8 +228,8 @@ def test_an_open_transaction_is_found(broker, topic):
     assert unknown["error_code"] == 105
     assert (known["transaction_state"], known["transaction_timeout_ms"]) == ("Ongoing", 70000)
     assert known["topics"] == [{"topic": topic, "partitions": [0]}]
-    answer = client.call("describe_producers", 0, topics=[{"name": topic, "partition_indexes": [0, 99]}])
-    there, nowhere = answer["topics"][0]["partitions"]
+    response = client.call("describe_producers", 0, topics=[{"name": topic, "partition_indexes": [0, 99]}])
+    there, nowhere = response["topics"][0]["partitions"]
     assert nowhere["error_code"] == 3
     producer = there["active_producers"][0]
     assert {
@@ -255,10 +255,10 @@ def test_a_node_that_has_just_started_does_not_send_clients_away(start_broker, d
         session.run("LOCK TABLE pgcursus.broker_numbers")
         start_broker(database, wait=False, listen=address)
         client = wait_until(connect, what="a connection")
-        answer = client.call(
+        response = client.call(
             "api_versions", 5, client_software_name="test", client_software_version="1", cluster_id="c", node_id=1
         )
-        assert answer["error_code"] == 0
+        assert response["error_code"] == 0
         session.run("ROLLBACK")
     client.close()
 
@@ -275,14 +275,14 @@ def test_a_small_request_cannot_take_all_memory(broker, topic):
         for size in (60, 70)
     ]
     client, before = kafka_wire.Client(broker.listen), broker.resident_bytes()
-    answer = client.call(
+    response = client.call(
         "produce",
         9,
         acks=1,
         timeout_ms=60000,
         topic_data=[{"name": topic, "partition_data": [{"index": 0, "records": batch} for batch in batches * 4]}],
     )
-    errors = [row["error_code"] for row in answer["responses"][0]["partition_responses"]]
+    errors = [row["error_code"] for row in response["responses"][0]["partition_responses"]]
     assert errors.count(87) <= 1 and set(errors) <= {10, 87}
     client.close()
     assert broker.resident_bytes() - before < 200 << 20
@@ -296,11 +296,11 @@ def test_a_commit_does_not_wait_for_ever(start_broker, database):
     with SqlSession(database) as session:
         session.run("BEGIN")
         session.run("SELECT FROM pgcursus.lock_group('g')")
-        answer = client.call("offset_commit", 2, **commit)
-        assert answer["topics"][0]["partitions"][0]["error_code"] == 15
+        response = client.call("offset_commit", 2, **commit)
+        assert response["topics"][0]["partitions"][0]["error_code"] == 15
         session.run("ROLLBACK")
-    answer = client.call("offset_commit", 2, **commit)
-    assert answer["topics"][0]["partitions"][0]["error_code"] == 0
+    response = client.call("offset_commit", 2, **commit)
+    assert response["topics"][0]["partitions"][0]["error_code"] == 0
     client.close()
 
 
@@ -355,13 +355,13 @@ def test_groups_and_their_offsets_can_be_deleted(broker, second_broker, make_top
     subscription = (b"\0\0\0\0\0\1" + len(read).to_bytes(2, "big") + read.encode() + b"\xff\xff\xff\xff").hex()
 
     def delete(*topics):
-        answer = admin.call(
+        response = admin.call(
             "offset_delete",
             0,
             group_id=read,
             topics=[{"name": topic, "partitions": [{"partition_index": 0}]} for topic in topics],
         )
-        return answer["error_code"], [topic["partitions"][0]["error_code"] for topic in answer["topics"]]
+        return response["error_code"], [topic["partitions"][0]["error_code"] for topic in response["topics"]]
 
     assert delete(read) == (69, [])
     joined = client.call(
@@ -419,14 +419,14 @@ def test_configs_of_topics_about_times_and_keys_act(broker, second_broker, new_n
     )
 
     def send(**batch):
-        answer = client.call(
+        response = client.call(
             "produce",
             9,
             acks=1,
             timeout_ms=5000,
             topic_data=[{"name": name, "partition_data": [{"records": {"records": [["k", "v"]], **batch}}]}],
         )
-        return answer["responses"][0]["partition_responses"][0]
+        return response["responses"][0]["partition_responses"][0]
 
     stamped = send(base_timestamp=1000)["log_append_time_ms"]
     assert abs(stamped - time.time() * 1000) < 60_000

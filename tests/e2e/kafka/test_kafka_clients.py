@@ -45,7 +45,7 @@ def read(members, count):
         return len(found) >= count
 
     wait_until(step, every=0, what=f"{count} records")
-    return [found[place] for place in sorted(found)]
+    return [found[key] for key in sorted(found)]
 
 
 @pytest.mark.smoke
@@ -89,7 +89,7 @@ def test_records_come_back_as_they_were(library, broker, second_broker, topic):
 
 def test_a_group_over_two_nodes_goes_on_where_it_committed(library, broker, second_broker, make_topic):
     topic = make_topic(partitions=4)
-    members = [library.Member(node.listen, topic, topic) for node in (broker, second_broker)]
+    members = [library.Member(target.listen, topic, topic) for target in (broker, second_broker)]
 
     def is_shared():
         for member in members:
@@ -132,8 +132,10 @@ def test_a_group_moves_between_protocols_and_keeps_its_offsets(library, broker, 
 def test_a_killed_node_costs_an_idempotent_producer_nothing(libraries, database, start_broker, new_name):
     from confluent_kafka import Producer
 
-    topic, nodes, stored, number = new_name(), [start_broker(database) for _ in range(2)], [], 0
-    producer = Producer({"bootstrap.servers": ",".join(node.listen for node in nodes), "enable.idempotence": True})
+    topic, brokers, stored, number = new_name(), [start_broker(database) for _ in range(2)], [], 0
+    producer = Producer(
+        {"bootstrap.servers": ",".join(broker.listen for broker in brokers), "enable.idempotence": True}
+    )
 
     def send_until(count):
         nonlocal number
@@ -143,14 +145,14 @@ def test_a_killed_node_costs_an_idempotent_producer_nothing(libraries, database,
             producer.poll(0.001)
 
     send_until(500)
-    seen = json.loads(kcat(nodes[0], "-L", "-J", "-t", topic))
+    seen = json.loads(kcat(brokers[0], "-L", "-J", "-t", topic))
     leader = next(b["name"] for b in seen["brokers"] if b["id"] == seen["topics"][0]["partitions"][0]["leader"])
-    nodes.sort(key=lambda node: node.listen != leader)
-    nodes[0].kill()
+    brokers.sort(key=lambda broker: broker.listen != leader)
+    brokers[0].kill()
     send_until(number + 500)
     assert producer.flush(10 * SLOWNESS) == 0
     assert set(stored) == {None}
-    assert kcat(nodes[1], "-C", "-t", topic, "-e", "-q").split() == [str(n) for n in range(number)]
+    assert kcat(brokers[1], "-C", "-t", topic, "-e", "-q").split() == [str(n) for n in range(number)]
 
 
 def test_a_transactional_producer_goes_on_when_its_epoch_is_exhausted(libraries, broker, topic, caplog):
@@ -242,13 +244,13 @@ def test_serialisers_keep_their_schemas_in_the_broker(libraries, language, broke
     from confluent_kafka.schema_registry import SchemaRegistryClient
     from confluent_kafka.serialization import MessageField, SerializationContext
 
-    here, there = (SchemaRegistryClient({"url": f"http://{node.http}"}) for node in (broker, second_broker))
+    here, there = (SchemaRegistryClient({"url": f"http://{target.http}"}) for target in (broker, second_broker))
     context = SerializationContext(topic, MessageField.VALUE)
-    serialise, _, value = language(here)
-    kafka_clients.Librdkafka.write(broker.listen, topic, [(None, serialise(value, context), [])])
-    _, deserialise, _ = language(there)
+    serialize, _, value = language(here)
+    kafka_clients.Librdkafka.write(broker.listen, topic, [(None, serialize(value, context), [])])
+    _, deserialize, _ = language(there)
     member = kafka_clients.Librdkafka.Member(second_broker.listen, topic, topic)
     record = read([member], 1)[0][1]
     member.close()
-    assert str(deserialise(record, context)) == str(value)
+    assert str(deserialize(record, context)) == str(value)
     assert there.get_subjects_by_schema_id(int.from_bytes(record[1:5], "big")) == [f"{topic}-value"]

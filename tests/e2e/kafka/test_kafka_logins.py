@@ -13,7 +13,7 @@ import pytest
 
 import kafka_wire
 import srwv_wire
-from certificates import Authority
+from certificates import CertificateAuthority
 from crs2client import BrokerError
 from harness import sql, wait_until
 
@@ -25,33 +25,33 @@ USERS = [
 
 
 @pytest.fixture(scope="module")
-def authority(tmp_path_factory):
-    return Authority(tmp_path_factory.mktemp("certificates"))
+def ca(tmp_path_factory):
+    return CertificateAuthority(tmp_path_factory.mktemp("certificates"))
 
 
 @pytest.fixture(scope="module")
-def shared_logins(cluster, scratch, tmp_path_factory, authority):
+def shared_logins(cluster, scratch, tmp_path_factory, ca):
     from fleet import Fleet
 
     users = tmp_path_factory.mktemp("users") / "users.yaml"
     users.write_text(json.dumps(USERS))
-    certificate, key = authority.issue("localhost")
+    certificate, key = ca.issue("localhost")
     fleet, dsn = Fleet(scratch), cluster.create_database()
     yield [
         fleet.start(dsn, enable_sasl=True, sasl_users=users),
-        fleet.start(dsn, use_tls=True, tls_cert_path=certificate, tls_key_path=key, tls_ca_path=authority.certificate),
+        fleet.start(dsn, use_tls=True, tls_cert_path=certificate, tls_key_path=key, tls_ca_path=ca.certificate),
     ]
     fleet.stop()
 
 
 @pytest.fixture
-def nodes(shared_logins):
+def brokers(shared_logins):
     yield shared_logins
-    for node in shared_logins:
-        node.check()
+    for broker in shared_logins:
+        broker.check()
 
 
-def prove(client, mechanism, user, token):
+def prove(client, mechanism, user, password):
     """SCRAM, by the client's side of RFC 5802. The last answer, or None where the login is refused."""
     kind = mechanism.removeprefix("SCRAM-").replace("-", "").lower()
     first = f"n={user},r=nonce"
@@ -59,30 +59,30 @@ def prove(client, mechanism, user, token):
         client.call("sasl_authenticate", 2, auth_bytes=f"n,,{first}".encode().hex())["auth_bytes"]
     ).decode()
     nonce, salt, iterations = (part[2:] for part in challenge.split(","))
-    salted = hashlib.pbkdf2_hmac(kind, token.encode(), base64.b64decode(salt), int(iterations))
+    salted = hashlib.pbkdf2_hmac(kind, password.encode(), base64.b64decode(salt), int(iterations))
     key = hmac.digest(salted, b"Client Key", kind)
     signed = f"{first},{challenge},c=biws,r={nonce}"
     signature = hmac.digest(hashlib.new(kind, key).digest(), signed.encode(), kind)
     proof = base64.b64encode(bytes(a ^ b for a, b in zip(key, signature))).decode()
-    answer = client.call("sasl_authenticate", 2, auth_bytes=f"c=biws,r={nonce},p={proof}".encode().hex())
-    if answer["error_code"]:
-        assert answer["error_code"] == 58
+    response = client.call("sasl_authenticate", 2, auth_bytes=f"c=biws,r={nonce},p={proof}".encode().hex())
+    if response["error_code"]:
+        assert response["error_code"] == 58
         return None
     server = hmac.digest(hmac.digest(salted, b"Server Key", kind), signed.encode(), kind)
-    assert bytes.fromhex(answer["auth_bytes"]).decode() == "v=" + base64.b64encode(server).decode()
-    return answer
+    assert bytes.fromhex(response["auth_bytes"]).decode() == "v=" + base64.b64encode(server).decode()
+    return response
 
 
-def log_in(node, mechanism, user, token):
+def log_in(broker, mechanism, user, password):
     """A client that has logged in, or None."""
-    client = kafka_wire.Client(node.listen)
+    client = kafka_wire.Client(broker.listen)
     assert client.call("sasl_handshake", 1, mechanism=mechanism)["error_code"] == 0
     if mechanism == "PLAIN":
-        answer = client.call("sasl_authenticate", 1, auth_bytes=f"\0{user}\0{token}".encode().hex())
-        answer = None if answer["error_code"] == 58 else answer
+        response = client.call("sasl_authenticate", 1, auth_bytes=f"\0{user}\0{password}".encode().hex())
+        response = None if response["error_code"] == 58 else response
     else:
-        answer = prove(client, mechanism, user, token)
-    if answer:
+        response = prove(client, mechanism, user, password)
+    if response:
         return client
     with pytest.raises((EOFError, ConnectionError)):
         client.call("metadata", 12, topics=[])
@@ -90,17 +90,17 @@ def log_in(node, mechanism, user, token):
     return None
 
 
-def test_surgewave_clients_and_kafkas_share_their_quotas(nodes, new_name):
-    kafka, topic = log_in(nodes[0], "PLAIN", "root", "root-token"), new_name()
+def test_surgewave_clients_and_kafkas_share_their_quotas(brokers, new_name):
+    kafka, topic = log_in(brokers[0], "PLAIN", "root", "root-token"), new_name()
     rates = {"produce_rate_limit": 200000, "fetch_rate_limit": -1, "request_rate_limit": -1}
     app = [{"entity_type": "client-id", "entity_name": "app"}]
-    everybody = [{"entity_type": "user", "match_type": 1, "match": None}]
-    with srwv_wire.Client(nodes[0].listen) as client, srwv_wire.Client(nodes[0].listen) as writer:
+    default_user = [{"entity_type": "user", "match_type": 1, "match": None}]
+    with srwv_wire.Client(brokers[0].listen) as client, srwv_wire.Client(brokers[0].listen) as writer:
         for connection in (client, writer):
             connection.call("authenticate", principal="root", token="root-token")
         client.call("set_quota_config", **rates, enabled=-1)
         assert client.call("get_quota_config") == {"error_code": 0, **rates, "enabled": True}
-        assert kafka.call("describe_client_quotas", 1, components=everybody)["entries"][0]["values"] == [
+        assert kafka.call("describe_client_quotas", 1, components=default_user)["entries"][0]["values"] == [
             {"key": "producer_byte_rate", "value": 200000.0}
         ]
         kafka.call(
@@ -124,7 +124,7 @@ def test_surgewave_clients_and_kafkas_share_their_quotas(nodes, new_name):
         client.call("set_quota_config", **{**rates, "produce_rate_limit": -1}, enabled=0)
         assert client.call("get_quota_config") == {"error_code": 0, **rates, "enabled": False}
         assert client.call("list_client_quotas")["clients"] == []
-        assert client.refusal("set_quota_config", **{**rates, "request_rate_limit": 7}, enabled=1) == 50
+        assert client.error_code("set_quota_config", **{**rates, "request_rate_limit": 7}, enabled=1) == 50
         client.call("set_long_quota_config", enabled=True, producer_bytes_per_second=-1, consumer_bytes_per_second=-1)
         assert client.call("get_quota_config") == {"error_code": 0, **rates, "produce_rate_limit": -1, "enabled": True}
     kafka.call(
@@ -133,70 +133,70 @@ def test_surgewave_clients_and_kafkas_share_their_quotas(nodes, new_name):
     kafka.close()
 
 
-def test_a_delegation_token_acts_for_its_owner(nodes, new_name):
+def test_a_delegation_token_acts_for_its_owner(brokers, new_name):
     """Over every protocol, until it ends."""
     topic = new_name()
-    with nodes[0].client() as root:
+    with brokers[0].client() as root:
         root.call("AUTH", principal="root", token="root-token")
         root.call("CREATE", topic=topic, partitions=1, auth_policy="acl", read_acl="ann", write_acl="root")
-    with srwv_wire.Client(nodes[0].listen) as ann, srwv_wire.Client(nodes[0].listen) as other, nodes[
+    with srwv_wire.Client(brokers[0].listen) as ann, srwv_wire.Client(brokers[0].listen) as other, brokers[
         0
     ].client() as crs2:
         ann.call("authenticate", principal="ann", token="secret")
-        made = ann.call(
+        created = ann.call(
             "create_delegation_token", owner_type=None, owner_name=None, renewers=[{"type": "User", "name": "eve"}]
         )
-        assert (made["owner_name"], made["max_ms"] - made["issue_ms"]) == ("ann", 7 * 86400000)
-        assert ann.refusal("create_delegation_token", owner_type="Group", owner_name="ann") == 2
+        assert (created["owner_name"], created["max_ms"] - created["issue_ms"]) == ("ann", 7 * 86400000)
+        assert ann.error_code("create_delegation_token", owner_type="Group", owner_name="ann") == 2
         assert (
-            ann.refusal("create_delegation_token", owner_name="ann", renewers=[{"type": "User", "name": "eve"}] * 11)
+            ann.error_code("create_delegation_token", owner_name="ann", renewers=[{"type": "User", "name": "eve"}] * 11)
             == 2
         )
-        login = {"principal": made["token_id"], "token": made["hmac"].hex()}
-        assert other.refusal("authenticate", **{**login, "token": made["hmac"].hex().upper()}) == 6
+        login = {"principal": created["token_id"], "token": created["hmac"].hex()}
+        assert other.error_code("authenticate", **{**login, "token": created["hmac"].hex().upper()}) == 6
         other.call("authenticate", **login)
         assert (
-            other.refusal("fetch", topic=topic, max_wait_ms=0),
-            other.refusal("produce", topic=topic, records=[(None, b"x")]),
+            other.error_code("fetch", topic=topic, max_wait_ms=0),
+            other.error_code("produce", topic=topic, records=[(None, b"x")]),
         ) == (0, 7)
         assert (
-            other.refusal("create_delegation_token", owner_type=None, owner_name=None) == 7
+            other.error_code("create_delegation_token", owner_type=None, owner_name=None) == 7
         ), "nobody goes on for ever"
-        assert other.refusal("describe_delegation_tokens") == 7
+        assert other.error_code("describe_delegation_tokens") == 7
         crs2.call("AUTH", **login)
         assert topic in crs2.call("LIST").text
-        log_in(nodes[0], "SCRAM-SHA-512", *login.values()).close()
+        log_in(brokers[0], "SCRAM-SHA-512", *login.values()).close()
 
         assert [
             row["token_id"]
             for row in ann.call("describe_delegation_tokens", owners=[{"type": "User", "name": "ann"}])["tokens"]
-        ] == [made["token_id"]]
-        with srwv_wire.Client(nodes[0].listen) as eve:
+        ] == [created["token_id"]]
+        with srwv_wire.Client(brokers[0].listen) as eve:
             eve.call("authenticate", principal="eve", token="curious")
             assert (
-                eve.call("renew_delegation_token", hmac=made["hmac"], period_ms=7200000)["expiry_ms"]
-                < made["expiry_ms"]
+                eve.call("renew_delegation_token", hmac=created["hmac"], period_ms=7200000)["expiry_ms"]
+                < created["expiry_ms"]
             )
-            eve.call("expire_delegation_token", hmac=made["hmac"], period_ms=-1)
-            assert eve.refusal("renew_delegation_token", hmac=made["hmac"]) == 2
-        assert other.refusal("fetch", topic=topic, max_wait_ms=0) == 6
+            eve.call("expire_delegation_token", hmac=created["hmac"], period_ms=-1)
+            assert eve.error_code("renew_delegation_token", hmac=created["hmac"]) == 2
+        assert other.error_code("fetch", topic=topic, max_wait_ms=0) == 6
         with pytest.raises(BrokerError, match="authentication_failed"):
             crs2.call("AUTH", **login)
 
 
 @pytest.mark.parametrize("mechanism", ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"])
-def test_who_knows_the_token_gets_in(nodes, mechanism):
+def test_who_knows_the_token_gets_in(brokers, mechanism):
     for _ in range(2):  # the second time is the short way
-        client = log_in(nodes[0], mechanism, "root", "root-token")
+        client = log_in(brokers[0], mechanism, "root", "root-token")
         assert client.call("metadata", 12, topics=[])["cluster_id"]
         assert client.call("sasl_handshake", 1, mechanism=mechanism)["error_code"] == 34
         client.close()
-    for user, token in (("root", "secret"), ("nobody", "secret"), ("", "")):
-        assert user == "" and mechanism != "PLAIN" or log_in(nodes[0], mechanism, user, token) is None
+    for user, password in (("root", "secret"), ("nobody", "secret"), ("", "")):
+        assert user == "" and mechanism != "PLAIN" or log_in(brokers[0], mechanism, user, password) is None
 
 
-def test_before_the_login_nothing_else_is_served(nodes):
-    client = kafka_wire.Client(nodes[0].listen)
+def test_before_the_login_nothing_else_is_served(brokers):
+    client = kafka_wire.Client(brokers[0].listen)
     assert client.call("api_versions", 3, client_software_name="t", client_software_version="1")["error_code"] == 0
     assert client.call("sasl_handshake", 1, mechanism="GSSAPI") == {
         "error_code": 33,
@@ -207,8 +207,8 @@ def test_before_the_login_nothing_else_is_served(nodes):
     client.close()
 
 
-def test_the_oldest_handshake_is_followed_by_bare_messages(nodes):
-    client = kafka_wire.Client(nodes[0].listen)
+def test_the_oldest_handshake_is_followed_by_bare_messages(brokers):
+    client = kafka_wire.Client(brokers[0].listen)
     assert client.call("sasl_handshake", 0, mechanism="PLAIN")["error_code"] == 0
     client.socket.sendall(struct.pack(">i", 16) + b"\0root\0root-token")
     assert client.receive(4) == b"\0\0\0\0"
@@ -222,16 +222,16 @@ def test_without_logins_there_is_nothing_to_log_in_to(broker):
     client.close()
 
 
-def test_credentials_of_users_are_seen_and_set(nodes):
-    admin = log_in(nodes[0], "PLAIN", "root", "root-token")
+def test_credentials_of_users_are_seen_and_set(brokers):
+    admin = log_in(brokers[0], "PLAIN", "root", "root-token")
     sql(
-        nodes[0].dsn,
+        brokers[0].dsn,
         "SELECT pgcursus.set_user('bob', '{topic.read}', repeat('s', 16)::bytea, 1000, repeat('h', 32)::bytea)",
     )
     salted = hashlib.pbkdf2_hmac("sha512", b"new", b"0123456789abcdef", 4096).hex()
 
     def change(name, iterations=4096):
-        answer = admin.call(
+        response = admin.call(
             "alter_user_scram_credentials",
             0,
             upsertions=[
@@ -244,7 +244,7 @@ def test_credentials_of_users_are_seen_and_set(nodes):
                 }
             ],
         )
-        return answer["results"][0]["error_code"]
+        return response["results"][0]["error_code"]
 
     assert [change("nobody"), change("bob", 4095), change("bob")] == [91, 93, 0]
     results = admin.call("describe_user_scram_credentials", 0, users=[{"name": "bob"}, {"name": "nobody"}])["results"]
@@ -255,24 +255,24 @@ def test_credentials_of_users_are_seen_and_set(nodes):
     assert results[1]["error_code"] == 91
     admin.close()
 
-    def gets_in():
-        client = log_in(nodes[0], "SCRAM-SHA-512", "bob", "new")
+    def can_log_in():
+        client = log_in(brokers[0], "SCRAM-SHA-512", "bob", "new")
         return client and not client.close()
 
-    wait_until(lambda: gets_in() is True, what="the new token")
+    wait_until(lambda: can_log_in() is True, what="the new token")
 
 
-def test_a_certificate_is_a_login_too(nodes, authority):
+def test_a_certificate_is_a_login_too(brokers, ca):
     """On a node that learns from the database that clients must log in."""
     sql(
-        nodes[0].dsn,
+        brokers[0].dsn,
         "SELECT pgcursus.set_user('carol', '{admin}', repeat('s', 16)::bytea, 1000, repeat('h', 32)::bytea)",
     )
 
     def error_of(name):
-        context = ssl.create_default_context(cafile=authority.certificate)
-        context.load_cert_chain(*authority.issue(name, alternative=f"DNS:{name}"))
-        client = kafka_wire.Client(nodes[1].listen)
+        context = ssl.create_default_context(cafile=ca.certificate)
+        context.load_cert_chain(*ca.issue(name, alternative=f"DNS:{name}"))
+        client = kafka_wire.Client(brokers[1].listen)
         client.socket = context.wrap_socket(client.socket, server_hostname="localhost")
         try:
             return client.call(
@@ -291,19 +291,19 @@ def test_a_certificate_is_a_login_too(nodes, authority):
 
 
 def make_topic(admin, name):
-    made = admin.call(
+    created = admin.call(
         "create_topics", 7, topics=[{"name": name, "num_partitions": 1, "replication_factor": 1}], timeout_ms=9000
     )
-    assert made["topics"][0]["error_code"] == 0
+    assert created["topics"][0]["error_code"] == 0
     return name
 
 
-def test_entries_decide_who_may_read_over_every_protocol(nodes, new_name):
-    admin, ann = log_in(nodes[0], "PLAIN", "root", "root-token"), log_in(nodes[0], "PLAIN", "ann", "secret")
+def test_entries_decide_who_may_read_over_every_protocol(brokers, new_name):
+    admin, ann = log_in(brokers[0], "PLAIN", "root", "root-token"), log_in(brokers[0], "PLAIN", "ann", "secret")
     topic = make_topic(admin, new_name())
 
     def sees():
-        with nodes[0].client() as client:
+        with brokers[0].client() as client:
             client.call("AUTH", principal="ann", token="secret")
             listed = topic in client.call("LIST").text
         offsets = ann.call(
@@ -345,9 +345,9 @@ def test_entries_decide_who_may_read_over_every_protocol(nodes, new_name):
     assert sees()
     admin.call("create_acls", 3, creations=[{**entry, "principal": "User:ann", "permission_type": 2}])
     assert not sees(), "what is denied stays so"
-    whoever = {"principal_filter": None, "host_filter": None, "operation": 1, "permission_type": 1}
+    any_principal = {"principal_filter": None, "host_filter": None, "operation": 1, "permission_type": 1}
     found = admin.call(
-        "describe_acls", 3, resource_type_filter=2, resource_name_filter=topic, pattern_type_filter=2, **whoever
+        "describe_acls", 3, resource_type_filter=2, resource_name_filter=topic, pattern_type_filter=2, **any_principal
     )["resources"]
     assert [(r["resource_name"], [a["principal"] for a in r["acls"]]) for r in found] == [
         (topic[:5], ["User:*"]),
@@ -356,20 +356,22 @@ def test_entries_decide_who_may_read_over_every_protocol(nodes, new_name):
     gone = admin.call(
         "delete_acls",
         3,
-        filters=[{"resource_type_filter": 1, "resource_name_filter": topic, "pattern_type_filter": 2, **whoever}],
+        filters=[{"resource_type_filter": 1, "resource_name_filter": topic, "pattern_type_filter": 2, **any_principal}],
     )
     assert len(gone["filter_results"][0]["matching_acls"]) == 3
     assert sees()
-    assert ann.call("describe_acls", 3, resource_type_filter=1, pattern_type_filter=1, **whoever)["error_code"] == 31
+    assert (
+        ann.call("describe_acls", 3, resource_type_filter=1, pattern_type_filter=1, **any_principal)["error_code"] == 31
+    )
     admin.close()
     ann.close()
 
 
-def test_an_acl_that_would_break_an_outbox_is_refused(nodes, new_name):
-    admin = log_in(nodes[0], "PLAIN", "root", "root-token")
+def test_an_acl_that_would_break_an_outbox_is_refused(brokers, new_name):
+    admin = log_in(brokers[0], "PLAIN", "root", "root-token")
     topic = make_topic(admin, new_name())
     sql(
-        nodes[0].dsn,
+        brokers[0].dsn,
         f"""CREATE ROLE invoicing IN ROLE pgcursus_writer; CREATE TABLE invoices (id int);
                           ALTER TABLE invoices OWNER TO invoicing; SELECT pgcursus.outbox('invoices', '{topic}')""",
     )
@@ -388,20 +390,20 @@ def test_an_acl_that_would_break_an_outbox_is_refused(nodes, new_name):
             }
         ],
     )["results"]
-    sql(nodes[0].dsn, "DROP TABLE invoices; DROP ROLE invoicing")
+    sql(brokers[0].dsn, "DROP TABLE invoices; DROP ROLE invoicing")
     assert result["error_code"] == 44 and "public.invoices" in result["error_message"]  # POLICY_VIOLATION
     admin.close()
 
 
-def test_who_waits_for_work_gets_none_that_is_denied_meanwhile(nodes, new_name):
-    admin, eve = log_in(nodes[0], "PLAIN", "root", "root-token"), log_in(nodes[0], "PLAIN", "eve", "curious")
+def test_who_waits_for_work_gets_none_that_is_denied_meanwhile(brokers, new_name):
+    admin, eve = log_in(brokers[0], "PLAIN", "root", "root-token"), log_in(brokers[0], "PLAIN", "eve", "curious")
     topic = make_topic(admin, new_name())
     member = {"group_id": new_name(), "member_id": "m"}
     joined = eve.call("share_group_heartbeat", 1, **member, member_epoch=0, subscribed_topic_names=[topic])
-    places = [
+    topics = [
         {"topic_id": joined["assignment"]["topic_partitions"][0]["topic_id"], "partitions": [{"partition_index": 0}]}
     ]
-    eve.call("share_fetch", 2, **member, share_session_epoch=0, max_wait_ms=0, max_records=9, topics=places)
+    eve.call("share_fetch", 2, **member, share_session_epoch=0, max_wait_ms=0, max_records=9, topics=topics)
     eve.begin("share_fetch", 2, dict(**member, share_session_epoch=1, max_wait_ms=20000, max_records=9))
     time.sleep(0.2)  # it waits by now
     admin.call(
@@ -419,19 +421,19 @@ def test_who_waits_for_work_gets_none_that_is_denied_meanwhile(nodes, new_name):
             }
         ],
     )
-    with nodes[0].client() as root:
+    with brokers[0].client() as root:
         root.call("AUTH", principal="root", token="root-token")
         root.publish(topic, "secret")
-    answer = eve.finish()
-    assert (answer["error_code"], answer["responses"]) == (0, [])
-    [refused] = eve.call("share_fetch", 2, **member, share_session_epoch=2, max_wait_ms=0, max_records=9)["responses"]
-    assert refused["partitions"][0]["error_code"] == 29
+    response = eve.finish()
+    assert (response["error_code"], response["responses"]) == (0, [])
+    [rejected] = eve.call("share_fetch", 2, **member, share_session_epoch=2, max_wait_ms=0, max_records=9)["responses"]
+    assert rejected["partitions"][0]["error_code"] == 29
     admin.close()
     eve.close()
 
 
-def test_surgewave_clients_and_kafkas_share_their_entries(nodes, new_name):
-    kafka, topic = log_in(nodes[0], "PLAIN", "root", "root-token"), new_name()
+def test_surgewave_clients_and_kafkas_share_their_entries(brokers, new_name):
+    kafka, topic = log_in(brokers[0], "PLAIN", "root", "root-token"), new_name()
     entry = {
         "resource_type": 1,
         "resource_name": topic,
@@ -441,7 +443,7 @@ def test_surgewave_clients_and_kafkas_share_their_entries(nodes, new_name):
         "operation": 2,
         "permission": 2,
     }
-    kafkas = {
+    kafka_acl = {
         "resource_type": 2,
         "resource_name": topic,
         "resource_pattern_type": 3,
@@ -450,22 +452,22 @@ def test_surgewave_clients_and_kafkas_share_their_entries(nodes, new_name):
         "operation": 4,
         "permission_type": 2,
     }
-    whoever = {"principal": None, "host": None}
-    with srwv_wire.Client(nodes[0].listen) as client:
+    any_principal = {"principal": None, "host": None}
+    with srwv_wire.Client(brokers[0].listen) as client:
         client.call("authenticate", principal="root", token="root-token")
         assert client.call("create_acls", entries=[entry, {**entry, "permission": 0}, {**entry, "operation": 12}])[
             "results"
         ] == [{"error_code": 0, "message": None}] + 2 * [
             {"error_code": 2, "message": "an entry is about one thing: no part may be any"}
         ]
-        kafka.call("create_acls", 3, creations=[kafkas])
+        kafka.call("create_acls", 3, creations=[kafka_acl])
         shown = [
             {**entry, "pattern_type": 1, "principal": "User:bob", "host": "::1", "operation": 3, "permission": 1},
             {**entry, "host": "*"},
         ]
-        assert client.call("describe_acls", resource_name=topic.upper(), **whoever)["acls"] == shown
-        assert client.refusal("describe_acls", permission=3) == 41
-        assert client.call("delete_acls", resource_name=topic, operation=2, **whoever)["acls"] == shown[1:]
+        assert client.call("describe_acls", resource_name=topic.upper(), **any_principal)["acls"] == shown
+        assert client.error_code("describe_acls", permission=3) == 41
+        assert client.call("delete_acls", resource_name=topic, operation=2, **any_principal)["acls"] == shown[1:]
     left = kafka.call(
         "describe_acls",
         3,
@@ -478,13 +480,13 @@ def test_surgewave_clients_and_kafkas_share_their_entries(nodes, new_name):
         permission_type=1,
     )["resources"]
     assert [(r["pattern_type"], r["acls"]) for r in left] == [
-        (3, [{name: kafkas[name] for name in ("principal", "host", "operation", "permission_type")}])
+        (3, [{name: kafka_acl[name] for name in ("principal", "host", "operation", "permission_type")}])
     ]
     kafka.close()
 
 
-def test_entries_about_groups_and_transactional_ids_hold_for_crs2(nodes, new_name):
-    admin, name = log_in(nodes[0], "PLAIN", "root", "root-token"), new_name()
+def test_entries_about_groups_and_transactional_ids_hold_for_crs2(brokers, new_name):
+    admin, name = log_in(brokers[0], "PLAIN", "root", "root-token"), new_name()
     make_topic(admin, name)
     wanted = {
         "REGISTER_GROUP": {"topic": name, "group": name},
@@ -493,21 +495,21 @@ def test_entries_about_groups_and_transactional_ids_hold_for_crs2(nodes, new_nam
         "INIT_PRODUCER_ID": {"txn": name},
     }
 
-    def answers(client):
+    def responses(client):
         for command, fields in wanted.items():
             try:
                 yield name in client.call(command, **fields).text or command == "FETCH_OFFSET"
             except BrokerError as error:
                 yield error.code
 
-    with nodes[0].client() as client:
+    with brokers[0].client() as client:
         client.call("AUTH", principal="eve", token="curious")
-        assert list(answers(client)) == [True] * 4
+        assert list(responses(client)) == [True] * 4
         entry = {"resource_name": name, "resource_pattern_type": 3, "host": "*", "operation": 2, "permission_type": 3}
         admin.call(
             "create_acls", 3, creations=[{**entry, "resource_type": kind, "principal": "User:ann"} for kind in (3, 5)]
         )
-        assert list(answers(client)) == [
+        assert list(responses(client)) == [
             "NOT_AUTHORIZED_FOR_TOPIC",
             False,
             "NOT_AUTHORIZED_FOR_TOPIC",
@@ -516,15 +518,15 @@ def test_entries_about_groups_and_transactional_ids_hold_for_crs2(nodes, new_nam
     admin.close()
 
 
-def test_who_may_not_read_a_groups_topics_cannot_remove_it(nodes, new_name):
+def test_who_may_not_read_a_groups_topics_cannot_remove_it(brokers, new_name):
     name, group = new_name(), {"group_id": new_name()}
-    with nodes[0].client() as root:
+    with brokers[0].client() as root:
         root.call("AUTH", principal="root", token="root-token")
         root.call("CREATE", topic=name, partitions=1, auth_policy="acl", read_acl="root", write_acl="root")
         root.call("REGISTER_GROUP", topic=name, group=group["group_id"])
-        eve = log_in(nodes[0], "PLAIN", "eve", "curious")
+        eve = log_in(brokers[0], "PLAIN", "eve", "curious")
         assert eve.call("delete_groups", 2, groups_names=[group["group_id"]])["results"][0]["error_code"] == 30
-        admin = log_in(nodes[0], "PLAIN", "root", "root-token")
+        admin = log_in(brokers[0], "PLAIN", "root", "root-token")
         partition = {
             "partition_index": 0,
             "committed_offset": 0,
@@ -547,22 +549,22 @@ def test_who_may_not_read_a_groups_topics_cannot_remove_it(nodes, new_name):
         assert seen == [1, 0], "nor does it hear of them"
         admin.close()
         eve.close()
-        with srwv_wire.Client(nodes[0].listen) as client:
+        with srwv_wire.Client(brokers[0].listen) as client:
             client.call("authenticate", principal="eve", token="curious")
             assert [
-                client.refusal(request, **group) for request in ("describe_group", "get_group_lag", "delete_group")
+                client.error_code(request, **group) for request in ("describe_group", "get_group_lag", "delete_group")
             ] == [19] * 3
             client.call("authenticate", principal="root", token="root-token")
-            assert client.refusal("delete_group", **group) == 0
+            assert client.error_code("delete_group", **group) == 0
 
 
-def test_nobody_joins_a_share_group_for_what_it_may_not_read(nodes, new_name):
+def test_nobody_joins_a_share_group_for_what_it_may_not_read(brokers, new_name):
     """Else it would keep those out of their own group who may not read that either."""
     secret, group = new_name(), {"group_id": new_name(), "member_id": "m"}
-    with nodes[0].client() as root:
+    with brokers[0].client() as root:
         root.call("AUTH", principal="root", token="root-token")
         root.call("CREATE", topic=secret, partitions=1, auth_policy="acl", read_acl="root", write_acl="root")
-    eve = log_in(nodes[0], "PLAIN", "eve", "curious")
+    eve = log_in(brokers[0], "PLAIN", "eve", "curious")
     assert eve.call("share_group_heartbeat", 1, **group, subscribed_topic_names=[secret])["error_code"] == 29
     assert (
         eve.call("share_group_describe", 1, group_ids=[group["group_id"]])["groups"][0]["error_code"] == 69
@@ -586,8 +588,8 @@ def test_nobody_joins_a_share_group_for_what_it_may_not_read(nodes, new_name):
     eve.close()
 
 
-def test_whoever_sends_more_than_the_quota_waits(nodes, new_name):
-    admin = log_in(nodes[0], "PLAIN", "root", "root-token")
+def test_whoever_sends_more_than_the_quota_waits(brokers, new_name):
+    admin = log_in(brokers[0], "PLAIN", "root", "root-token")
     topic = make_topic(admin, new_name())
     entity = [{"entity_type": "client-id", "entity_name": "test"}]
     alter = {"entity": entity, "ops": [{"key": "producer_byte_rate", "value": 100000.0}]}
@@ -603,14 +605,14 @@ def test_whoever_sends_more_than_the_quota_waits(nodes, new_name):
     assert found["entries"] == [{"entity": entity, "values": [{"key": "producer_byte_rate", "value": 100000.0}]}]
 
     def send(size):
-        answer = admin.call(
+        response = admin.call(
             "produce",
             9,
             acks=1,
             timeout_ms=9000,
             topic_data=[{"name": topic, "partition_data": [{"records": {"records": [["k", "v" * size]]}}]}],
         )
-        return answer["throttle_time_ms"]
+        return response["throttle_time_ms"]
 
     wait_until(lambda: send(50_000) > 0, what="the quota")
     admin.call("metadata", 12, topics=[])  # that wait is over
@@ -626,7 +628,7 @@ def test_whoever_sends_more_than_the_quota_waits(nodes, new_name):
 
 
 @pytest.mark.parametrize("mechanism", ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"])
-def test_librdkafka_logs_in(nodes, mechanism):
+def test_librdkafka_logs_in(brokers, mechanism):
     settings = {
         "security.protocol": "SASL_PLAINTEXT",
         "sasl.mechanism": mechanism,
@@ -637,7 +639,7 @@ def test_librdkafka_logs_in(nodes, mechanism):
         [
             "kcat",
             "-b",
-            nodes[0].listen,
+            brokers[0].listen,
             "-L",
             "-J",
             "-m",

@@ -26,7 +26,7 @@ def group(admin, new_name):
 
 
 def produce(admin, topic, *values, partition=0, **batch):
-    answer = admin.call(
+    response = admin.call(
         "produce",
         9,
         acks=-1,
@@ -40,24 +40,24 @@ def produce(admin, topic, *values, partition=0, **batch):
             }
         ],
     )
-    assert answer["responses"][0]["partition_responses"][0]["error_code"] == 0
+    assert response["responses"][0]["partition_responses"][0]["error_code"] == 0
 
 
 def test_each_record_goes_to_one_member_until_somebody_has_done_it(admin, broker, second_broker, make_topic, group):
     topic = make_topic(2)
-    ann, bob = Member(broker, group, topic).beat(), Member(second_broker, group, topic).beat()
+    ann, bob = Member(broker, group, topic).heartbeat(), Member(second_broker, group, topic).heartbeat()
     produce(admin, topic, "a", "b", "c", "d", "e")
-    assert ann.fetch(most=4) == [(0, 0, 1, "a"), (0, 1, 1, "b"), (0, 2, 1, "c"), (0, 3, 1, "d")]
+    assert ann.fetch(max_records=4) == [(0, 0, 1, "a"), (0, 1, 1, "b"), (0, 2, 1, "c"), (0, 3, 1, "d")]
     assert bob.fetch() == [(0, 4, 1, "e")]
-    assert ann.settle((0, 0, 3, [ACCEPT, RELEASE, REJECT, RENEW])) == [42], "who renews says so"
-    assert ann.settle((0, 0, 3, [ACCEPT, RELEASE, REJECT, RENEW]), is_renew_ack=True) == [0]
-    assert bob.fetch(settled=[(0, 4, 4, [ACCEPT])]) == [(0, 1, 2, "b")] and bob.errors == [0]
-    assert ann.fetch(settled=[(0, 1, 1, [ACCEPT])]) == [] and ann.errors == [121], "it is bob's now"
+    assert ann.acknowledge((0, 0, 3, [ACCEPT, RELEASE, REJECT, RENEW])) == [42], "who renews says so"
+    assert ann.acknowledge((0, 0, 3, [ACCEPT, RELEASE, REJECT, RENEW]), is_renew_ack=True) == [0]
+    assert bob.fetch(acknowledgements=[(0, 4, 4, [ACCEPT])]) == [(0, 1, 2, "b")] and bob.errors == [0]
+    assert ann.fetch(acknowledgements=[(0, 1, 1, [ACCEPT])]) == [] and ann.errors == [121], "it is bob's now"
     produce(admin, topic, "f", partition=1)
     assert ann.fetch() == [(1, 0, 1, "f")]
-    assert ann.settle((0, 3, 3, [ACCEPT]), ends=True) == [0]
+    assert ann.acknowledge((0, 3, 3, [ACCEPT]), ends=True) == [0]
     assert bob.fetch() == [(1, 0, 2, "f")], "who ends its session gives the rest back"
-    bob.beat(leaves=True)
+    bob.heartbeat(leaves=True)
     assert ann.fetch() == [(0, 1, 3, "b"), (1, 0, 3, "f")], "and so does who leaves"
 
 
@@ -76,7 +76,7 @@ def test_only_what_counts_is_handed_out(admin, broker, topic, group):
             v3_and_below_producer_epoch=session["producer_epoch"],
             v3_and_below_topics=[{"name": topic, "partitions": [0]}],
         )
-        answer = admin.call(
+        response = admin.call(
             "produce",
             9,
             transactional_id=topic,
@@ -91,13 +91,13 @@ def test_only_what_counts_is_handed_out(admin, broker, topic, group):
                 }
             ],
         )
-        assert answer["responses"][0]["partition_responses"][0]["error_code"] == 0
+        assert response["responses"][0]["partition_responses"][0]["error_code"] == 0
         assert admin.call("end_txn", 3, transactional_id=topic, committed=is_committed, **session)["error_code"] == 0
-    assert Member(broker, group, topic).beat().fetch() == [(0, 0, 1, "packed"), (0, 3, 1, "done")]
+    assert Member(broker, group, topic).heartbeat().fetch() == [(0, 0, 1, "packed"), (0, 3, 1, "done")]
 
 
 def test_a_member_that_was_forgotten_waits_until_it_has_joined_again(admin, broker, second_broker, topic, group):
-    ann = Member(broker, group, topic).beat()
+    ann = Member(broker, group, topic).heartbeat()
     assert ann.fetch() == []
     sql(broker.dsn, f"DELETE FROM pgcursus.group_members WHERE member_id = '{ann.id}'")
     produce(admin, topic, "a")
@@ -106,21 +106,21 @@ def test_a_member_that_was_forgotten_waits_until_it_has_joined_again(admin, brok
     again = Member(second_broker, group, topic)
     again.id = ann.id
     started = time.monotonic()
-    again.beat()
+    again.heartbeat()
     assert ann.finish() == [(0, 0, 1, "a")] and time.monotonic() - started < 10
 
 
 def test_a_share_group_is_seen_and_moved(admin, second_broker, topic, group):
-    ann = Member(second_broker, group, topic).beat()
+    ann = Member(second_broker, group, topic).heartbeat()
     produce(admin, topic, "a", "b", "c")
-    assert len(ann.fetch()) == 3 and ann.settle((0, 1, 1, [ACCEPT])) == [0]
+    assert len(ann.fetch()) == 3 and ann.acknowledge((0, 1, 1, [ACCEPT])) == [0]
 
-    def stands():
+    def start_offsets():
         [found] = admin.call("describe_share_group_offsets", 1, groups=[{"group_id": group, "topics": None}])["groups"]
         return [(part["start_offset"], part["lag"]) for found in found["topics"] for part in found["partitions"]]
 
     def move(*offsets):
-        answer = admin.call(
+        response = admin.call(
             "alter_share_group_offsets",
             0,
             group_id=group,
@@ -129,9 +129,9 @@ def test_a_share_group_is_seen_and_moved(admin, second_broker, topic, group):
                 for name, offset in offsets
             ],
         )
-        return answer["error_code"], [found["partitions"][0]["error_code"] for found in answer["responses"]]
+        return response["error_code"], [found["partitions"][0]["error_code"] for found in response["responses"]]
 
-    assert stands() == [(0, 2)]
+    assert start_offsets() == [(0, 2)]
     listed = admin.call("list_groups", 5, types_filter=["share"])["groups"]
     assert {(found["group_type"], found["protocol_type"]) for found in listed} == {("share", "share")}
     assert group in [found["group_id"] for found in listed]
@@ -141,11 +141,11 @@ def test_a_share_group_is_seen_and_moved(admin, second_broker, topic, group):
     assert (member["member_id"], member["client_id"], member["subscribed_topic_names"]) == (ann.id, "test", [topic])
     assert member["assignment"]["topic_partitions"] == [dict(ann.assigned, topic_name=topic)]
     assert move((topic, 2)) == (68, []), "while it has members"
-    ann.beat(leaves=True)
+    ann.heartbeat(leaves=True)
     assert move((f"{topic}.none", 0), (topic, 9)) == (0, [3, 1])
-    assert move((topic, 2)) == (0, [0]) and stands() == [(2, 1)]
+    assert move((topic, 2)) == (0, [0]) and start_offsets() == [(2, 1)]
     deleted = admin.call("delete_share_group_offsets", 0, group_id=group, topics=[{"topic_name": topic}])
-    assert (deleted["error_code"], deleted["responses"][0]["error_code"], stands()) == (0, 0, [])
+    assert (deleted["error_code"], deleted["responses"][0]["error_code"], start_offsets()) == (0, 0, [])
 
 
 def test_a_group_begins_where_it_is_told(admin, broker, topic, new_name):
@@ -161,7 +161,7 @@ def test_a_group_begins_where_it_is_told(admin, broker, topic, new_name):
     assert described() == [("share.auto.offset.reset", "latest", 5)]
     assert [set_start(admin, group, value) for value in ("latest", "by_duration:PT1H")] == [0, 40]
     assert described() == [("share.auto.offset.reset", "latest", 8)]
-    ann = Member(broker, group, topic).beat()
+    ann = Member(broker, group, topic).heartbeat()
     assert ann.fetch() == []
     produce(admin, topic, "new")
     wait_until(lambda: ann.fetch() == [(0, 1, 1, "new")], what="what came since")

@@ -37,25 +37,25 @@ KAFKA_CONFIGS = dict(
 
 class Kafka(kafka_wire.Client):
     def create(self, topic, configs):
-        answer = self.call(
+        response = self.call(
             "create_topics",
             7,
             timeout_ms=30000,
             topics=[{"name": topic, "num_partitions": 1, "replication_factor": -1, "configs": self.listed(configs)}],
         )["topics"][0]
-        return answer["error_code"], answer["error_message"]
+        return response["error_code"], response["error_message"]
 
     def alter(self, topic, configs, api="incremental_alter_configs"):
         """A value of None deletes the config."""
         changes = [change if change["value"] else dict(change, config_operation=1) for change in self.listed(configs)]
-        answer = self.call(api, 1, resources=[{"resource_type": 2, "resource_name": topic, "configs": changes}])
-        return answer["responses"][0]["error_code"], answer["responses"][0]["error_message"]
+        response = self.call(api, 1, resources=[{"resource_type": 2, "resource_name": topic, "configs": changes}])
+        return response["responses"][0]["error_code"], response["responses"][0]["error_message"]
 
     def describe(self, topic, source=None):
-        answer = self.call("describe_configs", 4, resources=[{"resource_type": 2, "resource_name": topic}])["results"][
-            0
-        ]
-        return {row["name"]: row["value"] for row in answer["configs"] if source in (None, row["config_source"])}
+        response = self.call("describe_configs", 4, resources=[{"resource_type": 2, "resource_name": topic}])[
+            "results"
+        ][0]
+        return {row["name"]: row["value"] for row in response["configs"] if source in (None, row["config_source"])}
 
     def produce(self, topic, *records, **batch):
         return self.call(
@@ -67,10 +67,10 @@ class Kafka(kafka_wire.Client):
         )["responses"][0]["partition_responses"][0]["error_code"]
 
     def fetch(self, topic):
-        answer = self.call(
+        response = self.call(
             "fetch", 11, max_bytes=1 << 20, topics=[{"topic": topic, "partitions": [{"partition_max_bytes": 1 << 20}]}]
         )["responses"][0]["partitions"][0]
-        return answer["error_code"] or [record for batch in answer["records"] or [] for record in batch["records"]]
+        return response["error_code"] or [record for batch in response["records"] or [] for record in batch["records"]]
 
     @staticmethod
     def listed(configs):

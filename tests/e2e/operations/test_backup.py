@@ -14,7 +14,7 @@ pytestmark = pytest.mark.slow
 @pytest.fixture
 def start_cluster(scratch):
     """start_cluster(name, setting=value, ...): uses the data that is there."""
-    made = []
+    clusters = []
 
     def start(name, **settings):
         class Configured(Cluster):
@@ -22,11 +22,11 @@ def start_cluster(scratch):
 
         for setting, value in settings.items():
             Configured.settings += ("--conf", f"{setting}={value}")
-        made.append(Configured(scratch / name))
-        return made[-1]
+        clusters.append(Configured(scratch / name))
+        return clusters[-1]
 
     yield start
-    for cluster in made:
+    for cluster in clusters:
         cluster.crash()
 
 
@@ -43,10 +43,10 @@ def test_backups_under_load_are_restored_to_a_new_cluster_where_all_go_on(start_
         "old", archive_mode="on", archive_command=f"cp %p {archive}/part && mv {archive}/part {archive}/%f"
     )
     database = old.create_database()
-    node = start_broker(database, **populated.SETTINGS)  # either may keep house
-    with node.client() as client:
+    broker = start_broker(database, **populated.SETTINGS)  # either may keep house
+    with broker.client() as client:
         client.call("CREATE", topic="t", partitions=2)
-    with Load([node], "t", 2, pause=0.005) as load:
+    with Load([broker], "t", 2, pause=0.005) as load:
         data.parent.mkdir()
         copying = subprocess.Popen(
             ["pg_basebackup", "-D", data, "-X", "none", "--no-manifest", "-c", "fast", "-d", old.dsn],
@@ -56,7 +56,7 @@ def test_backups_under_load_are_restored_to_a_new_cluster_where_all_go_on(start_
         run("pg_dump", "-Fd", "-j", 2, "-Z", 1, "-f", dump, database)
         assert copying.wait(60 * SLOWNESS) == 0
         load.wait_for_acks(20)
-    node.stop()
+    broker.stop()
     last = sql(database, "SELECT pg_walfile_name(pg_switch_wal())")[0][0]
     wait_until(lambda: (archive / last).exists(), 30 * SLOWNESS, what="the last segment in the archive")
     old.crash()
@@ -69,21 +69,21 @@ def test_backups_under_load_are_restored_to_a_new_cluster_where_all_go_on(start_
     restored = new.dsn.rpartition("/")[0] + "/" + database.rpartition("dbname=")[2]
     assert int(sql(restored, "SELECT pgcursus.after_restore()")[0][0]) >= 9
     assert int(sql(restored, "SELECT min(leader_epoch) FROM pgcursus.partitions")[0][0]) >= 1000
-    node = start_broker(restored, **populated.LASTING)
-    load.verify(node)
-    populated.go_on(node)
+    broker = start_broker(restored, **populated.NO_EXPIRY)
+    load.verify(broker)
+    populated.resume_clients(broker)
 
     new.names = old.names  # of databases, which it has all
     from_dump = new.create_database()
     run("pg_restore", "-j", 2, "-d", from_dump, dump)
-    node = start_broker(from_dump, **populated.LASTING)
-    with node.client() as client:
+    broker = start_broker(from_dump, **populated.NO_EXPIRY)
+    with broker.client() as client:
         for partition in range(2):
             there = client.consume_all("t", partition)
             assert [record.offset for record in there] == list(range(len(there)))
             assert {(r.payload, r.offset) for r in there} >= {
                 (name, offset)
-                for name, (place, offset) in load.acked.items()
-                if place == partition and offset < len(there)
+                for name, (acked_partition, offset) in load.acked.items()
+                if acked_partition == partition and offset < len(there)
             }
-    populated.go_on(node)
+    populated.resume_clients(broker)

@@ -12,7 +12,7 @@ import kafka_wire
 from crs2_stream import Stream
 from crs2client import Batch, Record
 from harness import SLOWNESS, sql, wait_until
-from refusal import Text, refused
+from rejection import Text, rejected
 
 
 def status(client):
@@ -42,12 +42,12 @@ def leaders(client, topic):
 class Trio:
     def __init__(self, start, dsn, names="abc"):
         self.dsn = dsn
-        self.nodes = {name: start(dsn, broker_id=name) for name in names}
-        self.clients = {name: node.client() for name, node in self.nodes.items()}
+        self.brokers = {name: start(dsn, broker_id=name) for name in names}
+        self.clients = {name: broker.client() for name, broker in self.brokers.items()}
         wait_until(lambda: all(active(c) == sorted(names) for c in self.clients.values()), what="registration")
 
     def address(self, name):
-        return self.nodes[name].listen
+        return self.brokers[name].listen
 
 
 @pytest.fixture
@@ -115,18 +115,18 @@ def test_three_nodes_one_killed_one_stopped(trio, new_name):
         "under_replicated",
     ]
     assert trio.address(first["leader"]) == before[first["partition"]]
-    keepers = wait_until(
+    housekeeping_leaders = wait_until(
         lambda: [n for n, c in trio.clients.items() if status(c)["raft_state"] == "Leader"],
         what="a node that keeps house",
     )
-    assert status(a)["raft_leader"] == trio.address(keepers[0])
+    assert status(a)["raft_leader"] == trio.address(housekeeping_leaders[0])
 
     # The public view.
     rows = sql(trio.dsn, "SELECT node_id, address, alive FROM pgcursus.nodes ORDER BY 1")
     assert rows == [[n, trio.address(n), "t"] for n in "abc"]
 
     # One is killed.
-    trio.nodes["c"].kill()
+    trio.brokers["c"].kill()
     wait_until(lambda: active(a) == ["a", "b"], 2 * SLOWNESS, what="the killed node to be inactive")
     wait_until(lambda: trio.address("c") not in leaders(a, topic), what="its partitions to be led by others")
     assert [x for x in zip(before, leaders(a, topic)) if x[0] != x[1] and x[0] != trio.address("c")] == []
@@ -137,7 +137,7 @@ def test_three_nodes_one_killed_one_stopped(trio, new_name):
     assert (first["replicas"], first["isr"], first["under_replicated"]) == (["a", "b", "c"], ["a", "b"], True)
 
     # One stops, and leaves.
-    trio.nodes["b"].stop()
+    trio.brokers["b"].stop()
     assert [item["id"] for item in brokers_of(a)] == ["a", "c"]
     wait_until(lambda: set(leaders(a, topic)) == {trio.address("a")}, what="one leader")
 
@@ -146,7 +146,7 @@ def test_three_nodes_one_killed_one_stopped(trio, new_name):
 
 
 E = {"command": "ELECT_LEADER"}
-ELECTION_REFUSALS = {
+ELECTION_REJECTIONS = {
     "topic_missing": ({"topic": None}, "missing_topic", E),
     "topic_blank": ({"topic": " "}, "missing_topic", E),
     "partition_missing": ({"partition": None}, "invalid_partition", E),
@@ -165,21 +165,21 @@ ELECTION_REFUSALS = {
 }
 
 
-@pytest.mark.parametrize("case", ELECTION_REFUSALS)
+@pytest.mark.parametrize("case", ELECTION_REJECTIONS)
 def test_elect_leader_refuses(client, topic, case):
-    changes, code, expected = ELECTION_REFUSALS[case]
+    changes, code, expected = ELECTION_REJECTIONS[case]
     fields = dict(topic=topic, partition="0", broker="b") | changes
     if code in ("partition_not_found", "leader_election_rejected"):
         expected = {"topic": topic} | expected
-    refused(client, "ELECT_LEADER", {k: v for k, v in fields.items() if v is not None}, code, **expected)
+    rejected(client, "ELECT_LEADER", {k: v for k, v in fields.items() if v is not None}, code, **expected)
 
 
 def leader_for_kafka(broker, topic):
     connection = kafka_wire.Client(broker.listen)
-    answer = connection.call("metadata", 12, topics=[{"name": topic}])
+    response = connection.call("metadata", 12, topics=[{"name": topic}])
     connection.close()
-    leader = next(p["leader_id"] for p in answer["topics"][0]["partitions"] if p["partition_index"] == 0)
-    return next(f"{b['host']}:{b['port']}" for b in answer["brokers"] if b["node_id"] == leader)
+    leader = next(p["leader_id"] for p in response["topics"][0]["partitions"] if p["partition_index"] == 0)
+    return next(f"{b['host']}:{b['port']}" for b in response["brokers"] if b["node_id"] == leader)
 
 
 def test_elect_leader_moves_a_partition_and_counts_epochs(broker, client, second_client, make_topic):
@@ -188,8 +188,8 @@ def test_elect_leader_moves_a_partition_and_counts_epochs(broker, client, second
     address = {b["id"]: b["addr"] for b in brokers_of(client)}
     here = next(i for i in ids if address[i] == leaders(client, topic)[0])
     other = next(i for i in ids if i != here)
-    answer = client.call("ELECT_LEADER", topic=topic, partition=0, broker=other)
-    assert list(answer.ok_fields.items()) == [
+    response = client.call("ELECT_LEADER", topic=topic, partition=0, broker=other)
+    assert list(response.ok_fields.items()) == [
         ("topic", topic),
         ("partition", "0"),
         ("previous_leader", here),
@@ -197,9 +197,9 @@ def test_elect_leader_moves_a_partition_and_counts_epochs(broker, client, second
         ("leader_epoch", "1"),
         ("changed", "true"),
     ]
-    for asked in (client, second_client):
-        assert leaders(asked, topic)[0] == address[other]
-        assert metadata(asked, topic)["epochs"] == "1,0"
+    for connection in (client, second_client):
+        assert leaders(connection, topic)[0] == address[other]
+        assert metadata(connection, topic)["epochs"] == "1,0"
     wait_until(lambda: leader_for_kafka(broker, topic) == address[other], what="the elected leader")
     again = second_client.call("ELECT_LEADER", topic=topic, partition=0, broker=other).ok_fields
     assert (again["previous_leader"], again["leader_epoch"], again["changed"]) == (other, "1", "false")
@@ -209,22 +209,22 @@ def test_elect_leader_moves_a_partition_and_counts_epochs(broker, client, second
 
 def test_without_distribution_a_node_is_alone(start_broker, database, new_name):
     start_broker(database, broker_id="other")
-    node, topic = start_broker(database, enabled_distribution=False, broker_id="alone"), new_name()
-    with node.client() as client:
-        refused(client, "CLUSTER_STATUS", {}, "distribution_required", command="CLUSTER_STATUS")
-        refused(client, "ELECT_LEADER", {}, "distribution_required", command="ELECT_LEADER")
-        refused(client, "LIST_CLUSTER", {}, "distribution_not_enabled")
+    broker, topic = start_broker(database, enabled_distribution=False, broker_id="alone"), new_name()
+    with broker.client() as client:
+        rejected(client, "CLUSTER_STATUS", {}, "distribution_required", command="CLUSTER_STATUS")
+        rejected(client, "ELECT_LEADER", {}, "distribution_required", command="ELECT_LEADER")
+        rejected(client, "LIST_CLUSTER", {}, "distribution_not_enabled")
         client.call("CREATE", topic=topic, partitions=3)
         fields = metadata(client, topic)
-        assert (fields["leaders"], fields["epochs"]) == (",".join([node.listen] * 3), "0,0,0")
+        assert (fields["leaders"], fields["epochs"]) == (",".join([broker.listen] * 3), "0,0,0")
         partition = client.call("DESCRIBE", topic=topic).json["partitions"][0]
-        assert (partition["leader"], partition["replicas"], partition["isr"]) == (node.listen, ["alone"], ["alone"])
+        assert (partition["leader"], partition["replicas"], partition["isr"]) == (broker.listen, ["alone"], ["alone"])
 
 
 def test_one_address_for_all_is_told_when_it_is_advertised(start_broker, database, new_name):
     topic = new_name()
-    nodes = [start_broker(database, broker_id=name, advertise="balancer.example:9000") for name in "ab"]
-    with nodes[0].client() as client:
+    brokers = [start_broker(database, broker_id=name, advertise="balancer.example:9000") for name in "ab"]
+    with brokers[0].client() as client:
         client.call("CREATE", topic=topic, partitions=4)
         wait_until(lambda: len(active(client)) == 2, what="both nodes")
         assert set(leaders(client, topic)) == {"balancer.example:9000"}
@@ -243,7 +243,7 @@ def test_readers_on_another_node_wake_without_a_look(start_broker, database, new
         with Stream(reader, topic) as stream:
             end = 0
 
-            def hear():
+            def probe():
                 nonlocal end
                 end = publisher.publish(topic, "hello")["last_offset"]
                 try:
@@ -253,8 +253,8 @@ def test_readers_on_another_node_wake_without_a_look(start_broker, database, new
                 return frame.payload and frame.batch.records
 
             # Until the nodes know each other nothing is announced.
-            heard = wait_until(hear, what="an announcement")
-            stream.records(end - heard[-1].offset)
+            received = wait_until(probe, what="an announcement")
+            stream.records(end - received[-1].offset)
             for n in range(20):
                 publisher.publish(topic, f"{n}")
                 assert stream.payloads(1) == [b"%d" % n]
@@ -262,7 +262,7 @@ def test_readers_on_another_node_wake_without_a_look(start_broker, database, new
             request = client.send("CONSUME", dict(topic=topic, partition=0, offset=n, member="m", wait_ms=25000))
             time.sleep(0.02)
             publisher.publish(topic, f"{n}")
-            assert [r.payload for r in client.answer(request).batch.records] == [b"%d" % n]
+            assert [r.payload for r in client.response(request).batch.records] == [b"%d" % n]
 
 
 def test_an_append_is_announced_at_most_once(broker, second_broker, second_client, make_topic):
@@ -273,7 +273,7 @@ def test_an_append_is_announced_at_most_once(broker, second_broker, second_clien
         for n in range(40):
             second_client.send_payload("PUBLISH", crs2.encode_batch(Batch(topic, n, [Record(b"x")])))
         for _ in range(40):
-            second_client.answer()
+            second_client.response()
         assert [s.payloads(1) for s in streams] == [[b"x"]] * 40
         assert 1 <= second_broker.metric("pgcursus_notifications_sent_total") - before <= 40
     finally:
@@ -282,17 +282,17 @@ def test_an_append_is_announced_at_most_once(broker, second_broker, second_clien
 
 
 def test_a_node_that_is_alone_announces_nothing(start_broker, database, new_name):
-    node, topic = start_broker(database), new_name()
-    with node.client() as client:
+    broker, topic = start_broker(database), new_name()
+    with broker.client() as client:
         client.call("CREATE", topic=topic, partitions=1)
 
-        def nothing_is_announced():
-            before = node.metric("pgcursus_notifications_sent_total")
+        def sends_no_notifications():
+            before = broker.metric("pgcursus_notifications_sent_total")
             for n in range(20):
                 client.publish(topic, f"{n}")
-            return node.metric("pgcursus_notifications_sent_total") == before
+            return broker.metric("pgcursus_notifications_sent_total") == before
 
-        wait_until(nothing_is_announced, what="a silent node")  # once it has registered and knows who else is there
+        wait_until(sends_no_notifications, what="a silent node")  # once it has registered and knows who else is there
 
 
 def test_a_newer_stream_on_another_node_takes_over(broker, second_broker, client, topic):

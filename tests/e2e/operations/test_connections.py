@@ -94,7 +94,7 @@ def test_requests_cut_into_single_bytes_are_understood(broker):
         for byte in HELLO + HELP:
             client.send_raw(bytes([byte]))
         assert client.recv().kind == crs2.NEGOTIATION_RESPONSE
-        assert client.answer(7, "HELP")
+        assert client.response(7, "HELP")
 
 
 def test_exit_answers_what_came_before_and_nothing_after(client, topic):
@@ -144,7 +144,7 @@ TIMEOUT = 2  # enough for a handshake on a loaded machine
 
 
 @pytest.fixture
-def hasty(start_broker, database):
+def short_timeouts(start_broker, database):
     return start_broker(database, handshake_timeout_ms=TIMEOUT * 1000, client_request_timeout_ms=TIMEOUT * 1000)
 
 
@@ -164,23 +164,23 @@ def closed_after(client, data, pause):
         raise AssertionError("all was taken")
 
 
-def test_a_handshake_that_trickles_in_is_cut_off(hasty):
+def test_a_handshake_that_trickles_in_is_cut_off(short_timeouts):
     start = time.monotonic()
-    with hasty.client(handshake=False) as client:
+    with short_timeouts.client(handshake=False) as client:
         closed_after(client, HELLO, 0.15)
         assert time.monotonic() - start > TIMEOUT - 0.1
 
 
-def test_a_handshake_that_never_starts_is_cut_off(hasty):
+def test_a_handshake_that_never_starts_is_cut_off(short_timeouts):
     start = time.monotonic()
-    with hasty.client(handshake=False) as client:
+    with short_timeouts.client(handshake=False) as client:
         assert client.is_closed()
         assert time.monotonic() - start > TIMEOUT - 0.1
 
 
 @pytest.mark.parametrize("arrived", [0, 31, 32, 40])
-def test_a_request_that_trickles_in_is_cut_off(hasty, arrived):
-    with hasty.client() as client:
+def test_a_request_that_trickles_in_is_cut_off(short_timeouts, arrived):
+    with short_timeouts.client() as client:
         frame = crs2.encode_frame(3, 13, 0, 7, crs2.encode_request({"a": "b" * 100}))
         start = time.monotonic()
         client.send_raw(frame[:arrived])
@@ -189,16 +189,16 @@ def test_a_request_that_trickles_in_is_cut_off(hasty, arrived):
 
 
 @pytest.mark.parametrize("arrived", [1, 31, 32, 40])
-def test_a_request_that_stalls_is_cut_off(hasty, arrived):
-    with hasty.client() as client:
+def test_a_request_that_stalls_is_cut_off(short_timeouts, arrived):
+    with short_timeouts.client() as client:
         start = time.monotonic()
         client.send_raw(crs2.encode_frame(3, 13, 0, 7, crs2.encode_request({"a": "b" * 100}))[:arrived])
         assert client.is_closed()
         assert time.monotonic() - start > TIMEOUT - 0.1
 
 
-def test_an_idle_connection_is_kept(hasty):
-    with hasty.client() as client:
+def test_an_idle_connection_is_kept(short_timeouts):
+    with short_timeouts.client() as client:
         time.sleep(2 * TIMEOUT)
         assert client.is_open()
 
@@ -228,7 +228,11 @@ def test_a_full_broker_turns_clients_away_at_once(start_broker, database):
         client.close()
     wait_until(lambda: broker.metric("pgcursus_connections") == 0, what="room")
     assert serves(broker)
-    full = [event["message"] for event in broker.events() if "limit reached" in event["message"] or "limit again" in event["message"]]
+    full = [
+        event["message"]
+        for event in broker.events()
+        if "limit reached" in event["message"] or "limit again" in event["message"]
+    ]
     assert len(full) == 2, "it is said once that there is none, and once that there is some again"
 
 
@@ -278,7 +282,7 @@ def test_a_thousand_idle_connections_cost_little(start_broker, database):
             return broker.cpu_seconds() - before
 
         # In a second in which no periodic work is due.
-        least = min(busy() for _ in range(3))
+        min_cpu = min(busy() for _ in range(3))
         start = time.monotonic()
         client.publish("t", "x")
         taken = time.monotonic() - start
@@ -286,7 +290,7 @@ def test_a_thousand_idle_connections_cost_little(start_broker, database):
             one.close()
     if not SANITIZED:
         assert grown < 1000 * 8192, f"{grown} bytes for 1000 connections"
-    assert least <= 0.05 * COST, f"{least} s of CPU in an idle second"
+    assert min_cpu <= 0.05 * COST, f"{min_cpu} s of CPU in an idle second"
     assert taken < 0.2 * SLOWNESS
 
 
@@ -310,12 +314,12 @@ def test_idle_sockets_leave_the_health_port_and_clients_alone(start_broker, data
 @pytest.mark.skipif(SANITIZED, reason="the sanitizer keeps freed memory")
 def test_a_claimed_length_reserves_nothing(broker):
     before = broker.resident_bytes()
-    liars = [broker.client() for _ in range(100)]
-    for client in liars:
+    clients = [broker.client() for _ in range(100)]
+    for client in clients:
         client.send_raw(crs2.encode_frame(3, 10, 0, 1, b"x" * 100, encoded_length=64 << 20, decoded_length=64 << 20))
     assert serves(broker)
     assert broker.resident_bytes() - before < 20 << 20
-    for client in liars:
+    for client in clients:
         client.close()
 
 
@@ -418,18 +422,18 @@ def test_large_frames_wait_their_turn_under_a_small_budget(start_broker, databas
     broker = start_broker(database, request_memory_bytes=4 << 20)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
-    answers = []
+    responses = []
 
     def send(number):
         with broker.client() as one:
-            answers.append(one.publish("t", b"%d" % number * (6 << 20))["last_offset"])
+            responses.append(one.publish("t", b"%d" % number * (6 << 20))["last_offset"])
 
     threads = [threading.Thread(target=send, args=(n,)) for n in range(6)]
     for thread in threads:
         thread.start()
     for thread in threads:
         thread.join(120)
-    assert sorted(answers) == list(range(6))
+    assert sorted(responses) == list(range(6))
 
 
 def test_clients_that_never_read_their_answers_cost_bounded_memory(start_broker, database):
@@ -443,14 +447,14 @@ def test_clients_that_never_read_their_answers_cost_bounded_memory(start_broker,
         greedy = [broker.client() for _ in range(count)]
         for one in greedy:
             one.send("CONSUME", dict(topic="t", partition=0, offset=0, member="m", batch=64))
-        most, deadline = 0, time.monotonic() + 4
+        peak, deadline = 0, time.monotonic() + 4
         while time.monotonic() < deadline:
-            most = max(most, broker.resident_bytes() - before)
+            peak = max(peak, broker.resident_bytes() - before)
             time.sleep(0.02)
         records = client.consume("t").records
         assert records and records[0].payload == b"r" * size
         if not SANITIZED:
-            assert most < 8 * limit, f"{most >> 20} MiB held with a budget of {limit >> 20}"
+            assert peak < 8 * limit, f"{peak >> 20} MiB held with a budget of {limit >> 20}"
         used = "pgcursus_request_memory_bytes"
         wait_until(lambda: broker.metric(used) <= limit, what="memory given back")
         for one in greedy:
@@ -472,8 +476,8 @@ def test_requests_that_are_sent_ahead_cost_bounded_memory(start_broker, database
         client.call("CREATE", topic="t", partitions=1)
     for number in range(20):
         one = broker.client()
-        answer = one.call("INIT_PRODUCER_ID", transactional_id=f"x{number}").ok_fields
-        session = {name: answer[name] for name in ("transactional_id", "producerId", "epoch")}
+        response = one.call("INIT_PRODUCER_ID", transactional_id=f"x{number}").ok_fields
+        session = {name: response[name] for name in ("transactional_id", "producerId", "epoch")}
         one.call("BEGIN_TXN", **session)
         clients.append(one)
         threads.append(threading.Thread(target=send, args=(one, session)))
@@ -482,7 +486,7 @@ def test_requests_that_are_sent_ahead_cost_bounded_memory(start_broker, database
         for thread in threads:
             thread.start()
         wait_until(lambda: broker.metric(used) > limit // 2, what="memory in use")
-        most = max(broker.metric(used) for _ in range(100))
+        peak = max(broker.metric(used) for _ in range(100))
         blocker.run("ROLLBACK;")
     for one in clients:
         assert [one.recv().status for _ in range(ahead)] == [crs2.OK] * ahead
@@ -490,7 +494,7 @@ def test_requests_that_are_sent_ahead_cost_bounded_memory(start_broker, database
     for thread in threads:
         thread.join()
     # Beside the budget each connection may hold the beginning of its next request; 19 MB were sent.
-    assert most < limit + len(clients) * (64 << 10) + (1 << 20), f"{most / (1 << 20)} MiB held"
+    assert peak < limit + len(clients) * (64 << 10) + (1 << 20), f"{peak / (1 << 20)} MiB held"
     wait_until(lambda: broker.metric(used) == 0, what="all memory given back")
 
 
@@ -502,7 +506,7 @@ def lock_of(dsn, topic, partition):
     return f"pg_advisory_lock(pgcursus.partition_lock_key({log_id}, {partition}))"
 
 
-def refuses(broker):
+def refuses_connections(broker):
     try:
         broker.client(timeout=10).close()
     except (ConnectionRefusedError, crs2.Closed, ConnectionResetError):
@@ -522,9 +526,9 @@ def test_sigterm_answers_what_is_in_flight_and_ends_with_0(start_broker, databas
             what="an append that waits",
         )
         broker.process.send_signal(signal.SIGTERM)
-        wait_until(lambda: refuses(broker), what="an end of accepting")
+        wait_until(lambda: refuses_connections(broker), what="an end of accepting")
         session.run("SELECT pg_advisory_unlock_all()")
-    assert client.answer(request_id).json["last_offset"] == 0
+    assert client.response(request_id).json["last_offset"] == 0
     assert client.is_closed() and idle.is_closed()
     waiting.recv()  # an answer, if only an empty batch
     assert broker.process.wait(60) == 0

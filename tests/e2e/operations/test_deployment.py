@@ -17,30 +17,30 @@ from harness import ROOT, SLOWNESS, SqlSession, metric_of, sql, status_of, wait_
 pytestmark = pytest.mark.slow
 
 
-def test_a_rolling_restart_under_load_costs_a_reconnect_and_nothing_else(nodes, haproxy):
+def test_a_rolling_restart_under_load_costs_a_reconnect_and_nothing_else(balanced, haproxy):
     with Producers([haproxy.address], "t", 3) as producers:
         producers.wait_for_acks(20)
         for number in range(3):
-            nodes.brokers[number].stop()
+            balanced.brokers[number].stop()
             producers.wait_for_acks(20)
-            nodes.start_again(number)
+            balanced.restart(number)
             producers.wait_for_acks(20)
     assert producers.errors == []
     assert producers.reconnects >= 3, "the restarted nodes had connections"
     producers.verify(haproxy.address)
 
 
-def test_a_killed_node_and_a_frozen_one_cost_a_reconnect_and_nothing_else(nodes, haproxy):
+def test_a_killed_node_and_a_frozen_one_cost_a_reconnect_and_nothing_else(balanced, haproxy):
     with Producers([haproxy.address], "t", 3) as producers:
         producers.wait_for_acks(20)
-        nodes.brokers[0].kill()
+        balanced.brokers[0].kill()
         producers.wait_for_acks(20)
-        nodes.start_again(0)
+        balanced.restart(0)
         producers.wait_for_acks(20)
         # What the frozen node has received it will still append when it wakes up, after the producers have sent it to another.
-        deployment.freeze(nodes.brokers[1])
+        deployment.freeze(balanced.brokers[1])
         producers.wait_for_acks(20)
-        deployment.thaw(nodes.brokers[1])
+        deployment.thaw(balanced.brokers[1])
         producers.wait_for_acks(20)
     assert producers.errors == []
     assert producers.reconnects >= 2
@@ -53,19 +53,19 @@ def test_a_killed_node_and_a_frozen_one_cost_a_reconnect_and_nothing_else(nodes,
 @pytest.mark.parametrize("way", ["refusing", "silent", "unreachable", "frozen"])
 def test_publishing_resumes_soon_after_a_promotion_and_nothing_replicated_is_lost(pair, start_broker, way):
     dsn = pair.create_database()
-    nodes = [start_broker(dsn) for _ in range(2)]
-    with nodes[0].client() as client:
+    brokers = [start_broker(dsn) for _ in range(2)]
+    with brokers[0].client() as client:
         client.call("CREATE", topic="t", partitions=3, min_in_sync_replicas=1)
-    with Producers([node.listen for node in nodes], "t", 3) as producers:
+    with Producers([broker.listen for broker in brokers], "t", 3) as producers:
         producers.wait_for_acks(100)
         promoted = pair.fail_over(way)
         producers.wait_for_acks(50)
         assert producers.first_ack_after(promoted) - promoted < 5 * SLOWNESS
     assert {error.class_name for error in producers.errors} <= {"availability"}
     assert producers.reconnects == 0, "the nodes themselves did not go away"
-    wait_for_database(*nodes)
-    for node in nodes:
-        producers.verify(node.listen)
+    wait_for_database(*brokers)
+    for broker in brokers:
+        producers.verify(broker.listen)
 
 
 def test_a_large_publish_to_a_frozen_primary_is_not_waited_for(pair, start_broker):
@@ -79,7 +79,7 @@ def test_a_large_publish_to_a_frozen_primary_is_not_waited_for(pair, start_broke
         wait_until(lambda: sql(dsn, waiting), 20 * SLOWNESS, what="a publish that waits inside PostgreSQL")
         pair.fail_over("frozen")
         with pytest.raises(BrokerError) as caught:
-            client.answer()
+            client.response()
         assert caught.value.retryable and "outcome unknown" in caught.value.fields["reason"]
 
 
@@ -116,8 +116,8 @@ def test_a_node_does_not_go_back_to_a_primary_that_was_left(pair, start_broker):
 
 def test_what_a_fail_over_lost_is_not_served_from_a_cache(pair, start_broker):
     dsn = pair.create_database()
-    nodes = [start_broker(dsn) for _ in range(2)]
-    with nodes[0].client() as client, nodes[1].client() as other:
+    brokers = [start_broker(dsn) for _ in range(2)]
+    with brokers[0].client() as client, brokers[1].client() as other:
         client.call("CREATE", topic="t", partitions=1)
         client.publish("t", "kept", acks="all")
         pair.lose_standby()
@@ -125,7 +125,7 @@ def test_what_a_fail_over_lost_is_not_served_from_a_cache(pair, start_broker):
         for reader in (client, other):
             assert [r.payload for r in reader.consume("t").records] == [b"kept", b"lost"]
         pair.promote_stopped_standby()
-        wait_for_database(*nodes)
+        wait_for_database(*brokers)
         assert client.publish("t", "new")["last_offset"] == 1
         for reader in (client, other):
             assert [r.payload for r in reader.consume("t").records] == [b"kept", b"new"]
@@ -154,11 +154,11 @@ def test_without_its_standby_replicated_publishes_wait_and_everything_else_goes_
         assert status_of(broker, "/ready") == 200
         with srwv_wire.Client(broker.listen) as srwv:
             assert (
-                srwv.refusal("produce", topic="two", records=[(None, b"y")]) != 0
+                srwv.error_code("produce", topic="two", records=[(None, b"y")]) != 0
             ), "SRWV has no acks, and produces as acks=all"
         replicated.standby.start()
         for producer in waiting:
-            assert producer.answer(command="PUBLISH").json["last_offset"] == 0
+            assert producer.response(command="PUBLISH").json["last_offset"] == 0
             producer.close()
         wait_until(lambda: replicated.standby.is_synchronous(), 20 * SLOWNESS, what="synchronous standby")
         assert client.publish("two", "again", acks="all")["last_offset"] == 2
@@ -207,7 +207,7 @@ def test_a_duplicate_is_acknowledged_only_when_the_standby_has_the_original(repl
             with pytest.raises(TimeoutError):
                 client.recv()
             client.sock.settimeout(20 * SLOWNESS)
-        assert client.answer(request).json["last_offset"] == 0
+        assert client.response(request).json["last_offset"] == 0
         assert len(client.consume_all("t")) == 1
 
 
@@ -297,15 +297,15 @@ def test_a_service_manager_is_told_of_start_reload_and_stop(database, start_brok
 def test_a_growing_notification_queue_shows_and_stops_nobody(make_cluster, start_broker):
     cluster = make_cluster()
     dsn = cluster.create_database()
-    nodes = [start_broker(dsn) for _ in range(2)]
-    with SqlSession(dsn) as stalled, nodes[0].client() as client, nodes[1].client() as other:
+    brokers = [start_broker(dsn) for _ in range(2)]
+    with SqlSession(dsn) as stalled, brokers[0].client() as client, brokers[1].client() as other:
         client.call("CREATE", topic="t", partitions=1)
         # A listener of somebody else, stuck in a transaction, keeps what is announced in the queue.
         stalled.run("LISTEN elsewhere; BEGIN; SELECT 1")
         fill = "SELECT count(pg_notify('elsewhere', n || repeat('x', 7900))) FROM generate_series(1, 1000) n"
         sql(dsn, fill)
         wait_until(
-            lambda: metric_of(nodes[0], "pgcursus_notification_queue_usage") > 0.0003,
+            lambda: metric_of(brokers[0], "pgcursus_notification_queue_usage") > 0.0003,
             10 * SLOWNESS,
             what="a queue in use",
         )
@@ -319,7 +319,7 @@ def test_a_growing_notification_queue_shows_and_stops_nobody(make_cluster, start
         wait_until(lambda: not sql(dsn, transactions), what="no session of a broker in a transaction")
         stalled.run("COMMIT")
         wait_until(
-            lambda: metric_of(nodes[0], "pgcursus_notification_queue_usage") < 0.0003,
+            lambda: metric_of(brokers[0], "pgcursus_notification_queue_usage") < 0.0003,
             10 * SLOWNESS,
             what="an empty queue",
         )

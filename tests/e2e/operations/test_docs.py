@@ -76,10 +76,10 @@ class Checkout:
 @pytest.fixture(scope="module")
 def checkout(cluster, scratch):
     fleet = Fleet(scratch)
-    place = Checkout(scratch / "checkout", cluster, fleet.start(cluster.dsn))
-    yield place
-    place.shell.stdin.close()
-    place.shell.wait(10 * SLOWNESS)
+    checkout = Checkout(scratch / "checkout", cluster, fleet.start(cluster.dsn))
+    yield checkout
+    checkout.shell.stdin.close()
+    checkout.shell.wait(10 * SLOWNESS)
     fleet.stop()
 
 
@@ -141,7 +141,7 @@ def test_the_import_script_copies_a_registry_and_may_be_repeated(start_broker, c
     old, new = (Registry(start_broker(cluster.create_database())) for _ in range(2))
     for subject, kind in ("b", "int"), ("a", "string"), ("b", "long"):
         old.register(subject, f'"{kind}"')
-    old.ask("DELETE", "/subjects/a")
+    old.request("DELETE", "/subjects/a")
     script = "\n".join(indented("docs/guides/schemas.md", "Moving from another registry"))
     script = script.replace("registry:8081", old.address).replace("127.0.0.1:9080", new.address)
     for _ in range(2):
@@ -187,7 +187,7 @@ def statements(text):
             found[-1][0].append(line[4:])
         elif line.startswith("    "):
             found[-1][1].append(line[4:])
-    return [("\n".join(statement), "\n".join(answer)) for statement, answer in found]
+    return [("\n".join(statement), "\n".join(output)) for statement, output in found]
 
 
 @pytest.mark.parametrize("page", ["guides/sql.md", "guides/outbox.md", "guides/queues.md", "guides/key-value.md"])
@@ -203,23 +203,23 @@ def test_the_statements_of_a_page_answer_what_it_shows(checkout, page):
         text=True,
     )
 
-    def answer(statement):
+    def output(statement):
         psql.stdin.write(f"{statement}\n\\echo =done=\n")
         psql.stdin.flush()
         lines = iter(psql.stdout.readline, "=done=\n")
         return "".join(line for line in lines if not line.startswith("Asynchronous notification"))  # after listen()
 
-    answer("DROP ROLE IF EXISTS shop; CREATE ROLE shop;")
+    output("DROP ROLE IF EXISTS shop; CREATE ROLE shop;")
     for statement, shown in statements(text):
-        got = answer(statement)
+        got = output(statement)
         assert "ERROR" not in got, (statement, got)
         if (
             shown and cells(got) != cells(shown) and re.search(r"pgcursus\.(read|take|queues)", statement)
         ):  # records are on their way, and leases end
-            wait_until(lambda: cells(answer(statement)) == cells(shown), what=statement)
+            wait_until(lambda: cells(output(statement)) == cells(shown), what=statement)
         elif shown:
             assert cells(got) == cells(shown), statement
-    answer("DROP OWNED BY shop; DROP ROLE shop;")
+    output("DROP OWNED BY shop; DROP ROLE shop;")
     psql.stdin.close()
     psql.wait(10)
 
@@ -248,19 +248,19 @@ def test_the_bytes_of_the_wire_page_are_answered_as_shown(start_broker, database
     host, port = broker.listen.split(":")
     assert len(exchanges()) == 5
     with socket.create_connection((host, int(port)), timeout=10 * SLOWNESS) as connection:
-        for sent, answered in exchanges():
+        for sent, expected in exchanges():
             connection.sendall(sent)
-            assert connection.recv(len(answered), socket.MSG_WAITALL) == answered
+            assert connection.recv(len(expected), socket.MSG_WAITALL) == expected
 
 
 # ---- docs/reference/commands.md --------------------------------------------------------------------
 
 
-def names(answer):
+def names(output):
     """Those of an answer's fields, or of a JSON object's members."""
-    if answer.startswith("{"):
-        return set(re.findall(r'"(\w+)":', re.sub(r"(?<=:)(\{.*?\}|\[.*\])", "", answer)))
-    return set(re.findall(r"(?<=[ \[])(\w+)=", answer))
+    if output.startswith("{"):
+        return set(re.findall(r'"(\w+)":', re.sub(r"(?<=:)(\{.*?\}|\[.*\])", "", output)))
+    return set(re.findall(r"(?<=[ \[])(\w+)=", output))
 
 
 def test_commands_answer_as_the_reference_shows(client, new_name):
@@ -268,13 +268,13 @@ def test_commands_answer_as_the_reference_shows(client, new_name):
     shown = dict(re.findall(r"^## (\w+)$.*?^answers `(.*?)`$", page, re.MULTILINE | re.DOTALL))
 
     def check(command, **fields):
-        answer = client.call(command, **fields)
+        output = client.call(command, **fields)
         example = shown.pop(command)
         optional = names(" ".join(re.findall(r" \[\w+=.*?\]", example)))
-        assert names(example) - optional <= names(answer.text) <= names(example), (command, answer.text)
+        assert names(example) - optional <= names(output.text) <= names(example), (command, output.text)
         if example.endswith("and a batch"):
-            assert client.answer(answer.request_id).batch.topic == fields["topic"]
-        return answer.ok_fields if answer.text.startswith("OK") else answer.json
+            assert client.response(output.request_id).batch.topic == fields["topic"]
+        return output.ok_fields if output.text.startswith("OK") else output.json
 
     plain, events, replayed, group, producer = (new_name() for _ in range(5))
     check("CREATE", topic=plain, partitions=2)

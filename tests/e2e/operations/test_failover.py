@@ -28,7 +28,7 @@ class Partition:
         self.client.call("api_versions", 0)  # the broker closes a connection that sends nothing
 
     def produce(self, *values, acks=-1, key=None):
-        answer = self.client.call(
+        response = self.client.call(
             "produce",
             9,
             acks=acks,
@@ -40,7 +40,7 @@ class Partition:
                 }
             ],
         )
-        assert answer["responses"][0]["partition_responses"][0]["error_code"] == 0
+        assert response["responses"][0]["partition_responses"][0]["error_code"] == 0
 
     def begin_fetch(self, offset=0, wait_ms=0, isolation_level=0, **epochs):
         self.client.begin(
@@ -510,14 +510,14 @@ def test_a_sequence_gap_after_a_retriable_failure_is_retriable(broker, make_topi
 
     def produce(client, name, sequence):
         records = {"records": [[None, "v"]], "producer_id": 7, "producer_epoch": 0, "base_sequence": sequence}
-        answer = client.call(
+        response = client.call(
             "produce",
             9,
             acks=-1,
             timeout_ms=10000,
             topic_data=[{"name": name, "partition_data": [{"index": 0, "records": records}]}],
         )
-        return answer["responses"][0]["partition_responses"][0]["error_code"]
+        return response["responses"][0]["partition_responses"][0]["error_code"]
 
     client = kafka_wire.Client(broker.listen)
     assert [produce(client, topic, sequence) for sequence in (0, 2)] == [0, OUT_OF_ORDER_SEQUENCE_NUMBER]

@@ -72,7 +72,7 @@ def test_a_broker_frozen_in_the_middle_of_a_transaction_loses_all_its_locks(data
         finally:
             thaw(frozen)
         with pytest.raises(crs2.BrokerError) as caught:
-            producer.answer()
+            producer.response()
         assert caught.value.retryable
         wait_for_database(frozen)
         assert producer.publish("t", "thawed", acks="all")["last_offset"] == 1
@@ -84,7 +84,9 @@ def test_a_frozen_migrator_loses_its_locks_and_starts_over(database, start_broke
     with SqlSession(database) as blocker:
         blocker.run("BEGIN; LOCK TABLE pgcursus.schema_files IN SHARE MODE")
         frozen = start_broker(database, wait=False)
-        wait_until(lambda: "is blocked by another transaction" in frozen.log_text(), what="a migration that has the lock")
+        wait_until(
+            lambda: "is blocked by another transaction" in frozen.log_text(), what="a migration that has the lock"
+        )
         freeze(frozen)
     try:
         start_broker(database)

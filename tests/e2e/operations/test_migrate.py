@@ -30,14 +30,14 @@ def test_migrate_prepares_a_database_and_may_be_repeated(database):
 
 
 def test_nodes_that_start_at_once_on_an_empty_database_all_serve(start_broker, database):
-    nodes = [start_broker(database, wait=False) for _ in range(4)]
-    for node in nodes:
-        node.wait_ready()
-    for number, node in enumerate(nodes):
-        with node.client() as client:
+    brokers = [start_broker(database, wait=False) for _ in range(4)]
+    for broker in brokers:
+        broker.wait_ready()
+    for number, broker in enumerate(brokers):
+        with broker.client() as client:
             client.call("CREATE", topic=f"t{number}", partitions=1)
-    for node in nodes:
-        with node.client() as client:
+    for broker in brokers:
+        with broker.client() as client:
             assert client.call("LIST").text == "OK count=4 topics=t0,t1,t2,t3"
 
 
@@ -46,8 +46,8 @@ def test_a_node_that_waits_for_the_schema_stops_at_once_and_reloads_later(start_
         other.run("BEGIN")
         other.run("CREATE SCHEMA pgcursus")
         stopped, reloaded = (start_broker(database, wait=False) for _ in range(2))
-        nodes = stopped, reloaded
-        wait_until(lambda: any("to finish migrating" in n.log_text() for n in nodes), what="a waiting broker")
+        brokers = stopped, reloaded
+        wait_until(lambda: any("to finish migrating" in n.log_text() for n in brokers), what="a waiting broker")
         stopped.terminate()
         assert stopped.process.wait(10 * SLOWNESS) == 0
         reloaded.process.send_signal(signal.SIGHUP)

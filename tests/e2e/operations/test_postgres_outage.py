@@ -37,18 +37,18 @@ def backends(dsn):
 
 @pytest.mark.parametrize("way", ["stop", "crash"])
 def test_a_stopped_database_comes_back_without_a_restart(start_broker, own_cluster, own_database, way):
-    nodes = [start_broker(own_database, ready_grace_ms=0) for _ in range(2)]
-    with nodes[0].client() as client:
+    brokers = [start_broker(own_database, ready_grace_ms=0) for _ in range(2)]
+    with brokers[0].client() as client:
         client.call("CREATE", topic="t", partitions=4)
-    with Load(nodes, "t", 4, threads=6) as load, nodes[0].client() as client:
+    with Load(brokers, "t", 4, threads=6) as load, brokers[0].client() as client:
         load.wait_for_acks(200)
-        waiting = nodes[1].client()
+        waiting = brokers[1].client()
         waiting.send("CONSUME", dict(topic="t", partition=0, offset=1_000_000, member="m", wait_ms=1500))
         getattr(own_cluster, way)()
-        wait_until(lambda: status_of(nodes[0], "/ready") == 503, what="/ready 503")
-        assert status_of(nodes[0], "/live") == 200
-        refused_before = len(load.refusals)
-        wait_until(lambda: len(load.refusals) > refused_before + 5, what="refusals")
+        wait_until(lambda: status_of(brokers[0], "/ready") == 503, what="/ready 503")
+        assert status_of(brokers[0], "/live") == 200
+        rejected_before = len(load.rejections)
+        wait_until(lambda: len(load.rejections) > rejected_before + 5, what="refusals")
         for command, fields in {
             "CREATE": {"topic": "u"},
             "LIST": {},
@@ -61,15 +61,15 @@ def test_a_stopped_database_comes_back_without_a_restart(start_broker, own_clust
             assert caught.value.retryable and caught.value.class_name == "availability", caught.value
         assert client.call("HELP").text.startswith("OK"), "what needs no database goes on"
         own_cluster.start()
-        wait_for_database(*nodes)
+        wait_for_database(*brokers)
         load.wait_for_acks(200)
         try:
             waiting.recv()
         finally:
             waiting.close()
-    assert {error.class_name for error in load.refusals} == {"availability"}
-    load.verify(nodes[1])
-    load.verify(nodes[0])
+    assert {error.class_name for error in load.rejections} == {"availability"}
+    load.verify(brokers[1])
+    load.verify(brokers[0])
 
 
 def test_the_command_line_outlasts_a_crash(start_broker, own_cluster, own_database, start):  # noqa: F811
@@ -91,7 +91,7 @@ def test_the_command_line_outlasts_a_crash(start_broker, own_cluster, own_databa
             own_cluster.start()
         wait_until(lambda: all(len(each.numbers()) >= count for each in consumers), what="the records")
     producer.process.stdin.close()
-    assert producer.end(ask=False)[0] == 0, producer.errors.read_text()
+    assert producer.end(terminate=False)[0] == 0, producer.errors.read_text()
     for each in consumers:
         assert each.end()[0] == 0, each.errors.read_text()
         assert sorted(each.numbers()) == list(range(400))
@@ -110,11 +110,11 @@ def test_a_short_absence_of_the_database_disconnects_nobody(start_broker, own_cl
         client.call("CREATE", topic="t", partitions=1)
         own_cluster.stop()
         wait_until(lambda: broker.metric("pgcursus_database_ready") == 0, what="the loss")
-        told = [event for event in broker.events() if event["message"].startswith("PostgreSQL is not available")]
-        assert len(told) == 1, "one line says why, however many sessions there were"
-        with urllib.request.urlopen(f"http://{broker.http}/ready") as answer:
-            assert answer.status == 200
-            assert json.load(answer)["checks"]["database"] != "ok"
+        reported = [event for event in broker.events() if event["message"].startswith("PostgreSQL is not available")]
+        assert len(reported) == 1, "one line says why, however many sessions there were"
+        with urllib.request.urlopen(f"http://{broker.http}/ready") as response:
+            assert response.status == 200
+            assert json.load(response)["checks"]["database"] != "ok"
         time.sleep(2)  # HAProxy asks each second, and after a refusal four times a second
         own_cluster.start()
         wait_for_database(broker)
@@ -122,18 +122,18 @@ def test_a_short_absence_of_the_database_disconnects_nobody(start_broker, own_cl
 
 
 def test_terminated_sessions_are_replaced_under_load(start_broker, own_cluster, own_database):
-    nodes = [start_broker(own_database) for _ in range(2)]
-    with nodes[0].client() as client:
+    brokers = [start_broker(own_database) for _ in range(2)]
+    with brokers[0].client() as client:
         client.call("CREATE", topic="t", partitions=4)
     own, where = backends(own_database)
-    with Load(nodes, "t", 4, threads=6) as load:
+    with Load(brokers, "t", 4, threads=6) as load:
         for _ in range(4):
             load.wait_for_acks(100)
             assert int(sql(own, f"SELECT count(pg_terminate_backend(pid)) {where}")[0][0]) > 0
         load.wait_for_acks(200)
-    assert {error.class_name for error in load.refusals} <= {"availability"}
-    wait_for_database(*nodes)
-    load.verify(nodes[0])
+    assert {error.class_name for error in load.rejections} <= {"availability"}
+    wait_for_database(*brokers)
+    load.verify(brokers[0])
 
 
 def test_sessions_are_replaced_after_a_reload(start_broker, own_cluster, own_database):
@@ -170,7 +170,7 @@ def test_a_topic_that_waits_to_be_created_outlives_the_configuration_it_came_wit
             wait_until(lambda: broker.log_text().count("configuration reloaded") == number, what="a reload")
         other.run("COMMIT")
     for client in clients:
-        assert client.answer().ok_fields["cleanup_policy"] == "compact"
+        assert client.response().ok_fields["cleanup_policy"] == "compact"
         client.close()
 
 
@@ -196,12 +196,12 @@ def test_idempotent_publishes_survive_terminated_sessions_without_an_error(start
             sequence, deadline = 1, time.monotonic() + 2
             while time.monotonic() < deadline or len(offsets) <= 10:
                 try:
-                    answer = client.publish("t", str(sequence), acks="all", isIdempotent=True, seqNum=sequence)
+                    response = client.publish("t", str(sequence), acks="all", isIdempotent=True, seqNum=sequence)
                 except BrokerError as error:
                     # Refused or unknown: the same number is sent again, which must be safe.
                     assert error.retryable
                     continue
-                offsets.append(answer["last_offset"])
+                offsets.append(response["last_offset"])
                 sequence += 1
         finally:
             stop.set()
@@ -250,7 +250,7 @@ def test_partitions_that_an_application_has_locked_hold_up_no_others(start_broke
             assert clients[6].publish("t", "free", 6 + number % 2)["last_offset"] == number // 2
         assert clients[6].consume("t", 6, batch=1).records[0].payload == b"free", "reading goes on"
         session.run("COMMIT")
-    assert [client.answer(request).json["last_offset"] for client, request in zip(clients, blocked)] == [1] * 6
+    assert [client.response(request).json["last_offset"] for client, request in zip(clients, blocked)] == [1] * 6
 
 
 def test_time_that_ends_while_a_partition_is_locked_is_surely_not_appended(start_broker, own_database):
@@ -315,7 +315,7 @@ def test_kafka_s_clients_are_told_to_try_again(start_broker, own_cluster, own_da
 
     def errors():
         def fetch(version):
-            answer = client.call(
+            response = client.call(
                 "fetch",
                 version,
                 max_wait_ms=0,
@@ -324,23 +324,23 @@ def test_kafka_s_clients_are_told_to_try_again(start_broker, own_cluster, own_da
                     {"topic": "t", "partitions": [{"partition": 0, "fetch_offset": 0, "partition_max_bytes": 1000}]}
                 ],
             )
-            return answer["responses"][0]["partitions"][0]["error_code"]
+            return response["responses"][0]["partitions"][0]["error_code"]
 
         def produce(version):
-            answer = client.call(
+            response = client.call(
                 "produce",
                 version,
                 acks=-1,
                 timeout_ms=1000,
                 topic_data=[{"name": "t", "partition_data": [{"index": 0, "records": {"records": [["k", "v"]]}}]}],
             )
-            return answer["responses"][0]["partition_responses"][0]["error_code"]
+            return response["responses"][0]["partition_responses"][0]["error_code"]
 
         def committed(version):
-            answer = client.call("offset_fetch", version, group_id="g", topics=[{"name": "t", **partition}])
+            response = client.call("offset_fetch", version, group_id="g", topics=[{"name": "t", **partition}])
             return (
-                answer.get("error_code"),
-                answer["topics"][0]["partitions"][0]["error_code"] if answer["topics"] else None,
+                response.get("error_code"),
+                response["topics"][0]["partitions"][0]["error_code"] if response["topics"] else None,
             )
 
         commit = client.call(

@@ -14,7 +14,7 @@ USERS = [
     {"principal": "reader", "token": "s", "permissions": ["topic.read"]},
     {"principal": "writer", "token": "t", "permissions": ["topic.write"]},
 ]
-LOGIN_REFUSED, NOBODY, UNKNOWN_USER, NOT_PERMITTED = (f"ERROR {number}" for number in (1, 3, 4, 5))
+LOGIN_REJECTED, UNAUTHENTICATED, UNKNOWN_USER, NOT_PERMITTED = (f"ERROR {number}" for number in (1, 3, 4, 5))
 
 
 @pytest.fixture(autouse=True)
@@ -33,13 +33,13 @@ class Toy:
         host, port = broker.listen.rsplit(":", 1)
         self.socket = socket.create_connection((host, int(port)), 20)
         self.lines = self.socket.makefile("r")
-        assert self.ask("TOY1") == "OK"
+        assert self.request("TOY1") == "OK"
 
-    def ask(self, *lines):
+    def request(self, *lines):
         """Sends all lines at once; the last answer, or all of several."""
         self.socket.sendall("".join(line + "\n" for line in lines).encode())
-        answers = [self.lines.readline().rstrip("\n") for _ in lines]
-        return answers if len(lines) > 1 else answers[0]
+        responses = [self.lines.readline().rstrip("\n") for _ in lines]
+        return responses if len(lines) > 1 else responses[0]
 
 
 def test_another_protocol_lists_the_topics_that_crs2_made(start_broker, database):
@@ -48,7 +48,7 @@ def test_another_protocol_lists_the_topics_that_crs2_made(start_broker, database
         client.call("CREATE", topic="a", partitions=1)
         client.call("CREATE", topic="b", partitions=1)
     toy = Toy(broker)
-    assert toy.ask("LIST", "NONSENSE", "LIST") == ["OK a b", "ERROR", "OK a b"]
+    assert toy.request("LIST", "NONSENSE", "LIST") == ["OK a b", "ERROR", "OK a b"]
     broker.terminate()
     assert toy.lines.readline() == "", "a node that stops closes what has nothing to answer"
 
@@ -62,10 +62,10 @@ def test_another_protocol_keeps_to_the_same_rights(start_broker, database, tmp_p
         client.call("CREATE", topic="open", partitions=1)
         client.call("CREATE", topic="closed", partitions=1, auth_policy="acl", read_acl="root", write_acl="root")
     toy = Toy(broker)
-    assert toy.ask("LIST", "LOGIN reader wrong", "LIST") == [NOBODY, LOGIN_REFUSED, NOBODY]
-    assert toy.ask("LOGIN writer t", "LIST") == ["OK", NOT_PERMITTED]
-    assert toy.ask("LOGIN root r", "LIST") == ["OK", "OK closed open"]
-    assert toy.ask("LOGIN reader s", "LIST") == ["OK", "OK open"]
+    assert toy.request("LIST", "LOGIN reader wrong", "LIST") == [UNAUTHENTICATED, LOGIN_REJECTED, UNAUTHENTICATED]
+    assert toy.request("LOGIN writer t", "LIST") == ["OK", NOT_PERMITTED]
+    assert toy.request("LOGIN root r", "LIST") == ["OK", "OK closed open"]
+    assert toy.request("LOGIN reader s", "LIST") == ["OK", "OK open"]
     users.write_text(json.dumps(USERS[:1]))
     broker.process.send_signal(signal.SIGHUP)
-    harness.wait_until(lambda: toy.ask("LIST") == UNKNOWN_USER, what="a removed user's refusal")
+    harness.wait_until(lambda: toy.request("LIST") == UNKNOWN_USER, what="a removed user's refusal")

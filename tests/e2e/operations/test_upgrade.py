@@ -70,12 +70,12 @@ def migrate(daemon, database, *options):
 
 
 def test_an_upgrade_is_all_or_nothing_and_old_nodes_go_on(start_broker, database, later_release):
-    nodes = [start_broker(database) for _ in range(2)]
-    with nodes[0].client() as client:
+    brokers = [start_broker(database) for _ in range(2)]
+    with brokers[0].client() as client:
         client.call("CREATE", topic="t", partitions=2)
     history = "SELECT * FROM pgcursus.schema_migrations ORDER BY version"
     before = sql(database, history)
-    with Load(nodes, "t", 2) as load:
+    with Load(brokers, "t", 2) as load:
         load.wait_for_acks(20)
         sql(database, "CREATE TABLE public.obstacle ()")
         status, output = migrate(later_release, database)
@@ -86,8 +86,8 @@ def test_an_upgrade_is_all_or_nothing_and_old_nodes_go_on(start_broker, database
         status, output = migrate(later_release, database)
         assert status == 0, output
         load.wait_for_acks(20)
-    assert not load.refusals
-    load.verify(nodes[1])
+    assert not load.rejections
+    load.verify(brokers[1])
     assert sql(
         database,
         "SELECT count(*), bool_and(has_function_privilege('pgcursus_broker', oid, 'EXECUTE'))"
@@ -99,14 +99,14 @@ def test_an_upgrade_is_all_or_nothing_and_old_nodes_go_on(start_broker, database
 
 
 def test_an_upgrade_that_has_to_wait_for_a_dump_stops_nobody(start_broker, database, later_release):
-    node = start_broker(database)
-    with node.client() as client:
+    broker = start_broker(database)
+    with broker.client() as client:
         client.call("CREATE", topic="t", partitions=2)
         client.call("CREATE", topic="large", partitions=1)
         for _ in range(8):
             client.publish_batch(Batch("large", records=[Record(os.urandom(1 << 17))]))
     # It goes on for as long as nobody takes what it writes.
-    with subprocess.Popen(["pg_dump", database], stdout=subprocess.PIPE) as dump, Load([node], "t", 2) as load:
+    with subprocess.Popen(["pg_dump", database], stdout=subprocess.PIPE) as dump, Load([broker], "t", 2) as load:
         dump.stdout.read(1)
         status, output = migrate(later_release, database, "--migration-wait-ms", "0")
         assert status != 0 and "lock timeout" in output, "it goes on for longer than it may"
@@ -118,7 +118,7 @@ def test_an_upgrade_that_has_to_wait_for_a_dump_stops_nobody(start_broker, datab
         output = upgrade.communicate(timeout=120)[1]
         assert upgrade.returncode == 0, output
         load.wait_for_acks(20)
-    load.verify(node)
+    load.verify(broker)
     times = sorted(load.times)
     late = times[len(times) * 99 // 100]
     print(f"{len(times)} publishes, 99 % of them within {late * 1000:.0f} ms, all within {times[-1] * 1000:.0f} ms")
@@ -154,7 +154,7 @@ def restore(cluster, dump):
 @pytest.mark.parametrize("dump", RELEASE_DUMPS, ids=str)
 def test_an_upgrade_from_an_earlier_release_keeps_everything(start_broker, cluster, dump):
     database = restore(cluster, dump)
-    columns, functions = populated.public_columns(database), populated.node_functions(database)
+    columns, functions = populated.public_columns(database), populated.broker_functions(database)
     before = populated.shown(database, columns)
     status, output = migrate(BROKER, database)
     assert status == 0, output
@@ -162,7 +162,7 @@ def test_an_upgrade_from_an_earlier_release_keeps_everything(start_broker, clust
     for view, rows in before.items():
         assert after[view] == rows, f"{view} shows something else"
     lost = [
-        old for old in functions if not any(populated.serves(new, old) for new in populated.node_functions(database))
+        old for old in functions if not any(populated.serves(new, old) for new in populated.broker_functions(database))
     ]
     assert not lost, "nodes of the previous release call these"
-    populated.go_on(start_broker(database, **populated.LASTING))
+    populated.resume_clients(start_broker(database, **populated.NO_EXPIRY))

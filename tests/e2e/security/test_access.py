@@ -9,7 +9,7 @@ import pytest
 from crs2_stream import Stream
 from crs2client import COMMANDS, INTERNAL_COMMANDS, BrokerError
 from harness import metric_of, sql, wait_until
-from refusal import check, refused
+from rejection import check, rejected
 
 USERS = {
     "boss": ["*"],
@@ -32,7 +32,7 @@ def users_file(scratch):
 
 
 @pytest.fixture(scope="module")
-def guarded(cluster, scratch, users_file):
+def sasl_brokers(cluster, scratch, users_file):
     from fleet import Fleet
 
     fleet = Fleet(scratch)
@@ -47,11 +47,11 @@ def log_in(client, name):
 
 
 @pytest.fixture
-def as_user(guarded):
+def as_user(sasl_brokers):
     clients = []
 
-    def open_client(name, node=0):
-        clients.append(guarded[node].client())
+    def open_client(name, number=0):
+        clients.append(sasl_brokers[number].client())
         return log_in(clients[-1], name)
 
     yield open_client
@@ -67,22 +67,22 @@ def test_who_may_not_read_a_topic_cannot_move_its_consumers(as_user, new_name):
     topic, group = new_name(), new_name()
     boss.call("CREATE", topic=topic, partitions=1, **POLICY)
     member = ledger.call("JOIN_GROUP", group=group, member="m", topic=topic).ok_fields
-    claim = dict(topic=topic, group=group, member=member["member"], generation=member["generation"])
+    membership = dict(topic=topic, group=group, member=member["member"], generation=member["generation"])
     denied = dict(operation="read", topic=topic)
     for command, fields in {
         "JOIN_GROUP": dict(topic=topic, group=group, member="spy"),
-        "SYNC_GROUP": claim,
-        "HEARTBEAT": claim,
-        "LEAVE_GROUP": claim,
-        "COMMIT_OFFSET": claim | dict(partition=0, offset=0),
-        "BATCH_COMMIT": claim | dict(offsets="P0:0"),
+        "SYNC_GROUP": membership,
+        "HEARTBEAT": membership,
+        "LEAVE_GROUP": membership,
+        "COMMIT_OFFSET": membership | dict(partition=0, offset=0),
+        "BATCH_COMMIT": membership | dict(offsets="P0:0"),
         "FETCH_OFFSET": dict(topic=topic, group=group, partition=0),
         "REGISTER_GROUP": dict(topic=topic, group=new_name()),
-        "SEND_OFFSETS_TO_TXN": claim | dict(transactional_id="t", producerId="p", offsets="P0:0"),
+        "SEND_OFFSETS_TO_TXN": membership | dict(transactional_id="t", producerId="p", offsets="P0:0"),
     }.items():
-        refused(spy, command, fields, "NOT_AUTHORIZED_FOR_TOPIC", **denied)
-    assert ledger.call("HEARTBEAT", **claim).ok_fields["generation"] == member["generation"], "nobody joined"
-    ledger.call("LEAVE_GROUP", **claim)
+        rejected(spy, command, fields, "NOT_AUTHORIZED_FOR_TOPIC", **denied)
+    assert ledger.call("HEARTBEAT", **membership).ok_fields["generation"] == member["generation"], "nobody joined"
+    ledger.call("LEAVE_GROUP", **membership)
     boss.call("DELETE", topic=topic)
 
 
@@ -93,14 +93,14 @@ def test_a_group_is_closed_to_whoever_may_not_read_one_of_its_topics(as_user, ne
     boss.call("CREATE", topic=f"{stem}.secret", partitions=1, **POLICY)
     ledger.call("REGISTER_GROUP", group=group, pattern=f"{stem}.*")
     member = ledger.call("JOIN_GROUP", group=group, member="m").ok_fields
-    claim = dict(group=group, member=member["member"], generation=member["generation"])
+    membership = dict(group=group, member=member["member"], generation=member["generation"])
     for topic, (command, fields) in itertools.product(
         ("", f"{stem}.open"),
         {
             "JOIN_GROUP": dict(group=group, member="spy"),
-            "SYNC_GROUP": claim,
-            "HEARTBEAT": claim,
-            "LEAVE_GROUP": claim,
+            "SYNC_GROUP": membership,
+            "HEARTBEAT": membership,
+            "LEAVE_GROUP": membership,
             "GROUP_STATUS": dict(group=group),
         }.items(),
     ):
@@ -109,18 +109,20 @@ def test_a_group_is_closed_to_whoever_may_not_read_one_of_its_topics(as_user, ne
         check(caught.value, "NOT_AUTHORIZED_FOR_TOPIC", operation="read", topic=topic, group=group)
         assert "secret" not in str(caught.value), "not even the name is told"
     for _ in range(2):  # asked of PostgreSQL, then remembered
-        ledger.call("HEARTBEAT", **claim)
+        ledger.call("HEARTBEAT", **membership)
     # A changed policy counts at the next heartbeat, on every node.
     other = as_user("ledger", 1)
-    other.call("HEARTBEAT", **claim)
+    other.call("HEARTBEAT", **membership)
     boss.call("CREATE", topic=f"{stem}.secret", read_acl="nobody")
     for client in (ledger, other):
-        wait_until(lambda: refusal_of(client, "HEARTBEAT", claim) == "NOT_AUTHORIZED_FOR_TOPIC", what="the new policy")
+        wait_until(
+            lambda: error_of(client, "HEARTBEAT", membership) == "NOT_AUTHORIZED_FOR_TOPIC", what="the new policy"
+        )
 
 
-def refusal_of(client, command, fields):
+def error_of(client, command, fields):
     try:
-        client.answer(client.send(command, fields), command)
+        client.response(client.send(command, fields), command)
         return None
     except BrokerError as error:
         return error.code
@@ -137,7 +139,7 @@ def test_a_group_s_name_that_is_used_again_is_looked_up_again(as_user, new_name)
     boss.call("TRUNCATE", topic=topic, expected_revision=1)  # which ends the group
     ledger.call("REGISTER_GROUP", group=group, topics=f"{topic},{secret}")
     for client in (spy, spy_elsewhere):
-        wait_until(lambda: refusal_of(client, "GROUP_STATUS", dict(group=group)) == "NOT_AUTHORIZED_FOR_TOPIC")
+        wait_until(lambda: error_of(client, "GROUP_STATUS", dict(group=group)) == "NOT_AUTHORIZED_FOR_TOPIC")
 
 
 def test_staged_offsets_need_the_right_to_read_until_they_are_committed(as_user, new_name):
@@ -159,7 +161,7 @@ def test_staged_offsets_need_the_right_to_read_until_they_are_committed(as_user,
         **session,
     )
     boss.call("CREATE", topic=topic, **POLICY)
-    refused(
+    rejected(
         spy,
         "END_TXN",
         session | dict(result="commit"),
@@ -177,11 +179,11 @@ def test_a_pattern_neither_lists_nor_joins_what_may_not_be_read(as_user, new_nam
         boss.call("CREATE", topic=f"{stem}.{topic}", partitions=1)
     boss.call("CREATE", topic=f"{stem}.secret", partitions=1, **POLICY)
     every = dict(operation="read", topic=f"{stem}.*")
-    refused(spy, "REGISTER_GROUP", dict(group=new_name(), pattern=f"{stem}.*"), "NOT_AUTHORIZED_FOR_TOPIC", **every)
-    refused(
+    rejected(spy, "REGISTER_GROUP", dict(group=new_name(), pattern=f"{stem}.*"), "NOT_AUTHORIZED_FOR_TOPIC", **every)
+    rejected(
         spy, "CONSUME", dict(topic=f"{stem}.*", partition=0, offset=0, member="m"), "NOT_AUTHORIZED_FOR_TOPIC", **every
     )
-    refused(
+    rejected(
         spy,
         "REGISTER_GROUP",
         dict(group=new_name(), topics=f"{stem}.a,{stem}.secret"),
@@ -189,7 +191,7 @@ def test_a_pattern_neither_lists_nor_joins_what_may_not_be_read(as_user, new_nam
         operation="read",
         topic=f"{stem}.secret",
     )
-    refused(
+    rejected(
         spy,
         "REGISTER_GROUP",
         dict(group=new_name(), topics="," * 100_000),
@@ -200,7 +202,7 @@ def test_a_pattern_neither_lists_nor_joins_what_may_not_be_read(as_user, new_nam
 
 
 # What these name is no topic's: an address, a transaction, or the topic that is administered.
-FREE = [
+NO_TOPIC_POLICY = [
     "AUTH",
     "HELP",
     "EXIT",
@@ -226,22 +228,22 @@ def test_every_command_that_names_a_topic_keeps_to_its_policy(as_user, new_name)
     topic = new_name()
     boss.call("CREATE", topic=topic, partitions=1, **POLICY)
     for command in COMMANDS:
-        if command in FREE or command in INTERNAL_COMMANDS or command == "NEGOTIATE":
+        if command in NO_TOPIC_POLICY or command in INTERNAL_COMMANDS or command == "NEGOTIATE":
             continue
-        assert refusal_of(spy, command, dict(topic=topic, group="g")) == "NOT_AUTHORIZED_FOR_TOPIC", command
+        assert error_of(spy, command, dict(topic=topic, group="g")) == "NOT_AUTHORIZED_FOR_TOPIC", command
 
 
 def test_an_administrator_without_the_right_to_read_learns_the_definition_by_create(as_user, new_name):
     boss, topic = as_user("boss"), new_name()
     boss.call("CREATE", topic=topic, partitions=1, **POLICY)
     for command in ("DESCRIBE", "METADATA"):
-        refused(boss, command, dict(topic=topic), "NOT_AUTHORIZED_FOR_TOPIC", operation="read", topic=topic)
-    told = boss.call("CREATE", topic=topic).ok_fields
-    assert (told["revision"], told["read_acl"]) == ("1", "ledger")
+        rejected(boss, command, dict(topic=topic), "NOT_AUTHORIZED_FOR_TOPIC", operation="read", topic=topic)
+    reported = boss.call("CREATE", topic=topic).ok_fields
+    assert (reported["revision"], reported["read_acl"]) == ("1", "ledger")
 
 
 def test_the_list_of_transactions_is_for_administrators(as_user):
-    refused(
+    rejected(
         as_user("spy"),
         "TXN_STATUS",
         dict(list="true"),
@@ -255,20 +257,20 @@ def test_the_list_of_transactions_is_for_administrators(as_user):
 # ---- rights that are lost -------------------------------------------------------------------------
 
 
-def streams(guarded, topic, name="ledger"):
+def streams(sasl_brokers, topic, name="ledger"):
     """An open stream of the same topic on each node."""
-    for node, broker in enumerate(guarded):
+    for number, broker in enumerate(sasl_brokers):
         stream = Stream.__new__(Stream)
         stream.client = log_in(broker.client(), name)
-        stream.request_id = stream.client.send("STREAM", dict(topic=topic, partition=0, group=f"g{node}"))
+        stream.request_id = stream.client.send("STREAM", dict(topic=topic, partition=0, group=f"g{number}"))
         yield stream
 
 
-def test_a_stream_ends_when_the_policy_excludes_its_reader(guarded, as_user, new_name):
+def test_a_stream_ends_when_the_policy_excludes_its_reader(sasl_brokers, as_user, new_name):
     boss, topic = as_user("boss"), new_name()
     boss.call("CREATE", topic=topic, partitions=1)
     boss.publish(topic, "a")
-    open_streams = list(streams(guarded, topic))
+    open_streams = list(streams(sasl_brokers, topic))
     for stream in open_streams:
         assert stream.payloads(1) == [b"a"]
     boss.call("CREATE", topic=topic, auth_policy="acl", read_acl="boss", write_acl="boss")
@@ -278,30 +280,30 @@ def test_a_stream_ends_when_the_policy_excludes_its_reader(guarded, as_user, new
             assert stream.end() == {"reason": "removed", "offset": "1"}, "without the record of afterwards"
 
 
-def test_who_is_removed_gets_nothing_more(guarded, as_user, new_name):
+def test_who_is_removed_gets_nothing_more(sasl_brokers, as_user, new_name):
     """Two streams end and a long poll is over; what the connection asks next is refused."""
-    boss, topic, dsn = as_user("boss"), new_name(), guarded[0].dsn
+    boss, topic, dsn = as_user("boss"), new_name(), sasl_brokers[0].dsn
     boss.call("CREATE", topic=topic, partitions=1)
     add_user(dsn, "eve")
-    wait_until(lambda: all(may_log_in(broker, "eve") for broker in guarded), what="the new user")
+    wait_until(lambda: all(may_log_in(broker, "eve") for broker in sasl_brokers), what="the new user")
     waiting = as_user("eve")
     request = waiting.send("CONSUME", dict(topic=topic, partition=0, offset=0, member="m", wait_ms=30000))
-    open_streams = list(streams(guarded, topic, "eve"))
+    open_streams = list(streams(sasl_brokers, topic, "eve"))
     boss.publish(topic, "a")
     for stream in open_streams:
         assert stream.payloads(1) == [b"a"]
-    assert [r.payload for r in waiting.answer(request).batch.records] == [b"a"]
+    assert [r.payload for r in waiting.response(request).batch.records] == [b"a"]
     request = waiting.send("CONSUME", dict(topic=topic, partition=0, offset=1, member="m", wait_ms=30000))
     sql(dsn, "SELECT pgcursus.remove_user('eve')")
     for stream in open_streams:
         with stream:
             assert stream.end() == {"reason": "removed", "offset": "1"}
     waiting.sock.settimeout(20)  # less than the request would wait
-    assert not waiting.answer(request).batch.records
-    refused(waiting, "LIST", {}, "authentication_failed", principal="eve")
+    assert not waiting.response(request).batch.records
+    rejected(waiting, "LIST", {}, "authentication_failed", principal="eve")
     add_user(dsn, "eve")
-    wait_until(lambda: all(may_log_in(broker, "eve") for broker in guarded), what="a new user of that name")
-    refused(waiting, "LIST", {}, "authentication_failed", principal="eve")
+    wait_until(lambda: all(may_log_in(broker, "eve") for broker in sasl_brokers), what="a new user of that name")
+    rejected(waiting, "LIST", {}, "authentication_failed", principal="eve")
     assert log_in(waiting, "eve").call("LIST")
 
 
@@ -331,11 +333,11 @@ def test_an_address_is_known_in_every_spelling(start_broker, database, users_fil
 
 def add_user(dsn, name, permissions="topic.read,group"):
     salt, iterations = b"0123456789abcdef", 20000
-    made = hashlib.pbkdf2_hmac("sha256", f"token-of-{name}".encode(), salt, iterations)
+    digest = hashlib.pbkdf2_hmac("sha256", f"token-of-{name}".encode(), salt, iterations)
     sql(
         dsn,
         f"SELECT pgcursus.set_user('{name}', '{{{permissions}}}', '\\x{salt.hex()}', {iterations},"
-        f" '\\x{made.hex()}')",
+        f" '\\x{digest.hex()}')",
     )
 
 
@@ -353,26 +355,26 @@ def may_log_in(broker, name):
 
 
 def test_a_node_that_lacks_the_setting_asks_for_logins_all_the_same(start_broker, database, users_file):
-    open_node = start_broker(database)
-    with open_node.client() as client:
+    open_broker = start_broker(database)
+    with open_broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
-        with Stream(open_node, "t") as stream:
+        with Stream(open_broker, "t") as stream:
             client.publish("t", "a")
             assert stream.payloads(1) == [b"a"]
-            strict_node = start_broker(database, enable_sasl=True, sasl_users=users_file)
+            strict_broker = start_broker(database, enable_sasl=True, sasl_users=users_file)
             assert stream.end()["reason"] == "removed", "a node that runs already is told"
-        refused(client, "LIST", {}, "authentication_required", command="LIST")
+        rejected(client, "LIST", {}, "authentication_required", command="LIST")
     add_user(database, "eve")
-    later_node = start_broker(database)
-    assert any("enable_sasl is off here" in event["message"] for event in later_node.events())
-    with later_node.client() as client:
-        refused(client, "LIST", {}, "authentication_required", command="LIST")
+    later_broker = start_broker(database)
+    assert any("enable_sasl is off here" in event["message"] for event in later_broker.events())
+    with later_broker.client() as client:
+        rejected(client, "LIST", {}, "authentication_required", command="LIST")
         assert log_in(client, "eve").call("LIST").text == "OK count=1 topics=t"
-    strict_node.stop()
+    strict_broker.stop()
     sql(database, "SELECT pgcursus.waive_authentication()")
-    with later_node.client() as client:
-        wait_until(lambda: refusal_of(client, "LIST", {}) is None, what="the waiver")
-    assert any("EVERY CLIENT IS AN ADMINISTRATOR" in event["message"] for event in later_node.events())
+    with later_broker.client() as client:
+        wait_until(lambda: error_of(client, "LIST", {}) is None, what="the waiver")
+    assert any("EVERY CLIENT IS AN ADMINISTRATOR" in event["message"] for event in later_broker.events())
 
 
 # ---- logins that fail -----------------------------------------------------------------------------
@@ -385,12 +387,12 @@ def test_a_flood_of_guesses_delays_no_other_user(start_broker, database):
     wait_until(lambda: may_log_in(broker, "victim"), what="the users")
     guessers = [broker.client() for _ in range(50)]
     for number, client in enumerate(guessers):
-        for turn in range(20):
-            client.send("AUTH", {"principal": "victim", "token": f"guess {number}.{turn}"})
+        for attempt in range(20):
+            client.send("AUTH", {"principal": "victim", "token": f"guess {number}.{attempt}"})
     with broker.client() as client:
         log_in(client, "eve")  # the first time, so it needs a hash of its own
-    refusals = metric_of(broker, 'pgcursus_logins_total{outcome="rejected"}')
-    assert refusals < len(guessers) * 20 / 2, "before most guesses were looked at"
+    rejections = metric_of(broker, 'pgcursus_logins_total{outcome="rejected"}')
+    assert rejections < len(guessers) * 20 / 2, "before most guesses were looked at"
     for client in guessers:
         client.close()
     lines = [event for event in broker.events() if "login was refused" in event["message"]]

@@ -17,7 +17,7 @@ import pytest
 
 import crs2client as crs2
 import wire_probes as probes
-from certificates import Authority
+from certificates import CertificateAuthority
 from harness import CLI, COST, SANITIZER_REPORT, SLOWNESS, Load, dsn_with, sql, wait_until
 
 
@@ -27,28 +27,28 @@ def folder(tmp_path_factory):
 
 
 @pytest.fixture(scope="module")
-def authority(folder):
-    return Authority(folder)
+def ca(folder):
+    return CertificateAuthority(folder)
 
 
 @pytest.fixture(scope="module")
-def stranger(folder):
+def untrusted_ca(folder):
     """A CA that nobody trusts."""
-    return Authority(folder, "stranger")
+    return CertificateAuthority(folder, "stranger")
 
 
 @pytest.fixture(scope="module")
-def server_files(authority):
-    return authority.issue("localhost")
+def server_files(ca):
+    return ca.issue("localhost")
 
 
 @pytest.fixture(scope="module")
-def client_files(authority):
-    return authority.issue("alice", alternative="DNS:alice")
+def client_files(ca):
+    return ca.issue("alice", alternative="DNS:alice")
 
 
-def context_for(authority, files=None, **changes):
-    context = ssl.create_default_context(cafile=authority.certificate)
+def context_for(ca, files=None, **changes):
+    context = ssl.create_default_context(cafile=ca.certificate)
     if files:
         context.load_cert_chain(*files)
     for name, value in changes.items():
@@ -56,7 +56,7 @@ def context_for(authority, files=None, **changes):
     return context
 
 
-class Secure:
+class TlsBroker:
     """A broker as seen through TLS: what the tests of plain sockets expect of one."""
 
     def __init__(self, broker, context):
@@ -67,7 +67,7 @@ class Secure:
 
 
 @pytest.fixture(scope="module")
-def shared_tls(cluster, scratch, authority, server_files):
+def shared_tls(cluster, scratch, ca, server_files):
     """One TLS broker for the tests that need no settings of their own."""
     from fleet import Fleet
 
@@ -91,8 +91,8 @@ def tls_broker(shared_tls):
 
 
 @pytest.fixture
-def secure(tls_broker, authority):
-    return Secure(tls_broker, context_for(authority))
+def secure(tls_broker, ca):
+    return TlsBroker(tls_broker, context_for(ca))
 
 
 def metric(broker, name):
@@ -119,9 +119,9 @@ def logged_reason(broker, sock_name, message="TLS handshake failed"):
 
 
 @pytest.mark.parametrize("version", ["TLSv1_2", "TLSv1_3"])
-def test_records_travel_both_ways(tls_broker, authority, new_name, version):
+def test_records_travel_both_ways(tls_broker, ca, new_name, version):
     version = getattr(ssl.TLSVersion, version)
-    context = context_for(authority, minimum_version=version, maximum_version=version)
+    context = context_for(ca, minimum_version=version, maximum_version=version)
     name, large = new_name(), os.urandom(3 << 20)
     with tls_broker.client(tls=context) as client:
         client.call("CREATE", topic=name, partitions=1)
@@ -142,7 +142,7 @@ def test_requests_cut_into_records_of_a_byte_are_understood(secure):
     with secure.client() as client:
         for byte in crs2.encode_frame(3, 13, 0, 7, crs2.encode_request()):
             client.send_raw(bytes([byte]))
-        assert client.answer(7, "HELP")
+        assert client.response(7, "HELP")
 
 
 def test_a_close_is_announced(secure):
@@ -152,10 +152,10 @@ def test_a_close_is_announced(secure):
         assert client.sock.unwrap()
 
 
-def test_an_rsa_certificate_serves_too(start_broker, database, authority):
-    certificate, key = authority.issue("localhost", "rsa", into="rsa")
+def test_an_rsa_certificate_serves_too(start_broker, database, ca):
+    certificate, key = ca.issue("localhost", "rsa", into="rsa")
     broker = start_broker(database, use_tls=True, tls_cert_path=certificate, tls_key_path=key)
-    with broker.client(tls=context_for(authority)) as client:
+    with broker.client(tls=context_for(ca)) as client:
         assert client.is_open()
 
 
@@ -214,20 +214,20 @@ def bystander(secure):
         assert client.is_open()
 
 
-def test_a_truncated_hello_is_logged_with_its_peer(bystander, tls_broker, authority):
+def test_a_truncated_hello_is_logged_with_its_peer(bystander, tls_broker, ca):
     with raw_socket(tls_broker) as sock:
         name = sock.getsockname()
-        sock.sendall(hello_of(context_for(authority))[:60])
+        sock.sendall(hello_of(context_for(ca))[:60])
         sock.shutdown(socket.SHUT_WR)
         assert ends(sock)
     assert "in the handshake" in logged_reason(tls_broker, name)
 
 
-def test_a_handshake_that_stalls_is_cut_off(bystander, tls_broker, authority):
+def test_a_handshake_that_stalls_is_cut_off(bystander, tls_broker, ca):
     start = time.monotonic()
     with raw_socket(tls_broker) as sock:
         peer = "%s:%d" % sock.getsockname()[:2]
-        sock.sendall(hello_of(context_for(authority))[:60])
+        sock.sendall(hello_of(context_for(ca))[:60])
         assert ends(sock)
         assert time.monotonic() - start > 1.9
     assert [e["reason"] for e in failures_of(tls_broker, peer, "closing a connection")] == [
@@ -257,11 +257,11 @@ def test_a_client_of_an_old_version_is_refused(bystander, tls_broker):
     assert "TLS 1.2 or newer" in logged_reason(tls_broker, name)
 
 
-def test_a_client_that_distrusts_the_broker_is_logged(bystander, tls_broker, stranger):
+def test_a_client_that_distrusts_the_broker_is_logged(bystander, tls_broker, untrusted_ca):
     with raw_socket(tls_broker) as sock:
         name = sock.getsockname()
         with pytest.raises(ssl.SSLCertVerificationError):
-            context_for(stranger).wrap_socket(sock, server_hostname="localhost")
+            context_for(untrusted_ca).wrap_socket(sock, server_hostname="localhost")
     assert "unknown ca" in logged_reason(tls_broker, name)
 
 
@@ -272,10 +272,10 @@ def test_a_health_check_that_connects_and_goes_is_not_logged(tls_broker):
     assert failures_of(tls_broker, peer) == []
 
 
-class InMemory:
+class MemoryTlsClient:
     """A TLS client whose records pass through our hands."""
 
-    def __init__(self, broker, context, hasty=False):
+    def __init__(self, broker, context, coalesce=False):
         """`hasty`: the end of the handshake goes with the first record."""
         self.sock = raw_socket(broker)
         self.incoming, self.outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
@@ -287,7 +287,7 @@ class InMemory:
             except ssl.SSLWantReadError:
                 self.sock.sendall(self.outgoing.read())
                 self.incoming.write(self.sock.recv(65536))
-        if not hasty:
+        if not coalesce:
             self.sock.sendall(self.outgoing.read())
 
     def record_of(self, data):
@@ -295,8 +295,8 @@ class InMemory:
         return self.outgoing.read()
 
 
-def test_a_close_inside_a_record_is_logged_with_its_peer(bystander, tls_broker, authority):
-    client = InMemory(tls_broker, context_for(authority))
+def test_a_close_inside_a_record_is_logged_with_its_peer(bystander, tls_broker, ca):
+    client = MemoryTlsClient(tls_broker, context_for(ca))
     name = client.sock.getsockname()
     record = client.record_of(crs2.encode_frame(1, 46, 0, 0, crs2.negotiation_payload()))
     client.sock.sendall(record[: len(record) // 2])
@@ -306,8 +306,8 @@ def test_a_close_inside_a_record_is_logged_with_its_peer(bystander, tls_broker, 
     assert "inside a record" in logged_reason(tls_broker, name, "TLS connection broken")
 
 
-def test_a_record_that_was_tampered_with_ends_its_connection(bystander, tls_broker, authority):
-    client = InMemory(tls_broker, context_for(authority), hasty=True)
+def test_a_record_that_was_tampered_with_ends_its_connection(bystander, tls_broker, ca):
+    client = MemoryTlsClient(tls_broker, context_for(ca), coalesce=True)
     name = client.sock.getsockname()
     record = bytearray(client.record_of(crs2.encode_frame(1, 46, 0, 0, crs2.negotiation_payload())))
     record[-1] ^= 1
@@ -338,7 +338,7 @@ def test_a_renegotiation_ends_its_connection(bystander, tls_broker):
 
 
 @pytest.fixture(scope="module")
-def strict_broker(cluster, scratch, authority, server_files):
+def strict_broker(cluster, scratch, ca, server_files):
     from fleet import Fleet
 
     fleet = Fleet(scratch)
@@ -347,15 +347,15 @@ def strict_broker(cluster, scratch, authority, server_files):
         use_tls=True,
         tls_cert_path=server_files[0],
         tls_key_path=server_files[1],
-        tls_ca_path=authority.certificate,
+        tls_ca_path=ca.certificate,
         require_client_cert=True,
     )
     yield broker
     fleet.stop()
 
 
-def test_a_client_with_a_certificate_gets_in(strict_broker, authority, client_files):
-    with strict_broker.client(tls=context_for(authority, client_files)) as client:
+def test_a_client_with_a_certificate_gets_in(strict_broker, ca, client_files):
+    with strict_broker.client(tls=context_for(ca, client_files)) as client:
         assert client.is_open()
 
 
@@ -367,115 +367,111 @@ def test_a_client_with_a_certificate_gets_in(strict_broker, authority, client_fi
         ("stranger's", "client certificate of bob: unable to get local issuer certificate"),
     ],
 )
-def test_other_clients_stay_outside(strict_broker, authority, stranger, case, reason):
+def test_other_clients_stay_outside(strict_broker, ca, untrusted_ca, case, reason):
     files = None
     if case == "expired":
-        files = authority.issue("bob", days=-1, alternative="DNS:bob", into="expired")
+        files = ca.issue("bob", days=-1, alternative="DNS:bob", into="expired")
     elif case == "stranger's":
-        files = stranger.issue("bob", alternative="DNS:bob")
+        files = untrusted_ca.issue("bob", alternative="DNS:bob")
     with raw_socket(strict_broker) as sock:
         name = sock.getsockname()
         with pytest.raises((ssl.SSLError, ConnectionError)):
             # TLS 1.3 tells a client only after its own handshake is over.
-            wrapped = context_for(authority, files).wrap_socket(sock, server_hostname="localhost")
+            wrapped = context_for(ca, files).wrap_socket(sock, server_hostname="localhost")
             assert wrapped.recv(1) == b"never"
     assert reason in logged_reason(strict_broker, name)
     assert metric(strict_broker, 'pgcursus_tls_handshakes_total{outcome="failed"}') > 0
 
 
 def test_client_certificates_may_be_left_to_the_client(
-    start_broker, database, authority, server_files, client_files, stranger
+    start_broker, database, ca, server_files, client_files, untrusted_ca
 ):
     broker = start_broker(
-        database,
-        use_tls=True,
-        tls_cert_path=server_files[0],
-        tls_key_path=server_files[1],
-        tls_ca_path=authority.certificate,
+        database, use_tls=True, tls_cert_path=server_files[0], tls_key_path=server_files[1], tls_ca_path=ca.certificate
     )
     for files in (None, client_files):
-        with broker.client(tls=context_for(authority, files)) as client:
+        with broker.client(tls=context_for(ca, files)) as client:
             assert client.is_open()
     with pytest.raises((ssl.SSLError, ConnectionError, crs2.Closed)):
-        broker.client(tls=context_for(authority, stranger.issue("bob", alternative="DNS:bob")))
+        broker.client(tls=context_for(ca, untrusted_ca.issue("bob", alternative="DNS:bob")))
 
 
 # ---- new certificates while running ---------------------------------------------------------------
 
 
-def serial_of(broker, authority):
-    with broker.client(tls=context_for(authority)) as client:
+def serial_of(broker, ca):
+    with broker.client(tls=context_for(ca)) as client:
         return client.sock.getpeercert()["serialNumber"]
 
 
-def install(files, place):
+def install(files, paths):
     """As an operator should: written beside and renamed."""
-    for source, target in zip(files, place):
+    for source, target in zip(files, paths):
         beside = target.with_suffix(".new")
         shutil.copy(source, beside)
         beside.rename(target)
 
 
 def test_a_certificate_is_replaced_under_load_without_losing_a_connection(
-    start_broker, database, authority, tmp_path, new_name
+    start_broker, database, ca, tmp_path, new_name
 ):
-    first, second = authority.issue("localhost", into="first"), authority.issue("localhost", into="second")
-    place = (tmp_path / "server.pem", tmp_path / "server.key")
-    install(first, place)
-    broker = start_broker(database, use_tls=True, tls_cert_path=place[0], tls_key_path=place[1])
-    secure, topic = Secure(broker, context_for(authority)), new_name()
+    first, second = ca.issue("localhost", into="first"), ca.issue("localhost", into="second")
+    paths = (tmp_path / "server.pem", tmp_path / "server.key")
+    install(first, paths)
+    broker = start_broker(database, use_tls=True, tls_cert_path=paths[0], tls_key_path=paths[1])
+    secure, topic = TlsBroker(broker, context_for(ca)), new_name()
     with secure.client() as client:
         client.call("CREATE", topic=topic, partitions=2)
         old = client.sock.getpeercert()["serialNumber"]
         with Load([secure], topic, 2) as load:
             load.wait_for_acks(50)
             for files in (second, first, second):
-                install(files, place)
-                serial = serial_of(broker, authority)
+                install(files, paths)
+                serial = serial_of(broker, ca)
                 broker.process.send_signal(signal.SIGHUP)
-                wait_until(lambda: serial_of(broker, authority) != serial, what="the new certificate")
+                wait_until(lambda: serial_of(broker, ca) != serial, what="the new certificate")
                 load.wait_for_acks(20)
-        assert serial_of(broker, authority) != old
+        assert serial_of(broker, ca) != old
         assert client.is_open(), "a connection made under the old certificate goes on"
         load.verify(secure)
-    assert load.refusals == []
+    assert load.rejections == []
 
 
-def test_a_bad_new_certificate_leaves_the_old_one_in_force(start_broker, database, authority, tmp_path):
-    first, other = authority.issue("localhost", into="kept"), authority.issue("localhost", into="mismatch")
-    place = (tmp_path / "server.pem", tmp_path / "server.key")
-    install(first, place)
-    broker = start_broker(database, use_tls=True, tls_cert_path=place[0], tls_key_path=place[1])
-    serial = serial_of(broker, authority)
-    place[1].write_text(other[1].read_text())
+def test_a_bad_new_certificate_leaves_the_old_one_in_force(start_broker, database, ca, tmp_path):
+    first, other = ca.issue("localhost", into="kept"), ca.issue("localhost", into="mismatch")
+    paths = (tmp_path / "server.pem", tmp_path / "server.key")
+    install(first, paths)
+    broker = start_broker(database, use_tls=True, tls_cert_path=paths[0], tls_key_path=paths[1])
+    serial = serial_of(broker, ca)
+    paths[1].write_text(other[1].read_text())
     broker.process.send_signal(signal.SIGHUP)
 
-    def complaints():
+    def logged_errors():
         return [e for e in broker.events() if "could not reload the TLS files" in e.get("message", "")]
 
-    wait_until(complaints, what="a complaint")
-    assert "does not match the certificate" in complaints()[0]["reason"]
-    assert serial_of(broker, authority) == serial
-    place[0].write_text("no certificate\n")
+    wait_until(logged_errors, what="a complaint")
+    assert "does not match the certificate" in logged_errors()[0]["reason"]
+    assert serial_of(broker, ca) == serial
+    paths[0].write_text("no certificate\n")
     broker.process.send_signal(signal.SIGHUP)
-    wait_until(lambda: len(complaints()) == 2, what="a second complaint")
-    assert "no PEM certificate" in complaints()[1]["reason"]
-    assert serial_of(broker, authority) == serial
+    wait_until(lambda: len(logged_errors()) == 2, what="a second complaint")
+    assert "no PEM certificate" in logged_errors()[1]["reason"]
+    assert serial_of(broker, ca) == serial
 
 
 # ---- starting -------------------------------------------------------------------------------------
 
 
-def test_a_certificate_that_expires_within_30_days_is_warned_of(start_broker, database, authority):
-    certificate, key = authority.issue("localhost", days=29, into="expiring")
+def test_a_certificate_that_expires_within_30_days_is_warned_of(start_broker, database, ca):
+    certificate, key = ca.issue("localhost", days=29, into="expiring")
     assert (
         "expires soon" in start_broker(database, use_tls=True, tls_cert_path=certificate, tls_key_path=key).log_text()
     )
 
 
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3], ids=lambda version: version.name)
-def test_sessions_are_not_resumed(shared_tls, authority, version):
-    context, session = context_for(authority, maximum_version=version), None
+def test_sessions_are_not_resumed(shared_tls, ca, version):
+    context, session = context_for(ca, maximum_version=version), None
     host, _, port = shared_tls.listen.rpartition(":")
     for _ in range(2):
         with context.wrap_socket(
@@ -486,10 +482,10 @@ def test_sessions_are_not_resumed(shared_tls, authority, version):
             session = connection.session
 
 
-def test_files_that_cannot_be_used_stop_the_start(start_broker, database, authority, server_files, tmp_path):
-    wrong = authority.issue("localhost", into="another")
-    rubbish = tmp_path / "rubbish.pem"
-    rubbish.write_text("no PEM at all\n")
+def test_files_that_cannot_be_used_stop_the_start(start_broker, database, ca, server_files, tmp_path):
+    wrong = ca.issue("localhost", into="another")
+    garbage = tmp_path / "rubbish.pem"
+    garbage.write_text("no PEM at all\n")
     locked = tmp_path / "locked.key"
     subprocess.run(
         ["openssl", "pkey", "-in", server_files[1], "-aes128", "-passout", "pass:secret", "-out", locked], check=True
@@ -497,9 +493,9 @@ def test_files_that_cannot_be_used_stop_the_start(start_broker, database, author
     good = dict(use_tls=True, tls_cert_path=server_files[0], tls_key_path=server_files[1])
     for changes, reason in (
         ({"tls_key_path": wrong[1]}, "does not match the certificate"),
-        ({"tls_cert_path": rubbish}, "no PEM certificate in it"),
+        ({"tls_cert_path": garbage}, "no PEM certificate in it"),
         ({"tls_key_path": locked}, "passphrase-protected"),
-        ({"tls_ca_path": rubbish}, "client CA"),
+        ({"tls_ca_path": garbage}, "client CA"),
         ({"tls_cert_path": tmp_path / "missing"}, "No such file"),
         ({"require_client_cert": True}, "tls_ca_path"),
         ({"use_tls": False, "require_client_cert": True}, "require_client_cert needs use_tls"),
@@ -511,30 +507,30 @@ def test_files_that_cannot_be_used_stop_the_start(start_broker, database, author
         broker.process.returncode = 0  # as it should be
 
 
-def test_tokens_in_clear_beyond_this_machine_are_warned_of(start_broker, database, authority, server_files, tmp_path):
+def test_tokens_in_clear_beyond_this_machine_are_warned_of(start_broker, database, ca, server_files, tmp_path):
     users = tmp_path / "users.yaml"
     users.write_text("[{principal: a, token: t, permissions: ['*']}]")
-    loud = "sent unencrypted"
+    warning = "sent unencrypted"
     sasl = dict(enable_sasl=True, sasl_users=users)
-    assert loud not in start_broker(database, listen="0.0.0.0:0").log_text(), "nobody logs in yet"
-    assert loud in start_broker(database, listen="0.0.0.0:0", **sasl).log_text()
-    assert loud not in start_broker(database, **sasl).log_text()
+    assert warning not in start_broker(database, listen="0.0.0.0:0").log_text(), "nobody logs in yet"
+    assert warning in start_broker(database, listen="0.0.0.0:0", **sasl).log_text()
+    assert warning not in start_broker(database, **sasl).log_text()
     tls = dict(use_tls=True, tls_cert_path=server_files[0], tls_key_path=server_files[1])
-    assert loud not in start_broker(database, listen="0.0.0.0:0", **sasl, **tls).log_text()
+    assert warning not in start_broker(database, listen="0.0.0.0:0", **sasl, **tls).log_text()
 
 
 # ---- slots ----------------------------------------------------------------------------------------
 
 
-def test_no_slot_is_lost_to_clients_that_die_in_a_handshake(start_broker, database, authority, server_files):
+def test_no_slot_is_lost_to_clients_that_die_in_a_handshake(start_broker, database, ca, server_files):
     broker = start_broker(
         database, max_client_connections=40, use_tls=True, tls_cert_path=server_files[0], tls_key_path=server_files[1]
     )
-    context = context_for(authority)
+    context = context_for(ca)
     hello = hello_of(context)
     negotiation = crs2.encode_frame(1, 46, 0, 0, crs2.negotiation_payload())
     before = broker.descriptors()
-    for turn in range(4):
+    for attempt in range(4):
         socks = []
         for number in range(40):
             if number % 2:
@@ -577,34 +573,34 @@ def cli():
     return run
 
 
-def test_the_command_line_speaks_tls(cli, tls_broker, authority, new_name):
+def test_the_command_line_speaks_tls(cli, tls_broker, ca, new_name):
     name, lines = new_name(), b"".join(b"%d %s\n" % (n, b"x" * 1000) for n in range(500))
-    options = ["-b", tls_broker.listen, "--tls-ca", authority.certificate]
+    options = ["-b", tls_broker.listen, "--tls-ca", ca.certificate]
     assert cli(*options, "topic", "create", name, "-p", 1)[0] == 0
     assert cli(*options, "produce", name, "--batch", 100, data=lines)[0] == 0
     status, out, _ = cli(*options, "consume", name, "-e")
     assert status == 0 and (out == lines) is True
-    assert cli("-b", tls_broker.listen, "ping", PGCURSUS_TLS_CA=authority.certificate)[0] == 0
+    assert cli("-b", tls_broker.listen, "ping", PGCURSUS_TLS_CA=ca.certificate)[0] == 0
     assert cli(*options, "bench", "publish", "--seconds", 1, "--connections", 2, "-q")[0] == 0
 
 
-def test_the_command_line_verifies_whom_it_speaks_to(cli, tls_broker, authority, stranger):
+def test_the_command_line_verifies_whom_it_speaks_to(cli, tls_broker, ca, untrusted_ca):
     broker = ["-b", tls_broker.listen]
     for options, reason in (
         (["--tls"], "unable to get local issuer"),
-        (["--tls-ca", stranger.certificate], "certificate is not accepted"),
-        (["--tls-ca", authority.certificate, "--tls-server-name", "elsewhere"], "hostname mismatch"),
+        (["--tls-ca", untrusted_ca.certificate], "certificate is not accepted"),
+        (["--tls-ca", ca.certificate, "--tls-server-name", "elsewhere"], "hostname mismatch"),
         (["--tls-ca", "/nowhere.pem"], "CA file /nowhere.pem"),
         ([], "closed the connection"),
     ):
         status, _, errors = cli(*broker, *options, "ping")
         assert status == 2 and reason in errors, (options, errors)
-    assert cli(*broker, "--tls-ca", authority.certificate, "--tls-server-name", "localhost", "ping")[0] == 0
+    assert cli(*broker, "--tls-ca", ca.certificate, "--tls-server-name", "localhost", "ping")[0] == 0
     assert cli(*broker, "--tls-insecure", "ping")[0] == 0
 
 
-def test_the_command_line_shows_its_certificate(cli, strict_broker, authority, client_files):
-    options = ["-b", strict_broker.listen, "--tls-ca", authority.certificate]
+def test_the_command_line_shows_its_certificate(cli, strict_broker, ca, client_files):
+    options = ["-b", strict_broker.listen, "--tls-ca", ca.certificate]
     certificate = ["--tls-cert", client_files[0], "--tls-key", client_files[1]]
     assert cli(*options, *certificate, "ping")[0] == 0
     status, _, errors = cli(*options, "ping")
@@ -631,8 +627,8 @@ def test_a_token_on_the_command_line_is_not_left_there(tls_broker):
 # ---- PostgreSQL over TLS --------------------------------------------------------------------------
 
 
-def test_the_database_is_reached_over_verified_tls(make_cluster, start_broker, authority, stranger, folder):
-    certificate, key = authority.issue("localhost", into="postgres")
+def test_the_database_is_reached_over_verified_tls(make_cluster, start_broker, ca, untrusted_ca, folder):
+    certificate, key = ca.issue("localhost", into="postgres")
     cluster = make_cluster()
     data = cluster.directory / "data"
     for source, name in ((certificate, "tls.pem"), (key, "tls.key")):
@@ -644,7 +640,7 @@ def test_the_database_is_reached_over_verified_tls(make_cluster, start_broker, a
     cluster.stop()
     cluster.start()
     plain = cluster.create_database()
-    broker = start_broker(dsn_with(plain, sslmode="verify-full", sslrootcert=authority.certificate))
+    broker = start_broker(dsn_with(plain, sslmode="verify-full", sslrootcert=ca.certificate))
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
         assert client.publish("t", "x")["last_offset"] == 0
@@ -653,7 +649,7 @@ def test_the_database_is_reached_over_verified_tls(make_cluster, start_broker, a
         "SELECT bool_and(s.ssl) FROM pg_stat_ssl s JOIN pg_stat_activity a USING (pid)"
         " WHERE a.application_name LIKE 'pgcursus %'",
     ) == [["t"]]
-    refused = start_broker(dsn_with(plain, sslmode="verify-full", sslrootcert=stranger.certificate), wait=False)
-    assert refused.process.wait(120) != 0
-    assert "certificate verify failed" in refused.log_text()
-    refused.process.returncode = 0  # as it should be
+    rejected = start_broker(dsn_with(plain, sslmode="verify-full", sslrootcert=untrusted_ca.certificate), wait=False)
+    assert rejected.process.wait(120) != 0
+    assert "certificate verify failed" in rejected.log_text()
+    rejected.process.returncode = 0  # as it should be

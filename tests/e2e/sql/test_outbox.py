@@ -16,18 +16,18 @@ from harness import CLI, SqlSession, sql, wait_until
 NEVER_MS = 600_000  # a slow look that no test waits for
 
 
-def is_draining(broker):
+def is_relay(broker):
     return broker.metric("pgcursus_outbox_active") == 1
 
 
-def drainer_of(brokers):
-    wait_until(lambda: sum(map(is_draining, brokers)) == 1, what="one node that moves records")
-    return next(b for b in brokers if is_draining(b))
+def relay_of(brokers):
+    wait_until(lambda: sum(map(is_relay, brokers)) == 1, what="one node that moves records")
+    return next(b for b in brokers if is_relay(b))
 
 
 def test_a_published_record_wakes_consumers_of_every_node(database, start_broker):
     brokers = [start_broker(database, wait_poll_interval_ms=NEVER_MS) for _ in range(2)]
-    drainer_of(brokers)
+    relay_of(brokers)
     with brokers[0].client() as one, brokers[1].client() as two:
         one.call("CREATE", topic="t", partitions=1)
         wait_until(
@@ -35,14 +35,14 @@ def test_a_published_record_wakes_consumers_of_every_node(database, start_broker
             what="nodes that know each other",
         )
         for number in range(3):  # while the drainer looks by itself, and when it has to be told
-            asked = [
+            pending = [
                 (c, c.send("CONSUME", dict(topic="t", partition=0, offset=number, member="m", wait_ms=25_000)))
                 for c in (one, two)
             ]
             time.sleep(0.1)
             sql(database, f"SELECT pgcursus.publish('t', 'k', 'record {number}')")
-            for client, request in asked:
-                assert [r.payload for r in client.answer(request).batch.records] == [b"record %d" % number]
+            for client, request in pending:
+                assert [r.payload for r in client.response(request).batch.records] == [b"record %d" % number]
             if number == 1:
                 wait_until(
                     lambda: sql(database, "SELECT last_value FROM pgcursus.outbox_relay_idle") == [["1"]],
@@ -127,14 +127,14 @@ def test_no_interface_deletes_the_topic_of_an_outbox(database, start_broker):
             client.call("DELETE", topic="t")
         with pytest.raises(BrokerError, match="create_topic_failed.*public.customers"):
             client.call("CREATE", topic="t", auth_policy="deny_write")
-    with srwv_wire.Client(broker.listen) as client, pytest.raises(srwv_wire.Refused, match="public.customers"):
+    with srwv_wire.Client(broker.listen) as client, pytest.raises(srwv_wire.Rejected, match="public.customers"):
         client.call("delete_topic", name="t")
     kafka = kafka_wire.Client(broker.listen)
     [response] = kafka.call("delete_topics", 5, topic_names=["t"], timeout_ms=30000)["responses"]
     kafka.close()
     assert response["error_code"] == 44 and "public.customers" in response["error_message"]  # POLICY_VIOLATION
-    status, answer, _ = Api(broker).ask("DELETE", "/api/v1/topics/t")
-    assert status == 409 and "public.customers" in str(answer)
+    status, reply, _ = Api(broker).request("DELETE", "/api/v1/topics/t")
+    assert status == 409 and "public.customers" in str(reply)
     delete = [CLI, "-b", broker.listen, "topic", "delete", "t"]
     assert "public.customers" in subprocess.run(delete, capture_output=True, text=True).stderr
     sql(database, "INSERT INTO customers VALUES (1); SELECT pgcursus.remove_outbox('customers')")
@@ -169,11 +169,11 @@ def test_records_are_moved_once_and_in_order_while_nodes_die(database, start_bro
         publisher.start()
     try:
         for _ in range(3):
-            drainer = drainer_of(brokers)
-            moved = drainer.metric("pgcursus_outbox_records_total")
-            wait_until(lambda: drainer.metric("pgcursus_outbox_records_total") > moved + 50, what="records being moved")
-            drainer.kill()
-            brokers.remove(drainer)
+            relay = relay_of(brokers)
+            moved = relay.metric("pgcursus_outbox_records_total")
+            wait_until(lambda: relay.metric("pgcursus_outbox_records_total") > moved + 50, what="records being moved")
+            relay.kill()
+            brokers.remove(relay)
             brokers.append(start_broker(database))
     finally:
         stop.set()
@@ -182,8 +182,8 @@ def test_records_are_moved_once_and_in_order_while_nodes_die(database, start_bro
     wait_until(lambda: sql(database, "SELECT count(*) FROM pgcursus.outbox_records") == [["0"]], what="all moved")
     rows = sql(database, "SELECT partition, convert_from(payload, 'UTF8') FROM pgcursus.records ORDER BY 1, \"offset\"")
     assert sorted(payload for _, payload in rows) == sorted(payload for list_ in committed for payload in list_)
-    places = {}
+    last_seen = {}
     for partition, payload in rows:
         name, number, part = payload.split()
-        assert places.get((partition, name), (0, 0)) < (int(number), int(part))
-        places[partition, name] = int(number), int(part)
+        assert last_seen.get((partition, name), (0, 0)) < (int(number), int(part))
+        last_seen[partition, name] = int(number), int(part)

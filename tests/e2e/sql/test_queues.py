@@ -39,8 +39,8 @@ def test_each_record_goes_to_one_member_on_whichever_node(first, second, make_to
     ]
     assert len(got[0]) == 1 and got[2] == [], "max_bytes limits, and the others went to the other"
     partition, offset, *_ = got[0][0]
-    assert ann.settle((partition, offset, offset, [ACCEPT])) == [0, 0]
-    assert ann.settle((partition, offset, offset, [ACCEPT]))[partition] == 16, "it is done already"
+    assert ann.acknowledge((partition, offset, offset, [ACCEPT])) == [0, 0]
+    assert ann.acknowledge((partition, offset, offset, [ACCEPT]))[partition] == 16, "it is done already"
 
 
 def test_who_waits_is_woken(broker, first, second, topic, new_name):
@@ -58,23 +58,23 @@ def test_who_waits_is_woken(broker, first, second, topic, new_name):
         return jobs
 
     assert woken(lambda: produce(second, topic, b"a")) == [(0, 0, 1, b"a")]
-    assert ann.settle((0, 0, 0, [RELEASE])) == [0]
+    assert ann.acknowledge((0, 0, 0, [RELEASE])) == [0]
     assert bob.fetch() == [(0, 0, 2, b"a")]
-    assert woken(lambda: bob.settle((0, 0, 0, [RELEASE]))) == [(0, 0, 3, b"a")]
-    assert ann.fetch(settled=[(0, 0, 0, [ACCEPT])]) == [] and ann.errors == [0]
+    assert woken(lambda: bob.acknowledge((0, 0, 0, [RELEASE]))) == [(0, 0, 3, b"a")]
+    assert ann.fetch(acknowledgements=[(0, 0, 0, [ACCEPT])]) == [] and ann.errors == [0]
 
     produce(first, topic, b"b")
     sql(broker.dsn, f"SELECT FROM pgcursus.take('{group}', '{topic}', lease => '300 ms')")
     assert woken(lambda: None) == [(0, 1, 2, b"b")]
-    assert ann.settle((0, 1, 1, [RELEASE])) == [0]
+    assert ann.acknowledge((0, 1, 1, [RELEASE])) == [0]
     [[receipt]] = sql(broker.dsn, f"SELECT receipt FROM pgcursus.take('{group}', '{topic}')")
     assert woken(lambda: sql(broker.dsn, f"SELECT pgcursus.release('{receipt}')")) == [(0, 1, 4, b"b")]
-    assert ann.settle((0, 1, 1, [ACCEPT])) == [0]
+    assert ann.acknowledge((0, 1, 1, [ACCEPT])) == [0]
 
     produce(first, topic, b"c")
     assert bob.fetch() == [(0, 2, 1, b"c")]
     assert woken(lambda: second.call("share_group_leave", group_id=group, member_id=bob.id)) == [(0, 2, 2, b"c")]
-    assert second.refusal("share_fetch", group_id=group, member_id=bob.id, topics=bob.parts()) == 15
+    assert second.error_code("share_fetch", group_id=group, member_id=bob.id, topics=bob.parts()) == 15
 
 
 def test_a_partition_that_is_named_twice_is_told_once(first, topic, new_name):
@@ -82,8 +82,8 @@ def test_a_partition_that_is_named_twice_is_told_once(first, topic, new_name):
     produce(first, topic, b"a")
     parts = ann.parts()
     parts[0]["partitions"] *= 2
-    answer = first.call("share_fetch", group_id=ann.group, member_id=ann.id, max_bytes=1 << 20, topics=parts)
-    assert [len(part["acquired"]) for part in answer["topics"][0]["partitions"]] == [1, 0]
+    response = first.call("share_fetch", group_id=ann.group, member_id=ann.id, max_bytes=1 << 20, topics=parts)
+    assert [len(part["acquired"]) for part in response["topics"][0]["partitions"]] == [1, 0]
 
 
 def test_all_who_wait_get_something_when_there_is_enough(first, second, topic, new_name):
@@ -103,12 +103,12 @@ def test_each_record_of_a_stretch_has_a_fate_of_its_own(first, second, topic, ne
     ann = Worker(first, group, topic)
     produce(first, topic, *(b"%d" % n for n in range(8)))
     assert [job[1] for job in ann.fetch()] == list(range(8))
-    assert ann.settle((0, 0, 7, [ACCEPT, RELEASE, RELEASE, REJECT, EXTEND, ACCEPT])) == [0]
+    assert ann.acknowledge((0, 0, 7, [ACCEPT, RELEASE, RELEASE, REJECT, EXTEND, ACCEPT])) == [0]
     assert [job[:3] for job in ann.fetch()] == [(0, 1, 2), (0, 2, 2)]
-    assert ann.settle((0, 1, 2, [9])) == [2]
-    assert ann.settle((0, 1, 2, [ACCEPT]), (0, 3, 4, [SKIP, ACCEPT])) == [0]
+    assert ann.acknowledge((0, 1, 2, [9])) == [2]
+    assert ann.acknowledge((0, 1, 2, [ACCEPT]), (0, 3, 4, [SKIP, ACCEPT])) == [0]
     wait_until(
-        lambda: second.refusal("fetch", topic=f"{topic}.dlq") == 0
+        lambda: second.error_code("fetch", topic=f"{topic}.dlq") == 0
         and [r["value"] for r in second.fetch(f"{topic}.dlq")["records"]] == [b"3"],
         what="the dead letter",
     )
@@ -120,7 +120,7 @@ def test_a_queue_is_seen_and_moved(broker, first, second, topic, new_name):
     ann = Worker(first, group, topic)
     produce(first, topic, b"a", b"b", b"c")
     ann.fetch()
-    ann.settle((0, 0, 0, [ACCEPT]))
+    ann.acknowledge((0, 0, 0, [ACCEPT]))
     groups = second.call("share_group_describe", group_ids=[group, "nobody", group])["groups"]
     assert [(g["state"], len(g["members"])) for g in groups] == [("Stable", 1), ("", 0), ("Stable", 0)], "members once"
     assert groups[0]["members"][0]["topics"] == [topic]
@@ -139,7 +139,7 @@ def test_a_queue_is_seen_and_moved(broker, first, second, topic, new_name):
             {"topic": topic, "partitions": [{"partition": 0, "start_offset": 2}, {"partition": 9, "start_offset": 0}]}
         ],
     }
-    assert second.refusal("alter_share_group_offsets", **move) == 18, "while it has members"
+    assert second.error_code("alter_share_group_offsets", **move) == 18, "while it has members"
     assert first.call("share_group_leave", group_id=group, member_id=ann.id)["error_code"] == 0
     secret = new_name()
     sql(broker.dsn, f"SELECT pgcursus.create_topic('{secret}', 1, '{{\"auth_policy\": \"deny_read\"}}')")
@@ -147,7 +147,7 @@ def test_a_queue_is_seen_and_moved(broker, first, second, topic, new_name):
     moved = second.call("alter_share_group_offsets", **move)["groups"][0]["topics"]
     assert [part["error_code"] for name in moved for part in name["partitions"]] == [0, 4, 7, 2]
     assert start() == (topic, 2), "and nothing of what may not be read"
-    assert second.refusal("share_group_join", group_id=group, topics=[topic, secret]) == 7, "nor by joining"
+    assert second.error_code("share_group_join", group_id=group, topics=[topic, secret]) == 7, "nor by joining"
     bob = Worker(second, group, topic)
     assert bob.fetch() == [(0, 2, 1, b"c")]
     second.call("share_group_leave", group_id=group, member_id=bob.id)
@@ -159,10 +159,10 @@ def test_a_queue_is_seen_and_moved(broker, first, second, topic, new_name):
 def test_kinds_of_groups_do_not_mix(first, client, topic, new_name):
     classic, queue = new_name(), new_name()
     client.call("REGISTER_GROUP", group=classic, topic=topic)
-    assert first.refusal("share_group_join", group_id=classic, topics=[topic]) == 17
+    assert first.error_code("share_group_join", group_id=classic, topics=[topic]) == 17
     Worker(first, queue, topic)
     assert (
-        first.refusal(
+        first.error_code(
             "join_group",
             group_id=queue,
             member_id="",
@@ -171,7 +171,7 @@ def test_kinds_of_groups_do_not_mix(first, client, topic, new_name):
         )
         == 17
     )
-    assert first.refusal("commit_offset", group_id=queue, topic=topic, offset=1) == 10
+    assert first.error_code("commit_offset", group_id=queue, topic=topic, offset=1) == 10
 
 
 def test_a_record_that_cannot_be_processed_comes_again_and_is_put_aside_then(first, second, topic):
@@ -182,10 +182,10 @@ def test_a_record_that_cannot_be_processed_comes_again_and_is_put_aside_then(fir
     assert first.call("nack", **nack) == {"routed_to_dlq": False, "retry_count": 1}
     again = first.push(within=10)
     assert [(r["offset"], r["value"]) for r in again["records"]] == [(0, b"a")], "alone, after a second"
-    answers = [second.call("nack", **nack) for _ in range(3)]
-    assert [(a["routed_to_dlq"], a["retry_count"]) for a in answers] == [(False, 2), (False, 3), (True, 0)]
+    responses = [second.call("nack", **nack) for _ in range(3)]
+    assert [(a["routed_to_dlq"], a["retry_count"]) for a in responses] == [(False, 2), (False, 3), (True, 0)]
     wait_until(lambda: second.fetch(f"{topic}.DLQ")["records"], what="the dead letter")
     [letter] = second.fetch(f"{topic}.DLQ")["records"]
     assert (letter["value"], letter["headers"]) == (b"a", [("surgewave-retry-count", b"\3\0\0\0")])
-    assert [second.refusal("nack", topic=topic, partition=p, offset=o) for p, o in ((0, 2), (1, 0))] == [8, 4]
-    assert second.refusal("nack", topic=f"{topic}.none", offset=0) == 3
+    assert [second.error_code("nack", topic=topic, partition=p, offset=o) for p, o in ((0, 2), (1, 0))] == [8, 4]
+    assert second.error_code("nack", topic=f"{topic}.none", offset=0) == 3

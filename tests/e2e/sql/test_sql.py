@@ -132,20 +132,20 @@ def test_a_sql_publish_is_consumed_after_commit_and_not_before(shared, client, t
         request_id = client.send("CONSUME", dict(topic=topic, partition=0, offset=0, member="m", wait_ms=25000))
         time.sleep(0.1)
         session.run("COMMIT")
-        records = client.answer(request_id).batch.records
+        records = client.response(request_id).batch.records
     assert [(r.offset, r.key, r.payload) for r in records] == [(0, b"k\0", b"\x00\xff'")]
 
 
 def test_a_session_that_listens_is_told_of_new_records(shared, client, topic):
     with SqlSession(shared.dsn) as session:
 
-        def is_told():
+        def is_notified():
             return any(f'with payload "{topic}"' in line for line in session.run("SELECT 1"))
 
         session.run(f"SELECT pgcursus.listen('{topic}')")
-        wait_until(is_told, what="the notification at the beginning")
+        wait_until(is_notified, what="the notification at the beginning")
         client.publish(topic, "x")
-        wait_until(is_told, what="the notification of a record")
+        wait_until(is_notified, what="the notification of a record")
 
 
 def test_a_rolled_back_sql_publish_leaves_no_trace(shared, client, topic):

@@ -45,7 +45,8 @@ def test_a_watch_gets_every_change_once_and_in_order(broker, second_broker, firs
                 connection.call("kv_put", bucket=bucket, key=f"{name}{number % 5}", value=b"%d" % number)
 
     threads = [
-        threading.Thread(target=put, args=(node.listen, name)) for node, name in ((broker, "a"), (second_broker, "b"))
+        threading.Thread(target=put, args=(target.listen, name))
+        for target, name in ((broker, "a"), (second_broker, "b"))
     ]
     for thread in threads:
         thread.start()
@@ -114,14 +115,16 @@ def test_a_watch_ends_with_its_bucket_or_when_it_is_told(first, second, make_buc
         every=0.2,
         what="the end without a word",
     )
-    assert first.refusal("kv_get", bucket=bucket, key="k") == 120
+    assert first.error_code("kv_get", bucket=bucket, key="k") == 120
 
 
 def test_what_outlives_its_time_is_deleted_for_watches_too(first, make_bucket):
     bucket = make_bucket(max_history=5, ttl_ms=300)
     first.call("kv_watch", bucket=bucket)
     first.call("kv_put", bucket=bucket, key="k", value=b"v")
-    wait_until(lambda: first.refusal("kv_get", bucket=bucket, key="k") == 122, every=0.05, what="the end of its time")
+    wait_until(
+        lambda: first.error_code("kv_get", bucket=bucket, key="k") == 122, every=0.05, what="the end of its time"
+    )
     assert first.call("kv_list_keys", bucket=bucket)["keys"] == []
     assert [(change["revision"], change["operation"]) for change in (first.push(), first.push(5))] == [(1, 0), (2, 1)]
     assert [entry["operation"] for entry in first.call("kv_history", bucket=bucket, key="k")["entries"]] == [0, 1]
@@ -137,21 +140,20 @@ def test_a_key_is_any_text_and_a_value_as_long_as_its_bucket_allows(broker, firs
         broker.dsn, f"SELECT length(key), length(value) FROM pgcursus.kv WHERE bucket = '{bucket}' ORDER BY 1"
     ) == [["5", "3000000"], ["16000", "1"]]
     for value in large + b"x", bytes(4_000_000):
-        assert first.refusal("kv_put", bucket=bucket, key="k", value=value) == 123
+        assert first.error_code("kv_put", bucket=bucket, key="k", value=value) == 123
     for key in "", "a\0b":
-        assert first.refusal("kv_put", bucket=bucket, key=key, value=b"") == 2
-    assert first.refusal("kv_create_bucket", name=bucket) == 121
-    assert [first.refusal("kv_create_bucket", name=name, max_history=most) for name, most in (("", 1), ("b", 0))] == [
-        2,
-        2,
-    ]
+        assert first.error_code("kv_put", bucket=bucket, key=key, value=b"") == 2
+    assert first.error_code("kv_create_bucket", name=bucket) == 121
+    assert [
+        first.error_code("kv_create_bucket", name=name, max_history=history) for name, history in (("", 1), ("b", 0))
+    ] == [2, 2]
     assert bucket in first.call("kv_list_buckets")["buckets"]
 
 
 def test_no_answer_is_larger_than_a_frame(broker, first, make_bucket):
     bucket = make_bucket(max_history=2, max_value_bytes=100 << 20)
     sql(broker.dsn, f"SELECT pgcursus.kv_put('{bucket}', 'k', repeat('x', 60000000))" + " FROM generate_series(1, 2)")
-    assert first.refusal("kv_history", bucket=bucket, key="k") == 9
+    assert first.error_code("kv_history", bucket=bucket, key="k") == 9
     assert first.call("kv_list_keys", bucket=bucket)["keys"] == ["k"]
 
 

@@ -49,8 +49,8 @@ def test_an_object_is_the_same_on_every_node_and_in_sql(broker, first, second, s
     ]
     second.call("obj_delete_object", store=store, name="a")
     assert [
-        first.refusal(name, store=place, name=what)
-        for name, place, what in (
+        first.error_code(name, store=store_name, name=what)
+        for name, store_name, what in (
             ("obj_get_object", store, "a"),
             ("obj_delete_object", store, "a"),
             ("obj_get_object_info", "none", "a"),
@@ -58,7 +58,7 @@ def test_an_object_is_the_same_on_every_node_and_in_sql(broker, first, second, s
             ("obj_put_object", store, ""),
         )
     ] == [131, 131, 130, 130, 2]
-    assert first.refusal("obj_create_store", store="") == 2
+    assert first.error_code("obj_create_store", store="") == 2
 
 
 def test_a_reader_gets_the_old_object_or_the_new_one(broker, second_broker, first, store):
@@ -72,21 +72,21 @@ def test_a_reader_gets_the_old_object_or_the_new_one(broker, second_broker, firs
 
     first.call("obj_put_object", store=store, name="o", data=b"")
     threads = [
-        threading.Thread(target=replace, args=(node.listen, number))
-        for number, node in ((1, broker), (3, second_broker))
+        threading.Thread(target=replace, args=(target.listen, number))
+        for number, target in ((1, broker), (3, second_broker))
     ]
     for thread in threads:
         thread.start()
     seen = collections.Counter()
 
-    def look():
+    def check_object():
         data = first.call("obj_get_object", store=store, name="o")["data"]
         assert data == data[:1] * len(data), "a mixture"
         seen[len(data)] += 1
         return min(seen[400_000], seen[1_200_000]) >= 10
 
     try:
-        wait_until(look, what="both objects, again and again")
+        wait_until(check_object, what="both objects, again and again")
     finally:
         over.set()
         for thread in threads:

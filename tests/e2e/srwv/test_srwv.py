@@ -7,9 +7,9 @@ import time
 import pytest
 
 import kafka_wire
-from certificates import Authority
+from certificates import CertificateAuthority
 from harness import sql, wait_until
-from srwv_wire import QUIET, Client, Refused
+from srwv_wire import QUIET, Client, Rejected
 
 USERS = [
     {"principal": "root", "token": "r", "permissions": ["*"]},
@@ -17,8 +17,8 @@ USERS = [
 ]
 
 
-def values(answer):
-    return [record["value"] for record in answer["records"]]
+def values(response):
+    return [record["value"] for record in response["records"]]
 
 
 # ---- records ----------------------------------------------------------------------------------------------
@@ -38,7 +38,7 @@ def test_a_record_is_the_same_in_every_protocol(broker, second, client, topic):
     assert shown[0][:2] + shown[0][3:] == ["k", "v", "Paid"]
 
     kafka = kafka_wire.Client(broker.listen)
-    answer = kafka.call(
+    response = kafka.call(
         "fetch",
         4,
         replica_id=-1,
@@ -47,7 +47,7 @@ def test_a_record_is_the_same_in_every_protocol(broker, second, client, topic):
         topics=[{"topic": topic, "partitions": [{"partition": 0, "fetch_offset": 0, "partition_max_bytes": 1 << 20}]}],
     )
     kafka.close()
-    batches = answer["responses"][0]["partitions"][0]["records"]
+    batches = response["responses"][0]["partitions"][0]["records"]
     assert [r["value"] for batch in batches for r in batch["records"]] == [b"v".hex(), None, "", b"own".hex()]
     assert batches[0]["records"][0]["headers"] == [
         ["trace", b"7".hex()],
@@ -87,8 +87,8 @@ def test_produces_of_a_connection_keep_their_order(first, new_name):
 
 def test_an_idle_reader_is_told_what_comes_and_never_of_a_gap(first, second, topic):
     for number in range(3):
-        answer = first.fetch(topic, number, wait_ms=20)
-        assert (answer["records"], answer["high_watermark"]) == ([], number)
+        response = first.fetch(topic, number, wait_ms=20)
+        assert (response["records"], response["high_watermark"]) == ([], number)
         second.call("produce", topic=topic, records=[(None, b"%d" % number)])
         assert values(first.fetch(topic, number, wait_ms=20000)) == [b"%d" % number]
     assert values(first.fetch(topic, 0)) == [b"0", b"1", b"2"]
@@ -131,10 +131,11 @@ def test_a_subscription_gets_as_much_as_it_gives_credit_for(first, second, make_
         (1, b"3" * 200),
     ]
     thrice = [{"partition": 0, "start_offset": -2}] * 3
-    assert first.refusal("subscribe", subscription_id="t", topic=topic, partitions=thrice) == 4, "each costs memory"
+    assert first.error_code("subscribe", subscription_id="t", topic=topic, partitions=thrice) == 4, "each costs memory"
     second.call("delete_topic", name=topic)
     wait_until(
-        lambda: first.refusal("stream_ack", subscription_id="s", credit_bytes=1) == 111, what="the end without a word"
+        lambda: first.error_code("stream_ack", subscription_id="s", credit_bytes=1) == 111,
+        what="the end without a word",
     )
     assert first.call("unsubscribe", subscription_id="s")["removed"] is False
 
@@ -160,9 +161,9 @@ class Member:
         )
 
     def finish(self):
-        answer = self.client.finish(self.request)
-        self.id, self.generation = answer["member_id"], answer["generation_id"]
-        return [row["member_id"] for row in answer["members"]]
+        response = self.client.finish(self.request)
+        self.id, self.generation = response["member_id"], response["generation_id"]
+        return [row["member_id"] for row in response["members"]]
 
     def join(self):
         self.begin()
@@ -174,11 +175,13 @@ class Member:
             group_id=self.group,
             member_id=self.id,
             generation_id=self.generation,
-            assignments=[{"member_id": name, "assignment": b"%d" % place} for place, name in enumerate(members)],
+            assignments=[{"member_id": name, "assignment": b"%d" % index} for index, name in enumerate(members)],
         )
 
-    def beat(self):
-        return self.client.refusal("heartbeat", group_id=self.group, member_id=self.id, generation_id=self.generation)
+    def heartbeat(self):
+        return self.client.error_code(
+            "heartbeat", group_id=self.group, member_id=self.id, generation_id=self.generation
+        )
 
 
 def test_members_on_two_nodes_divide_a_group(first, second, new_name):
@@ -186,7 +189,7 @@ def test_members_on_two_nodes_divide_a_group(first, second, new_name):
     two = Member(second, one.group)
     assert one.join() == [one.id], "a lone member waits for nobody"
     two.begin()
-    wait_until(lambda: one.beat() == 11, what="the call to join again")
+    wait_until(lambda: one.heartbeat() == 11, what="the call to join again")
     # Its leader has not given out anything yet, and does it now: nobody is refused, and the next generation begins all the same.
     assert first.finish(one.sync([one.id]))["assignment"] == b"0"
     members = one.join()
@@ -195,10 +198,10 @@ def test_members_on_two_nodes_divide_a_group(first, second, new_name):
     waiting = two.sync()
     assert first.finish(one.sync([one.id, two.id]))["assignment"] == b"0"
     assert second.finish(waiting)["assignment"] == b"1"
-    assert (one.beat(), two.beat()) == (0, 0)
+    assert (one.heartbeat(), two.heartbeat()) == (0, 0)
     assert two.join() == [] and two.generation == one.generation, "who has nothing new to say disturbs nobody"
     second.call("leave_group", group_id=one.group, member_id=two.id)
-    wait_until(lambda: one.beat() == 11, what="the news that one has left")
+    wait_until(lambda: one.heartbeat() == 11, what="the news that one has left")
 
 
 def test_who_goes_away_while_joining_leaves_no_ghost(first, second_broker, new_name):
@@ -206,7 +209,7 @@ def test_who_goes_away_while_joining_leaves_no_ghost(first, second_broker, new_n
     one.join()
     with Client(second_broker.listen) as passing:
         Member(passing, one.group).begin()
-        wait_until(lambda: one.beat() == 11, what="a second member")
+        wait_until(lambda: one.heartbeat() == 11, what="a second member")
     first.socket.settimeout(10)  # less than the group would wait for the other
     wait_until(lambda: one.join() == [one.id], what="a group of one")
 
@@ -230,7 +233,7 @@ def test_a_group_changes_its_protocol_and_keeps_its_offsets(broker, first, topic
     assert kafka.call("join_group", 3, **join)["error_code"] == 23, "its members agree on other bytes"
     first.call("leave_group", group_id=group, member_id=member.id)
     assert kafka.call("join_group", 3, **join)["generation_id"] > member.generation
-    with pytest.raises(Refused, match="17"):
+    with pytest.raises(Rejected, match="17"):
         Member(first, group).join()
     kafka.close()
     first.call("commit_offset", group_id=group, topic=topic, offset=4)
@@ -248,13 +251,13 @@ def test_settings_are_shown_and_only_shown(first, topic):
         {**shown, "name": "sasl_users", "value": "********", "is_sensitive": True},
         {**shown, "name": "num.partitions", "value": "1"},
     ]
-    assert first.refusal("describe_broker_config", broker_id=12345) == 2
-    assert first.refusal("alter_broker_config", updates=[{"key": "num.partitions", "value": "7"}]) == 50
+    assert first.error_code("describe_broker_config", broker_id=12345) == 2
+    assert first.error_code("alter_broker_config", updates=[{"key": "num.partitions", "value": "7"}]) == 50
     elected = first.call(
         "elect_leader", partitions=[{"topic": topic}, {"topic": topic, "partition": 9}, {"topic": "missing"}]
     )
     assert [row["error_code"] for row in elected["results"]] == [0, 4, 3]
-    assert first.refusal("plugins") == 90
+    assert first.error_code("plugins") == 90
 
 
 def test_the_settings_for_surgewave_clients_take_effect(start_broker, database):
@@ -264,22 +267,22 @@ def test_the_settings_for_surgewave_clients_take_effect(start_broker, database):
         return len(client.frame()[-1]) < 5000
 
     with Client(start_broker(database, default_partitions=2).listen) as client:
-        assert client.refusal("produce", topic="t", partition=1, records=[(None, b"x")]) == 0
+        assert client.error_code("produce", topic="t", partition=1, records=[(None, b"x")]) == 0
         assert not is_compressed(client, "t")
     broker = start_broker(
         database, auto_create_topics=False, srwv_compression="always", srwv_max_subscriptions=1, nack_max_retries=1
     )
     with Client(broker.listen) as client:
-        assert client.refusal("produce", topic="u", records=[(None, b"x")]) == 3
+        assert client.error_code("produce", topic="u", records=[(None, b"x")]) == 3
         assert is_compressed(client, "t")
         assert [client.call("nack", topic="t", offset=0)["routed_to_dlq"] for _ in range(2)] == [False, True]
-        assert [client.refusal("subscribe", subscription_id=name, topic="t") == 0 for name in "ab"] == [True, False]
+        assert [client.error_code("subscribe", subscription_id=name, topic="t") == 0 for name in "ab"] == [True, False]
 
 
 def test_an_opcode_that_is_not_served_leaves_the_connection_open(first):
     first.socket.sendall(struct.pack(">BBIHi", 0, 0, 1000, 0x1000, 0))
     assert first.frame()[4] == 2
-    assert first.refusal("ping") == 0
+    assert first.error_code("ping") == 0
 
 
 def test_topics_are_compacted_and_checked_when_somebody_asks(first, second, new_name):
@@ -307,26 +310,28 @@ def test_topics_are_compacted_and_checked_when_somebody_asks(first, second, new_
         "details": [],
     }
     assert topic in first.call("verify_log_integrity", partition=-1)["topics_verified"]
-    assert [first.refusal("verify_log_integrity", topic=name, partition=2) for name in (topic, "missing")] == [4, 3]
+    assert [first.error_code("verify_log_integrity", topic=name, partition=2) for name in (topic, "missing")] == [4, 3]
 
 
 def test_measurements_of_clients_are_records(first, second):
     """Where somebody has made the topic for them."""
     name, push = "_client_telemetry", {"compression_type": 4, "metrics": b"otlp", "terminating": True}
-    asked = first.call("get_telemetry_subscriptions", client_instance_id="00" * 16)
-    own = asked["client_instance_id"]
-    assert own != "00" * 16 and (asked["subscription_id"], asked["requested_metrics"]) == (0, [])
+    subscription = first.call("get_telemetry_subscriptions", client_instance_id="00" * 16)
+    own = subscription["client_instance_id"]
+    assert own != "00" * 16 and (subscription["subscription_id"], subscription["requested_metrics"]) == (0, [])
     assert first.call("push_telemetry", client_instance_id=own, **push)["error_code"] == 0
     first.call("create_topic", name=name, partitions=1)
-    asked = second.call("get_telemetry_subscriptions", client_instance_id=own)
-    assert (asked["client_instance_id"], asked["requested_metrics"]) == (own, [""])
-    second.call("push_telemetry", client_instance_id=own, subscription_id=asked["subscription_id"], **push)
-    assert second.refusal("push_telemetry", client_instance_id=own, **{**push, "metrics": bytes(1 << 20) + b"x"}) == 9
+    subscription = second.call("get_telemetry_subscriptions", client_instance_id=own)
+    assert (subscription["client_instance_id"], subscription["requested_metrics"]) == (own, [""])
+    second.call("push_telemetry", client_instance_id=own, subscription_id=subscription["subscription_id"], **push)
+    assert (
+        second.error_code("push_telemetry", client_instance_id=own, **{**push, "metrics": bytes(1 << 20) + b"x"}) == 9
+    )
     [record] = first.fetch(name)["records"]
     assert (record["key"].hex(), record["value"], record["headers"]) == (
         own,
         b"otlp",
-        [("subscription", b"%d" % asked["subscription_id"]), ("compression", b"4"), ("terminating", b"1")],
+        [("subscription", b"%d" % subscription["subscription_id"]), ("compression", b"4"), ("terminating", b"1")],
     )
     first.call("delete_topic", name=name)
 
@@ -338,16 +343,16 @@ def test_a_connection_logs_in_and_keeps_to_its_rights(start_broker, database, tm
     """All of it inside TLS, where the first four bytes decide as well."""
     users = tmp_path / "users.yaml"
     users.write_text(json.dumps(USERS))
-    authority = Authority(tmp_path / "certificates")
-    certificate, key = authority.issue("localhost")
+    ca = CertificateAuthority(tmp_path / "certificates")
+    certificate, key = ca.issue("localhost")
     broker = start_broker(
         database, enable_sasl=True, sasl_users=users, use_tls=True, tls_cert_path=certificate, tls_key_path=key
     )
-    with Client(broker.listen, authority=authority.certificate) as client:
+    with Client(broker.listen, ca_certificate=ca.certificate) as client:
 
-        def refusals():
+        def rejections():
             return [
-                client.refusal(name, **fields)
+                client.error_code(name, **fields)
                 for name, fields in (
                     ("ping", {}),
                     ("fetch", {"topic": "t", "max_wait_ms": 0}),
@@ -362,17 +367,17 @@ def test_a_connection_logs_in_and_keeps_to_its_rights(start_broker, database, tm
                 )
             ]
 
-        assert refusals() == [0] + 9 * [6]
-        assert client.refusal("authenticate", principal="root", token="wrong") == 6
+        assert rejections() == [0] + 9 * [6]
+        assert client.error_code("authenticate", principal="root", token="wrong") == 6
         assert client.call("authenticate", principal="root", token="r") == {"principal": "root"}
-        assert refusals() == 10 * [0]
+        assert rejections() == 10 * [0]
         client.call("authenticate", principal="reader", token="s")
-        assert refusals() == [0, 0, 7, 7, 19, 7, 7, 7, 7, 7]
-        assert client.refusal("fetch", topic="missing") == 7, "who may not make a topic is told so"
+        assert rejections() == [0, 0, 7, 7, 19, 7, 7, 7, 7, 7]
+        assert client.error_code("fetch", topic="missing") == 7, "who may not make a topic is told so"
 
         # To ACLs a bucket is the topic _kv_NAME, also while somebody watches it.
         sql(database, "SELECT pgcursus.create_bucket('b')")
-        assert [client.refusal("kv_get", bucket="b", key="k"), client.refusal("kv_put", bucket="b", key="k")] == [
+        assert [client.error_code("kv_get", bucket="b", key="k"), client.error_code("kv_put", bucket="b", key="k")] == [
             122,
             7,
         ]
@@ -381,7 +386,7 @@ def test_a_connection_logs_in_and_keeps_to_its_rights(start_broker, database, tm
             database,
             "SELECT pgcursus.add_acl_entries('{topic}', '{_kv_b}', '{literal}', '{User:boss}', '{*}', '{all}', '{allow}')",
         )
-        wait_until(lambda: client.refusal("kv_get", bucket="b", key="k") == 7, what="the news of the ACL")
+        wait_until(lambda: client.error_code("kv_get", bucket="b", key="k") == 7, what="the news of the ACL")
         sql(database, "SELECT pgcursus.kv_put('b', 'k', 'secret')")
         assert client.push(0.7) is None and client.call("kv_list_buckets")["buckets"] == []
 
@@ -404,8 +409,8 @@ def test_a_payload_that_lies_about_its_size_takes_no_memory(broker, first):
         first.last += 1
         first.sent[first.last] = "ping"
         first.socket.sendall(struct.pack(">BBIHi", 1, 0, first.last, 2, len(payload)) + payload)
-        with pytest.raises(Refused, match="2"):
+        with pytest.raises(Rejected, match="2"):
             first.finish(first.last)
     assert broker.resident_bytes() - before < 20 << 20
     started = time.monotonic()
-    assert first.refusal("fetch", topic="a b", max_wait_ms=60000) == 2 and time.monotonic() - started < 30
+    assert first.error_code("fetch", topic="a b", max_wait_ms=60000) == 2 and time.monotonic() - started < 30

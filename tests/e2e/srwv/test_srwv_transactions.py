@@ -14,8 +14,10 @@ FENCED, UNKNOWN, NOT_OPEN, TIMED_OUT = 30, 31, 32, 35
 
 def begin(client, name, **last):
     """What every later request says of the session."""
-    answer = client.call("init_producer_id", transactional_id=name, **{"producer_id": -1, "producer_epoch": -1, **last})
-    return dict(transactional_id=name, producer_id=answer["producer_id"], producer_epoch=answer["producer_epoch"])
+    response = client.call(
+        "init_producer_id", transactional_id=name, **{"producer_id": -1, "producer_epoch": -1, **last}
+    )
+    return dict(transactional_id=name, producer_id=response["producer_id"], producer_epoch=response["producer_epoch"])
 
 
 def put(client, topic, *values, partition=0):
@@ -32,8 +34,8 @@ def stage(offset, topic, group):
     )
 
 
-def errors(answer):
-    return [[partition["error_code"] for partition in topic["partitions"]] for topic in answer["topics"]]
+def errors(response):
+    return [[partition["error_code"] for partition in topic["partitions"]] for topic in response["topics"]]
 
 
 # ---- transactions of a connection -------------------------------------------------------------------------
@@ -79,7 +81,7 @@ def test_records_sent_after_end_txn_are_plain(first, second, topic, new_name, co
     assert [first.finish(end) for end in ends] == [{"error_code": 0}] * 2, "the second is a repetition"
     first.finish(plain)
     assert seen(second, topic) == [b"in"] * commit + [b"plain"]
-    assert [first.refusal("end_txn", commit=again, **session) for again in (True, False)] == [
+    assert [first.error_code("end_txn", commit=again, **session) for again in (True, False)] == [
         NOT_OPEN
     ] * 2, "it is in no transaction"
     session = begin(first, session["transactional_id"])
@@ -92,18 +94,18 @@ def test_a_connection_has_one_open_transaction(broker, first, second, topic, new
     other = begin(second, new_name())
     session = begin(first, new_name())
     put(first, topic, b"one")
-    assert first.refusal("init_producer_id", **other) == NOT_OPEN
-    assert first.refusal("add_offsets_to_txn", group_id="g", **other) == NOT_OPEN
+    assert first.error_code("init_producer_id", **other) == NOT_OPEN
+    assert first.error_code("add_offsets_to_txn", group_id="g", **other) == NOT_OPEN
     put(first, topic, b"two")
     first.call("end_txn", commit=True, **session)
     assert seen(second, topic) == [b"one", b"two"]
 
     replaced, latest = begin(first, new_name()), begin(first, new_name())
     put(first, topic, b"three")
-    assert first.refusal("end_txn", commit=True, **replaced) == NOT_OPEN, "the record belongs to the latest id"
+    assert first.error_code("end_txn", commit=True, **replaced) == NOT_OPEN, "the record belongs to the latest id"
     second.call("end_txn", commit=False, **latest)
     assert (
-        first.refusal("produce", topic=topic, records=[(None, b"rest")]) == NOT_OPEN
+        first.error_code("produce", topic=topic, records=[(None, b"rest")]) == NOT_OPEN
     ), "it was aborted from another connection"
     assert errors(first.call("txn_offset_commit", **latest, **stage(1, topic, "g"))) == [[NOT_OPEN]]
     begin(first, new_name())
@@ -143,15 +145,15 @@ def test_who_begins_a_session_locks_out_the_one_before(broker, first, second, to
     put(first, topic, b"old")
     new = begin(second, name, **{key: old[key] for key in ("producer_id", "producer_epoch")})
     assert new == dict(old, producer_epoch=1)
-    assert first.refusal("produce", topic=topic, records=[(None, b"late")]) == FENCED
-    assert first.refusal("end_txn", commit=True, **old) == FENCED
+    assert first.error_code("produce", topic=topic, records=[(None, b"late")]) == FENCED
+    assert first.error_code("end_txn", commit=True, **old) == FENCED
     put(second, topic, b"new")
     assert first.call("end_txn", commit=True, **new) == {"error_code": 0}, "whoever has the numbers may end it"
     assert seen(first, topic) == [b"new"]
     kafka = kafka_wire.Client(broker.listen)
     kafka.call("init_producer_id", 4, transactional_id=name, transaction_timeout_ms=60000)
     kafka.close()
-    assert second.refusal("produce", topic=topic, records=[(None, b"late")]) == FENCED, "in every protocol"
+    assert second.error_code("produce", topic=topic, records=[(None, b"late")]) == FENCED, "in every protocol"
 
 
 def test_what_is_wrong_with_a_transaction_is_told(broker, first, topic, new_name):
@@ -165,22 +167,22 @@ def test_what_is_wrong_with_a_transaction_is_told(broker, first, topic, new_name
         ({"producer_id": 1}, UNKNOWN),
         ({"producer_epoch": 9}, FENCED),
     ):
-        asked = session | change
-        assert first.refusal("end_txn", commit=True, **asked) == code
-        assert first.refusal("add_offsets_to_txn", group_id=group, **asked) == code
-        assert errors(first.call("add_partitions_to_txn", **asked, topics=rows[:1])) == [
+        fields = session | change
+        assert first.error_code("end_txn", commit=True, **fields) == code
+        assert first.error_code("add_offsets_to_txn", group_id=group, **fields) == code
+        assert errors(first.call("add_partitions_to_txn", **fields, topics=rows[:1])) == [
             [code, code if code == NOT_OPEN else 4]
         ]
-        assert errors(first.call("txn_offset_commit", **asked, **stage(1, topic, group))) == [[code]]
-    assert first.refusal("init_producer_id", **session | {"producer_epoch": 9}) == FENCED
+        assert errors(first.call("txn_offset_commit", **fields, **stage(1, topic, group))) == [[code]]
+    assert first.error_code("init_producer_id", **session | {"producer_epoch": 9}) == FENCED
     assert errors(first.call("txn_offset_commit", **session, **stage(-1, topic, group))) == [[8]]
 
     put(first, topic, b"late")
     sql(broker.dsn, f"UPDATE pgcursus.transaction_states SET deadline = now() WHERE transactional_id = '{name}'")
-    assert first.refusal("produce", topic=topic, records=[(None, b"later")]) == TIMED_OUT
-    assert first.refusal("end_txn", commit=True, **session) == TIMED_OUT
+    assert first.error_code("produce", topic=topic, records=[(None, b"later")]) == TIMED_OUT
+    assert first.error_code("end_txn", commit=True, **session) == TIMED_OUT
     assert first.call("end_txn", commit=False, **session) == {"error_code": 0}, "its owner has heard"
-    assert first.refusal("end_txn", commit=True, **session) == NOT_OPEN, "it was aborted"
+    assert first.error_code("end_txn", commit=True, **session) == NOT_OPEN, "it was aborted"
     first.call("add_offsets_to_txn", group_id=group, **session)
     put(first, topic, b"next")
     assert first.call("end_txn", commit=True, **session) == {"error_code": 0}
@@ -242,11 +244,11 @@ def test_writes_to_several_topics_appear_together(first, second, make_topic, new
     assert [first.finish(request)["pending_writes"] for request in sent] == list(range(1, 61)), "in their order"
     waiting = [first.begin("fetch", topic=topic, max_wait_ms=30000) for topic in topics]
     assert write(second, transaction, topics[0], b"last", partition=1) == 61
-    answer = second.call("cross_topic_txn_commit", transaction_id=transaction)
-    assert (answer["topics_written"], answer["messages_written"], answer["error"]) == (2, 61, None)
+    response = second.call("cross_topic_txn_commit", transaction_id=transaction)
+    assert (response["topics_written"], response["messages_written"], response["error"]) == (2, 61, None)
     assert [len(first.finish(request)["records"]) for request in waiting] == [30, 30], "who waits hears of it"
-    assert second.call("cross_topic_txn_commit", transaction_id=transaction) == answer, "and again"
-    assert first.refusal("cross_topic_txn_add_write", transaction_id=transaction, topic=topics[0], value=b"") == 101
+    assert second.call("cross_topic_txn_commit", transaction_id=transaction) == response, "and again"
+    assert first.error_code("cross_topic_txn_add_write", transaction_id=transaction, topic=topics[0], value=b"") == 101
     assert [seen(first, topics[n]) for n in (0, 1)] == [[b"%d" % m for m in range(n, 60, 2)] for n in (0, 1)]
     assert seen(first, topics[0], 1) == [b"last"]
 
@@ -260,25 +262,25 @@ def test_what_is_wrong_with_a_cross_topic_transaction_is_told(broker, first, mak
         ({"partition": 1}, 4),
         ({"topic": "im/possible"}, 2),
     ):
-        asked = {"transaction_id": transaction, "topic": topic, "partition": 0, "value": b"x"} | change
-        assert first.refusal("cross_topic_txn_add_write", **asked) == code
-    assert first.refusal("cross_topic_txn_commit", transaction_id="0" * 32) == 100
+        fields = {"transaction_id": transaction, "topic": topic, "partition": 0, "value": b"x"} | change
+        assert first.error_code("cross_topic_txn_add_write", **fields) == code
+    assert first.error_code("cross_topic_txn_commit", transaction_id="0" * 32) == 100
     first.call("cross_topic_txn_abort", transaction_id="0" * 32)
 
-    refused = first.call("cross_topic_txn_begin")["transaction_id"]
-    write(first, refused, topic, b"x")
-    write(first, refused, gone, b"x")
+    rejected = first.call("cross_topic_txn_begin")["transaction_id"]
+    write(first, rejected, topic, b"x")
+    write(first, rejected, gone, b"x")
     first.call("delete_topic", name=gone)
     for _ in range(2):
-        assert first.refusal("cross_topic_txn_commit", transaction_id=refused) == 104
+        assert first.error_code("cross_topic_txn_commit", transaction_id=rejected) == 104
     aborted = first.call("cross_topic_txn_begin")["transaction_id"]
     write(first, aborted, topic, b"x")
     first.call("cross_topic_txn_abort", transaction_id=aborted)
-    assert first.refusal("cross_topic_txn_commit", transaction_id=aborted) == 101
+    assert first.error_code("cross_topic_txn_commit", transaction_id=aborted) == 101
     write(first, transaction, topic, b"x")
     sql(broker.dsn, f"UPDATE pgcursus.srwv_transactions SET deadline = now() WHERE transaction_id = '{transaction}'")
-    assert first.refusal("cross_topic_txn_add_write", transaction_id=transaction, topic=topic, value=b"") == 102
-    assert first.refusal("cross_topic_txn_commit", transaction_id=transaction) == 102
+    assert first.error_code("cross_topic_txn_add_write", transaction_id=transaction, topic=topic, value=b"") == 102
+    assert first.error_code("cross_topic_txn_commit", transaction_id=transaction) == 102
     assert seen(first, topic) == []
 
 
@@ -313,8 +315,8 @@ def test_who_has_not_heard_the_answer_hears_it_from_another_node(database, start
     with Client(second.listen) as client:
         for _ in range(2):
             assert client.call("end_txn", commit=True, **session) == {"error_code": 0}
-            answer = client.call("cross_topic_txn_commit", transaction_id=transaction)
-            assert (answer["topics_written"], answer["messages_written"]) == (2, 2)
-        assert client.refusal("end_txn", commit=False, **session) == NOT_OPEN
+            response = client.call("cross_topic_txn_commit", transaction_id=transaction)
+            assert (response["topics_written"], response["messages_written"]) == (2, 2)
+        assert client.error_code("end_txn", commit=False, **session) == NOT_OPEN
         assert sorted(seen(client, "t")) == [b"cross", b"own", b"transaction"]
         assert seen(client, "u") == [b"cross"]

@@ -80,7 +80,7 @@ def crs2(command, **fields):
 def srwv(request, success, **fields):
     def attempt(broker):
         with srwv_wire.Client(broker.listen) as client:
-            return client.refusal(request, **fields) in (0, success)
+            return client.error_code(request, **fields) in (0, success)
 
     return attempt
 
@@ -95,7 +95,7 @@ def prepare_changes(broker):
         consumer = Consumer(client, "g", "consumed")
         ending, running = Txn(client, "ending").begin(), Txn(client, "running").begin()
         ending.publish("ended", "x")
-        unknown_topic = surgewave.refusal("delete_topic", name="never")
+        unknown_topic = surgewave.error_code("delete_topic", name="never")
     offsets = [{"name": "consumed", "partitions": [{"partition_index": 0, "committed_offset": 1}]}]
     return {
         "end of a transaction": crs2("END_TXN", result="commit", **ending.session),

@@ -54,12 +54,12 @@ def publish(client, topic, size):
 
 
 @contextlib.contextmanager
-def retrying_producer(node):
+def retrying_producer(broker):
     """Takes whatever space becomes free, up to 4 MB."""
     stop = threading.Event()
 
     def produce():
-        with node.client() as client:
+        with broker.client() as client:
             stored = 0
             while stored < 20 and not stop.wait(0.01):
                 stored += publish(client, "eager", 100000)
@@ -93,15 +93,15 @@ REMOVALS = {
         ("delete_records_within_a_batch", 256 << 20),
     ],
 )
-def test_removing_a_topic_s_records_frees_a_full_disk(small_database, start_broker, scratch, removal, slice_bytes):
-    node = start_broker(small_database, storage_table_bytes=slice_bytes, removal_check_interval_ms=100)
+def test_removing_a_topic_s_records_frees_a_full_disk(small_database, start_broker, scratch, removal, table_bytes):
+    broker = start_broker(small_database, storage_table_bytes=table_bytes, removal_check_interval_ms=100)
     # VACUUM would give the deleted rows' space to the retrying producer, and leave too many records to move.
     sql(
         small_database,
         "ALTER TABLE pgcursus.record_batches_1 SET (autovacuum_enabled = off, toast.autovacuum_enabled = off)",
     )
     # PostgreSQL may refuse a new session on a full disk.
-    with node.client() as client, SqlSession(small_database) as administrator:
+    with broker.client() as client, SqlSession(small_database) as administrator:
         for topic in "large", "tiny", "eager":
             client.call("CREATE", topic=topic, partitions=1)
         acknowledged = 0
@@ -109,7 +109,7 @@ def test_removing_a_topic_s_records_frees_a_full_disk(small_database, start_brok
             acknowledged += 2 * publish(client, "tiny", 10)
             if not publish(client, "large", 100000):
                 break
-        with retrying_producer(node):
+        with retrying_producer(broker):
             administrator.run(REMOVALS[removal])
             wait_until(lambda: shutil.disk_usage(scratch / "small-disk").free > 6 << 20, what="free space")
         wait_until(lambda: publish(client, "tiny", 100000), what="an append")
@@ -119,4 +119,4 @@ def test_removing_a_topic_s_records_frees_a_full_disk(small_database, start_brok
         == [[str(2 << 20)]],
         what="a new reserve",
     )
-    node.kill()
+    broker.kill()

@@ -12,7 +12,7 @@ from crs2_producer import Txn
 from crs2_stream import Stream
 from crs2client import Batch, BrokerError, Record
 from harness import Load, sql, wait_until
-from refusal import check
+from rejection import check
 
 SETTINGS = dict(
     log_segment_bytes=300,
@@ -24,7 +24,7 @@ SIZE = 100  # of a record, so that three make a segment
 
 
 @pytest.fixture
-def nodes(database, start_broker):
+def brokers(database, start_broker):
     """Two nodes with small segments."""
     return [start_broker(database, **SETTINGS) for _ in range(2)]
 
@@ -54,7 +54,7 @@ def out_of_range(client, topic, requested, earliest, latest, **more):
     check(caught.value, "OFFSET_OUT_OF_RANGE", requested=str(requested), earliest=str(earliest), latest=str(latest))
 
 
-def is_refused(client, topic, **more):
+def is_rejected(client, topic, **more):
     try:
         client.consume(topic, 0, 0, **more)
     except BrokerError as error:
@@ -66,9 +66,9 @@ def numbers(records):
     return [int(record.payload) for record in records]
 
 
-def test_every_node_refuses_what_retention_has_removed(nodes, new_name):
+def test_every_node_refuses_what_retention_has_removed(brokers, new_name):
     topic = new_name()
-    with nodes[0].client() as one, nodes[1].client() as two:
+    with brokers[0].client() as one, brokers[1].client() as two:
         one.call("CREATE", topic=topic, partitions=1)
         fill(one, topic, 0, 10)
         for client in (one, two):  # both have all of it in memory now
@@ -77,13 +77,13 @@ def test_every_node_refuses_what_retention_has_removed(nodes, new_name):
         wait_for_earliest(one, topic, 6)
         assert offsets(one, topic) == {"earliest": 6, "latest": 10, "leo": 10, "hwm": 10}
         for client in (one, two):
-            wait_until(lambda: is_refused(client, topic, batch=1), 10 * harness.SLOWNESS, what="the news of it")
+            wait_until(lambda: is_rejected(client, topic, batch=1), 10 * harness.SLOWNESS, what="the news of it")
             out_of_range(client, topic, 5, 6, 10)
             out_of_range(client, topic, 0, 6, 10, isolation="read_uncommitted")
             out_of_range(client, topic, 0, 6, 10, wait_ms=5000)
             assert numbers(client.consume(topic, 0, 6).records) == [6, 7, 8, 9]
-        for node in nodes:
-            with Stream(node, topic, offset=5) as stream:
+        for broker in brokers:
+            with Stream(broker, topic, offset=5) as stream:
                 assert stream.end() == {
                     "reason": "offset_out_of_range",
                     "offset": "5",
@@ -91,18 +91,23 @@ def test_every_node_refuses_what_retention_has_removed(nodes, new_name):
                     "earliest": "6",
                     "latest": "10",
                 }
-        with Stream(nodes[0], topic, group="a", offset=6) as near, Stream(nodes[1], topic, group="b", offset=6) as far:
+        with Stream(brokers[0], topic, group="a", offset=6) as near, Stream(
+            brokers[1], topic, group="b", offset=6
+        ) as far:
             assert numbers(near.records(4)) == numbers(far.records(4)) == [6, 7, 8, 9]
             one.call("CREATE", topic=topic, retention_bytes=SIZE)
             wait_for_earliest(one, topic, 9)
             fill(one, topic, 10, 11)
             assert numbers(near.records(1)) == numbers(far.records(1)) == [10], "who has read it all goes on"
-        assert not [e for node in nodes for e in node.events() if e["message"] == "a housekeeping step failed"]
+        assert not [e for broker in brokers for e in broker.events() if e["message"] == "a housekeeping step failed"]
         assert (
-            sum(harness.metric_of(node, 'pgcursus_housekeeping_records_total{task="retention"}') for node in nodes) >= 6
+            sum(
+                harness.metric_of(broker, 'pgcursus_housekeeping_records_total{task="retention"}') for broker in brokers
+            )
+            >= 6
         )
         assert (
-            sum(harness.metric_of(node, 'pgcursus_housekeeping_bytes_total{task="retention"}') for node in nodes)
+            sum(harness.metric_of(broker, 'pgcursus_housekeeping_bytes_total{task="retention"}') for broker in brokers)
             >= 6 * SIZE
         )
 
@@ -111,9 +116,9 @@ def test_a_partition_that_lost_everything_knows_its_end_its_producers_and_its_co
     start_broker, database, new_name
 ):
     # CASES 7 and 13.
-    node = start_broker(database, log_segment_roll_ms=1, log_retention_bytes=1, producer_state_ttl_ms=1, **SETTINGS)
+    broker = start_broker(database, log_segment_roll_ms=1, log_retention_bytes=1, producer_state_ttl_ms=1, **SETTINGS)
     topic = new_name()
-    with node.client() as client:
+    with broker.client() as client:
 
         def publish(number, **more):
             return client.publish(topic, "x" * SIZE, acks="all", isIdempotent=True, seqNum=number, **more)
@@ -150,14 +155,14 @@ def test_a_partition_that_lost_everything_knows_its_end_its_producers_and_its_co
             publish(7)
         assert "idempotency gap" in caught.value.fields["reason"]
         client.call("CREATE", topic=topic, cleanup_policy="compact")
-        with Stream(node, topic, group="h", offset=5) as stream:
+        with Stream(broker, topic, group="h", offset=5) as stream:
             assert publish(6)["last_offset"] == 5
             assert [record.offset for record in stream.records(1)] == [5]
 
 
-def test_a_transaction_keeps_its_records_until_it_ends(nodes, new_name):
+def test_a_transaction_keeps_its_records_until_it_ends(brokers, new_name):
     topic = new_name()
-    with nodes[0].client() as client:
+    with brokers[0].client() as client:
         client.call("CREATE", topic=topic, partitions=1, retention_bytes=1)
         fill(client, topic, 0, 3)
         txn = Txn(client, topic).begin()
@@ -180,9 +185,9 @@ def keyed(topic, *pairs, **more):
     return Batch(topic, records=records, acks="all", idempotent=True, **more)
 
 
-def test_every_node_shows_what_compaction_has_left(nodes, new_name):
+def test_every_node_shows_what_compaction_has_left(brokers, new_name):
     topic = new_name()
-    with nodes[0].client() as one, nodes[1].client() as two:
+    with brokers[0].client() as one, brokers[1].client() as two:
         one.call("CREATE", topic=topic, partitions=1)
         one.publish_batch(keyed(topic, (b"a", b"1", 1), (b"b", b"2", 2), (b"a", b"3", 3), (b"", b"4", 4)))
         one.publish_batch(keyed(topic, (b"b", b"5", 5), (b"a", b"6", 6)))
@@ -206,9 +211,9 @@ def test_every_node_shows_what_compaction_has_left(nodes, new_name):
             assert left(client, 1) == left(client, 2) == expected, "a read at a removed offset goes on"
             assert left(client, 4) == expected[1:]
             assert [r.offset for r in client.consume(topic, 0, 5, batch=1).records] == [6]
-        with Stream(nodes[1], topic) as stream:
+        with Stream(brokers[1], topic) as stream:
             assert [r.offset for r in stream.records(6)] == [3, 4, 6, 7, 11, 12]
-        assert [row[0] for row in sql(nodes[0].dsn, f"SELECT \"offset\" FROM pgcursus.read('{topic}', 0)")] == [
+        assert [row[0] for row in sql(brokers[0].dsn, f"SELECT \"offset\" FROM pgcursus.read('{topic}', 0)")] == [
             "3",
             "4",
             "6",
@@ -222,28 +227,31 @@ def test_every_node_shows_what_compaction_has_left(nodes, new_name):
         assert two.publish_batch(keyed(topic, (b"k", b"0" * 290, 10)))["last_offset"] == 11
         assert two.publish_batch(keyed(topic, (b"n", b"n", 11)))["last_offset"] == 13
         assert (
-            sum(harness.metric_of(node, 'pgcursus_housekeeping_records_total{task="compaction"}') for node in nodes)
+            sum(
+                harness.metric_of(broker, 'pgcursus_housekeeping_records_total{task="compaction"}')
+                for broker in brokers
+            )
             == 7
         )
 
 
-def test_nothing_that_is_retained_is_lost_while_the_keeper_dies(nodes, new_name):
+def test_nothing_that_is_retained_is_lost_while_the_keeper_dies(brokers, new_name):
     topic = new_name()
-    with nodes[0].client() as client:
+    with brokers[0].client() as client:
         client.call("CREATE", topic=topic, partitions=2, retention_bytes=2000)
-    keeper = next(
+    leader = next(
         iter(
             wait_until(
-                lambda: [n for n in nodes if harness.metric_of(n, "pgcursus_housekeeping_active") == 1],
+                lambda: [n for n in brokers if harness.metric_of(n, "pgcursus_housekeeping_active") == 1],
                 20 * harness.SLOWNESS,
                 what="a node that keeps house",
             )
         )
     )
-    other = next(node for node in nodes if node is not keeper)
+    other = next(broker for broker in brokers if broker is not leader)
     with Load([other], topic, 2) as load, other.client() as client:
         wait_until(lambda: offsets(client, topic)["earliest"] > 100, 60 * harness.SLOWNESS, what="retention")
-        keeper.kill()
+        leader.kill()
         seen = offsets(client, topic)["earliest"]
         wait_until(
             lambda: offsets(client, topic)["earliest"] > seen + 100,
@@ -269,16 +277,16 @@ def test_nothing_that_is_retained_is_lost_while_the_keeper_dies(nodes, new_name)
             records = client.consume_all(topic, partition, bounds["earliest"])
             assert [r.offset for r in records] == list(range(bounds["earliest"], bounds["latest"]))
             stored = {r.payload: r.offset for r in records}
-            for name, (place, offset) in load.acked.items():
-                if place == partition:
+            for name, (acked_partition, offset) in load.acked.items():
+                if acked_partition == partition:
                     assert stored.get(name) == (offset if offset >= bounds["earliest"] else None)
 
 
 def test_small_rows_that_outlive_their_slice_are_merged_and_no_client_can_tell(database, start_broker):
-    def answers(node):
+    def responses(broker):
         wanted = [dict(topic="kept", partitions=[dict(partition=0, fetch_offset=7, partition_max_bytes=1 << 20)])]
-        with node.client() as own, srwv_wire.Client(node.listen) as srwv, contextlib.closing(
-            kafka_wire.Client(node.listen)
+        with broker.client() as own, srwv_wire.Client(broker.listen) as srwv, contextlib.closing(
+            kafka_wire.Client(broker.listen)
         ) as kafka:
             return (
                 own.consume("kept", 0, 7).records,
@@ -286,17 +294,17 @@ def test_small_rows_that_outlive_their_slice_are_merged_and_no_client_can_tell(d
                 kafka.call("fetch", 11, topics=wanted)["responses"][0]["partitions"][0]["records"],
             )
 
-    node = start_broker(
+    broker = start_broker(
         database, storage_table_bytes=1 << 20, removal_check_interval_ms=50, log_retention_check_interval_ms=50
     )
-    with node.client() as client:
+    with broker.client() as client:
         for topic in "kept", "passing":
             client.call("CREATE", topic=topic, partitions=1)
         fill(client, "kept", 0, 30)
-        before = answers(node)
+        before = responses(broker)
         assert numbers(before[0]) == list(range(7, 30)) and all(before)
         client.publish_batch(Batch("passing", records=[Record(os.urandom(1 << 18)) for _ in range(5)]))
         wait_until(lambda: sql(database, "SELECT pgcursus.newest_batches_table()") == [["2"]], what="the next slice")
         client.call("DELETE", topic="passing")
     wait_until(lambda: sql(database, "SELECT record_count FROM pgcursus.record_batches") == [["30"]], what="one row")
-    assert answers(start_broker(database)) == before
+    assert responses(start_broker(database)) == before

@@ -64,7 +64,7 @@ def source(primary):
     return dsn
 
 
-def recycle(dsn):
+def advance_rotation(dsn):
     """Runs the steps of slice 1 as far as they go, and returns its state."""
     step = """UPDATE pgcursus.storage_tables SET due_at = '-infinity' WHERE due_at < 'infinity';
               SELECT FROM pgcursus.maintain_storage_tables(1e9::bigint, 0, 168, -1, 1e9::bigint, 1e9::bigint);"""
@@ -86,7 +86,7 @@ def configure(dsn, **settings):
     )
 
 
-def answers(session):
+def results(session):
     return [session.run(f"SAVEPOINT s; {query}; ROLLBACK TO s")[0] for query in READERS]
 
 
@@ -99,12 +99,12 @@ def test_a_standby_without_feedback_gets_an_error_from_every_reader(primary, sta
             reader.run(OLD_SNAPSHOT)
             # A READ COMMITTED statement that has its snapshot, and calls read() only later.
             delayed.run("BEGIN; DECLARE c CURSOR FOR " + READERS[0])
-            wait_until(lambda: recycle(source) == "empty", what="the truncation")
+            wait_until(lambda: advance_rotation(source) == "empty", what="the truncation")
             replica_of(source, standby)
-            for query, answer in zip(READERS + ["FETCH"], answers(reader) + delayed.run("FETCH c")):
-                assert 'snapshot too old: table "record_batches_1" was truncated' in answer, query
+            for query, result in zip(READERS + ["FETCH"], results(reader) + delayed.run("FETCH c")):
+                assert 'snapshot too old: table "record_batches_1" was truncated' in result, query
             reader.run("ROLLBACK; " + OLD_SNAPSHOT)
-            assert answers(reader) == ["3"] * len(READERS)
+            assert results(reader) == ["3"] * len(READERS)
 
 
 @pytest.mark.parametrize("slot", ["", "standby"])
@@ -121,9 +121,9 @@ def test_a_standby_with_feedback_keeps_its_records(primary, standby, source, slo
     replica = replica_of(source, standby)
     with SqlSession(replica) as reader:
         [snapshot] = reader.run(OLD_SNAPSHOT)
-        assert recycle(source) == "released"
+        assert advance_rotation(source) == "released"
         replica_of(source, standby)
-        assert answers(reader) == ["3"] * len(READERS)
+        assert results(reader) == ["3"] * len(READERS)
         dump = subprocess.run(
             ["pg_dump", "--snapshot", snapshot, "--inserts", "-a", "-t", "pgcursus.record_batches*", replica],
             check=True,
@@ -131,7 +131,7 @@ def test_a_standby_with_feedback_keeps_its_records(primary, standby, source, slo
             text=True,
         ).stdout
         assert dump.count("INSERT INTO") == 3
-    wait_until(lambda: recycle(source) == "empty", what="the truncation")
+    wait_until(lambda: advance_rotation(source) == "empty", what="the truncation")
     configure(standby, hot_standby_feedback="off", primary_slot_name="")
     wait_until(
         lambda: sql(primary.dsn, "SELECT count(*) FROM pg_replication_slots WHERE active") == [["0"]], what="no slot"
@@ -142,9 +142,9 @@ def test_a_standby_with_feedback_keeps_its_records(primary, standby, source, slo
 def test_a_snapshot_that_is_imported_after_the_release_keeps_its_records(source):
     with SqlSession(source) as exporter, SqlSession(source) as importer:
         [snapshot] = exporter.run(OLD_SNAPSHOT)
-        assert recycle(source) == "released"
+        assert advance_rotation(source) == "released"
         importer.run(f"BEGIN ISOLATION LEVEL REPEATABLE READ; SET TRANSACTION SNAPSHOT '{snapshot}'")
         exporter.run("COMMIT")
-        assert recycle(source) == "released"
-        assert answers(importer) == ["3"] * len(READERS)
-    wait_until(lambda: recycle(source) == "empty", what="the truncation")
+        assert advance_rotation(source) == "released"
+        assert results(importer) == ["3"] * len(READERS)
+    wait_until(lambda: advance_rotation(source) == "empty", what="the truncation")

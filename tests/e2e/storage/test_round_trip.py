@@ -155,7 +155,7 @@ class Log:
             "retention.ms": "-1",
             "message.timestamp.after.max.ms": str(INT64_MAX),
         }
-        answer = self.kafka.call(
+        response = self.kafka.call(
             "create_topics",
             5,
             timeout_ms=60000,
@@ -168,14 +168,14 @@ class Log:
                 )
             ],
         )
-        assert answer["topics"][0]["error_code"] == 0
+        assert response["topics"][0]["error_code"] == 0
         self.producer, self.sequence, self.batches = self.new_producer(None), 0, 0
 
     def new_producer(self, transactional_id):
-        answer = self.kafka.call(
+        response = self.kafka.call(
             "init_producer_id", 4, transactional_id=transactional_id, transaction_timeout_ms=600000
         )
-        return {name: answer[name] for name in ("producer_id", "producer_epoch")}
+        return {name: response[name] for name in ("producer_id", "producer_epoch")}
 
     def fill(self, rounds=2):
         """Each round uses every Kafka codec, and every writer."""
@@ -205,12 +205,12 @@ class Log:
 
     def kafka_plain(self, records, transactional_id=None, attributes=0, **header):
         base, body = records[0].timestamp, b""
-        for place, record in enumerate(records):
+        for index, record in enumerate(records):
             delta = (record.timestamp - base - INT64_MIN) % (1 << 64) + INT64_MIN  # wraps around, as in Java
             inner = (
                 b"\0"
                 + varint(delta)
-                + varint(place)
+                + varint(index)
                 + sized(record.key)
                 + sized(record.value)
                 + varint(len(record.headers))
@@ -231,7 +231,7 @@ class Log:
             max_timestamp=max(r.timestamp for r in records),
             **header,
         )
-        answer = self.kafka.call(
+        response = self.kafka.call(
             "produce",
             12,
             transactional_id=transactional_id,
@@ -239,8 +239,8 @@ class Log:
             timeout_ms=60000,
             topic_data=[{"name": self.topic, "partition_data": [{"records": batch}]}],
         )["responses"][0]["partition_responses"][0]
-        assert answer["error_code"] == 0, answer
-        return answer["base_offset"]
+        assert response["error_code"] == 0, response
+        return response["base_offset"]
 
     def kafka_idempotent(self, records):
         self.sequence += len(records)
@@ -327,8 +327,8 @@ class Log:
 
 
 def list_offset(kafka, topic, timestamp):
-    answer = kafka.call("list_offsets", 7, topics=[dict(name=topic, partitions=[dict(timestamp=timestamp)])])
-    found = answer["topics"][0]["partitions"][0]
+    response = kafka.call("list_offsets", 7, topics=[dict(name=topic, partitions=[dict(timestamp=timestamp)])])
+    found = response["topics"][0]["partitions"][0]
     assert found["error_code"] == 0
     return found["offset"], found["timestamp"]
 
@@ -352,14 +352,14 @@ def for_kafka(records):
 
 def check_kafka_and_srwv(broker, topic, records):
     with contextlib.closing(kafka_wire.Client(broker.listen)) as kafka, srwv_wire.Client(broker.listen) as srwv:
-        answer = kafka.call(
+        response = kafka.call(
             "fetch",
             11,
             max_wait_ms=30000,
             min_bytes=1,
             topics=[dict(topic=topic, partitions=[dict(fetch_offset=min(records), partition_max_bytes=1 << 20)])],
         )
-        assert from_kafka(answer["responses"][0]["partitions"][0]["records"]) == for_kafka(records)
+        assert from_kafka(response["responses"][0]["partitions"][0]["records"]) == for_kafka(records)
         assert {
             r["offset"]: (r["key"], r["value"], r["timestamp"], r["headers"])
             for r in srwv.fetch(topic, min(records))["records"]
@@ -445,10 +445,10 @@ def delete_records(broker, log):
                                        JOIN pgcursus.topic_definition('{log.topic}') USING (log_id) WHERE b.record_count > 2""",
     )
     with contextlib.closing(kafka_wire.Client(broker.listen)) as kafka:
-        answer = kafka.call(
+        response = kafka.call(
             "delete_records", 2, timeout_ms=60000, topics=[dict(name=log.topic, partitions=[dict(offset=int(offset))])]
         )
-    assert answer["topics"][0]["partitions"][0]["error_code"] == 0
+    assert response["topics"][0]["partitions"][0]["error_code"] == 0
     return {at: record for at, record in log.records.items() if at >= int(offset)}
 
 
@@ -521,13 +521,16 @@ def test_records_come_back_from_share_fetches_and_as_dead_letters(broker, second
     else:
         member, found = Member(second_broker, group, log.topic), {}
         assert set_start(member.connection, group, "earliest") == 0
-        member.beat()
+        member.heartbeat()
         while len(found) < len(log.records):
-            member.begin(wait_ms=30000, most=7)  # ends within batches
+            member.begin(wait_ms=30000, max_records=7)  # ends within batches
             [part] = member.connection.finish()["responses"][0]["partitions"]
             found.update(from_kafka(part["records"]))
-            lots = [(0, lot["first_offset"], lot["last_offset"], [REJECT]) for lot in part["acquired_records"]]
-            assert member.settle(*lots) == [0]
+            ranges = [
+                (0, acquired["first_offset"], acquired["last_offset"], [REJECT])
+                for acquired in part["acquired_records"]
+            ]
+            assert member.acknowledge(*ranges) == [0]
         member.connection.close()
         assert found == for_kafka(log.records)
     topic = log.topic + ".dlq"

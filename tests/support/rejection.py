@@ -87,27 +87,27 @@ def check(error, code, /, **fields):
     assert error.retryable == (error.class_name in ("routing", "availability"))
 
 
-def refused(client, command, fields, code, /, **want):
+def rejected(client, command, fields, code, /, **want):
     with pytest.raises(crs2.BrokerError) as caught:
         client.call(command, **fields)
     check(caught.value, code, **want)
 
 
-def batch_refused(client, batch, code, /, **want):
+def batch_rejected(client, batch, code, /, **want):
     with pytest.raises(crs2.BrokerError) as caught:
         client.publish_batch(batch)
     check(caught.value, code, **want)
 
 
-def refused_in_order(client, command, fields, steps):
+def rejected_in_order(client, command, fields, steps):
     """Each step is the code that these fields meet, and what mends that: other fields, or something to do."""
     seen = []
-    for _, mend in steps:
+    for _, fix in steps:
         with pytest.raises(crs2.BrokerError) as caught:
             client.call(command, **fields)
         seen.append(caught.value.code)
-        if callable(mend):
-            mend()
+        if callable(fix):
+            fix()
         else:
-            fields = fields | mend
+            fields = fields | fix
     assert seen == [code for code, _ in steps]
