@@ -24,7 +24,7 @@ static CONTROL_STATEMENT(remove_acls,
                                    DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY},
                          .is_repeatable = true);
 
-/* ------------------------------------------------------------------ numbers and words */
+/* ------------------------------------------------------------------ codes and names */
 
 static const char *const pattern_words[] = {"literal", "prefixed"};
 static const char *const permission_words[] = {"deny", "allow"};
@@ -42,10 +42,10 @@ static const struct acl_words {
 static int8_t number_of(const struct acl_numbers *numbers, const PGresult *rows, int row,
                         enum acl_part part) {
   const struct acl_words *list = &word_lists[part];
-  int place = 0;
+  int index = 0;
   struct slice word = db_get_bytes(rows, row, (int)part);
-  while (place < list->count && !slice_equals_text(word, list->words[place])) place++;
-  return place < list->count ? (int8_t)(numbers->first[part] + place) : 0;
+  while (index < list->count && !slice_equals_text(word, list->words[index])) index++;
+  return index < list->count ? (int8_t)(numbers->first[part] + index) : 0;
 }
 
 struct acl_message acl_entry_show(const struct acl_numbers *numbers, const PGresult *rows,
@@ -61,7 +61,7 @@ struct acl_message acl_entry_show(const struct acl_numbers *numbers, const PGres
   };
 }
 
-/* False: a number stands neither for a word nor for any, which leaves its part without data. */
+/* Returns false if a code is neither a known value nor "any". Both leave the part without data. */
 static bool read_parts(const struct acl_numbers *numbers, const struct acl_message *message,
                        struct slice parts[ACL_PARTS]) {
   const int8_t given[ACL_PARTS] = {[ACL_PART_RESOURCE] = message->resource,
@@ -75,36 +75,35 @@ static bool read_parts(const struct acl_numbers *numbers, const struct acl_messa
   for (int part = 0; part < ACL_PARTS; part++) {
     const struct acl_words *list = &word_lists[part];
     if (list->words == NULL) continue;
-    int place = given[part] - numbers->first[part];
-    bool is_word = place >= 0 && place < list->count;
-    parts[part] = is_word ? slice_text(list->words[place]) : slice_of(NULL, 0);
+    int index = given[part] - numbers->first[part];
+    bool is_word = index >= 0 && index < list->count;
+    parts[part] = is_word ? slice_text(list->words[index]) : slice_of(NULL, 0);
     is_known = is_known && (is_word || given[part] == numbers->any);
   }
   return is_known;
 }
 
-/* ------------------------------------------------------------------ finding */
+/* ------------------------------------------------------------------ filtering */
 
 bool acl_filter_read(struct acl_filter *filter, const struct acl_numbers *numbers,
                      const struct acl_message *message) {
   return read_parts(numbers, message, filter->parts);
 }
 
-static bool begins_with(struct slice text, struct slice beginning) {
-  return text.length >= beginning.length &&
-         slice_equals(slice_of(text.data, beginning.length), beginning);
+static bool begins_with(struct slice text, struct slice prefix) {
+  return text.length >= prefix.length && slice_equals(slice_of(text.data, prefix.length), prefix);
 }
 
-static bool is_like(const struct acl_filter *filter, enum acl_part part, struct slice text) {
+static bool matches_part(const struct acl_filter *filter, enum acl_part part, struct slice text) {
   struct slice wanted = filter->parts[part];
   if (wanted.data == NULL || slice_equals(wanted, text)) return true;
   return filter->ignores_case && wanted.length == text.length &&
          strncasecmp((const char *)wanted.data, (const char *)text.data, text.length) == 0;
 }
 
-static bool fits_name(const struct acl_filter *filter, const PGresult *rows, int row) {
+static bool matches_name(const struct acl_filter *filter, const PGresult *rows, int row) {
   struct slice name = db_get_bytes(rows, row, ACL_PART_NAME);
-  if (is_like(filter, ACL_PART_NAME, name)) return true;
+  if (matches_part(filter, ACL_PART_NAME, name)) return true;
   if (!filter->is_of_resource) return false;
   return slice_equals_text(db_get_bytes(rows, row, ACL_PART_PATTERN), "literal")
              ? slice_equals_text(name, "*")
@@ -113,11 +112,11 @@ static bool fits_name(const struct acl_filter *filter, const PGresult *rows, int
 
 bool acl_filter_matches(const struct acl_filter *filter, const PGresult *rows, int row) {
   for (enum acl_part part = 0; part < ACL_PARTS; part++) {
-    if (part != ACL_PART_NAME && !is_like(filter, part, db_get_bytes(rows, row, (int)part))) {
+    if (part != ACL_PART_NAME && !matches_part(filter, part, db_get_bytes(rows, row, (int)part))) {
       return false;
     }
   }
-  return fits_name(filter, rows, row);
+  return matches_name(filter, rows, row);
 }
 
 void acl_entries_list(struct request *request,
@@ -125,7 +124,7 @@ void acl_entries_list(struct request *request,
   request_query(request, &listed_acls, NULL, on_done);
 }
 
-/* ------------------------------------------------------------------ changing */
+/* ------------------------------------------------------------------ creating and deleting */
 
 struct acl_change *acl_change_begin(struct request *request) {
   struct acl_change *change = arena_allocate_zeroed(&request->arena, sizeof *change);

@@ -44,7 +44,7 @@ static struct broker_setting name_setting(const struct config_view *view) {
 
 unsigned broker_settings_list(struct request *request, struct broker_setting **settings) {
   const struct config *config = request->config;
-  /* What tools look for that is no setting of its own here. */
+  /* Configs that Kafka tools expect and that have no matching setting here. */
   const struct broker_setting others[] = {
       {"broker.id",
        arena_format(&request->arena, "%d", (int)nodes_own_number(request->front_end->nodes)),
@@ -59,10 +59,10 @@ unsigned broker_settings_list(struct request *request, struct broker_setting **s
        config->srwv_compression == CONFIG_SRWV_PLAIN ? "false" : "true", TOPIC_CONFIG_BOOLEAN,
        false},
   };
-  unsigned count = sizeof others / sizeof *others, most = count, row = 0;
+  unsigned count = sizeof others / sizeof *others, capacity = count, row = 0;
   struct config_view view;
-  while (config_next(config, &row, &view)) most++;
-  struct broker_setting *list = arena_allocate(&request->arena, most * sizeof *list);
+  while (config_next(config, &row, &view)) capacity++;
+  struct broker_setting *list = arena_allocate(&request->arena, capacity * sizeof *list);
   memcpy(list, others, sizeof others);
   for (row = 0; config_next(config, &row, &view);) list[count++] = name_setting(&view);
   *settings = list;

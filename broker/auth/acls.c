@@ -51,7 +51,7 @@ struct acl_entry {
   struct acl_entry *next;
 };
 
-/* A name, or what names begin with, and what is said of it. */
+/* The entries for one literal name or prefix. */
 struct acl_subject {
   char *name;
   struct acl_entry *entries;
@@ -61,11 +61,11 @@ struct acl_subject {
 struct acls {
   struct table_cache table; /* first */
   struct acls_options options;
-  struct acl_subject *names[ACL_RESOURCES]; /* "*" is every name */
-  struct acl_subject *beginnings[ACL_RESOURCES];
+  struct acl_subject *names[ACL_RESOURCES]; /* "*" matches every name */
+  struct acl_subject *prefixes[ACL_RESOURCES];
 };
 
-/* ------------------------------------------------------------------ the entries */
+/* ------------------------------------------------------------------ loading */
 
 static void drop_subjects(struct acl_subject **subjects) {
   struct acl_subject *subject, *next;
@@ -85,15 +85,15 @@ static void drop_subjects(struct acl_subject **subjects) {
 static void drop_all(struct acls *acls) {
   for (unsigned i = 0; i < ACL_RESOURCES; i++) {
     drop_subjects(&acls->names[i]);
-    drop_subjects(&acls->beginnings[i]);
+    drop_subjects(&acls->prefixes[i]);
   }
 }
 
-/* The place of a word; `count` when it is of a later release. */
-static unsigned place_of(struct slice word, const char *const *words, unsigned count) {
-  unsigned place = 0;
-  while (place < count && !slice_equals_text(word, words[place])) place++;
-  return place;
+/* The index of a name; `count` if it is unknown, as one from a later release would be. */
+static unsigned index_of(struct slice word, const char *const *words, unsigned count) {
+  unsigned index = 0;
+  while (index < count && !slice_equals_text(word, words[index])) index++;
+  return index;
 }
 
 static struct acl_subject *find_subject(struct acl_subject *subjects, struct slice name) {
@@ -102,23 +102,22 @@ static struct acl_subject *find_subject(struct acl_subject *subjects, struct sli
   return subject;
 }
 
-/* Addresses of clients have one spelling, and those of IPv6 in entries any of many. */
+/* Normalizes an IPv6 address to the form that client addresses have. */
 static char *copy_host(struct slice host) {
-  char *given = memory_copy_slice(host), spelled[INET6_ADDRSTRLEN];
+  char *given = memory_copy_slice(host), canonical[INET6_ADDRSTRLEN];
   struct in6_addr address;
   if (inet_pton(AF_INET6, given, &address) != 1) return given;
   free(given);
-  return memory_copy_text(inet_ntop(AF_INET6, &address, spelled, sizeof spelled));
+  return memory_copy_text(inet_ntop(AF_INET6, &address, canonical, sizeof canonical));
 }
 
 static void add_row(struct acls *acls, const PGresult *rows, int row) {
   unsigned resource =
-      place_of(db_get_bytes(rows, row, ENTRY_RESOURCE), acl_resource_words, ACL_RESOURCES);
+      index_of(db_get_bytes(rows, row, ENTRY_RESOURCE), acl_resource_words, ACL_RESOURCES);
   if (resource == ACL_RESOURCES) return;
   struct slice name = db_get_bytes(rows, row, ENTRY_NAME);
-  bool is_beginning = slice_equals_text(db_get_bytes(rows, row, ENTRY_PATTERN), "prefixed");
-  struct acl_subject **subjects =
-      is_beginning ? &acls->beginnings[resource] : &acls->names[resource];
+  bool is_prefix = slice_equals_text(db_get_bytes(rows, row, ENTRY_PATTERN), "prefixed");
+  struct acl_subject **subjects = is_prefix ? &acls->prefixes[resource] : &acls->names[resource];
   struct acl_subject *subject = find_subject(*subjects, name);
   if (subject == NULL) {
     subject = memory_allocate_zeroed(1, sizeof *subject);
@@ -129,7 +128,7 @@ static void add_row(struct acls *acls, const PGresult *rows, int row) {
   entry->principal = memory_copy_slice(db_get_bytes(rows, row, ENTRY_PRINCIPAL));
   entry->host = copy_host(db_get_bytes(rows, row, ENTRY_HOST));
   entry->operation =
-      place_of(db_get_bytes(rows, row, ENTRY_OPERATION), acl_operation_words, ACL_OPERATIONS);
+      index_of(db_get_bytes(rows, row, ENTRY_OPERATION), acl_operation_words, ACL_OPERATIONS);
   entry->allows = slice_equals_text(db_get_bytes(rows, row, ENTRY_PERMISSION), "allow");
   LL_PREPEND(subject->entries, entry);
 }
@@ -142,10 +141,10 @@ static void on_read(struct table_cache *table, const PGresult *rows) {
   acls->options.on_change(acls->options.owner);
 }
 
-/* ------------------------------------------------------------------ judging */
+/* ------------------------------------------------------------------ evaluation */
 
-static bool is_about(const struct acl_entry *entry, enum acl_operation operation,
-                     const char *principal, struct slice address) {
+static bool entry_matches(const struct acl_entry *entry, enum acl_operation operation,
+                          const char *principal, struct slice address) {
   static const char user[] = "User:";
   bool is_covered = entry->operation == ACL_ALL || entry->operation == operation ||
                     (entry->allows && operation == ACL_DESCRIBE && entry->operation < ACL_DESCRIBE);
@@ -157,12 +156,13 @@ static bool is_about(const struct acl_entry *entry, enum acl_operation operation
   return strcmp(named, "*") == 0 || (principal && strcmp(named, principal) == 0);
 }
 
-/* Who is forbidden something stays so whatever allows it. */
-static void judge_subject(const struct acl_subject *subject, enum acl_operation operation,
-                          const char *principal, struct slice address, bool *allows, bool *denies) {
+/* A DENY entry overrides any ALLOW. */
+static void evaluate_subject(const struct acl_subject *subject, enum acl_operation operation,
+                             const char *principal, struct slice address, bool *allows,
+                             bool *denies) {
   const struct acl_entry *entry;
   LL_FOREACH(subject->entries, entry) {
-    if (!is_about(entry, operation, principal, address)) continue;
+    if (!entry_matches(entry, operation, principal, address)) continue;
     *(entry->allows ? allows : denies) = true;
   }
 }
@@ -170,27 +170,27 @@ static void judge_subject(const struct acl_subject *subject, enum acl_operation 
 enum acl_verdict acls_evaluate(const struct acls *acls, enum acl_resource resource,
                                struct slice name, enum acl_operation operation,
                                const char *principal, struct slice address) {
-  if (acls == NULL || (!acls->names[resource] && !acls->beginnings[resource])) return ACL_NO_ENTRY;
+  if (acls == NULL || (!acls->names[resource] && !acls->prefixes[resource])) return ACL_NO_ENTRY;
   bool is_known = false, allows = false, denies = false;
   const struct acl_subject *subjects[] = {find_subject(acls->names[resource], name),
                                           find_subject(acls->names[resource], slice_text("*"))};
   for (unsigned i = 0; i < 2; i++) {
     if (subjects[i] == NULL) continue;
     is_known = true;
-    judge_subject(subjects[i], operation, principal, address, &allows, &denies);
+    evaluate_subject(subjects[i], operation, principal, address, &allows, &denies);
   }
   struct acl_subject *subject, *next;
-  HASH_ITER(hh, acls->beginnings[resource], subject, next) {
+  HASH_ITER(hh, acls->prefixes[resource], subject, next) {
     size_t length = strlen(subject->name);
     if (length > name.length || memcmp(subject->name, name.data, length) != 0) continue;
     is_known = true;
-    judge_subject(subject, operation, principal, address, &allows, &denies);
+    evaluate_subject(subject, operation, principal, address, &allows, &denies);
   }
   if (!is_known) return ACL_NO_ENTRY;
   return allows && !denies ? ACL_ALLOWS : ACL_DENIES;
 }
 
-/* ------------------------------------------------------------------ life */
+/* ------------------------------------------------------------------ lifecycle */
 
 struct acls *acls_open(const struct acls_options *options) {
   struct acls *acls = memory_allocate_zeroed(1, sizeof *acls);

@@ -1,4 +1,3 @@
-/* The cache of groups' topics. Never the authority, and never larger than MAX_GROUPS. */
 #include "auth/group_topics.h"
 
 #include <stdlib.h>
@@ -8,7 +7,7 @@
 #include "base/memory.h"
 #include "db/control.h"
 
-/* Who asks for more than that asks PostgreSQL again. */
+/* The cache is cleared when it reaches this size. */
 #define MAX_GROUPS 10000u
 
 CONTROL_STATEMENT(group_topics_statement,

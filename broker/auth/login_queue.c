@@ -1,5 +1,3 @@
-/* The order of logins that wait. Remembers what addresses and principals have cost for as long as
- * anybody waits. */
 #include "auth/login_queue.h"
 
 #include <stdlib.h>
@@ -9,10 +7,11 @@
 
 #include "base/memory.h"
 
-/* A flood from ever new addresses must not take memory; then all begin anew. */
+/* Bounds the memory used by a flood from many addresses. The counts are reset at this size, and
+ * whenever the queue is empty. */
 #define MAX_COSTS 20000u
 
-/* What was served of one address, or of one principal from one address. */
+/* The number of logins served for an address, or for a principal at an address. */
 struct cost {
   uint8_t *key;
   unsigned served;
@@ -24,7 +23,7 @@ struct login_queue {
   struct cost *costs;
 };
 
-/* "ADDRESS", or "ADDRESS PRINCIPAL" as far as it fits: whom a cut joins shares a turn. */
+/* "ADDRESS" or "ADDRESS PRINCIPAL". Keys that are equal after truncation share a count. */
 struct cost_key {
   uint8_t bytes[320];
   size_t length;
@@ -88,18 +87,19 @@ void login_queue_remove(struct login_queue *queue, struct login_ticket *ticket) 
   DL_DELETE(queue->waiting, ticket);
 }
 
-/* As many wait at most as there are connections, so a walk over them is nothing beside a hash. */
+/* The queue is bounded by the number of connections, so a linear scan is cheap compared with a
+ * hash. */
 struct login_ticket *login_queue_take(struct login_queue *queue) {
   struct login_ticket *best = NULL, *ticket;
-  unsigned least_address = 0, least_principal = 0;
+  unsigned min_address = 0, min_principal = 0;
   DL_FOREACH(queue->waiting, ticket) {
     unsigned address = served(queue, ticket, false);
-    if (best && address > least_address) continue;
+    if (best && address > min_address) continue;
     unsigned principal = served(queue, ticket, true);
-    if (best && address == least_address && principal >= least_principal) continue;
+    if (best && address == min_address && principal >= min_principal) continue;
     best = ticket;
-    least_address = address;
-    least_principal = principal;
+    min_address = address;
+    min_principal = principal;
   }
   if (best == NULL) {
     forget_costs(queue);

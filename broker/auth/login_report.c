@@ -1,4 +1,3 @@
-/* Counts refused logins between two lines. Never sees a token. */
 #include "auth/login_report.h"
 
 #include <ev.h>
@@ -12,12 +11,12 @@
 
 #define SUM_SECONDS 60.0
 
-/* Whoever tries ever new names gets one line for all that are beyond these. */
+/* Failures from further address and principal pairs are summarized in one line. */
 #define MAX_NAMED 20u
 
 struct failure {
-  char address[80], principal[80]; /* cut when they are longer */
-  unsigned long again;             /* since the last line */
+  char address[80], principal[80]; /* truncated */
+  unsigned long repeats;           /* repeats since the last log line */
   struct failure *next;
 };
 
@@ -37,13 +36,13 @@ static void copy(char (*out)[80], struct slice text) {
 
 void login_report_failure(struct login_report *report, struct slice address,
                           struct slice principal) {
-  struct failure wanted = {.again = 0}, *failure;
+  struct failure wanted = {.repeats = 0}, *failure;
   copy(&wanted.address, address);
   copy(&wanted.principal, principal);
   LL_FOREACH(report->failures, failure) {
     if (strcmp(failure->address, wanted.address) == 0 &&
         strcmp(failure->principal, wanted.principal) == 0) {
-      failure->again++;
+      failure->repeats++;
       return;
     }
   }
@@ -60,27 +59,27 @@ void login_report_failure(struct login_report *report, struct slice address,
   report->count++;
 }
 
-static void log_again(unsigned long count, const char *address, const char *principal) {
+static void log_repeats(unsigned long count, const char *address, const char *principal) {
   char text[24];
   snprintf(text, sizeof text, "%lu", count);
   report_event(REPORT_WARN, "more logins were refused within a minute", "logins", text, "address",
                address, "principal", principal, NULL);
 }
 
-/* Who has gone on is kept, so that the next failure is no first one; who has not is forgotten. */
+/* Keeps the entries that failed again, so that their next failure is not logged as a first one. */
 void login_report_flush(struct login_report *report) {
   struct failure *failure, *next;
   LL_FOREACH_SAFE(report->failures, failure, next) {
-    if (failure->again) {
-      log_again(failure->again, failure->address, failure->principal);
-      failure->again = 0;
+    if (failure->repeats) {
+      log_repeats(failure->repeats, failure->address, failure->principal);
+      failure->repeats = 0;
       continue;
     }
     LL_DELETE(report->failures, failure);
     free(failure);
     report->count--;
   }
-  if (report->others) log_again(report->others, "various", NULL);
+  if (report->others) log_repeats(report->others, "various", NULL);
   report->others = 0;
   if (report->failures == NULL) ev_timer_stop(report->loop, &report->timer);
 }

@@ -18,20 +18,19 @@ static CONTROL_STATEMENT(client_quotas,
                          .is_read_only = true);
 enum quota_column { QUOTA_PRINCIPAL, QUOTA_CLIENT_ID, QUOTA_RATES /* one for each direction */ };
 
-/* Clients that have been silent for a second need no bucket; they are looked for when there are so
- * many more. */
+/* Idle buckets are swept whenever this many have been added. */
 #define BUCKETS_BETWEEN_SWEEPS 1000u
 
-/* Both have a key of two names, with a NUL between them. */
+/* Quotas and buckets are keyed by principal, NUL, client id. */
 struct quota {
-  double rates[QUOTA_DIRECTIONS]; /* bytes a second; 0: none of its own */
+  double rates[QUOTA_DIRECTIONS]; /* bytes per second; 0: not set */
   UT_hash_handle hh;
   char key[];
 };
 
-/* What a client, or all clients of one name, may still send or fetch. */
+/* The token bucket of a quota entity. */
 struct bucket {
-  double bytes; /* below 0: it has to wait */
+  double bytes; /* negative: throttled */
   double rate;
   int64_t filled_at_us;
   UT_hash_handle hh;
@@ -46,7 +45,7 @@ struct quotas {
   struct buffer key;
 };
 
-/* ------------------------------------------------------------------ the table */
+/* ------------------------------------------------------------------ loading */
 
 static struct slice make_key(struct quotas *quotas, struct slice principal,
                              struct slice client_id) {
@@ -92,11 +91,11 @@ static void on_read(struct table_cache *table, const PGresult *rows) {
   }
 }
 
-/* ------------------------------------------------------------------ who has which rate */
+/* ------------------------------------------------------------------ quota resolution */
 
-/* The quotas that a client may have, the most telling first: by its own names, by "*", which is
- * everybody who has none of his own, or whatever a name is (''). Who has one by both names, or by
- * one, has a bucket of these; '*' gives everybody one of his own. */
+/* Finds the most specific quota, in the precedence order of KIP-55. "*" is the default entity,
+ * which gives each client its own bucket. An empty name means that the quota does not use that
+ * dimension; it is then cleared, so that clients share the bucket. */
 static double find_rate(struct quotas *quotas, enum quota_direction direction,
                         struct slice *principal, struct slice *client_id) {
   struct slice none = slice_text(""), others = slice_text("*");
@@ -123,19 +122,19 @@ static void drop_bucket(struct bucket **buckets, struct bucket *bucket) {
   free(bucket);
 }
 
-/* What it has by now, of a rate that may be another since. */
-static double content_of(const struct bucket *bucket, double rate, int64_t now_us) {
+/* The bucket's current level, refilled at `rate`, which may have changed. */
+static double bucket_level(const struct bucket *bucket, double rate, int64_t now_us) {
   double bytes = bucket->bytes + (double)(now_us - bucket->filled_at_us) / 1e6 * rate;
   return bytes < rate ? bytes : rate;
 }
 
-/* One that is full again knows nothing. */
+/* Drops full buckets, which are equivalent to new ones. */
 static void sweep(struct quotas *quotas, int64_t now_us) {
   unsigned left = 0;
   for (unsigned i = 0; i < QUOTA_DIRECTIONS; i++) {
     struct bucket *bucket, *next;
     HASH_ITER(hh, quotas->buckets[i], bucket, next) {
-      if (content_of(bucket, bucket->rate, now_us) >= bucket->rate) {
+      if (bucket_level(bucket, bucket->rate, now_us) >= bucket->rate) {
         drop_bucket(&quotas->buckets[i], bucket);
       } else {
         left++;
@@ -167,17 +166,17 @@ int64_t quotas_charge(struct quotas *quotas, enum quota_direction direction, str
   int64_t now_us = clock_monotonic_us();
   struct slice key = make_key(quotas, principal, client_id);
   struct bucket *bucket = find_bucket(quotas, direction, key, rate, now_us);
-  bucket->bytes = content_of(bucket, rate, now_us) - (double)bytes;
+  bucket->bytes = bucket_level(bucket, rate, now_us) - (double)bytes;
   bucket->rate = rate;
   bucket->filled_at_us = now_us;
   if (bucket->bytes >= 0) return 0;
   double wait_ms = -bucket->bytes / rate * 1e3;
   if (wait_ms <= QUOTA_MAX_THROTTLE_MS) return (int64_t)wait_ms + 1;
-  bucket->bytes = -rate * QUOTA_MAX_THROTTLE_MS / 1e3; /* more is forgiven */
+  bucket->bytes = -rate * QUOTA_MAX_THROTTLE_MS / 1e3; /* cap the debt */
   return QUOTA_MAX_THROTTLE_MS;
 }
 
-/* ------------------------------------------------------------------ views */
+/* ------------------------------------------------------------------ listing */
 
 void quotas_lookup(struct quotas *quotas, struct quota_use *use) {
   int64_t now_us = clock_monotonic_us();
@@ -190,14 +189,14 @@ void quotas_lookup(struct quotas *quotas, struct quota_use *use) {
     HASH_FIND(hh, quotas->buckets[direction], key.data, key.length, bucket);
     bool is_counted = rate > 0 && bucket;
     use->rates[direction] = rate;
-    use->left[direction] = is_counted ? content_of(bucket, rate, now_us) : rate;
+    use->left[direction] = is_counted ? bucket_level(bucket, rate, now_us) : rate;
     if (is_counted && bucket->filled_at_us > use->counted_at_us) {
       use->counted_at_us = bucket->filled_at_us;
     }
   }
 }
 
-/* Adds the two names of a key. */
+/* Fills in `use` for the entity with this key. */
 static void list_key(struct quotas *quotas, struct arena *arena, const char *key, size_t length,
                      struct quota_use *use) {
   char *copy = arena_allocate(arena, length);
@@ -211,26 +210,26 @@ unsigned quotas_list(struct quotas *quotas, struct arena *arena, struct quota_us
   sweep(quotas, clock_monotonic_us());
   const struct quota *quota, *known;
   const struct bucket *bucket, *other;
-  unsigned most = HASH_COUNT(quotas->quotas), count = 0;
-  for (int i = 0; i < QUOTA_DIRECTIONS; i++) most += HASH_COUNT(quotas->buckets[i]);
-  *uses = arena_allocate_zeroed(arena, most * sizeof **uses + 1);
+  unsigned capacity = HASH_COUNT(quotas->quotas), count = 0;
+  for (int i = 0; i < QUOTA_DIRECTIONS; i++) capacity += HASH_COUNT(quotas->buckets[i]);
+  *uses = arena_allocate_zeroed(arena, capacity * sizeof **uses + 1);
   for (quota = quotas->quotas; quota; quota = quota->hh.next) {
     list_key(quotas, arena, quota->key, quota->hh.keylen, &(*uses)[count++]);
   }
   for (int i = 0; i < QUOTA_DIRECTIONS; i++) {
     for (bucket = quotas->buckets[i]; bucket; bucket = bucket->hh.next) {
       HASH_FIND(hh, quotas->quotas, bucket->key, bucket->hh.keylen, known);
-      other = NULL; /* of the direction before */
+      other = NULL; /* already listed for the other direction */
       if (i > 0) HASH_FIND(hh, quotas->buckets[i - 1], bucket->key, bucket->hh.keylen, other);
       if (known || other) continue;
       list_key(quotas, arena, bucket->key, bucket->hh.keylen, &(*uses)[count]);
-      count += (*uses)[count].rates[i] > 0; /* else its quota is no more */
+      count += (*uses)[count].rates[i] > 0; /* skip it if its quota was removed */
     }
   }
   return count;
 }
 
-/* ------------------------------------------------------------------ life */
+/* ------------------------------------------------------------------ lifecycle */
 
 struct quotas *quotas_open(struct ev_loop *loop, struct control *control) {
   struct quotas *quotas = memory_allocate_zeroed(1, sizeof *quotas);

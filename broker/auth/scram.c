@@ -26,7 +26,7 @@ static bool take_attribute(struct slice *message, char letter, struct slice *val
   return true;
 }
 
-/* A comma is written =2C in names, and an equals sign =3D. */
+/* Decodes a saslname, in which "=2C" is a comma and "=3D" an equals sign. */
 static bool read_name(struct slice text, struct buffer *name) {
   for (size_t i = 0; i < text.length; i++) {
     if (text.data[i] != '=') {
@@ -44,58 +44,58 @@ static bool read_name(struct slice text, struct buffer *name) {
   return name->length > 0;
 }
 
-/* "n,," or "y,,", perhaps with the name of somebody for whom to act: that is the user, or nobody.
- */
-static bool read_header(struct scram *scram, struct slice *message, struct slice *acts_for) {
+/* Parses the gs2-header: "n,," or "y,,", with an optional authzid that the caller compares with the
+ * user name. */
+static bool read_header(struct scram *scram, struct slice *message, struct slice *authzid) {
   const uint8_t *start = message->data;
   struct slice flag;
-  if (!text_take_item(message, ',', &flag) || !text_take_item(message, ',', acts_for)) return false;
+  if (!text_take_item(message, ',', &flag) || !text_take_item(message, ',', authzid)) return false;
   if (!slice_equals_text(flag, "n") && !slice_equals_text(flag, "y")) return false;
   buffer_append(&scram->header, start, (size_t)(message->data - start));
   return true;
 }
 
 bool scram_begin(struct scram *scram, enum password_algorithm algorithm, struct slice message) {
-  struct slice acts_for, name, nonce;
+  struct slice authzid, name, nonce;
   struct buffer other = {0};
   scram->algorithm = algorithm;
-  if (message.length > SCRAM_MAX_LENGTH || !read_header(scram, &message, &acts_for)) return false;
-  buffer_append_slice(&scram->said, message);
-  message = buffer_slice(&scram->said);
-  bool is_good = take_attribute(&message, 'n', &name) && read_name(name, &scram->user) &&
-                 take_attribute(&message, 'r', &nonce) && nonce.length > 0;
-  if (is_good && acts_for.length > 0) {
-    is_good = acts_for.length > 2 && memcmp(acts_for.data, "a=", 2) == 0 &&
-              read_name(slice_of(acts_for.data + 2, acts_for.length - 2), &other) &&
-              slice_equals(buffer_slice(&other), buffer_slice(&scram->user));
+  if (message.length > SCRAM_MAX_LENGTH || !read_header(scram, &message, &authzid)) return false;
+  buffer_append_slice(&scram->auth_message, message);
+  message = buffer_slice(&scram->auth_message);
+  bool is_valid = take_attribute(&message, 'n', &name) && read_name(name, &scram->user) &&
+                  take_attribute(&message, 'r', &nonce) && nonce.length > 0;
+  if (is_valid && authzid.length > 0) {
+    is_valid = authzid.length > 2 && memcmp(authzid.data, "a=", 2) == 0 &&
+               read_name(slice_of(authzid.data + 2, authzid.length - 2), &other) &&
+               slice_equals(buffer_slice(&other), buffer_slice(&scram->user));
   }
   buffer_release(&other);
-  if (is_good) scram->nonce = nonce;
-  return is_good;
+  if (is_valid) scram->nonce = nonce;
+  return is_valid;
 }
 
 void scram_challenge(struct scram *scram, struct slice salt, unsigned iterations,
-                     struct slice random, struct buffer *answer) {
-  struct buffer said = {0};
-  buffer_append_slice(&said, buffer_slice(&scram->said));
-  buffer_append_u8(&said, ',');
-  size_t start = said.length, nonce_at = start + 2;
-  buffer_append_text(&said, "r=");
-  buffer_append_slice(&said, scram->nonce);
-  buffer_append_slice(&said, random);
-  size_t nonce_length = said.length - nonce_at;
-  buffer_append_text(&said, ",s=");
-  append_base64(&said, salt);
-  buffer_append_format(&said, ",i=%u", iterations);
-  buffer_append(answer, said.data + start, said.length - start);
-  buffer_append_u8(&said, ',');
-  buffer_release(&scram->said);
-  scram->said = said;
-  scram->nonce = slice_of(said.data + nonce_at, nonce_length);
+                     struct slice random, struct buffer *response) {
+  struct buffer auth_message = {0};
+  buffer_append_slice(&auth_message, buffer_slice(&scram->auth_message));
+  buffer_append_u8(&auth_message, ',');
+  size_t start = auth_message.length, nonce_at = start + 2;
+  buffer_append_text(&auth_message, "r=");
+  buffer_append_slice(&auth_message, scram->nonce);
+  buffer_append_slice(&auth_message, random);
+  size_t nonce_length = auth_message.length - nonce_at;
+  buffer_append_text(&auth_message, ",s=");
+  append_base64(&auth_message, salt);
+  buffer_append_format(&auth_message, ",i=%u", iterations);
+  buffer_append(response, auth_message.data + start, auth_message.length - start);
+  buffer_append_u8(&auth_message, ',');
+  buffer_release(&scram->auth_message);
+  scram->auth_message = auth_message;
+  scram->nonce = slice_of(auth_message.data + nonce_at, nonce_length);
 }
 
-/* Some clients (librdkafka before 2.2) put their own nonce once more before the whole one. What
- * they sign has it so, too. */
+/* Some clients (librdkafka before 2.2) repeat their own nonce before the combined one, and sign it
+ * in that form. */
 bool scram_take_proof(struct scram *scram, struct slice message) {
   const uint8_t *start = message.data, *proof_at = NULL;
   struct slice binding, nonce, proof = {0};
@@ -110,7 +110,7 @@ bool scram_take_proof(struct scram *scram, struct slice message) {
     proof = is_proof ? slice_of(item.data + 2, item.length - 2) : proof;
   }
   append_base64(&expected, buffer_slice(&scram->header));
-  bool is_good =
+  bool is_valid =
       proof_at != NULL && slice_equals(binding, buffer_slice(&expected)) &&
       nonce.length >= scram->nonce.length &&
       slice_equals(slice_of(nonce.data + nonce.length - scram->nonce.length, scram->nonce.length),
@@ -118,12 +118,12 @@ bool scram_take_proof(struct scram *scram, struct slice message) {
   buffer_release(&expected);
   uint8_t bytes[PASSWORD_SHA512_SIZE + 3];
   size_t size = hash_size(scram);
-  if (!is_good || proof.length != (size + 2) / 3 * 4 ||
+  if (!is_valid || proof.length != (size + 2) / 3 * 4 ||
       EVP_DecodeBlock(bytes, proof.data, (int)proof.length) < (int)size) {
     return false;
   }
   memcpy(scram->proof, bytes, size);
-  buffer_append(&scram->said, start, (size_t)(proof_at - 1 - start));
+  buffer_append(&scram->auth_message, start, (size_t)(proof_at - 1 - start));
   return true;
 }
 
@@ -132,23 +132,24 @@ bool scram_is_proved(const struct scram *scram, const uint8_t *hash) {
   size_t size = hash_size(scram);
   password_hmac(scram->algorithm, slice_of(hash, size), slice_text("Client Key"), key);
   password_sum(scram->algorithm, slice_of(key, size), stored);
-  password_hmac(scram->algorithm, slice_of(stored, size), buffer_slice(&scram->said), proof);
+  password_hmac(scram->algorithm, slice_of(stored, size), buffer_slice(&scram->auth_message),
+                proof);
   for (size_t i = 0; i < size; i++) proof[i] ^= key[i];
   return CRYPTO_memcmp(proof, scram->proof, size) == 0;
 }
 
-void scram_prove(const struct scram *scram, const uint8_t *hash, struct buffer *answer) {
+void scram_prove(const struct scram *scram, const uint8_t *hash, struct buffer *response) {
   uint8_t key[PASSWORD_SHA512_SIZE], proof[PASSWORD_SHA512_SIZE];
   size_t size = hash_size(scram);
   password_hmac(scram->algorithm, slice_of(hash, size), slice_text("Server Key"), key);
-  password_hmac(scram->algorithm, slice_of(key, size), buffer_slice(&scram->said), proof);
-  buffer_append_text(answer, "v=");
-  append_base64(answer, slice_of(proof, size));
+  password_hmac(scram->algorithm, slice_of(key, size), buffer_slice(&scram->auth_message), proof);
+  buffer_append_text(response, "v=");
+  append_base64(response, slice_of(proof, size));
 }
 
 void scram_release(struct scram *scram) {
   buffer_release(&scram->user);
   buffer_release(&scram->header);
-  buffer_release(&scram->said);
+  buffer_release(&scram->auth_message);
   explicit_bzero(scram, sizeof *scram);
 }

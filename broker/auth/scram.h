@@ -18,9 +18,9 @@ struct scram {
   enum password_algorithm algorithm;
   struct buffer user;
   /* private */
-  struct buffer header; /* the client's gs2-header */
-  struct buffer said;   /* AuthMessage, which both sides sign */
-  struct slice nonce;   /* points into the AuthMessage */
+  struct buffer header;       /* the client's gs2-header */
+  struct buffer auth_message; /* AuthMessage, which both sides sign */
+  struct slice nonce;         /* points into the AuthMessage */
   uint8_t proof[PASSWORD_SHA512_SIZE];
 };
 
@@ -30,7 +30,7 @@ bool scram_begin(struct scram *scram, enum password_algorithm algorithm, struct 
 
 /* Appends server-first. `random` is the server nonce: unpredictable, and without commas. */
 void scram_challenge(struct scram *scram, struct slice salt, unsigned iterations,
-                     struct slice random, struct buffer *answer);
+                     struct slice random, struct buffer *response);
 
 /* Parses client-final. False if it is malformed or belongs to another exchange. */
 bool scram_take_proof(struct scram *scram, struct slice message)
@@ -41,7 +41,7 @@ bool scram_is_proved(const struct scram *scram, const uint8_t *hash)
     __attribute__((warn_unused_result));
 
 /* Appends server-final, which carries the server signature. */
-void scram_prove(const struct scram *scram, const uint8_t *hash, struct buffer *answer);
+void scram_prove(const struct scram *scram, const uint8_t *hash, struct buffer *response);
 
 void scram_release(struct scram *scram);
 

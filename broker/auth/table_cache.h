@@ -22,7 +22,7 @@ struct table_cache {
   const struct control_statement *statement;
   struct db_value value; /* the statement's parameter, if it has one */
   /* Called after each load; `rows` is NULL if it failed. */
-  void (*on_read)(struct table_cache *copy, const PGresult *rows);
+  void (*on_read)(struct table_cache *cache, const PGresult *rows);
 
   struct control_call call;
   struct table_wait *waits;
@@ -33,15 +33,15 @@ struct table_cache {
 };
 
 /* Loads or reloads the table. */
-void table_cache_read(struct table_cache *copy);
+void table_cache_read(struct table_cache *cache);
 
 /* Calls back once changes committed before this call are loaded, or the load has failed. */
-void table_cache_wait(struct table_cache *copy, struct table_wait *wait);
+void table_cache_wait(struct table_cache *cache, struct table_wait *wait);
 
 /* Tells the cache whether the broker currently receives change notifications. */
-void table_cache_set_listening(struct table_cache *copy, bool listening);
+void table_cache_set_listening(struct table_cache *cache, bool listening);
 
 /* Stops reloading. Call it before closing `control`, which still runs pending callbacks. */
-void table_cache_stop(struct table_cache *copy);
+void table_cache_stop(struct table_cache *cache);
 
 #endif

@@ -1,8 +1,6 @@
-/* The set of users, and the comparison of tokens with what is stored of them.
- *
- * Holds no token of the table: its users have a slow hash, and after the first login a digest under
- * a key of this process, so that a thousand clients that reconnect cost nothing. Must never log a
- * token or anything made from one. */
+/* Passwords of database users are stored only as slow hashes. After the first login, a digest under
+ * a per-process key is cached, which makes mass reconnects cheap. Passwords and values derived from
+ * them must never be logged. */
 #include "auth/users.h"
 
 #include <ev.h>
@@ -19,7 +17,7 @@
 #include "base/metrics.h"
 #include "base/report.h"
 
-/* At least one row, without a principal when there is no user. */
+/* Always returns a row; its principal is NULL if there are no users. */
 static CONTROL_STATEMENT(
     login_users,
     .sql =
@@ -30,27 +28,26 @@ static CONTROL_STATEMENT(
         " LEFT JOIN (pgcursus.login_users() u FULL JOIN pgcursus.login_tokens() t USING "
         "(principal))"
         " ON true",
-    .types = {DB_BOOL}, .is_repeatable = true, .skips_standby = true,
-    /* twice does the same as once */);
+    .types = {DB_BOOL}, .is_repeatable = true, .skips_standby = true, );
 enum user_column {
   USER_PRINCIPAL,
   USER_PERMISSIONS,
-  USER_SALT, /* three for each of enum password_algorithm */
+  USER_SALT, /* three columns per enum password_algorithm */
   USER_ITERATIONS,
   USER_HASH,
   USER_SALT_SHA512,
   USER_ITERATIONS_SHA512,
   USER_HASH_SHA512,
-  USER_IS_REQUIRED, /* clients must log in */
+  USER_IS_REQUIRED, /* authentication is required */
   USER_SALT_SECRET,
-  USER_OWNER, /* of delegation tokens: for whom they act */
+  USER_OWNER, /* of a delegation token */
   USER_TOKEN,
   USER_EXPIRES_MS,
 };
 
 enum { DIGEST_KEY_SIZE = 32 };
 
-/* A salted hash of a token. */
+/* A salted password hash. */
 struct credential {
   struct user_salt salt;
   bool is_known;
@@ -60,11 +57,11 @@ struct credential {
 struct user {
   char *principal;
   unsigned permissions;
-  char *token;     /* where it is known: its credentials are made of it when they are needed */
-  bool has_digest; /* always with a token; else once a login has succeeded */
+  char *token;     /* plaintext, if known; credentials are derived on demand */
+  bool has_digest; /* set if the plaintext is known, or after a login */
   uint8_t digest[PASSWORD_HASH_SIZE];
   struct credential credentials[PASSWORD_ALGORITHMS];
-  char *owner; /* it is a delegation token */
+  char *owner; /* set for a delegation token */
   int64_t expires_ms;
   UT_hash_handle hh;
 };
@@ -74,24 +71,25 @@ struct users {
   struct users_options options;
   struct user *configured;
   struct user *stored;
-  unsigned greatest_iterations; /* what every refusal costs */
-  bool is_required;             /* by the database */
-  unsigned delegated;           /* delegation tokens among those of the table */
-  unsigned reported;            /* users of the table, as last logged */
+  unsigned max_iterations; /* every failed login costs this many */
+  bool is_required;        /* by the database */
+  unsigned delegated;      /* number of delegation tokens in `stored` */
+  unsigned reported;       /* number of database users last logged */
   struct users_wait *waits;
   struct login_queue *queue;
-  bool is_hashing; /* one at a time, so that who is next is chosen late */
+  bool is_hashing; /* one at a time, so the queue decides the order */
   bool is_choosing;
   struct login_report *report;
-  struct metric_series *accepted, *refused;
+  struct metric_series *accepted, *rejected;
   uint8_t digest_key[DIGEST_KEY_SIZE];
-  uint8_t nobody[PASSWORD_SHA512_SIZE]; /* what tokens for unknown principals are compared with */
-  /* Salts of users without one are made of it; the same on all nodes, else two of them would tell
-   * who exists. */
+  uint8_t
+      dummy_hash[PASSWORD_SHA512_SIZE]; /* random hash that unknown principals are compared with */
+  /* Derives the salts of users that have none. It is the same on all brokers, or else comparing two
+   * of them would reveal which users exist. */
   uint8_t salt_secret[PASSWORD_HASH_SIZE];
 };
 
-/* ------------------------------------------------------------------ the two sets */
+/* ------------------------------------------------------------------ lookup */
 
 static struct user *find_in(struct user *set, struct slice principal) {
   struct user *user = NULL;
@@ -130,7 +128,7 @@ static struct slice digest_key(const struct users *users) {
   return slice_of(users->digest_key, DIGEST_KEY_SIZE);
 }
 
-static void set_token(const struct users *users, struct user *user, struct slice token) {
+static void set_password(const struct users *users, struct user *user, struct slice token) {
   user->token = memory_copy_slice(token);
   user->has_digest = true;
   password_digest(digest_key(users), token, user->digest);
@@ -144,12 +142,12 @@ void users_set_configured(struct users *users, const struct config_users *config
     if (!principal.length || find_in(users->configured, principal)) continue;
     struct user *user = add(&users->configured, principal);
     user->permissions = item->permissions;
-    set_token(users, user, slice_text(item->token));
+    set_password(users, user, slice_text(item->token));
   }
   users->options.on_change(users->options.owner);
 }
 
-/* What nobody has set: made of the principal. */
+/* Derives a deterministic salt from the principal. */
 static void make_salt(const struct users *users, struct slice principal, struct user_salt *salt) {
   uint8_t digest[PASSWORD_HASH_SIZE];
   password_digest(slice_of(users->salt_secret, sizeof users->salt_secret), principal, digest);
@@ -169,7 +167,7 @@ void users_find_salt(const struct users *users, struct slice principal,
 }
 
 void users_fingerprint(const struct users *users, struct slice principal,
-                       uint8_t mark[PASSWORD_HASH_SIZE]) {
+                       uint8_t fingerprint[PASSWORD_HASH_SIZE]) {
   const struct user *user = find(users, principal);
   struct slice secret = slice_of(NULL, 0);
   if (user && user->token) {
@@ -177,7 +175,7 @@ void users_fingerprint(const struct users *users, struct slice principal,
   } else if (user) {
     secret = slice_of(user->credentials[PASSWORD_SHA256].hash, PASSWORD_HASH_SIZE);
   }
-  password_digest(slice_text("mark"), secret, mark);
+  password_digest(slice_text("mark"), secret, fingerprint);
 }
 
 bool users_find(const struct users *users, struct slice principal, unsigned *permissions) {
@@ -193,7 +191,7 @@ const char *users_acting_for(const struct users *users, const char *principal) {
   return user && user->owner ? user->owner : principal;
 }
 
-/* ------------------------------------------------------------------ the table */
+/* ------------------------------------------------------------------ loading */
 
 static unsigned permissions_of(struct slice names) {
   unsigned permissions = 0;
@@ -204,7 +202,7 @@ static unsigned permissions_of(struct slice names) {
   return permissions;
 }
 
-/* Reads the columns of an algorithm; what is incomplete is no credential. */
+/* Reads one algorithm's columns, ignoring an incomplete credential. */
 static void read_credential(struct users *users, const PGresult *rows, int row, int column,
                             size_t size, struct credential *credential) {
   struct slice salt = db_get_bytes(rows, row, column), hash = db_get_bytes(rows, row, column + 2);
@@ -218,12 +216,12 @@ static void read_credential(struct users *users, const PGresult *rows, int row, 
   credential->salt.iterations = (unsigned)iterations;
   memcpy(credential->salt.bytes, salt.data, salt.length);
   memcpy(credential->hash, hash.data, size);
-  if (credential->salt.iterations > users->greatest_iterations) {
-    users->greatest_iterations = credential->salt.iterations;
+  if (credential->salt.iterations > users->max_iterations) {
+    users->max_iterations = credential->salt.iterations;
   }
 }
 
-/* Whether the token of a user of the table has this hash. */
+/* Whether a database user's password has this hash. */
 static bool hash_is(const struct user *user, const uint8_t hash[PASSWORD_HASH_SIZE]) {
   const struct credential *credential = &user->credentials[PASSWORD_SHA256];
   return credential->is_known && password_hash_equals(credential->hash, hash);
@@ -237,7 +235,7 @@ static void add_row(struct users *users, struct user **set, const PGresult *rows
   if (!db_is_null(rows, row, USER_OWNER)) {
     user->owner = memory_copy_slice(db_get_bytes(rows, row, USER_OWNER));
     user->expires_ms = db_get_int8(rows, row, USER_EXPIRES_MS);
-    set_token(users, user, db_get_bytes(rows, row, USER_TOKEN));
+    set_password(users, user, db_get_bytes(rows, row, USER_TOKEN));
     users->delegated++;
     return;
   }
@@ -252,12 +250,12 @@ static void add_row(struct users *users, struct user **set, const PGresult *rows
   }
 }
 
-/* What an operator has to know about who may do what, when it has changed. */
+/* Logs changes in the number of users or in whether authentication is required. */
 static void report_users(struct users *users, bool was_required) {
   unsigned stored = HASH_COUNT(users->stored) - users->delegated;
-  bool is_news = stored != users->reported || users->is_required != was_required;
+  bool has_changed = stored != users->reported || users->is_required != was_required;
   users->reported = stored;
-  if (!is_news) return;
+  if (!has_changed) return;
   char count[16];
   snprintf(count, sizeof count, "%u", stored);
   if (users->is_required && !was_required && !users->options.is_enabled) {
@@ -286,7 +284,7 @@ static void report_users(struct users *users, bool was_required) {
 static void replace_table(struct users *users, const PGresult *rows) {
   struct user *set = NULL;
   bool was_required = users->is_required;
-  users->greatest_iterations = PASSWORD_HASH_ITERATIONS;
+  users->max_iterations = PASSWORD_HASH_ITERATIONS;
   users->delegated = 0;
   for (int row = 0; row < PQntuples(rows); row++) add_row(users, &set, rows, row);
   drop_all(&users->stored);
@@ -350,30 +348,32 @@ static void finish(struct user_login *login, enum login_outcome outcome) {
   struct users *users = login->users;
   if (outcome == LOGIN_ACCEPTED) metric_add(users->accepted, 1);
   if (outcome == LOGIN_REJECTED) {
-    metric_add(users->refused, 1);
+    metric_add(users->rejected, 1);
     login_report_failure(users->report, login->address, login->principal);
   }
   login->on_done(login, outcome);
 }
 
-/* A right token, or proof, as far as it can be told without a hash; for nobody it takes as long. */
-static bool is_seen_right(const struct users *users, struct user_login *login,
-                          const struct user *user) {
+/* Verifies a password or proof against cached values. Takes the same time for an unknown user. */
+static bool is_verified_by_cache(const struct users *users, struct user_login *login,
+                                 const struct user *user) {
   if (login->proof) {
     const struct credential *credential = user ? &user->credentials[login->algorithm] : NULL;
     bool is_known = credential && credential->is_known;
-    return login->proof->is_good(login->proof, is_known ? credential->hash : users->nobody) &&
+    return login->proof->is_good(login->proof, is_known ? credential->hash : users->dummy_hash) &&
            is_known;
   }
   bool is_known = user && user->has_digest;
-  return password_hash_equals(login->digest, is_known ? user->digest : users->nobody) && is_known;
+  return password_hash_equals(login->digest, is_known ? user->digest : users->dummy_hash) &&
+         is_known;
 }
 
-/* What needs no hash: what was right before, or a table that is not there yet. */
+/* Finishes a login that needs no hashing: a cache hit, or an unknown user before the table is
+ * loaded. */
 static bool finish_at_once(struct user_login *login) {
   const struct users *users = login->users;
   const struct user *user = find(users, login->principal);
-  if (is_seen_right(users, login, user)) {
+  if (is_verified_by_cache(users, login, user)) {
     finish(login, LOGIN_ACCEPTED);
   } else if (!user && !users->table.is_read) {
     finish(login, LOGIN_UNKNOWN);
@@ -383,22 +383,22 @@ static bool finish_at_once(struct user_login *login) {
   return true;
 }
 
-/* The token of a user of the table gets that user's hash, padded to the cost of the dearest, and so
- * does the own token of a user of the configuration whose hash a proof needs for the first time.
- * Everybody else gets a hash that nothing equals. */
+/* Chooses the hash to compute: a database user's stored one, or the SCRAM credential of a
+ * configured user on first use. All other logins get a dummy that never matches. The cost is always
+ * padded to the highest iteration count. */
 static void prepare_hash(const struct users *users, struct user_login *login,
                          const struct user *user) {
   bool needs_own =
       login->proof && user && user->token && !user->credentials[login->algorithm].is_known;
   bool is_stored = !login->proof && user && user->credentials[PASSWORD_SHA256].is_known;
-  memcpy(login->expected, users->nobody, PASSWORD_HASH_SIZE);
+  memcpy(login->expected, users->dummy_hash, PASSWORD_HASH_SIZE);
   make_salt(users, login->principal, &login->salt);
   if (is_stored) {
     login->salt = user->credentials[PASSWORD_SHA256].salt;
     memcpy(login->expected, user->credentials[PASSWORD_SHA256].hash, PASSWORD_HASH_SIZE);
   }
-  login->own_token = needs_own ? memory_copy_text(user->token) : NULL;
-  login->padding = users->greatest_iterations - login->salt.iterations;
+  login->own_password = needs_own ? memory_copy_text(user->token) : NULL;
+  login->padding = users->max_iterations - login->salt.iterations;
 }
 
 static void choose_next(struct users *users);
@@ -410,7 +410,7 @@ static struct user_login *of_job(struct worker_job *job) {
 static void run_hash(struct worker_job *job) {
   struct user_login *login = of_job(job);
   struct slice salt = slice_of(login->salt.bytes, login->salt.length);
-  struct slice token = login->own_token ? slice_text(login->own_token) : login->token;
+  struct slice token = login->own_password ? slice_text(login->own_password) : login->token;
   uint8_t unused[PASSWORD_HASH_SIZE];
   if (login->algorithm == PASSWORD_SHA512) {
     password_hash_sha512(token, salt, login->salt.iterations, login->computed);
@@ -421,7 +421,7 @@ static void run_hash(struct worker_job *job) {
 }
 
 /* The user may have been changed or removed while the hash was computed. */
-static bool token_was_right(struct user_login *login, struct user *user) {
+static bool verify_password(struct user_login *login, struct user *user) {
   bool matches = password_hash_equals(login->computed, login->expected);
   if (!user || !hash_is(user, login->expected) || !matches) return false;
   user->has_digest = true;
@@ -429,8 +429,9 @@ static bool token_was_right(struct user_login *login, struct user *user) {
   return true;
 }
 
-static bool proof_was_right(struct user_login *login, struct user *user) {
-  if (!login->own_token || !user || !user->token || strcmp(user->token, login->own_token) != 0) {
+static bool verify_proof(struct user_login *login, struct user *user) {
+  if (!login->own_password || !user || !user->token ||
+      strcmp(user->token, login->own_password) != 0) {
     return false;
   }
   struct credential *credential = &user->credentials[login->algorithm];
@@ -444,20 +445,20 @@ static void hash_done(struct worker_job *job) {
   struct user_login *login = of_job(job);
   struct users *users = login->users;
   struct user *user = find(users, login->principal);
-  bool is_right = login->proof ? proof_was_right(login, user) : token_was_right(login, user);
-  if (login->own_token) explicit_bzero(login->own_token, strlen(login->own_token));
-  free(login->own_token);
+  bool is_verified = login->proof ? verify_proof(login, user) : verify_password(login, user);
+  if (login->own_password) explicit_bzero(login->own_password, strlen(login->own_password));
+  free(login->own_password);
   explicit_bzero(login->computed, sizeof login->computed);
   explicit_bzero(login->digest, sizeof login->digest);
   users->is_hashing = false;
-  finish(login, is_right ? LOGIN_ACCEPTED : LOGIN_REJECTED);
+  finish(login, is_verified ? LOGIN_ACCEPTED : LOGIN_REJECTED);
   choose_next(users);
 }
 
-/* Hashes for whoever's turn it is. Those who wait with a token that has been found right meanwhile
- * need no hash any more: a thousand clients of one user that reconnect cost one. */
+/* Starts the next hash. Queued logins whose password was verified meanwhile skip it, so a thousand
+ * reconnecting clients of one user cost one hash. */
 static void choose_next(struct users *users) {
-  if (users->is_choosing) return; /* a login that ends here may begin another */
+  if (users->is_choosing) return; /* a login's callback may start another */
   users->is_choosing = true;
   struct login_ticket *ticket;
   while (!users->is_hashing && (ticket = login_queue_take(users->queue)) != NULL) {
@@ -498,7 +499,7 @@ void users_cancel_login(struct users *users, struct user_login *login) {
   finish(login, LOGIN_TIMED_OUT);
 }
 
-/* ------------------------------------------------------------------ life */
+/* ------------------------------------------------------------------ lifecycle */
 
 struct users *users_open(const struct users_options *options) {
   struct users *users = memory_allocate_zeroed(1, sizeof *users);
@@ -508,10 +509,10 @@ struct users *users_open(const struct users_options *options) {
                                       .statement = &login_users,
                                       .value = db_number(options->is_enabled),
                                       .on_read = on_table_read};
-  users->greatest_iterations = PASSWORD_HASH_ITERATIONS;
+  users->max_iterations = PASSWORD_HASH_ITERATIONS;
   users->reported = UINT_MAX;
   random_bytes(users->digest_key, sizeof users->digest_key);
-  random_bytes(users->nobody, sizeof users->nobody);
+  random_bytes(users->dummy_hash, sizeof users->dummy_hash);
   random_bytes(users->salt_secret, sizeof users->salt_secret);
   users->queue = login_queue_create();
   users->report = login_report_open(options->loop);
@@ -519,7 +520,7 @@ struct users *users_open(const struct users_options *options) {
       metric_counter("pgcursus_logins_total", "Logins decided, by outcome (accepted or refused).",
                      "outcome", NULL);
   users->accepted = metric_with(logins, "accepted", NULL);
-  users->refused = metric_with(logins, "rejected", NULL);
+  users->rejected = metric_with(logins, "rejected", NULL);
   return users;
 }
 

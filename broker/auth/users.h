@@ -77,7 +77,7 @@ enum login_outcome {
 
 /* A secret for signatures that changes with the user's password and is the same on all brokers. */
 void users_fingerprint(const struct users *users, struct slice principal,
-                       uint8_t mark[PASSWORD_HASH_SIZE]);
+                       uint8_t fingerprint[PASSWORD_HASH_SIZE]);
 
 /* SCRAM salt and iteration count. Unknown principals get one too, to prevent user enumeration. */
 struct user_salt {
@@ -108,7 +108,7 @@ struct user_login {
   struct worker_job job;
   struct users *users;
   enum password_algorithm algorithm; /* of the hash that is computed */
-  char *own_token;                   /* the user's password, hashed to verify a proof */
+  char *own_password;                /* the user's password, hashed to verify a proof */
   struct user_salt salt;
   unsigned padding;
   uint8_t expected[PASSWORD_HASH_SIZE], computed[PASSWORD_SHA512_SIZE], digest[PASSWORD_HASH_SIZE];

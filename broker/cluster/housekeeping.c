@@ -1,5 +1,5 @@
-/* Holds the housekeeping lock and runs the tasks of a table one step at a time. Must not know what
- * a task does. */
+/* Leader election and task scheduling. The tasks themselves are defined in
+ * log/housekeeping_tasks.c. */
 #include "cluster/housekeeping.h"
 
 #include <ev.h>
@@ -17,27 +17,27 @@
 /* The advisory lock in the two-integer key space; docs/internals/locking.md lists the keys. */
 #define LOCK_SQL "SELECT pg_try_advisory_lock(1885823843, 2)"
 
-#define ASK_INTERVAL_US 1000000  /* how soon a dead node's work is taken over */
-#define PING_INTERVAL_US 3000000 /* well below the session's idle_session_timeout */
-#define ANSWER_LIMIT_MS 15000
-#define REST_FACTOR 3 /* steps take at most a quarter of the time */
-#define REST_MIN_US 5000
-#define REST_MAX_US 1000000
+#define LOCK_INTERVAL_US 1000000 /* bounds the failover time */
+#define PING_INTERVAL_US 3000000 /* well below idle_session_timeout */
+#define RESPONSE_TIMEOUT_MS 15000
+#define PAUSE_FACTOR 3 /* steps take at most a quarter of the time */
+#define PAUSE_MIN_US 5000
+#define PAUSE_MAX_US 1000000
 #define CONFLICT_PAUSE_US 200000
 #define ERROR_PAUSE_US 1000000
 
-/* A step that cannot get a lock gives up, as publishers may be waiting for what it holds already. A
- * session that has been silent for long belongs to a node that is frozen: it loses the lock. */
+/* A step gives up quickly on a lock, because producers may be waiting for the locks that it holds.
+ * The idle timeout takes leadership away from a frozen broker. */
 static const char *const setup[] = {"SET statement_timeout = '10s'", "SET lock_timeout = '150ms'",
                                     "SET idle_session_timeout = '10s'", NULL};
 
-/* Statements that are not tasks come first. */
+/* The task statements follow the fixed ones. */
 enum { STATEMENT_LOCK, STATEMENT_PING, STATEMENT_SERIALIZABLE, STATEMENT_TASKS };
 
 static const struct db_statement fixed_statements[STATEMENT_TASKS] = {
     {"housekeeping_lock", LOCK_SQL, {0}},
     {"housekeeping_ping", "SELECT 1", {0}},
-    /* For the transaction that it begins. */
+    /* Applies only to the current transaction. */
     {"housekeeping_serializable", "SET transaction_isolation = 'serializable'", {0}},
 };
 
@@ -45,11 +45,11 @@ struct task_state {
   const struct housekeeping_task *task;
   int64_t due_us;
   struct metric_series *steps, *rows, *errors, *seconds;
-  struct metric_series *records, *bytes; /* NULL: it does not count them */
+  struct metric_series *records, *bytes; /* NULL unless `counts_removed` */
 };
 
-/* What the session is busy with; the loop sends nothing else until it is answered. */
-enum activity { IDLE, ASKING, PINGING, STEPPING };
+/* The statement in flight, of which there is at most one. */
+enum activity { IDLE, LOCKING, PINGING, STEPPING };
 
 struct housekeeping {
   struct db_batch batch; /* first: callbacks get it */
@@ -61,15 +61,14 @@ struct housekeeping {
   bool holds_lock;
   bool was_reported_lost;
   bool closing;
-  int64_t sent_us; /* when the session was last used */
-  int64_t rest_until_us;
+  int64_t sent_us; /* time of the last statement */
+  int64_t pause_until_us;
   ev_timer timer;
   struct db_call calls[2];
   struct db_parameter parameters[HOUSEKEEPING_MAX_PARAMETERS];
   union db_scalar scalars[HOUSEKEEPING_MAX_PARAMETERS];
   struct task_state *running;
-  int64_t rows_done, records_removed, bytes_removed; /* of the step in flight; count once it is
-                                                        committed */
+  int64_t rows_done, records_removed, bytes_removed; /* counted once the step commits */
   PGresult *rows;                                    /* likewise, for on_committed */
   bool is_more;
   bool got_lock;
@@ -80,15 +79,15 @@ static void housekeeping_proceed(struct housekeeping *housekeeping);
 
 /* ------------------------------------------------------------------ settings */
 
-static const void *setting_place(const struct config *config,
-                                 const struct housekeeping_setting *setting) {
+static const void *setting_address(const struct config *config,
+                                   const struct housekeeping_setting *setting) {
   return (const char *)config + setting->offset;
 }
 
 static int64_t interval_us(const struct housekeeping *housekeeping,
                            const struct task_state *state) {
   int64_t milliseconds;
-  memcpy(&milliseconds, setting_place(housekeeping->options.config, &state->task->interval),
+  memcpy(&milliseconds, setting_address(housekeeping->options.config, &state->task->interval),
          sizeof milliseconds);
   return milliseconds * 1000;
 }
@@ -96,14 +95,14 @@ static int64_t interval_us(const struct housekeeping *housekeeping,
 static struct db_parameter setting_value(const struct config *config,
                                          const struct housekeeping_setting *setting,
                                          union db_scalar *room) {
-  const void *place = setting_place(config, setting);
+  const void *address = setting_address(config, setting);
   switch (setting->type) {
     case DB_INT8:
-      return db_int8(room, *(const int64_t *)place);
+      return db_int8(room, *(const int64_t *)address);
     case DB_FLOAT8:
-      return db_float8(room, *(const double *)place);
+      return db_float8(room, *(const double *)address);
     default:
-      return db_bytes(slice_text(*(char *const *)place));
+      return db_bytes(slice_text(*(char *const *)address));
   }
 }
 
@@ -142,7 +141,7 @@ static void start_step(struct housekeeping *housekeeping, struct task_state *sta
                               STATEMENT_TASKS + (unsigned)(state - housekeeping->tasks));
 }
 
-/* ------------------------------------------------------------------ what comes next */
+/* ------------------------------------------------------------------ scheduling */
 
 static void wait_until(struct housekeeping *housekeeping, int64_t when_us, int64_t now_us) {
   double seconds = when_us > now_us ? (double)(when_us - now_us) / 1e6 : 0.;
@@ -160,8 +159,7 @@ static struct task_state *most_overdue(struct housekeeping *housekeeping) {
   return first;
 }
 
-/* The timer's word is not taken for what is to be done: it is worked out here, from the state
- * alone. */
+/* Derives the next action from the state alone, so it is safe to call at any time. */
 static void housekeeping_proceed(struct housekeeping *housekeeping) {
   if (housekeeping->closing || housekeeping->activity != IDLE ||
       !db_connection_can_send(housekeeping->connection)) {
@@ -169,17 +167,17 @@ static void housekeeping_proceed(struct housekeeping *housekeeping) {
   }
   int64_t now = clock_monotonic_us();
   if (!housekeeping->holds_lock) {
-    if (now >= housekeeping->sent_us + ASK_INTERVAL_US) {
-      housekeeping_send_statement(housekeeping, ASKING, STATEMENT_LOCK);
+    if (now >= housekeeping->sent_us + LOCK_INTERVAL_US) {
+      housekeeping_send_statement(housekeeping, LOCKING, STATEMENT_LOCK);
     } else {
-      wait_until(housekeeping, housekeeping->sent_us + ASK_INTERVAL_US, now);
+      wait_until(housekeeping, housekeeping->sent_us + LOCK_INTERVAL_US, now);
     }
     return;
   }
   struct task_state *state = most_overdue(housekeeping);
   int64_t ping_us = housekeeping->sent_us + PING_INTERVAL_US;
   int64_t step_us = state ? state->due_us : INT64_MAX;
-  if (step_us < housekeeping->rest_until_us) step_us = housekeeping->rest_until_us;
+  if (step_us < housekeeping->pause_until_us) step_us = housekeeping->pause_until_us;
   if (step_us <= now) {
     start_step(housekeeping, state);
   } else if (ping_us <= now) {
@@ -195,23 +193,23 @@ static void housekeeping_on_timer(struct ev_loop *loop, ev_timer *timer, int eve
   housekeeping_proceed(timer->data);
 }
 
-static void take_over(struct housekeeping *housekeeping) {
+static void become_leader(struct housekeeping *housekeeping) {
   housekeeping->holds_lock = true;
   metric_set(housekeeping->active, 1);
   int64_t now = clock_monotonic_us();
-  housekeeping->rest_until_us = now;
+  housekeeping->pause_until_us = now;
   for (unsigned i = 0; i < housekeeping->options.task_count; i++)
     housekeeping->tasks[i].due_us = now;
   report_event(REPORT_INFO, "this node keeps house now", NULL);
 }
 
-/* ------------------------------------------------------------------ answers */
+/* ------------------------------------------------------------------ results */
 
 static void housekeeping_on_result(struct db_batch *batch, unsigned call, const PGresult *result) {
   struct housekeeping *housekeeping = (struct housekeeping *)batch;
   (void)call;
   if (PQntuples(result) != 1) return;
-  if (housekeeping->activity == ASKING) {
+  if (housekeeping->activity == LOCKING) {
     housekeeping->got_lock = db_get_bool(result, 0, 0);
   } else if (housekeeping->activity == STEPPING) {
     housekeeping->rows_done = db_get_int8(result, 0, 0);
@@ -226,11 +224,11 @@ static void housekeeping_on_result(struct db_batch *batch, unsigned call, const 
   }
 }
 
-/* When to try again a step that failed. */
+/* The delay before a failed step is retried. */
 static int64_t pause_after_failure(struct housekeeping *housekeeping, enum db_outcome outcome,
                                    const struct db_failure *failure) {
   const struct task_state *state = housekeeping->running;
-  /* Lost a race, or waited too long for a lock: nothing is wrong. */
+  /* Serialization failures and lock timeouts are expected. */
   bool conflict = db_fault_is_conflict(failure->fault);
   if (outcome == DB_ROLLED_BACK) {
     metric_add(state->errors, 1);
@@ -248,9 +246,9 @@ static void finish_step(struct housekeeping *housekeeping, enum db_outcome outco
   struct task_state *state = housekeeping->running;
   int64_t now = clock_monotonic_us();
   int64_t took = now - housekeeping->sent_us;
-  int64_t rest = took * REST_FACTOR;
-  if (rest < REST_MIN_US) rest = REST_MIN_US;
-  if (rest > REST_MAX_US) rest = REST_MAX_US;
+  int64_t pause_us = took * PAUSE_FACTOR;
+  if (pause_us < PAUSE_MIN_US) pause_us = PAUSE_MIN_US;
+  if (pause_us > PAUSE_MAX_US) pause_us = PAUSE_MAX_US;
   metric_add(state->steps, 1);
   metric_observe(state->seconds, (double)took / 1e6);
   if (outcome != DB_COMMITTED) {
@@ -260,12 +258,12 @@ static void finish_step(struct housekeeping *housekeeping, enum db_outcome outco
     if (state->records) metric_add(state->records, (double)housekeeping->records_removed);
     if (state->bytes) metric_add(state->bytes, (double)housekeeping->bytes_removed);
     if (housekeeping->rows) state->task->on_committed(housekeeping->rows);
-    /* With more to do it is due after the rest: a task that is due by then already comes first. */
-    state->due_us = now + (housekeeping->is_more ? rest : interval_us(housekeeping, state));
+    /* With work left, the task is due after the pause, behind any task that is due earlier. */
+    state->due_us = now + (housekeeping->is_more ? pause_us : interval_us(housekeeping, state));
   }
   PQclear(housekeeping->rows);
   housekeeping->rows = NULL;
-  housekeeping->rest_until_us = now + rest;
+  housekeeping->pause_until_us = now + pause_us;
   housekeeping->running = NULL;
 }
 
@@ -275,13 +273,13 @@ static void housekeeping_on_done(struct db_batch *batch, enum db_outcome outcome
   enum activity activity = housekeeping->activity;
   housekeeping->activity = IDLE;
   if (activity == STEPPING) finish_step(housekeeping, outcome, failure);
-  if (activity == ASKING && outcome == DB_COMMITTED && housekeeping->got_lock) {
-    take_over(housekeeping);
+  if (activity == LOCKING && outcome == DB_COMMITTED && housekeeping->got_lock) {
+    become_leader(housekeeping);
   }
   housekeeping_proceed(housekeeping);
 }
 
-/* A new session asks at once; the lock went with the old one. */
+/* The lock ended with the old connection. A new one tries to take it immediately. */
 static void housekeeping_on_state(struct db_connection *connection, void *owner, bool ready,
                                   const char *reason) {
   struct housekeeping *housekeeping = owner;
@@ -295,11 +293,11 @@ static void housekeeping_on_state(struct db_connection *connection, void *owner,
   housekeeping->got_lock = false;
   metric_set(housekeeping->active, 0);
   if (!ready) return;
-  housekeeping->sent_us = clock_monotonic_us() - ASK_INTERVAL_US;
+  housekeeping->sent_us = clock_monotonic_us() - LOCK_INTERVAL_US;
   housekeeping_proceed(housekeeping);
 }
 
-/* ------------------------------------------------------------------ opening and closing */
+/* ------------------------------------------------------------------ lifecycle */
 
 static const double step_bounds[] = {0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.2, 0.5, 1, 5};
 
@@ -364,7 +362,7 @@ struct housekeeping *housekeeping_open(const struct housekeeping_options *option
       .setup = setup,
       .statements = housekeeping->statements,
       .statement_count = STATEMENT_TASKS + options->task_count,
-      .response_timeout_ms = ANSWER_LIMIT_MS,
+      .response_timeout_ms = RESPONSE_TIMEOUT_MS,
       .on_state = housekeeping_on_state,
       .owner = housekeeping,
   };

@@ -1,6 +1,5 @@
-/* Keeps this node registered and the list of nodes fresh. Owns the session that holds the
- * registration's lock, in which it also terminates the sessions of frozen brokers; must never be
- * asked to decide anything, since what it knows may be old. */
+/* Owns the connection that holds the registration lock, and also uses it to terminate the backends
+ * of frozen brokers. The list may be stale, so correctness must never depend on it. */
 #include "cluster/nodes.h"
 
 #include <ev.h>
@@ -16,18 +15,18 @@
 #include "db/database.h"
 
 #define REFRESH_SECONDS 2.0
-#define ANSWER_LIMIT_MS 5000
-#define TRUST_US 10000000 /* an older list is as good as none */
-/* Of PostgreSQL's connections, in percent: above this share the nodes' sessions are a warning. */
-#define CROWDED_PERCENT 80
+#define RESPONSE_TIMEOUT_MS 5000
+#define TRUST_US 10000000 /* an older list is treated as unknown */
+/* Warn when the brokers need this percentage of PostgreSQL's connections. */
+#define WARN_CONNECTIONS_PERCENT 80
 
-/* A session that has been silent for long belongs to a node that is frozen or cut off: it loses its
- * place. A broker registers again after a failover, so it does not wait for a standby. */
+/* The idle timeout deregisters a frozen or partitioned broker. Brokers register again after a
+ * failover, so registration does not wait for a standby. */
 static const char *const setup[] = {"SET statement_timeout = '5s'", "SET lock_timeout = '1s'",
                                     "SET idle_session_timeout = '10s'",
                                     "SET synchronous_commit = local", NULL};
 
-/* What node_list_read() wants, and what stands behind it in the session's own list. */
+/* The columns of node_list_read(), and the additional ones of STATEMENT_LIST. */
 #define NODE_COLUMNS "node_id, address, started_at, last_seen, is_alive"
 enum { CONNECTIONS_COLUMN = 5, NUMBER_COLUMN, CLUSTER_COLUMN };
 
@@ -48,7 +47,7 @@ static const struct db_statement statements[] = {
                         " FROM pgcursus.registered_brokers()",
                         {0}},
     [STATEMENT_LEAVE] = {"unregister_broker", "SELECT pgcursus.unregister_broker($1)", {DB_TEXT}},
-    /* Once a tick and no more often: it measures time by its calls. */
+    /* Must run at most once per tick, because it measures time by counting its calls. */
     [STATEMENT_TERMINATE] =
         {"terminate_stalled_sessions",
          "SELECT pid::text, application_name, error FROM pgcursus.terminate_stalled_sessions()",
@@ -61,20 +60,20 @@ struct nodes {
   struct db_connection *connection;
   struct db_parameter parameters[2];
   struct db_call call;
-  unsigned asked;    /* the statement in flight */
-  bool is_dirty;     /* the list is to be read again at once */
-  bool is_check_due; /* for stalled sessions */
+  unsigned sent_statement; /* the statement in flight */
+  bool is_dirty;           /* the list needs reloading */
+  bool is_check_due;       /* for stalled sessions */
   bool is_registered;
   bool leaving;
-  bool has_failed; /* a statement has, on a full disk for example */
-  bool was_told;   /* that the node id is taken */
+  bool has_failed;   /* a statement failed, for example on a full disk */
+  bool is_duplicate; /* a duplicate broker id has been logged */
   ev_timer timer;
   struct node_list list;
   struct arena arena; /* of the list */
   int64_t read_at_us;
   int32_t own_number;
   struct cluster_identity cluster;
-  unsigned crowd; /* the most nodes that were warned of */
+  unsigned warned_count; /* the highest broker count warned about */
 };
 
 /* ------------------------------------------------------------------ the list */
@@ -110,7 +109,7 @@ struct node_list nodes_list(const struct nodes *nodes, struct arena *arena) {
 }
 
 bool nodes_is_settled(const struct nodes *nodes) {
-  return nodes->own_number != 0 || nodes->was_told || nodes->has_failed;
+  return nodes->own_number != 0 || nodes->is_duplicate || nodes->has_failed;
 }
 
 int32_t nodes_own_number(const struct nodes *nodes) {
@@ -121,7 +120,7 @@ const struct cluster_identity *nodes_cluster(const struct nodes *nodes) {
   return &nodes->cluster;
 }
 
-/* In the alphabet of base64 for URLs, without padding. */
+/* Stores the cluster id and its unpadded base64url form. */
 static void note_cluster(struct nodes *nodes, struct slice id) {
   static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
   struct cluster_identity *cluster = &nodes->cluster;
@@ -144,14 +143,15 @@ bool nodes_has_others(const struct nodes *nodes) {
   return false;
 }
 
-/* Whoever connects when all connections are taken is refused, and an operator's psql is among them.
- */
-static void warn_of_crowd(struct nodes *nodes, int connections) {
+/* Exhausting max_connections would also lock out the operator's psql. */
+static void warn_of_connection_usage(struct nodes *nodes, int connections) {
   unsigned alive = 0;
   for (size_t i = 0; i < nodes->list.count; i++) alive += nodes->list.entries[i].is_alive;
   unsigned needed = alive * nodes->options.sessions;
-  if (alive <= nodes->crowd || needed * 100ull < (uint64_t)connections * CROWDED_PERCENT) return;
-  nodes->crowd = alive;
+  if (alive <= nodes->warned_count ||
+      needed * 100ull < (uint64_t)connections * WARN_CONNECTIONS_PERCENT)
+    return;
+  nodes->warned_count = alive;
   char counts[3][16];
   snprintf(counts[0], sizeof counts[0], "%u", alive);
   snprintf(counts[1], sizeof counts[1], "%u", needed);
@@ -172,18 +172,18 @@ static void take_list(struct nodes *nodes, const PGresult *rows) {
   }
   nodes->list = node_list_copy(list, &nodes->arena);
   nodes->read_at_us = clock_monotonic_us();
-  if (nodes->list.count) warn_of_crowd(nodes, db_get_int4(rows, 0, CONNECTIONS_COLUMN));
-  /* Somebody may have removed a registration that looked dead. */
+  if (nodes->list.count) warn_of_connection_usage(nodes, db_get_int4(rows, 0, CONNECTIONS_COLUMN));
+  /* A registration that appeared dead may have been removed. */
   const struct node_entry *own =
       placement_find(nodes->list.entries, nodes->list.count, slice_text(nodes->options.node_id));
   if (own) nodes->own_number = own->number;
   if (own == NULL || !own->is_alive) nodes->is_registered = false;
 }
 
-/* ------------------------------------------------------------------ the session */
+/* ------------------------------------------------------------------ the connection */
 
 static void nodes_send_statement(struct nodes *nodes, unsigned statement) {
-  nodes->asked = statement;
+  nodes->sent_statement = statement;
   nodes->parameters[0] = db_bytes(slice_text(nodes->options.node_id));
   nodes->parameters[1] = db_bytes(slice_text(nodes->options.address));
   nodes->call = (struct db_call){.statement = statement, .parameters = nodes->parameters};
@@ -197,7 +197,7 @@ static void nodes_proceed(struct nodes *nodes) {
   } else if (nodes->is_check_due) {
     nodes->is_check_due = false;
     nodes_send_statement(nodes, STATEMENT_TERMINATE);
-  } else if (!nodes->is_registered && nodes->asked != STATEMENT_REGISTER) {
+  } else if (!nodes->is_registered && nodes->sent_statement != STATEMENT_REGISTER) {
     nodes_send_statement(nodes, STATEMENT_REGISTER);
   } else if (nodes->is_dirty) {
     nodes->is_dirty = false;
@@ -208,13 +208,13 @@ static void nodes_proceed(struct nodes *nodes) {
 static void note_registration(struct nodes *nodes, bool registered) {
   nodes->is_registered = registered;
   if (registered) nodes->is_dirty = true; /* otherwise listing and registering would alternate */
-  if (!registered && !nodes->was_told) {
+  if (!registered && !nodes->is_duplicate) {
     report_event(
         REPORT_ERROR,
         "another node has this node id; give each its own with --broker-id or --advertised-host",
         "node", nodes->options.node_id, NULL);
   }
-  nodes->was_told = !registered;
+  nodes->is_duplicate = !registered;
 }
 
 static void report_terminations(const PGresult *rows) {
@@ -231,11 +231,11 @@ static void report_terminations(const PGresult *rows) {
 static void nodes_on_result(struct db_batch *batch, unsigned call, const PGresult *result) {
   struct nodes *nodes = (struct nodes *)batch;
   (void)call;
-  if (nodes->asked == STATEMENT_LIST) {
+  if (nodes->sent_statement == STATEMENT_LIST) {
     take_list(nodes, result);
-  } else if (nodes->asked == STATEMENT_TERMINATE) {
+  } else if (nodes->sent_statement == STATEMENT_TERMINATE) {
     report_terminations(result);
-  } else if (nodes->asked == STATEMENT_REGISTER && PQntuples(result) == 1) {
+  } else if (nodes->sent_statement == STATEMENT_REGISTER && PQntuples(result) == 1) {
     note_registration(nodes, db_get_bool(result, 0, 0));
   }
 }
@@ -243,12 +243,12 @@ static void nodes_on_result(struct db_batch *batch, unsigned call, const PGresul
 static void nodes_on_done(struct db_batch *batch, enum db_outcome outcome,
                           const struct db_failure *failure) {
   struct nodes *nodes = (struct nodes *)batch;
-  if (nodes->asked == STATEMENT_LEAVE) nodes->is_registered = false;
+  if (nodes->sent_statement == STATEMENT_LEAVE) nodes->is_registered = false;
   if (outcome == DB_ROLLED_BACK) {
     nodes->has_failed = true;
     report_event(REPORT_WARN, "the registry of nodes cannot be read or written", "sqlstate",
                  failure->sqlstate, "reason", failure->message, NULL);
-    if (nodes->asked != STATEMENT_TERMINATE) return; /* the next tick tries again */
+    if (nodes->sent_statement != STATEMENT_TERMINATE) return; /* the next tick tries again */
   }
   nodes_proceed(nodes);
 }
@@ -258,13 +258,13 @@ static void nodes_on_tick(struct ev_loop *loop, ev_timer *timer, int events) {
   (void)loop;
   (void)events;
   if (db_connection_in_flight(nodes->connection) == 0)
-    nodes->asked = STATEMENT_LIST; /* a refused registration may be tried again */
+    nodes->sent_statement = STATEMENT_LIST; /* allows a failed registration to be retried */
   nodes->is_dirty = true;
   nodes->is_check_due = true;
   nodes_proceed(nodes);
 }
 
-/* The lock went with the old session. */
+/* The lock ended with the old connection. */
 static void nodes_on_state(struct db_connection *connection, void *owner, bool ready,
                            const char *reason) {
   struct nodes *nodes = owner;
@@ -272,17 +272,17 @@ static void nodes_on_state(struct db_connection *connection, void *owner, bool r
   (void)reason;
   nodes->is_registered = false;
   if (!ready) return;
-  nodes->asked = STATEMENT_LIST;
+  nodes->sent_statement = STATEMENT_LIST;
   nodes->is_dirty = true;
   nodes_proceed(nodes);
 }
 
-/* ------------------------------------------------------------------ life */
+/* ------------------------------------------------------------------ lifecycle */
 
 struct nodes *nodes_open(const struct nodes_options *options) {
   struct nodes *nodes = memory_allocate_zeroed(1, sizeof *nodes);
   nodes->options = *options;
-  nodes->asked = STATEMENT_LIST;
+  nodes->sent_statement = STATEMENT_LIST;
   nodes->batch.on_result = nodes_on_result;
   nodes->batch.on_done = nodes_on_done;
   const struct db_connection_options connection_options = {
@@ -290,7 +290,7 @@ struct nodes *nodes_open(const struct nodes_options *options) {
       .setup = setup,
       .statements = statements,
       .statement_count = sizeof statements / sizeof *statements,
-      .response_timeout_ms = ANSWER_LIMIT_MS,
+      .response_timeout_ms = RESPONSE_TIMEOUT_MS,
       .on_state = nodes_on_state,
       .owner = nodes,
   };

@@ -1,4 +1,3 @@
-/* Highest random weight. Knows no database and no clock. */
 #include "cluster/placement.h"
 
 #include <stdio.h>
@@ -6,8 +5,7 @@
 
 #include "base/hash.h"
 
-/* Spreads the bits: the hash below differs little between keys that end alike. (The finalizer of
- * MurmurHash3.) */
+/* The MurmurHash3 finalizer. FNV-1a alone mixes similar keys poorly. */
 static uint64_t mix(uint64_t value) {
   value ^= value >> 33;
   value *= 0xff51afd7ed558ccdULL;

@@ -1,5 +1,5 @@
-/* Asks PostgreSQL three questions, one after another, and keeps the answers. Must never decide
- * anything: what it knows is old. */
+/* Runs three queries in sequence and caches the results. They are stale, so correctness must never
+ * depend on them. */
 #include "cluster/stats.h"
 
 #include <math.h>
@@ -16,19 +16,19 @@
 #include "db/control.h"
 
 #define TIMEOUT_US 10000000
-/* Of metrics, however often somebody comes for them. */
+/* Minimum refresh interval for metrics, whatever the scrape rate. */
 #define METRICS_AGE_US 5000000
-/* Then the results say nothing about now, and are not shown. */
-#define USELESS_AGE_US 300000000
-/* PostgreSQL has this much rest for the time that a survey took. */
-#define REST_FACTOR 20
+/* Older results are not shown. */
+#define MAX_AGE_US 300000000
+/* The pause after a collection, as a multiple of its duration. */
+#define PAUSE_FACTOR 20
 
-static CONTROL_STATEMENT(group_lag_stats,
+static CONTROL_STATEMENT(stats_groups,
                          .sql =
                              "SELECT \"group\", topic, partition, lag, waits_seconds, total"
                              " FROM pgcursus.group_lag_stats($1)",
                          .types = {DB_INT4}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-static CONTROL_STATEMENT(topic_size_stats,
+static CONTROL_STATEMENT(stats_topics,
                          .sql =
                              "SELECT topic, partitions, records, bytes, appended, record_bytes,"
                              " cleanup_policy, auth_policy, read_acl, retention_ms, retention_bytes"
@@ -40,27 +40,27 @@ static CONTROL_STATEMENT(stats_server,
                              " standby_delay_seconds, slot_bytes FROM pgcursus.postgresql_stats()",
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 
-enum question { GROUPS, TOPICS, SERVER, QUESTIONS };
+enum stats_query { GROUPS, TOPICS, SERVER, QUERY_COUNT };
 
-static const struct control_statement *const statements[QUESTIONS] = {
-    [GROUPS] = &group_lag_stats, [TOPICS] = &topic_size_stats, [SERVER] = &stats_server};
+static const struct control_statement *const statements[QUERY_COUNT] = {
+    [GROUPS] = &stats_groups, [TOPICS] = &stats_topics, [SERVER] = &stats_server};
 
 struct stats {
   struct control_call call; /* first: callbacks get it */
   struct control *control;
   int64_t limit;
-  bool is_asking;
-  enum question asked;
-  int64_t began_us, rest_until_us;
-  int64_t shown_since_us; /* when that of the results began */
+  bool is_collecting;
+  enum stats_query current;
+  int64_t began_us, pause_until_us;
+  int64_t shown_since_us; /* start of the collection in `results` */
   struct stats_wait *waits;
-  PGresult *answers[QUESTIONS]; /* so far */
+  PGresult *pending[QUERY_COUNT]; /* of the collection in progress */
   struct stats_results results;
-  PGresult *shown[QUESTIONS]; /* the results' texts are theirs */
-  struct arena arena;         /* of the results */
+  PGresult *shown[QUERY_COUNT]; /* own the strings in `results` */
+  struct arena arena;           /* of the results */
 };
 
-/* ------------------------------------------------------------------ answers */
+/* ------------------------------------------------------------------ results */
 
 static void read_groups(struct stats *stats, const PGresult *rows) {
   int count = PQntuples(rows);
@@ -81,8 +81,8 @@ static double limit_or_nan(const PGresult *rows, int row, int column) {
   return db_is_null(rows, row, column) ? NAN : (double)db_get_int8(rows, row, column);
 }
 
-/* What was appended to the topic by the time of the survey before. Both are in the order of names.
- * A topic that was not there yet, or was emptied, has begun with nothing. */
+/* The topic's append count at the previous collection, or 0 if it is new or was truncated. Both
+ * lists are sorted by name. */
 static int64_t appended_before(const struct stats_results *before, size_t *position,
                                const struct stats_topic *topic) {
   while (*position < before->topic_count &&
@@ -113,8 +113,8 @@ static void read_topics(struct stats *stats, const PGresult *rows,
                                        .read_acl = PQgetvalue(rows, row, 8),
                                        .retention_ms = limit_or_nan(rows, row, 9),
                                        .retention_bytes = limit_or_nan(rows, row, 10)};
-    int64_t news = topics[row].appended - appended_before(before, &position, &topics[row]);
-    topics[row].records_per_second = before->taken_us ? (double)news / seconds : NAN;
+    int64_t appended = topics[row].appended - appended_before(before, &position, &topics[row]);
+    topics[row].records_per_second = before->taken_us ? (double)appended / seconds : NAN;
   }
   stats->results.topics = topics;
   stats->results.topic_count = (size_t)count;
@@ -128,50 +128,50 @@ static void read_server(struct stats *stats, const PGresult *rows) {
                                                 .slot_bytes = db_get_int8(rows, 0, 4)};
 }
 
-static void drop_answers(PGresult *answers[static QUESTIONS]) {
-  for (unsigned i = 0; i < QUESTIONS; i++) {
-    PQclear(answers[i]);
-    answers[i] = NULL;
+static void clear_rows(PGresult *pending[static QUERY_COUNT]) {
+  for (unsigned i = 0; i < QUERY_COUNT; i++) {
+    PQclear(pending[i]);
+    pending[i] = NULL;
   }
 }
 
-/* The results before are needed until the new ones are there. */
-static void show_answers(struct stats *stats) {
+/* Publishes the new results. The previous ones are freed last, because rates depend on them. */
+static void publish_results(struct stats *stats) {
   struct arena arena = stats->arena;
   const struct stats_results before = stats->results;
-  PGresult *shown[QUESTIONS];
+  PGresult *shown[QUERY_COUNT];
   memcpy(shown, stats->shown, sizeof shown);
-  memcpy(stats->shown, stats->answers, sizeof stats->shown);
-  memset(stats->answers, 0, sizeof stats->answers);
+  memcpy(stats->shown, stats->pending, sizeof stats->shown);
+  memset(stats->pending, 0, sizeof stats->pending);
   stats->arena = (struct arena){0};
   read_groups(stats, stats->shown[GROUPS]);
   read_topics(stats, stats->shown[TOPICS], &before);
   read_server(stats, stats->shown[SERVER]);
   stats->results.taken_us = clock_monotonic_us();
-  drop_answers(shown);
+  clear_rows(shown);
   arena_release(&arena);
 }
 
-/* ------------------------------------------------------------------ questions */
+/* ------------------------------------------------------------------ queries */
 
-static void survey_on_answer(struct control_call *call, const struct control_result *result);
+static void stats_on_result(struct control_call *call, const struct control_result *result);
 
-static void ask(struct stats *stats, enum question question) {
-  stats->asked = question;
-  stats->call = (struct control_call){.statement = statements[question],
+static void send_query(struct stats *stats, enum stats_query stats_query) {
+  stats->current = stats_query;
+  stats->call = (struct control_call){.statement = statements[stats_query],
                                       .deadline_us = clock_monotonic_us() + TIMEOUT_US,
-                                      .on_done = survey_on_answer,
+                                      .on_done = stats_on_result,
                                       .keeps_rows = true};
   control_submit(stats->control, &stats->call, DB_VALUES(db_number(stats->limit)));
 }
 
 static void begin(struct stats *stats) {
-  stats->is_asking = true;
+  stats->is_collecting = true;
   stats->began_us = clock_monotonic_us();
-  ask(stats, GROUPS);
+  send_query(stats, GROUPS);
 }
 
-/* Those who want to see what they have done since it began wait for the next one. */
+/* Waiters that need a later collection than this one stay queued. */
 static void end_waits(struct stats *stats, bool is_taken) {
   struct stats_wait *waits = stats->waits, *wait, *next;
   stats->waits = NULL;
@@ -182,7 +182,7 @@ static void end_waits(struct stats *stats, bool is_taken) {
       wait->on_done(wait, is_taken ? &stats->results : NULL);
     }
   }
-  if (stats->waits && !stats->is_asking) begin(stats);
+  if (stats->waits && !stats->is_collecting) begin(stats);
 }
 
 void stats_wait(struct stats *stats, struct stats_wait *wait, int64_t since_us) {
@@ -193,36 +193,36 @@ void stats_wait(struct stats *stats, struct stats_wait *wait, int64_t since_us) 
     return;
   }
   LL_PREPEND(stats->waits, wait);
-  if (!stats->is_asking) begin(stats);
+  if (!stats->is_collecting) begin(stats);
 }
 
-static void survey_on_answer(struct control_call *call, const struct control_result *result) {
+static void stats_on_result(struct control_call *call, const struct control_result *result) {
   struct stats *stats = (struct stats *)call;
-  bool is_answered = result->status == CONTROL_OK;
-  if (is_answered) stats->answers[stats->asked] = result->rows;
-  if (is_answered && stats->asked + 1 < QUESTIONS) {
-    ask(stats, stats->asked + 1);
+  bool has_succeeded = result->status == CONTROL_OK;
+  if (has_succeeded) stats->pending[stats->current] = result->rows;
+  if (has_succeeded && stats->current + 1 < QUERY_COUNT) {
+    send_query(stats, stats->current + 1);
     return;
   }
-  if (is_answered) {
-    show_answers(stats);
+  if (has_succeeded) {
+    publish_results(stats);
     stats->shown_since_us = stats->began_us;
   }
-  drop_answers(stats->answers);
+  clear_rows(stats->pending);
   int64_t now = clock_monotonic_us();
-  stats->rest_until_us = now + (now - stats->began_us) * REST_FACTOR;
-  stats->is_asking = false;
-  end_waits(stats, is_answered);
+  stats->pause_until_us = now + (now - stats->began_us) * PAUSE_FACTOR;
+  stats->is_collecting = false;
+  end_waits(stats, has_succeeded);
 }
 
 const struct stats_results *stats_latest(struct stats *stats, int64_t age_us) {
   int64_t now = clock_monotonic_us();
   int64_t taken_us = stats->results.taken_us;
   bool is_old = taken_us == 0 || now - taken_us > age_us;
-  if (is_old && !stats->is_asking && now >= stats->rest_until_us) {
+  if (is_old && !stats->is_collecting && now >= stats->pause_until_us) {
     begin(stats);
   }
-  return taken_us && now - taken_us < USELESS_AGE_US ? &stats->results : NULL;
+  return taken_us && now - taken_us < MAX_AGE_US ? &stats->results : NULL;
 }
 
 /* ------------------------------------------------------------------ metrics */
@@ -260,7 +260,7 @@ static int compare_sizes(const void *a, const void *b) {
   return (size < other) - (size > other);
 }
 
-/* The largest ones. */
+/* Writes the `limit` largest topics. */
 static void write_topics(const struct stats_results *results, size_t limit, struct buffer *out) {
   static const char records[] = "pgcursus_topic_records", bytes[] = "pgcursus_topic_bytes";
   size_t count = results->topic_count;
@@ -292,9 +292,9 @@ void stats_write_metrics(struct stats *stats, struct buffer *out) {
   write_groups(results, out);
   size_t limit = (size_t)stats->limit;
   write_topics(results, limit, out);
-  size_t topics_left_out = results->topic_count > limit ? results->topic_count - limit : 0;
+  size_t topics_omitted = results->topic_count > limit ? results->topic_count - limit : 0;
   write_gauge(out, "pgcursus_metrics_omitted_series",
-              (double)(results->group_total - results->group_count + topics_left_out),
+              (double)(results->group_total - results->group_count + topics_omitted),
               "Partitions of groups, and topics, beyond metrics_max_series.");
   write_gauge(out, "pgcursus_postgresql_connections", server->connections,
               "Connections that PostgreSQL has, from whomever.");
@@ -310,7 +310,7 @@ void stats_write_metrics(struct stats *stats, struct buffer *out) {
               "Write-ahead log kept for the replication slot that is furthest behind.");
 }
 
-/* ------------------------------------------------------------------ life */
+/* ------------------------------------------------------------------ lifecycle */
 
 struct stats *stats_open(struct control *control, int64_t limit) {
   struct stats *stats = memory_allocate_zeroed(1, sizeof *stats);
@@ -321,8 +321,8 @@ struct stats *stats_open(struct control *control, int64_t limit) {
 
 void stats_close(struct stats *stats) {
   if (stats == NULL) return;
-  drop_answers(stats->answers);
-  drop_answers(stats->shown);
+  clear_rows(stats->pending);
+  clear_rows(stats->shown);
   arena_release(&stats->arena);
   free(stats);
 }

@@ -9,26 +9,26 @@
 #include "server/client.h"
 #include "server/request.h"
 
-#define PEER_COLUMNS                                                             \
+#define CLASSIC_COLUMNS                                                          \
   "status, wait_ms, member_id, generation, protocol_type, protocol, leader_id, " \
   "skips_assignment, members, instances, metadata, assignment"
-enum peer_column {
-  PEER_STATUS,
-  PEER_WAIT_MS,
-  PEER_MEMBER_ID,
-  PEER_GENERATION,
-  PEER_PROTOCOL_TYPE,
-  PEER_PROTOCOL,
-  PEER_LEADER_ID,
-  PEER_SKIPS_ASSIGNMENT,
-  PEER_MEMBERS,
-  PEER_INSTANCES,
-  PEER_METADATA,
-  PEER_ASSIGNMENT,
+enum classic_column {
+  CLASSIC_COLUMN_STATUS,
+  CLASSIC_COLUMN_WAIT_MS,
+  CLASSIC_COLUMN_MEMBER_ID,
+  CLASSIC_COLUMN_GENERATION,
+  CLASSIC_COLUMN_PROTOCOL_TYPE,
+  CLASSIC_COLUMN_PROTOCOL,
+  CLASSIC_COLUMN_LEADER_ID,
+  CLASSIC_COLUMN_SKIPS_ASSIGNMENT,
+  CLASSIC_COLUMN_MEMBERS,
+  CLASSIC_COLUMN_INSTANCES,
+  CLASSIC_COLUMN_METADATA,
+  CLASSIC_COLUMN_ASSIGNMENT,
 };
 
 static CONTROL_STATEMENT(classic_join,
-                         .sql = "SELECT " PEER_COLUMNS
+                         .sql = "SELECT " CLASSIC_COLUMNS
                                 " FROM pgcursus.classic_group_join_member($1, $2, $3, $4, $5, $6, "
                                 "$7, $8, $9, $10, $11, $12, $13, $14, "
                                 "$15, $16)",
@@ -39,24 +39,24 @@ static CONTROL_STATEMENT(classic_join,
                          .is_exclusive = true);
 static CONTROL_STATEMENT(
     classic_sync,
-    .sql = "SELECT " PEER_COLUMNS
+    .sql = "SELECT " CLASSIC_COLUMNS
            " FROM pgcursus.classic_group_sync_member($1, $2, $3, $4, $5, $6, $7, $8)",
     .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_TEXT, DB_TEXT, DB_TEXT_ARRAY, DB_BYTEA_ARRAY},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true);
 static CONTROL_STATEMENT(
-    classic_group_sync_late,
-    .sql = "SELECT " PEER_COLUMNS
+    classic_sync_late,
+    .sql = "SELECT " CLASSIC_COLUMNS
            " FROM pgcursus.classic_group_sync_late($1, $2, $3, $4, $5, $6, $7, $8)",
     .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_TEXT, DB_TEXT, DB_TEXT_ARRAY, DB_BYTEA_ARRAY},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true);
-static CONTROL_STATEMENT(classic_group_record_heartbeat,
+static CONTROL_STATEMENT(classic_heartbeat,
                          .sql =
                              "SELECT status, group_id, generation FROM "
                              "pgcursus.classic_group_record_heartbeat($1, $2, $3, $4)",
                          .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8},
                          .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true,
                          .skips_standby = true);
-static CONTROL_STATEMENT(classic_group_remove_members,
+static CONTROL_STATEMENT(classic_leave,
                          .sql = "SELECT pgcursus.classic_group_remove_members($1, $2, $3)",
                          .types = {DB_TEXT, DB_TEXT_ARRAY, DB_TEXT_ARRAY},
                          .isolation = CONTROL_READ_COMMITTED, .is_exclusive = true);
@@ -83,9 +83,9 @@ const char *classic_group_state_name(struct slice state) {
   return "Dead";
 }
 
-/* ------------------------------------------------------------------ answers */
+/* ------------------------------------------------------------------ results */
 
-static enum classic_status peer_status_of(struct slice word) {
+static enum classic_status classic_status_of(struct slice word) {
   static const struct {
     const char *word;
     enum classic_status status;
@@ -116,46 +116,47 @@ static struct slice not_null(struct slice text) {
   return text.data ? text : slice_text("");
 }
 
-static void peer_list_members(struct request *request, const PGresult *rows,
-                              struct classic_result *answer) {
+static void classic_read_members(struct request *request, const PGresult *rows,
+                                 struct classic_result *outcome) {
   struct cursor members, instances, metadata;
-  answer->member_count = db_array_open(&members, db_get_bytes(rows, 0, PEER_MEMBERS));
-  db_array_open(&instances, db_get_bytes(rows, 0, PEER_INSTANCES));
-  db_array_open(&metadata, db_get_bytes(rows, 0, PEER_METADATA));
-  answer->members = arena_allocate(&request->arena, answer->member_count * sizeof *answer->members);
-  for (uint32_t i = 0; i < answer->member_count; i++) {
-    answer->members[i] = (struct classic_member){.id = db_array_next(&members),
-                                                 .instance = db_array_next(&instances),
-                                                 .metadata = db_array_next(&metadata)};
+  outcome->member_count = db_array_open(&members, db_get_bytes(rows, 0, CLASSIC_COLUMN_MEMBERS));
+  db_array_open(&instances, db_get_bytes(rows, 0, CLASSIC_COLUMN_INSTANCES));
+  db_array_open(&metadata, db_get_bytes(rows, 0, CLASSIC_COLUMN_METADATA));
+  outcome->members =
+      arena_allocate(&request->arena, outcome->member_count * sizeof *outcome->members);
+  for (uint32_t i = 0; i < outcome->member_count; i++) {
+    outcome->members[i] = (struct classic_member){.id = db_array_next(&members),
+                                                  .instance = db_array_next(&instances),
+                                                  .metadata = db_array_next(&metadata)};
   }
 }
 
-static struct classic_result peer_read_answer(struct request *request, const PGresult *rows) {
-  struct classic_result answer = {
-      .status = peer_status_of(db_get_bytes(rows, 0, PEER_STATUS)),
-      .member_id = not_null(db_get_bytes(rows, 0, PEER_MEMBER_ID)),
-      .generation = db_get_int8(rows, 0, PEER_GENERATION),
-      .protocol_type = db_get_bytes(rows, 0, PEER_PROTOCOL_TYPE),
-      .protocol = db_get_bytes(rows, 0, PEER_PROTOCOL),
-      .leader_id = db_get_bytes(rows, 0, PEER_LEADER_ID),
-      .skips_assignment = db_get_bool(rows, 0, PEER_SKIPS_ASSIGNMENT),
-      .assignment = not_null(db_get_bytes(rows, 0, PEER_ASSIGNMENT)),
+static struct classic_result classic_read_result(struct request *request, const PGresult *rows) {
+  struct classic_result outcome = {
+      .status = classic_status_of(db_get_bytes(rows, 0, CLASSIC_COLUMN_STATUS)),
+      .member_id = not_null(db_get_bytes(rows, 0, CLASSIC_COLUMN_MEMBER_ID)),
+      .generation = db_get_int8(rows, 0, CLASSIC_COLUMN_GENERATION),
+      .protocol_type = db_get_bytes(rows, 0, CLASSIC_COLUMN_PROTOCOL_TYPE),
+      .protocol = db_get_bytes(rows, 0, CLASSIC_COLUMN_PROTOCOL),
+      .leader_id = db_get_bytes(rows, 0, CLASSIC_COLUMN_LEADER_ID),
+      .skips_assignment = db_get_bool(rows, 0, CLASSIC_COLUMN_SKIPS_ASSIGNMENT),
+      .assignment = not_null(db_get_bytes(rows, 0, CLASSIC_COLUMN_ASSIGNMENT)),
   };
-  if (!PQgetisnull(rows, 0, PEER_MEMBERS)) peer_list_members(request, rows, &answer);
-  return answer;
+  if (!PQgetisnull(rows, 0, CLASSIC_COLUMN_MEMBERS)) classic_read_members(request, rows, &outcome);
+  return outcome;
 }
 
-/* Nothing to tell yet: the request has been parked again. */
-static bool peer_must_wait(struct parked *parked, const struct control_result *result) {
+/* Parks the request and returns true if the result says to wait. */
+static bool classic_must_wait(struct parked *parked, const struct control_result *result) {
   if (result->status != CONTROL_OK ||
-      !slice_equals_text(db_get_bytes(result->rows, 0, PEER_STATUS), "wait")) {
+      !slice_equals_text(db_get_bytes(result->rows, 0, CLASSIC_COLUMN_STATUS), "wait")) {
     return false;
   }
-  parked_wait(parked, db_get_int4(result->rows, 0, PEER_WAIT_MS));
+  parked_wait(parked, db_get_int4(result->rows, 0, CLASSIC_COLUMN_WAIT_MS));
   return true;
 }
 
-/* ------------------------------------------------------------------ joining */
+/* ------------------------------------------------------------------ JoinGroup */
 
 static void join_end(struct request *request, enum classic_status status) {
   const struct classic_join *join = request->state;
@@ -171,8 +172,8 @@ static void join_on_left(struct request *request, enum classic_status status,
   join_end(request, CLASSIC_CANCELLED);
 }
 
-/* A member that never hears of its id would keep the others waiting. */
-static void join_give_up(struct request *request) {
+/* Removes a member that will never learn its id, since it would stall the rebalance. */
+static void join_cancel(struct request *request) {
   const struct classic_join *join = request->state;
   if (!join->leaves_if_disconnected || join->member.length == 0) {
     join_end(request, CLASSIC_CANCELLED);
@@ -183,26 +184,26 @@ static void join_give_up(struct request *request) {
   classic_group_leave(request, join->group, member, 1, join_on_left);
 }
 
-static void join_on_answer(struct request *request, const struct control_result *result) {
+static void join_on_result(struct request *request, const struct control_result *result) {
   struct classic_join *join = request->state;
   if (result->status == CONTROL_OK) {
-    join->member = not_null(db_get_bytes(result->rows, 0, PEER_MEMBER_ID));
+    join->member = not_null(db_get_bytes(result->rows, 0, CLASSIC_COLUMN_MEMBER_ID));
   }
-  if (peer_must_wait((struct parked *)join, result)) return;
+  if (classic_must_wait((struct parked *)join, result)) return;
   parked_end((struct parked *)join);
   if (join->is_cancelled && join->leaves_if_disconnected) {
-    join_give_up(request);
+    join_cancel(request);
     return;
   }
   if (result->status != CONTROL_OK) {
     join_end(request, classic_status_of_failure(result));
     return;
   }
-  const struct classic_result answer = peer_read_answer(request, result->rows);
-  join->on_done(request, &answer);
+  const struct classic_result outcome = classic_read_result(request, result->rows);
+  join->on_done(request, &outcome);
 }
 
-static void join_ask(struct request *request) {
+static void join_query(struct request *request) {
   const struct classic_join *join = request->state;
   const char *host = arena_format(&request->arena, "/%s", client_peer(request->client));
   request_query(
@@ -214,7 +215,7 @@ static void join_ask(struct request *request) {
                 db_text(join->type), db_text(join->names), db_text(join->metadata),
                 db_text(join->topics), db_number(join->needs_id), db_number(join->may_skip),
                 db_number(join->initial_delay_ms)),
-      join_on_answer);
+      join_on_result);
 }
 
 static void add_pair(struct db_array *texts, struct db_array *bytes, struct slice text,
@@ -234,30 +235,31 @@ void classic_join_add_protocol(struct classic_join *join, struct slice protocol,
 }
 
 void classic_group_join(struct request *request, struct classic_join *join) {
-  classic_join_add_protocol(join, slice_of(NULL, 0), slice_of(NULL, 0)); /* there may be none */
+  classic_join_add_protocol(join, slice_of(NULL, 0),
+                            slice_of(NULL, 0)); /* initializes empty arrays */
   join->names = db_array_keep(&join->protocol_names, &request->arena);
   join->metadata = db_array_keep(&join->protocol_metadata, &request->arena);
   join->request = request;
-  join->query = join_ask;
-  join->cancel = join_give_up;
+  join->query = join_query;
+  join->cancel = join_cancel;
   request->state = join;
   parked_begin((struct parked *)join);
 }
 
-/* ------------------------------------------------------------------ parts */
+/* ------------------------------------------------------------------ SyncGroup */
 
 static void sync_end(struct request *request, enum classic_status status) {
   const struct classic_sync *sync = request->state;
   sync->on_done(request, &(struct classic_result){.status = status, .assignment = slice_text("")});
 }
 
-static void sync_give_up(struct request *request) {
+static void sync_cancel(struct request *request) {
   sync_end(request, CLASSIC_CANCELLED);
 }
 
-static void sync_on_answer(struct request *request, const struct control_result *result) {
+static void sync_on_result(struct request *request, const struct control_result *result) {
   struct classic_sync *sync = request->state;
-  if (peer_must_wait((struct parked *)sync, result)) {
+  if (classic_must_wait((struct parked *)sync, result)) {
     sync->has_waited = true;
     return;
   }
@@ -266,60 +268,60 @@ static void sync_on_answer(struct request *request, const struct control_result 
     sync_end(request, classic_status_of_failure(result));
     return;
   }
-  struct classic_result answer = peer_read_answer(request, result->rows);
-  if (sync->is_lenient && sync->has_waited && answer.status != CLASSIC_OK) {
+  struct classic_result outcome = classic_read_result(request, result->rows);
+  if (sync->is_lenient && sync->has_waited && outcome.status != CLASSIC_OK) {
     sync_end(request, CLASSIC_OK);
   } else {
-    sync->on_done(request, &answer);
+    sync->on_done(request, &outcome);
   }
 }
 
-static void sync_ask(struct request *request) {
+static void sync_query(struct request *request) {
   const struct classic_sync *sync = request->state;
-  request_query(request, sync->is_lenient ? &classic_group_sync_late : &classic_sync,
+  request_query(request, sync->is_lenient ? &classic_sync_late : &classic_sync,
                 DB_VALUES(db_text(sync->group), db_text(sync->member), db_text(sync->instance),
                           db_number(sync->generation), db_text(sync->type), db_text(sync->protocol),
-                          db_text(sync->members), db_text(sync->parts)),
-                sync_on_answer);
+                          db_text(sync->members), db_text(sync->assignments)),
+                sync_on_result);
 }
 
 void classic_sync_add_assignment(struct classic_sync *sync, struct slice member,
-                                 struct slice part) {
-  add_pair(&sync->part_members, &sync->part_details, member, part);
+                                 struct slice assignment) {
+  add_pair(&sync->assignment_members, &sync->assignment_data, member, assignment);
 }
 
 void classic_group_sync(struct request *request, struct classic_sync *sync) {
   classic_sync_add_assignment(sync, slice_of(NULL, 0), slice_of(NULL, 0));
-  sync->members = db_array_keep(&sync->part_members, &request->arena);
-  sync->parts = db_array_keep(&sync->part_details, &request->arena);
+  sync->members = db_array_keep(&sync->assignment_members, &request->arena);
+  sync->assignments = db_array_keep(&sync->assignment_data, &request->arena);
   sync->request = request;
-  sync->query = sync_ask;
-  sync->cancel = sync_give_up;
+  sync->query = sync_query;
+  sync->cancel = sync_cancel;
   request->state = sync;
   parked_begin((struct parked *)sync);
 }
 
-/* ------------------------------------------------------------------ signs of life */
+/* ------------------------------------------------------------------ Heartbeat */
 
 struct classic_heartbeat {
-  uint64_t changes; /* of groups, when PostgreSQL was asked */
+  uint64_t changes; /* heartbeats_changes() before the query */
   struct slice group, member;
   void (*on_done)(struct request *request, enum classic_status status);
 };
 
-static void beat_on_answer(struct request *request, const struct control_result *result) {
-  const struct classic_heartbeat *beat = request->state;
+static void heartbeat_on_result(struct request *request, const struct control_result *result) {
+  const struct classic_heartbeat *heartbeat = request->state;
   if (result->status != CONTROL_OK) {
-    beat->on_done(request, classic_status_of_failure(result));
+    heartbeat->on_done(request, classic_status_of_failure(result));
     return;
   }
-  enum classic_status status = peer_status_of(db_get_bytes(result->rows, 0, 0));
+  enum classic_status status = classic_status_of(db_get_bytes(result->rows, 0, 0));
   if (status == CLASSIC_OK) {
-    heartbeats_learn(request->front_end->heartbeats, beat->changes, beat->group, beat->member,
-                     slice_of(NULL, 0), db_get_int8(result->rows, 0, 1),
+    heartbeats_learn(request->front_end->heartbeats, heartbeat->changes, heartbeat->group,
+                     heartbeat->member, slice_of(NULL, 0), db_get_int8(result->rows, 0, 1),
                      db_get_int8(result->rows, 0, 2));
   }
-  beat->on_done(request, status);
+  heartbeat->on_done(request, status);
 }
 
 void classic_group_heartbeat(struct request *request, struct slice group, struct slice member,
@@ -331,25 +333,25 @@ void classic_group_heartbeat(struct request *request, struct slice group, struct
     on_done(request, CLASSIC_OK);
     return;
   }
-  struct classic_heartbeat *beat = arena_allocate(&request->arena, sizeof *beat);
-  *beat = (struct classic_heartbeat){heartbeats_changes(heartbeats), group, member, on_done};
-  request->state = beat;
+  struct classic_heartbeat *heartbeat = arena_allocate(&request->arena, sizeof *heartbeat);
+  *heartbeat = (struct classic_heartbeat){heartbeats_changes(heartbeats), group, member, on_done};
+  request->state = heartbeat;
   request_query(
-      request, &classic_group_record_heartbeat,
+      request, &classic_heartbeat,
       DB_VALUES(db_text(group), db_text(member), db_text(instance), db_number(generation)),
-      beat_on_answer);
+      heartbeat_on_result);
 }
 
-/* ------------------------------------------------------------------ leaving */
+/* ------------------------------------------------------------------ LeaveGroup */
 
 struct classic_leave {
-  void *state; /* what the request had before */
+  void *state; /* the request's previous state */
   uint32_t count;
   void (*on_done)(struct request *request, enum classic_status status,
                   const enum classic_status *of_members);
 };
 
-static void leave_on_answer(struct request *request, const struct control_result *result) {
+static void leave_on_result(struct request *request, const struct control_result *result) {
   const struct classic_leave *leave = request->state;
   request->state = leave->state;
   if (result->status != CONTROL_OK) {
@@ -360,7 +362,8 @@ static void leave_on_answer(struct request *request, const struct control_result
       arena_allocate(&request->arena, (leave->count + 1) * sizeof *statuses);
   struct cursor words;
   db_array_open(&words, db_get_bytes(result->rows, 0, 0));
-  for (uint32_t i = 0; i < leave->count; i++) statuses[i] = peer_status_of(db_array_next(&words));
+  for (uint32_t i = 0; i < leave->count; i++)
+    statuses[i] = classic_status_of(db_array_next(&words));
   leave->on_done(request, CLASSIC_OK, statuses);
 }
 
@@ -382,10 +385,10 @@ void classic_group_leave(struct request *request, struct slice group,
   struct classic_leave *leave = arena_allocate(&request->arena, sizeof *leave);
   *leave = (struct classic_leave){.state = request->state, .count = count, .on_done = on_done};
   request->state = leave;
-  request_query(request, &classic_group_remove_members,
+  request_query(request, &classic_leave,
                 DB_VALUES(db_text(group), db_text(db_array_keep(&ids, &request->arena)),
                           db_text(db_array_keep(&instances, &request->arena))),
-                leave_on_answer);
+                leave_on_result);
 }
 
 /* ------------------------------------------------------------------ names */
@@ -406,12 +409,12 @@ bool classic_new_uuid(struct message_uuid *uuid) {
 }
 
 struct slice classic_new_member_id(struct request *request, struct slice name) {
-  struct message_uuid made;
-  if (!classic_new_uuid(&made)) return slice_of(NULL, 0);
+  struct message_uuid generated;
+  if (!classic_new_uuid(&generated)) return slice_of(NULL, 0);
   char uuid[37], *at = uuid;
-  for (unsigned i = 0; i < sizeof made.bytes; i++) {
+  for (unsigned i = 0; i < sizeof generated.bytes; i++) {
     if (i == 4 || i == 6 || i == 8 || i == 10) *at++ = '-';
-    at += sprintf(at, "%02x", made.bytes[i]);
+    at += sprintf(at, "%02x", generated.bytes[i]);
   }
   return slice_text(arena_format(&request->arena, "%.*s-%s", SLICE_PRINT(name), uuid));
 }

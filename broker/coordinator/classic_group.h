@@ -46,7 +46,7 @@ struct classic_result {
   struct slice assignment; /* never null */
 };
 
-typedef void classic_done(struct request *request, const struct classic_result *answer);
+typedef void classic_done(struct request *request, const struct classic_result *outcome);
 
 /* Allocated zeroed in the request's arena and filled by the caller; of the base struct it sets only
  * the group. The request's `state` points to it until `on_done`. Strings must be valid PostgreSQL
@@ -80,18 +80,19 @@ struct classic_sync {
   struct parked; /* first */
   struct slice member, instance;
   int64_t generation;
-  struct slice type, protocol;                /* without data: not specified */
-  struct db_array part_members, part_details; /* the leader's assignments */
+  struct slice type, protocol;                         /* without data: not specified */
+  struct db_array assignment_members, assignment_data; /* the leader's assignments */
   /* Return a generation's assignments even during the next rebalance, and an empty assignment if
    * the wait fails. */
   bool is_lenient;
   classic_done *on_done;
   /* private to classic_group.c */
-  struct slice members, parts;
+  struct slice members, assignments;
   bool has_waited;
 };
 
-void classic_sync_add_assignment(struct classic_sync *sync, struct slice member, struct slice part);
+void classic_sync_add_assignment(struct classic_sync *sync, struct slice member,
+                                 struct slice assignment);
 void classic_group_sync(struct request *request, struct classic_sync *sync);
 
 /* Handles a member's heartbeat, usually without a query. */

@@ -1,5 +1,4 @@
-/* The queue of offset commits and its session. Knows nothing of groups: what may be committed is
- * decided in SQL. Must never report success before a commit. */
+/* Validation of commits is done in SQL. */
 #include "coordinator/commit_batch.h"
 
 #include <stdlib.h>
@@ -11,26 +10,26 @@
 #include "base/report.h"
 #include "db/database.h"
 
-#define GROUP_MAX_ITEMS 256u
+#define BATCH_MAX_ITEMS 256u
 
-/* As pgcursus.commit_result has them. */
-enum { STATUS_COMMITTED, STATUS_REFUSED, STATUS_BUSY };
+/* The status values of commit_result in SQL. */
+enum { STATUS_COMMITTED, STATUS_REJECTED, STATUS_BUSY };
 
-struct answer {
-  bool given;
+struct commit_outcome {
+  bool is_set;
   int status;
   const char *code, *detail; /* in the arena */
 };
 
 struct offset_commits {
   struct db_batch batch; /* first: callbacks get it */
-  struct db_queue *lane;
-  struct offset_commit *items[GROUP_MAX_ITEMS]; /* in flight, in order of groups */
-  struct db_call calls[1 + GROUP_MAX_ITEMS];    /* begin_durable_change, then the items */
-  struct answer answers[GROUP_MAX_ITEMS];
-  struct arena arena; /* of what is in flight */
+  struct db_queue *queue;
+  struct offset_commit *items[BATCH_MAX_ITEMS]; /* in flight, sorted by group */
+  struct db_call calls[1 + BATCH_MAX_ITEMS];    /* begin_durable_change, then the items */
+  struct commit_outcome outcomes[BATCH_MAX_ITEMS];
+  struct arena arena; /* for the batch in flight */
   unsigned item_count;
-  struct metric_series *group_items;
+  struct metric_series *batch_items;
   struct metric_series *retries_total;
 };
 
@@ -61,9 +60,10 @@ void offset_commit_release(struct offset_commit *item) {
   db_array_release(&item->offsets);
 }
 
-static void offset_commits_answer_item(struct offset_commit *item, enum control_status status,
-                                       const char *code, const char *detail) {
-  /* Whether the attempt that got lost was the one that counted is not known to anybody. */
+static void offset_commits_complete(struct offset_commit *item, enum control_status status,
+                                    const char *code, const char *detail) {
+  /* After an attempt with an unknown outcome, a failure does not prove that nothing was
+   * committed. */
   if (item->maybe_committed && status != CONTROL_OK) status = CONTROL_UNKNOWN;
   const struct control_result result = {.status = status, .code = code, .detail = detail};
   offset_commit_release(item);
@@ -73,15 +73,14 @@ static void offset_commits_answer_item(struct offset_commit *item, enum control_
 static void offset_commits_on_end(void *owner, struct db_queue_item *queued, enum db_queue_end end,
                                   const char *reason) {
   (void)owner;
-  offset_commits_answer_item((struct offset_commit *)queued,
-                             end == DB_QUEUE_TIMED_OUT ? CONTROL_TIMED_OUT : CONTROL_UNAVAILABLE,
-                             reason, "");
+  offset_commits_complete((struct offset_commit *)queued,
+                          end == DB_QUEUE_TIMED_OUT ? CONTROL_TIMED_OUT : CONTROL_UNAVAILABLE,
+                          reason, "");
 }
 
 /* ------------------------------------------------------------------ sending */
 
-/* By group, then topic, so that the rows of one group are touched together and in one order
- * everywhere. */
+/* Sorting by group and topic makes all brokers lock rows in the same order. */
 static int compare_slices(struct slice a, struct slice b) {
   size_t shorter = a.length < b.length ? a.length : b.length;
   int order = shorter ? memcmp(a.data, b.data, shorter) : 0;
@@ -96,12 +95,12 @@ static int compare_items(const void *a, const void *b) {
 }
 
 static void offset_commits_choose_items(struct offset_commits *commits) {
-  struct db_queue_item *queued = db_queue_next(commits->lane, NULL), *next;
-  for (; queued && commits->item_count < GROUP_MAX_ITEMS; queued = next) {
+  struct db_queue_item *queued = db_queue_next(commits->queue, NULL), *next;
+  for (; queued && commits->item_count < BATCH_MAX_ITEMS; queued = next) {
     struct offset_commit *item = (struct offset_commit *)queued;
-    next = db_queue_next(commits->lane, queued);
+    next = db_queue_next(commits->queue, queued);
     if (item->alone && commits->item_count > 0) continue;
-    db_queue_take(commits->lane, queued);
+    db_queue_take(commits->queue, queued);
     commits->items[commits->item_count++] = item;
     if (item->alone) break;
   }
@@ -120,7 +119,7 @@ static void offset_commits_encode_item(struct offset_commit *item) {
   *p++ = db_array_parameter(&item->offsets);
 }
 
-static bool offset_commits_send_group(void *owner, struct db_connection *session) {
+static bool offset_commits_send_batch(void *owner, struct db_connection *connection) {
   struct offset_commits *commits = owner;
   offset_commits_choose_items(commits);
   if (commits->item_count == 0) return false;
@@ -130,7 +129,7 @@ static bool offset_commits_send_group(void *owner, struct db_connection *session
     commits->calls[1 + i] = (struct db_call){.statement = STATEMENT_COMMIT,
                                              .parameters = commits->items[i]->parameters};
   }
-  db_connection_send(session, &commits->batch, commits->calls, 1 + commits->item_count);
+  db_connection_send(connection, &commits->batch, commits->calls, 1 + commits->item_count);
   return true;
 }
 
@@ -140,35 +139,35 @@ static void offset_commits_on_result(struct db_batch *batch, unsigned call,
                                      const PGresult *result) {
   struct offset_commits *commits = (struct offset_commits *)batch;
   if (call == 0 || call > commits->item_count || PQntuples(result) != 1) return;
-  struct answer *given = &commits->answers[call - 1];
-  given->given = true;
-  given->status = db_get_int4(result, 0, 0);
-  if (given->status != STATUS_REFUSED) return;
-  given->code = arena_copy_text(&commits->arena, db_get_bytes(result, 0, 1));
-  given->detail = arena_copy_text(&commits->arena, db_get_bytes(result, 0, 2));
+  struct commit_outcome *outcome = &commits->outcomes[call - 1];
+  outcome->is_set = true;
+  outcome->status = db_get_int4(result, 0, 0);
+  if (outcome->status != STATUS_REJECTED) return;
+  outcome->code = arena_copy_text(&commits->arena, db_get_bytes(result, 0, 1));
+  outcome->detail = arena_copy_text(&commits->arena, db_get_bytes(result, 0, 2));
 }
 
-static void group_committed(struct offset_commits *commits) {
-  metric_observe(commits->group_items, commits->item_count);
+static void batch_committed(struct offset_commits *commits) {
+  metric_observe(commits->batch_items, commits->item_count);
   for (unsigned i = 0; i < commits->item_count; i++) {
     struct offset_commit *item = commits->items[i];
-    const struct answer *given = &commits->answers[i];
-    if (!given->given) {
-      offset_commits_answer_item(item, CONTROL_FAILED, "the commit function gave no answer", "");
-    } else if (given->status == STATUS_COMMITTED) {
-      offset_commits_answer_item(item, CONTROL_OK, "", "");
-    } else if (given->status == STATUS_REFUSED) {
-      offset_commits_answer_item(item, CONTROL_REJECTED, given->code, given->detail);
-    } else { /* a group that is being rebalanced, which takes some milliseconds */
+    const struct commit_outcome *outcome = &commits->outcomes[i];
+    if (!outcome->is_set) {
+      offset_commits_complete(item, CONTROL_FAILED, "the commit function gave no answer", "");
+    } else if (outcome->status == STATUS_COMMITTED) {
+      offset_commits_complete(item, CONTROL_OK, "", "");
+    } else if (outcome->status == STATUS_REJECTED) {
+      offset_commits_complete(item, CONTROL_REJECTED, outcome->code, outcome->detail);
+    } else { /* the group is being rebalanced, which takes milliseconds */
       metric_add(commits->retries_total, 1);
-      db_queue_retry(commits->lane, &item->queued);
+      db_queue_retry(commits->queue, &item->queued);
     }
   }
 }
 
-/* Everything is rolled back. Conflicts are tried again; an error is the answer of the item that
- * made it, or, when it would meet everybody, of all. */
-static void group_refused(struct offset_commits *commits, const struct db_failure *failure) {
+/* The transaction was rolled back. Conflicts are retried. A server-wide error fails all items, and
+ * any other error only the item that caused it. */
+static void batch_rolled_back(struct offset_commits *commits, const struct db_failure *failure) {
   bool conflict = db_fault_is_conflict(failure->fault);
   bool is_known = failure->call > 0 && failure->call <= commits->item_count;
   if (!conflict) {
@@ -178,24 +177,24 @@ static void group_refused(struct offset_commits *commits, const struct db_failur
   for (unsigned i = 0; i < commits->item_count; i++) {
     struct offset_commit *item = commits->items[i];
     if (!conflict && db_fault_is_retriable(failure->fault)) {
-      offset_commits_answer_item(item, CONTROL_UNAVAILABLE, failure->message, "");
+      offset_commits_complete(item, CONTROL_UNAVAILABLE, failure->message, "");
     } else if (!conflict && (commits->item_count == 1 || (is_known && 1 + i == failure->call))) {
-      offset_commits_answer_item(item, CONTROL_FAILED, failure->message, "");
+      offset_commits_complete(item, CONTROL_FAILED, failure->message, "");
     } else {
       if (!conflict && !is_known) item->alone = true;
       metric_add(commits->retries_total, 1);
-      (conflict ? db_queue_retry : db_queue_requeue)(commits->lane, &item->queued);
+      (conflict ? db_queue_retry : db_queue_requeue)(commits->queue, &item->queued);
     }
   }
 }
 
-/* A commit may be sent twice: the second changes nothing. A refusal of the second says nothing of
- * the first. */
-static void group_unknown(struct offset_commits *commits) {
+/* Commits are idempotent, so they are resent. A rejection of the retry says nothing about the first
+ * attempt. */
+static void batch_unknown(struct offset_commits *commits) {
   metric_add(commits->retries_total, commits->item_count);
   for (unsigned i = 0; i < commits->item_count; i++) {
     commits->items[i]->maybe_committed = true;
-    db_queue_requeue(commits->lane, &commits->items[i]->queued);
+    db_queue_requeue(commits->queue, &commits->items[i]->queued);
   }
 }
 
@@ -203,29 +202,29 @@ static void offset_commits_on_done(struct db_batch *batch, enum db_outcome outco
                                    const struct db_failure *failure) {
   struct offset_commits *commits = (struct offset_commits *)batch;
   if (outcome == DB_COMMITTED) {
-    group_committed(commits);
+    batch_committed(commits);
   } else if (outcome == DB_ROLLED_BACK) {
-    group_refused(commits, failure);
+    batch_rolled_back(commits, failure);
   } else {
-    group_unknown(commits);
+    batch_unknown(commits);
   }
-  memset(commits->answers, 0, commits->item_count * sizeof *commits->answers);
+  memset(commits->outcomes, 0, commits->item_count * sizeof *commits->outcomes);
   arena_release(&commits->arena);
   commits->item_count = 0;
-  db_queue_dispatch(commits->lane);
+  db_queue_dispatch(commits->queue);
 }
 
 void offset_commits_submit(struct offset_commits *commits, struct offset_commit *item) {
   item->alone = false;
   item->maybe_committed = false;
-  db_queue_submit(commits->lane, &item->queued, item->deadline_us);
+  db_queue_submit(commits->queue, &item->queued, item->deadline_us);
 }
 
-/* ------------------------------------------------------------------ life */
+/* ------------------------------------------------------------------ lifecycle */
 
 static void register_metrics(struct offset_commits *commits) {
   static const double sizes[] = {1, 2, 5, 10, 20, 50, 100, 200, 500};
-  commits->group_items =
+  commits->batch_items =
       metric_with(metric_histogram("pgcursus_offset_commit_batch_requests",
                                    "Offset commits that shared a transaction.", NULL, NULL, sizes,
                                    sizeof sizes / sizeof *sizes),
@@ -243,19 +242,19 @@ struct offset_commits *offset_commits_open(const struct database *database) {
   commits->batch.on_result = offset_commits_on_result;
   commits->batch.on_done = offset_commits_on_done;
   register_metrics(commits);
-  commits->lane = db_queue_open(
+  commits->queue = db_queue_open(
       &(struct db_queue_options){.database = database,
                                  .statements = statements,
                                  .statement_count = sizeof statements / sizeof *statements,
                                  .connections = 1,
                                  .depth = 1,
-                                 .send = offset_commits_send_group,
+                                 .send = offset_commits_send_batch,
                                  .end = offset_commits_on_end,
                                  .owner = commits});
   return commits;
 }
 
 void offset_commits_close(struct offset_commits *commits) {
-  db_queue_close(commits->lane);
+  db_queue_close(commits->queue);
   free(commits);
 }

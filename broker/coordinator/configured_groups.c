@@ -1,5 +1,5 @@
-/* Registers the configuration's groups. A refusal is logged and stops nothing: the node serves
- * whoever does not need that group. Must never change a group that is registered differently. */
+/* A rejected group is logged and does not prevent startup. A group that is already registered with
+ * a different definition is never changed. */
 #include "coordinator/configured_groups.h"
 
 #include <ev.h>
@@ -13,14 +13,14 @@
 #include "db/control.h"
 
 #define TIMEOUT_US 5000000
-#define RETRY_SECONDS 1.0 /* while PostgreSQL is away */
+#define RETRY_SECONDS 1.0 /* while PostgreSQL is unavailable */
 
 static CONTROL_STATEMENT(register_configured_group,
                          .sql = "SELECT pgcursus.register_configured_group($1,$2,$3)",
                          .types = {DB_TEXT, DB_TEXT_ARRAY, DB_INT4_ARRAY}, .is_repeatable = true,
                          .skips_standby = true);
 
-enum state { WAITING, IN_FLIGHT, REGISTERED, REFUSED };
+enum state { WAITING, IN_FLIGHT, REGISTERED, REJECTED };
 
 struct configured_group {
   struct control_call call; /* first: callbacks get it */
@@ -28,7 +28,7 @@ struct configured_group {
   char *name;
   struct db_array topics, partitions;
   enum state state;
-  bool is_again; /* a topic has changed while the call was in flight */
+  bool needs_retry; /* a topic has changed while the call was in flight */
 };
 
 struct configured_groups {
@@ -55,16 +55,16 @@ static void report(const struct configured_group *group, const struct control_re
 static void on_done(struct control_call *call, const struct control_result *result) {
   struct configured_group *group = (struct configured_group *)call;
   struct configured_groups *configured = group->owner;
-  bool is_again = group->is_again;
-  group->is_again = false;
+  bool needs_retry = group->needs_retry;
+  group->needs_retry = false;
   if (configured->is_stopping) return;
   switch (result->status) {
     case CONTROL_OK:
     case CONTROL_REJECTED:
     case CONTROL_FAILED:
       report(group, result);
-      group->state = result->status == CONTROL_OK ? REGISTERED : REFUSED;
-      if (group->state == REFUSED && is_again) submit(group);
+      group->state = result->status == CONTROL_OK ? REGISTERED : REJECTED;
+      if (group->state == REJECTED && needs_retry) submit(group);
       break;
     default:
       group->state = WAITING;
@@ -104,8 +104,8 @@ void configured_groups_note_topic(struct configured_groups *configured, struct s
   for (unsigned i = 0; i < configured->count; i++) {
     struct configured_group *group = &configured->groups[i];
     if (topic.length && !names_topic(group, topic)) continue;
-    group->is_again = group->state == IN_FLIGHT;
-    if (group->state == REFUSED) submit(group);
+    group->needs_retry = group->state == IN_FLIGHT;
+    if (group->state == REJECTED) submit(group);
   }
 }
 

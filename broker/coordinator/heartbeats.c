@@ -1,5 +1,3 @@
-/* The members this node hears of, and the statement that writes their heartbeats down. Never the
- * authority on who is a member: PostgreSQL is. */
 #include "coordinator/heartbeats.h"
 
 #include <ev.h>
@@ -21,12 +19,12 @@ struct member {
   char *key; /* group, NUL, member */
   size_t key_length;
   size_t group_length;
-  char *topic; /* the topic that was confirmed, empty when none was named */
+  char *topic; /* as confirmed; empty if none was named */
   int64_t group_id;
   int64_t generation;
-  bool is_confirmed; /* the generation may be answered */
-  bool has_beaten;   /* since the last statement */
-  bool is_asked;     /* part of the statement in flight */
+  bool is_confirmed;  /* the cached generation is valid */
+  bool has_heartbeat; /* since the last write */
+  bool is_in_flight;  /* included in the write in flight */
   unsigned idle_writes;
   UT_hash_handle hh;
 };
@@ -38,8 +36,8 @@ struct heartbeats {
   struct member *members;
   bool is_listening;
   uint64_t changes;
-  struct member **asked;
-  unsigned asked_count;
+  struct member **in_flight;
+  unsigned in_flight_count;
   struct db_array group_ids, member_ids;
   struct db_parameter parameters[2];
   struct db_call call;
@@ -90,9 +88,9 @@ bool heartbeats_accept(struct heartbeats *heartbeats, struct slice group, struct
   struct member *found = find_member(heartbeats, group, member);
   if (found == NULL || !found->is_confirmed || !slice_equals_text(topic, found->topic))
     return false;
-  if (claimed && *claimed != found->generation) return false; /* who is behind is not known here */
+  if (claimed && *claimed != found->generation) return false; /* PostgreSQL decides */
   *generation = found->generation;
-  found->has_beaten = true;
+  found->has_heartbeat = true;
   metric_add(heartbeats->cached_total, 1);
   return true;
 }
@@ -141,31 +139,31 @@ void heartbeats_set_listening(struct heartbeats *heartbeats, bool listening) {
   HASH_ITER(hh, heartbeats->members, member, next) member->is_confirmed = false;
 }
 
-/* ------------------------------------------------------------------ writing down */
+/* ------------------------------------------------------------------ batch writes */
 
 static bool is_idle(const struct heartbeats *heartbeats, const struct member *member) {
   return (double)member->idle_writes * WRITE_SECONDS * 1000. >
          (double)heartbeats->options.session_timeout_ms;
 }
 
-/* Takes the members that have beaten; lets go of those that are long silent. */
-static void gather(struct heartbeats *heartbeats) {
+/* Collects the members with a new heartbeat, and evicts idle ones. */
+static void collect_heartbeats(struct heartbeats *heartbeats) {
   db_array_begin(&heartbeats->group_ids, DB_INT8);
   db_array_begin(&heartbeats->member_ids, DB_TEXT);
-  heartbeats->asked = memory_resize(
-      heartbeats->asked, (HASH_COUNT(heartbeats->members) + 1) * sizeof *heartbeats->asked);
-  heartbeats->asked_count = 0;
+  heartbeats->in_flight = memory_resize(
+      heartbeats->in_flight, (HASH_COUNT(heartbeats->members) + 1) * sizeof *heartbeats->in_flight);
+  heartbeats->in_flight_count = 0;
   struct member *member, *next;
   HASH_ITER(hh, heartbeats->members, member, next) {
-    if (!member->has_beaten) {
+    if (!member->has_heartbeat) {
       member->idle_writes++;
       if (is_idle(heartbeats, member)) remove_member(heartbeats, member);
       continue;
     }
-    member->has_beaten = false;
+    member->has_heartbeat = false;
     member->idle_writes = 0;
-    member->is_asked = true;
-    heartbeats->asked[heartbeats->asked_count++] = member;
+    member->is_in_flight = true;
+    heartbeats->in_flight[heartbeats->in_flight_count++] = member;
     db_array_add_int8(&heartbeats->group_ids, member->group_id);
     db_array_add_bytes(&heartbeats->member_ids,
                        slice_of(member->key + member->group_length + 1,
@@ -173,10 +171,10 @@ static void gather(struct heartbeats *heartbeats) {
   }
 }
 
-static void write_down(struct heartbeats *heartbeats) {
+static void write_heartbeats(struct heartbeats *heartbeats) {
   if (!db_connection_is_free(heartbeats->connection)) return;
-  gather(heartbeats);
-  if (heartbeats->asked_count == 0) return;
+  collect_heartbeats(heartbeats);
+  if (heartbeats->in_flight_count == 0) return;
   heartbeats->parameters[0] = db_array_parameter(&heartbeats->group_ids);
   heartbeats->parameters[1] = db_array_parameter(&heartbeats->member_ids);
   heartbeats->call = (struct db_call){.statement = 0, .parameters = heartbeats->parameters};
@@ -186,26 +184,26 @@ static void write_down(struct heartbeats *heartbeats) {
 static void heartbeats_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
   (void)loop;
   (void)events;
-  write_down(timer->data);
+  write_heartbeats(timer->data);
 }
 
 static void heartbeats_on_result(struct db_batch *batch, unsigned call, const PGresult *result) {
   struct heartbeats *heartbeats = (struct heartbeats *)batch;
   (void)call;
-  if (PQntuples(result) != (int)heartbeats->asked_count) return;
-  for (unsigned i = 0; i < heartbeats->asked_count; i++) {
-    struct member *member = heartbeats->asked[i];
+  if (PQntuples(result) != (int)heartbeats->in_flight_count) return;
+  for (unsigned i = 0; i < heartbeats->in_flight_count; i++) {
+    struct member *member = heartbeats->in_flight[i];
     int row = (int)i;
     bool is_gone = db_is_null(result, row, 0);
-    member->is_asked = false;
-    /* A later generation than the one answered: the next heartbeat asks PostgreSQL. */
+    member->is_in_flight = false;
+    /* If the generation changed, the next heartbeat must query PostgreSQL. */
     if (is_gone || db_get_int8(result, row, 0) != member->generation) member->is_confirmed = false;
-    if (!is_gone && !db_get_bool(result, row, 1)) member->has_beaten = true; /* again */
+    if (!is_gone && !db_get_bool(result, row, 1)) member->has_heartbeat = true; /* retry */
   }
-  metric_add(heartbeats->written_total, heartbeats->asked_count);
+  metric_add(heartbeats->written_total, heartbeats->in_flight_count);
 }
 
-/* Heartbeats that were not answered go with the next statement. */
+/* Heartbeats that were not written are included in the next write. */
 static void heartbeats_on_done(struct db_batch *batch, enum db_outcome outcome,
                                const struct db_failure *failure) {
   struct heartbeats *heartbeats = (struct heartbeats *)batch;
@@ -213,12 +211,12 @@ static void heartbeats_on_done(struct db_batch *batch, enum db_outcome outcome,
     report_event(REPORT_WARN, "PostgreSQL refused heartbeats", "sqlstate", failure->sqlstate,
                  "reason", failure->message, NULL);
   }
-  for (unsigned i = 0; i < heartbeats->asked_count; i++) {
-    struct member *member = heartbeats->asked[i];
-    if (outcome != DB_COMMITTED || member->is_asked) member->has_beaten = true;
-    member->is_asked = false;
+  for (unsigned i = 0; i < heartbeats->in_flight_count; i++) {
+    struct member *member = heartbeats->in_flight[i];
+    if (outcome != DB_COMMITTED || member->is_in_flight) member->has_heartbeat = true;
+    member->is_in_flight = false;
   }
-  heartbeats->asked_count = 0;
+  heartbeats->in_flight_count = 0;
 }
 
 static void heartbeats_on_state(struct db_connection *connection, void *owner, bool ready,
@@ -226,10 +224,10 @@ static void heartbeats_on_state(struct db_connection *connection, void *owner, b
   struct heartbeats *heartbeats = owner;
   (void)connection;
   (void)reason;
-  if (ready) write_down(heartbeats); /* what waited for the session has waited long enough */
+  if (ready) write_heartbeats(heartbeats); /* flush the backlog after reconnecting */
 }
 
-/* ------------------------------------------------------------------ life */
+/* ------------------------------------------------------------------ lifecycle */
 
 struct heartbeats *heartbeats_open(const struct heartbeats_options *options) {
   struct heartbeats *heartbeats = memory_allocate_zeroed(1, sizeof *heartbeats);
@@ -264,6 +262,6 @@ void heartbeats_close(struct heartbeats *heartbeats) {
   HASH_ITER(hh, heartbeats->members, member, next) remove_member(heartbeats, member);
   db_array_release(&heartbeats->group_ids);
   db_array_release(&heartbeats->member_ids);
-  free(heartbeats->asked);
+  free(heartbeats->in_flight);
   free(heartbeats);
 }

@@ -5,19 +5,19 @@
 #include "db/control.h"
 #include "server/request.h"
 
-/* Who meets a change of the group comes again so soon. */
+/* Retry interval while the group is being modified. */
 #define RETRY_MS 10
 
-static CONTROL_STATEMENT(commit_group_offsets,
+static CONTROL_STATEMENT(commit_statement,
                          .sql =
                              "SELECT status, refusal FROM "
                              "pgcursus.commit_group_offsets($1, $2, $3, $4, $5, $6, $7, $8, $9)",
                          .types = {DB_TEXT, DB_TEXT, DB_INT8, DB_BOOL, DB_INT8_ARRAY, DB_INT4_ARRAY,
                                    DB_INT8_ARRAY, DB_INT4_ARRAY, DB_TEXT_ARRAY},
                          .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
-enum { COMMIT_DONE, COMMIT_REFUSED, COMMIT_TRY_AGAIN }; /* what its status says */
+enum { COMMIT_DONE, COMMIT_REJECTED, COMMIT_TRY_AGAIN }; /* status values in SQL */
 
-static enum classic_status commit_status(struct slice refusal) {
+static enum classic_status commit_status(struct slice code) {
   static const struct {
     const char *word;
     enum classic_status status;
@@ -26,7 +26,7 @@ static enum classic_status commit_status(struct slice refusal) {
                {"wrong_generation", CLASSIC_ILLEGAL_GENERATION},
                {"group_rebalancing", CLASSIC_REBALANCING}};
   for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
-    if (slice_equals_text(refusal, words[i].word)) return words[i].status;
+    if (slice_equals_text(code, words[i].word)) return words[i].status;
   }
   return CLASSIC_FAILED;
 }
@@ -41,17 +41,17 @@ static void commit_on_done(struct request *request, const struct control_result 
   parked_end((struct parked *)commit);
   if (result->status != CONTROL_OK) {
     commit->on_done(request, classic_status_of_failure(result));
-  } else if (status == COMMIT_REFUSED) {
+  } else if (status == COMMIT_REJECTED) {
     commit->on_done(request, commit_status(db_get_bytes(result->rows, 0, 1)));
   } else {
     commit->on_done(request, status == COMMIT_DONE ? CLASSIC_OK : CLASSIC_UNAVAILABLE);
   }
 }
 
-static void commit_ask(struct request *request) {
+static void commit_query(struct request *request) {
   const struct group_offsets *commit = request->state;
   request_query(
-      request, &commit_group_offsets,
+      request, &commit_statement,
       DB_VALUES(db_text(commit->group), commit->member.length ? db_text(commit->member) : DB_NULL,
                 db_number_if(commit->generation >= 0, commit->generation),
                 db_number(commit->is_forced), db_text(commit->log_ids), db_text(commit->partitions),
@@ -59,7 +59,7 @@ static void commit_ask(struct request *request) {
       commit_on_done);
 }
 
-static void commit_give_up(struct request *request) {
+static void commit_cancel(struct request *request) {
   ((struct group_offsets *)request->state)->on_done(request, CLASSIC_CANCELLED);
 }
 
@@ -91,8 +91,9 @@ void group_offsets_add(struct group_offsets *commit, int64_t log_id, int32_t par
   }
 }
 
-/* A member that commits is alive. Where this node does not know it, its next heartbeat says so. */
-static void commit_note_life(const struct request *request, const struct group_offsets *commit) {
+/* A commit counts as a heartbeat, if the member is cached on this broker. */
+static void commit_note_heartbeat(const struct request *request,
+                                  const struct group_offsets *commit) {
   int64_t generation = commit->generation, current;
   bool is_noted = heartbeats_accept(request->front_end->heartbeats, commit->group, commit->member,
                                     slice_of(NULL, 0), &generation, &current);
@@ -106,11 +107,11 @@ void group_offsets_commit(struct request *request, struct group_offsets *commit)
   commit->offsets = db_array_keep(&commit->columns[OFFSETS], &request->arena);
   commit->epochs = db_array_keep(&commit->columns[EPOCHS], &request->arena);
   commit->metadata = db_array_keep(&commit->columns[METADATA], &request->arena);
-  if (commit->member.length) commit_note_life(request, commit);
+  if (commit->member.length) commit_note_heartbeat(request, commit);
   commit->until_us = request->deadline_us;
   commit->request = request;
-  if (commit->query == NULL) commit->query = commit_ask;
-  commit->cancel = commit_give_up;
+  if (commit->query == NULL) commit->query = commit_query;
+  commit->cancel = commit_cancel;
   request->state = commit;
   parked_begin((struct parked *)commit);
 }

@@ -1,4 +1,3 @@
-/* Gathers questions while one query is in flight, then asks them all at once. Reads only. */
 #include "coordinator/offset_lookups.h"
 
 #include <stdlib.h>
@@ -7,15 +6,15 @@
 #include "base/report.h"
 #include "db/array.h"
 
-#define MAX_QUESTIONS 512u
+#define MAX_LOOKUPS 512u
 
 struct offset_lookups {
   struct db_batch batch; /* first: callbacks get it */
-  struct db_queue *lane;
-  struct offset_lookup *asked[MAX_QUESTIONS];
-  int64_t answers[MAX_QUESTIONS];
-  unsigned asked_count;
-  bool is_answered;
+  struct db_queue *queue;
+  struct offset_lookup *in_flight[MAX_LOOKUPS];
+  int64_t results[MAX_LOOKUPS];
+  unsigned in_flight_count;
+  bool has_results;
   struct db_array groups, log_ids, partitions;
   struct db_parameter parameters[3];
   struct db_call call;
@@ -27,27 +26,27 @@ static const struct db_statement statements[] = {
      {DB_TEXT_ARRAY, DB_INT8_ARRAY, DB_INT4_ARRAY}},
 };
 
-static bool offset_lookups_send_questions(void *owner, struct db_connection *session) {
+static bool offset_lookups_send(void *owner, struct db_connection *connection) {
   struct offset_lookups *lookups = owner;
   db_array_begin(&lookups->groups, DB_TEXT);
   db_array_begin(&lookups->log_ids, DB_INT8);
   db_array_begin(&lookups->partitions, DB_INT4);
   struct db_queue_item *queued;
-  while (lookups->asked_count < MAX_QUESTIONS &&
-         (queued = db_queue_next(lookups->lane, NULL)) != NULL) {
+  while (lookups->in_flight_count < MAX_LOOKUPS &&
+         (queued = db_queue_next(lookups->queue, NULL)) != NULL) {
     struct offset_lookup *request = (struct offset_lookup *)queued;
-    db_queue_take(lookups->lane, queued);
-    lookups->asked[lookups->asked_count++] = request;
+    db_queue_take(lookups->queue, queued);
+    lookups->in_flight[lookups->in_flight_count++] = request;
     db_array_add_bytes(&lookups->groups, request->group);
     db_array_add_int8(&lookups->log_ids, request->log_id);
     db_array_add_int4(&lookups->partitions, request->partition);
   }
-  if (lookups->asked_count == 0) return false;
+  if (lookups->in_flight_count == 0) return false;
   lookups->parameters[0] = db_array_parameter(&lookups->groups);
   lookups->parameters[1] = db_array_parameter(&lookups->log_ids);
   lookups->parameters[2] = db_array_parameter(&lookups->partitions);
   lookups->call = (struct db_call){.statement = 0, .parameters = lookups->parameters};
-  db_connection_send(session, &lookups->batch, &lookups->call, 1);
+  db_connection_send(connection, &lookups->batch, &lookups->call, 1);
   return true;
 }
 
@@ -55,39 +54,39 @@ static void offset_lookups_on_result(struct db_batch *batch, unsigned call,
                                      const PGresult *result) {
   struct offset_lookups *lookups = (struct offset_lookups *)batch;
   (void)call;
-  if (PQntuples(result) != (int)lookups->asked_count) return;
-  lookups->is_answered = true;
-  for (unsigned i = 0; i < lookups->asked_count; i++) {
+  if (PQntuples(result) != (int)lookups->in_flight_count) return;
+  lookups->has_results = true;
+  for (unsigned i = 0; i < lookups->in_flight_count; i++) {
     int row = (int)i;
-    lookups->answers[i] = db_is_null(result, row, 0) ? -1 : db_get_int8(result, row, 0);
+    lookups->results[i] = db_is_null(result, row, 0) ? -1 : db_get_int8(result, row, 0);
   }
 }
 
-/* A question may be asked again, so a lost connection is nobody's answer. */
+/* Lookups are idempotent, so they are retried after a lost connection. */
 static void offset_lookups_on_done(struct db_batch *batch, enum db_outcome outcome,
                                    const struct db_failure *failure) {
   struct offset_lookups *lookups = (struct offset_lookups *)batch;
   enum control_status status = CONTROL_UNAVAILABLE;
-  if (outcome == DB_COMMITTED && lookups->is_answered) status = CONTROL_OK;
+  if (outcome == DB_COMMITTED && lookups->has_results) status = CONTROL_OK;
   if (outcome == DB_ROLLED_BACK) {
     report_event(REPORT_WARN, "PostgreSQL refused to tell committed offsets", "sqlstate",
                  failure->sqlstate, "reason", failure->message, NULL);
     if (!db_fault_is_retriable(failure->fault)) status = CONTROL_FAILED;
   }
-  for (unsigned i = 0; i < lookups->asked_count; i++) {
-    struct offset_lookup *request = lookups->asked[i];
+  for (unsigned i = 0; i < lookups->in_flight_count; i++) {
+    struct offset_lookup *request = lookups->in_flight[i];
     if (outcome == DB_UNKNOWN) {
-      db_queue_requeue(lookups->lane, &request->queued);
+      db_queue_requeue(lookups->queue, &request->queued);
     } else {
-      request->on_done(request, status, status == CONTROL_OK ? lookups->answers[i] : -1,
+      request->on_done(request, status, status == CONTROL_OK ? lookups->results[i] : -1,
                        failure                ? failure->message
                        : status == CONTROL_OK ? ""
                                               : "no answer");
     }
   }
-  lookups->asked_count = 0;
-  lookups->is_answered = false;
-  db_queue_dispatch(lookups->lane);
+  lookups->in_flight_count = 0;
+  lookups->has_results = false;
+  db_queue_dispatch(lookups->queue);
 }
 
 static void offset_lookups_on_end(void *owner, struct db_queue_item *queued, enum db_queue_end end,
@@ -99,27 +98,27 @@ static void offset_lookups_on_end(void *owner, struct db_queue_item *queued, enu
 }
 
 void offset_lookups_submit(struct offset_lookups *lookups, struct offset_lookup *request) {
-  db_queue_submit(lookups->lane, &request->queued, request->deadline_us);
+  db_queue_submit(lookups->queue, &request->queued, request->deadline_us);
 }
 
 struct offset_lookups *offset_lookups_open(const struct database *database) {
   struct offset_lookups *lookups = memory_allocate_zeroed(1, sizeof *lookups);
   lookups->batch.on_result = offset_lookups_on_result;
   lookups->batch.on_done = offset_lookups_on_done;
-  lookups->lane = db_queue_open(
+  lookups->queue = db_queue_open(
       &(struct db_queue_options){.database = database,
                                  .statements = statements,
                                  .statement_count = sizeof statements / sizeof *statements,
                                  .connections = 1,
                                  .depth = 1,
-                                 .send = offset_lookups_send_questions,
+                                 .send = offset_lookups_send,
                                  .end = offset_lookups_on_end,
                                  .owner = lookups});
   return lookups;
 }
 
 void offset_lookups_close(struct offset_lookups *lookups) {
-  db_queue_close(lookups->lane);
+  db_queue_close(lookups->queue);
   db_array_release(&lookups->groups);
   db_array_release(&lookups->log_ids);
   db_array_release(&lookups->partitions);

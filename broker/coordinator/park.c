@@ -6,7 +6,7 @@
 #include "base/clock.h"
 #include "server/request.h"
 
-static void parked_ask(struct parked *parked) {
+static void parked_query(struct parked *parked) {
   struct request *request = parked->request;
   ev_timer_stop(request->front_end->loop, &parked->timer);
   request->deadline_us = clock_monotonic_us() + request->config->client_request_timeout_ms * 1000;
@@ -18,7 +18,7 @@ static void parked_ask(struct parked *parked) {
 static void parked_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
   (void)loop;
   (void)events;
-  parked_ask(timer->data);
+  parked_query(timer->data);
 }
 
 static void parked_on_cancel(struct request *request) {
@@ -34,7 +34,7 @@ void parked_begin(struct parked *parked) {
   ev_timer_init(&parked->timer, parked_on_timer, 0., 0.);
   parked->timer.data = parked;
   DL_APPEND(front_end->parked, parked);
-  parked_ask(parked);
+  parked_query(parked);
   request_wait(parked->request, parked_on_cancel);
 }
 
@@ -45,7 +45,8 @@ void parked_wait(struct parked *parked, int64_t wait_ms) {
     parked->cancel(parked->request);
     return;
   }
-  /* Not at once for news either: the answer to them must not come before this returns. */
+  /* Even after a notification, the query goes through the timer: the response must not be sent
+   * before this returns. */
   ev_timer_set(&parked->timer, parked->is_notified ? 0. : (double)wait_ms / 1e3, 0.);
   ev_timer_start(parked->request->front_end->loop, &parked->timer);
 }
@@ -59,7 +60,7 @@ void parked_end(struct parked *parked) {
 
 void parked_wake(struct parked *parked) {
   parked->is_notified = true;
-  if (!parked->is_querying) parked_ask(parked);
+  if (!parked->is_querying) parked_query(parked);
 }
 
 void parked_on_notification(void *front_end, const char *group) {

@@ -1,6 +1,5 @@
-/* A worker that gets nothing waits here: for records that are appended, for others to give some
- * back, and for leases that run out, of which PostgreSQL tells the next. Holds what it reads until
- * it is told to let go; must never decide who gets what. */
+/* A consumer that acquires nothing is parked until records are appended or released, or until the
+ * next acquisition lock expires, a time that the query returns. Assignment is decided in SQL. */
 #include "coordinator/share_group.h"
 
 #include <stddef.h>
@@ -14,19 +13,18 @@
 #include "server/request.h"
 #include "topic/topics.h"
 
-/* However short memory is, a worker gets about so much. */
-#define LEAST_BYTES (64 << 10)
+/* Minimum byte limit under memory pressure. */
+#define MIN_BYTES (64 << 10)
 
-/* Asked again after this time even when nothing is to be expected. */
-#define LONGEST_WAIT_MS 30000
+/* Poll interval when no lock expiry is pending. */
+#define MAX_WAIT_MS 30000
 
-/* How long PostgreSQL may wait for a partition that others are taking from. */
-#define PATIENCE_MS 50
+/* Maximum wait for a partition that other consumers are acquiring from. */
+#define LOCK_WAIT_MS 50
 
-/* A lost answer may have given records to the worker. Others get them when that lease has ended, so
- * nothing speaks against asking again. */
+/* Safe to retry: records acquired by a lost attempt are redelivered when their lock expires. */
 static CONTROL_STATEMENT(
-    queue_take,
+    acquire_statement,
     .sql =
         "SELECT log_id, partition, delivery_count, first_offset, last_offset, wait_ms FROM "
         "pgcursus.share_member_acquire($1, $2, $3, $4, $5, $6, $7, $8, $9) ORDER BY 1, 2, 4",
@@ -34,16 +32,16 @@ static CONTROL_STATEMENT(
               DB_INT4},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true,
     .skips_standby = true);
-enum take_column {
-  TAKE_LOG,
-  TAKE_PARTITION,
-  TAKE_DELIVERY_COUNT,
-  TAKE_FIRST,
-  TAKE_LAST,
-  TAKE_WAIT_MS,
+enum acquire_column {
+  ACQUIRE_LOG,
+  ACQUIRE_PARTITION,
+  ACQUIRE_DELIVERY_COUNT,
+  ACQUIRE_FIRST,
+  ACQUIRE_LAST,
+  ACQUIRE_WAIT_MS,
 };
 
-static CONTROL_STATEMENT(queue_settle,
+static CONTROL_STATEMENT(acknowledge_statement,
                          .sql =
                              "SELECT log_id, partition, is_settled FROM "
                              "pgcursus.share_member_acknowledge($1, $2, $3, $4, $5, $6, $7, $8)",
@@ -51,12 +49,12 @@ static CONTROL_STATEMENT(queue_settle,
                                    DB_INT8_ARRAY, DB_TEXT_ARRAY, DB_INT8},
                          .isolation = CONTROL_READ_COMMITTED);
 
-static CONTROL_STATEMENT(queue_release,
+static CONTROL_STATEMENT(release_statement,
                          .sql = "SELECT pgcursus.share_member_release($1, $2, $3, $4)",
                          .types = {DB_TEXT, DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY},
                          .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
 
-static CONTROL_STATEMENT(queue_beat,
+static CONTROL_STATEMENT(heartbeat_statement,
                          .sql =
                              "SELECT status, epoch, topics FROM "
                              "pgcursus.share_member_heartbeat($1, $2, $3, $4, $5, $6, $7, $8)",
@@ -85,302 +83,307 @@ CONTROL_STATEMENT(queue_settings,
 CONTROL_STATEMENT(queue_set, .sql = "SELECT pgcursus.set_queue_start($1, $2)",
                   .types = {DB_TEXT, DB_BOOL}, .is_repeatable = true, .is_exclusive = true);
 
-void share_heartbeat(struct request *request, const struct share_heartbeat *beat,
+void share_heartbeat(struct request *request, const struct share_heartbeat *heartbeat,
                      void (*on_done)(struct request *request,
                                      const struct control_result *result)) {
   const char *host = arena_format(&request->arena, "%s", client_peer(request->client));
-  request_query(request, &queue_beat,
-                DB_VALUES(db_text(beat->group), db_text(beat->worker), db_number(beat->epoch),
-                          db_text(beat->topics), db_text(beat->rack_id), db_text(beat->client_id),
+  request_query(request, &heartbeat_statement,
+                DB_VALUES(db_text(heartbeat->group), db_text(heartbeat->worker),
+                          db_number(heartbeat->epoch), db_text(heartbeat->topics),
+                          db_text(heartbeat->rack_id), db_text(heartbeat->client_id),
                           db_text(slice_text(host)), db_number(SHARE_SESSION_TIMEOUT_MS)),
                 on_done);
 }
 
 /* ------------------------------------------------------------------ waiting */
 
-static void take_ask(struct request *request);
+static void acquire_query(struct request *request);
 
-/* The first worker of the queue that wants records from the same places and is just asking, or just
- * waiting; NULL: there is none. */
-static struct share_acquire *take_find_alike(const struct share_acquire *take, bool is_querying) {
+/* Finds another request for the same group and partitions that is querying or waiting, as specified
+ * by `is_querying`. NULL if there is none. */
+static struct share_acquire *acquire_find_similar(const struct share_acquire *acquire,
+                                                  bool is_querying) {
   struct parked *parked;
-  DL_FOREACH(take->request->front_end->parked, parked) {
+  DL_FOREACH(acquire->request->front_end->parked, parked) {
     struct share_acquire *other = (struct share_acquire *)parked;
-    if (parked->query == take_ask && other != take && parked->is_querying == is_querying &&
-        slice_equals(other->group, take->group) && slice_equals(other->logs, take->logs) &&
-        slice_equals(other->partitions, take->partitions)) {
+    if (parked->query == acquire_query && other != acquire && parked->is_querying == is_querying &&
+        slice_equals(other->group, acquire->group) && slice_equals(other->logs, acquire->logs) &&
+        slice_equals(other->partitions, acquire->partitions)) {
       return other;
     }
   }
   return NULL;
 }
 
-static void take_on_wake(struct wake_waiter *waiter) {
+static void acquire_on_wake(struct wake_waiter *waiter) {
   struct share_source *source =
       (struct share_source *)((char *)waiter - offsetof(struct share_source, waiter));
   if (waiter->end_offset < INT64_MAX) source->known_end = waiter->end_offset;
-  parked_wake((struct parked *)source->take);
+  parked_wake((struct parked *)source->acquire);
 }
 
-/* Before PostgreSQL is asked, so that nothing slips between. */
-static void take_watch(struct share_acquire *take) {
-  struct wake *wake = take->request->front_end->wake;
-  for (unsigned i = 0; i < take->source_count && take->wait_ms > 0; i++) {
-    struct share_source *source = &take->sources[i];
+/* Registers for wake-ups before the query, so that no append is missed. */
+static void acquire_watch(struct share_acquire *acquire) {
+  struct wake *wake = acquire->request->front_end->wake;
+  for (unsigned i = 0; i < acquire->source_count && acquire->wait_ms > 0; i++) {
+    struct share_source *source = &acquire->sources[i];
     if (source->waiter.partition) continue;
-    source->take = take;
-    source->waiter.on_wake = take_on_wake;
+    source->acquire = acquire;
+    source->waiter.on_wake = acquire_on_wake;
     source->waiter.offset = source->known_end;
     wake_add(wake, &source->waiter, source->topic->log_id, source->partition);
   }
 }
 
-static void take_finish(struct share_acquire *take, const struct control_result *result) {
-  take->on_done(take->request, result);
+static void acquire_finish(struct share_acquire *acquire, const struct control_result *result) {
+  acquire->on_done(acquire->request, result);
 }
 
-/* When it is parked no more. Whoever counted on it is the next to ask. */
-static void take_end_wait(struct share_acquire *take) {
-  for (unsigned i = 0; i < take->source_count; i++) {
-    wake_remove(take->request->front_end->wake, &take->sources[i].waiter);
+/* Called after unparking. Wakes the next request that waits for the same partitions. */
+static void acquire_end_wait(struct share_acquire *acquire) {
+  for (unsigned i = 0; i < acquire->source_count; i++) {
+    wake_remove(acquire->request->front_end->wake, &acquire->sources[i].waiter);
   }
-  struct share_acquire *next = take_find_alike(take, false);
+  struct share_acquire *next = acquire_find_similar(acquire, false);
   if (next) parked_wake((struct parked *)next);
 }
 
-static void take_give_up(struct request *request) {
-  struct share_acquire *take = request->state;
-  take_end_wait(take);
-  take_finish(take, &(struct control_result){.status = CONTROL_OK, .code = "", .detail = ""});
+static void acquire_cancel(struct request *request) {
+  struct share_acquire *acquire = request->state;
+  acquire_end_wait(acquire);
+  acquire_finish(acquire, &(struct control_result){.status = CONTROL_OK, .code = "", .detail = ""});
 }
 
-/* ------------------------------------------------------------------ reading what it got */
+/* ------------------------------------------------------------------ reading acquired records */
 
-static void take_read(struct share_acquire *take);
+static void acquire_read(struct share_acquire *acquire);
 
-/* Lots whose records were removed meanwhile are left out. */
-static void take_end_reading(struct share_acquire *take, const struct control_result *result) {
+/* Drops the ranges whose records were removed meanwhile. */
+static void acquire_end_reading(struct share_acquire *acquire,
+                                const struct control_result *result) {
   unsigned kept = 0;
-  for (unsigned i = 0; i < take->range_count; i++) {
-    if (take->ranges[i].records.records > 0) take->ranges[kept++] = take->ranges[i];
+  for (unsigned i = 0; i < acquire->range_count; i++) {
+    if (acquire->ranges[i].records.records > 0) acquire->ranges[kept++] = acquire->ranges[i];
   }
-  take->range_count = kept;
-  take_finish(take, result);
+  acquire->range_count = kept;
+  acquire_finish(acquire, result);
 }
 
-static void take_on_read(struct read_request *read, const struct read_result *result) {
-  struct share_acquire *take =
+static void acquire_on_read(struct read_request *read, const struct read_result *result) {
+  struct share_acquire *acquire =
       (struct share_acquire *)((char *)read - offsetof(struct share_acquire, read));
   static const enum control_status failures[] = {[READ_UNAVAILABLE] = CONTROL_UNAVAILABLE,
                                                  [READ_TIMED_OUT] = CONTROL_TIMED_OUT,
                                                  [READ_FAILED] = CONTROL_FAILED};
-  struct share_range *lot = &take->ranges[take->current];
+  struct share_range *range = &acquire->ranges[acquire->current];
   if (result->status != READ_OK && result->status != READ_STALE) {
-    take_finish(take,
-                &(struct control_result){
-                    .status = failures[result->status], .code = result->reason, .detail = ""});
+    acquire_finish(acquire,
+                   &(struct control_result){
+                       .status = failures[result->status], .code = result->reason, .detail = ""});
     return;
   }
   int64_t next = read->offset;
-  lot->end_offset = result->bounds_known ? result->stable_offset : lot->last_offset + 1;
+  range->end_offset = result->bounds_known ? result->stable_offset : range->last_offset + 1;
   for (unsigned i = 0; i < result->batch_count; i++) {
     struct log_batch *batch = result->batches[i];
-    if (batch->last_offset < next || batch->base_offset > lot->last_offset) continue;
-    visible_add(&lot->records, batch, next, true);
+    if (batch->last_offset < next || batch->base_offset > range->last_offset) continue;
+    visible_add(&range->records, batch, next, true);
     next = batch->last_offset + 1;
   }
   read->offset = next;
-  if (next > lot->last_offset || result->batch_count == 0) {
-    take->current++;
+  if (next > range->last_offset || result->batch_count == 0) {
+    acquire->current++;
     read->offset = 0;
   }
-  take_read(take);
+  acquire_read(acquire);
 }
 
-static void take_read(struct share_acquire *take) {
-  if (take->current == take->range_count) {
-    take_end_reading(take,
-                     &(struct control_result){.status = CONTROL_OK, .code = "", .detail = ""});
+static void acquire_read(struct share_acquire *acquire) {
+  if (acquire->current == acquire->range_count) {
+    acquire_end_reading(acquire,
+                        &(struct control_result){.status = CONTROL_OK, .code = "", .detail = ""});
     return;
   }
-  const struct share_range *lot = &take->ranges[take->current];
-  int64_t offset = take->read.offset > lot->first_offset ? take->read.offset : lot->first_offset;
-  take->read = (struct read_request){.log_id = lot->log_id,
-                                     .partition = lot->partition,
-                                     .offset = offset,
-                                     .max_records = lot->last_offset - offset + 1,
-                                     .max_bytes = INT64_MAX,
-                                     .committed = true,
-                                     .known_end = lot->last_offset + 1,
-                                     .deadline_us = take->request->deadline_us,
-                                     .on_done = take_on_read};
-  read_submit(take->request->front_end->fetcher->reads, &take->read);
+  const struct share_range *range = &acquire->ranges[acquire->current];
+  int64_t offset =
+      acquire->read.offset > range->first_offset ? acquire->read.offset : range->first_offset;
+  acquire->read = (struct read_request){.log_id = range->log_id,
+                                        .partition = range->partition,
+                                        .offset = offset,
+                                        .max_records = range->last_offset - offset + 1,
+                                        .max_bytes = INT64_MAX,
+                                        .committed = true,
+                                        .known_end = range->last_offset + 1,
+                                        .deadline_us = acquire->request->deadline_us,
+                                        .on_done = acquire_on_read};
+  read_submit(acquire->request->front_end->fetcher->reads, &acquire->read);
 }
 
-/* ------------------------------------------------------------------ asking */
+/* ------------------------------------------------------------------ acquiring */
 
-static void take_on_released(struct request *request, const struct control_result *result) {
+static void acquire_on_released(struct request *request, const struct control_result *result) {
   (void)result;
-  take_finish(request->state,
-              &(struct control_result){.status = CONTROL_OK, .code = "", .detail = ""});
+  acquire_finish(request->state,
+                 &(struct control_result){.status = CONTROL_OK, .code = "", .detail = ""});
 }
 
-/* Who has waited may have lost the right to read, by an entry or by a topic's policy. Where that is
- * not known at once the worker goes empty, and its next request tells. */
-static bool take_may_read(const struct share_acquire *take) {
-  const struct request *request = take->request;
-  for (unsigned i = 0; i < take->source_count && take->has_waited; i++) {
-    const struct topic *topic = take->sources[i].topic;
-    if (i > 0 && topic == take->sources[i - 1].topic) continue;
+/* Read access may have been revoked during the wait. If the topic is not cached, the consumer gets
+ * an empty response and its next request is checked in full. */
+static bool acquire_may_read(const struct share_acquire *acquire) {
+  const struct request *request = acquire->request;
+  for (unsigned i = 0; i < acquire->source_count && acquire->has_waited; i++) {
+    const struct topic *topic = acquire->sources[i].topic;
+    if (i > 0 && topic == acquire->sources[i - 1].topic) continue;
     topic = topics_find(request->front_end->topics, slice_text(topic->name));
     if (topic == NULL || !access_may(request, USE_READ, topic)) return false;
   }
   return true;
 }
 
-/* The worker has gone while PostgreSQL was asked, or may not have the records: others shall not
- * wait for its leases to end. */
-static void take_give_back(struct share_acquire *take) {
-  struct share_acks settlement = {.group = take->group, .worker = take->worker};
-  do { /* there is one at least */
-    const struct share_range *lot = &take->ranges[--take->range_count];
-    share_acks_add(&settlement, lot->log_id, lot->partition, lot->first_offset, lot->last_offset,
+/* Releases the records of a consumer that disconnected or lost access during the query, so that
+ * others need not wait for the locks to expire. */
+static void acquire_undo(struct share_acquire *acquire) {
+  struct share_acks acks = {.group = acquire->group, .worker = acquire->worker};
+  do { /* there is at least one range */
+    const struct share_range *range = &acquire->ranges[--acquire->range_count];
+    share_acks_add(&acks, range->log_id, range->partition, range->first_offset, range->last_offset,
                    SHARE_ACK_RELEASE);
-  } while (take->range_count > 0);
-  share_acknowledge(take->request, &settlement, take_on_released);
+  } while (acquire->range_count > 0);
+  share_acknowledge(acquire->request, &acks, acquire_on_released);
 }
 
-static void take_on_answer(struct request *request, const struct control_result *result) {
-  struct share_acquire *take = request->state;
+static void acquire_on_result(struct request *request, const struct control_result *result) {
+  struct share_acquire *acquire = request->state;
   const PGresult *rows = result->rows;
-  bool is_early = result->status == CONTROL_REJECTED && take->may_join_late;
-  bool is_empty = result->status == CONTROL_OK && db_is_null(rows, 0, TAKE_PARTITION);
-  int64_t left_ms = (take->until_us - clock_monotonic_us()) / 1000;
+  bool is_early = result->status == CONTROL_REJECTED && acquire->may_join_late;
+  bool is_empty = result->status == CONTROL_OK && db_is_null(rows, 0, ACQUIRE_PARTITION);
+  int64_t left_ms = (acquire->until_us - clock_monotonic_us()) / 1000;
   if ((is_empty || is_early) && left_ms > 0) {
-    int64_t wait_ms = is_early || db_is_null(rows, 0, TAKE_WAIT_MS)
-                          ? LONGEST_WAIT_MS
-                          : db_get_int8(rows, 0, TAKE_WAIT_MS);
-    take->has_waited = true;
-    parked_wait((struct parked *)take, wait_ms < left_ms ? wait_ms : left_ms);
+    int64_t wait_ms = is_early || db_is_null(rows, 0, ACQUIRE_WAIT_MS)
+                          ? MAX_WAIT_MS
+                          : db_get_int8(rows, 0, ACQUIRE_WAIT_MS);
+    acquire->has_waited = true;
+    parked_wait((struct parked *)acquire, wait_ms < left_ms ? wait_ms : left_ms);
     return;
   }
-  parked_end((struct parked *)take);
-  take_end_wait(take);
+  parked_end((struct parked *)acquire);
+  acquire_end_wait(acquire);
   if (result->status != CONTROL_OK || is_empty) {
-    take_finish(take, result);
+    acquire_finish(acquire, result);
     return;
   }
-  take->range_count = (unsigned)PQntuples(rows);
-  take->ranges = arena_allocate_zeroed(&request->arena, take->range_count * sizeof *take->ranges);
-  for (unsigned i = 0; i < take->range_count; i++) {
+  acquire->range_count = (unsigned)PQntuples(rows);
+  acquire->ranges =
+      arena_allocate_zeroed(&request->arena, acquire->range_count * sizeof *acquire->ranges);
+  for (unsigned i = 0; i < acquire->range_count; i++) {
     int row = (int)i;
-    take->ranges[i] =
-        (struct share_range){.log_id = db_get_int8(rows, row, TAKE_LOG),
-                             .partition = db_get_int4(rows, row, TAKE_PARTITION),
-                             .delivery_count = db_get_int4(rows, row, TAKE_DELIVERY_COUNT),
-                             .first_offset = db_get_int8(rows, row, TAKE_FIRST),
-                             .last_offset = db_get_int8(rows, row, TAKE_LAST)};
+    acquire->ranges[i] =
+        (struct share_range){.log_id = db_get_int8(rows, row, ACQUIRE_LOG),
+                             .partition = db_get_int4(rows, row, ACQUIRE_PARTITION),
+                             .delivery_count = db_get_int4(rows, row, ACQUIRE_DELIVERY_COUNT),
+                             .first_offset = db_get_int8(rows, row, ACQUIRE_FIRST),
+                             .last_offset = db_get_int8(rows, row, ACQUIRE_LAST)};
   }
-  if (request->client == NULL || !take_may_read(take)) {
-    take_give_back(take);
+  if (request->client == NULL || !acquire_may_read(acquire)) {
+    acquire_undo(acquire);
   } else {
-    take_read(take);
+    acquire_read(acquire);
   }
 }
 
-/* A record wakes all who wait, and one can have it: the others ask when that one had some. */
-static void take_ask(struct request *request) {
-  struct share_acquire *take = request->state;
-  int64_t left_ms = (take->until_us - clock_monotonic_us()) / 1000;
+/* An append wakes all waiters, but only one of them queries at a time. The next takes over when
+ * that one has received records. */
+static void acquire_query(struct request *request) {
+  struct share_acquire *acquire = request->state;
+  int64_t left_ms = (acquire->until_us - clock_monotonic_us()) / 1000;
   int64_t room = (int64_t)(memory_budget_free(request->front_end->budget) / 4);
-  if (room < LEAST_BYTES) room = LEAST_BYTES;
-  if (room > take->max_bytes) room = take->max_bytes;
-  take_watch(take);
-  if (left_ms > 0 && take_find_alike(take, true)) {
-    take->has_waited = true;
-    parked_wait((struct parked *)take, left_ms);
+  if (room < MIN_BYTES) room = MIN_BYTES;
+  if (room > acquire->max_bytes) room = acquire->max_bytes;
+  acquire_watch(acquire);
+  if (left_ms > 0 && acquire_find_similar(acquire, true)) {
+    acquire->has_waited = true;
+    parked_wait((struct parked *)acquire, left_ms);
     return;
   }
-  request_query(request, &queue_take,
-                DB_VALUES(db_text(take->group), db_text(take->worker), db_text(take->logs),
-                          db_text(take->partitions), db_number(take->max_records), db_number(room),
-                          db_number(SHARE_LOCK_DURATION_MS), db_number(take->from_end),
-                          db_number(PATIENCE_MS)),
-                take_on_answer);
+  request_query(request, &acquire_statement,
+                DB_VALUES(db_text(acquire->group), db_text(acquire->worker), db_text(acquire->logs),
+                          db_text(acquire->partitions), db_number(acquire->max_records),
+                          db_number(room), db_number(SHARE_LOCK_DURATION_MS),
+                          db_number(acquire->from_end), db_number(LOCK_WAIT_MS)),
+                acquire_on_result);
 }
 
-void share_acquire(struct request *request, struct share_acquire *take) {
+void share_acquire(struct request *request, struct share_acquire *acquire) {
   struct db_array logs = {0}, partitions = {0};
   db_array_begin(&logs, DB_INT8);
   db_array_begin(&partitions, DB_INT4);
-  for (unsigned i = 0; i < take->source_count; i++) {
-    db_array_add_int8(&logs, take->sources[i].topic->log_id);
-    db_array_add_int4(&partitions, take->sources[i].partition);
+  for (unsigned i = 0; i < acquire->source_count; i++) {
+    db_array_add_int8(&logs, acquire->sources[i].topic->log_id);
+    db_array_add_int4(&partitions, acquire->sources[i].partition);
   }
-  take->logs = db_array_keep(&logs, &request->arena);
-  take->partitions = db_array_keep(&partitions, &request->arena);
-  take->until_us = clock_monotonic_us() + take->wait_ms * 1000;
-  take->request = request;
-  take->query = take_ask;
-  take->cancel = take_give_up;
-  request->state = take;
-  parked_begin((struct parked *)take);
+  acquire->logs = db_array_keep(&logs, &request->arena);
+  acquire->partitions = db_array_keep(&partitions, &request->arena);
+  acquire->until_us = clock_monotonic_us() + acquire->wait_ms * 1000;
+  acquire->request = request;
+  acquire->query = acquire_query;
+  acquire->cancel = acquire_cancel;
+  request->state = acquire;
+  parked_begin((struct parked *)acquire);
 }
 
-void share_acquire_release(struct share_acquire *take) {
-  for (unsigned i = 0; i < take->range_count; i++) visible_release(&take->ranges[i].records);
-  take->range_count = 0;
+void share_acquire_release(struct share_acquire *acquire) {
+  for (unsigned i = 0; i < acquire->range_count; i++) visible_release(&acquire->ranges[i].records);
+  acquire->range_count = 0;
 }
 
-/* ------------------------------------------------------------------ what became of them */
+/* ------------------------------------------------------------------ acknowledging */
 
-void share_acks_add(struct share_acks *settlement, int64_t log_id, int32_t partition,
+void share_acks_add(struct share_acks *acks, int64_t log_id, int32_t partition,
                     int64_t first_offset, int64_t last_offset, enum share_ack_type outcome) {
   static const char *const words[SHARE_ACK_TYPES] = {[SHARE_ACK_GAP] = "skip",
                                                      [SHARE_ACK_ACCEPT] = "accept",
                                                      [SHARE_ACK_RELEASE] = "release",
                                                      [SHARE_ACK_REJECT] = "reject",
                                                      [SHARE_ACK_RENEW] = "extend"};
-  if (settlement->logs.count == 0) {
-    db_array_begin(&settlement->logs, DB_INT8);
-    db_array_begin(&settlement->partitions, DB_INT4);
-    db_array_begin(&settlement->firsts, DB_INT8);
-    db_array_begin(&settlement->lasts, DB_INT8);
-    db_array_begin(&settlement->outcomes, DB_TEXT);
+  if (acks->logs.count == 0) {
+    db_array_begin(&acks->logs, DB_INT8);
+    db_array_begin(&acks->partitions, DB_INT4);
+    db_array_begin(&acks->firsts, DB_INT8);
+    db_array_begin(&acks->lasts, DB_INT8);
+    db_array_begin(&acks->outcomes, DB_TEXT);
   }
-  db_array_add_int8(&settlement->logs, log_id);
-  db_array_add_int4(&settlement->partitions, partition);
-  db_array_add_int8(&settlement->firsts, first_offset);
-  db_array_add_int8(&settlement->lasts, last_offset);
-  db_array_add_bytes(&settlement->outcomes, slice_text(words[outcome]));
+  db_array_add_int8(&acks->logs, log_id);
+  db_array_add_int4(&acks->partitions, partition);
+  db_array_add_int8(&acks->firsts, first_offset);
+  db_array_add_int8(&acks->lasts, last_offset);
+  db_array_add_bytes(&acks->outcomes, slice_text(words[outcome]));
 }
 
-void share_acknowledge(struct request *request, struct share_acks *settlement,
+void share_acknowledge(struct request *request, struct share_acks *acks,
                        void (*on_done)(struct request *request,
                                        const struct control_result *result)) {
   struct arena *arena = &request->arena;
-  request_query(request, &queue_settle,
-                DB_VALUES(db_text(settlement->group), db_text(settlement->worker),
-                          db_text(db_array_keep(&settlement->logs, arena)),
-                          db_text(db_array_keep(&settlement->partitions, arena)),
-                          db_text(db_array_keep(&settlement->firsts, arena)),
-                          db_text(db_array_keep(&settlement->lasts, arena)),
-                          db_text(db_array_keep(&settlement->outcomes, arena)),
-                          db_number(SHARE_LOCK_DURATION_MS)),
-                on_done);
+  request_query(
+      request, &acknowledge_statement,
+      DB_VALUES(
+          db_text(acks->group), db_text(acks->worker), db_text(db_array_keep(&acks->logs, arena)),
+          db_text(db_array_keep(&acks->partitions, arena)),
+          db_text(db_array_keep(&acks->firsts, arena)), db_text(db_array_keep(&acks->lasts, arena)),
+          db_text(db_array_keep(&acks->outcomes, arena)), db_number(SHARE_LOCK_DURATION_MS)),
+      on_done);
 }
 
 void share_release_all(struct request *request, struct slice group, struct slice worker,
                        struct slice logs, struct slice partitions,
                        void (*on_done)(struct request *request,
                                        const struct control_result *result)) {
-  request_query(request, &queue_release,
+  request_query(request, &release_statement,
                 DB_VALUES(db_text(group), db_text(worker), db_text(logs), db_text(partitions)),
                 on_done);
 }
 
 bool share_was_acknowledged(const PGresult *rows, int64_t log_id, int32_t partition) {
-  int first = 0, end = PQntuples(rows); /* in order of both */
+  int first = 0, end = PQntuples(rows); /* sorted by log and partition */
   while (first < end) {
     int middle = first + (end - first) / 2;
     int64_t found_log = db_get_int8(rows, middle, 0);

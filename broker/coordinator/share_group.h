@@ -41,7 +41,7 @@ enum share_heartbeat_column {
   SHARE_HEARTBEAT_EPOCH,
   SHARE_HEARTBEAT_TOPICS
 };
-void share_heartbeat(struct request *request, const struct share_heartbeat *beat,
+void share_heartbeat(struct request *request, const struct share_heartbeat *heartbeat,
                      void (*on_done)(struct request *request, const struct control_result *result));
 
 /* Describe share groups' members, offsets and settings; alter their start offsets; alter their
@@ -74,7 +74,7 @@ struct share_source {
   const struct topic *topic; /* must outlive the request */
   int32_t partition;
   /* private to share_group.c */
-  struct share_acquire *take;
+  struct share_acquire *acquire;
   struct wake_waiter waiter;
   int64_t known_end;
 };
@@ -117,8 +117,8 @@ struct share_acquire {
   struct read_request read;
 };
 
-void share_acquire(struct request *request, struct share_acquire *take);
-void share_acquire_release(struct share_acquire *take);
+void share_acquire(struct request *request, struct share_acquire *acquire);
+void share_acquire_release(struct share_acquire *acquire);
 
 /* ---- acknowledging records ---- */
 
@@ -137,11 +137,11 @@ struct share_acks {
   struct db_array logs, partitions, firsts, lasts, outcomes;
 };
 
-void share_acks_add(struct share_acks *settlement, int64_t log_id, int32_t partition,
+void share_acks_add(struct share_acks *acks, int64_t log_id, int32_t partition,
                     int64_t first_offset, int64_t last_offset, enum share_ack_type outcome);
 
 /* Sends and clears the acknowledgements. Pass the result's rows to share_was_acknowledged(). */
-void share_acknowledge(struct request *request, struct share_acks *settlement,
+void share_acknowledge(struct request *request, struct share_acks *acks,
                        void (*on_done)(struct request *request,
                                        const struct control_result *result));
 

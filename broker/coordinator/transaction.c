@@ -24,22 +24,22 @@ void txn_producer_read_epoch(const PGresult *rows, int64_t *producer, int64_t *e
   *epoch = db_get_int8(rows, 0, TRANSACTION_PRODUCER_EPOCH);
 }
 
-void txn_producer_begin(struct request *request, const struct txn_producer *session,
+void txn_producer_begin(struct request *request, const struct txn_producer *identity,
                         txn_producer_done *on_done) {
   request_query(request, &session_begin_transaction,
-                DB_VALUES(db_text(session->transactional_id), db_number(session->producer),
-                          db_number(session->epoch), db_number(TRANSACTION_MARKER_BATCH)),
+                DB_VALUES(db_text(identity->transactional_id), db_number(identity->producer),
+                          db_number(identity->epoch), db_number(TRANSACTION_MARKER_BATCH)),
                 on_done);
 }
 
-/* Clients that are no members may stage what they like, as long as they have the transaction. */
-void txn_producer_add_offsets(struct request *request, const struct txn_producer *session,
+/* Membership is checked only if the client sends a member id or a generation (KIP-447). */
+void txn_producer_add_offsets(struct request *request, const struct txn_producer *identity,
                               bool may_begin, const struct group_offsets *commit,
                               txn_producer_done *on_done) {
   bool is_member = commit->member.length > 0;
   request_query(request, &session_stage_positions,
-                DB_VALUES(db_text(session->transactional_id), db_number(session->producer),
-                          db_number(session->epoch), db_number(may_begin), db_text(commit->group),
+                DB_VALUES(db_text(identity->transactional_id), db_number(identity->producer),
+                          db_number(identity->epoch), db_number(may_begin), db_text(commit->group),
                           is_member ? db_text(commit->member) : DB_NULL,
                           db_number_if(commit->generation >= 0, commit->generation),
                           db_number(!is_member && commit->generation < 0), db_text(commit->log_ids),
@@ -49,15 +49,15 @@ void txn_producer_add_offsets(struct request *request, const struct txn_producer
                 on_done);
 }
 
-void txn_producer_end(struct request *request, const struct txn_producer *session, bool commit,
-                      bool ends_session, txn_producer_done *on_done) {
+void txn_producer_end(struct request *request, const struct txn_producer *identity, bool commit,
+                      bool bumps_epoch, txn_producer_done *on_done) {
   struct slice principal = slice_text(access_user(request));
-  if (principal.data) { /* the client may go, or become somebody else */
+  if (principal.data) { /* the client may disconnect or reauthenticate */
     principal = slice_of(arena_copy_text(&request->arena, principal), principal.length);
   }
-  request_query(request, ends_session ? &session_end : &session_end_transaction,
-                DB_VALUES(db_text(session->transactional_id), db_number(session->producer),
-                          db_number(session->epoch), db_number(commit), db_text(principal),
+  request_query(request, bumps_epoch ? &session_end : &session_end_transaction,
+                DB_VALUES(db_text(identity->transactional_id), db_number(identity->producer),
+                          db_number(identity->epoch), db_number(commit), db_text(principal),
                           db_number(TRANSACTION_MARKER_BATCH)),
                 on_done);
 }
@@ -67,7 +67,7 @@ int64_t producer_new_id(void) {
   return getrandom(&number, sizeof number, 0) == sizeof number ? number & (INT64_MAX >> 1) : -1;
 }
 
-/* ------------------------------------------------------------------ looking */
+/* ------------------------------------------------------------------ listing */
 
 CONTROL_STATEMENT(producer_sessions,
                   .sql =
@@ -85,7 +85,7 @@ CONTROL_STATEMENT(
         "\"C\"",
     .types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 
-/* As SQL calls them and as others do. */
+/* SQL name, Kafka name. */
 static const char *const states[][2] = {
     {"empty", "Empty"},
     {"open", "Ongoing"},

@@ -30,19 +30,19 @@ void txn_producer_init(struct request *request, const struct txn_producer *last,
 void txn_producer_read_epoch(const PGresult *rows, int64_t *producer, int64_t *epoch);
 
 /* Begins a transaction, unless one is open. */
-void txn_producer_begin(struct request *request, const struct txn_producer *session,
+void txn_producer_begin(struct request *request, const struct txn_producer *identity,
                         txn_producer_done *on_done);
 
 /* TxnOffsetCommit: adds offsets that commit with the transaction. `may_begin` allows it to start
  * one. */
-void txn_producer_add_offsets(struct request *request, const struct txn_producer *session,
+void txn_producer_add_offsets(struct request *request, const struct txn_producer *identity,
                               bool may_begin, const struct group_offsets *commit,
                               txn_producer_done *on_done);
 
-/* EndTxn: commits or aborts. `ends_session` also bumps the epoch (KIP-890) and returns the new
+/* EndTxn: commits or aborts. `bumps_epoch` also bumps the epoch (KIP-890) and returns the new
  * one. */
-void txn_producer_end(struct request *request, const struct txn_producer *session, bool commit,
-                      bool ends_session, txn_producer_done *on_done);
+void txn_producer_end(struct request *request, const struct txn_producer *identity, bool commit,
+                      bool bumps_epoch, txn_producer_done *on_done);
 
 /* Allocates a unique id for an idempotent producer; -1 on failure. */
 int64_t producer_new_id(void);

@@ -1,5 +1,5 @@
-/* Owns the reads in progress. Only those who ask in one turn of the loop share one: it is sent
- * after that, so it sees everything that any of them was woken for. */
+/* Only watchers from the same loop iteration share a read. It is sent after that iteration, so it
+ * sees every change that woke any of them. */
 #include "kv/watch.h"
 
 #include <ev.h>
@@ -9,15 +9,15 @@
 #include "base/clock.h"
 #include "base/memory.h"
 
-/* A read ends with the change that makes it longer. */
-#define ENOUGH_BYTES 65536
-#define PATIENCE_US 10000000
+/* Soft limit on the size of one read. */
+#define MAX_READ_BYTES 65536
+#define TIMEOUT_US 10000000
 
 struct bucket_read {
   struct control_call call; /* first */
-  struct bucket_watch *news;
-  unsigned turn;               /* of the loop, in which it was asked */
-  struct bucket_query *askers; /* one at least: its question is the read's */
+  struct bucket_watch *watch;
+  unsigned iteration;           /* loop iteration in which it was submitted */
+  struct bucket_query *queries; /* never empty; the first defines the read */
   struct bucket_read *prev, *next;
 };
 
@@ -51,56 +51,56 @@ static struct bucket_rows *bucket_rows_take(PGresult *result) {
   return rows;
 }
 
-static void bucket_news_on_done(struct control_call *call, const struct control_result *result) {
+static void bucket_watch_on_done(struct control_call *call, const struct control_result *result) {
   struct bucket_read *read = (struct bucket_read *)call;
-  struct bucket_query *asker, *next;
+  struct bucket_query *query, *next;
   struct bucket_rows *rows = result->status == CONTROL_OK ? bucket_rows_take(result->rows) : NULL;
-  DL_DELETE(read->news->reads, read);
-  LL_FOREACH_SAFE(read->askers, asker, next) {
+  DL_DELETE(read->watch->reads, read);
+  LL_FOREACH_SAFE(read->queries, query, next) {
     if (rows) rows->users++;
-    asker->on_done(asker, result->status, rows);
+    query->on_done(query, result->status, rows);
   }
   bucket_rows_release(rows);
   free(read);
 }
 
-static bool bucket_question_equals(const struct bucket_query *a, const struct bucket_query *b) {
+static bool bucket_query_equals(const struct bucket_query *a, const struct bucket_query *b) {
   return a->bucket_id == b->bucket_id && a->after == b->after && slice_equals(a->key, b->key);
 }
 
-void bucket_watch_query(struct bucket_watch *news, struct bucket_query *question) {
+void bucket_watch_query(struct bucket_watch *watch, struct bucket_query *query) {
   struct bucket_read *read;
-  unsigned turn = ev_iteration(news->loop);
-  DL_FOREACH(news->reads, read) {
-    if (read->turn == turn && bucket_question_equals(read->askers, question)) break;
+  unsigned iteration = ev_iteration(watch->loop);
+  DL_FOREACH(watch->reads, read) {
+    if (read->iteration == iteration && bucket_query_equals(read->queries, query)) break;
   }
   if (read) {
-    question->next = read->askers->next;
-    read->askers->next = question;
+    query->next = read->queries->next;
+    read->queries->next = query;
     return;
   }
   read = memory_allocate_zeroed(1, sizeof *read);
-  read->news = news;
-  read->turn = turn;
-  read->askers = question;
-  question->next = NULL;
-  DL_APPEND(news->reads, read);
+  read->watch = watch;
+  read->iteration = iteration;
+  read->queries = query;
+  query->next = NULL;
+  DL_APPEND(watch->reads, read);
   read->call = (struct control_call){.statement = &changes_of_bucket,
-                                     .deadline_us = clock_monotonic_us() + PATIENCE_US,
-                                     .on_done = bucket_news_on_done,
+                                     .deadline_us = clock_monotonic_us() + TIMEOUT_US,
+                                     .on_done = bucket_watch_on_done,
                                      .keeps_rows = true};
-  control_submit(news->control, &read->call,
-                 DB_VALUES(db_number(question->bucket_id), db_number(question->after),
-                           db_text(question->key), db_number(ENOUGH_BYTES)));
+  control_submit(watch->control, &read->call,
+                 DB_VALUES(db_number(query->bucket_id), db_number(query->after),
+                           db_text(query->key), db_number(MAX_READ_BYTES)));
 }
 
 struct bucket_watch *bucket_watch_open(struct ev_loop *loop, struct control *control) {
-  struct bucket_watch *news = memory_allocate_zeroed(1, sizeof *news);
-  news->loop = loop;
-  news->control = control;
-  return news;
+  struct bucket_watch *watch = memory_allocate_zeroed(1, sizeof *watch);
+  watch->loop = loop;
+  watch->control = control;
+  return watch;
 }
 
-void bucket_watch_close(struct bucket_watch *news) {
-  free(news);
+void bucket_watch_close(struct bucket_watch *watch) {
+  free(watch);
 }

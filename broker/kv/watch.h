@@ -37,17 +37,16 @@ struct bucket_query {
   struct slice key;         /* without data: all keys; never empty */
   /* The caller releases `rows`, which is NULL on failure. A rejection means that the bucket was
    * deleted; other failures may be transient. */
-  void (*on_done)(struct bucket_query *question, enum control_status status,
-                  struct bucket_rows *rows);
+  void (*on_done)(struct bucket_query *query, enum control_status status, struct bucket_rows *rows);
   struct bucket_query *next; /* private to kv/watch.c */
 };
 
 struct bucket_watch *bucket_watch_open(struct ev_loop *loop, struct control *control)
     __attribute__((returns_nonnull, warn_unused_result));
 
-void bucket_watch_query(struct bucket_watch *news, struct bucket_query *question);
+void bucket_watch_query(struct bucket_watch *watch, struct bucket_query *query);
 
 /* `control` must be closed first. */
-void bucket_watch_close(struct bucket_watch *news);
+void bucket_watch_close(struct bucket_watch *watch);
 
 #endif

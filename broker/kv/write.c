@@ -1,5 +1,3 @@
-/* The queue of changes of key-value buckets and its session. Knows nothing of what keys have: that
- * is decided in SQL. Must never report success before a commit. */
 #include "kv/write.h"
 
 #include <stdlib.h>
@@ -12,38 +10,38 @@
 #include "db/database.h"
 #include "log/notify.h"
 
-#define MOST_CHANGES 512u
-#define MOST_BYTES (4u << 20) /* of values, about */
-/* For a bucket that somebody else changes. Another node is done after some milliseconds. */
-#define PATIENCE_MS 20
+#define MAX_CHANGES 512u
+#define MAX_BYTES (4u << 20) /* soft limit on value bytes */
+/* Maximum wait for a bucket's lock. Another broker holds it for a few milliseconds. */
+#define LOCK_WAIT_MS 20
 
 /* The changes of one bucket, in the order of their arrival. */
 struct bucket_group {
   unsigned first, count;
   struct db_array keys, values, operations;
-  union db_scalar patience_ms;
+  union db_scalar lock_wait_ms;
   struct db_parameter parameters[5];
-  bool is_answered;
+  bool has_result;
   int status;
   int64_t bucket_id, first_revision, created_us;
   size_t max_value_bytes;
 };
 
-/* Its changes go again after a pause. Those behind them wait too, so that what a client sends one
- * after another is made in that order. */
+/* A bucket whose changes are retried after a delay. Later changes wait behind them, which preserves
+ * each client's order. */
 struct waiting_bucket {
-  const struct bucket_change *first; /* whose name of the bucket is the key */
+  const struct bucket_change *first; /* its bucket name is the hash key */
   UT_hash_handle hh;
 };
 
 struct bucket_changes {
   struct db_batch batch; /* first: callbacks get it */
-  struct db_queue *lane;
+  struct db_queue *queue;
   struct notifier *notifier;
   struct waiting_bucket *waiting;
-  struct bucket_change *changes[MOST_CHANGES]; /* in flight, by bucket */
-  struct bucket_group groups[MOST_CHANGES];
-  struct db_call calls[MOST_CHANGES];
+  struct bucket_change *changes[MAX_CHANGES]; /* in flight, by bucket */
+  struct bucket_group groups[MAX_CHANGES];
+  struct db_call calls[MAX_CHANGES];
   unsigned change_count, group_count;
 };
 
@@ -54,16 +52,17 @@ static const struct db_statement statements[] = {
      {DB_TEXT, DB_BYTEA_ARRAY, DB_BYTEA_ARRAY, DB_INT4_ARRAY, DB_INT4}},
 };
 
-static void bucket_change_answer(struct bucket_change *change, enum control_status status,
-                                 const char *code) {
+static void bucket_change_complete(struct bucket_change *change, enum control_status status,
+                                   const char *code) {
   change->on_done(change, &(struct control_result){.status = status, .code = code, .detail = ""});
 }
 
 /* ------------------------------------------------------------------ waiting for a bucket */
 
-/* True unless a change is behind others of its bucket that wait. The first of those ends that. */
-static bool bucket_changes_let_go(struct bucket_changes *changes,
-                                  const struct bucket_change *change) {
+/* Returns false if the change must wait behind a retried one of its bucket. Passing the retried
+ * change itself unblocks the bucket. */
+static bool bucket_changes_may_send(struct bucket_changes *changes,
+                                    const struct bucket_change *change) {
   struct waiting_bucket *waiting;
   HASH_FIND(hh, changes->waiting, change->bucket.data, change->bucket.length, waiting);
   if (waiting == NULL) return true;
@@ -76,9 +75,9 @@ static bool bucket_changes_let_go(struct bucket_changes *changes,
 static void bucket_changes_on_end(void *owner, struct db_queue_item *queued, enum db_queue_end end,
                                   const char *reason) {
   struct bucket_change *change = (struct bucket_change *)queued;
-  bucket_changes_let_go(owner, change);
-  bucket_change_answer(change, end == DB_QUEUE_TIMED_OUT ? CONTROL_TIMED_OUT : CONTROL_UNAVAILABLE,
-                       reason);
+  bucket_changes_may_send(owner, change);
+  bucket_change_complete(
+      change, end == DB_QUEUE_TIMED_OUT ? CONTROL_TIMED_OUT : CONTROL_UNAVAILABLE, reason);
 }
 
 static void bucket_group_retry(struct bucket_changes *changes, const struct bucket_group *group) {
@@ -87,8 +86,8 @@ static void bucket_group_retry(struct bucket_changes *changes, const struct buck
   waiting->first = members[0];
   HASH_ADD_KEYPTR(hh, changes->waiting, members[0]->bucket.data, members[0]->bucket.length,
                   waiting);
-  for (unsigned i = 1; i < group->count; i++) db_queue_requeue(changes->lane, &members[i]->queued);
-  db_queue_retry(changes->lane, &members[0]->queued);
+  for (unsigned i = 1; i < group->count; i++) db_queue_requeue(changes->queue, &members[i]->queued);
+  db_queue_retry(changes->queue, &members[0]->queued);
 }
 
 /* ------------------------------------------------------------------ sending */
@@ -97,23 +96,23 @@ static int bucket_changes_compare(const void *a, const void *b) {
   const struct bucket_change *left = *(struct bucket_change *const *)a;
   const struct bucket_change *right = *(struct bucket_change *const *)b;
   int order = slice_compare(left->bucket, right->bucket);
-  return order ? order : (left->place > right->place) - (left->place < right->place);
+  return order ? order : (left->arrival > right->arrival) - (left->arrival < right->arrival);
 }
 
-/* Nodes take the locks of several buckets in one order, that of their names. */
+/* Sorting by name makes all brokers lock buckets in the same order. */
 static void bucket_changes_choose(struct bucket_changes *changes) {
   struct db_queue_item *queued, *passed = NULL;
   size_t bytes = 0;
-  while (changes->change_count < MOST_CHANGES && bytes < MOST_BYTES &&
-         (queued = db_queue_next(changes->lane, passed)) != NULL) {
+  while (changes->change_count < MAX_CHANGES && bytes < MAX_BYTES &&
+         (queued = db_queue_next(changes->queue, passed)) != NULL) {
     struct bucket_change *change = (struct bucket_change *)queued;
-    if (!bucket_changes_let_go(changes, change)) {
+    if (!bucket_changes_may_send(changes, change)) {
       passed = queued;
       continue;
     }
-    db_queue_take(changes->lane, queued);
+    db_queue_take(changes->queue, queued);
     bytes += change->value.length;
-    change->place = changes->change_count;
+    change->arrival = changes->change_count;
     changes->changes[changes->change_count++] = change;
   }
   qsort(changes->changes, changes->change_count, sizeof *changes->changes, bucket_changes_compare);
@@ -122,7 +121,7 @@ static void bucket_changes_choose(struct bucket_changes *changes) {
 static void bucket_group_begin(struct bucket_group *group, unsigned first) {
   group->first = first;
   group->count = 0;
-  group->is_answered = false;
+  group->has_result = false;
   db_array_begin(&group->keys, DB_BYTEA);
   db_array_begin(&group->values, DB_BYTEA);
   db_array_begin(&group->operations, DB_INT4);
@@ -135,14 +134,14 @@ static void bucket_changes_encode(struct bucket_changes *changes) {
     if (group == NULL || !slice_equals(change->bucket, changes->changes[group->first]->bucket)) {
       group = &changes->groups[changes->group_count++];
       bucket_group_begin(group, i);
-      group->parameters[4] = db_int4(&group->patience_ms, 0);
+      group->parameters[4] = db_int4(&group->lock_wait_ms, 0);
     }
     group->count++;
     db_array_add_bytes(&group->keys, change->key);
     db_array_add_bytes(&group->values, change->value);
     db_array_add_int4(&group->operations, (int32_t)change->operation);
-    /* Who has waited once must not keep others waiting again. */
-    if (!change->was_busy) group->parameters[4] = db_int4(&group->patience_ms, PATIENCE_MS);
+    /* Retried changes do not wait for the lock again, so that they do not delay the batch twice. */
+    if (!change->was_busy) group->parameters[4] = db_int4(&group->lock_wait_ms, LOCK_WAIT_MS);
   }
   for (unsigned i = 0; i < changes->group_count; i++) {
     group = &changes->groups[i];
@@ -154,12 +153,12 @@ static void bucket_changes_encode(struct bucket_changes *changes) {
   }
 }
 
-static bool bucket_changes_send(void *owner, struct db_connection *session) {
+static bool bucket_changes_send(void *owner, struct db_connection *connection) {
   struct bucket_changes *changes = owner;
   bucket_changes_choose(changes);
   if (changes->change_count == 0) return false;
   bucket_changes_encode(changes);
-  db_connection_send(session, &changes->batch, changes->calls, changes->group_count);
+  db_connection_send(connection, &changes->batch, changes->calls, changes->group_count);
   return true;
 }
 
@@ -170,7 +169,7 @@ static void bucket_changes_on_result(struct db_batch *batch, unsigned call,
   struct bucket_changes *changes = (struct bucket_changes *)batch;
   if (call >= changes->group_count || PQntuples(result) != 1) return;
   struct bucket_group *group = &changes->groups[call];
-  group->is_answered = true;
+  group->has_result = true;
   group->status = db_get_int4(result, 0, CHANGE_STATUS);
   group->bucket_id = db_get_int8(result, 0, CHANGE_BUCKET_ID);
   group->first_revision = db_get_int8(result, 0, CHANGE_FIRST_REVISION);
@@ -181,23 +180,23 @@ static void bucket_changes_on_result(struct db_batch *batch, unsigned call,
 static void bucket_group_committed(struct bucket_changes *changes, struct bucket_group *group) {
   struct bucket_change **members = &changes->changes[group->first];
   int64_t revision = group->first_revision;
-  if (group->is_answered && group->status == CHANGE_BUSY) {
+  if (group->has_result && group->status == CHANGE_BUSY) {
     for (unsigned i = 0; i < group->count; i++) members[i]->was_busy = true;
     bucket_group_retry(changes, group);
     return;
   }
   for (unsigned i = 0; i < group->count; i++) {
     struct bucket_change *change = members[i];
-    if (!group->is_answered) {
-      bucket_change_answer(change, CONTROL_FAILED, "change_bucket() gave no answer");
+    if (!group->has_result) {
+      bucket_change_complete(change, CONTROL_FAILED, "change_bucket() gave no answer");
     } else if (group->status == CHANGE_NO_BUCKET) {
-      bucket_change_answer(change, CONTROL_REJECTED, "bucket_not_found");
+      bucket_change_complete(change, CONTROL_REJECTED, "bucket_not_found");
     } else if (change->value.length > group->max_value_bytes) {
-      bucket_change_answer(change, CONTROL_REJECTED, "value_too_long");
+      bucket_change_complete(change, CONTROL_REJECTED, "value_too_long");
     } else {
       change->revision = revision++;
       change->created_us = group->created_us;
-      bucket_change_answer(change, CONTROL_OK, "");
+      bucket_change_complete(change, CONTROL_OK, "");
     }
   }
   if (revision > group->first_revision) {
@@ -205,29 +204,29 @@ static void bucket_group_committed(struct bucket_changes *changes, struct bucket
   }
 }
 
-/* Everything is rolled back. A mistake is the answer of the bucket's changes that made it; the
- * others go again. */
-static void bucket_group_refused(struct bucket_changes *changes, unsigned index,
-                                 const struct db_failure *failure) {
+/* The transaction was rolled back. The changes of the bucket that caused the error fail, and the
+ * others are resent. */
+static void bucket_group_rolled_back(struct bucket_changes *changes, unsigned index,
+                                     const struct db_failure *failure) {
   const struct bucket_group *group = &changes->groups[index];
   if (db_fault_is_conflict(failure->fault)) {
     bucket_group_retry(changes, group);
     return;
   }
-  bool is_to_blame = failure->call == index || failure->call >= changes->group_count;
+  bool is_cause = failure->call == index || failure->call >= changes->group_count;
   for (unsigned i = 0; i < group->count; i++) {
     struct bucket_change *change = changes->changes[group->first + i];
     if (db_fault_is_retriable(failure->fault)) {
-      bucket_change_answer(change, CONTROL_UNAVAILABLE, failure->message);
-    } else if (is_to_blame) {
-      bucket_change_answer(change, CONTROL_FAILED, failure->message);
+      bucket_change_complete(change, CONTROL_UNAVAILABLE, failure->message);
+    } else if (is_cause) {
+      bucket_change_complete(change, CONTROL_FAILED, failure->message);
     } else {
-      db_queue_requeue(changes->lane, &change->queued);
+      db_queue_requeue(changes->queue, &change->queued);
     }
   }
 }
 
-/* A change whose answer is lost is not made again: somebody else may have changed the key since. */
+/* A change with an unknown outcome is not retried, because it could overwrite a later change. */
 static void bucket_changes_on_done(struct db_batch *batch, enum db_outcome outcome,
                                    const struct db_failure *failure) {
   struct bucket_changes *changes = (struct bucket_changes *)batch;
@@ -241,21 +240,21 @@ static void bucket_changes_on_done(struct db_batch *batch, enum db_outcome outco
     db_array_release(&group->values);
     db_array_release(&group->operations);
     if (outcome == DB_COMMITTED) bucket_group_committed(changes, group);
-    if (outcome == DB_ROLLED_BACK) bucket_group_refused(changes, i, failure);
+    if (outcome == DB_ROLLED_BACK) bucket_group_rolled_back(changes, i, failure);
   }
   for (unsigned i = 0; i < changes->change_count && outcome == DB_UNKNOWN; i++) {
-    bucket_change_answer(changes->changes[i], CONTROL_UNKNOWN,
-                         "an answer of PostgreSQL was lost; the change may have been made");
+    bucket_change_complete(changes->changes[i], CONTROL_UNKNOWN,
+                           "an answer of PostgreSQL was lost; the change may have been made");
   }
   changes->change_count = changes->group_count = 0;
-  db_queue_dispatch(changes->lane);
+  db_queue_dispatch(changes->queue);
 }
 
 void bucket_changes_submit(struct bucket_changes *changes, struct bucket_change *change) {
-  db_queue_submit(changes->lane, &change->queued, change->deadline_us);
+  db_queue_submit(changes->queue, &change->queued, change->deadline_us);
 }
 
-/* ------------------------------------------------------------------ life */
+/* ------------------------------------------------------------------ lifecycle */
 
 struct bucket_changes *bucket_changes_open(const struct database *database,
                                            struct notifier *notifier) {
@@ -263,7 +262,7 @@ struct bucket_changes *bucket_changes_open(const struct database *database,
   changes->batch.on_result = bucket_changes_on_result;
   changes->batch.on_done = bucket_changes_on_done;
   changes->notifier = notifier;
-  changes->lane = db_queue_open(
+  changes->queue = db_queue_open(
       &(struct db_queue_options){.database = database,
                                  .statements = statements,
                                  .statement_count = sizeof statements / sizeof *statements,
@@ -276,6 +275,6 @@ struct bucket_changes *bucket_changes_open(const struct database *database,
 }
 
 void bucket_changes_close(struct bucket_changes *changes) {
-  db_queue_close(changes->lane);
+  db_queue_close(changes->queue);
   free(changes);
 }

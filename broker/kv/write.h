@@ -32,7 +32,7 @@ struct bucket_change {
   void (*on_done)(struct bucket_change *change, const struct control_result *result);
   int64_t revision, created_us; /* set on success; Unix microseconds */
   /* private to kv/write.c */
-  unsigned place;
+  unsigned arrival;
   bool was_busy;
 };
 

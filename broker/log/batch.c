@@ -1,5 +1,3 @@
-/* Immutable batches. Owns their memory; must never change one after it was made (the tail cache
- * notes decisions). */
 #include "log/batch.h"
 
 #include <stdlib.h>
@@ -8,9 +6,9 @@
 #include "base/memory.h"
 #include "db/array.h"
 
-/* True when every element lies inside the array and there are `count` of them. Checked once, when a
- * batch is made, so that iterating needs no error path. */
-static bool array_is_sound(struct slice array, uint32_t count, uint32_t type) {
+/* True if the array has `count` elements within its bounds. Checked once per batch, so that
+ * iteration needs no error path. */
+static bool array_is_valid(struct slice array, uint32_t count, uint32_t type) {
   const uint32_t fixed_size = type == DB_INT8 ? 8 : type == DB_INT4 ? 4 : 0;
   struct cursor cursor;
   if (db_array_open(&cursor, array) != count || db_array_type(array) != type) return false;
@@ -23,9 +21,9 @@ static bool array_is_sound(struct slice array, uint32_t count, uint32_t type) {
   return cursor_is_finished(&cursor);
 }
 
-/* Deltas rise, from 0 at the least, to at most the batch's last offset. */
-static bool deltas_are_sound(const struct log_batch *batch) {
-  if (!array_is_sound(batch->offset_deltas, batch->record_count, DB_INT4)) return false;
+/* Deltas must be non-negative, increasing, and within the batch's offset range. */
+static bool deltas_are_valid(const struct log_batch *batch) {
+  if (!array_is_valid(batch->offset_deltas, batch->record_count, DB_INT4)) return false;
   struct cursor cursor;
   db_array_open(&cursor, batch->offset_deltas);
   int64_t before = -1;
@@ -38,27 +36,27 @@ static bool deltas_are_sound(const struct log_batch *batch) {
   return before <= batch->last_offset - batch->base_offset;
 }
 
-static bool offsets_are_sound(const struct log_batch *batch) {
-  if (batch->offsets.length) return array_is_sound(batch->offsets, batch->record_count, DB_INT8);
+static bool offsets_are_valid(const struct log_batch *batch) {
+  if (batch->offsets.length) return array_is_valid(batch->offsets, batch->record_count, DB_INT8);
   if (batch->base_offset < 0 || batch->last_offset < batch->base_offset) return false;
-  if (batch->offset_deltas.length) return deltas_are_sound(batch);
+  if (batch->offset_deltas.length) return deltas_are_valid(batch);
   return batch->last_offset - batch->base_offset == (int64_t)batch->record_count - 1;
 }
 
 bool log_batch_is_valid(const struct log_batch *batch) {
-  if (batch->columns[COLUMN_PAYLOADS].length == 0 || !offsets_are_sound(batch)) return false;
+  if (batch->columns[COLUMN_PAYLOADS].length == 0 || !offsets_are_valid(batch)) return false;
   for (int i = 0; i < COLUMN_COUNT; i++) {
     if (batch->columns[i].length == 0) continue;
-    if (!array_is_sound(batch->columns[i], batch->record_count, column_types[i])) return false;
+    if (!array_is_valid(batch->columns[i], batch->record_count, column_types[i])) return false;
   }
   return true;
 }
 
-static struct slice move_in(uint8_t **place, struct slice bytes) {
+static struct slice move_in(uint8_t **out, struct slice bytes) {
   if (bytes.length == 0) return slice_of(NULL, 0);
-  memcpy(*place, bytes.data, bytes.length);
-  struct slice copy = slice_of(*place, bytes.length);
-  *place += bytes.length;
+  memcpy(*out, bytes.data, bytes.length);
+  struct slice copy = slice_of(*out, bytes.length);
+  *out += bytes.length;
   return copy;
 }
 
@@ -69,7 +67,7 @@ static size_t memory_of(const struct log_batch *source) {
   return size;
 }
 
-static struct log_batch *copy_sound(const struct log_batch *source) {
+static struct log_batch *copy_unchecked(const struct log_batch *source) {
   size_t size = memory_of(source);
   struct log_batch *batch = memory_allocate(size);
   *batch = *source;
@@ -77,17 +75,17 @@ static struct log_batch *copy_sound(const struct log_batch *source) {
   batch->memory = size;
   batch->renderer = NULL;
   batch->rendering = (struct buffer){0};
-  uint8_t *place = (uint8_t *)(batch + 1);
-  batch->producer_id = move_in(&place, source->producer_id);
-  batch->transactional_id = move_in(&place, source->transactional_id);
-  batch->offset_deltas = move_in(&place, source->offset_deltas);
-  batch->offsets = move_in(&place, source->offsets);
-  for (int i = 0; i < COLUMN_COUNT; i++) batch->columns[i] = move_in(&place, source->columns[i]);
+  uint8_t *out = (uint8_t *)(batch + 1);
+  batch->producer_id = move_in(&out, source->producer_id);
+  batch->transactional_id = move_in(&out, source->transactional_id);
+  batch->offset_deltas = move_in(&out, source->offset_deltas);
+  batch->offsets = move_in(&out, source->offsets);
+  for (int i = 0; i < COLUMN_COUNT; i++) batch->columns[i] = move_in(&out, source->columns[i]);
   return batch;
 }
 
 struct log_batch *log_batch_copy(const struct log_batch *source) {
-  return log_batch_is_valid(source) ? copy_sound(source) : NULL;
+  return log_batch_is_valid(source) ? copy_unchecked(source) : NULL;
 }
 
 struct log_batch *log_batch_from_columns(const struct columns *columns, int64_t log_id,
@@ -105,7 +103,7 @@ struct log_batch *log_batch_from_columns(const struct columns *columns, int64_t 
                              .first_sequence = columns->first_sequence,
                              .last_sequence = columns->last_sequence};
   for (int i = 0; i < COLUMN_COUNT; i++) source.columns[i] = buffer_slice(&columns->arrays[i]);
-  return copy_sound(&source);
+  return copy_unchecked(&source);
 }
 
 struct log_batch *log_batch_retain(struct log_batch *batch) {
@@ -145,7 +143,7 @@ void batch_iterator_begin(struct batch_iterator *iterator, const struct log_batc
   db_array_open(&iterator->offset_deltas, batch->offset_deltas);
 }
 
-/* Unsigned: the numbers come from a table, and any two of them must be harmless. */
+/* Uses unsigned arithmetic, because arbitrary stored values must not cause overflow. */
 static int64_t scalar_sequence(const struct log_batch *batch, uint32_t index) {
   uint64_t first = (uint64_t)batch->first_sequence, last = (uint64_t)batch->last_sequence;
   bool is_run = last - first == (uint64_t)batch->record_count - 1;
@@ -169,7 +167,8 @@ static void next_producer(struct batch_iterator *iterator, struct log_record *re
 bool batch_iterator_next(struct batch_iterator *iterator, struct log_record *record) {
   const struct log_batch *batch = iterator->batch;
   if (iterator->index >= batch->record_count) return false;
-  /* Not memset(), of which compilers make an instruction that takes as long as all the rest. */
+  /* Not memset(), which compiles to an instruction that costs as much as the rest of this
+   * function. */
   *record = iterator->blank;
   struct cursor *columns = iterator->columns;
   db_array_read_bytes(&columns[COLUMN_PAYLOADS], &record->payload);
@@ -194,14 +193,14 @@ bool batch_iterator_next(struct batch_iterator *iterator, struct log_record *rec
 
 /* ------------------------------------------------------------------ merged rows */
 
-/* Of a merged row, what has not been cut off yet. */
+/* The remainder of a merged row that is being split. */
 struct split {
   struct batch_iterator records;
   int64_t base_offset;
-  struct db_array columns[COLUMN_COUNT], offset_deltas; /* room for a batch's arrays */
+  struct db_array columns[COLUMN_COUNT], offset_deltas; /* scratch space */
 };
 
-/* The next elements of a column as an array of their own; empty when the row has no such column. */
+/* Copies a column's next `count` elements into an array; empty if the row lacks the column. */
 static struct slice split_column(struct split *split, int column, uint32_t count) {
   struct db_array *array = &split->columns[column];
   if (split->records.batch->columns[column].length == 0) return slice_of(NULL, 0);
@@ -245,12 +244,12 @@ static struct log_batch *split_next(struct split *split, uint32_t count, int64_t
   split_offsets(split, &part);
   split->records.index += count;
   if (split->records.index < row->record_count) split->base_offset = part.last_offset + 1;
-  return copy_sound(&part);
+  return copy_unchecked(&part);
 }
 
 unsigned log_batch_split(const struct log_batch *row, struct slice delays,
                          struct log_batch **batches) {
-  if (!log_batch_is_valid(row) || !array_is_sound(delays, row->record_count, DB_INT8)) return 0;
+  if (!log_batch_is_valid(row) || !array_is_valid(delays, row->record_count, DB_INT8)) return 0;
   struct split split = {.base_offset = row->base_offset};
   struct cursor cursor;
   unsigned count = 0;

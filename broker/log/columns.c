@@ -1,4 +1,4 @@
-/* Builds the column arrays of a row (their format: db/array.h). Pure: no I/O. */
+/* The array format is described in db/array.h. */
 #include "log/columns.h"
 
 #include <endian.h>
@@ -50,18 +50,18 @@ static void add_null(struct buffer *array) {
 }
 
 static void add_bytes(struct buffer *array, struct slice bytes) {
-  uint8_t *place = buffer_extend(array, 4 + bytes.length);
+  uint8_t *out = buffer_extend(array, 4 + bytes.length);
   uint32_t length = htobe32((uint32_t)bytes.length);
-  memcpy(place, &length, 4);
-  if (bytes.length) memcpy(place + 4, bytes.data, bytes.length);
+  memcpy(out, &length, 4);
+  if (bytes.length) memcpy(out + 4, bytes.data, bytes.length);
 }
 
 static void add_number(struct buffer *array, int64_t value) {
-  uint8_t *place = buffer_extend(array, 12);
+  uint8_t *out = buffer_extend(array, 12);
   uint32_t length = htobe32(8);
   uint64_t number = htobe64((uint64_t)value);
-  memcpy(place, &length, 4);
-  memcpy(place + 4, &number, 8);
+  memcpy(out, &length, 4);
+  memcpy(out + 4, &number, 8);
 }
 
 static bool is_used(const struct columns *columns, enum column column) {
@@ -76,7 +76,7 @@ static struct buffer *begin_column(struct columns *columns, enum column column, 
   return array;
 }
 
-/* `data` is NULL: absent. */
+/* A slice without data is NULL. */
 static void add_nullable_bytes(struct columns *columns, enum column column, struct slice bytes) {
   if (bytes.data == NULL) {
     if (is_used(columns, column)) add_null(&columns->arrays[column]);
@@ -107,8 +107,8 @@ static void add_optional_number(struct columns *columns, enum column column, boo
 
 /* ------------------------------------------------------------------ producers and sequences */
 
-/* The sequence of record `index` as the scalar columns say it. A run that would pass the greatest
- * number wraps to a negative one, which no record has. */
+/* The sequence of record `index` in the run or constant form. A run that overflows wraps to a
+ * negative number, which no record has. */
 static int64_t scalar_sequence(const struct columns *columns, uint32_t index) {
   if (columns->sequence_form == SEQUENCE_CONSTANT) return columns->first_sequence;
   return (int64_t)((uint64_t)columns->first_sequence + index);
@@ -219,9 +219,8 @@ static void merge_optional(struct columns *columns, const struct columns *other,
   append_elements(array, &other->arrays[column]);
 }
 
-/* The sequences of both rows together are still a run, or all equal. A row of one record is either.
- */
-static bool sequences_go_on(const struct columns *columns, const struct columns *other) {
+/* Whether the merged sequences are still a run or constant. A single record counts as either. */
+static bool sequences_continue(const struct columns *columns, const struct columns *other) {
   enum sequence_form form =
       columns->record_count == 1 ? other->sequence_form : columns->sequence_form;
   if (form == SEQUENCE_ARRAY || other->sequence_form != form) return false;
@@ -234,7 +233,7 @@ static void merge_sequences(struct columns *columns, const struct columns *other
     add_sequence(columns, other->first_sequence);
     return;
   }
-  if (sequences_go_on(columns, other)) {
+  if (sequences_continue(columns, other)) {
     columns->sequence_form = other->sequence_form;
     columns->last_sequence = other->last_sequence;
     return;
@@ -319,7 +318,7 @@ void columns_finish(struct columns *columns) {
     struct buffer *array = &columns->arrays[i];
     if (array->length == 0) continue;
     buffer_patch_u32(array, 0, 1); /* one dimension */
-    buffer_patch_u32(array, 4, 1); /* may contain NULL; a hint that is safe to give */
+    buffer_patch_u32(array, 4, 1); /* may contain NULL; always safe to set */
     buffer_patch_u32(array, 8, column_types[i]);
     buffer_patch_u32(array, 12, columns->record_count);
     buffer_patch_u32(array, 16, 1); /* lower bound */

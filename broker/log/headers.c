@@ -1,4 +1,3 @@
-/* Reads blocks of headers. Pure but for memory. */
 #include "log/headers.h"
 
 #include <json-c/json.h>
@@ -13,12 +12,12 @@
 #include "base/text.h"
 #include "log/record_headers.h"
 
-/* UTF-8 without NUL: what PostgreSQL takes for a text. */
+/* True for valid PostgreSQL text: UTF-8 without NUL. */
 static bool is_text(struct slice bytes) {
   return (bytes.length == 0 || memchr(bytes.data, 0, bytes.length) == NULL) && text_is_utf8(bytes);
 }
 
-/* Ends with NUL; the caller frees it. */
+/* Returns a string that the caller frees. */
 static char *encode_base64(struct slice bytes) {
   char *text = memory_allocate((bytes.length + 2) / 3 * 4 + 1);
   EVP_EncodeBlock((unsigned char *)text, bytes.data, (int)bytes.length);

@@ -1,4 +1,4 @@
-/* The table of housekeeping tasks. Data only; housekeeping.h says how to add a row. */
+/* The housekeeping tasks. cluster/housekeeping.h explains how to add one. */
 #include "cluster/housekeeping.h"
 #include "db/values.h"
 #include "log/transactions.h"

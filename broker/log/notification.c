@@ -1,4 +1,3 @@
-/* Text form of announcements. Knows no connection and no waiter. */
 #include "log/notification.h"
 
 #include <errno.h>
@@ -6,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* `;LOG:PARTITION=END` at its longest. */
-#define LONGEST_ITEM 64
+/* Maximum length of `;LOG:PARTITION=END`. */
+#define MAX_ITEM_LENGTH 64
 
 int partition_end_compare(const void *left, const void *right) {
   const struct partition_end *a = left, *b = right;
@@ -20,22 +19,22 @@ size_t notification_encode(const char *sender, const struct partition_end *ends,
                            char text[NOTIFICATION_SIZE]) {
   size_t length = (size_t)snprintf(text, NOTIFICATION_SIZE, "%.64s ", sender);
   size_t i = 0;
-  for (; i < count && length + LONGEST_ITEM < NOTIFICATION_SIZE; i++) {
-    char *place = text + length;
+  for (; i < count && length + MAX_ITEM_LENGTH < NOTIFICATION_SIZE; i++) {
+    char *out = text + length;
     size_t room = NOTIFICATION_SIZE - length;
     if (i > 0 && ends[i].log_id == ends[i - 1].log_id) {
-      length += (size_t)snprintf(place, room, ",%d=%lld", ends[i].partition,
-                                 (long long)ends[i].end_offset);
+      length +=
+          (size_t)snprintf(out, room, ",%d=%lld", ends[i].partition, (long long)ends[i].end_offset);
     } else {
       length +=
-          (size_t)snprintf(place, room, "%s%lld:%d=%lld", i ? ";" : "", (long long)ends[i].log_id,
+          (size_t)snprintf(out, room, "%s%lld:%d=%lld", i ? ";" : "", (long long)ends[i].log_id,
                            ends[i].partition, (long long)ends[i].end_offset);
     }
   }
   return i;
 }
 
-/* Reads a decimal number that `stop` follows, and moves past both. */
+/* Parses a decimal number followed by `stop`, and advances past both. */
 static bool read_number(const char **text, char stop, int64_t maximum, int64_t *number) {
   char *end;
   if (**text < '0' || **text > '9') return false;

@@ -1,5 +1,4 @@
-/* Collects what was appended and sends it in turns of a few milliseconds. Owns its session; must
- * never hold up an append or keep what cannot be sent. */
+/* Notifications that cannot be sent are dropped, never queued indefinitely. */
 #include "log/notify.h"
 
 #include <ev.h>
@@ -23,12 +22,12 @@
 #include "log/wake.h"
 
 #define INTERVAL_US 2000
-#define ANSWER_LIMIT_MS 5000
-#define MAX_PAYLOADS 16u  /* in one transaction; the rest follows in the next */
-#define MAX_CONTROL 1000u /* payloads waiting */
+#define RESPONSE_TIMEOUT_MS 5000
+#define MAX_PAYLOADS 16u  /* per transaction */
+#define MAX_CONTROL 1000u /* queued payloads */
 
-/* Nothing is lost when the server is: a notification is only a hint. Not waiting for the disk keeps
- * the lock that NOTIFY takes short. */
+/* Notifications are only hints and need no durability. Skipping the WAL flush shortens the time
+ * that NOTIFY holds its lock. */
 static const char *const setup[] = {"SET synchronous_commit = off", "SET statement_timeout = '3s'",
                                     NULL};
 
@@ -60,7 +59,7 @@ struct notifier {
   struct db_batch batch; /* first */
   struct notifier_options options;
   struct db_connection *connection;
-  char sender[20]; /* this session of this node */
+  char sender[20]; /* random id of this process */
   struct pending_end *pending;
   struct control_payload *control; /* waiting, in order */
   unsigned control_count;
@@ -68,7 +67,7 @@ struct notifier {
   struct db_call calls[MAX_PAYLOADS];
   int64_t sent_at_us;
   ev_timer timer;
-  struct deferred turn;
+  struct deferred deferred;
   struct metric_series *sent_total;
 };
 
@@ -114,7 +113,7 @@ static struct partition_end *list_pending(const struct notifier *notifier, size_
   return ends;
 }
 
-static void announce_forget_end(struct notifier *notifier, const struct partition_end *end) {
+static void notifier_forget_end(struct notifier *notifier, const struct partition_end *end) {
   struct end_key key = {.log_id = end->log_id, .partition = end->partition};
   struct pending_end *found;
   HASH_FIND(hh, notifier->pending, &key, sizeof key, found);
@@ -129,7 +128,7 @@ static unsigned take_ends(struct notifier *notifier, unsigned used) {
   while (done < count && used < MAX_PAYLOADS) {
     size_t taken = notification_encode(notifier->sender, ends + done, count - done,
                                        notifier->payloads[used].text);
-    for (size_t i = 0; i < taken; i++) announce_forget_end(notifier, &ends[done + i]);
+    for (size_t i = 0; i < taken; i++) notifier_forget_end(notifier, &ends[done + i]);
     done += taken;
     add_payload(notifier, used++, NOTIFY_APPEND);
   }
@@ -137,7 +136,7 @@ static unsigned take_ends(struct notifier *notifier, unsigned used) {
   return used;
 }
 
-static void announce_send_payloads(struct notifier *notifier) {
+static void notifier_send_payloads(struct notifier *notifier) {
   unsigned count = take_ends(notifier, take_control(notifier));
   if (count == 0) return;
   notifier->sent_at_us = clock_monotonic_us();
@@ -164,8 +163,8 @@ static bool has_pending(const struct notifier *notifier) {
   return notifier->pending || notifier->control;
 }
 
-/* Sends at once after a pause, else when INTERVAL_US have passed and the last answer is there. */
-static void announce_proceed(struct notifier *notifier) {
+/* Sends if nothing is in flight and INTERVAL_US has passed since the last send. */
+static void notifier_proceed(struct notifier *notifier) {
   if (!has_pending(notifier) || db_connection_in_flight(notifier->connection) > 0) return;
   if (!can_send(notifier)) {
     drop_pending(notifier);
@@ -173,32 +172,32 @@ static void announce_proceed(struct notifier *notifier) {
   }
   int64_t wait_us = notifier->sent_at_us + INTERVAL_US - clock_monotonic_us();
   if (wait_us <= 0) {
-    announce_send_payloads(notifier);
+    notifier_send_payloads(notifier);
   } else if (!ev_is_active(&notifier->timer)) {
     ev_timer_set(&notifier->timer, (double)wait_us / 1e6, 0.);
     ev_timer_start(notifier->options.database->loop, &notifier->timer);
   }
 }
 
-static void announce_on_turn_end(void *owner) {
-  announce_proceed(owner);
+static void notifier_on_iteration_end(void *owner) {
+  notifier_proceed(owner);
 }
 
-static void announce_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
+static void notifier_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
   (void)loop;
   (void)events;
-  announce_proceed(timer->data);
+  notifier_proceed(timer->data);
 }
 
-static void announce_on_done(struct db_batch *batch, enum db_outcome outcome,
+static void notifier_on_done(struct db_batch *batch, enum db_outcome outcome,
                              const struct db_failure *failure) {
   struct notifier *notifier = (struct notifier *)batch;
   (void)outcome;
   (void)failure;
-  announce_proceed(notifier);
+  notifier_proceed(notifier);
 }
 
-/* ------------------------------------------------------------------ what is announced */
+/* ------------------------------------------------------------------ notifications */
 
 void notify_end_offset(struct notifier *notifier, int64_t log_id, int32_t partition,
                        int64_t end_offset) {
@@ -213,7 +212,7 @@ void notify_end_offset(struct notifier *notifier, int64_t log_id, int32_t partit
     HASH_ADD(hh, notifier->pending, key, sizeof pending->key, pending);
   }
   if (pending->end_offset < end_offset) pending->end_offset = end_offset;
-  deferred_schedule(&notifier->turn);
+  deferred_schedule(&notifier->deferred);
 }
 
 void notify_end_offsets(struct notifier *notifier, struct slice log_ids, struct slice partitions,
@@ -240,7 +239,7 @@ bool notify_control(struct notifier *notifier, const char *text) {
   payload->text = memory_copy_text(text);
   LL_APPEND(notifier->control, payload);
   notifier->control_count++;
-  deferred_schedule(&notifier->turn);
+  deferred_schedule(&notifier->deferred);
   return true;
 }
 
@@ -259,7 +258,7 @@ void notifier_receive(struct notifier *notifier, const char *payload) {
   }
 }
 
-/* ------------------------------------------------------------------ life */
+/* ------------------------------------------------------------------ lifecycle */
 
 static void choose_sender(struct notifier *notifier) {
   uint64_t number;
@@ -272,29 +271,29 @@ static void choose_sender(struct notifier *notifier) {
 struct notifier *notifier_open(const struct notifier_options *options) {
   struct notifier *notifier = memory_allocate_zeroed(1, sizeof *notifier);
   notifier->options = *options;
-  notifier->batch.on_done = announce_on_done;
+  notifier->batch.on_done = notifier_on_done;
   notifier->payloads = memory_allocate_zeroed(MAX_PAYLOADS, sizeof *notifier->payloads);
   notifier->sent_total = metric_with(
       metric_counter("pgcursus_notifications_sent_total",
                      "Notifications sent to other nodes about appended records.", NULL, NULL),
       NULL, NULL);
   choose_sender(notifier);
-  deferred_init(&notifier->turn, options->database->loop, announce_on_turn_end, notifier);
-  ev_timer_init(&notifier->timer, announce_on_timer, 0., 0.);
+  deferred_init(&notifier->deferred, options->database->loop, notifier_on_iteration_end, notifier);
+  ev_timer_init(&notifier->timer, notifier_on_timer, 0., 0.);
   notifier->timer.data = notifier;
   const struct db_connection_options connection_options = {
       .database = options->database,
       .setup = setup,
       .statements = statements,
       .statement_count = 1,
-      .response_timeout_ms = ANSWER_LIMIT_MS,
+      .response_timeout_ms = RESPONSE_TIMEOUT_MS,
   };
   notifier->connection = db_connection_open(&connection_options);
   return notifier;
 }
 
 void notifier_close(struct notifier *notifier) {
-  deferred_stop(&notifier->turn);
+  deferred_stop(&notifier->deferred);
   ev_timer_stop(notifier->options.database->loop, &notifier->timer);
   drop_pending(notifier);
 

@@ -11,7 +11,7 @@ bool record_header_next(struct cursor *block, struct slice *key, struct slice *v
   return !block->failed;
 }
 
-/* The value of a decimal number; 0 when the text is none or the number is above `max`. */
+/* Parses a decimal number. Returns 0 if the text is invalid or exceeds `max`. */
 static int64_t read_number(struct slice text, uint64_t max) {
   uint64_t value = 0;
   for (size_t i = 0; i < text.length; i++) {

@@ -1,4 +1,3 @@
-/* Knows what the functions of transactions have in common, and nothing of who calls them. */
 #include "log/transactions.h"
 
 #include "base/metrics.h"
@@ -9,52 +8,52 @@ static CONTROL_STATEMENT(lock_changes, .sql = "SELECT pgcursus.lock_changes($1,$
                          .types = {DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY},
                          .isolation = CONTROL_READ_COMMITTED);
 
-/* Transactional ids, those whose transactions may end, and groups. */
+/* The numbers of the parameters to lock: transactional id, id whose transaction may end, group. */
 #define LOCKS(...) .lock = &lock_changes, .locks = {__VA_ARGS__}
-#define SELECT_ANSWER                                                                   \
+#define SELECT_RESULT                                                                   \
   "SELECT refusal, refusal_fields, more, producer_id, producer_epoch, state, messages," \
   " participants, offsets, log_ids, partitions, end_offsets, aborted_id, abort_reason"  \
   " FROM pgcursus."
 
-CONTROL_STATEMENT(transaction_init_producer, .sql = SELECT_ANSWER "init_producer_id($1,$2,$3)",
+CONTROL_STATEMENT(transaction_init_producer, .sql = SELECT_RESULT "init_producer_id($1,$2,$3)",
                   .types = {DB_TEXT, DB_INT8, DB_INT4}, .isolation = CONTROL_READ_COMMITTED,
                   LOCKS(1, 1));
-CONTROL_STATEMENT(transaction_begin, .sql = SELECT_ANSWER "begin_transaction($1,$2,$3,$4)",
+CONTROL_STATEMENT(transaction_begin, .sql = SELECT_RESULT "begin_transaction($1,$2,$3,$4)",
                   .types = {DB_TEXT, DB_TEXT, DB_INT8, DB_INT8},
                   .isolation = CONTROL_READ_COMMITTED, LOCKS(1));
 CONTROL_STATEMENT(transaction_stage_offsets,
-                  .sql = SELECT_ANSWER
+                  .sql = SELECT_RESULT
                   "add_crs2_transaction_offsets($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11)",
                   .types = {DB_TEXT, DB_TEXT, DB_INT8, DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8,
                             DB_INT4_ARRAY, DB_INT8_ARRAY, DB_INT8, DB_INT4},
                   .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, LOCKS(1, 0, 4));
-CONTROL_STATEMENT(transaction_end, .sql = SELECT_ANSWER "end_transaction($1,$2,$3,$4,$5,$6)",
+CONTROL_STATEMENT(transaction_end, .sql = SELECT_RESULT "end_transaction($1,$2,$3,$4,$5,$6)",
                   .types = {DB_TEXT, DB_TEXT, DB_INT8, DB_BOOL, DB_TEXT, DB_INT4},
                   .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, LOCKS(1, 1));
-CONTROL_STATEMENT(transaction_status, .sql = SELECT_ANSWER "transaction_status($1,$2)",
+CONTROL_STATEMENT(transaction_status, .sql = SELECT_RESULT "transaction_status($1,$2)",
                   .types = {DB_TEXT, DB_INT4}, .isolation = CONTROL_READ_COMMITTED,
-                  .is_read_only = true, /* but for ending what is overdue */
+                  .is_read_only = true, /* except for aborting an overdue transaction */
                   LOCKS(1));
 
-CONTROL_STATEMENT(session_begin, .sql = SELECT_ANSWER "init_producer_epoch($1,$2,$3,$4,$5,$6)",
+CONTROL_STATEMENT(session_begin, .sql = SELECT_RESULT "init_producer_epoch($1,$2,$3,$4,$5,$6)",
                   .types = {DB_TEXT, DB_INT8, DB_INT8, DB_INT4, DB_INT8, DB_INT4},
                   .isolation = CONTROL_READ_COMMITTED, LOCKS(1, 1));
 CONTROL_STATEMENT(session_begin_transaction,
-                  .sql = SELECT_ANSWER "begin_next_transaction($1,$2,$3,$4)",
+                  .sql = SELECT_RESULT "begin_next_transaction($1,$2,$3,$4)",
                   .types = {DB_TEXT, DB_INT8, DB_INT8, DB_INT4},
                   .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, LOCKS(1));
 CONTROL_STATEMENT(session_stage_positions,
-                  .sql = SELECT_ANSWER
+                  .sql = SELECT_RESULT
                   "add_transaction_offsets($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13,$14,$15)",
                   .types = {DB_TEXT, DB_INT8, DB_INT8, DB_BOOL, DB_TEXT, DB_TEXT, DB_INT8, DB_BOOL,
                             DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY, DB_INT4_ARRAY,
                             DB_TEXT_ARRAY, DB_INT8, DB_INT4},
                   .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, LOCKS(1, 0, 5));
 CONTROL_STATEMENT(session_end_transaction,
-                  .sql = SELECT_ANSWER "end_producer_transaction($1,$2,$3,$4,$5,$6)",
+                  .sql = SELECT_RESULT "end_producer_transaction($1,$2,$3,$4,$5,$6)",
                   .types = {DB_TEXT, DB_INT8, DB_INT8, DB_BOOL, DB_TEXT, DB_INT4},
                   .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, LOCKS(1, 1));
-CONTROL_STATEMENT(session_end, .sql = SELECT_ANSWER "end_transaction_and_bump($1,$2,$3,$4,$5,$6)",
+CONTROL_STATEMENT(session_end, .sql = SELECT_RESULT "end_transaction_and_bump($1,$2,$3,$4,$5,$6)",
                   .types = {DB_TEXT, DB_INT8, DB_INT8, DB_BOOL, DB_TEXT, DB_INT4},
                   .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, LOCKS(1, 1));
 
@@ -88,20 +87,20 @@ bool transaction_take_step(struct control_call *call, struct control_result *res
   const PGresult *rows = result->rows;
   if (result->status != CONTROL_OK || call->statement->lock != &lock_changes) return false;
   transaction_report_abort(rows);
-  /* When it took several database transactions their ends were known before the last one released
-   * them, so readers look whatever they know. */
+  /* After several steps, readers may have seen the end offsets before the last step made the
+   * records visible, so wake them unconditionally. */
   notify_end_offsets(notifier, db_get_bytes(rows, 0, TRANSACTION_LOG_IDS),
                      db_get_bytes(rows, 0, TRANSACTION_PARTITIONS),
                      db_get_bytes(rows, 0, TRANSACTION_END_OFFSETS),
                      call->runs_alone ? INT64_MAX : 0);
   if (db_get_bool(rows, 0, TRANSACTION_MORE)) {
-    call->maybe_done = !call->statement->is_read_only; /* what was decided stays */
-    call->runs_alone = true;                           /* it is too large to share anything */
+    call->maybe_done = !call->statement->is_read_only; /* the decision is durable */
+    call->runs_alone = true;                           /* too large to share a transaction */
     return true;
   }
   if (db_is_null(rows, 0, TRANSACTION_ERROR)) return false;
-  /* The end of a transaction is refused with the state that it has for good. What offsets are
-   * refused with is about the repetition only. */
+  /* A rejected EndTxn reports the transaction's final state. A rejected offset commit describes
+   * only the retry, so the outcome of the first attempt stays unknown. */
   bool is_unknown = call->maybe_done && (call->statement == &transaction_stage_offsets ||
                                          call->statement == &session_stage_positions);
   result->status = is_unknown ? CONTROL_UNKNOWN : CONTROL_REJECTED;

@@ -1,4 +1,3 @@
-/* Waiters by partition. Calls back, but never reads anything itself. */
 #include "log/wake.h"
 
 #include <stdlib.h>
@@ -15,7 +14,7 @@ struct wake_key {
 struct wake_partition {
   struct wake_key key;
   struct wake_waiter *waiters;
-  bool is_detached; /* a list of those being woken, not in the table */
+  bool is_detached; /* temporary list of waiters being woken */
   UT_hash_handle hh;
 };
 
@@ -64,7 +63,7 @@ void wake_remove(struct wake *wake, struct wake_waiter *waiter) {
   drop_if_empty(wake, partition);
 }
 
-/* Moves a partition's waiters to the list of those to be woken. */
+/* Moves a waiter to the list of those to be woken. */
 static void detach(struct wake_partition *partition, struct wake_waiter *waiter,
                    struct wake_partition *woken, int64_t end_offset) {
   DL_DELETE(partition->waiters, waiter);
@@ -73,8 +72,8 @@ static void detach(struct wake_partition *partition, struct wake_waiter *waiter,
   waiter->end_offset = end_offset;
 }
 
-/* All are detached before the first is called, since callbacks may register again; and until its
- * own turn each may still be removed by another's callback. */
+/* All waiters are detached before the first callback, since callbacks may register again. A
+ * callback may still remove a waiter that has not been called yet. */
 static void call_woken(struct wake_partition *woken) {
   struct wake_waiter *waiter;
   while ((waiter = woken->waiters) != NULL) {

@@ -16,9 +16,9 @@
 /* Between two rounds. Each round costs PostgreSQL a WAL flush. */
 #define PAUSE_SECONDS 0.002
 
-/* The session waits for a standby as long as it takes, since it blocks nothing else. Cancelling the
- * second transaction would show a high watermark that a failover can take back. */
-#define ANSWER_LIMIT_MS ((int64_t)24 * 3600 * 1000)
+/* The connection waits for a standby indefinitely, since it blocks nothing else. Cancelling the
+ * second transaction would expose a high watermark that a failover can take back. */
+#define RESPONSE_TIMEOUT_MS ((int64_t)24 * 3600 * 1000)
 
 enum { STATEMENT_AWAIT, STATEMENT_ADVANCE, STATEMENT_COUNT };
 
@@ -146,7 +146,7 @@ void watermarks_advance(struct watermarks *watermarks, int64_t log_id, int32_t p
       .database = watermarks->database,
       .statements = statements,
       .statement_count = STATEMENT_COUNT,
-      .response_timeout_ms = ANSWER_LIMIT_MS,
+      .response_timeout_ms = RESPONSE_TIMEOUT_MS,
       .on_state = watermarks_on_state,
       .owner = watermarks,
   };

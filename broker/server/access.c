@@ -1,5 +1,4 @@
-/* Logins, permissions and the policies of topics. Holds no secret: cluster/users compares tokens.
- */
+/* Passwords are verified in auth/users.c. */
 #include "server/access.h"
 
 #include <stddef.h>
@@ -10,18 +9,18 @@
 #include "server/client.h"
 #include "server/request.h"
 
-static void access_answer(struct request *request, access_done *on_done,
-                          enum access_outcome outcome) {
+static void access_complete(struct request *request, access_done *on_done,
+                            enum access_outcome outcome) {
   on_done(request, &(struct access_result){.outcome = outcome});
 }
 
-static void access_answer_undecided(struct request *request, access_done *on_done,
-                                    enum control_status status, const char *reason) {
+static void access_complete_undecided(struct request *request, access_done *on_done,
+                                      enum control_status status, const char *reason) {
   on_done(request,
           &(struct access_result){.outcome = ACCESS_UNDECIDED, .status = status, .reason = reason});
 }
 
-/* ------------------------------------------------------------------ before the users are read */
+/* ------------------------------------------------------------------ waiting for users and ACLs */
 
 struct access_wait {
   struct users_wait wait; /* first */
@@ -38,8 +37,8 @@ static void access_wait_is_over(struct access_wait *wait, bool is_known) {
   if (is_known) {
     wait->proceed(wait);
   } else {
-    access_answer_undecided(wait->request, wait->on_done, CONTROL_UNAVAILABLE,
-                            "it is not known yet who may do what");
+    access_complete_undecided(wait->request, wait->on_done, CONTROL_UNAVAILABLE,
+                              "it is not known yet who may do what");
   }
 }
 
@@ -54,7 +53,7 @@ static void access_on_acls_read(struct table_wait *acls_wait) {
   access_wait_is_over(wait, acls_are_read(wait->request->front_end->acls));
 }
 
-/* A node that has just started does not know yet whether its database asks for logins. */
+/* A broker that has just started does not know yet whether the database requires authentication. */
 static bool access_knows_users(const struct users *users) {
   return users_are_read(users) || users_must_log_in(users);
 }
@@ -64,7 +63,7 @@ bool access_is_known(const struct front_end *front_end) {
          (!users_must_log_in(front_end->users) || acls_are_read(front_end->acls));
 }
 
-/* Until the users are known or, if they are, the entries. */
+/* Waits until the users are loaded or, if they already are, the ACLs. */
 static void access_wait(const struct access_wait *wait) {
   const struct front_end *front_end = wait->request->front_end;
   struct access_wait *copy = arena_allocate(&wait->request->arena, sizeof *copy);
@@ -94,21 +93,21 @@ static void access_on_login(struct user_login *user_login, enum login_outcome ou
     case LOGIN_ACCEPTED:
       client_set_principal(request->client,
                            arena_copy_text(&request->arena, login->login.principal));
-      access_answer(request, login->on_done, ACCESS_GRANTED);
+      access_complete(request, login->on_done, ACCESS_GRANTED);
       break;
     case LOGIN_REJECTED:
-      access_answer(request, login->on_done, ACCESS_LOGIN_FAILED);
+      access_complete(request, login->on_done, ACCESS_LOGIN_FAILED);
       break;
     case LOGIN_TIMED_OUT:
-      access_answer(request, login->on_done, ACCESS_LOGIN_TIMED_OUT);
+      access_complete(request, login->on_done, ACCESS_LOGIN_TIMED_OUT);
       break;
     case LOGIN_UNKNOWN:
-      access_answer_undecided(request, login->on_done, CONTROL_UNAVAILABLE,
-                              "the users have not been read yet");
+      access_complete_undecided(request, login->on_done, CONTROL_UNAVAILABLE,
+                                "the users have not been read yet");
   }
 }
 
-/* A client that has gone must not keep its place among those who wait. */
+/* Removes a disconnected client from the login queue. */
 static void access_cancel_login(struct request *request) {
   struct access_login *login = request->state;
   if (request->client == NULL) users_cancel_login(request->front_end->users, &login->login);
@@ -134,7 +133,7 @@ static void access_begin_login(struct request *request, struct slice principal, 
     return;
   }
   if (!users_must_log_in(users)) {
-    access_answer(request, on_done, ACCESS_LOGIN_FAILED);
+    access_complete(request, on_done, ACCESS_LOGIN_FAILED);
     return;
   }
   const char *peer = arena_copy_text(&request->arena, slice_text(client_peer(request->client)));
@@ -173,7 +172,7 @@ bool access_permits(const struct users *users, const char *principal, unsigned p
          (permissions & ~granted) == 0;
 }
 
-/* Nobody has an empty name. */
+/* A deleted user becomes the empty name, which matches no user. */
 static const char *access_principal(const struct request *request) {
   const struct client *client = request->client;
   return client == NULL ? NULL : client->has_lost_user ? "" : client->principal;
@@ -187,10 +186,10 @@ bool access_has(const struct request *request, unsigned permissions) {
   return access_permits(request->front_end->users, access_principal(request), permissions);
 }
 
-/* Administrators are above the entries, which they write; but not above a topic's policy. */
-static enum acl_verdict access_judge(const struct services *services, const char *principal,
-                                     const char *peer, enum acl_resource resource,
-                                     struct slice name, enum acl_operation operation) {
+/* Administrators bypass ACLs, which they manage, but not topic policies. */
+static enum acl_verdict access_evaluate_acls(const struct services *services, const char *principal,
+                                             const char *peer, enum acl_resource resource,
+                                             struct slice name, enum acl_operation operation) {
   if (!users_must_log_in(services->users) ||
       access_permits(services->users, principal, CONFIG_PERMISSION_ADMIN)) {
     return ACL_NO_ENTRY;
@@ -209,9 +208,9 @@ static const char *access_peer(const struct request *request) {
 bool access_allows(const struct request *request, enum topic_operation operation,
                    const struct topic *topic) {
   const char *principal = access_user(request);
-  enum acl_verdict verdict = access_judge((const struct services *)request->front_end, principal,
-                                          access_peer(request), ACL_TOPIC, slice_text(topic->name),
-                                          operation == TOPIC_READ_ACCESS ? ACL_READ : ACL_WRITE);
+  enum acl_verdict verdict = access_evaluate_acls(
+      (const struct services *)request->front_end, principal, access_peer(request), ACL_TOPIC,
+      slice_text(topic->name), operation == TOPIC_READ_ACCESS ? ACL_READ : ACL_WRITE);
   return verdict == ACL_NO_ENTRY ? topic_allows(topic, operation, principal)
                                  : verdict == ACL_ALLOWS;
 }
@@ -220,30 +219,31 @@ bool access_may_read(const struct services *services, const char *principal, con
                      const struct topic *topic) {
   principal = users_acting_for(services->users, principal);
   enum acl_verdict verdict =
-      access_judge(services, principal, peer, ACL_TOPIC, slice_text(topic->name), ACL_READ);
+      access_evaluate_acls(services, principal, peer, ACL_TOPIC, slice_text(topic->name), ACL_READ);
   return verdict == ACL_NO_ENTRY ? topic_allows(topic, TOPIC_READ_ACCESS, principal)
                                  : verdict == ACL_ALLOWS;
 }
 
 bool access_allows_use(const struct request *request, enum acl_resource resource, struct slice name,
                        enum acl_operation operation) {
-  return access_judge((const struct services *)request->front_end, access_principal(request),
-                      access_peer(request), resource, name, operation) != ACL_DENIES;
+  return access_evaluate_acls((const struct services *)request->front_end,
+                              access_principal(request), access_peer(request), resource, name,
+                              operation) != ACL_DENIES;
 }
 
 bool access_allows_client(const struct client *client, enum acl_resource resource,
                           struct slice name, enum acl_operation operation) {
-  return access_judge((const struct services *)client->front_end, client->principal,
-                      client_peer(client), resource, name, operation) != ACL_DENIES;
+  return access_evaluate_acls((const struct services *)client->front_end, client->principal,
+                              client_peer(client), resource, name, operation) != ACL_DENIES;
 }
 
-/* Who may only describe a topic sees that it is there. */
+/* A DESCRIBE entry is enough to see that a topic exists. */
 static bool access_may_see(const struct request *request, const struct topic *topic) {
   return access_may(request, USE_READ, topic) || access_may(request, USE_WRITE, topic) ||
          (access_has(request, CONFIG_PERMISSION_TOPIC_READ) &&
-          access_judge((const struct services *)request->front_end, access_principal(request),
-                       access_peer(request), ACL_TOPIC, slice_text(topic->name),
-                       ACL_DESCRIBE) == ACL_ALLOWS);
+          access_evaluate_acls((const struct services *)request->front_end,
+                               access_principal(request), access_peer(request), ACL_TOPIC,
+                               slice_text(topic->name), ACL_DESCRIBE) == ACL_ALLOWS);
 }
 
 bool access_may(const struct request *request, enum topic_use use, const struct topic *topic) {
@@ -283,7 +283,7 @@ static struct access_result access_check_user(const struct request *request,
                                 .permission = missing};
 }
 
-/* What entries say of the group and of the transactional id. */
+/* Checks the ACLs of the group and the transactional id. */
 static struct access_result access_check_names(const struct request *request,
                                                const struct access_claim *claim) {
   if (claim->group.length && !access_allows_use(request, ACL_GROUP, claim->group, ACL_READ)) {
@@ -299,108 +299,111 @@ static struct access_result access_check_names(const struct request *request,
 
 /* ------------------------------------------------------------------ topics */
 
-/* Goes through the topics that are named, then through those of the group, then through those that
- * match. */
-struct access_look {
+/* An asynchronous check of the named topics, then the group's topics, then those that match the
+ * pattern. */
+struct access_lookup {
   struct topic_load load; /* first */
   struct request *request;
   struct access_claim claim;
   access_done *on_done;
-  void *state;    /* what the request had before */
-  size_t next;    /* of the topics */
-  bool is_listed; /* they are the group's by now */
+  void *state;    /* the request's previous state */
+  size_t next;    /* index into claim.topics */
+  bool is_listed; /* claim.topics now holds the group's topics */
 };
 
-static void access_look_at_topics(struct access_look *look);
+static void access_check_topics(struct access_lookup *lookup);
 
-static void access_end_look(const struct access_look *look, const struct access_result *result) {
-  look->request->state = look->state;
-  look->on_done(look->request, result);
+static void access_end_lookup(const struct access_lookup *lookup,
+                              const struct access_result *result) {
+  lookup->request->state = lookup->state;
+  lookup->on_done(lookup->request, result);
 }
 
-static void access_end_undecided(const struct access_look *look, enum control_status status,
+static void access_end_undecided(const struct access_lookup *lookup, enum control_status status,
                                  const char *reason) {
-  access_end_look(look, &(struct access_result){
-                            .outcome = ACCESS_UNDECIDED, .status = status, .reason = reason});
+  access_end_lookup(lookup, &(struct access_result){
+                                .outcome = ACCESS_UNDECIDED, .status = status, .reason = reason});
 }
 
 static void access_on_topic(struct topic_load *load, enum control_status status,
                             struct topic *topic, const char *reason) {
-  struct access_look *look = (struct access_look *)load;
+  struct access_lookup *lookup = (struct access_lookup *)load;
   if (status != CONTROL_OK) {
-    access_end_undecided(look, status, reason);
-  } else if (topic && !access_allows(look->request, look->claim.operation, topic)) {
+    access_end_undecided(lookup, status, reason);
+  } else if (topic && !access_allows(lookup->request, lookup->claim.operation, topic)) {
     const struct access_result denied = {
-        .outcome = look->is_listed ? ACCESS_GROUP_DENIED : ACCESS_TOPIC_DENIED,
-        .topic = look->is_listed ? slice_of(NULL, 0) : look->claim.topics[look->next]};
-    access_end_look(look, &denied);
+        .outcome = lookup->is_listed ? ACCESS_GROUP_DENIED : ACCESS_TOPIC_DENIED,
+        .topic = lookup->is_listed ? slice_of(NULL, 0) : lookup->claim.topics[lookup->next]};
+    access_end_lookup(lookup, &denied);
   } else {
-    look->next++;
-    access_look_at_topics(look);
+    lookup->next++;
+    access_check_topics(lookup);
   }
 }
 
 static void access_on_topics_listed(struct request *request, const struct control_result *result) {
-  struct access_look *look = request->state;
+  struct access_lookup *lookup = request->state;
   if (result->status != CONTROL_OK) {
-    access_end_undecided(look, result->status, result->code);
+    access_end_undecided(lookup, result->status, result->code);
     return;
   }
   bool allows = true;
   for (int row = 0; allows && row < PQntuples(result->rows); row++) {
     struct slice name = db_get_bytes(result->rows, row, TOPIC_LIST_NAME);
-    if (!look->claim.matches(look->claim.pattern, name)) continue;
+    if (!lookup->claim.matches(lookup->claim.pattern, name)) continue;
     struct topic *topic = topic_from_list_row(result->rows, row);
-    allows = access_allows(request, look->claim.operation, topic);
+    allows = access_allows(request, lookup->claim.operation, topic);
     topic_release(topic);
   }
-  access_end_look(
-      look, &(struct access_result){.outcome = allows ? ACCESS_GRANTED : ACCESS_SELECTION_DENIED});
+  access_end_lookup(lookup, &(struct access_result){.outcome = allows ? ACCESS_GRANTED
+                                                                      : ACCESS_SELECTION_DENIED});
 }
 
 static void access_on_group_listed(struct request *request, const struct control_result *result) {
-  struct access_look *look = request->state;
+  struct access_lookup *lookup = request->state;
   if (result->status != CONTROL_OK) {
-    access_end_undecided(look, result->status, result->code);
+    access_end_undecided(lookup, result->status, result->code);
     return;
   }
   size_t count = (size_t)PQntuples(result->rows);
-  group_topics_put(request->front_end->group_topics, look->claim.group, result->rows);
+  group_topics_put(request->front_end->group_topics, lookup->claim.group, result->rows);
   struct slice *names = arena_allocate(&request->arena, (count + 1) * sizeof *names);
   for (size_t i = 0; i < count; i++) {
     names[i] = db_get_bytes(result->rows, (int)i, GROUP_TOPICS_NAME);
   }
-  look->claim.topics = names;
-  look->claim.topic_count = count;
-  look->next = 0;
-  look->is_listed = true;
-  access_look_at_topics(look);
+  lookup->claim.topics = names;
+  lookup->claim.topic_count = count;
+  lookup->next = 0;
+  lookup->is_listed = true;
+  access_check_topics(lookup);
 }
 
-static void access_look_at_topics(struct access_look *look) {
-  struct request *request = look->request;
-  const struct access_claim *claim = &look->claim;
-  for (; look->next < claim->topic_count; look->next++) {
-    struct slice name = claim->topics[look->next];
+static void access_check_topics(struct access_lookup *lookup) {
+  struct request *request = lookup->request;
+  const struct access_claim *claim = &lookup->claim;
+  for (; lookup->next < claim->topic_count; lookup->next++) {
+    struct slice name = claim->topics[lookup->next];
     const struct topic *topic = topics_find(request->front_end->topics, name);
     if (topic && access_allows(request, claim->operation, topic)) continue;
-    look->load =
+    lookup->load =
         (struct topic_load){.on_done = access_on_topic, .deadline_us = request->deadline_us};
-    topics_load(request->front_end->topics, &look->load, name);
+    topics_load(request->front_end->topics, &lookup->load, name);
     return;
   }
-  if (claim->concerns_consumed && !look->is_listed) {
+  if (claim->concerns_consumed && !lookup->is_listed) {
     request_query(request, &group_topics_statement, DB_VALUES(db_text(claim->group)),
                   access_on_group_listed);
   } else if (claim->matches) {
     request_query(request, &topic_list, NULL, access_on_topics_listed);
   } else {
-    access_end_look(look, &(struct access_result){.outcome = ACCESS_GRANTED});
+    access_end_lookup(lookup, &(struct access_result){.outcome = ACCESS_GRANTED});
   }
 }
 
-/* Heartbeats come often, as publishes do, and must not ask PostgreSQL each time. */
-static bool access_needs_no_look(const struct request *request, const struct access_claim *claim) {
+/* True if the caches suffice to grant the claim. Heartbeats and appends are too frequent for a
+ * query each. */
+static bool access_is_granted_by_cache(const struct request *request,
+                                       const struct access_claim *claim) {
   const struct front_end *front_end = request->front_end;
   if (claim->matches) return false;
   for (size_t i = 0; i < claim->topic_count; i++) {
@@ -421,7 +424,7 @@ static bool access_needs_no_look(const struct request *request, const struct acc
   return topics != NULL;
 }
 
-/* ------------------------------------------------------------------ */
+/* ------------------------------------------------------------------ claims */
 
 static void access_proceed_check(struct access_wait *wait) {
   access_check(wait->request, &wait->claim, wait->on_done);
@@ -436,20 +439,20 @@ void access_check(struct request *request, const struct access_claim *claim, acc
     return;
   }
   if (claim->permissions == 0 || !users_must_log_in(users)) {
-    access_answer(request, on_done, ACCESS_GRANTED);
+    access_complete(request, on_done, ACCESS_GRANTED);
     return;
   }
   struct access_result result = access_check_user(request, claim);
   if (result.outcome == ACCESS_GRANTED) result = access_check_names(request, claim);
-  if (result.outcome != ACCESS_GRANTED || access_needs_no_look(request, claim)) {
+  if (result.outcome != ACCESS_GRANTED || access_is_granted_by_cache(request, claim)) {
     on_done(request, &result);
     return;
   }
-  struct access_look *look = arena_allocate_zeroed(&request->arena, sizeof *look);
-  look->request = request;
-  look->claim = *claim;
-  look->on_done = on_done;
-  look->state = request->state;
-  request->state = look;
-  access_look_at_topics(look);
+  struct access_lookup *lookup = arena_allocate_zeroed(&request->arena, sizeof *lookup);
+  lookup->request = request;
+  lookup->claim = *claim;
+  lookup->on_done = on_done;
+  lookup->state = request->state;
+  request->state = lookup;
+  access_check_topics(lookup);
 }

@@ -1,4 +1,3 @@
-/* Nodes as brokers, and the ids that are made of the cluster's identity. */
 #include "server/brokers.h"
 
 #include <endian.h>
@@ -78,8 +77,8 @@ int32_t brokers_list_replicas(struct request *request, const struct broker_list 
   }
   *numbers = arena_allocate(&request->arena, count * sizeof **numbers);
   for (unsigned i = 0; i < count; i++) {
-    size_t place = (size_t)(leader - brokers->all) + i;
-    (*numbers)[i] = brokers->all[place % brokers->count].number;
+    size_t index = (size_t)(leader - brokers->all) + i;
+    (*numbers)[i] = brokers->all[index % brokers->count].number;
   }
   return (int32_t)count;
 }
@@ -88,7 +87,7 @@ struct slice brokers_cluster_id(const struct request *request) {
   return slice_text(nodes_cluster(request->front_end->nodes)->text);
 }
 
-/* The first half of the cluster's identity, without the top bit; then the log. */
+/* The first half of the cluster id with its top bit cleared, then the log id. */
 struct message_uuid brokers_topic_id(const struct request *request, int64_t log_id) {
   struct message_uuid id;
   uint64_t log = htobe64((uint64_t)log_id);

@@ -1,5 +1,3 @@
-/* Begins requests, lets their answers go, and decides what closes a connection. What a request
- * means is none of its business. */
 #include "server/client.h"
 
 #include <stdlib.h>
@@ -14,11 +12,11 @@
 #include "server/access.h"
 #include "server/request.h"
 
-/* Requests of one client in progress at a time, where they may overlap, and the memory of one that
- * begins beside others: 64 KiB as it arrives and as it is decoded. */
+/* Limits on pipelining: the number of concurrent requests, and the memory of a request that starts
+ * beside others (64 KiB of input plus its decoded form). */
 #define MAX_OVERLAPPING 64u
 #define MAX_OVERLAPPING_BYTES (128u << 10)
-/* Beside them those that wait for something that may never come, and hold up nobody. */
+/* Additional requests that may be long polling. */
 #define MAX_WAITING 256u
 
 #define CLOSE_GRACE_MS 5000
@@ -45,7 +43,7 @@ static void client_free(struct client *client) {
   free(client);
 }
 
-/* ------------------------------------------------------------------ ending */
+/* ------------------------------------------------------------------ closing */
 
 static void client_end(struct client *client, const char *reason) {
   client->state = CLIENT_ENDING;
@@ -64,7 +62,7 @@ void client_disconnect(struct client *client, const char *reason) {
 
 /* ------------------------------------------------------------------ deadlines */
 
-/* The first byte of a request starts the time in which it must be there. */
+/* The receive timeout starts with a request's first byte. */
 static void client_watch_input(struct client *client, bool is_receiving) {
   const struct config *config = client->front_end->config;
   int64_t idle_ms = client->pushes || client->requests ? 0 : config->client_idle_timeout_ms;
@@ -96,34 +94,34 @@ static void client_on_deadline(struct connection *connection, void *owner) {
   }
 }
 
-/* ------------------------------------------------------------------ answers */
+/* ------------------------------------------------------------------ responses */
 
-/* Sends the answer of a request and frees that. False when the client is cut off. */
-static bool client_answer(struct client *client, struct request *request) {
-  const char *refusal = request->cut_off;
+/* Sends a request's response and frees the request. False if the client was disconnected. */
+static bool client_respond(struct client *client, struct request *request) {
+  const char *error = request->cut_off;
   bool closes = request->closes_client;
-  struct buffer answer = request->output;
+  struct buffer response = request->output;
   request->output = (struct buffer){0};
   DL_DELETE(client->requests, request);
   client->request_count--;
   request_free(request);
-  if (refusal) {
-    client_disconnect(client, refusal);
+  if (error) {
+    client_disconnect(client, error);
   } else {
-    if (answer.length) connection_write(client->connection, &answer);
+    if (response.length) connection_write(client->connection, &response);
     if (closes) client_end(client, "the client said so");
   }
-  buffer_release(&answer);
-  return !refusal;
+  buffer_release(&response);
+  return !error;
 }
 
-static void client_answer_finished(struct client *client) {
+static void client_respond_finished(struct client *client) {
   struct request *request, *next;
   DL_FOREACH_SAFE(client->requests, request, next) {
     if (request->is_finished) {
-      if (!client_answer(client, request)) return;
+      if (!client_respond(client, request)) return;
     } else if (request->order != REQUEST_AS_READY) {
-      return; /* what comes behind it waits for it */
+      return; /* later responses wait for this one */
     }
   }
 }
@@ -133,12 +131,12 @@ static void client_answer_finished(struct client *client) {
 enum client_step {
   STEP_BEGUN,
   STEP_WAITS_FOR_INPUT,
-  STEP_WAITS_FOR_MEMORY, /* it is told when its turn comes */
-  STEP_WAITS_FOR_ANSWER, /* of a request, or for the client to take answers */
-  STEP_OVER,             /* no more requests */
+  STEP_WAITS_FOR_MEMORY,   /* resumed when memory is available */
+  STEP_WAITS_FOR_RESPONSE, /* or for the client to read its responses */
+  STEP_OVER,               /* no more requests */
 };
 
-/* Requests that are not just waiting. Where answers leave in order all count. */
+/* Counts the requests that are not long polling. With ordered responses, all count. */
 static unsigned client_count_working(const struct client *client) {
   unsigned count = 0;
   const struct request *request;
@@ -153,47 +151,47 @@ static bool client_may_overlap(const struct client *client, unsigned working) {
          client->request_count < MAX_OVERLAPPING + MAX_WAITING;
 }
 
-/* Begins the next request if it may begin now. Beside others only what is there, small, and as good
- * as they are: whatever else is right or wrong with it waits until these are answered. */
+/* Starts the next request if possible. Beside running requests, only a complete, small, pipelinable
+ * one may start. Anything else, including a protocol error, waits until they have finished. */
 static enum client_step client_step(struct client *client) {
   struct connection *connection = client->connection;
   const struct protocol *protocol = client->front_end->protocol;
   unsigned working = client_count_working(client);
   bool is_beside = client->requests != NULL, is_busy = working > 0;
   if (connection == NULL || client->state >= CLIENT_PUSHED) return STEP_OVER;
-  if (connection_output_is_full(connection)) return STEP_WAITS_FOR_ANSWER;
+  if (connection_output_is_full(connection)) return STEP_WAITS_FOR_RESPONSE;
   if (client->front_end->is_draining)
-    return is_beside ? STEP_WAITS_FOR_ANSWER : STEP_WAITS_FOR_INPUT;
-  if (client->is_held_back) return STEP_WAITS_FOR_ANSWER;
-  if (is_beside && !client_may_overlap(client, working)) return STEP_WAITS_FOR_ANSWER;
+    return is_beside ? STEP_WAITS_FOR_RESPONSE : STEP_WAITS_FOR_INPUT;
+  if (client->is_throttled) return STEP_WAITS_FOR_RESPONSE;
+  if (is_beside && !client_may_overlap(client, working)) return STEP_WAITS_FOR_RESPONSE;
   struct next_request *next = &client->expected;
   *next = (struct next_request){0};
   protocol->peek(client, next);
   bool is_large = next->is_known && next->memory > MAX_OVERLAPPING_BYTES;
   if ((is_busy && (next->error || is_large || next->begins_last)) ||
       (is_beside && next->is_known && next->order == REQUEST_ALONE)) {
-    return STEP_WAITS_FOR_ANSWER;
+    return STEP_WAITS_FOR_RESPONSE;
   }
   if (next->error) {
     client_disconnect(client, next->error);
     return STEP_OVER;
   }
-  size_t there = connection_input(connection).length;
-  bool has_begun = there > 0 || next->is_known;
+  size_t available = connection_input(connection).length;
+  bool has_begun = available > 0 || next->is_known;
   if (!is_busy && client->state == CLIENT_OPEN) client_watch_input(client, has_begun);
-  if (!next->is_known || there < next->length) {
+  if (!next->is_known || available < next->length) {
     connection_want_input(connection, has_begun ? next->length : 1);
     return STEP_WAITS_FOR_INPUT;
   }
   if (!connection_may_begin(connection, next->memory)) {
-    return is_beside ? STEP_WAITS_FOR_ANSWER : STEP_WAITS_FOR_MEMORY;
+    return is_beside ? STEP_WAITS_FOR_RESPONSE : STEP_WAITS_FOR_MEMORY;
   }
   if (client->state == CLIENT_OPEN) client_stop_watching(client);
   protocol->begin(client);
   return STEP_BEGUN;
 }
 
-/* What a push's client sends is read, so that its end is noticed, and dropped. */
+/* After a takeover, input is read and discarded in order to detect EOF. */
 static void client_ignore_input(struct client *client) {
   struct connection *connection = client->connection;
   connection_consume(connection, connection_input(connection).length);
@@ -201,17 +199,17 @@ static void client_ignore_input(struct client *client) {
   connection_hold(connection, false);
 }
 
-/* Goes on with everything that can go on. Answers that come at once, and whatever else calls back
- * meanwhile, are looked after by the loop and do not recurse. */
+/* Sends finished responses and starts requests until neither is possible. Synchronous completions
+ * are handled by the loop, without recursion. */
 static void client_process(struct client *client) {
   enum client_step step;
   client->is_processing = true;
   do {
-    client_answer_finished(client);
+    client_respond_finished(client);
     step = client_step(client);
   } while (step == STEP_BEGUN);
   client->is_processing = false;
-  if (client->connection == NULL) { /* closed meanwhile, and left to us */
+  if (client->connection == NULL) { /* closed meanwhile; freeing was deferred */
     client_free(client);
   } else if (client->state == CLIENT_PUSHED) {
     client_ignore_input(client);
@@ -219,7 +217,7 @@ static void client_process(struct client *client) {
              (client->has_ended || client->front_end->is_draining)) {
     client_end(client, client->has_ended ? "end of input" : "the node is stopping");
   } else if (client->state != CLIENT_ENDING) {
-    connection_hold(client->connection, step == STEP_WAITS_FOR_ANSWER);
+    connection_hold(client->connection, step == STEP_WAITS_FOR_RESPONSE);
   }
 }
 
@@ -227,13 +225,13 @@ void client_resume(struct client *client) {
   if (!client->is_processing) client_process(client);
 }
 
-/* Tells the client's pushes, and ends the waits of its requests, for something that may never come.
- * PUSH_DENIED concerns those that take more than the client may do now. */
+/* Sends an event to the client's pushes and cancels its long polls. PUSH_DENIED affects only those
+ * that need a permission that the client has lost. */
 static void client_interrupt(struct client *client, enum push_event event) {
   const struct users *users = client->front_end->users;
   bool all = event != PUSH_DENIED;
   bool was_processing = client->is_processing;
-  client->is_processing = true; /* so that nothing is freed before all have been told */
+  client->is_processing = true; /* defers freeing until the loops are done */
   struct client_push *push, *next_push;
   DL_FOREACH_SAFE(client->pushes, push, next_push) {
     if (all || !access_permits(users, client->principal, push->permissions)) {
@@ -252,9 +250,9 @@ static void client_interrupt(struct client *client, enum push_event event) {
 
 /* ------------------------------------------------------------------ quotas */
 
-static void client_tell_drained(struct client *client) {
+static void client_notify_drained(struct client *client) {
   struct client_push *push, *next;
-  if (client->is_held_back) {
+  if (client->is_throttled) {
     client->owes_drained = true;
     return;
   }
@@ -266,8 +264,8 @@ static void client_on_release(struct ev_loop *loop, ev_timer *timer, int events)
   (void)loop;
   (void)events;
   bool owes_drained = client->owes_drained;
-  client->is_held_back = client->owes_drained = false;
-  if (owes_drained) client_tell_drained(client);
+  client->is_throttled = client->owes_drained = false;
+  if (owes_drained) client_notify_drained(client);
   if (client->state == CLIENT_OPEN) client_process(client);
 }
 
@@ -281,14 +279,14 @@ int32_t client_charge_quota(struct client *client, enum quota_direction directio
   int64_t wait_ms = quotas_charge(front_end->quotas, direction, principal, client_id, bytes);
   ev_tstamp wait = (double)wait_ms / 1e3;
   if (wait_ms == 0 ||
-      (client->is_held_back && ev_timer_remaining(front_end->loop, &client->release) >= wait)) {
+      (client->is_throttled && ev_timer_remaining(front_end->loop, &client->release) >= wait)) {
     return (int32_t)wait_ms;
   }
   ev_timer_stop(front_end->loop, &client->release);
   ev_timer_init(&client->release, client_on_release, wait, 0.);
   client->release.data = client;
   ev_timer_start(front_end->loop, &client->release);
-  client->is_held_back = true;
+  client->is_throttled = true;
   return (int32_t)wait_ms;
 }
 
@@ -339,7 +337,7 @@ void client_end_take_over(struct client *client, struct buffer *bytes, int64_t g
   connection_close_after_output(client->connection, grace_ms, reason);
 }
 
-/* ------------------------------------------------------------------ the connection's events */
+/* ------------------------------------------------------------------ connection events */
 
 static void client_on_input(struct connection *connection, void *owner) {
   struct client *client = owner;
@@ -368,7 +366,7 @@ static void client_on_end_of_input(struct connection *connection, void *owner) {
 static void client_on_output_drained(struct connection *connection, void *owner) {
   struct client *client = owner;
   (void)connection;
-  client_tell_drained(client);
+  client_notify_drained(client);
   if (!client->is_processing && client->state == CLIENT_OPEN) client_process(client);
 }
 
@@ -397,7 +395,7 @@ static void client_on_closed(struct connection *connection, void *owner, const c
 
 /* ------------------------------------------------------------------ for the front end */
 
-/* Who shows the certificate of a user need not log in. */
+/* Authenticates a client whose TLS certificate names a user (mTLS). */
 static void client_take_certificate(struct client *client) {
   const struct users *users = client->front_end->users;
   char name[256];

@@ -41,7 +41,7 @@ struct client {
   bool is_processing;         /* guards the processing loop against reentry */
   bool has_ended;             /* the client has sent EOF */
   bool is_receiving;          /* the current deadline is the receive timeout */
-  bool is_held_back;          /* throttled until the `release` timer fires */
+  bool is_throttled;          /* throttled until the `release` timer fires */
   bool owes_drained;          /* send PUSH_DRAINED when throttling ends */
   ev_timer release;
   struct client *prev, *next;

@@ -1,4 +1,3 @@
-/* The front ends of a node, and what is done with all their clients at once. */
 #include "server/front_end.h"
 
 #include <stdlib.h>
@@ -30,11 +29,11 @@ void front_ends_open(struct front_ends *front_ends, const struct protocol *const
     *(struct services *)front_end = *services;
     front_end->protocol = protocol;
     LL_APPEND(front_ends->first, front_end);
-    struct sniff_protocol *door = &front_ends->signatures[i];
-    *door = (struct sniff_protocol){.accept = client_accept,
-                                    .context = front_end,
-                                    .max_first_length = protocol->max_first_length};
-    memcpy(door->magic, protocol->magic, sizeof door->magic);
+    struct sniff_protocol *signature = &front_ends->signatures[i];
+    *signature = (struct sniff_protocol){.accept = client_accept,
+                                         .context = front_end,
+                                         .max_first_length = protocol->max_first_length};
+    memcpy(signature->magic, protocol->magic, sizeof signature->magic);
   }
   front_ends->sniff =
       (struct sniff){.protocols = front_ends->signatures,

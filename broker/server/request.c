@@ -1,4 +1,3 @@
-/* The life of a request: what it holds is counted when it begins and given back when it ends. */
 #include "server/request.h"
 
 #include <stdlib.h>
@@ -70,7 +69,7 @@ struct query {
   struct query *next; /* utlist */
 };
 
-static void request_on_answer(struct control_call *call, const struct control_result *given) {
+static void request_on_result(struct control_call *call, const struct control_result *given) {
   struct query *query = (struct query *)call;
   struct request *request = query->request;
   struct control_result result = *given;
@@ -89,7 +88,7 @@ void request_query(struct request *request, const struct control_statement *stat
   struct query *query = arena_allocate_zeroed(&request->arena, sizeof *query);
   query->call = (struct control_call){.statement = statement,
                                       .deadline_us = request->deadline_us,
-                                      .on_done = request_on_answer,
+                                      .on_done = request_on_result,
                                       .keeps_rows = true};
   query->request = request;
   query->on_done = on_done;
@@ -106,7 +105,7 @@ void request_drop_rows(struct request *request, const PGresult *rows) {
   }
 }
 
-/* ------------------------------------------------------------------ the end */
+/* ------------------------------------------------------------------ completion */
 
 void request_free(struct request *request) {
   struct front_end *front_end = request->front_end;

@@ -1,5 +1,4 @@
-/* The first four bytes of a connection. Knows other people's protocols only as far as it takes to
- * recognise them and to say in their words that they are not spoken here. */
+/* Foreign protocols are implemented only far enough to recognize and reject them. */
 #include "server/sniff.h"
 
 #include <endian.h>
@@ -10,68 +9,68 @@
 #include "base/report.h"
 #include "net/connection.h"
 
-#define ANSWER_GRACE_MS 2000
+#define CLOSE_GRACE_MS 2000
 
-/* How a client is told that it is at the wrong door; NULL = by closing. */
-typedef void sniff_answer(struct buffer *out);
+/* Writes a rejection in the client's protocol. NULL: just close. */
+typedef void sniff_responder(struct buffer *out);
 
-/* Shorter than any CRS2 frame, so that nobody takes it for one. */
-static void answer_http(struct buffer *out) {
+/* Shorter than any CRS2 frame, so that it cannot be mistaken for one. */
+static void respond_http(struct buffer *out) {
   buffer_append_text(out, "HTTP/1.1 400 Wrong port\r\n\r\n");
 }
 
-/* Clients from before CRS2 read a length and then a line of text. */
-static void answer_text(struct buffer *out) {
+/* Cursus clients from before CRS2 expect a length-prefixed line of text. */
+static void respond_text(struct buffer *out) {
   static const char text[] =
       "ERROR: UNSUPPORTED_PROTOCOL_VERSION this broker speaks CRS2; upgrade the client library";
   buffer_append_u32(out, (uint32_t)(sizeof text - 1));
   buffer_append_text(out, text);
 }
 
-/* The first row whose bytes fit decides. */
-static const struct sniff_foreigner {
+/* The first matching row wins. */
+static const struct sniff_foreign {
   uint8_t bytes[SNIFF_LENGTH];
-  uint8_t length;     /* of them that count */
+  uint8_t length;     /* significant bytes */
   const char *reason; /* for the log */
-  sniff_answer *answer;
-} sniff_foreigners[] = {
-    {"GET ", 4, "it looks like HTTP", answer_http},
-    {"HEAD", 4, "it looks like HTTP", answer_http},
-    {"POST", 4, "it looks like HTTP", answer_http},
-    {"PUT ", 4, "it looks like HTTP", answer_http},
-    {"DELE", 4, "it looks like HTTP", answer_http},
-    {"OPTI", 4, "it looks like HTTP", answer_http},
-    {"PATC", 4, "it looks like HTTP", answer_http},
-    {"PRI ", 4, "it looks like HTTP", answer_http},
+  sniff_responder *respond;
+} sniff_foreign_protocols[] = {
+    {"GET ", 4, "it looks like HTTP", respond_http},
+    {"HEAD", 4, "it looks like HTTP", respond_http},
+    {"POST", 4, "it looks like HTTP", respond_http},
+    {"PUT ", 4, "it looks like HTTP", respond_http},
+    {"DELE", 4, "it looks like HTTP", respond_http},
+    {"OPTI", 4, "it looks like HTTP", respond_http},
+    {"PATC", 4, "it looks like HTTP", respond_http},
+    {"PRI ", 4, "it looks like HTTP", respond_http},
     {{0x16, 0x03}, 2, "it looks like TLS, which is off here (see use_tls)", NULL},
-    {{0xBA, 0x7C}, 2, "it looks like an old Cursus client, from before CRS2", answer_text},
-    /* The length of a text below 16 MiB. */
-    {{0x00}, 1, "it looks like an old Cursus client, from before CRS2", answer_text},
+    {{0xBA, 0x7C}, 2, "it looks like an old Cursus client, from before CRS2", respond_text},
+    /* A length prefix below 16 MiB. */
+    {{0x00}, 1, "it looks like an old Cursus client, from before CRS2", respond_text},
 };
 
-static const struct sniff_foreigner *sniff_find_foreigner(const uint8_t *first) {
-  for (size_t i = 0; i < sizeof sniff_foreigners / sizeof *sniff_foreigners; i++) {
-    const struct sniff_foreigner *row = &sniff_foreigners[i];
+static const struct sniff_foreign *sniff_find_foreign(const uint8_t *first) {
+  for (size_t i = 0; i < sizeof sniff_foreign_protocols / sizeof *sniff_foreign_protocols; i++) {
+    const struct sniff_foreign *row = &sniff_foreign_protocols[i];
     if (memcmp(first, row->bytes, row->length) == 0) return row;
   }
   return NULL;
 }
 
-static void sniff_refuse(struct connection *connection, const uint8_t *first) {
-  const struct sniff_foreigner *foreigner = sniff_find_foreigner(first);
+static void sniff_reject(struct connection *connection, const uint8_t *first) {
+  const struct sniff_foreign *foreign = sniff_find_foreign(first);
   char bytes[3 * SNIFF_LENGTH];
   snprintf(bytes, sizeof bytes, "%02x %02x %02x %02x", first[0], first[1], first[2], first[3]);
   report_event(REPORT_INFO, "refusing a client that does not speak the broker's protocol", "peer",
                connection_peer(connection), "reason",
-               foreigner ? foreigner->reason : "it looks like nothing known", "first_bytes", bytes,
+               foreign ? foreign->reason : "it looks like nothing known", "first_bytes", bytes,
                NULL);
-  struct buffer answer = {0};
-  if (foreigner && foreigner->answer) foreigner->answer(&answer);
-  connection_write(connection, &answer);
-  connection_close_after_output(connection, ANSWER_GRACE_MS, "not a protocol of this port");
+  struct buffer response = {0};
+  if (foreign && foreign->respond) foreign->respond(&response);
+  connection_write(connection, &response);
+  connection_close_after_output(connection, CLOSE_GRACE_MS, "not a protocol of this port");
 }
 
-static bool sniff_fits(const struct sniff_protocol *protocol, const uint8_t *first) {
+static bool sniff_matches(const struct sniff_protocol *protocol, const uint8_t *first) {
   uint32_t length;
   memcpy(&length, first, sizeof length);
   return protocol->max_first_length ? be32toh(length) <= protocol->max_first_length
@@ -83,8 +82,8 @@ static void sniff_on_input(struct connection *connection, void *owner) {
   const struct sniff *sniff = owner;
   struct slice input = connection_input(connection);
   for (const struct sniff_protocol *protocol = sniff->protocols; protocol->accept; protocol++) {
-    if (!sniff_fits(protocol, input.data)) continue;
-    /* Clients from before CRS2 begin with a length too. After theirs comes a letter. */
+    if (!sniff_matches(protocol, input.data)) continue;
+    /* Clients from before CRS2 also start with a length, but theirs is followed by a letter. */
     if (protocol->max_first_length && memcmp(input.data, nothing, SNIFF_LENGTH) != 0) {
       connection_want_input(connection, SNIFF_LENGTH + 1);
       if (input.length == SNIFF_LENGTH) return;
@@ -93,7 +92,7 @@ static void sniff_on_input(struct connection *connection, void *owner) {
     protocol->accept(connection, protocol->context);
     return;
   }
-  sniff_refuse(connection, input.data);
+  sniff_reject(connection, input.data);
 }
 
 static void sniff_on_end_of_input(struct connection *connection, void *owner) {
@@ -108,7 +107,7 @@ static void sniff_on_deadline(struct connection *connection, void *owner) {
   connection_close(connection, "the handshake took too long");
 }
 
-/* There is nothing to forget: a connection that was not recognised has no state here. */
+/* An unrecognized connection has no state to free. */
 static void sniff_on_closed(struct connection *connection, void *owner, const char *reason) {
   (void)owner;
   report_event(REPORT_DEBUG, "connection closed", "peer", connection_peer(connection), "reason",

@@ -18,7 +18,7 @@ bool topic_name_is_valid(struct slice name) {
   for (size_t i = 0; i < name.length; i++) {
     uint8_t byte = name.data[i];
     bool is_letter = (byte | 0x20) >= 'a' && (byte | 0x20) <= 'z';
-    /* "=" is CRS2's; such topics are served, and not made. */
+    /* CRS2 allows "=". Such topics are served, but not auto-created. */
     if (!is_letter && !(byte >= '0' && byte <= '9') && !(byte && strchr("._-=", byte))) {
       return false;
     }
@@ -42,7 +42,7 @@ void topic_set_release(struct topic_set *set) {
   set->count = 0;
 }
 
-/* ------------------------------------------------------------------ finding */
+/* ------------------------------------------------------------------ lookup */
 
 struct topic_set_barrier {
   struct control_call call; /* first */
@@ -62,9 +62,9 @@ static void topic_set_on_barrier(struct control_call *call, const struct control
   set->on_done(set->request);
 }
 
-/* A client that retries a deletion takes "unknown topic" for success, so that answer to a change
- * waits until the synchronous standbys have the deletion. */
-static void topic_set_settle(struct topic_set *set) {
+/* A client that retries a deletion treats "unknown topic" as success. For USE_CHANGE, that error
+ * therefore waits until the synchronous standbys have the deletion. */
+static void topic_set_finish_one(struct topic_set *set) {
   if (--set->pending > 0) return;
   for (unsigned i = 0; i < set->count && set->use == USE_CHANGE; i++) {
     if (!topic_set_is_unknown(&set->items[i])) continue;
@@ -105,10 +105,10 @@ static struct topic_set_item *topic_set_take_loaded(struct topic_load *load,
 static void topic_set_on_loaded(struct topic_load *load, enum control_status status,
                                 struct topic *topic, const char *reason) {
   (void)reason;
-  topic_set_settle(topic_set_take_loaded(load, status, topic)->set);
+  topic_set_finish_one(topic_set_take_loaded(load, status, topic)->set);
 }
 
-/* Whoever may use what is cached need not wait. */
+/* Uses the cached definition if it lets the request proceed. */
 static bool topic_set_take_cached(struct topic_set_item *item, int64_t log_id) {
   struct request *request = item->set->request;
   struct topics *topics = request->front_end->topics;
@@ -122,7 +122,7 @@ static bool topic_set_take_cached(struct topic_set_item *item, int64_t log_id) {
   return true;
 }
 
-static void topic_set_look(struct topic_set_item *item) {
+static void topic_set_lookup(struct topic_set_item *item) {
   struct topic_set *set = item->set;
   struct topics *topics = set->request->front_end->topics;
   int64_t log_id = item->id ? brokers_log_of_id(set->request, item->id) : 0;
@@ -145,11 +145,11 @@ static void topic_set_look(struct topic_set_item *item) {
 
 void topic_set_find(struct topic_set *set) {
   set->pending = 1;
-  for (unsigned i = 0; i < set->count; i++) topic_set_look(&set->items[i]);
-  topic_set_settle(set);
+  for (unsigned i = 0; i < set->count; i++) topic_set_lookup(&set->items[i]);
+  topic_set_finish_one(set);
 }
 
-/* By log, then as they were named. */
+/* By log, then by position in the request. */
 static int topic_set_compare(const void *left, const void *right) {
   const struct topic_set_item *one = *(struct topic_set_item *const *)left;
   const struct topic_set_item *other = *(struct topic_set_item *const *)right;
@@ -170,7 +170,7 @@ void topic_set_note_repeated(struct topic_set *set) {
   }
 }
 
-/* ------------------------------------------------------------------ making what is missing */
+/* ------------------------------------------------------------------ auto-creation */
 
 static void topic_set_create_next(struct topic_set *set);
 
@@ -180,7 +180,7 @@ static void topic_set_on_other(struct topic_load *load, enum control_status stat
   topic_set_create_next(topic_set_take_loaded(load, status, topic)->set);
 }
 
-static void topic_set_on_made(struct request *request, const struct control_result *result) {
+static void topic_set_on_created(struct request *request, const struct control_result *result) {
   struct topic_set *set = request->state;
   struct topic_set_item *item = &set->items[set->pending++];
   if (result->status == CONTROL_OK && PQntuples(result->rows) == 1) {
@@ -188,7 +188,7 @@ static void topic_set_on_made(struct request *request, const struct control_resu
     item->error = 0;
   } else if (result->status == CONTROL_REJECTED &&
              db_error_code_of(slice_text(result->code)) == DB_ERROR_TOPIC_EXISTS) {
-    /* Somebody else was faster. */
+    /* It was created concurrently. */
     item->load =
         (struct topic_load){.deadline_us = request->deadline_us, .on_done = topic_set_on_other};
     topics_load(request->front_end->topics, &item->load, item->name);
@@ -200,15 +200,15 @@ static void topic_set_on_made(struct request *request, const struct control_resu
   topic_set_create_next(set);
 }
 
-/* One after the other: they would wait for one another anyway. */
+/* Creates the topics one at a time, since PostgreSQL would serialize them anyway. */
 static void topic_set_create_next(struct topic_set *set) {
   for (; set->pending < set->count; set->pending++) {
     const struct topic_set_item *item = &set->items[set->pending];
-    bool can_be_made = item->error == set->errors->unknown && !item->id &&
-                       memchr(item->name.data, '=', item->name.length) == NULL;
-    if (!can_be_made || !access_has(set->request, CONFIG_PERMISSION_ADMIN)) continue;
+    bool can_create = item->error == set->errors->unknown && !item->id &&
+                      memchr(item->name.data, '=', item->name.length) == NULL;
+    if (!can_create || !access_has(set->request, CONFIG_PERMISSION_ADMIN)) continue;
     struct slice none = slice_text("{}");
-    create_topic(set->request, item->name, 0, 0, none, none, false, topic_set_on_made);
+    create_topic(set->request, item->name, 0, 0, none, none, false, topic_set_on_created);
     return;
   }
   set->on_done(set->request);

@@ -22,7 +22,7 @@ CONTROL_STATEMENT(partition_trim,
                   .types = {DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY},
                   .isolation = CONTROL_READ_COMMITTED);
 
-void partition_queries_encode(const struct partition_query *questions, size_t count,
+void partition_queries_encode(const struct partition_query *queries, size_t count,
                               struct arena *arena,
                               struct db_value values[static PARTITION_QUERY_VALUES]) {
   struct db_array log_ids = {0}, partitions = {0}, numbers = {0};
@@ -30,12 +30,12 @@ void partition_queries_encode(const struct partition_query *questions, size_t co
   db_array_begin(&partitions, DB_INT4);
   db_array_begin(&numbers, DB_INT8);
   for (size_t i = 0; i < count; i++) {
-    db_array_add_int8(&log_ids, questions[i].log_id);
-    db_array_add_int4(&partitions, questions[i].partition);
-    if (questions[i].number == NO_NUMBER) {
+    db_array_add_int8(&log_ids, queries[i].log_id);
+    db_array_add_int4(&partitions, queries[i].partition);
+    if (queries[i].number == NO_NUMBER) {
       db_array_add_null(&numbers);
     } else {
-      db_array_add_int8(&numbers, questions[i].number);
+      db_array_add_int8(&numbers, queries[i].number);
     }
   }
   values[0] = db_text(db_array_keep(&log_ids, arena));

@@ -38,7 +38,7 @@ struct partition_query {
 #define PARTITION_QUERY_VALUES 3
 
 /* Encodes the parameters of these statements in the arena. */
-void partition_queries_encode(const struct partition_query *questions, size_t count,
+void partition_queries_encode(const struct partition_query *queries, size_t count,
                               struct arena *arena,
                               struct db_value values[static PARTITION_QUERY_VALUES]);
 

@@ -125,7 +125,7 @@ static bool is_among(struct slice value, struct slice choices) {
   return false;
 }
 
-/* An empty list, or item, is among nothing. */
+/* An empty list or item is invalid. */
 static bool are_among(struct slice list, struct slice choices) {
   struct slice item;
   bool are = list.length > 0 && list.data[list.length - 1] != ',';
@@ -207,7 +207,7 @@ static void append_member(struct buffer *object, const char *name, struct slice 
   buffer_append_u8(object, ':');
   if (value.data == NULL) {
     buffer_append_text(object, "null");
-  } else if (is_number) { /* JSON knows no "+7" and no "007" */
+  } else if (is_number) { /* JSON allows neither "+7" nor "007" */
     char text[MAX_NUMBER_LENGTH + 1];
     snprintf(text, sizeof text, "%.*s", SLICE_PRINT(value));
     buffer_append_format(object, "%lld", strtoll(text, NULL, 10));
@@ -227,11 +227,11 @@ void topic_config_append(const struct topic_config *config, struct slice value,
     return;
   }
   value = text_trim(value);
-  if (config->type == TOPIC_CONFIG_LIST) { /* cleanup.policy, in any order and with repetitions */
+  if (config->type == TOPIC_CONFIG_LIST) { /* normalizes cleanup.policy */
     bool deletes = is_among(slice_text("delete"), value);
     bool compacts = is_among(slice_text("compact"), value);
     value = slice_text(!compacts ? "delete" : deletes ? "delete,compact" : "compact");
-  } else if (config->type == TOPIC_CONFIG_STRING) { /* the default is no, the other yes */
+  } else if (config->type == TOPIC_CONFIG_STRING) { /* stored as a boolean; the default is false */
     value = slice_text(slice_equals_text(value, config->initial) ? "0" : "1");
   }
   append_member(columns, config->column, value,

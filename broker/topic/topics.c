@@ -1,4 +1,3 @@
-/* The cache of topic definitions. Never the authority: PostgreSQL is. */
 #include "topic/topics.h"
 
 #include <stdio.h>
@@ -16,22 +15,22 @@
 
 struct cached {
   char *name;
-  struct topic *topic; /* NULL: forgotten */
-  int64_t log_id;      /* that it had */
+  struct topic *topic; /* NULL: invalidated */
+  int64_t log_id;      /* last known */
   int64_t loaded_at_us;
-  uint64_t turn;
+  uint64_t round_robin;
   UT_hash_handle hh;
-  UT_hash_handle by_log; /* of those that have a log_id */
+  UT_hash_handle by_log; /* entries that have a log_id */
 };
 
-/* The question for one name. There is one at a time. */
+/* The load of one name. At most one query per name is in flight. */
 struct loading {
   struct control_call call; /* first */
   struct topics *topics;
   char *name;
-  struct topic_load *asked;   /* whose answer is on its way */
-  struct topic_load *waiting; /* for the next question */
-  bool is_changed;            /* it was announced since the question left */
+  struct topic_load *in_flight; /* served by the query in flight */
+  struct topic_load *waiting;   /* for the next query */
+  bool is_changed;              /* invalidated since the query was sent */
   struct loading *prev_planned, *next_planned;
   UT_hash_handle hh;
 };
@@ -42,8 +41,8 @@ struct topics {
   struct cached *cached_by_log;
   bool listening;
   struct loading *loading;
-  struct loading *planned; /* to be asked at the end of the turn */
-  struct deferred turn;
+  struct loading *planned; /* sent at the end of the loop iteration */
+  struct deferred deferred;
 };
 
 /* ------------------------------------------------------------------ statements */
@@ -82,7 +81,7 @@ static CONTROL_STATEMENT(topic_definition_of_log,
                              " FROM pgcursus.topic_definition(pgcursus.topic_of_log($1::bigint))",
                          .types = {DB_TEXT}, .is_read_only = true);
 
-/* In place of a name, which cannot begin like this: the number of a log follows. */
+/* Prefixes a log id that is used instead of a name. No topic name starts with it. */
 #define LOG_MARK '#'
 
 /* ------------------------------------------------------------------ one topic */
@@ -215,7 +214,7 @@ static struct loading *find_loading(const struct topics *topics, struct slice na
   return loading;
 }
 
-/* What was asked for by its log may be any topic. */
+/* A load by log id may turn out to be any topic, so it is always marked. */
 static void mark_changed(struct topics *topics, struct slice name) {
   struct loading *loading, *next;
   HASH_ITER(hh, topics->loading, loading, next) {
@@ -272,7 +271,7 @@ static struct cached *find_or_add(struct topics *topics, const struct topic *top
 
 void topics_put(struct topics *topics, struct topic *topic) {
   struct cached *cached = find_or_add(topics, topic);
-  /* An older answer must not replace a newer one. */
+  /* An older revision must not replace a newer one. */
   if (cached->topic && cached->topic->log_id == topic->log_id &&
       cached->topic->revision > topic->revision) {
     return;
@@ -302,8 +301,7 @@ void topics_forget_all(struct topics *topics) {
   }
 }
 
-/* Names that are gone keep only their place; a topic that does not exist must leave nothing behind.
- */
+/* Invalidation keeps an entry. This removes it, so that deleted topics use no memory. */
 static void drop_entry(struct topics *topics, struct slice name) {
   struct cached *cached = find_cached(topics, name);
   if (cached == NULL) return;
@@ -316,12 +314,12 @@ static void drop_entry(struct topics *topics, struct slice name) {
 
 void topics_set_listening(struct topics *topics, bool listening) {
   topics->listening = listening;
-  topics_forget_all(topics); /* what changed while nobody listened is unknown */
+  topics_forget_all(topics); /* notifications may have been missed */
 }
 
 int32_t topics_next_partition(struct topics *topics, const struct topic *topic) {
   struct cached *cached = find_or_add(topics, topic);
-  return (int32_t)(cached->turn++ % (uint64_t)topic->partition_count);
+  return (int32_t)(cached->round_robin++ % (uint64_t)topic->partition_count);
 }
 
 /* ------------------------------------------------------------------ loading */
@@ -331,19 +329,20 @@ static void free_loading(struct loading *loading) {
   free(loading);
 }
 
-/* Asks at the end of the turn, for everybody who waits by then. */
+/* Defers the query to the end of the loop iteration, so that more callers can share it. */
 static void plan(struct topics *topics, struct loading *loading) {
   DL_APPEND2(topics->planned, loading, prev_planned, next_planned);
-  deferred_schedule(&topics->turn);
+  deferred_schedule(&topics->deferred);
 }
 
-static void answer_all(struct topic_load *loads, enum control_status status, struct topic *topic,
-                       const char *reason) {
+static void complete_all(struct topic_load *loads, enum control_status status, struct topic *topic,
+                         const char *reason) {
   struct topic_load *load, *next;
   DL_FOREACH_SAFE(loads, load, next) load->on_done(load, status, topic, reason);
 }
 
-/* Who still has time asks again: the question had the earliest of all deadlines. */
+/* Returns the expired loads and requeues the others. The query had the earliest of their
+ * deadlines. */
 static struct topic_load *take_expired(struct loading *loading, struct topic_load *loads) {
   int64_t now = clock_monotonic_us();
   struct topic_load *load, *next, *expired = NULL;
@@ -358,14 +357,13 @@ static struct topic_load *take_expired(struct loading *loading, struct topic_loa
   return expired;
 }
 
-/* Those who asked after the question had left get an answer of their own, but not when this one is
- * that PostgreSQL cannot be asked. */
+/* Loads submitted after the query was sent need a new query, unless this one failed. */
 static void on_loaded(struct control_call *call, const struct control_result *result) {
   struct loading *loading = (struct loading *)call;
   struct topics *topics = loading->topics;
-  struct topic_load *loads = loading->asked;
+  struct topic_load *loads = loading->in_flight;
   struct topic *topic = NULL;
-  loading->asked = NULL;
+  loading->in_flight = NULL;
   if (result->status == CONTROL_TIMED_OUT) {
     loads = take_expired(loading, loads);
   } else if (result->status != CONTROL_OK) {
@@ -375,7 +373,7 @@ static void on_loaded(struct control_call *call, const struct control_result *re
     drop_entry(topics, slice_text(loading->name));
   } else {
     topic = topic_from_row(result->rows, 0);
-    /* A change announced while this was on its way may be newer than what was read. */
+    /* A change notified during the query may be newer than its result. */
     if (!loading->is_changed) topics_put(topics, topic);
   }
   bool is_over = loading->waiting == NULL;
@@ -384,14 +382,14 @@ static void on_loaded(struct control_call *call, const struct control_result *re
   } else {
     plan(topics, loading);
   }
-  answer_all(loads, result->status, topic, result->code);
+  complete_all(loads, result->status, topic, result->code);
   topic_release(topic);
   if (is_over) free_loading(loading);
 }
 
-static void ask(struct loading *loading) {
+static void send_query(struct loading *loading) {
   struct topic_load *load;
-  loading->asked = loading->waiting;
+  loading->in_flight = loading->waiting;
   loading->waiting = NULL;
   loading->is_changed = false;
   bool is_log = loading->name[0] == LOG_MARK;
@@ -399,7 +397,7 @@ static void ask(struct loading *loading) {
       (struct control_call){.statement = is_log ? &topic_definition_of_log : &topic_definition,
                             .deadline_us = INT64_MAX,
                             .on_done = on_loaded};
-  DL_FOREACH(loading->asked, load) {
+  DL_FOREACH(loading->in_flight, load) {
     if (load->deadline_us < loading->call.deadline_us) {
       loading->call.deadline_us = load->deadline_us;
     }
@@ -408,11 +406,11 @@ static void ask(struct loading *loading) {
                  DB_VALUES(db_text(slice_text(loading->name + is_log))));
 }
 
-static void ask_planned(void *owner) {
+static void send_planned(void *owner) {
   struct topics *topics = owner;
   struct loading *loading, *next, *planned = topics->planned;
   topics->planned = NULL;
-  DL_FOREACH_SAFE2(planned, loading, next, next_planned) ask(loading);
+  DL_FOREACH_SAFE2(planned, loading, next, next_planned) send_query(loading);
 }
 
 void topics_load(struct topics *topics, struct topic_load *load, struct slice name) {
@@ -433,22 +431,22 @@ void topics_load_log(struct topics *topics, struct topic_load *load, int64_t log
   topics_load(topics, load, slice_text(name));
 }
 
-/* ------------------------------------------------------------------ life */
+/* ------------------------------------------------------------------ lifecycle */
 
 struct topics *topics_create(const struct topics_options *options) {
   struct topics *topics = memory_allocate_zeroed(1, sizeof *topics);
   topics->options = *options;
-  deferred_init(&topics->turn, options->loop, ask_planned, topics);
+  deferred_init(&topics->deferred, options->loop, send_planned, topics);
   return topics;
 }
 
-/* What was asked has been answered by the end of the control plane. */
+/* Queries in flight were already completed when `control` was closed. */
 static void end_loading(struct topics *topics) {
-  deferred_stop(&topics->turn);
+  deferred_stop(&topics->deferred);
   struct loading *loading, *next;
   HASH_ITER(hh, topics->loading, loading, next) {
     HASH_DEL(topics->loading, loading);
-    answer_all(loading->waiting, CONTROL_UNAVAILABLE, NULL, "the node is stopping");
+    complete_all(loading->waiting, CONTROL_UNAVAILABLE, NULL, "the node is stopping");
     free_loading(loading);
   }
 }

@@ -1,5 +1,5 @@
-/* Submitting items, the lanes that send them, and what leaves together. append_batch.c does the
- * encoding, append_outcome.c tells who got what. */
+/* Item submission, the append connections, and batch selection. append_batch.c encodes a batch and
+ * append_outcome.c handles its results. */
 #include <ev.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,23 +12,23 @@
 #include "db/database.h"
 #include "log/append/append_private.h"
 
-#define GROUP_MAX_PARTITIONS 256u /* keeps the shared lock table far from full */
-#define SWEEP_INTERVAL 0.1        /* seconds between looks at deadlines, while anything queues */
+#define BATCH_MAX_PARTITIONS 256u /* keeps the shared lock table far from full */
+#define SWEEP_INTERVAL 0.1        /* seconds between deadline checks */
 
-/* Up to here what is in a transaction costs PostgreSQL no more than the transaction itself. */
+/* Up to these limits, the commit dominates the cost of a transaction. */
 #define SHARED_PARTITIONS 8u
 #define SHARED_BYTES (32u << 10)
-/* With fewer items queued and in flight no lane waits for another: few clients want quick answers
- * more than cheap ones. */
+/* Below this many pending items no connection waits for another: under light load, latency matters
+ * more than throughput. */
 #define SHARED_ITEMS 16u
 
-/* ------------------------------------------------------------------ queues and answers */
+/* ------------------------------------------------------------------ queues and completion */
 
 struct append_connection *append_home(struct append *append, const struct order_key *key) {
-  /* Neighbouring partitions of one topic go to different lanes. */
+  /* Adjacent partitions of a topic map to different connections. */
   uint64_t number = key->topic_hash + (uint64_t)key->partition;
-  unsigned first = key->wait_for_replicas ? append->options.lanes : 0;
-  return &append->lanes[first + number % append->options.lanes];
+  unsigned first = key->wait_for_replicas ? append->options.connections : 0;
+  return &append->connections[first + number % append->options.connections];
 }
 
 void append_requeue(struct append *append, struct append_item *item) {
@@ -36,9 +36,9 @@ void append_requeue(struct append *append, struct append_item *item) {
   order_put(&append->order, &append_home(append, &key)->queues, &key, item);
 }
 
-/* After an attempt whose outcome is unknown only an answer that comes from looking the records up
- * tells what became of them. Any other refusal is one of the repetition: the first attempt may have
- * been committed before the reason for it arose. */
+/* After an attempt with an unknown outcome, only a status based on looking up the records is
+ * conclusive. Any other rejection applies only to the retry: the first attempt may have committed
+ * before its cause arose. */
 static bool append_is_certain(enum append_status status) {
   switch (status) {
     case APPEND_OK:
@@ -71,7 +71,7 @@ void append_complete_failed(struct append *append, struct append_item *item,
   append_complete(append, item, &(struct append_result){.status = status, .reason = reason});
 }
 
-/* The items are detached first: who is told may submit again. */
+/* Detaches the items first, because their callbacks may resubmit. */
 void append_fail_queue(struct append *append, struct order_queue *queue, enum append_status status,
                        const char *reason) {
   struct append_item *item = queue->head;
@@ -84,49 +84,49 @@ void append_fail_queue(struct append *append, struct order_queue *queue, enum ap
   }
 }
 
-static void fail_lane(struct append_connection *lane, enum append_status status,
-                      const char *reason) {
+static void fail_connection(struct append_connection *conn, enum append_status status,
+                            const char *reason) {
   unsigned count = 0;
   struct order_queue *queue, *next;
-  DL_COUNT(lane->queues.head, queue, count);
-  /* Those that are there now: what is submitted in answer comes behind them. */
-  for (queue = lane->queues.head; count > 0; count--, queue = next) {
+  DL_COUNT(conn->queues.head, queue, count);
+  /* Fail only the current queues. Callbacks may add new ones behind them. */
+  for (queue = conn->queues.head; count > 0; count--, queue = next) {
     next = queue->next;
-    append_fail_queue(lane->append, queue, status, reason);
+    append_fail_queue(conn->append, queue, status, reason);
   }
 }
 
-/* ------------------------------------------------------------------ choosing a group */
+/* ------------------------------------------------------------------ filling a batch */
 
-/* What a group has room for. */
+/* The remaining capacity of a batch. */
 struct room {
   size_t bytes;
   unsigned items;
   unsigned locks; /* of partitions and transactions */
 };
 
-/* An item of several rows leaves alone, since its refusal has to take all its rows back. */
-static bool leaves_alone(const struct append_item *item) {
+/* A multi-row item needs its own transaction, because a rejection must roll back all its rows. */
+static bool needs_own_batch(const struct append_item *item) {
   return item->alone || item->row_count > 1;
 }
 
 static bool has_room(const struct room *room, const struct append_item *item) {
-  return !leaves_alone(item) && item->bytes <= room->bytes && room->items > 0 && room->locks > 1;
+  return !needs_own_batch(item) && item->bytes <= room->bytes && room->items > 0 && room->locks > 1;
 }
 
-/* Takes items from the front of a queue as long as they fit. Those that were checked against
- * different definitions never leave together: the earlier one might be refused as stale, and the
- * later one stored. True: the group is complete. */
-static bool take_items(struct append_connection *lane, struct order_queue *queue,
+/* Moves items from the front of a queue into the batch while they fit, and returns true if the
+ * batch is complete. Items validated against different topic revisions never share a batch: the
+ * earlier one could be rejected as stale and the later one stored. */
+static bool take_items(struct append_connection *conn, struct order_queue *queue,
                        struct room *room) {
-  struct append_batch *group = &lane->group;
+  struct append_batch *batch = &conn->batch;
   const struct append_item *first = queue->head;
   bool is_first = true;
   for (const struct append_item *item = first; item != NULL; item = queue->head) {
     if (item->log_id != first->log_id || item->revision != first->revision) return false;
-    if (group->item_count > 0 && !has_room(room, item)) return false;
-    append_batch_add(group, order_take(queue));
-    if (leaves_alone(item)) return true;
+    if (batch->item_count > 0 && !has_room(room, item)) return false;
+    append_batch_add(batch, order_take(queue));
+    if (needs_own_batch(item)) return true;
     unsigned locks = (is_first ? 1u : 0u) + (append_item_is_undecided(item) ? 1u : 0u);
     room->bytes -= item->bytes < room->bytes ? item->bytes : room->bytes;
     room->locks -= locks < room->locks ? locks : room->locks;
@@ -136,49 +136,50 @@ static bool take_items(struct append_connection *lane, struct order_queue *queue
   return false;
 }
 
-/* The sweep comes sooner than it would, as it sends what may leave by then. */
-static void look_again_after(struct append *append, int64_t rest_us) {
+/* Moves the next sweep forward, since it also sends the queues whose delay has ended. */
+static void schedule_sweep(struct append *append, int64_t delay_us) {
   struct ev_loop *loop = append->options.database->loop;
   ev_timer *timer = &append->sweep_timer;
-  double seconds = (double)rest_us / 1e6;
+  double seconds = (double)delay_us / 1e6;
   if (ev_is_active(timer) && ev_timer_remaining(loop, timer) <= seconds) return;
   ev_timer_stop(loop, timer);
   ev_timer_set(timer, seconds, SWEEP_INTERVAL);
   ev_timer_start(loop, timer);
 }
 
-void append_fill_batch(struct append_connection *lane) {
-  const struct append_options *options = &lane->append->options;
-  struct room room = {.bytes = options->group_max_bytes,
-                      .items = options->group_max_items,
-                      .locks = GROUP_MAX_PARTITIONS};
-  struct order_queue *queue = lane->queues.head, *next = NULL;
+void append_fill_batch(struct append_connection *conn) {
+  const struct append_options *options = &conn->append->options;
+  struct room room = {.bytes = options->batch_max_bytes,
+                      .items = options->batch_max_items,
+                      .locks = BATCH_MAX_PARTITIONS};
+  struct order_queue *queue = conn->queues.head, *next = NULL;
   if (queue == NULL) return;
-  const struct order_queue *last = queue->prev; /* utlist: the head's is the tail */
+  const struct order_queue *last = queue->prev; /* utlist: head->prev is the tail */
   for (bool is_complete = false; queue != NULL && !is_complete && room.items > 0 && room.locks > 1;
        queue = next) {
     next = queue == last ? NULL : queue->next;
     if (queue->not_before_us) {
-      int64_t rest_us = queue->not_before_us - clock_monotonic_us();
-      if (rest_us > 0) {
-        look_again_after(lane->append, rest_us);
+      int64_t delay_us = queue->not_before_us - clock_monotonic_us();
+      if (delay_us > 0) {
+        schedule_sweep(conn->append, delay_us);
         continue;
       }
       queue->not_before_us = 0;
     }
     const struct append_item *first = queue->head;
-    if (first == NULL) { /* nothing has come since the last group */
-      order_free_if_empty(&lane->append->order, queue);
+    if (first == NULL) { /* no new items since the last batch */
+      order_free_if_empty(&conn->append->order, queue);
       continue;
     }
-    is_complete = take_items(lane, queue, &room);
-    if (queue->head != first) order_move(queue, &lane->queues); /* the others' turn comes first */
+    is_complete = take_items(conn, queue, &room);
+    if (queue->head != first) order_move(queue, &conn->queues); /* round robin */
   }
 }
 
 /* ------------------------------------------------------------------ sharing a transaction */
 
-/* What may wait inside PostgreSQL is not small, whatever its size: it would hold up all others. */
+/* Items that may block inside PostgreSQL never count as small, because they would delay all
+ * others. */
 static bool take_share(const struct order_queue *queue, struct room *room) {
   for (const struct append_item *item = queue->head; item != NULL; item = item->next) {
     size_t bytes = item->row_count == 1 ? item->rows->stored_bytes : SIZE_MAX;
@@ -188,10 +189,10 @@ static bool take_share(const struct order_queue *queue, struct room *room) {
   return room->locks-- > 0;
 }
 
-/* Takes from the room what the lane has to send; false when that is too much. */
-static bool take_shares(const struct append_connection *lane, struct room *room) {
+/* Deducts the connection's queued items from `room`. False if they do not fit. */
+static bool take_shares(const struct append_connection *conn, struct room *room) {
   const struct order_queue *queue;
-  DL_FOREACH(lane->queues.head, queue) {
+  DL_FOREACH(conn->queues.head, queue) {
     if (queue->not_before_us || !take_share(queue, room)) return false;
   }
   return true;
@@ -201,70 +202,71 @@ static void move_queues(struct append_connection *from, struct append_connection
   while (from->queues.head) order_move(from->queues.head, &to->queues);
 }
 
-/* Where many publish little, one transaction at a time carries it for all lanes: a record alone
- * costs PostgreSQL less than a commit. A lane that sends for others has their queues until its
- * transaction has ended, so nothing of a partition is in two at once. True: the lane has given its
- * own to one that is busy. */
-static bool share_transaction(struct append_connection *lane) {
-  struct append *append = lane->append;
+/* With many small appends, one transaction at a time carries the items of all connections, because
+ * a commit costs more than a record. The sending connection owns the borrowed queues until its
+ * transaction ends, so a partition is never in two transactions at once. Returns true if this
+ * connection has handed its queues to a busy one. */
+static bool share_transaction(struct append_connection *conn) {
+  struct append *append = conn->append;
   struct room room = {.bytes = SHARED_BYTES, .locks = SHARED_PARTITIONS};
-  lane->is_shared = !lane->waits_for_replicas && take_shares(lane, &room);
-  if (!lane->is_shared) return false;
-  for (unsigned i = 0; append->pending >= SHARED_ITEMS && i < append->options.lanes; i++) {
-    struct append_connection *other = &append->lanes[i];
+  conn->is_shared = !conn->waits_for_replicas && take_shares(conn, &room);
+  if (!conn->is_shared) return false;
+  for (unsigned i = 0; append->pending >= SHARED_ITEMS && i < append->options.connections; i++) {
+    struct append_connection *other = &append->connections[i];
     struct room left = room;
     if (!other->in_flight || !other->is_shared || !take_shares(other, &left)) continue;
-    move_queues(lane, other);
+    move_queues(conn, other);
     return true;
   }
-  for (unsigned i = 0; i < append->options.lanes; i++) {
-    struct append_connection *other = &append->lanes[i];
-    if (other == lane || other->in_flight || other->not_before_us) continue;
+  for (unsigned i = 0; i < append->options.connections; i++) {
+    struct append_connection *other = &append->connections[i];
+    if (other == conn || other->in_flight || other->not_before_us) continue;
     if (!take_shares(other, &room)) break;
-    move_queues(other, lane);
+    move_queues(other, conn);
   }
   return false;
 }
 
-static void return_queues(struct append_connection *lane) {
+static void return_queues(struct append_connection *conn) {
   struct order_queue *queue, *next;
-  DL_FOREACH_SAFE(lane->queues.head, queue, next) {
-    struct append_connection *home = append_home(lane->append, &queue->key);
-    if (home == lane) continue;
+  DL_FOREACH_SAFE(conn->queues.head, queue, next) {
+    struct append_connection *home = append_home(conn->append, &queue->key);
+    if (home == conn) continue;
     order_move(queue, &home->queues);
-    deferred_schedule(&lane->append->turn);
+    deferred_schedule(&conn->append->deferred);
   }
 }
 
-static void append_send_group(struct append_connection *lane) {
-  if (lane->in_flight) return;
-  lane->queues.keeps_empty = false;
-  return_queues(lane);
-  if (lane->queues.head == NULL) return;
-  if (lane->not_before_us && clock_monotonic_us() < lane->not_before_us) return;
-  if (!db_connection_can_send(lane->connection)) {
-    if (db_connection_state(lane->connection) == DB_DOWN) {
-      fail_lane(lane, APPEND_UNAVAILABLE, "PostgreSQL is not available");
+static void append_send_batch(struct append_connection *conn) {
+  if (conn->in_flight) return;
+  conn->queues.keeps_empty = false;
+  return_queues(conn);
+  if (conn->queues.head == NULL) return;
+  if (conn->not_before_us && clock_monotonic_us() < conn->not_before_us) return;
+  if (!db_connection_can_send(conn->connection)) {
+    if (db_connection_state(conn->connection) == DB_DOWN) {
+      fail_connection(conn, APPEND_UNAVAILABLE, "PostgreSQL is not available");
     }
     return;
   }
-  if (share_transaction(lane)) return;
-  append_fill_batch(lane);
-  struct append_batch *group = &lane->group;
-  if (group->item_count == 0) return;
-  lane->not_before_us = 0;
-  append_batch_encode(group, NULL, lane->waits_for_replicas,
-                      lane->append->options.min_insync_replicas);
-  lane->in_flight = true;
-  lane->queues.keeps_empty = true; /* what comes next for these partitions waits here */
-  db_connection_send(lane->connection, &lane->batch, group->calls, group->call_count);
+  if (share_transaction(conn)) return;
+  append_fill_batch(conn);
+  struct append_batch *batch = &conn->batch;
+  if (batch->item_count == 0) return;
+  conn->not_before_us = 0;
+  append_batch_encode(batch, NULL, conn->waits_for_replicas,
+                      conn->append->options.min_insync_replicas);
+  conn->in_flight = true;
+  conn->queues.keeps_empty = true; /* later items of these partitions queue here */
+  db_connection_send(conn->connection, &conn->transaction, batch->calls, batch->call_count);
 }
 
-/* ------------------------------------------------------------------ the loop */
+/* ------------------------------------------------------------------ event loop */
 
-static void append_on_turn_end(void *owner) {
+static void append_on_iteration_end(void *owner) {
   struct append *append = owner;
-  for (unsigned i = 0; i < append->lane_count; i++) append_send_group(&append->lanes[i]);
+  for (unsigned i = 0; i < append->connection_count; i++)
+    append_send_batch(&append->connections[i]);
   if (append->pending && !ev_is_active(&append->sweep_timer)) {
     ev_timer_again(append->options.database->loop, &append->sweep_timer);
   }
@@ -285,8 +287,8 @@ static void append_on_sweep(struct ev_loop *loop, ev_timer *timer, int events) {
   struct append *append = timer->data;
   (void)events;
   order_sweep(&append->order, clock_monotonic_us(), append_expire_item, append);
-  for (unsigned i = 0; i < append->lane_count; i++)
-    append_send_group(&append->lanes[i]); /* after a pause */
+  for (unsigned i = 0; i < append->connection_count; i++)
+    append_send_batch(&append->connections[i]); /* retry delays may have ended */
   if (append->pending == 0) ev_timer_stop(loop, timer);
 }
 
@@ -295,11 +297,11 @@ void append_submit(struct append *append, struct append_item *item) {
   item->alone = false;
   item->conflicts = 0;
   item->renewals = 0;
-  item->met = APPEND_OK;
+  item->retry_cause = APPEND_OK;
   item->maybe_appended = false;
   append_requeue(append, item);
   append->pending++;
-  deferred_schedule(&append->turn);
+  deferred_schedule(&append->deferred);
 }
 
 unsigned append_pending(const struct append *append) {
@@ -308,35 +310,35 @@ unsigned append_pending(const struct append *append) {
 
 bool append_waits_for_standby(const struct append *append) {
   if (!append->standby_is_missing) return false;
-  for (unsigned i = append->options.lanes; i < append->lane_count; i++) {
+  for (unsigned i = append->options.connections; i < append->connection_count; i++) {
     const struct order_queue *queue;
-    DL_FOREACH(append->lanes[i].queues.head, queue) {
+    DL_FOREACH(append->connections[i].queues.head, queue) {
       if (queue->head) return true;
     }
   }
   return false;
 }
 
-static void append_on_lane_state(struct db_connection *connection, void *owner, bool ready,
-                                 const char *reason) {
-  struct append_connection *lane = owner;
+static void append_on_connection_state(struct db_connection *connection, void *owner, bool ready,
+                                       const char *reason) {
+  struct append_connection *conn = owner;
   (void)connection;
   (void)ready;
   (void)reason;
-  if (!lane->append->closing && !lane->in_flight) lane->go_on(lane);
+  if (!conn->append->closing && !conn->in_flight) conn->resume(conn);
 }
 
-/* ------------------------------------------------------------------ life */
+/* ------------------------------------------------------------------ lifecycle */
 
 static void register_metrics(struct append *append) {
   static const double sizes[] = {1,   2,   5,    10,   20,   50,    100,
                                  200, 500, 1000, 2000, 5000, 10000, 50000};
   unsigned count = sizeof sizes / sizeof *sizes;
-  append->group_records =
+  append->batch_records =
       metric_with(metric_histogram("pgcursus_append_batch_records", "Records committed together.",
                                    NULL, NULL, sizes, count),
                   NULL, NULL);
-  append->group_items =
+  append->batch_items =
       metric_with(metric_histogram("pgcursus_append_batch_requests",
                                    "Publishes committed together.", NULL, NULL, sizes, count),
                   NULL, NULL);
@@ -356,7 +358,8 @@ static void register_metrics(struct append *append) {
 
 static void prepare_setup(struct append *append) {
   const struct append_options *options = &append->options;
-  /* A third of what a request has, so that more partitions than there are sessions get a turn. */
+  /* Lock waits last a third of the request timeout, so that more partitions than connections get a
+   * chance. */
   const int64_t timeouts[2] = {options->lock_timeout_ms,
                                options->database->statement_timeout_ms / 3};
   for (unsigned i = 0; i < 2; i++) {
@@ -366,30 +369,30 @@ static void prepare_setup(struct append *append) {
   for (unsigned kind = 0; kind < APPEND_CONNECTION_KINDS; kind++) {
     const char **setup = append->setup[kind];
     *setup++ = append->lock_timeout[kind == APPEND_CONNECTION_LOCK_WAIT];
-    *setup++ =
-        "SET pgcursus.busy_partition = 'none'"; /* sql/functions/internal/log/lock_partition.sql */
-    /* The others keep the session's default; adopt_partition_lock() lowers it for a group. */
+    *setup++ = "SET pgcursus.busy_partition = 'none'"; /* see lock_partition.sql */
+    /* The other kinds keep the session's default. adopt_partition_lock() lowers it for one batch.
+     */
     *setup++ = kind == APPEND_CONNECTION_LOCAL ? "SET synchronous_commit = local" : NULL;
   }
 }
 
-void append_open_connection(struct append *append, struct append_connection *lane,
+void append_open_connection(struct append *append, struct append_connection *conn,
                             enum append_connection_kind kind) {
   const struct append_options *options = &append->options;
-  lane->append = append;
-  lane->waits_for_replicas = kind == APPEND_CONNECTION_REPLICATED;
-  lane->batch.on_result = append_on_batch_result;
-  lane->batch.on_done = append_on_batch_done;
+  conn->append = append;
+  conn->waits_for_replicas = kind == APPEND_CONNECTION_REPLICATED;
+  conn->transaction.on_result = append_on_batch_result;
+  conn->transaction.on_done = append_on_batch_done;
   const struct db_connection_options connection_options = {
       .database = options->database,
       .setup = append->setup[kind],
       .statements = append_statements,
       .statement_count = APPEND_STATEMENT_COUNT,
       .is_needed = true,
-      .on_state = append_on_lane_state,
-      .owner = lane,
+      .on_state = append_on_connection_state,
+      .owner = conn,
   };
-  lane->connection = db_connection_open(&connection_options);
+  conn->connection = db_connection_open(&connection_options);
 }
 
 struct append *append_open(const struct append_options *options) {
@@ -397,16 +400,17 @@ struct append *append_open(const struct append_options *options) {
   append->options = *options;
   prepare_setup(append);
   register_metrics(append);
-  deferred_init(&append->turn, options->database->loop, append_on_turn_end, append);
+  deferred_init(&append->deferred, options->database->loop, append_on_iteration_end, append);
   ev_timer_init(&append->sweep_timer, append_on_sweep, 0., SWEEP_INTERVAL);
   append->sweep_timer.data = append;
-  append->lane_count = options->lanes * 2;
-  append->lanes = memory_allocate_zeroed(append->lane_count, sizeof *append->lanes);
-  for (unsigned i = 0; i < append->lane_count; i++) {
-    append->lanes[i].go_on = append_send_group;
+  append->connection_count = options->connections * 2;
+  append->connections =
+      memory_allocate_zeroed(append->connection_count, sizeof *append->connections);
+  for (unsigned i = 0; i < append->connection_count; i++) {
+    append->connections[i].resume = append_send_batch;
     append_open_connection(
-        append, &append->lanes[i],
-        i < options->lanes ? APPEND_CONNECTION_LOCAL : APPEND_CONNECTION_REPLICATED);
+        append, &append->connections[i],
+        i < options->connections ? APPEND_CONNECTION_LOCAL : APPEND_CONNECTION_REPLICATED);
   }
   append->busy = append_busy_open(append);
   return append;
@@ -418,17 +422,18 @@ void append_set_log_epoch(struct append *append, int32_t log_epoch) {
 
 void append_close(struct append *append) {
   append->closing = true;
-  deferred_stop(&append->turn);
+  deferred_stop(&append->deferred);
   ev_timer_stop(append->options.database->loop, &append->sweep_timer);
-  for (unsigned i = 0; i < append->lane_count; i++)
-    db_connection_close(append->lanes[i].connection);
+  for (unsigned i = 0; i < append->connection_count; i++)
+    db_connection_close(append->connections[i].connection);
   append_busy_close(append->busy);
   append_renew_close(append);
   struct order_queue *queue, *next;
   HASH_ITER(hh, append->order.queues, queue, next) {
     append_fail_queue(append, queue, APPEND_UNAVAILABLE, "the node is stopping");
   }
-  for (unsigned i = 0; i < append->lane_count; i++) append_batch_release(&append->lanes[i].group);
-  free(append->lanes);
+  for (unsigned i = 0; i < append->connection_count; i++)
+    append_batch_release(&append->connections[i].batch);
+  free(append->connections);
   free(append);
 }

@@ -125,12 +125,12 @@ struct append_item {
   bool (*on_renew)(struct append_item *item, const struct topic *topic);
   /* private to log/append/ */
   struct append_item *next;
-  uint64_t arrival;       /* submission number; orders a partition's items */
-  bool alone;             /* needs a batch of its own */
-  unsigned conflicts;     /* attempts that conflicted with another transaction */
-  unsigned renewals;      /* attempts that found the topic changed */
-  enum append_status met; /* reason for the retry */
-  bool maybe_appended;    /* an earlier attempt had an unknown outcome */
+  uint64_t arrival;               /* submission number; orders a partition's items */
+  bool alone;                     /* needs a batch of its own */
+  unsigned conflicts;             /* attempts that conflicted with another transaction */
+  unsigned renewals;              /* attempts that found the topic changed */
+  enum append_status retry_cause; /* reason for the retry */
+  bool maybe_appended;            /* an earlier attempt had an unknown outcome */
 };
 
 struct append_options {
@@ -139,10 +139,10 @@ struct append_options {
   struct notifier *notifier;
   struct watermarks *watermarks;
   struct topics *topics;
-  unsigned lanes;            /* connections of each kind */
-  unsigned waiting_sessions; /* connections that wait for partition locks; at least 2 */
-  size_t group_max_bytes;
-  unsigned group_max_items;
+  unsigned connections;           /* connections of each kind */
+  unsigned lock_wait_connections; /* connections that wait for partition locks; at least 2 */
+  size_t batch_max_bytes;
+  unsigned batch_max_items;
   int min_insync_replicas; /* the broker's default */
   int64_t lock_timeout_ms;
 };

@@ -1,4 +1,4 @@
-/* Turns items into calls of pgcursus.append(). Pure but for memory: no connection, no queue. */
+/* Encodes items as calls of the SQL append functions. Performs no I/O. */
 #include "log/append/append_batch.h"
 
 #include <stdlib.h>
@@ -59,8 +59,7 @@ const struct db_statement append_statements[APPEND_STATEMENT_COUNT] = {
                                    .types = {DB_INT8_ARRAY, DB_INT4_ARRAY}},
 };
 
-/* By log and partition, so that what concerns one partition stands together; then in the order in
- * which it is to be stored. */
+/* By log, partition and submission order. */
 static int compare_items(const void *a, const void *b) {
   const struct append_item *const *left = a, *const *right = b;
   if ((*left)->log_id != (*right)->log_id) return (*left)->log_id < (*right)->log_id ? -1 : 1;
@@ -70,21 +69,21 @@ static int compare_items(const void *a, const void *b) {
   return (*left)->arrival < (*right)->arrival ? -1 : (*left)->arrival > (*right)->arrival;
 }
 
-void append_batch_add(struct append_batch *group, struct append_item *item) {
-  if (group->item_count == group->item_capacity) {
-    group->item_capacity = group->item_capacity ? group->item_capacity * 2 : 64;
-    group->items = memory_resize(group->items, group->item_capacity * sizeof *group->items);
+void append_batch_add(struct append_batch *batch, struct append_item *item) {
+  if (batch->item_count == batch->item_capacity) {
+    batch->item_capacity = batch->item_capacity ? batch->item_capacity * 2 : 64;
+    batch->items = memory_resize(batch->items, batch->item_capacity * sizeof *batch->items);
   }
-  group->items[group->item_count++] = item;
+  batch->items[batch->item_count++] = item;
 }
 
-static struct append_row *add_row(struct append_batch *group, struct columns *columns,
+static struct append_row *add_row(struct append_batch *batch, struct columns *columns,
                                   unsigned first_item, unsigned item_count) {
-  if (group->row_count == group->row_capacity) {
-    group->row_capacity = group->row_capacity ? group->row_capacity * 2 : 64;
-    group->rows = memory_resize(group->rows, group->row_capacity * sizeof *group->rows);
+  if (batch->row_count == batch->row_capacity) {
+    batch->row_capacity = batch->row_capacity ? batch->row_capacity * 2 : 64;
+    batch->rows = memory_resize(batch->rows, batch->row_capacity * sizeof *batch->rows);
   }
-  struct append_row *row = &group->rows[group->row_count++];
+  struct append_row *row = &batch->rows[batch->row_count++];
   memset(row, 0, sizeof *row);
   row->columns = columns;
   row->first_item = first_item;
@@ -92,8 +91,8 @@ static struct append_row *add_row(struct append_batch *group, struct columns *co
   return row;
 }
 
-/* Plain records of one partition that were checked against the same definition may share a row.
- * `count` items do already. */
+/* Whether `item` can join a row of `count` items. Plain records of one partition and topic revision
+ * can be merged. */
 static bool may_merge(struct append_item *const *row, unsigned count,
                       const struct append_item *item, size_t bytes, unsigned records) {
   const struct append_item *first = row[0];
@@ -109,39 +108,39 @@ static bool may_merge(struct append_item *const *row, unsigned count,
 }
 
 /* Adds the row for items[start] and those that merge with it; returns the index after the last. */
-static unsigned add_merged_row(struct append_batch *group, unsigned start) {
-  struct append_item *first = group->items[start];
+static unsigned add_merged_row(struct append_batch *batch, unsigned start) {
+  struct append_item *first = batch->items[start];
   size_t bytes = first->rows->stored_bytes;
   unsigned records = first->rows->record_count;
   unsigned end = start + 1;
-  while (end < group->item_count &&
-         may_merge(group->items + start, end - start, group->items[end], bytes, records)) {
-    bytes += group->items[end]->rows->stored_bytes;
-    records += group->items[end]->rows->record_count;
+  while (end < batch->item_count &&
+         may_merge(batch->items + start, end - start, batch->items[end], bytes, records)) {
+    bytes += batch->items[end]->rows->stored_bytes;
+    records += batch->items[end]->rows->record_count;
     end++;
   }
   if (end == start + 1) {
-    add_row(group, first->rows, start, 1);
+    add_row(batch, first->rows, start, 1);
     return end;
   }
   /* The items keep their own columns: they may have to be sent again one by one. */
   struct columns *merged = columns_create();
   columns_merge(merged, first->rows);
-  for (unsigned i = start + 1; i < end; i++) columns_merge(merged, group->items[i]->rows);
-  add_row(group, merged, start, end - start)->owns_columns = true;
+  for (unsigned i = start + 1; i < end; i++) columns_merge(merged, batch->items[i]->rows);
+  add_row(batch, merged, start, end - start)->owns_columns = true;
   return end;
 }
 
-static void build_rows(struct append_batch *group) {
-  for (unsigned i = 0; i < group->item_count;) {
-    struct append_item *item = group->items[i];
+static void build_rows(struct append_batch *batch) {
+  for (unsigned i = 0; i < batch->item_count;) {
+    struct append_item *item = batch->items[i];
     if (item->row_count == 1) {
-      i = add_merged_row(group, i);
+      i = add_merged_row(batch, i);
       continue;
     }
     unsigned item_count = 1;
     for (struct columns *columns = item->rows; columns; columns = columns->next) {
-      add_row(group, columns, i, item_count);
+      add_row(batch, columns, i, item_count);
       item_count = 0;
     }
     i++;
@@ -206,13 +205,13 @@ static void encode_transactional_row(struct append_row *row, const struct append
   *p++ = array_parameter(columns, COLUMN_METADATA);
 }
 
-static void add_lock_call(struct append_batch *group, const struct append_lock *lock,
+static void add_lock_call(struct append_batch *batch, const struct append_lock *lock,
                           bool wait_for_replicas) {
-  group->lock_parameters[0] = db_int8(&group->lock_scalars[0], lock->log_id);
-  group->lock_parameters[1] = db_int4(&group->lock_scalars[1], lock->partition);
-  group->lock_parameters[2] = db_bool(&group->lock_scalars[2], wait_for_replicas);
-  group->calls[group->call_count++] =
-      (struct db_call){.statement = STATEMENT_KEEP_PARTITION, .parameters = group->lock_parameters};
+  batch->lock_parameters[0] = db_int8(&batch->lock_scalars[0], lock->log_id);
+  batch->lock_parameters[1] = db_int4(&batch->lock_scalars[1], lock->partition);
+  batch->lock_parameters[2] = db_bool(&batch->lock_scalars[2], wait_for_replicas);
+  batch->calls[batch->call_count++] =
+      (struct db_call){.statement = STATEMENT_KEEP_PARTITION, .parameters = batch->lock_parameters};
 }
 
 static struct db_call row_call(struct append_row *row, const struct append_item *item,
@@ -232,38 +231,38 @@ static struct db_call row_call(struct append_row *row, const struct append_item 
       .parameters = row->parameters};
 }
 
-void append_batch_encode(struct append_batch *group, const struct append_lock *lock,
+void append_batch_encode(struct append_batch *batch, const struct append_lock *lock,
                          bool wait_for_replicas, int min_insync_replicas) {
-  if (group->item_count > 1) {
-    qsort(group->items, group->item_count, sizeof *group->items, compare_items);
+  if (batch->item_count > 1) {
+    qsort(batch->items, batch->item_count, sizeof *batch->items, compare_items);
   }
-  build_rows(group);
-  group->calls = memory_resize(group->calls, (group->row_count + 2) * sizeof *group->calls);
-  group->call_count = 0;
-  group->standby_is_missing = false;
-  if (lock) add_lock_call(group, lock, wait_for_replicas);
+  build_rows(batch);
+  batch->calls = memory_resize(batch->calls, (batch->row_count + 2) * sizeof *batch->calls);
+  batch->call_count = 0;
+  batch->standby_is_missing = false;
+  if (lock) add_lock_call(batch, lock, wait_for_replicas);
   if (wait_for_replicas) {
-    group->calls[group->call_count++] = (struct db_call){.statement = STATEMENT_NOTE_STANDBYS};
+    batch->calls[batch->call_count++] = (struct db_call){.statement = STATEMENT_NOTE_STANDBYS};
   }
-  group->first_row_call = group->call_count;
-  for (unsigned i = 0; i < group->row_count; i++) {
-    struct append_row *row = &group->rows[i];
-    group->calls[group->call_count++] =
-        row_call(row, group->items[row->first_item], min_insync_replicas);
+  batch->first_row_call = batch->call_count;
+  for (unsigned i = 0; i < batch->row_count; i++) {
+    struct append_row *row = &batch->rows[i];
+    batch->calls[batch->call_count++] =
+        row_call(row, batch->items[row->first_item], min_insync_replicas);
   }
 }
 
-void append_batch_read_result(struct append_batch *group, unsigned call, const PGresult *result) {
-  if (call < group->first_row_call) {
-    if (group->calls[call].statement == STATEMENT_NOTE_STANDBYS) {
-      group->standby_is_missing = !db_get_bool(result, 0, 0);
+void append_batch_read_result(struct append_batch *batch, unsigned call, const PGresult *result) {
+  if (call < batch->first_row_call) {
+    if (batch->calls[call].statement == STATEMENT_NOTE_STANDBYS) {
+      batch->standby_is_missing = !db_get_bool(result, 0, 0);
     }
     return;
   }
-  call -= group->first_row_call;
-  if (call >= group->row_count || PQntuples(result) != 1) return;
-  struct append_row *row = &group->rows[call];
-  row->answered = true;
+  call -= batch->first_row_call;
+  if (call >= batch->row_count || PQntuples(result) != 1) return;
+  struct append_row *row = &batch->rows[call];
+  row->has_result = true;
   row->status = db_get_int4(result, 0, 0);
   row->base_offset = db_get_int8(result, 0, 1);
   row->last_offset = db_get_int8(result, 0, 2);
@@ -271,22 +270,22 @@ void append_batch_read_result(struct append_batch *group, unsigned call, const P
   row->appended_at = db_get_int8(result, 0, 4) + DB_EPOCH_US;
   row->current = db_get_int8(result, 0, 5);
   row->expected = db_get_int8(result, 0, 6);
-  if (append_item_is_event(group->items[row->first_item])) {
-    row->answered = append_event_read_results(row, result);
+  if (append_item_is_event(batch->items[row->first_item])) {
+    row->has_result = append_event_read_results(row, result);
   }
 }
 
-void append_batch_reset(struct append_batch *group) {
-  for (unsigned i = 0; i < group->row_count; i++) {
-    if (group->rows[i].owns_columns) columns_free(group->rows[i].columns);
-    free(group->rows[i].event_results);
+void append_batch_reset(struct append_batch *batch) {
+  for (unsigned i = 0; i < batch->row_count; i++) {
+    if (batch->rows[i].owns_columns) columns_free(batch->rows[i].columns);
+    free(batch->rows[i].event_results);
   }
-  group->item_count = group->row_count = group->call_count = 0;
+  batch->item_count = batch->row_count = batch->call_count = 0;
 }
 
-void append_batch_release(struct append_batch *group) {
-  append_batch_reset(group);
-  free(group->items);
-  free(group->rows);
-  free(group->calls);
+void append_batch_release(struct append_batch *batch) {
+  append_batch_reset(batch);
+  free(batch->items);
+  free(batch->rows);
+  free(batch->calls);
 }

@@ -43,7 +43,7 @@ struct append_row {
   union db_scalar scalars[15];
   struct db_parameter parameters[APPEND_PARAMETERS];
   /* result of the call */
-  bool answered;
+  bool has_result;
   int status;
   int64_t base_offset;
   int64_t last_offset;
@@ -79,13 +79,13 @@ struct append_batch {
 /* Sorts and merges the items and encodes the calls. With `wait_for_replicas` the commit waits for
  * the synchronous standbys, so the batch also checks that they are connected. `lock` is the
  * session-level lock to release at commit; if it is NULL, the batch must not be empty. */
-void append_batch_encode(struct append_batch *group, const struct append_lock *lock,
+void append_batch_encode(struct append_batch *batch, const struct append_lock *lock,
                          bool wait_for_replicas, int min_insync_replicas);
 
 /* Decodes the result of call number `call`. */
-void append_batch_read_result(struct append_batch *group, unsigned call, const PGresult *result);
+void append_batch_read_result(struct append_batch *batch, unsigned call, const PGresult *result);
 
-void append_batch_add(struct append_batch *group, struct append_item *item);
+void append_batch_add(struct append_batch *batch, struct append_item *item);
 
 /* True if the item's records stay undecided until a transaction ends. */
 static inline bool append_item_is_undecided(const struct append_item *item) {
@@ -113,7 +113,7 @@ bool append_event_read_results(struct append_row *row, const PGresult *result)
 struct append_result append_event_result(const struct event_result *event);
 
 /* Clears the items and rows, and keeps the memory for the next batch. */
-void append_batch_reset(struct append_batch *group);
-void append_batch_release(struct append_batch *group);
+void append_batch_reset(struct append_batch *batch);
+void append_batch_release(struct append_batch *batch);
 
 #endif

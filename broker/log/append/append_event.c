@@ -1,6 +1,5 @@
-/* Events on their way to append_events(): which share a call, how a call is encoded, what it
- * answers. Pure but for memory. Must never put two events of one stream into one call: the second
- * one's version could not be checked. */
+/* Merging, encoding and result decoding for append_events(). Performs no I/O. Two events of one
+ * stream must never share a call, because the second one's version could not be checked. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,13 +7,13 @@
 #include "db/array.h"
 #include "log/append/append_batch.h"
 
-/* A row with several events stays about this small. Whoever reads a stream fetches the rows of its
- * events whole, and PostgreSQL keeps a row in one piece, uncompressed, up to 2 KB. */
+/* Size limit for a merged row. Stream reads fetch whole rows, and PostgreSQL applies TOAST above
+ * about 2 KB. */
 #define SHARED_ROW_BYTES 1536u
 
-/* ------------------------------------------------------------------ which share a call */
+/* ------------------------------------------------------------------ merging */
 
-/* An event with an identity is checked against what the partition holds, so it goes alone. */
+/* An event with an id is checked against the partition's contents, so it is not merged. */
 static bool has_identity(const struct append_item *item) {
   return item->rows->arrays[COLUMN_EVENT_IDS].length != 0;
 }
@@ -34,7 +33,7 @@ bool append_event_may_merge(struct append_item *const *row, unsigned count,
   return true;
 }
 
-/* ------------------------------------------------------------------ the call */
+/* ------------------------------------------------------------------ encoding */
 
 static struct db_parameter array_parameter(const struct columns *columns, enum column column) {
   const struct buffer *array = &columns->arrays[column];
@@ -69,7 +68,7 @@ void append_event_encode(struct append_row *row, const struct append_item *item,
   }
 }
 
-/* ------------------------------------------------------------------ the answer */
+/* ------------------------------------------------------------------ results */
 
 enum { COLUMN_EVENT_STATUSES = 7, COLUMN_EVENT_VALUES = 8 };
 

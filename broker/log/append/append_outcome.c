@@ -1,6 +1,5 @@
-/* What became of a group: who is told what, who is sent again, and which partitions have to wait.
- * Must never report success before a commit, and never let an item that goes again lose its place.
- */
+/* Handles the outcome of a batch: completes items, requeues retries and suspends queues. Success is
+ * never reported before the commit, and a retried item never loses its position. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,12 +12,11 @@
 #include "log/read/tail_cache.h"
 #include "log/watermarks.h"
 
-#define PAUSE_US 200000 /* before another attempt, when a standby is missing or a look failed */
-#define ENDING_US \
-  1000 /* likewise while an item's transaction is being changed; doubles each time */
-#define MAX_CONFLICTS 10u /* of one item with other transactions, one after the other */
+#define PAUSE_US 200000   /* retry delay after a missing standby or a failed check */
+#define ENDING_US 1000    /* initial retry delay for APPEND_ENDING; doubles */
+#define MAX_CONFLICTS 10u /* consecutive transaction conflicts per item */
 
-static enum append_status status_of_answer(int status) {
+static enum append_status status_of_code(int status) {
   static const enum append_status statuses[] = {APPEND_OK,
                                                 APPEND_DUPLICATE,
                                                 APPEND_STALE,
@@ -44,22 +42,20 @@ static enum append_status status_of_answer(int status) {
   return statuses[status];
 }
 
-/* ------------------------------------------------------------------ what goes again */
+/* ------------------------------------------------------------------ retries */
 
-/* In front of what has come meanwhile. From the last to the first, so that each finds its place at
- * once. */
-static void put_back(struct append *append, struct append_item **items, unsigned count) {
+/* Requeues in reverse order, so that each insertion is at the front of its queue. */
+static void requeue_items(struct append *append, struct append_item **items, unsigned count) {
   for (unsigned i = count; i-- > 0;) append_requeue(append, items[i]);
 }
 
-static void pause_lane(struct append *append, const struct append_item *item) {
+static void pause_connection(struct append *append, const struct append_item *item) {
   const struct order_key key = order_key_of(item);
   append_home(append, &key)->not_before_us = clock_monotonic_us() + PAUSE_US;
 }
 
-/* A synchronous standby is missing. Had the items been appended, their commit would wait for it
- * inside PostgreSQL and keep the partitions locked meanwhile; so they wait here, and only for as
- * long as their deadlines allow. */
+/* While a synchronous standby is missing, a commit would block inside PostgreSQL with its
+ * partitions locked. The items therefore wait in the broker, where their deadlines apply. */
 static void note_missing_standby(struct append *append) {
   if (append->standby_is_missing) return;
   append->standby_is_missing = true;
@@ -69,15 +65,15 @@ static void note_missing_standby(struct append *append) {
                NULL);
 }
 
-/* True for an answer that depends on stored records or transactions, such as a duplicate or a
+/* True for a status that depends on stored records or transactions, such as a duplicate or a
  * version conflict. It is valid only once the synchronous standbys have them. */
 static bool needs_standby(enum append_status status) {
   return status != APPEND_TOO_FEW_REPLICAS && status != APPEND_NO_PARTITION &&
          status != APPEND_STALE && status != APPEND_BUSY && status != APPEND_ENDING;
 }
 
-/* Does the answer mean that the item has to go again, at its place? */
-static bool goes_again(struct append_item *item, enum append_status status, int64_t current) {
+/* Whether the item must be retried after this status. */
+static bool needs_retry(struct append_item *item, enum append_status status, int64_t current) {
   switch (status) {
     case APPEND_BUSY:
     case APPEND_HELD_BACK:
@@ -94,12 +90,12 @@ static bool goes_again(struct append_item *item, enum append_status status, int6
   }
 }
 
-/* Lets the queue of an item that is back at its place wait for what the item met. */
+/* Suspends the queue of a requeued item according to the reason for the retry. */
 static void hold_queue(struct append *append, const struct append_item *item) {
   const struct order_key key = order_key_of(item);
   struct order_queue *queue = order_find(&append->order, &key);
-  if (queue == NULL || queue->head != item) return; /* an earlier one has decided */
-  switch (item->met) {
+  if (queue == NULL || queue->head != item) return; /* handled for an earlier item */
+  switch (item->retry_cause) {
     case APPEND_BUSY:
       append_busy_add(append->busy, queue);
       break;
@@ -111,23 +107,23 @@ static void hold_queue(struct append *append, const struct append_item *item) {
       break;
     case APPEND_HELD_BACK:
       note_missing_standby(append);
-      pause_lane(append, item);
+      pause_connection(append, item);
       break;
     default:
       break;
   }
 }
 
-static void send_again(struct append *append, struct append_item **items, unsigned count) {
-  put_back(append, items, count);
+static void retry_items(struct append *append, struct append_item **items, unsigned count) {
+  requeue_items(append, items, count);
   for (unsigned i = 0; i < count; i++) hold_queue(append, items[i]);
 }
 
-/* ------------------------------------------------------------------ a committed group */
+/* ------------------------------------------------------------------ committed batch */
 
-static void publish_row(struct append_connection *lane, const struct append_row *row,
+static void publish_row(struct append_connection *conn, const struct append_row *row,
                         const struct append_item *item) {
-  struct append *append = lane->append;
+  struct append *append = conn->append;
   if (row->status != 0 || row->appended_count == 0) return;
   metric_add(append->records_total, row->appended_count);
   metric_add(append->bytes_total, (double)row->columns->byte_count);
@@ -137,32 +133,33 @@ static void publish_row(struct append_connection *lane, const struct append_row 
     watermarks_advance(append->options.watermarks, item->log_id, item->partition);
     return;
   }
-  /* What is too large for the cache, or comes in more than a usual group's bytes, is not even
-   * copied: that alone would hold the loop. Readers of what is undecided ask PostgreSQL anyway. */
-  bool is_usual = !append_item_is_undecided(item) && item->bytes <= append->options.group_max_bytes;
+  /* Oversized items are not cached, because copying them would stall the loop. Undecided records
+   * are not cached either, since their readers query PostgreSQL anyway. */
+  bool is_usual = !append_item_is_undecided(item) && item->bytes <= append->options.batch_max_bytes;
   if (is_usual && (uint32_t)row->appended_count == row->columns->record_count &&
       tail_cache_takes(append->options.cache, columns_memory(row->columns))) {
-    struct log_batch *batch = log_batch_from_columns(row->columns, item->log_id, item->partition,
-                                                     row->base_offset, row->appended_at);
-    batch->log_epoch = row->current > append->log_epoch ? (int32_t)row->current : append->log_epoch;
-    tail_cache_insert(append->options.cache, batch, row->base_offset);
-    log_batch_release(batch);
+    struct log_batch *stored = log_batch_from_columns(row->columns, item->log_id, item->partition,
+                                                      row->base_offset, row->appended_at);
+    stored->log_epoch =
+        row->current > append->log_epoch ? (int32_t)row->current : append->log_epoch;
+    tail_cache_insert(append->options.cache, stored, row->base_offset);
+    log_batch_release(stored);
   }
   notify_end_offset(append->options.notifier, item->log_id, item->partition, row->last_offset + 1);
 }
 
-/* What the rows of an item say together. Its last offset is that of the last record that was
- * appended; when all were there before, that of the last one's original. */
+/* Combines the results of an item's rows. The last offset is that of the last appended record or,
+ * if all were duplicates, of the last record's original. */
 static struct append_result result_of_rows(const struct append_row *rows, unsigned count) {
   const struct append_row *row = &rows[count - 1];
   for (unsigned i = count; i-- > 0;) {
-    if (!rows[i].answered) {
+    if (!rows[i].has_result) {
       return (struct append_result){.status = APPEND_FAILED,
                                     .reason = "the append function gave no answer"};
     }
     if (row->status != 0 && rows[i].status == 0) row = &rows[i];
   }
-  return (struct append_result){.status = status_of_answer(row->status),
+  return (struct append_result){.status = status_of_code(row->status),
                                 .last_offset = row->last_offset,
                                 .appended_at = row->status == 0 ? row->appended_at : 0,
                                 .current = row->current,
@@ -170,24 +167,24 @@ static struct append_result result_of_rows(const struct append_row *rows, unsign
                                 .reason = ""};
 }
 
-/* Answers the items of a row, or of the several rows of one item. Who goes again instead is moved
- * to the front of the group's items, of which `again` are there already; returns how many are then.
- * The records of a shared row, and the events that were appended, have consecutive offsets. */
-static unsigned answer_items(struct append_connection *lane, const struct append_row *rows,
-                             unsigned row_count, unsigned again) {
-  struct append_item **items = lane->group.items;
+/* Completes the items of a row, or the item of several rows. Items to retry are moved to the front
+ * of the batch's array, behind the `retries` that are already there; returns the new count. The
+ * appended records of a merged row have consecutive offsets. */
+static unsigned complete_items(struct append_connection *conn, const struct append_row *rows,
+                               unsigned row_count, unsigned retries) {
+  struct append_item **items = conn->batch.items;
   const struct append_result shared = result_of_rows(rows, row_count);
   int64_t offset = rows->base_offset;
   for (unsigned i = 0; i < rows->item_count; i++) {
     struct append_item *item = items[rows->first_item + i];
     struct append_result result = shared;
     if (rows->event_results) result = append_event_result(&rows->event_results[i]);
-    if (lane->group.standby_is_missing && needs_standby(result.status)) {
+    if (conn->batch.standby_is_missing && needs_standby(result.status)) {
       result.status = APPEND_HELD_BACK;
     }
-    if (goes_again(item, result.status, result.current)) {
-      item->met = result.status;
-      items[again++] = item;
+    if (needs_retry(item, result.status, result.current)) {
+      item->retry_cause = result.status;
+      items[retries++] = item;
       continue;
     }
     if (result.status == APPEND_OK && (rows->item_count > 1 || rows->event_results)) {
@@ -197,67 +194,67 @@ static unsigned answer_items(struct append_connection *lane, const struct append
     bool is_elsewhere = result.status == APPEND_DUPLICATE && item->transaction;
     result.partition = is_elsewhere ? (int32_t)result.current : item->partition;
     if (result.status == APPEND_ENDING) {
-      append_complete_failed(lane->append, item, APPEND_UNAVAILABLE,
+      append_complete_failed(conn->append, item, APPEND_UNAVAILABLE,
                              "the transaction is being changed for too long");
     } else {
-      append_complete(lane->append, item, &result);
+      append_complete(conn->append, item, &result);
     }
   }
-  return again;
+  return retries;
 }
 
-static void group_committed(struct append_connection *lane) {
-  struct append_batch *group = &lane->group;
-  struct append *append = lane->append;
-  unsigned records = 0, again = 0;
-  for (unsigned i = 0; i < group->row_count; i++) {
-    publish_row(lane, &group->rows[i], group->items[group->rows[i].first_item]);
-    records += group->rows[i].columns->record_count;
+static void batch_committed(struct append_connection *conn) {
+  struct append_batch *batch = &conn->batch;
+  struct append *append = conn->append;
+  unsigned records = 0, retries = 0;
+  for (unsigned i = 0; i < batch->row_count; i++) {
+    publish_row(conn, &batch->rows[i], batch->items[batch->rows[i].first_item]);
+    records += batch->rows[i].columns->record_count;
   }
-  metric_observe(append->group_records, records);
-  metric_observe(append->group_items, group->item_count);
-  if (lane->waits_for_replicas) append->standby_is_missing = false;
-  for (unsigned i = 0, next; i < group->row_count; i = next) {
-    for (next = i + 1; next < group->row_count && group->rows[next].item_count == 0;) next++;
-    again = answer_items(lane, &group->rows[i], next - i, again);
+  metric_observe(append->batch_records, records);
+  metric_observe(append->batch_items, batch->item_count);
+  if (conn->waits_for_replicas) append->standby_is_missing = false;
+  for (unsigned i = 0, next; i < batch->row_count; i = next) {
+    for (next = i + 1; next < batch->row_count && batch->rows[next].item_count == 0;) next++;
+    retries = complete_items(conn, &batch->rows[i], next - i, retries);
   }
-  send_again(append, group->items, again);
+  retry_items(append, batch->items, retries);
 }
 
-/* ------------------------------------------------------------------ a refused group */
+/* ------------------------------------------------------------------ rolled-back batch */
 
-/* A refusal raised by pgcursus.append() in strict mode: the status is the message, the values are
- * the detail. */
-static bool parse_strict_refusal(const struct db_failure *failure, struct append_result *result) {
+/* Parses the error that append() raises in strict mode: the message is the status, and the detail
+ * has the values. */
+static bool parse_strict_rejection(const struct db_failure *failure, struct append_result *result) {
   if (strcmp(failure->sqlstate, "PC002") != 0) return false;
   long long current = 0, expected = 0;
-  const char *place = strstr(failure->detail, "\"current\"");
-  if (place) sscanf(place, "\"current\"%*[ :]%lld", &current);
-  place = strstr(failure->detail, "\"expected\"");
-  if (place) sscanf(place, "\"expected\"%*[ :]%lld", &expected);
+  const char *field = strstr(failure->detail, "\"current\"");
+  if (field) sscanf(field, "\"current\"%*[ :]%lld", &current);
+  field = strstr(failure->detail, "\"expected\"");
+  if (field) sscanf(field, "\"expected\"%*[ :]%lld", &expected);
   *result =
-      (struct append_result){.status = status_of_answer((int)strtol(failure->message, NULL, 10)),
+      (struct append_result){.status = status_of_code((int)strtol(failure->message, NULL, 10)),
                              .current = current,
                              .expected = expected,
                              .reason = ""};
   return true;
 }
 
-/* The server itself is in trouble, so that every item would meet the same end. */
+/* True for faults that would affect every item. */
 static bool is_server_wide(enum db_fault fault) {
   return fault == DB_FAULT_EXHAUSTED || fault == DB_FAULT_UNAVAILABLE;
 }
 
-/* Another transaction was in the way: of two that begin the same stream in different partitions one
- * waits for the other and then fails; looking again tells it where the stream is. */
-static bool is_worth_repeating(struct append_item *item, const struct db_failure *failure) {
+/* When two transactions start the same stream in different partitions, one waits for the other and
+ * then fails. Its retry finds the stream's partition. */
+static bool is_retriable_conflict(struct append_item *item, const struct db_failure *failure) {
   return failure->fault == DB_FAULT_CONFLICT && ++item->conflicts < MAX_CONFLICTS;
 }
 
-static void answer_refused(struct append *append, struct append_item *item,
-                           const struct db_failure *failure) {
+static void complete_rejected(struct append *append, struct append_item *item,
+                              const struct db_failure *failure) {
   struct append_result result;
-  if (parse_strict_refusal(failure, &result)) {
+  if (parse_strict_rejection(failure, &result)) {
     append_complete(append, item, &result);
     return;
   }
@@ -268,96 +265,95 @@ static void answer_refused(struct append *append, struct append_item *item,
                          failure->message);
 }
 
-/* The transaction is rolled back, so nobody's records are there. The items of the row that failed
- * are answered (or tried one by one when several share it); their neighbours go again. */
-static void group_refused(struct append_connection *lane, const struct db_failure *failure) {
-  struct append_batch *group = &lane->group;
-  struct append *append = lane->append;
-  struct append_item **items = group->items;
-  unsigned count = group->item_count;
-  struct append_result refusal;
+/* The transaction was rolled back. The item of the failed row fails or, if the row was merged, its
+ * items are retried individually. All other items are requeued. */
+static void batch_rolled_back(struct append_connection *conn, const struct db_failure *failure) {
+  struct append_batch *batch = &conn->batch;
+  struct append *append = conn->append;
+  struct append_item **items = batch->items;
+  unsigned count = batch->item_count;
+  struct append_result rejection;
   if (count == 0) return;
-  if (parse_strict_refusal(failure, &refusal) &&
-      goes_again(items[0], refusal.status, refusal.current)) {
-    items[0]->met = refusal.status;
-    send_again(append, items, count);
+  if (parse_strict_rejection(failure, &rejection) &&
+      needs_retry(items[0], rejection.status, rejection.current)) {
+    items[0]->retry_cause = rejection.status;
+    retry_items(append, items, count);
     return;
   }
-  if (failure->call < group->first_row_call && !is_server_wide(failure->fault)) {
-    /* It failed before any record was looked at, so it is nobody's fault and may well last. */
+  if (failure->call < batch->first_row_call && !is_server_wide(failure->fault)) {
+    /* It failed before the first row, so no item caused it and it may persist. */
     report_event(REPORT_WARN, "PostgreSQL refused a group of appends", "sqlstate",
                  failure->sqlstate, "reason", failure->message, NULL);
     metric_add(append->retries_total, count);
-    put_back(append, items, count);
-    pause_lane(append, items[0]);
+    requeue_items(append, items, count);
+    pause_connection(append, items[0]);
     return;
   }
-  unsigned failed_row = failure->call - group->first_row_call;
-  bool is_known = failed_row < group->row_count;
-  unsigned first = is_known ? group->rows[failed_row].first_item : 0;
-  unsigned culprits = is_known ? group->rows[failed_row].item_count : count;
-  if (is_known && culprits == 0)
-    culprits = 1; /* a later row of an item that is alone in its group */
+  unsigned failed_row = failure->call - batch->first_row_call;
+  bool is_known = failed_row < batch->row_count;
+  unsigned first = is_known ? batch->rows[failed_row].first_item : 0;
+  unsigned culprits = is_known ? batch->rows[failed_row].item_count : count;
+  if (is_known && culprits == 0) culprits = 1; /* a later row of a multi-row item */
   if (failure->fault == DB_FAULT_UNAVAILABLE && !append->closing) {
-    culprits = 0; /* nobody's fault: they wait for the session to come back */
+    culprits = 0; /* all items wait for the reconnect */
   } else if (is_server_wide(failure->fault)) {
     first = 0;
     culprits = count;
   } else if (culprits > 1) {
     for (unsigned i = 0; i < culprits; i++) items[first + i]->alone = true;
     culprits = 0;
-  } else if (is_worth_repeating(items[first], failure) && !append->closing) {
+  } else if (is_retriable_conflict(items[first], failure) && !append->closing) {
     items[first]->alone = true;
     culprits = 0;
   }
   metric_add(append->retries_total, count - culprits);
-  put_back(append, items + first + culprits, count - first - culprits);
-  put_back(append, items, first);
-  for (unsigned i = 0; i < culprits; i++) answer_refused(append, items[first + i], failure);
+  requeue_items(append, items + first + culprits, count - first - culprits);
+  requeue_items(append, items, first);
+  for (unsigned i = 0; i < culprits; i++) complete_rejected(append, items[first + i], failure);
 }
 
-/* ------------------------------------------------------------------ an unknown outcome */
+/* ------------------------------------------------------------------ unknown outcome */
 
-/* The connection is gone and so is the answer. What carries sequences is sent again, the append
- * function will tell; the rest must be told that nobody knows. */
-static void group_unknown(struct append_connection *lane, const struct db_failure *failure) {
-  struct append_batch *group = &lane->group;
+/* The connection was lost. Idempotent items are resent and deduplicated by the append function. The
+ * others fail with APPEND_UNKNOWN. */
+static void batch_unknown(struct append_connection *conn, const struct db_failure *failure) {
+  struct append_batch *batch = &conn->batch;
   unsigned kept = 0;
-  for (unsigned i = 0; i < group->item_count; i++) {
-    struct append_item *item = group->items[i];
+  for (unsigned i = 0; i < batch->item_count; i++) {
+    struct append_item *item = batch->items[i];
     item->maybe_appended = true;
-    if (item->may_repeat && !lane->append->closing && clock_monotonic_us() < item->deadline_us) {
-      group->items[kept++] = item;
+    if (item->may_repeat && !conn->append->closing && clock_monotonic_us() < item->deadline_us) {
+      batch->items[kept++] = item;
     } else {
-      append_complete_failed(lane->append, item, APPEND_UNKNOWN, failure->message);
+      append_complete_failed(conn->append, item, APPEND_UNKNOWN, failure->message);
     }
   }
-  metric_add(lane->append->retries_total, kept);
-  put_back(lane->append, group->items, kept);
+  metric_add(conn->append->retries_total, kept);
+  requeue_items(conn->append, batch->items, kept);
 }
 
 /* ------------------------------------------------------------------ callbacks */
 
-void append_on_batch_result(struct db_batch *batch, unsigned call, const PGresult *result) {
-  struct append_connection *lane = (struct append_connection *)batch;
-  append_batch_read_result(&lane->group, call, result);
+void append_on_batch_result(struct db_batch *transaction, unsigned call, const PGresult *result) {
+  struct append_connection *conn = (struct append_connection *)transaction;
+  append_batch_read_result(&conn->batch, call, result);
 }
 
-void append_on_batch_done(struct db_batch *batch, enum db_outcome outcome,
+void append_on_batch_done(struct db_batch *transaction, enum db_outcome outcome,
                           const struct db_failure *failure) {
-  struct append_connection *lane = (struct append_connection *)batch;
+  struct append_connection *conn = (struct append_connection *)transaction;
   switch (outcome) {
     case DB_COMMITTED:
-      group_committed(lane);
+      batch_committed(conn);
       break;
     case DB_ROLLED_BACK:
-      group_refused(lane, failure);
+      batch_rolled_back(conn, failure);
       break;
     case DB_UNKNOWN:
-      group_unknown(lane, failure);
+      batch_unknown(conn, failure);
       break;
   }
-  append_batch_reset(&lane->group);
-  lane->in_flight = false;
-  lane->go_on(lane);
+  append_batch_reset(&conn->batch);
+  conn->in_flight = false;
+  conn->resume(conn);
 }

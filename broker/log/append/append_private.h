@@ -22,7 +22,7 @@ enum append_connection_kind {
 
 /* A PostgreSQL connection that sends batches, and the queues that feed it. */
 struct append_connection {
-  struct db_batch batch; /* first: callbacks get it */
+  struct db_batch transaction; /* first: callbacks get it */
   struct append *append;
   struct db_connection *connection;
   bool in_flight;
@@ -30,29 +30,29 @@ struct append_connection {
   bool waits_for_replicas; /* acks=all; the others are durable on the primary only */
   int64_t not_before_us;   /* retry time for the whole connection; 0: none */
   struct order_list queues;
-  struct append_batch group;
+  struct append_batch batch;
   /* Called when nothing is in flight. */
-  void (*go_on)(struct append_connection *lane);
+  void (*resume)(struct append_connection *conn);
 };
 
 struct append {
   struct append_options options;
   struct order order;
-  struct append_connection *lanes; /* the local ones, then as many replicated ones */
-  unsigned lane_count;
+  struct append_connection *connections; /* the local ones, then as many replicated ones */
+  unsigned connection_count;
   struct append_busy *busy;
   struct renewal *renewals; /* utlist: topics being reloaded */
   unsigned pending;
   uint64_t arrivals;
-  struct deferred turn; /* batches the items of one loop iteration */
+  struct deferred deferred; /* batches the items of one loop iteration */
   ev_timer sweep_timer;
   int32_t log_epoch; /* from append_set_log_epoch() */
   bool standby_is_missing;
   bool closing;
   char lock_timeout[2][48];                      /* for normal and lock-wait connections */
   const char *setup[APPEND_CONNECTION_KINDS][4]; /* SQL run on connect */
-  struct metric_series *group_records;
-  struct metric_series *group_items;
+  struct metric_series *batch_records;
+  struct metric_series *batch_items;
   struct metric_series *records_total, *bytes_total;
   struct metric_series *retries_total;
 };
@@ -60,7 +60,7 @@ struct append {
 /* ---- append.c ---- */
 
 /* Opens an append connection of the given kind. */
-void append_open_connection(struct append *append, struct append_connection *lane,
+void append_open_connection(struct append *append, struct append_connection *conn,
                             enum append_connection_kind kind);
 
 /* The connection that normally serves a queue. */
@@ -70,7 +70,7 @@ struct append_connection *append_home(struct append *append, const struct order_
 void append_requeue(struct append *append, struct append_item *item);
 
 /* Moves the items that can be sent together from the connection's queues to its batch. */
-void append_fill_batch(struct append_connection *lane);
+void append_fill_batch(struct append_connection *conn);
 
 void append_complete(struct append *append, struct append_item *item,
                      const struct append_result *result);
@@ -82,8 +82,8 @@ void append_fail_queue(struct append *append, struct order_queue *queue, enum ap
 
 /* ---- append_outcome.c: db_batch callbacks ---- */
 
-void append_on_batch_result(struct db_batch *batch, unsigned call, const PGresult *result);
-void append_on_batch_done(struct db_batch *batch, enum db_outcome outcome,
+void append_on_batch_result(struct db_batch *transaction, unsigned call, const PGresult *result);
+void append_on_batch_done(struct db_batch *transaction, enum db_outcome outcome,
                           const struct db_failure *failure);
 
 /* ---- append_busy.c: partitions that another transaction has locked ---- */

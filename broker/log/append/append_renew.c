@@ -1,6 +1,5 @@
-/* Topics that turned out to have changed since items were checked against them. All queues of such
- * a topic that have met the change wait here while its definition is read, once. Their items are
- * then checked again, in their order, and go on from their places. */
+/* Handles topics that changed after items were validated. The affected queues wait here while the
+ * topic is reloaded once. Their items are then revalidated in order and keep their positions. */
 #include <stdlib.h>
 #include <string.h>
 #include <utlist.h>
@@ -9,7 +8,7 @@
 #include "log/append/append_private.h"
 #include "topic/topics.h"
 
-/* Definitions change rarely; more changes in a row than this mean that something else is wrong. */
+/* Topics change rarely, so more consecutive changes than this indicate another problem. */
 #define MAX_RENEWALS 50u
 
 struct renewal {
@@ -32,18 +31,18 @@ static bool is_current(const struct append_item *item, const struct topic *topic
   return topic && item->log_id == topic->log_id && item->revision == topic->revision;
 }
 
-/* Checks the items of a queue again. Those that pass go back to their places, maybe in another
- * queue; from the last to the first, so that each finds its place at once. */
+/* Revalidates a queue's items. Those that pass are requeued, possibly for another partition, in
+ * reverse order so that each insertion is at the front. */
 static void renew_queue(struct append *append, struct order_queue *queue,
                         const struct topic *topic) {
   struct append_item *item = queue->head, *passed = NULL;
   queue->head = queue->last = NULL;
   while (item != NULL) {
     struct append_item *next = item->next;
-    if (item->met == APPEND_STALE) item->renewals++;
-    item->met = APPEND_OK;
-    /* What may have been appended before the change is not checked again: a refusal would say
-     * nothing of that attempt. The log tells, if it is still there. */
+    if (item->retry_cause == APPEND_STALE) item->renewals++;
+    item->retry_cause = APPEND_OK;
+    /* An item that may already be appended is not revalidated, because a rejection would say
+     * nothing about the earlier attempt. The retry finds out, if the log still exists. */
     if (item->maybe_appended && topic && item->log_id == topic->log_id) {
       item->revision = topic->revision;
     }
@@ -82,7 +81,7 @@ static void on_loaded(struct topic_load *load, enum control_status status, struc
       order_move(queue, &append_home(append, &queue->key)->queues);
       order_free_if_empty(&append->order, queue);
     }
-    deferred_schedule(&append->turn);
+    deferred_schedule(&append->deferred);
   }
   free(renewal->topic);
   free(renewal);
@@ -109,7 +108,7 @@ void append_renew_close(struct append *append) {
   while (append->renewals) {
     struct renewal *renewal = append->renewals;
     DL_DELETE(append->renewals, renewal);
-    renewal->append = NULL; /* its answer frees it */
+    renewal->append = NULL; /* on_loaded() frees it */
     while (renewal->queues.head) {
       struct order_queue *queue = renewal->queues.head;
       order_move(queue, &append_home(append, &queue->key)->queues);

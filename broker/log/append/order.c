@@ -1,4 +1,3 @@
-/* Queues of partitions. Knows no session and sends nothing. */
 #include "log/append/order.h"
 
 #include <stdlib.h>
@@ -29,9 +28,9 @@ static void insert(struct order_queue *queue, struct append_item *item) {
       before = next;
     }
   }
-  struct append_item **place = before ? &before->next : &queue->head;
-  item->next = *place;
-  *place = item;
+  struct append_item **link = before ? &before->next : &queue->head;
+  item->next = *link;
+  *link = item;
   if (item->next == NULL) queue->last = item;
 }
 
@@ -74,7 +73,7 @@ void order_sweep(struct order *order, int64_t now_us,
                  void (*expire)(void *owner, struct append_item *item,
                                 const struct order_list *list),
                  void *owner) {
-  /* Taken out first and told afterwards: who is told may submit again. */
+  /* Unlink all items first, because their callbacks may resubmit. */
   struct expired {
     struct append_item *item;
     const struct order_list *list;
@@ -82,16 +81,16 @@ void order_sweep(struct order *order, int64_t now_us,
   unsigned count = 0, capacity = 0;
   struct order_queue *queue, *next_queue;
   HASH_ITER(hh, order->queues, queue, next_queue) {
-    struct append_item **place = &queue->head;
+    struct append_item **link = &queue->head;
     queue->last = NULL;
-    while (*place) {
-      struct append_item *item = *place;
+    while (*link) {
+      struct append_item *item = *link;
       if (item->deadline_us > now_us) {
         queue->last = item;
-        place = &item->next;
+        link = &item->next;
         continue;
       }
-      *place = item->next;
+      *link = item->next;
       if (count == capacity) {
         capacity = capacity ? capacity * 2 : 16;
         expired = memory_resize(expired, capacity * sizeof *expired);

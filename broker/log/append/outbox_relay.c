@@ -1,5 +1,5 @@
-/* Decides when to look for published records, and has PostgreSQL move them. Must not know what is
- * in them, and never hold up anybody: what is not moved now is moved later. */
+/* Schedules the relay's statements. The records are moved inside PostgreSQL, and any that cannot be
+ * moved now stay in the outbox for a later poll. */
 #include "log/append/outbox_relay.h"
 
 #include <ev.h>
@@ -18,22 +18,22 @@
 #include "log/notification.h"
 #include "log/notify.h"
 
-#define ASK_INTERVAL_US 1000000  /* how soon a dead node's work is taken over */
-#define REST_AFTER_US 1000000    /* without a record */
-#define REST_INTERVAL_US 1000000 /* for a notification that was lost */
-#define BUSY_US 50000            /* told again so soon, looking is cheaper than being told */
-#define HELD_PAUSE_US 20000      /* as long as the statement before has waited */
+#define LOCK_INTERVAL_US 1000000 /* bounds the failover time */
+#define IDLE_AFTER_US 1000000    /* time without records before going idle */
+#define IDLE_INTERVAL_US 1000000 /* poll interval while idle, for lost notifications */
+#define BUSY_US 50000            /* notifications closer than this switch to polling */
+#define HELD_PAUSE_US 20000      /* equals the statement's lock wait */
 #define CHECK_INTERVAL_US 1000000
 #define CHECK_COST_FACTOR 100 /* a slow check is repeated after this many times its duration */
 #define ERROR_PAUSE_US 1000000
-#define ANSWER_LIMIT_MS 15000
-#define MAX_PARTITIONS 256 /* in one answer, says relay_outbox_records() */
+#define RESPONSE_TIMEOUT_MS 15000
+#define MAX_PARTITIONS 256 /* per result; limited by the SQL function */
 
-/* A session that has been silent for long belongs to a node that is frozen: it loses the lock. */
+/* The idle timeout takes the lock away from a frozen broker. */
 static const char *const setup[] = {"SET statement_timeout = '10s'",
                                     "SET idle_session_timeout = '5s'", NULL};
 
-enum statement { TAKE_LOCK, DRAIN, DRAIN_HELD, CHECK, REST, WAKE_UP };
+enum statement { TAKE_LOCK, RELAY, RELAY_HELD, CHECK, GO_IDLE, WAKE_UP };
 
 #define COLUMNS                                                                        \
   "log_id, partition, end_offset, record_count, is_held, more, topic, dropped_count, " \
@@ -54,14 +54,14 @@ enum column {
 
 static const struct db_statement statements[] = {
     [TAKE_LOCK] = {"outbox_lock", "SELECT pg_try_advisory_lock(1885823843, 4)", {0}},
-    [DRAIN] = {"outbox_drain", "SELECT " COLUMNS " FROM pgcursus.relay_outbox_records()", {0}},
-    [DRAIN_HELD] = {"outbox_drain_held",
+    [RELAY] = {"outbox_drain", "SELECT " COLUMNS " FROM pgcursus.relay_outbox_records()", {0}},
+    [RELAY_HELD] = {"outbox_drain_held",
                     "SELECT " COLUMNS " FROM pgcursus.relay_held_records($1, $2)",
                     {DB_INT8, DB_INT4}},
     [CHECK] = {"outbox_check",
                "SELECT delay_us, was_missed FROM pgcursus.check_outbox_delay()",
                {0}},
-    [REST] = {"outbox_rest", "SELECT pgcursus.set_relay_idle(true)", {0}},
+    [GO_IDLE] = {"outbox_rest", "SELECT pgcursus.set_relay_idle(true)", {0}},
     [WAKE_UP] = {"outbox_wake_up", "SELECT pgcursus.set_relay_idle(false)", {0}},
 };
 
@@ -70,7 +70,7 @@ struct rejection {
   char topic[256];
   int32_t partition;
   int32_t dropped_count; /* because the topic was truncated or deleted */
-  int32_t append_status; /* if none were dropped: the reason why they stay staged */
+  int32_t append_status; /* if none were dropped: why they stay in the outbox */
 };
 
 struct outbox {
@@ -83,19 +83,19 @@ struct outbox {
   union db_scalar scalars[2];
   bool is_busy, is_closing;
   bool has_lock;
-  bool is_resting;            /* who publishes notifies */
-  bool was_told;              /* since the last look began */
-  bool must_wake_up;          /* who publishes notifies, and need not */
-  bool has_held;              /* a partition that somebody else had is to be waited for */
-  int64_t pause_us;           /* nothing is sent before */
-  int64_t sent_us;            /* when the statement in flight, or the last one, was sent */
-  int64_t look_us, held_us;   /* when they are due */
-  int64_t told_us, record_us; /* when there was one last */
-  int64_t check_us;           /* when the next check of the oldest staged record is due */
-  int64_t oldest_us;   /* when that record was staged; the time of the check if there was none */
-  int64_t held_log_id; /* the partition that was waited for last */
+  bool is_idle;                   /* publish() notifies */
+  bool was_notified;              /* since the last poll began */
+  bool must_wake_up;              /* notifications must be switched off */
+  bool has_held;                  /* records are waiting for a locked partition */
+  int64_t pause_us;               /* nothing is sent before this time */
+  int64_t sent_us;                /* when the latest statement was sent */
+  int64_t poll_us, held_us;       /* due times */
+  int64_t notified_us, record_us; /* time of the last one */
+  int64_t check_us;               /* due time of the oldest-record check */
+  int64_t oldest_us;              /* when that record was published; the check time if none */
+  int64_t held_log_id;            /* the partition last waited for */
   int32_t held_partition;
-  /* What the statement in flight has answered; counts when it is committed. */
+  /* Results of the statement in flight, applied once it commits. */
   struct partition_end ends[MAX_PARTITIONS];
   unsigned end_count;
   struct rejection rejections[MAX_PARTITIONS];
@@ -105,7 +105,7 @@ struct outbox {
   struct metric_series *active, *records, *delay, *dropped, *duplicates;
 };
 
-/* ------------------------------------------------------------------ what comes next */
+/* ------------------------------------------------------------------ scheduling */
 
 static void outbox_send(struct outbox *outbox, enum statement statement) {
   outbox->is_busy = true;
@@ -113,7 +113,7 @@ static void outbox_send(struct outbox *outbox, enum statement statement) {
   outbox->end_count = outbox->rejection_count = 0;
   outbox->record_count = outbox->duplicate_count = 0;
   outbox->found_any = outbox->found_held = outbox->found_more = outbox->found_true = false;
-  if (statement == DRAIN) outbox->was_told = false;
+  if (statement == RELAY) outbox->was_notified = false;
   outbox->parameters[0] = db_int8(&outbox->scalars[0], outbox->held_log_id);
   outbox->parameters[1] = db_int4(&outbox->scalars[1], outbox->held_partition);
   outbox->call = (struct db_call){.statement = statement, .parameters = outbox->parameters};
@@ -124,25 +124,25 @@ static void outbox_send(struct outbox *outbox, enum statement statement) {
 static bool outbox_choose(const struct outbox *outbox, int64_t now, enum statement *statement) {
   if (!outbox->has_lock) {
     *statement = TAKE_LOCK;
-    return now >= outbox->look_us;
+    return now >= outbox->poll_us;
   }
   if (outbox->must_wake_up) {
     *statement = WAKE_UP;
   } else if (now >= outbox->check_us) {
     *statement = CHECK;
-  } else if (outbox->was_told || now >= outbox->look_us) {
-    *statement = DRAIN;
+  } else if (outbox->was_notified || now >= outbox->poll_us) {
+    *statement = RELAY;
   } else if (outbox->has_held && now >= outbox->held_us) {
-    *statement = DRAIN_HELD;
-  } else if (!outbox->is_resting && now >= outbox->record_us + REST_AFTER_US) {
-    *statement = REST;
+    *statement = RELAY_HELD;
+  } else if (!outbox->is_idle && now >= outbox->record_us + IDLE_AFTER_US) {
+    *statement = GO_IDLE;
   } else {
     return false;
   }
   return true;
 }
 
-/* The timer's word is not taken for what is to be done: it is worked out from the state alone. */
+/* Derives the next action from the state alone, so it is safe to call at any time. */
 static void outbox_proceed(struct outbox *outbox) {
   if (outbox->is_closing || outbox->is_busy || !db_connection_can_send(outbox->connection)) return;
   int64_t now = clock_monotonic_us();
@@ -153,7 +153,7 @@ static void outbox_proceed(struct outbox *outbox) {
       outbox_send(outbox, statement);
       return;
     }
-    due = outbox->look_us;
+    due = outbox->poll_us;
     if (outbox->has_lock && outbox->has_held && outbox->held_us < due) due = outbox->held_us;
     if (outbox->has_lock && outbox->check_us < due) due = outbox->check_us;
   }
@@ -172,14 +172,14 @@ static void outbox_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
 void outbox_wake(struct outbox *outbox) {
   if (!outbox->has_lock) return;
   int64_t now = clock_monotonic_us();
-  outbox->was_told = true;
-  /* Told although it looks by itself, or so often that it should. */
-  if (!outbox->is_resting || now < outbox->told_us + BUSY_US) outbox->must_wake_up = true;
-  outbox->told_us = now;
+  outbox->was_notified = true;
+  /* Switch notifications off if the relay is polling anyway, or if they arrive too often. */
+  if (!outbox->is_idle || now < outbox->notified_us + BUSY_US) outbox->must_wake_up = true;
+  outbox->notified_us = now;
   outbox_proceed(outbox);
 }
 
-/* ------------------------------------------------------------------ answers */
+/* ------------------------------------------------------------------ results */
 
 static void outbox_read_rejection(struct outbox *outbox, const PGresult *result, int row) {
   int32_t dropped_count = db_get_int4(result, row, COLUMN_DROPPED_COUNT);
@@ -202,7 +202,7 @@ static void outbox_on_result(struct db_batch *batch, unsigned call, const PGresu
     outbox->found_true = db_get_bool(result, 0, 1);
     return;
   }
-  if (outbox->call.statement != DRAIN && outbox->call.statement != DRAIN_HELD) {
+  if (outbox->call.statement != RELAY && outbox->call.statement != RELAY_HELD) {
     outbox->found_true = rows == 1 && db_get_bool(result, 0, 0);
     return;
   }
@@ -213,7 +213,7 @@ static void outbox_on_result(struct db_batch *batch, unsigned call, const PGresu
     outbox_read_rejection(outbox, result, row);
     outbox->found_held |= db_get_bool(result, row, COLUMN_IS_HELD);
     outbox->found_more |= db_get_bool(result, row, COLUMN_MORE);
-    if (outbox->call.statement == DRAIN_HELD) {
+    if (outbox->call.statement == RELAY_HELD) {
       outbox->held_log_id = db_get_int8(result, row, COLUMN_LOG_ID);
       outbox->held_partition = db_get_int4(result, row, COLUMN_PARTITION);
     }
@@ -227,10 +227,10 @@ static void outbox_on_result(struct db_batch *batch, unsigned call, const PGresu
 
 static void outbox_take_over(struct outbox *outbox, int64_t now) {
   outbox->has_lock = true;
-  outbox->is_resting = false;
+  outbox->is_idle = false;
   outbox->must_wake_up = true;
-  outbox->has_held = true; /* maybe */
-  outbox->held_us = outbox->look_us = outbox->record_us = outbox->check_us = outbox->oldest_us =
+  outbox->has_held = true; /* possibly */
+  outbox->held_us = outbox->poll_us = outbox->record_us = outbox->check_us = outbox->oldest_us =
       now;
   metric_set(outbox->active, 1);
 }
@@ -242,16 +242,16 @@ static void outbox_show_delay(struct outbox *outbox, int64_t now) {
 static void outbox_note_check(struct outbox *outbox, int64_t now) {
   outbox->oldest_us = now - outbox->delay_us;
   outbox_show_delay(outbox, now);
-  /* Held records may also come from drain_outbox() or from a restore. */
+  /* Held records may also come from a manual relay run or from a restore. */
   if (outbox->delay_us > CHECK_INTERVAL_US) outbox->has_held = true;
   if (!outbox->found_true) return;
   report_event(REPORT_WARN,
                "found staged records with transaction ids of another server; draining them now",
                NULL);
-  outbox->look_us = now;
+  outbox->poll_us = now;
 }
 
-/* Counts and logs the records that the committed drain did not append. */
+/* Counts and logs the records that the committed statement did not append. */
 static void outbox_report_drops(struct outbox *outbox) {
   char number[24];
   char partition[12];
@@ -280,19 +280,19 @@ static void outbox_report_drops(struct outbox *outbox) {
   }
 }
 
-/* Looks begin in regular intervals, however long moving takes, with a quarter of that between them
- * for whoever wants the same partitions. */
-static int64_t outbox_next_look(const struct outbox *outbox, int64_t now) {
+/* Polls start at regular intervals, but at least a quarter interval after the previous one ended,
+ * so that other writers can lock the partitions. */
+static int64_t outbox_next_poll(const struct outbox *outbox, int64_t now) {
   if (outbox->found_more) return now;
-  if (outbox->is_resting) return now + REST_INTERVAL_US;
+  if (outbox->is_idle) return now + IDLE_INTERVAL_US;
   int64_t interval_us = outbox->options.interval_ms * 1000;
   int64_t due = outbox->sent_us + interval_us;
   return due > now + interval_us / 4 ? due : now + interval_us / 4;
 }
 
-/* After a look, or after moving what was held. */
+/* Handles the result of a poll, or of relaying held records. */
 static void outbox_note_records(struct outbox *outbox, int64_t now) {
-  bool was_look = outbox->call.statement == DRAIN;
+  bool was_poll = outbox->call.statement == RELAY;
   metric_add(outbox->records, (double)outbox->record_count);
   outbox_report_drops(outbox);
   for (unsigned i = 0; i < outbox->end_count; i++) {
@@ -300,8 +300,8 @@ static void outbox_note_records(struct outbox *outbox, int64_t now) {
     notify_end_offset(outbox->options.notifier, end->log_id, end->partition, end->end_offset);
   }
   if (outbox->found_any) outbox->record_us = now;
-  if (was_look) {
-    outbox->look_us = outbox_next_look(outbox, now);
+  if (was_poll) {
+    outbox->poll_us = outbox_next_poll(outbox, now);
     if (outbox->found_held && !outbox->has_held) outbox->held_us = now;
     outbox->has_held |= outbox->found_held;
   } else {
@@ -310,22 +310,22 @@ static void outbox_note_records(struct outbox *outbox, int64_t now) {
   }
 }
 
-static void outbox_note_answer(struct outbox *outbox, int64_t now) {
+static void outbox_note_result(struct outbox *outbox, int64_t now) {
   switch (outbox->call.statement) {
     case TAKE_LOCK:
-      outbox->look_us = now + ASK_INTERVAL_US;
+      outbox->poll_us = now + LOCK_INTERVAL_US;
       if (outbox->found_true) outbox_take_over(outbox, now);
       break;
     case WAKE_UP:
-      outbox->must_wake_up = outbox->is_resting = false;
-      outbox->record_us = outbox->look_us = now;
+      outbox->must_wake_up = outbox->is_idle = false;
+      outbox->record_us = outbox->poll_us = now;
       break;
     case CHECK:
       outbox_note_check(outbox, now);
       break;
-    case REST:
-      outbox->is_resting = outbox->found_true;
-      outbox->record_us = now; /* else asks again then */
+    case GO_IDLE:
+      outbox->is_idle = outbox->found_true;
+      outbox->record_us = now; /* on failure, retry after another idle period */
       break;
     default:
       outbox_note_records(outbox, now);
@@ -342,7 +342,7 @@ static void outbox_on_done(struct db_batch *batch, enum db_outcome outcome,
     outbox->check_us = now + (pause_us > CHECK_INTERVAL_US ? pause_us : CHECK_INTERVAL_US);
   }
   if (outcome == DB_COMMITTED) {
-    outbox_note_answer(outbox, now);
+    outbox_note_result(outbox, now);
   } else {
     outbox->pause_us = now + ERROR_PAUSE_US;
     if (outbox->has_lock) outbox_show_delay(outbox, now);
@@ -355,7 +355,7 @@ static void outbox_on_done(struct db_batch *batch, enum db_outcome outcome,
   outbox_proceed(outbox);
 }
 
-/* A new session asks for the lock at once; it went with the old one. */
+/* The lock ended with the old connection. A new one tries to take it immediately. */
 static void outbox_on_state(struct db_connection *connection, void *owner, bool ready,
                             const char *reason) {
   struct outbox *outbox = owner;
@@ -365,11 +365,11 @@ static void outbox_on_state(struct db_connection *connection, void *owner, bool 
   metric_set(outbox->active, 0);
   metric_set(outbox->delay, 0);
   if (!ready) return;
-  outbox->look_us = 0;
+  outbox->poll_us = 0;
   outbox_proceed(outbox);
 }
 
-/* ------------------------------------------------------------------ life */
+/* ------------------------------------------------------------------ lifecycle */
 
 struct outbox *outbox_open(const struct outbox_options *options) {
   struct outbox *outbox = memory_allocate_zeroed(1, sizeof *outbox);
@@ -404,7 +404,7 @@ struct outbox *outbox_open(const struct outbox_options *options) {
                                       .setup = setup,
                                       .statements = statements,
                                       .statement_count = sizeof statements / sizeof *statements,
-                                      .response_timeout_ms = ANSWER_LIMIT_MS,
+                                      .response_timeout_ms = RESPONSE_TIMEOUT_MS,
                                       .on_state = outbox_on_state,
                                       .owner = outbox});
   return outbox;

@@ -1,9 +1,8 @@
-/* From a topic's name to an append. Must not know who asks. */
 #include "log/append/produce.h"
 
 #include <stddef.h>
 
-/* Notes the definition that the checks were made against. */
+/* Runs the protocol's checks and records the topic revision that they used. */
 static enum produce_verdict produce_check_topic(struct produce *produce,
                                                 const struct topic *topic) {
   enum produce_verdict verdict = produce->check(produce, topic);

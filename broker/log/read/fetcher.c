@@ -1,7 +1,5 @@
-/* One step at a time: looks whether the reader may still read the source in turn, reads it, takes
- * what came, and goes on to the next source; at the end of a round it delivers or waits. Owns the
- * references to what it gathers; must never commit an offset, nor know what becomes of the records.
- */
+/* The fetcher handles one source at a time: it rechecks access, reads, collects the batches and
+ * moves on. After each round over the sources it delivers the result or waits. */
 #include "log/read/fetcher.h"
 
 #include <stddef.h>
@@ -12,49 +10,49 @@
 #include "base/metrics.h"
 #include "net/budget.h"
 
-/* However short memory is, a reader gets this much, so that everybody gets on. */
+/* Minimum read size under memory pressure, so that every consumer makes progress. */
 #define MIN_ROOM_BYTES ((size_t)64 << 10)
 
-/* Who follows for ever tries again after this time when PostgreSQL could not be asked. */
+/* Retry delay of a streaming fetcher while PostgreSQL is unavailable. */
 #define RETRY_US 500000
 #define RETRY_DEADLINE_US 60000000
 
-/* Asked for in place of an offset that is not known yet: beyond the end of any log. */
+/* An offset beyond any log, read to find the end offset. */
 #define BEYOND_ALL (INT64_MAX - 1)
 
-static void follow_go_on(struct fetcher *fetcher);
+static void fetcher_resume(struct fetcher *fetcher);
 
 /* ------------------------------------------------------------------ memory */
 
-/* What was gathered, and what a read on its way may bring, counts as taken until it is delivered:
- * else all who read at once would be given the same free memory. */
-static void follow_promise(struct fetcher *fetcher, size_t bytes) {
+/* Reserves memory for the fetched data and the read in flight until delivery. Otherwise concurrent
+ * fetchers would all count the same free memory. */
+static void fetcher_reserve(struct fetcher *fetcher, size_t bytes) {
   fetcher->node->budget->promised += bytes - fetcher->promised;
   fetcher->promised = bytes;
 }
 
-static size_t follow_room(const struct fetcher *fetcher) {
+static size_t fetcher_room(const struct fetcher *fetcher) {
   size_t room = fetcher->max_bytes - fetcher->bytes;
   size_t share = memory_budget_free(fetcher->node->budget) / 4;
   if (share < MIN_ROOM_BYTES) share = MIN_ROOM_BYTES;
   return room < share ? room : share;
 }
 
-static bool follow_is_full(const struct fetcher *fetcher) {
+static bool fetcher_is_full(const struct fetcher *fetcher) {
   return fetcher->records >= fetcher->max_records || fetcher->bytes >= fetcher->max_bytes ||
          (fetcher->records > 0 && memory_budget_free(fetcher->node->budget) == 0);
 }
 
 /* ------------------------------------------------------------------ waiting */
 
-static void follow_deliver(struct fetcher *fetcher) {
+static void fetcher_deliver(struct fetcher *fetcher) {
   fetcher->state = FETCHER_IDLE;
   ev_timer_stop(fetcher->node->loop, &fetcher->timer);
-  follow_promise(fetcher, 0);
+  fetcher_reserve(fetcher, 0);
   fetcher->on_ready(fetcher);
 }
 
-static void follow_wait(struct fetcher *fetcher, int64_t until_us) {
+static void fetcher_wait(struct fetcher *fetcher, int64_t until_us) {
   int64_t now = clock_monotonic_us();
   if (fetcher->waits_since_us == 0) fetcher->waits_since_us = now;
   fetcher->state = FETCHER_WAITING;
@@ -65,109 +63,110 @@ static void follow_wait(struct fetcher *fetcher, int64_t until_us) {
   ev_timer_start(fetcher->node->loop, &fetcher->timer);
 }
 
-static void follow_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
+static void fetcher_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
   struct fetcher *fetcher = timer->data;
   (void)loop;
   (void)events;
   if (fetcher->state != FETCHER_WAITING) return;
   fetcher->current = 0;
-  follow_go_on(fetcher);
+  fetcher_resume(fetcher);
 }
 
-static void follow_watch(struct fetcher_source *source);
+static void fetcher_watch(struct fetcher_source *source);
 
-/* A wake-up is noted whatever the follower is doing; only one that waits goes on at once. */
-static void follow_on_wake(struct wake_waiter *waiter) {
+/* A wake-up is recorded in any state, and resumes the fetcher if it is waiting. */
+static void fetcher_on_wake(struct wake_waiter *waiter) {
   struct fetcher_source *source =
       (struct fetcher_source *)((char *)waiter - offsetof(struct fetcher_source, waiter));
   struct fetcher *fetcher = source->fetcher;
-  source->has_news = true;
+  source->was_woken = true;
   if (waiter->end_offset == INT64_MAX) {
-    source->must_ask = true;
+    source->must_query = true;
   } else if (waiter->end_offset > source->known_end) {
     source->known_end = waiter->end_offset;
   }
-  follow_watch(source);
+  fetcher_watch(source);
   if (fetcher->state != FETCHER_WAITING) return;
   fetcher->current = 0;
-  follow_go_on(fetcher);
+  fetcher_resume(fetcher);
 }
 
-/* What is known already is no news, even when the reader may not see it yet: the end of a
- * transaction is a record of its own. */
-static void follow_watch(struct fetcher_source *source) {
+/* Waits for offsets beyond the known end, even if earlier records are not visible yet: a
+ * transaction ends with a marker, which has an offset of its own. */
+static void fetcher_watch(struct fetcher_source *source) {
   struct fetcher *fetcher = source->fetcher;
   if (fetcher->until_us == 0) return;
   source->waiter.offset =
       source->known_end > source->next_offset ? source->known_end : source->next_offset;
   if (source->waiter.partition) return;
-  source->waiter.on_wake = follow_on_wake;
+  source->waiter.on_wake = fetcher_on_wake;
   wake_add(fetcher->node->wake, &source->waiter, source->topic->log_id, source->partition);
 }
 
 /* ------------------------------------------------------------------ reading */
 
-/* Until when PostgreSQL may be asked. */
-static int64_t follow_deadline(const struct fetcher *fetcher) {
-  bool is_for_ever = fetcher->until_us == FETCHER_FOREVER;
-  return is_for_ever ? clock_monotonic_us() + RETRY_DEADLINE_US : fetcher->deadline_us;
+/* The deadline for a query. */
+static int64_t fetcher_deadline(const struct fetcher *fetcher) {
+  bool is_streaming = fetcher->until_us == FETCHER_FOREVER;
+  return is_streaming ? clock_monotonic_us() + RETRY_DEADLINE_US : fetcher->deadline_us;
 }
 
-/* Ends the gathering for all sources that are still to be read. */
-static void follow_fail(struct fetcher *fetcher, enum fetcher_status status, const char *reason) {
+/* Fails all sources that remain to be read. A streaming fetcher retries transient failures
+ * instead. */
+static void fetcher_fail(struct fetcher *fetcher, enum fetcher_status status, const char *reason) {
   struct fetcher_source *current = &fetcher->sources[fetcher->current];
-  current->is_behind = current->must_ask = true;
-  if (fetcher->until_us == FETCHER_FOREVER && !fetcher->is_hurried && status != FETCHER_FAILED) {
-    follow_wait(fetcher, clock_monotonic_us() + RETRY_US);
+  current->is_behind = current->must_query = true;
+  if (fetcher->until_us == FETCHER_FOREVER && !fetcher->stops_waiting && status != FETCHER_FAILED) {
+    fetcher_wait(fetcher, clock_monotonic_us() + RETRY_US);
     return;
   }
-  /* A wait that outlives the deadline is no error: there was nothing. */
+  /* A long poll that reaches its deadline returns an empty result, not an error. */
   bool is_over = status == FETCHER_TIMED_OUT && fetcher->until_us != 0;
   for (unsigned i = 0; i < fetcher->source_count && !is_over; i++) {
     struct fetcher_source *source = &fetcher->sources[i];
     if (source->is_behind && source->status == FETCHER_OK) source->status = status;
   }
   fetcher->reason = reason;
-  follow_deliver(fetcher);
+  fetcher_deliver(fetcher);
 }
 
-static void follow_refuse(struct fetcher *fetcher, enum fetcher_status status) {
+static void fetcher_reject(struct fetcher *fetcher, enum fetcher_status status) {
   fetcher->sources[fetcher->current].status = status;
-  follow_go_on(fetcher);
+  fetcher_resume(fetcher);
 }
 
-/* Takes what PostgreSQL says of the log. False when the read is of no use: its offset is out of
- * range, or the source begins elsewhere and must be read from there. */
-static bool follow_take_bounds(struct fetcher *fetcher, struct fetcher_source *source,
-                               const struct read_result *result) {
+/* Applies the log bounds from a read. False if the read must be discarded, because its offset is
+ * out of range or the source has moved. */
+static bool fetcher_take_bounds(struct fetcher *fetcher, struct fetcher_source *source,
+                                const struct read_result *result) {
   source->earliest_offset = result->earliest_offset;
   source->end_offset = result->end_offset;
   source->stable_offset = result->stable_offset;
-  /* Unless something was announced meanwhile this is the newest that is known: an announcement may
-   * have been wrong, and a fail-over may have lost what it announced. */
-  if (!source->has_news) source->known_end = result->end_offset;
+  /* Trust the query unless a wake-up arrived meanwhile. An earlier notification may have been
+   * wrong, or its records lost in a failover. */
+  if (!source->was_woken) source->known_end = result->end_offset;
   bool is_below = source->next_offset < result->earliest_offset;
-  if (!source->is_placed) {
+  if (!source->is_resolved) {
     if (source->offset == FETCHER_FROM_LATEST) source->offset = result->end_offset;
   } else if (fetcher->from_earliest && is_below) {
     source->offset = result->earliest_offset;
   } else if (is_below ||
              (!fetcher->waits_beyond && fetcher->read.offset > result->log_end_offset)) {
-    /* Beyond the end is a reader that remembers another log, from before a restore say. It is the
-     * end as the read found it: a commit may have moved the source since. */
+    /* An offset beyond the end comes from another log, for example from before a restore. Compare
+     * the offset of the read, because a commit may have moved the source since. */
     source->status = FETCHER_OUT_OF_RANGE;
     return false;
   } else {
     return true;
   }
-  source->is_placed = source->is_behind = true;
+  source->is_resolved = source->is_behind = true;
   source->next_offset = source->offset;
   return false;
 }
 
 /* Applies the source's epoch rule to a read. False when the read must be discarded: the source has
  * failed, or has to be read again. */
-static bool follow_check_epoch(struct fetcher_source *source, const struct read_result *result) {
+static bool fetcher_check_epoch(struct fetcher_source *source, const struct read_result *result) {
   int32_t epoch = result->bounds_known ? result->log_epoch : 0;
   int64_t reached =
       source->next_offset; /* in the source's epoch; the cache may hold lost batches */
@@ -195,12 +194,12 @@ static bool follow_check_epoch(struct fetcher_source *source, const struct read_
     if (reached <= result->known_epoch_end) return true;
   }
   source->known_end = 0;
-  source->is_behind = source->must_ask = true;
+  source->is_behind = source->must_query = true;
   return false;
 }
 
-static void follow_take_batches(struct fetcher *fetcher, struct fetcher_source *source,
-                                const struct read_result *result) {
+static void fetcher_take_batches(struct fetcher *fetcher, struct fetcher_source *source,
+                                 const struct read_result *result) {
   for (unsigned i = 0; i < result->batch_count; i++) {
     struct log_batch *batch = result->batches[i];
     if (batch->last_offset < source->next_offset) continue;
@@ -214,15 +213,15 @@ static void follow_take_batches(struct fetcher *fetcher, struct fetcher_source *
   if (result->bounds_known) {
     bool is_held = fetcher->below_stable && result->stable_offset < result->end_offset;
     end = is_held ? result->stable_offset : result->end_offset;
-    /* Nothing is stored from here to the end: those offsets were removed. */
+    /* The offsets from here to the end were removed. */
     if (result->batch_count == 0 && source->next_offset < end) source->next_offset = end;
   }
   source->is_behind = source->next_offset < end || (end == 0 && !result->bounds_known);
-  /* What the reader may not see is passed over, and not read again. */
+  /* Skip invisible records, so that they are not read again. */
   if (source->visible.records == 0) source->offset = source->next_offset;
 }
 
-static void follow_on_read(struct read_request *read, const struct read_result *result) {
+static void fetcher_on_read(struct read_request *read, const struct read_result *result) {
   struct fetcher *fetcher = (struct fetcher *)((char *)read - offsetof(struct fetcher, read));
   struct fetcher_source *source = &fetcher->sources[fetcher->current];
   static const enum fetcher_status failures[] = {[READ_UNAVAILABLE] = FETCHER_UNAVAILABLE,
@@ -230,112 +229,112 @@ static void follow_on_read(struct read_request *read, const struct read_result *
                                                  [READ_FAILED] = FETCHER_FAILED};
   if (result->status == READ_STALE) {
     topics_forget(fetcher->node->topics, slice_text(source->topic->name));
-    follow_refuse(fetcher, FETCHER_TOPIC_GONE);
+    fetcher_reject(fetcher, FETCHER_TOPIC_GONE);
     return;
   }
   if (result->status != READ_OK) {
-    follow_fail(fetcher, failures[result->status], result->reason);
+    fetcher_fail(fetcher, failures[result->status], result->reason);
     return;
   }
   source->was_read = true;
   if (source->offset > source->next_offset) source->next_offset = source->offset;
-  if (follow_check_epoch(source, result) &&
-      (!result->bounds_known || follow_take_bounds(fetcher, source, result))) {
+  if (fetcher_check_epoch(source, result) &&
+      (!result->bounds_known || fetcher_take_bounds(fetcher, source, result))) {
     if (!result->bounds_known || source->next_offset <= result->log_end_offset)
       source->was_inside = true;
-    follow_take_batches(fetcher, source, result);
+    fetcher_take_batches(fetcher, source, result);
   }
-  follow_watch(source); /* for what is newer than this read */
-  /* A source is read on while there was nothing to see, or its reader would stand before aborted
-   * records for ever. */
+  fetcher_watch(source); /* for records after this read */
+  /* Stay on a source until it yields a visible record, or the consumer would never get past a run
+   * of aborted records. */
   if (fetcher->records > 0 || !source->is_behind) fetcher->current++;
-  if (fetcher->is_hurried) {
-    follow_deliver(fetcher);
+  if (fetcher->stops_waiting) {
+    fetcher_deliver(fetcher);
   } else {
-    follow_go_on(fetcher);
+    fetcher_resume(fetcher);
   }
 }
 
-static void follow_read(struct fetcher *fetcher) {
+static void fetcher_read(struct fetcher *fetcher) {
   struct fetcher_source *source = &fetcher->sources[fetcher->current];
   if (source->offset > source->next_offset) source->next_offset = source->offset;
-  size_t room = follow_room(fetcher);
+  size_t room = fetcher_room(fetcher);
   if (source->max_bytes && source->max_bytes < room) room = source->max_bytes;
-  follow_promise(fetcher, fetcher->bytes + room);
+  fetcher_reserve(fetcher, fetcher->bytes + room);
   fetcher->read = (struct read_request){
       .log_id = source->topic->log_id,
       .partition = source->partition,
-      .offset = source->is_placed ? source->next_offset : BEYOND_ALL,
+      .offset = source->is_resolved ? source->next_offset : BEYOND_ALL,
       .max_records = fetcher->max_records - fetcher->records,
       .max_bytes = (int64_t)room,
       .committed = fetcher->below_stable,
       .known_end = source->known_end,
-      .needs_bounds = fetcher->needs_bounds || source->must_ask || !source->is_placed,
+      .needs_bounds = fetcher->needs_bounds || source->must_query || !source->is_resolved,
       .known_epoch = source->epoch_rule >= EPOCH_VALIDATE ? source->leader_epoch : 0,
-      .deadline_us = follow_deadline(fetcher),
-      .on_done = follow_on_read,
+      .deadline_us = fetcher_deadline(fetcher),
+      .on_done = fetcher_on_read,
   };
-  source->is_behind = source->has_news = source->must_ask = false;
+  source->is_behind = source->was_woken = source->must_query = false;
   fetcher->state = FETCHER_READING;
   read_submit(fetcher->node->reads, &fetcher->read);
 }
 
-/* ------------------------------------------------------------------ rights */
+/* ------------------------------------------------------------------ authorization */
 
-static bool follow_may_read(const struct fetcher *fetcher, const struct topic *topic) {
-  const struct topic *followed = fetcher->sources[fetcher->current].topic;
-  return topic && topic->log_id == followed->log_id &&
+static bool fetcher_may_read(const struct fetcher *fetcher, const struct topic *topic) {
+  const struct topic *fetched = fetcher->sources[fetcher->current].topic;
+  return topic && topic->log_id == fetched->log_id &&
          fetcher->node->may_read(fetcher->node->owner, fetcher->principal, fetcher->peer, topic);
 }
 
-static void follow_on_look(struct topic_load *look, enum control_status status, struct topic *topic,
-                           const char *reason) {
-  struct fetcher *fetcher = (struct fetcher *)((char *)look - offsetof(struct fetcher, look));
+static void fetcher_on_topic(struct topic_load *load, enum control_status status,
+                             struct topic *topic, const char *reason) {
+  struct fetcher *fetcher = (struct fetcher *)((char *)load - offsetof(struct fetcher, load));
   if (status != CONTROL_OK) {
-    follow_fail(fetcher, status == CONTROL_TIMED_OUT ? FETCHER_TIMED_OUT : FETCHER_UNAVAILABLE,
-                reason);
-  } else if (follow_may_read(fetcher, topic)) {
-    follow_read(fetcher);
+    fetcher_fail(fetcher, status == CONTROL_TIMED_OUT ? FETCHER_TIMED_OUT : FETCHER_UNAVAILABLE,
+                 reason);
+  } else if (fetcher_may_read(fetcher, topic)) {
+    fetcher_read(fetcher);
   } else if (topic && topic->log_id == fetcher->sources[fetcher->current].topic->log_id) {
-    follow_refuse(fetcher, FETCHER_DENIED);
+    fetcher_reject(fetcher, FETCHER_DENIED);
   } else {
-    follow_refuse(fetcher, FETCHER_TOPIC_GONE);
+    fetcher_reject(fetcher, FETCHER_TOPIC_GONE);
   }
 }
 
-/* Who may read when a follower begins may lose that later, so each read looks first. What is cached
- * is enough to go on, but not to refuse. */
-static void follow_look(struct fetcher *fetcher) {
+/* Rechecks access before each read, since it may have been revoked. A cached definition can grant
+ * access, but only a fresh one can deny it. */
+static void fetcher_authorize(struct fetcher *fetcher) {
   struct fetcher_source *source = &fetcher->sources[fetcher->current];
   struct topics *topics = fetcher->node->topics;
   struct slice name = slice_text(source->topic->name);
-  /* The caller has just looked; but who follows for ever may have been held up since. */
-  bool was_seen = !source->was_read && fetcher->until_us != FETCHER_FOREVER;
-  follow_watch(source); /* before the read: nothing slips between */
-  if (was_seen || follow_may_read(fetcher, topics_find(topics, name))) {
-    follow_read(fetcher);
+  /* The caller has just checked, but a streaming fetcher may have been delayed since. */
+  bool was_checked = !source->was_read && fetcher->until_us != FETCHER_FOREVER;
+  fetcher_watch(source); /* before the read, so that no append is missed */
+  if (was_checked || fetcher_may_read(fetcher, topics_find(topics, name))) {
+    fetcher_read(fetcher);
     return;
   }
   fetcher->state = FETCHER_LOADING_TOPIC;
-  fetcher->look =
-      (struct topic_load){.deadline_us = follow_deadline(fetcher), .on_done = follow_on_look};
-  topics_load(topics, &fetcher->look, name);
+  fetcher->load =
+      (struct topic_load){.deadline_us = fetcher_deadline(fetcher), .on_done = fetcher_on_topic};
+  topics_load(topics, &fetcher->load, name);
 }
 
-/* ------------------------------------------------------------------ gathering */
+/* ------------------------------------------------------------------ fetch loop */
 
-/* Finds the source in turn, from `current` on. News that come when the time is over are left to the
- * next gathering; else there might be no end. */
-static bool follow_find_source(struct fetcher *fetcher, bool is_over) {
+/* Advances `current` to the next source to read. Wake-ups after the wait has expired are left to
+ * the next fetch, so that this one terminates. */
+static bool fetcher_find_source(struct fetcher *fetcher, bool is_over) {
   for (; fetcher->current < fetcher->source_count; fetcher->current++) {
     const struct fetcher_source *source = &fetcher->sources[fetcher->current];
-    bool has_more = source->is_behind || (source->has_news && !is_over);
+    bool has_more = source->is_behind || (source->was_woken && !is_over);
     if (has_more && source->status == FETCHER_OK) return true;
   }
   return false;
 }
 
-static bool follow_has_failed(const struct fetcher *fetcher) {
+static bool fetcher_has_failed(const struct fetcher *fetcher) {
   for (unsigned i = 0; i < fetcher->source_count; i++) {
     if (fetcher->sources[i].status != FETCHER_OK) return true;
   }
@@ -343,68 +342,68 @@ static bool follow_has_failed(const struct fetcher *fetcher) {
 }
 
 /* Reads the next source; at the end of a round delivers, begins another round, or waits. */
-static void follow_go_on(struct fetcher *fetcher) {
-  follow_promise(fetcher, fetcher->bytes);
+static void fetcher_resume(struct fetcher *fetcher) {
+  fetcher_reserve(fetcher, fetcher->bytes);
   if (fetcher->waits_since_us) {
     fetcher->waited_us += clock_monotonic_us() - fetcher->waits_since_us;
     fetcher->waits_since_us = 0;
   }
-  bool is_over = fetcher->is_hurried || clock_monotonic_us() >= fetcher->until_us;
-  bool is_full = follow_is_full(fetcher);
-  if (!is_full && follow_find_source(fetcher, is_over)) {
-    follow_look(fetcher);
+  bool is_over = fetcher->stops_waiting || clock_monotonic_us() >= fetcher->until_us;
+  bool is_full = fetcher_is_full(fetcher);
+  if (!is_full && fetcher_find_source(fetcher, is_over)) {
+    fetcher_authorize(fetcher);
     return;
   }
   bool is_enough = fetcher->records > 0 && fetcher->bytes >= fetcher->min_bytes;
-  if (is_full || is_enough || follow_has_failed(fetcher)) {
-    follow_deliver(fetcher);
+  if (is_full || is_enough || fetcher_has_failed(fetcher)) {
+    fetcher_deliver(fetcher);
     return;
   }
   fetcher->current = 0;
-  if (follow_find_source(fetcher, is_over)) {
-    follow_look(fetcher);
+  if (fetcher_find_source(fetcher, is_over)) {
+    fetcher_authorize(fetcher);
   } else if (is_over) {
-    follow_deliver(fetcher);
+    fetcher_deliver(fetcher);
   } else {
-    follow_wait(fetcher, fetcher->until_us);
+    fetcher_wait(fetcher, fetcher->until_us);
   }
 }
 
-/* A notification arrives after the producer's acknowledgement. So a gathering that does not wait
- * cannot rely on notifications, and checks where every partition ends. */
+/* A notification arrives after the producer's acknowledgement. A fetch that does not wait therefore
+ * cannot rely on notifications, and checks the end of every partition. */
 void fetcher_next(struct fetcher *fetcher) {
   fetcher->waited_us = 0;
   for (unsigned i = 0; i < fetcher->source_count; i++) {
     struct fetcher_source *source = &fetcher->sources[i];
     if (fetcher->until_us == 0) source->known_end = 0;
-    if (fetcher->until_us == 0 || source->has_news || source->waiter.partition == NULL) {
+    if (fetcher->until_us == 0 || source->was_woken || source->waiter.partition == NULL) {
       source->is_behind = true;
     }
   }
   fetcher->current = 0;
-  if (follow_find_source(fetcher, false)) {
-    follow_go_on(fetcher);
-  } else { /* the answer must not come before this returns, also when there is no time to wait */
-    follow_wait(fetcher, fetcher->is_hurried ? 0 : fetcher->until_us);
+  if (fetcher_find_source(fetcher, false)) {
+    fetcher_resume(fetcher);
+  } else { /* use the timer: on_ready must not run before this returns */
+    fetcher_wait(fetcher, fetcher->stops_waiting ? 0 : fetcher->until_us);
   }
 }
 
 void fetcher_begin(struct fetcher *fetcher, const char *principal, const char *peer) {
   fetcher->principal = principal ? memory_copy_text(principal) : NULL;
   fetcher->peer = memory_copy_text(peer);
-  ev_timer_init(&fetcher->timer, follow_on_timer, 0., 0.);
+  ev_timer_init(&fetcher->timer, fetcher_on_timer, 0., 0.);
   fetcher->timer.data = fetcher;
   for (unsigned i = 0; i < fetcher->source_count; i++) {
     struct fetcher_source *source = &fetcher->sources[i];
     source->fetcher = fetcher;
     source->next_offset = source->offset;
-    source->is_placed = source->offset != FETCHER_FROM_LATEST;
+    source->is_resolved = source->offset != FETCHER_FROM_LATEST;
     source->is_behind = true;
   }
   fetcher_next(fetcher);
 }
 
-/* Where compaction left holes the last batch counts by the share of its offsets. */
+/* Partial batches are prorated by offset range, which is approximate after compaction. */
 void fetcher_count_delivered(const struct visible *visible, int64_t end_offset) {
   static struct metric_series *records_total, *bytes_total;
   if (records_total == NULL) {
@@ -447,8 +446,8 @@ void fetcher_advance(struct fetcher *fetcher, struct fetcher_position rest) {
 }
 
 void fetcher_stop_waiting(struct fetcher *fetcher) {
-  fetcher->is_hurried = true;
-  if (fetcher->state == FETCHER_WAITING) follow_wait(fetcher, 0);
+  fetcher->stops_waiting = true;
+  if (fetcher->state == FETCHER_WAITING) fetcher_wait(fetcher, 0);
 }
 
 void fetcher_end(struct fetcher *fetcher) {

@@ -77,11 +77,11 @@ struct fetcher_source {
   struct fetcher *fetcher;
   struct wake_waiter waiter;
   int64_t known_end; /* lower bound of the end offset; 0: unknown */
-  bool is_placed;    /* FETCHER_FROM_LATEST has been resolved */
+  bool is_resolved;  /* FETCHER_FROM_LATEST has been resolved */
   bool was_inside;   /* a read found the offset in range */
   bool is_behind;    /* the last read stopped before the end of the log */
-  bool has_news;     /* woken since the last read */
-  bool must_ask;     /* bypass the cache: the log itself may have changed */
+  bool was_woken;    /* woken since the last read */
+  bool must_query;   /* bypass the cache: the log itself may have changed */
 };
 
 #define FETCHER_FOREVER INT64_MAX
@@ -123,10 +123,10 @@ struct fetcher {
   } state;
   unsigned current; /* index into sources */
   size_t promised;  /* bytes reserved in the memory budget */
-  bool is_hurried;
+  bool stops_waiting;
   int64_t waits_since_us; /* 0: not waiting */
   ev_timer timer;
-  struct topic_load look;
+  struct topic_load load;
   struct read_request read;
 };
 

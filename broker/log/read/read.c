@@ -1,5 +1,4 @@
-/* Readers and their queries. Owns the read sessions; must never hold a reader for data that may
- * come later: waiting is the caller's business (wake.h). */
+/* A read returns the records that exist now. Waiting for more is up to the caller (log/wake.h). */
 #include "log/read/read.h"
 
 #include <ev.h>
@@ -19,11 +18,10 @@
 #include "log/read/tail_cache.h"
 #include "log/wake.h"
 
-#define QUERIES_PER_SESSION 4u    /* in flight; more wait and are shared meanwhile */
-#define QUERY_MAX_BYTES (8 << 20) /* a longer read is made of several queries */
+#define QUERIES_PER_CONNECTION 4u /* in flight; further ones queue and can be shared */
+#define QUERY_MAX_BYTES (8 << 20) /* larger reads take several queries */
 
-/* Of what comes next for readers that go on, so much is fetched at a time, and begun when the cache
- * has less than that. */
+/* Read-ahead size for sequential readers. It starts when less than this is cached ahead of them. */
 #define READ_AHEAD_BYTES (1 << 20)
 
 struct query_key {
@@ -34,23 +32,23 @@ struct query_key {
   int32_t known_epoch;
 };
 
-/* One fetch, on its way or waiting for a session. */
+/* A fetch query, queued or in flight. */
 struct query {
-  struct db_queue_item queued; /* first; its deadline is that of the first reader to give up */
+  struct db_queue_item queued; /* first; has the earliest deadline of its readers */
   struct db_batch batch;
   struct read_pool *pool;
   struct query_key key;
   int64_t max_records, max_bytes;
-  bool is_ahead; /* sent for nobody; readers that come until it is answered wait for it */
+  bool is_ahead; /* read-ahead; readers may join until it completes */
   struct read_request *readers;
   union db_scalar scalars[FETCH_PARAMETERS];
   struct db_parameter parameters[FETCH_PARAMETERS];
   struct db_call call;
-  struct fetch_rows answer;
+  struct fetch_rows fetched;
   UT_hash_handle hh;
 };
 
-/* The slow look at every waited-for partition: one query for all of them. */
+/* The fallback poll: one query for all partitions that have waiters. */
 struct poll {
   struct db_batch batch; /* first */
   struct read_pool *pool;
@@ -63,12 +61,12 @@ struct poll {
 
 struct read_pool {
   struct read_options options;
-  struct db_queue *lane;
+  struct db_queue *queue;
   struct read_request *arrived;
   struct read_request **arrived_tail;
-  struct query *unsent; /* hash by key of the queries in the lane that may be joined */
-  struct query *ahead;  /* hash by key of those that read ahead, until they are answered */
-  struct deferred turn; /* reads of one turn share queries */
+  struct query *unsent;     /* by key: queued queries that can be joined */
+  struct query *ahead;      /* by key: unfinished read-ahead queries */
+  struct deferred deferred; /* reads of one loop iteration share queries */
   ev_timer poll_timer;
   struct poll poll;
   struct metric_series *queries_total;
@@ -81,8 +79,8 @@ static bool wants_more(const struct read_request *request) {
   return request->records < request->max_records && request->bytes < request->max_bytes;
 }
 
-/* Takes a batch when it continues what the reader has. False when it does not, when no more is
- * wanted, and when it is not decided whether a reader of committed records may see it. */
+/* Adds a batch to the result. False if the reader has enough, is past the batch, or is
+ * read_committed and the batch is undecided. */
 static bool take_batch(struct read_request *request, struct log_batch *batch) {
   if (!wants_more(request) || batch->last_offset < request->next_offset) return false;
   if (request->committed && log_batch_is_undecided(batch)) return false;
@@ -92,8 +90,7 @@ static bool take_batch(struct read_request *request, struct log_batch *batch) {
         memory_resize(request->batches, request->batch_capacity * sizeof *request->batches);
   }
   request->batches[request->batch_count++] = log_batch_retain(batch);
-  /* Where compaction left holes, fewer records are skipped than offsets: at worst one batch more is
-   * taken. */
+  /* After compaction, fewer records than offsets are skipped. At worst one extra batch is read. */
   int64_t skipped = request->next_offset - batch->base_offset;
   int64_t records = (int64_t)batch->record_count - (skipped > 0 ? skipped : 0);
   request->records += records > 0 ? records : 0;
@@ -135,7 +132,7 @@ static struct query *create_query(struct read_pool *pool, struct query_key key,
   struct query *query = memory_allocate_zeroed(1, sizeof *query);
   query->pool = pool;
   query->key = key;
-  db_queue_submit(pool->lane, &query->queued, deadline_us);
+  db_queue_submit(pool->queue, &query->queued, deadline_us);
   return query;
 }
 
@@ -149,7 +146,7 @@ static struct query *find_or_add_query(struct read_pool *pool, const struct read
   return query;
 }
 
-/* Nobody can join it any more. */
+/* Prevents further readers from joining. */
 static void close_query(struct query *query) {
   if (query->is_ahead) {
     HASH_DEL(query->pool->ahead, query);
@@ -176,10 +173,9 @@ static void join_query(struct read_pool *pool, struct read_request *request) {
   add_reader(query, request);
 }
 
-/* What is undecided never comes from the cache: a reader of committed records is served below the
- * stable offset as far as it is known. That offset never falls, and it lies beyond every batch that
- * begins below or at it and whose own transaction, if any, is decided. */
-static void look_in_cache(struct read_pool *pool, struct read_request *request) {
+/* A read_committed reader is served from the cache only below the known last stable offset. That
+ * offset never decreases, and can be advanced past any decided batch that starts at or below it. */
+static void read_from_cache(struct read_pool *pool, struct read_request *request) {
   struct tail_cache *cache = pool->options.cache;
   int64_t known = request->committed ? tail_cache_stable(cache, request->log_id, request->partition)
                                      : INT64_MAX;
@@ -200,7 +196,7 @@ static bool has_everything(const struct read_request *request) {
   return !wants_more(request) || (request->known_end && request->next_offset >= request->known_end);
 }
 
-/* What is below the stable offset is the same for every reader. */
+/* Records below the last stable offset are the same at both isolation levels. */
 static struct query *find_query_ahead(struct read_pool *pool, const struct read_request *request,
                                       int64_t offset) {
   struct query_key key = query_key_of(request, offset, true);
@@ -209,9 +205,9 @@ static struct query *find_query_ahead(struct read_pool *pool, const struct read_
   return query;
 }
 
-/* Who went on where cached records end will do so again, and PostgreSQL can look for what comes
- * next while the reader is busy with what it has. Only what is known to be there is asked for, and
- * nothing where the cache is so short that it has forgotten what the reader had before. */
+/* Prefetches for a sequential reader while it processes its current result. Only records known to
+ * exist are requested. Skipped if the reader's previous batch was already evicted, which means that
+ * the cache is too small. */
 static void read_ahead(struct read_pool *pool, const struct read_request *request) {
   struct tail_cache *cache = pool->options.cache;
   int64_t log_id = request->log_id;
@@ -232,13 +228,13 @@ static void read_ahead(struct read_pool *pool, const struct read_request *reques
   HASH_ADD(hh, pool->ahead, key, sizeof query->key, query);
 }
 
-/* Serves a reader from the cache when it has everything; else joins it to a query for the rest. */
+/* Serves a reader from the cache, and joins it to a query for any remainder. */
 static void read_serve_request(struct read_pool *pool, struct read_request *request) {
   if (request->needs_bounds) {
     join_query(pool, request);
     return;
   }
-  look_in_cache(pool, request);
+  read_from_cache(pool, request);
   struct query *ahead = find_query_ahead(pool, request, request->next_offset);
   if (has_everything(request)) {
     metric_add(pool->cache_hits_total, 1);
@@ -252,7 +248,7 @@ static void read_serve_request(struct read_pool *pool, struct read_request *requ
 }
 
 static void free_query(struct query *query) {
-  fetch_rows_release(&query->answer);
+  fetch_rows_release(&query->fetched);
   free(query);
 }
 
@@ -270,7 +266,7 @@ static void fail_query(struct query *query, enum read_status status, const char 
   free_query(query);
 }
 
-/* ------------------------------------------------------------------ answers */
+/* ------------------------------------------------------------------ results */
 
 static struct query *query_of_batch(struct db_batch *batch) {
   return (struct query *)((char *)batch - offsetof(struct query, batch));
@@ -279,15 +275,15 @@ static struct query *query_of_batch(struct db_batch *batch) {
 static void read_on_query_result(struct db_batch *batch, unsigned call, const PGresult *result) {
   struct query *query = query_of_batch(batch);
   (void)call;
-  fetch_read_result(result, query->key.log_id, (int32_t)query->key.partition, &query->answer);
+  fetch_read_result(result, query->key.log_id, (int32_t)query->key.partition, &query->fetched);
 }
 
-static void answer_reader(struct read_pool *pool, struct read_request *request,
-                          const struct fetch_rows *answer) {
+static void complete_reader(struct read_pool *pool, struct read_request *request,
+                            const struct fetch_rows *fetched) {
   unsigned before = request->batch_count;
-  for (unsigned i = 0; i < answer->batch_count; i++) take_batch(request, answer->batches[i]);
+  for (unsigned i = 0; i < fetched->batch_count; i++) take_batch(request, fetched->batches[i]);
   bool progressed = request->batch_count > before;
-  int64_t limit = request->committed ? answer->stable_offset : answer->end_offset;
+  int64_t limit = request->committed ? fetched->stable_offset : fetched->end_offset;
   if (progressed && wants_more(request) && request->next_offset < limit) {
     read_serve_request(pool, request);
     return;
@@ -295,53 +291,52 @@ static void answer_reader(struct read_pool *pool, struct read_request *request,
   read_ahead(pool, request);
   finish_reader(request, &(struct read_result){.status = READ_OK,
                                                .bounds_known = true,
-                                               .earliest_offset = answer->earliest_offset,
-                                               .end_offset = answer->end_offset,
-                                               .stable_offset = answer->stable_offset,
-                                               .log_end_offset = answer->log_end_offset,
-                                               .log_epoch = answer->log_epoch,
-                                               .known_epoch_end = answer->known_epoch_end,
+                                               .earliest_offset = fetched->earliest_offset,
+                                               .end_offset = fetched->end_offset,
+                                               .stable_offset = fetched->stable_offset,
+                                               .log_end_offset = fetched->log_end_offset,
+                                               .log_epoch = fetched->log_epoch,
+                                               .known_epoch_end = fetched->known_epoch_end,
                                                .reason = ""});
 }
 
 static void query_committed(struct query *query) {
   struct read_pool *pool = query->pool;
-  if (query->answer.malformed) {
+  if (query->fetched.malformed) {
     fail_query(query, READ_FAILED, "the stored records cannot be read");
     return;
   }
-  if (!query->answer.log_is_current) {
+  if (!query->fetched.log_is_current) {
     tail_cache_drop_log(pool->options.cache, query->key.log_id);
     fail_query(query, READ_STALE, "the topic was deleted or truncated");
     return;
   }
   tail_cache_trim(pool->options.cache, query->key.log_id, (int32_t)query->key.partition,
-                  query->answer.earliest_offset);
+                  query->fetched.earliest_offset);
   int64_t from_offset = query->key.offset;
-  for (unsigned i = 0; i < query->answer.batch_count; i++) {
-    struct log_batch *batch = query->answer.batches[i];
+  for (unsigned i = 0; i < query->fetched.batch_count; i++) {
+    struct log_batch *batch = query->fetched.batches[i];
     if (from_offset > batch->base_offset) from_offset = batch->base_offset;
     tail_cache_insert(pool->options.cache, batch, from_offset);
     from_offset = batch->last_offset + 1;
   }
   tail_cache_raise_stable(pool->options.cache, query->key.log_id, (int32_t)query->key.partition,
-                          query->answer.stable_offset);
+                          query->fetched.stable_offset);
   struct read_request *request = query->readers;
   query->readers = NULL;
   while (request) {
     struct read_request *next = request->next;
     if (query->is_ahead) {
-      read_serve_request(pool, request); /* it may know of more than this query could see */
+      read_serve_request(pool, request); /* it may know of records that this query missed */
     } else {
-      answer_reader(pool, request, &query->answer);
+      complete_reader(pool, request, &query->fetched);
     }
     request = next;
   }
   free_query(query);
 }
 
-/* The session ended before the answer. Asking again changes nothing, so the readers do, in a new
- * query. */
+/* The connection was lost. Reads are idempotent, so the readers join a new query. */
 static void repeat_query(struct query *query) {
   struct read_request *request = query->readers;
   query->readers = NULL;
@@ -367,17 +362,17 @@ static void read_on_query_done(struct db_batch *batch, enum db_outcome outcome,
   } else {
     fail_query(query, READ_UNAVAILABLE, failure->message);
   }
-  db_queue_dispatch(pool->lane);
+  db_queue_dispatch(pool->queue);
 }
 
 /* ------------------------------------------------------------------ sending */
 
-static bool send_query(void *owner, struct db_connection *session) {
+static bool send_query(void *owner, struct db_connection *connection) {
   struct read_pool *pool = owner;
-  struct db_queue_item *queued = db_queue_next(pool->lane, NULL);
+  struct db_queue_item *queued = db_queue_next(pool->queue, NULL);
   if (queued == NULL) return false;
   struct query *query = (struct query *)queued;
-  db_queue_take(pool->lane, queued);
+  db_queue_take(pool->queue, queued);
   if (!query->is_ahead) close_query(query);
   struct db_parameter *p = query->parameters;
   union db_scalar *s = query->scalars;
@@ -395,11 +390,11 @@ static bool send_query(void *owner, struct db_connection *session) {
   query->batch.results_on_worker = true;
   query->batch.on_done = read_on_query_done;
   metric_add(pool->queries_total, 1);
-  db_connection_send(session, &query->batch, &query->call, 1);
+  db_connection_send(connection, &query->batch, &query->call, 1);
   return true;
 }
 
-static void read_on_turn_end(void *owner) {
+static void read_on_iteration_end(void *owner) {
   struct read_pool *pool = owner;
   struct read_request *request = pool->arrived;
   pool->arrived = NULL;
@@ -409,7 +404,7 @@ static void read_on_turn_end(void *owner) {
     read_serve_request(pool, request);
     request = next;
   }
-  db_queue_dispatch(pool->lane);
+  db_queue_dispatch(pool->queue);
 }
 
 void read_submit(struct read_pool *pool, struct read_request *request) {
@@ -420,12 +415,12 @@ void read_submit(struct read_pool *pool, struct read_request *request) {
   request->next = NULL;
   *pool->arrived_tail = request;
   pool->arrived_tail = &request->next;
-  deferred_schedule(&pool->turn);
+  deferred_schedule(&pool->deferred);
 }
 
 /* ------------------------------------------------------------------ deadlines */
 
-/* Readers of one query have deadlines of their own: it goes on while one has time left. */
+/* Fails the readers whose deadline has passed. The query continues for the others. */
 static void expire_readers(struct query *query) {
   int64_t now = clock_monotonic_us();
   struct read_request *request = query->readers;
@@ -448,14 +443,14 @@ static void end_query(void *owner, struct db_queue_item *queued, enum db_queue_e
   struct query *query = (struct query *)queued;
   if (end == DB_QUEUE_TIMED_OUT) expire_readers(query);
   if (end == DB_QUEUE_TIMED_OUT && query->readers) {
-    db_queue_requeue(pool->lane, queued);
+    db_queue_requeue(pool->queue, queued);
     return;
   }
   close_query(query);
   fail_query(query, READ_UNAVAILABLE, reason);
 }
 
-/* ------------------------------------------------------------------ the slow look */
+/* ------------------------------------------------------------------ fallback poll */
 
 static void add_partition(void *context, int64_t log_id, int32_t partition) {
   struct poll *poll = context;
@@ -491,8 +486,8 @@ static void read_on_poll(struct ev_loop *loop, ev_timer *timer, int events) {
   (void)loop;
   (void)events;
   size_t count = wake_partition_count(pool->options.wake);
-  struct db_connection *session = db_queue_connection(pool->lane);
-  if (count == 0 || poll->in_flight || session == NULL) return;
+  struct db_connection *connection = db_queue_connection(pool->queue);
+  if (count == 0 || poll->in_flight || connection == NULL) return;
   db_array_begin(&poll->logs, DB_INT8);
   db_array_begin(&poll->partitions, DB_INT4);
   wake_each_partition(pool->options.wake, add_partition, poll);
@@ -500,10 +495,10 @@ static void read_on_poll(struct ev_loop *loop, ev_timer *timer, int events) {
   poll->parameters[1] = db_array_parameter(&poll->partitions);
   poll->call = (struct db_call){.statement = STATEMENT_ENDS, .parameters = poll->parameters};
   poll->in_flight = true;
-  db_connection_send(session, &poll->batch, &poll->call, 1);
+  db_connection_send(connection, &poll->batch, &poll->call, 1);
 }
 
-/* ------------------------------------------------------------------ life */
+/* ------------------------------------------------------------------ lifecycle */
 
 struct read_pool *read_pool_open(const struct read_options *options) {
   static const char *const setup[] = {"SET default_transaction_read_only = on", NULL};
@@ -521,27 +516,27 @@ struct read_pool *read_pool_open(const struct read_options *options) {
                                  "Reads served wholly from the tail cache.", NULL, NULL),
                   NULL, NULL);
   double interval = (double)options->poll_interval_ms / 1000.0;
-  deferred_init(&pool->turn, options->database->loop, read_on_turn_end, pool);
+  deferred_init(&pool->deferred, options->database->loop, read_on_iteration_end, pool);
   ev_timer_init(&pool->poll_timer, read_on_poll, interval, interval);
   pool->poll_timer.data = pool;
   ev_timer_start(options->database->loop, &pool->poll_timer);
-  pool->lane = db_queue_open(&(struct db_queue_options){.database = options->database,
-                                                        .statements = read_statements,
-                                                        .statement_count = READ_STATEMENT_COUNT,
-                                                        .setup = setup,
-                                                        .connections = options->connections,
-                                                        .depth = QUERIES_PER_SESSION,
-                                                        .send = send_query,
-                                                        .end = end_query,
-                                                        .owner = pool});
+  pool->queue = db_queue_open(&(struct db_queue_options){.database = options->database,
+                                                         .statements = read_statements,
+                                                         .statement_count = READ_STATEMENT_COUNT,
+                                                         .setup = setup,
+                                                         .connections = options->connections,
+                                                         .depth = QUERIES_PER_CONNECTION,
+                                                         .send = send_query,
+                                                         .end = end_query,
+                                                         .owner = pool});
   return pool;
 }
 
 void read_pool_close(struct read_pool *pool) {
-  deferred_stop(&pool->turn);
+  deferred_stop(&pool->deferred);
   ev_timer_stop(pool->options.database->loop, &pool->poll_timer);
   fail_readers(pool->arrived, READ_UNAVAILABLE, "the node is stopping");
-  db_queue_close(pool->lane);
+  db_queue_close(pool->queue);
   db_array_release(&pool->poll.logs);
   db_array_release(&pool->poll.partitions);
   free(pool);

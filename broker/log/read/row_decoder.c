@@ -1,4 +1,3 @@
-/* Decodes rows of pgcursus.fetch_batches(). Pure but for memory. */
 #include "log/read/row_decoder.h"
 
 #include <stdlib.h>
@@ -6,7 +5,7 @@
 #include "base/memory.h"
 #include "base/report.h"
 
-/* The order of fetch_column below. */
+/* The columns of STATEMENT_FETCH must match enum fetch_column. */
 const struct db_statement read_statements[READ_STATEMENT_COUNT] = {
     [STATEMENT_FETCH] =
         {"fetch",
@@ -57,9 +56,9 @@ static enum transaction_decision read_decision(struct slice state) {
   return TRANSACTION_UNDECIDED;
 }
 
-/* A merged row makes a batch of each of its delays at most, and each of these takes four bytes at
- * least. */
-static size_t most_batches(const PGresult *result) {
+/* An upper bound: a merged row yields at most one batch per delay, and a delay takes at least four
+ * bytes. */
+static size_t max_batches(const PGresult *result) {
   size_t count = 0;
   for (int row = 0; row < PQntuples(result); row++) {
     count += 1 + db_get_bytes(result, row, FETCH_APPEND_DELAYS).length / 4;
@@ -67,7 +66,7 @@ static size_t most_batches(const PGresult *result) {
   return count;
 }
 
-/* Returns how many batches the row has; 0 when it is damaged. */
+/* Returns the number of batches in the row; 0 if it is corrupt. */
 static unsigned read_batches(const PGresult *result, int row, int64_t log_id, int32_t partition,
                              struct log_batch **batches) {
   struct log_batch source = {
@@ -98,34 +97,34 @@ static unsigned read_batches(const PGresult *result, int row, int64_t log_id, in
 }
 
 void fetch_read_result(const PGresult *result, int64_t log_id, int32_t partition,
-                       struct fetch_rows *answer) {
+                       struct fetch_rows *fetched) {
   int rows = PQntuples(result);
-  answer->malformed = rows == 0;
+  fetched->malformed = rows == 0;
   if (rows == 0) return;
-  answer->log_is_current = db_get_bool(result, 0, FETCH_LOG_IS_CURRENT);
-  answer->earliest_offset = db_get_int8(result, 0, FETCH_EARLIEST_OFFSET);
-  answer->end_offset = db_get_int8(result, 0, FETCH_END_OFFSET);
-  answer->stable_offset = db_get_int8(result, 0, FETCH_STABLE_OFFSET);
-  answer->log_end_offset = db_get_int8(result, 0, FETCH_LOG_END_OFFSET);
-  answer->log_epoch = db_get_int4(result, 0, FETCH_LOG_EPOCH);
-  answer->known_epoch_end = db_get_int8(result, 0, FETCH_KNOWN_EPOCH_END);
-  answer->batches = memory_allocate(most_batches(result) * sizeof *answer->batches);
+  fetched->log_is_current = db_get_bool(result, 0, FETCH_LOG_IS_CURRENT);
+  fetched->earliest_offset = db_get_int8(result, 0, FETCH_EARLIEST_OFFSET);
+  fetched->end_offset = db_get_int8(result, 0, FETCH_END_OFFSET);
+  fetched->stable_offset = db_get_int8(result, 0, FETCH_STABLE_OFFSET);
+  fetched->log_end_offset = db_get_int8(result, 0, FETCH_LOG_END_OFFSET);
+  fetched->log_epoch = db_get_int4(result, 0, FETCH_LOG_EPOCH);
+  fetched->known_epoch_end = db_get_int8(result, 0, FETCH_KNOWN_EPOCH_END);
+  fetched->batches = memory_allocate(max_batches(result) * sizeof *fetched->batches);
   for (int row = 0; row < rows; row++) {
     if (db_is_null(result, row, FETCH_BASE_OFFSET)) continue;
     unsigned count =
-        read_batches(result, row, log_id, partition, answer->batches + answer->batch_count);
+        read_batches(result, row, log_id, partition, fetched->batches + fetched->batch_count);
     if (count == 0) {
-      answer->malformed = true;
+      fetched->malformed = true;
       report_event(REPORT_ERROR, "a row of record_batches is damaged", NULL);
       return;
     }
-    answer->batch_count += count;
+    fetched->batch_count += count;
   }
 }
 
-void fetch_rows_release(struct fetch_rows *answer) {
-  for (unsigned i = 0; i < answer->batch_count; i++) log_batch_release(answer->batches[i]);
-  free(answer->batches);
-  answer->batches = NULL;
-  answer->batch_count = 0;
+void fetch_rows_release(struct fetch_rows *fetched) {
+  for (unsigned i = 0; i < fetched->batch_count; i++) log_batch_release(fetched->batches[i]);
+  free(fetched->batches);
+  fetched->batches = NULL;
+  fetched->batch_count = 0;
 }

@@ -27,8 +27,8 @@ struct fetch_rows {
 
 /* Decodes a result of STATEMENT_FETCH, copying the data. */
 void fetch_read_result(const PGresult *result, int64_t log_id, int32_t partition,
-                       struct fetch_rows *answer);
+                       struct fetch_rows *fetched);
 
-void fetch_rows_release(struct fetch_rows *answer);
+void fetch_rows_release(struct fetch_rows *fetched);
 
 #endif

@@ -1,4 +1,3 @@
-/* Decodes the rows of pgcursus.read_stream_page(). Pure. */
 #include "log/read/stream_page.h"
 
 #include "db/array.h"
@@ -37,7 +36,7 @@ enum stream_page_column {
   STREAM_PAGE_PAYLOAD_DIGESTS,
 };
 
-/* Numbers of which only the first is given when the others follow it directly. */
+/* A single-element array stands for consecutive numbers from that element on. */
 static bool is_run(struct slice numbers, int64_t *first) {
   struct cursor cursor;
   if (db_array_open(&cursor, numbers) != 1) return false;
@@ -45,7 +44,7 @@ static bool is_run(struct slice numbers, int64_t *first) {
   return true;
 }
 
-/* False when they are damaged. */
+/* False if the row is corrupt. */
 static bool read_events(const PGresult *result, int row, struct stream_page *page) {
   static const struct {
     enum column column;

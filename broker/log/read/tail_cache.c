@@ -1,5 +1,5 @@
-/* The tail cache: one ordered list of batches a partition, one list of all in order of insertion.
- * Owns references, never batches; does no I/O. */
+/* Each partition has an array of batches sorted by offset. A global list keeps the insertion order
+ * for eviction. */
 #include "log/read/tail_cache.h"
 
 #include <stdlib.h>
@@ -17,7 +17,7 @@ struct partition_key {
 struct entry {
   struct log_batch *batch;
   struct partition_tail *tail;
-  int64_t from_offset; /* the batch is what a reader finds from here on */
+  int64_t from_offset; /* lookups from this offset on find the batch */
   size_t memory;
   struct entry *prev, *next; /* in order of insertion */
 };
@@ -29,14 +29,14 @@ struct partition_tail {
   struct entry **entries;
   size_t first, count, capacity;
   int64_t stable_offset;
-  int64_t floor; /* nothing that begins below is taken */
+  int64_t floor; /* batches that start below it are rejected */
   UT_hash_handle hh;
 };
 
 struct tail_cache {
   size_t limit;
   size_t memory;
-  bool is_deaf; /* not told what is trimmed */
+  bool is_disabled; /* not receiving notifications */
   struct partition_tail *partitions;
   struct entry *oldest; /* utlist head */
 };
@@ -69,8 +69,7 @@ static size_t upper_bound(const struct partition_tail *tail, int64_t offset) {
   return low;
 }
 
-/* The position of the entry that a reader finds at `offset`; that of no entry when it is not there.
- */
+/* The position of the entry for `offset`, or tail->count if there is none. */
 static size_t find_position(const struct partition_tail *tail, int64_t offset) {
   size_t next = upper_bound(tail, offset);
   struct entry **entries = tail->entries + tail->first;
@@ -106,8 +105,8 @@ static void remove_entry(struct tail_cache *cache, struct entry *entry) {
   if (position == 0) {
     tail->first++;
   } else {
-    struct entry **place = &tail->entries[tail->first + position];
-    memmove(place, place + 1, (tail->count - position - 1) * sizeof *place);
+    struct entry **slot = &tail->entries[tail->first + position];
+    memmove(slot, slot + 1, (tail->count - position - 1) * sizeof *slot);
   }
   tail->count--;
   cache->memory -= entry->memory;
@@ -121,7 +120,7 @@ static void remove_entry(struct tail_cache *cache, struct entry *entry) {
   }
 }
 
-/* What is known of a partition stays when its batches have gone; it costs little. */
+/* Eviction keeps a partition's small metadata. Only this function removes it. */
 static void remove_partition(struct tail_cache *cache, struct partition_tail *tail) {
   while (tail->count) remove_entry(cache, tail->entries[tail->first]);
   HASH_DEL(cache->partitions, tail);
@@ -150,9 +149,9 @@ static struct partition_tail *get_partition(struct tail_cache *cache, int64_t lo
   return tail;
 }
 
-/* One batch must not sweep everything else out. */
+/* One batch must not evict everything else. */
 bool tail_cache_takes(const struct tail_cache *cache, size_t memory) {
-  return memory <= cache->limit / 4 && !cache->is_deaf;
+  return memory <= cache->limit / 4 && !cache->is_disabled;
 }
 
 void tail_cache_insert(struct tail_cache *cache, struct log_batch *batch, int64_t from_offset) {
@@ -173,9 +172,9 @@ void tail_cache_insert(struct tail_cache *cache, struct log_batch *batch, int64_
   entry->from_offset = from_offset;
   entry->memory = sizeof *entry + sizeof entry + batch->memory;
   make_room(tail);
-  struct entry **place = &tail->entries[tail->first + position];
-  memmove(place + 1, place, (tail->count - position) * sizeof *place);
-  *place = entry;
+  struct entry **slot = &tail->entries[tail->first + position];
+  memmove(slot + 1, slot, (tail->count - position) * sizeof *slot);
+  *slot = entry;
   tail->count++;
   DL_APPEND(cache->oldest, entry);
   cache->memory += entry->memory;
@@ -204,14 +203,14 @@ void tail_cache_trim(struct tail_cache *cache, int64_t log_id, int32_t partition
   while (tail->count && tail->entries[tail->first]->batch->base_offset < offset) {
     remove_entry(cache, tail->entries[tail->first]);
   }
-  /* Who reads there is to be told that it has gone. */
+  /* A read below the offset must miss, so that it learns of the removal. */
   struct entry *first = tail->count ? tail->entries[tail->first] : NULL;
   if (first && first->from_offset < offset) first->from_offset = offset;
 }
 
 void tail_cache_set_listening(struct tail_cache *cache, bool listening) {
   if (!listening) tail_cache_clear(cache);
-  cache->is_deaf = !listening;
+  cache->is_disabled = !listening;
 }
 
 void tail_cache_drop_log(struct tail_cache *cache, int64_t log_id) {

@@ -1,4 +1,4 @@
-/* Decides by batch: all records of a batch have one fate. */
+/* Visibility is decided per batch, since its records belong to one transaction. */
 #include "log/read/visible.h"
 
 #include <stdlib.h>

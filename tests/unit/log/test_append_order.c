@@ -278,7 +278,7 @@ struct world {
   int64_t revision;
   int64_t stored[PARTITIONS]; /* the last sequence */
   unsigned troubles;          /* still to come */
-  unsigned lanes;
+  unsigned connections;
 };
 
 static bool is_trouble(struct world *world, unsigned one_in) {
@@ -321,7 +321,7 @@ static void answer_group(struct world *world, struct db_connection *connection) 
 }
 
 static void answer_anybody(struct world *world) {
-  for (unsigned i = 1; i <= world->lanes; i++) {
+  for (unsigned i = 1; i <= world->connections; i++) {
     lane = db_fixture[i];
     if (lane->in_flight && noise_below(&world->noise, 4) > 0) answer_group(world, lane);
   }
@@ -344,8 +344,8 @@ static void answer_anybody(struct world *world) {
   }
 }
 
-static void submit_and_check_order(unsigned lanes) {
-  struct world world = {.noise = 5, .revision = 1, .troubles = 150, .lanes = lanes};
+static void submit_and_check_order(unsigned connections) {
+  struct world world = {.noise = 5, .revision = 1, .troubles = 150, .connections = connections};
   int64_t sequences[PARTITIONS] = {0};
   const int64_t limit_us = clock_monotonic_us() + 20000000;
   while (used < MOST || append_pending(append)) {

@@ -30,7 +30,7 @@ void watermarks_advance(struct watermarks *watermarks, int64_t log_id, int32_t p
            partition);
 }
 
-int append_fixture_open(unsigned lanes, size_t max_bytes, unsigned max_items) {
+int append_fixture_open(unsigned connections, size_t max_bytes, unsigned max_items) {
   db_fixture_begin();
   cache = tail_cache_create(1 << 20);
   wake = wake_create();
@@ -41,16 +41,16 @@ int append_fixture_open(unsigned lanes, size_t max_bytes, unsigned max_items) {
   append = append_open(&(struct append_options){.database = &database,
                                                 .cache = cache,
                                                 .topics = topics,
-                                                .lanes = lanes,
-                                                .waiting_sessions = 2,
-                                                .group_max_bytes = max_bytes,
-                                                .group_max_items = max_items,
+                                                .connections = connections,
+                                                .lock_wait_connections = 2,
+                                                .batch_max_bytes = max_bytes,
+                                                .batch_max_items = max_items,
                                                 .min_insync_replicas = 1,
                                                 .lock_timeout_ms = 1000});
   queries = db_fixture[0];
   lane = db_fixture[1];
-  scout = db_fixture[1 + 2 * lanes];
-  waiting = db_fixture[2 + 2 * lanes];
+  scout = db_fixture[1 + 2 * connections];
+  waiting = db_fixture[2 + 2 * connections];
   db_fixture_connect();
   return 0;
 }

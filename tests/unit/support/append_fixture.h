@@ -36,7 +36,7 @@ extern struct db_connection *waiting; /* waits for one */
 extern struct db_connection *queries; /* reads definitions */
 
 /* For a test's set-up; topics are named "t" and belong to log 1 in revision 1. */
-int append_fixture_open(unsigned lanes, size_t max_bytes, unsigned max_items);
+int append_fixture_open(unsigned connections, size_t max_bytes, unsigned max_items);
 int append_fixture_close(void **state);
 
 void note_answer(struct append_item *item, const struct append_result *result);
