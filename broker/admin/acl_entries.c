@@ -139,16 +139,17 @@ const char *acl_change_add(struct acl_change *change, const struct acl_numbers *
   bool is_known = read_parts(numbers, message, parts);
   for (int part = 0; part < ACL_PARTS; part++) {
     if (!is_known || parts[part].length == 0) {
-      return "an entry is about one thing: no part may be any";
+      return "invalid ACL entry: every field must have a specific, non-empty value";
     }
-    if (!classic_name_is_valid(parts[part])) return "an entry is made of text";
+    if (!classic_name_is_valid(parts[part]))
+      return "invalid ACL entry: fields must be UTF-8 text of at most 1000 bytes";
   }
   if (message->principal.length <= 5 || !begins_with(message->principal, slice_text("User:"))) {
-    return "a principal begins with User:";
+    return "invalid ACL principal: expected the form User:NAME";
   }
   if (slice_equals_text(parts[ACL_PART_RESOURCE], "cluster") &&
       !slice_equals_text(message->name, "kafka-cluster")) {
-    return "the cluster's name is kafka-cluster";
+    return "invalid ACL entry: the cluster resource must be named kafka-cluster";
   }
   for (int part = 0; part < ACL_PARTS; part++) {
     db_array_add_bytes(&change->parts[part], parts[part]);

@@ -51,7 +51,7 @@ void login_report_failure(struct login_report *report, struct slice address,
     report->others++;
     return;
   }
-  report_event(REPORT_WARN, "a login was refused: no such principal, or another token", "address",
+  report_event(REPORT_WARN, "authentication failed: invalid user name or password", "address",
                wanted.address, "principal", wanted.principal, NULL);
   failure = memory_allocate(sizeof *failure);
   *failure = wanted;
@@ -62,8 +62,8 @@ void login_report_failure(struct login_report *report, struct slice address,
 static void log_repeats(unsigned long count, const char *address, const char *principal) {
   char text[24];
   snprintf(text, sizeof text, "%lu", count);
-  report_event(REPORT_WARN, "more logins were refused within a minute", "logins", text, "address",
-               address, "principal", principal, NULL);
+  report_event(REPORT_WARN, "repeated authentication failures in the last minute", "logins", text,
+               "address", address, "principal", principal, NULL);
 }
 
 /* Keeps the entries that failed again, so that their next failure is not logged as a first one. */

@@ -259,25 +259,23 @@ static void report_users(struct users *users, bool was_required) {
   char count[16];
   snprintf(count, sizeof count, "%u", stored);
   if (users->is_required && !was_required && !users->options.is_enabled) {
-    report_event(
-        REPORT_WARN,
-        "clients must log in, though enable_sasl is off here: this database requires it since "
-        "a node with enable_sasl has used it",
-        NULL);
+    report_event(REPORT_WARN,
+                 "authentication is required although enable_sasl is off, because a broker with "
+                 "enable_sasl has used this database",
+                 NULL);
   }
   if (users_must_log_in(users)) {
     report_event(REPORT_INFO, "users read from the database", "users", count, NULL);
     if (stored || users->configured) return;
     report_event(REPORT_WARN,
-                 "there is no user, so nobody can log in: add one with `pgcursus user add`, or to "
-                 "sasl_users",
+                 "authentication is required but no users exist; add one with `pgcursus user add` "
+                 "or in sasl_users",
                  NULL);
   } else if (stored) {
-    report_event(
-        REPORT_WARN,
-        "EVERY CLIENT IS AN ADMINISTRATOR: there are users in the database, but no node asks "
-        "for them; start with enable_sasl",
-        "users", count, NULL);
+    report_event(REPORT_WARN,
+                 "EVERY CLIENT IS AN ADMINISTRATOR: the database has users, but authentication is "
+                 "disabled; set enable_sasl",
+                 "users", count, NULL);
   }
 }
 
@@ -516,9 +514,9 @@ struct users *users_open(const struct users_options *options) {
   random_bytes(users->salt_secret, sizeof users->salt_secret);
   users->queue = login_queue_create();
   users->report = login_report_open(options->loop);
-  struct metric *logins =
-      metric_counter("pgcursus_logins_total", "Logins decided, by outcome (accepted or refused).",
-                     "outcome", NULL);
+  struct metric *logins = metric_counter(
+      "pgcursus_logins_total", "Authentication attempts, by outcome (accepted or rejected).",
+      "outcome", NULL);
   users->accepted = metric_with(logins, "accepted", NULL);
   users->rejected = metric_with(logins, "rejected", NULL);
   return users;

@@ -200,7 +200,7 @@ static void become_leader(struct housekeeping *housekeeping) {
   housekeeping->pause_until_us = now;
   for (unsigned i = 0; i < housekeeping->options.task_count; i++)
     housekeeping->tasks[i].due_us = now;
-  report_event(REPORT_INFO, "this node keeps house now", NULL);
+  report_event(REPORT_INFO, "this broker is now the housekeeping leader", NULL);
 }
 
 /* ------------------------------------------------------------------ results */
@@ -285,8 +285,9 @@ static void housekeeping_on_state(struct db_connection *connection, void *owner,
   struct housekeeping *housekeeping = owner;
   (void)connection;
   if (!ready && !housekeeping->was_reported_lost && !housekeeping->closing) {
-    report_event(REPORT_WARN, "the housekeeping session is lost; another node may take over",
-                 "reason", reason, NULL);
+    report_event(REPORT_WARN,
+                 "lost the housekeeping connection; another broker may become the leader", "reason",
+                 reason, NULL);
   }
   housekeeping->was_reported_lost = !ready;
   housekeeping->holds_lock = false;
@@ -302,23 +303,25 @@ static void housekeeping_on_state(struct db_connection *connection, void *owner,
 static const double step_bounds[] = {0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.2, 0.5, 1, 5};
 
 static void register_metrics(struct housekeeping *housekeeping) {
-  housekeeping->active = metric_with(
-      metric_gauge("pgcursus_housekeeping_active", "1 on the node that keeps house.", NULL, NULL),
-      NULL, NULL);
+  housekeeping->active =
+      metric_with(metric_gauge("pgcursus_housekeeping_active",
+                               "1 if this broker is the housekeeping leader.", NULL, NULL),
+                  NULL, NULL);
   struct metric *steps = metric_counter("pgcursus_housekeeping_steps_total",
                                         "Housekeeping transactions.", "task", NULL);
   struct metric *rows = metric_counter("pgcursus_housekeeping_rows_total",
                                        "Rows removed or changed by housekeeping.", "task", NULL);
   struct metric *records = metric_counter("pgcursus_housekeeping_records_total",
                                           "Records removed by housekeeping.", "task", NULL);
-  struct metric *bytes = metric_counter("pgcursus_housekeeping_bytes_total",
-                                        "Payloads and keys removed by housekeeping.", "task", NULL);
+  struct metric *bytes =
+      metric_counter("pgcursus_housekeeping_bytes_total",
+                     "Payload and key bytes removed by housekeeping.", "task", NULL);
   struct metric *errors =
       metric_counter("pgcursus_housekeeping_errors_total",
-                     "Housekeeping transactions that failed and are tried again.", "task", NULL);
-  struct metric *seconds = metric_histogram(
-      "pgcursus_housekeeping_step_seconds", "Time that a housekeeping transaction took.", "task",
-      NULL, step_bounds, sizeof step_bounds / sizeof *step_bounds);
+                     "Housekeeping transactions that failed and will be retried.", "task", NULL);
+  struct metric *seconds = metric_histogram("pgcursus_housekeeping_step_seconds",
+                                            "Duration of housekeeping transactions.", "task", NULL,
+                                            step_bounds, sizeof step_bounds / sizeof *step_bounds);
   for (unsigned i = 0; i < housekeeping->options.task_count; i++) {
     struct task_state *state = &housekeeping->tasks[i];
     state->steps = metric_with(steps, state->task->name, NULL);

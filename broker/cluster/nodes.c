@@ -156,11 +156,10 @@ static void warn_of_connection_usage(struct nodes *nodes, int connections) {
   snprintf(counts[0], sizeof counts[0], "%u", alive);
   snprintf(counts[1], sizeof counts[1], "%u", needed);
   snprintf(counts[2], sizeof counts[2], "%d", connections);
-  report_event(
-      REPORT_WARN,
-      "the brokers take most of PostgreSQL's connections, and others will be refused: raise "
-      "max_connections, or lower append_connections and read_connections",
-      "brokers", counts[0], "sessions", counts[1], "connections", counts[2], NULL);
+  report_event(REPORT_WARN,
+               "the brokers use most of PostgreSQL's connections, so other clients may be "
+               "rejected; raise max_connections, or lower append_connections and read_connections",
+               "brokers", counts[0], "sessions", counts[1], "connections", counts[2], NULL);
 }
 
 static void take_list(struct nodes *nodes, const PGresult *rows) {
@@ -209,10 +208,9 @@ static void note_registration(struct nodes *nodes, bool registered) {
   nodes->is_registered = registered;
   if (registered) nodes->is_dirty = true; /* otherwise listing and registering would alternate */
   if (!registered && !nodes->is_duplicate) {
-    report_event(
-        REPORT_ERROR,
-        "another node has this node id; give each its own with --broker-id or --advertised-host",
-        "node", nodes->options.node_id, NULL);
+    report_event(REPORT_ERROR,
+                 "broker id is already in use; set a unique --broker-id or --advertised-host",
+                 "node", nodes->options.node_id, NULL);
   }
   nodes->is_duplicate = !registered;
 }
@@ -246,8 +244,8 @@ static void nodes_on_done(struct db_batch *batch, enum db_outcome outcome,
   if (nodes->sent_statement == STATEMENT_LEAVE) nodes->is_registered = false;
   if (outcome == DB_ROLLED_BACK) {
     nodes->has_failed = true;
-    report_event(REPORT_WARN, "the registry of nodes cannot be read or written", "sqlstate",
-                 failure->sqlstate, "reason", failure->message, NULL);
+    report_event(REPORT_WARN, "could not access the broker registry", "sqlstate", failure->sqlstate,
+                 "reason", failure->message, NULL);
     if (nodes->sent_statement != STATEMENT_TERMINATE) return; /* the next tick tries again */
   }
   nodes_proceed(nodes);

@@ -231,16 +231,16 @@ static void write_groups(const struct stats_results *results, struct buffer *out
   static const char lag[] = "pgcursus_group_lag_records";
   static const char waits[] = "pgcursus_group_lag_seconds";
   char partition[12];
-  metrics_append_gauge(out, lag, "Records that a consumer group has not read yet.");
+  metrics_append_gauge(out, lag, "Consumer lag in records, by group and partition.");
   for (size_t i = 0; i < results->group_count; i++) {
     const struct stats_group *row = &results->groups[i];
     snprintf(partition, sizeof partition, "%d", row->partition);
     metrics_append_sample(out, lag, (double)row->lag, "group", row->group, "topic", row->topic,
                           "partition", partition, NULL);
   }
-  metrics_append_gauge(out, waits,
-                       "For how long the first record that a consumer group has not read is there, "
-                       "in the partition where it is longest.");
+  metrics_append_gauge(
+      out, waits,
+      "Age of the oldest record that a group has not consumed, across the topic's partitions.");
   double longest = 0;
   for (size_t i = 0; i < results->group_count; i++) {
     const struct stats_group *row = &results->groups[i], *next = row + 1;
@@ -268,12 +268,12 @@ static void write_topics(const struct stats_results *results, size_t limit, stru
   for (size_t i = 0; i < count; i++) topics[i] = &results->topics[i];
   qsort(topics, count, sizeof *topics, compare_sizes);
   if (count > limit) count = limit;
-  metrics_append_gauge(out, records, "Records that a topic holds, at most.");
+  metrics_append_gauge(out, records, "Records stored in a topic (upper bound).");
   for (size_t i = 0; i < count; i++) {
     metrics_append_sample(out, records, (double)topics[i]->records, "topic", topics[i]->topic,
                           NULL);
   }
-  metrics_append_gauge(out, bytes, "Payloads and keys that a topic holds, about.");
+  metrics_append_gauge(out, bytes, "Payload and key bytes stored in a topic (estimate).");
   for (size_t i = 0; i < count; i++) {
     metrics_append_sample(out, bytes, (double)topics[i]->bytes, "topic", topics[i]->topic, NULL);
   }
@@ -295,19 +295,19 @@ void stats_write_metrics(struct stats *stats, struct buffer *out) {
   size_t topics_omitted = results->topic_count > limit ? results->topic_count - limit : 0;
   write_gauge(out, "pgcursus_metrics_omitted_series",
               (double)(results->group_total - results->group_count + topics_omitted),
-              "Partitions of groups, and topics, beyond metrics_max_series.");
+              "Group partitions and topics omitted because of metrics_max_series.");
   write_gauge(out, "pgcursus_postgresql_connections", server->connections,
-              "Connections that PostgreSQL has, from whomever.");
+              "Open PostgreSQL connections, from all clients.");
   write_gauge(out, "pgcursus_postgresql_connections_max", server->connections_maximum,
-              "Connections that PostgreSQL takes from others than superusers.");
+              "PostgreSQL's connection limit for non-superusers.");
   if (server->database_bytes) {
     write_gauge(out, "pgcursus_database_bytes", (double)server->database_bytes,
-                "The database on disk, without the write-ahead log.");
+                "Size of the database on disk, excluding WAL.");
   }
   write_gauge(out, "pgcursus_standby_delay_seconds", server->standby_delay_seconds,
-              "How far the slowest connected standby is behind.");
+              "Replication lag of the slowest connected standby.");
   write_gauge(out, "pgcursus_replication_slot_bytes", (double)server->slot_bytes,
-              "Write-ahead log kept for the replication slot that is furthest behind.");
+              "WAL retained by the replication slot that is furthest behind.");
 }
 
 /* ------------------------------------------------------------------ lifecycle */

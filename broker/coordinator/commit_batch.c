@@ -153,7 +153,7 @@ static void batch_committed(struct offset_commits *commits) {
     struct offset_commit *item = commits->items[i];
     const struct commit_outcome *outcome = &commits->outcomes[i];
     if (!outcome->is_set) {
-      offset_commits_complete(item, CONTROL_FAILED, "the commit function gave no answer", "");
+      offset_commits_complete(item, CONTROL_FAILED, "the commit function returned no result", "");
     } else if (outcome->status == STATUS_COMMITTED) {
       offset_commits_complete(item, CONTROL_OK, "", "");
     } else if (outcome->status == STATUS_REJECTED) {
@@ -171,8 +171,8 @@ static void batch_rolled_back(struct offset_commits *commits, const struct db_fa
   bool conflict = db_fault_is_conflict(failure->fault);
   bool is_known = failure->call > 0 && failure->call <= commits->item_count;
   if (!conflict) {
-    report_event(REPORT_WARN, "PostgreSQL refused offset commits", "sqlstate", failure->sqlstate,
-                 "reason", failure->message, NULL);
+    report_event(REPORT_WARN, "could not commit offsets", "sqlstate", failure->sqlstate, "reason",
+                 failure->message, NULL);
   }
   for (unsigned i = 0; i < commits->item_count; i++) {
     struct offset_commit *item = commits->items[i];
@@ -226,15 +226,15 @@ static void register_metrics(struct offset_commits *commits) {
   static const double sizes[] = {1, 2, 5, 10, 20, 50, 100, 200, 500};
   commits->batch_items =
       metric_with(metric_histogram("pgcursus_offset_commit_batch_requests",
-                                   "Offset commits that shared a transaction.", NULL, NULL, sizes,
+                                   "Offset commits per database transaction.", NULL, NULL, sizes,
                                    sizeof sizes / sizeof *sizes),
                   NULL, NULL);
-  commits->retries_total =
-      metric_with(metric_counter("pgcursus_offset_commit_retries_total",
-                                 "Offset commits sent to PostgreSQL again: their group was being "
-                                 "rebalanced, or the transaction failed or got lost.",
-                                 NULL, NULL),
-                  NULL, NULL);
+  commits->retries_total = metric_with(
+      metric_counter(
+          "pgcursus_offset_commit_retries_total",
+          "Offset commits retried after a rebalance, a failed transaction or a lost connection.",
+          NULL, NULL),
+      NULL, NULL);
 }
 
 struct offset_commits *offset_commits_open(const struct database *database) {

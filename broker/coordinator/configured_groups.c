@@ -44,11 +44,10 @@ static void submit(struct configured_group *group);
 
 static void report(const struct configured_group *group, const struct control_result *result) {
   if (result->status == CONTROL_OK) {
-    report_event(REPORT_INFO, "consumer group of the configuration is registered", "group",
-                 group->name, NULL);
+    report_event(REPORT_INFO, "registered static consumer group", "group", group->name, NULL);
   } else {
-    report_event(REPORT_WARN, "consumer group of the configuration is not registered", "group",
-                 group->name, "code", result->code, "detail", result->detail, NULL);
+    report_event(REPORT_WARN, "could not register static consumer group", "group", group->name,
+                 "code", result->code, "detail", result->detail, NULL);
   }
 }
 

@@ -208,8 +208,8 @@ static void heartbeats_on_done(struct db_batch *batch, enum db_outcome outcome,
                                const struct db_failure *failure) {
   struct heartbeats *heartbeats = (struct heartbeats *)batch;
   if (outcome == DB_ROLLED_BACK) {
-    report_event(REPORT_WARN, "PostgreSQL refused heartbeats", "sqlstate", failure->sqlstate,
-                 "reason", failure->message, NULL);
+    report_event(REPORT_WARN, "could not write heartbeats", "sqlstate", failure->sqlstate, "reason",
+                 failure->message, NULL);
   }
   for (unsigned i = 0; i < heartbeats->in_flight_count; i++) {
     struct member *member = heartbeats->in_flight[i];
@@ -236,11 +236,11 @@ struct heartbeats *heartbeats_open(const struct heartbeats_options *options) {
   heartbeats->batch.on_done = heartbeats_on_done;
   heartbeats->written_total =
       metric_with(metric_counter("pgcursus_heartbeats_written_total",
-                                 "Members whose heartbeat was written down.", NULL, NULL),
+                                 "Member heartbeats written to PostgreSQL.", NULL, NULL),
                   NULL, NULL);
   heartbeats->cached_total =
       metric_with(metric_counter("pgcursus_heartbeats_from_memory_total",
-                                 "Heartbeats answered without asking PostgreSQL.", NULL, NULL),
+                                 "Heartbeats handled without a query.", NULL, NULL),
                   NULL, NULL);
   heartbeats->connection = db_connection_open(
       &(struct db_connection_options){.database = options->database,

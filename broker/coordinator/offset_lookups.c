@@ -69,8 +69,8 @@ static void offset_lookups_on_done(struct db_batch *batch, enum db_outcome outco
   enum control_status status = CONTROL_UNAVAILABLE;
   if (outcome == DB_COMMITTED && lookups->has_results) status = CONTROL_OK;
   if (outcome == DB_ROLLED_BACK) {
-    report_event(REPORT_WARN, "PostgreSQL refused to tell committed offsets", "sqlstate",
-                 failure->sqlstate, "reason", failure->message, NULL);
+    report_event(REPORT_WARN, "could not read committed offsets", "sqlstate", failure->sqlstate,
+                 "reason", failure->message, NULL);
     if (!db_fault_is_retriable(failure->fault)) status = CONTROL_FAILED;
   }
   for (unsigned i = 0; i < lookups->in_flight_count; i++) {
@@ -81,7 +81,7 @@ static void offset_lookups_on_done(struct db_batch *batch, enum db_outcome outco
       request->on_done(request, status, status == CONTROL_OK ? lookups->results[i] : -1,
                        failure                ? failure->message
                        : status == CONTROL_OK ? ""
-                                              : "no answer");
+                                              : "the query returned no result");
     }
   }
   lookups->in_flight_count = 0;

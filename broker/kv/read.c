@@ -98,10 +98,11 @@ static void bucket_lookups_on_done(struct db_batch *batch, enum db_outcome outco
                                    const struct db_failure *failure) {
   struct bucket_lookups *lookups = (struct bucket_lookups *)batch;
   struct lookup_round *round = &lookups->rounds[lookups->current];
-  struct control_result result = {.status = CONTROL_UNAVAILABLE, .code = "no answer", .detail = ""};
+  struct control_result result = {
+      .status = CONTROL_UNAVAILABLE, .code = "the query returned no result", .detail = ""};
   if (outcome == DB_ROLLED_BACK) {
-    report_event(REPORT_WARN, "PostgreSQL refused to tell entries of key-value buckets", "sqlstate",
-                 failure->sqlstate, "reason", failure->message, NULL);
+    report_event(REPORT_WARN, "could not read key-value entries", "sqlstate", failure->sqlstate,
+                 "reason", failure->message, NULL);
     result.code = failure->message;
     if (!db_fault_is_retriable(failure->fault)) result.status = CONTROL_FAILED;
   }

@@ -188,7 +188,7 @@ static void bucket_group_committed(struct bucket_changes *changes, struct bucket
   for (unsigned i = 0; i < group->count; i++) {
     struct bucket_change *change = members[i];
     if (!group->has_result) {
-      bucket_change_complete(change, CONTROL_FAILED, "change_bucket() gave no answer");
+      bucket_change_complete(change, CONTROL_FAILED, "change_bucket() returned no result");
     } else if (group->status == CHANGE_NO_BUCKET) {
       bucket_change_complete(change, CONTROL_REJECTED, "bucket_not_found");
     } else if (change->value.length > group->max_value_bytes) {
@@ -231,8 +231,8 @@ static void bucket_changes_on_done(struct db_batch *batch, enum db_outcome outco
                                    const struct db_failure *failure) {
   struct bucket_changes *changes = (struct bucket_changes *)batch;
   if (outcome == DB_ROLLED_BACK && !db_fault_is_conflict(failure->fault)) {
-    report_event(REPORT_WARN, "PostgreSQL refused changes of key-value buckets", "sqlstate",
-                 failure->sqlstate, "reason", failure->message, NULL);
+    report_event(REPORT_WARN, "could not write key-value entries", "sqlstate", failure->sqlstate,
+                 "reason", failure->message, NULL);
   }
   for (unsigned i = 0; i < changes->group_count; i++) {
     struct bucket_group *group = &changes->groups[i];
@@ -243,8 +243,9 @@ static void bucket_changes_on_done(struct db_batch *batch, enum db_outcome outco
     if (outcome == DB_ROLLED_BACK) bucket_group_rolled_back(changes, i, failure);
   }
   for (unsigned i = 0; i < changes->change_count && outcome == DB_UNKNOWN; i++) {
-    bucket_change_complete(changes->changes[i], CONTROL_UNKNOWN,
-                           "an answer of PostgreSQL was lost; the change may have been made");
+    bucket_change_complete(
+        changes->changes[i], CONTROL_UNKNOWN,
+        "the connection to PostgreSQL was lost; the change may have been applied");
   }
   changes->change_count = changes->group_count = 0;
   db_queue_dispatch(changes->queue);

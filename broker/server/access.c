@@ -38,7 +38,7 @@ static void access_wait_is_over(struct access_wait *wait, bool is_known) {
     wait->proceed(wait);
   } else {
     access_complete_undecided(wait->request, wait->on_done, CONTROL_UNAVAILABLE,
-                              "it is not known yet who may do what");
+                              "users and ACLs are not loaded yet");
   }
 }
 
@@ -103,7 +103,7 @@ static void access_on_login(struct user_login *user_login, enum login_outcome ou
       break;
     case LOGIN_UNKNOWN:
       access_complete_undecided(request, login->on_done, CONTROL_UNAVAILABLE,
-                                "the users have not been read yet");
+                                "users are not loaded yet");
   }
 }
 

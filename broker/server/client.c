@@ -86,11 +86,11 @@ static void client_on_deadline(struct connection *connection, void *owner) {
   struct client *client = owner;
   (void)connection;
   if (client->state == CLIENT_HANDSHAKE) {
-    client_disconnect(client, "the handshake took too long");
+    client_disconnect(client, "handshake timed out");
   } else if (client->is_receiving) {
-    client_disconnect(client, "a frame took too long to arrive");
+    client_disconnect(client, "timed out receiving a request");
   } else {
-    client_disconnect(client, "idle for too long");
+    client_disconnect(client, "idle timeout");
   }
 }
 
@@ -109,7 +109,7 @@ static bool client_respond(struct client *client, struct request *request) {
     client_disconnect(client, error);
   } else {
     if (response.length) connection_write(client->connection, &response);
-    if (closes) client_end(client, "the client said so");
+    if (closes) client_end(client, "closed after the final response");
   }
   buffer_release(&response);
   return !error;
@@ -215,7 +215,7 @@ static void client_process(struct client *client) {
     client_ignore_input(client);
   } else if (step == STEP_WAITS_FOR_INPUT && client->requests == NULL &&
              (client->has_ended || client->front_end->is_draining)) {
-    client_end(client, client->has_ended ? "end of input" : "the node is stopping");
+    client_end(client, client->has_ended ? "end of input" : "the broker is shutting down");
   } else if (client->state != CLIENT_ENDING) {
     connection_hold(client->connection, step == STEP_WAITS_FOR_RESPONSE);
   }
@@ -426,7 +426,7 @@ void client_accept(struct connection *connection, void *context) {
 
 void client_stop(struct client *client) {
   if (client->state < CLIENT_PUSHED && client->requests == NULL && client->pushes == NULL) {
-    client_end(client, "the node is stopping");
+    client_end(client, "the broker is shutting down");
   } else {
     client_interrupt(client, PUSH_STOP);
   }

@@ -127,14 +127,13 @@ void request_count(const struct request *request, struct request_kind *kind) {
                                   0.1,    0.2,   0.5,   1,     2,    5,    30};
   if (total == NULL) {
     total = metric_counter("pgcursus_requests_total",
-                           "Requests answered, by command and outcome: ok, the class of the error, "
-                           "or refused where that class would be internal and the node is not at "
-                           "fault.",
+                           "Completed requests, by command and outcome: ok, the error class, or "
+                           "rejected if that class is internal but the broker is not at fault.",
                            "command", "outcome");
-    seconds =
-        metric_histogram("pgcursus_request_seconds",
-                         "Time from a whole request to its answer, but for waits for records.",
-                         "command", NULL, bounds, sizeof bounds / sizeof *bounds);
+    seconds = metric_histogram(
+        "pgcursus_request_seconds",
+        "Time from receiving a request to its response, excluding long-poll waits.", "command",
+        NULL, bounds, sizeof bounds / sizeof *bounds);
   }
   if (kind->ok == NULL) {
     kind->ok = metric_with(total, kind->name, "ok");

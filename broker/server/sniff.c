@@ -60,14 +60,13 @@ static void sniff_reject(struct connection *connection, const uint8_t *first) {
   const struct sniff_foreign *foreign = sniff_find_foreign(first);
   char bytes[3 * SNIFF_LENGTH];
   snprintf(bytes, sizeof bytes, "%02x %02x %02x %02x", first[0], first[1], first[2], first[3]);
-  report_event(REPORT_INFO, "refusing a client that does not speak the broker's protocol", "peer",
+  report_event(REPORT_INFO, "rejecting a client with an unsupported protocol", "peer",
                connection_peer(connection), "reason",
-               foreign ? foreign->reason : "it looks like nothing known", "first_bytes", bytes,
-               NULL);
+               foreign ? foreign->reason : "unrecognized protocol", "first_bytes", bytes, NULL);
   struct buffer response = {0};
   if (foreign && foreign->respond) foreign->respond(&response);
   connection_write(connection, &response);
-  connection_close_after_output(connection, CLOSE_GRACE_MS, "not a protocol of this port");
+  connection_close_after_output(connection, CLOSE_GRACE_MS, "unsupported protocol");
 }
 
 static bool sniff_matches(const struct sniff_protocol *protocol, const uint8_t *first) {
@@ -103,8 +102,8 @@ static void sniff_on_end_of_input(struct connection *connection, void *owner) {
 static void sniff_on_deadline(struct connection *connection, void *owner) {
   (void)owner;
   report_event(REPORT_INFO, "closing a connection", "peer", connection_peer(connection), "reason",
-               "the handshake took too long", NULL);
-  connection_close(connection, "the handshake took too long");
+               "handshake timed out", NULL);
+  connection_close(connection, "handshake timed out");
 }
 
 /* An unrecognized connection has no state to free. */

@@ -446,7 +446,7 @@ static void end_loading(struct topics *topics) {
   struct loading *loading, *next;
   HASH_ITER(hh, topics->loading, loading, next) {
     HASH_DEL(topics->loading, loading);
-    complete_all(loading->waiting, CONTROL_UNAVAILABLE, NULL, "the node is stopping");
+    complete_all(loading->waiting, CONTROL_UNAVAILABLE, NULL, "the broker is shutting down");
     free_loading(loading);
   }
 }

@@ -60,7 +60,7 @@ void append_complete(struct append *append, struct append_item *item,
   struct append_result known = *result;
   if (item->maybe_appended && !append_is_certain(known.status)) {
     known.status = APPEND_UNKNOWN;
-    if (*known.reason == '\0') known.reason = "an answer of PostgreSQL was lost";
+    if (*known.reason == '\0') known.reason = "the connection to PostgreSQL was lost";
   }
   append->pending--;
   item->on_done(item, &known);
@@ -277,9 +277,9 @@ static void append_expire_item(void *owner, struct append_item *item,
   struct append *append = owner;
   if (append_busy_has(append->busy, list)) {
     append_complete_failed(append, item, APPEND_UNAVAILABLE,
-                           "another transaction holds the partition for too long");
+                           "timed out waiting for a partition locked by another transaction");
   } else {
-    append_complete_failed(append, item, APPEND_TIMED_OUT, "the request's time ran out");
+    append_complete_failed(append, item, APPEND_TIMED_OUT, "the request timed out");
   }
 }
 
@@ -335,25 +335,26 @@ static void register_metrics(struct append *append) {
                                  200, 500, 1000, 2000, 5000, 10000, 50000};
   unsigned count = sizeof sizes / sizeof *sizes;
   append->batch_records =
-      metric_with(metric_histogram("pgcursus_append_batch_records", "Records committed together.",
+      metric_with(metric_histogram("pgcursus_append_batch_records", "Records per append batch.",
                                    NULL, NULL, sizes, count),
                   NULL, NULL);
   append->batch_items =
       metric_with(metric_histogram("pgcursus_append_batch_requests",
-                                   "Publishes committed together.", NULL, NULL, sizes, count),
+                                   "Produce requests per append batch.", NULL, NULL, sizes, count),
                   NULL, NULL);
-  append->records_total = metric_with(metric_counter("pgcursus_records_appended_total",
-                                                     "Records appended by this node.", NULL, NULL),
-                                      NULL, NULL);
+  append->records_total =
+      metric_with(metric_counter("pgcursus_records_appended_total",
+                                 "Records appended by this broker.", NULL, NULL),
+                  NULL, NULL);
   append->bytes_total =
       metric_with(metric_counter("pgcursus_bytes_appended_total",
-                                 "Payloads and keys appended by this node.", NULL, NULL),
+                                 "Payload and key bytes appended by this broker.", NULL, NULL),
                   NULL, NULL);
-  append->retries_total = metric_with(
-      metric_counter("pgcursus_append_retries_total",
-                     "Publishes sent to PostgreSQL again after a failed or lost transaction.", NULL,
-                     NULL),
-      NULL, NULL);
+  append->retries_total =
+      metric_with(metric_counter("pgcursus_append_retries_total",
+                                 "Appends retried after a failed transaction or a lost connection.",
+                                 NULL, NULL),
+                  NULL, NULL);
 }
 
 static void prepare_setup(struct append *append) {
@@ -430,7 +431,7 @@ void append_close(struct append *append) {
   append_renew_close(append);
   struct order_queue *queue, *next;
   HASH_ITER(hh, append->order.queues, queue, next) {
-    append_fail_queue(append, queue, APPEND_UNAVAILABLE, "the node is stopping");
+    append_fail_queue(append, queue, APPEND_UNAVAILABLE, "the broker is shutting down");
   }
   for (unsigned i = 0; i < append->connection_count; i++)
     append_batch_release(&append->connections[i].batch);

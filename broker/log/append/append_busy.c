@@ -167,17 +167,16 @@ static void log_failed_wait(const struct waiter *waiter, const struct db_failure
   const struct order_queue *queue = waiter->conn.queues.head;
   const struct append_item *item = queue ? queue->head : NULL;
   if (failure->fault != DB_FAULT_BUSY) {
-    report_event(REPORT_WARN, "PostgreSQL refused to wait for a partition", "sqlstate",
-                 failure->sqlstate, "reason", failure->message, NULL);
+    report_event(REPORT_WARN, "could not wait for a partition lock", "sqlstate", failure->sqlstate,
+                 "reason", failure->message, NULL);
   } else if (item) {
     char name[300];
     snprintf(name, sizeof name, "%.*s/%d", (int)item->topic.length, (const char *)item->topic.data,
              (int)item->partition);
-    report_event(
-        REPORT_WARN,
-        "somebody's transaction keeps a partition locked, and publishes to it wait; the view "
-        "pgcursus.partition_holders tells whose",
-        "partition", name, NULL);
+    report_event(REPORT_WARN,
+                 "appends are blocked by a transaction that holds a partition lock; see the view "
+                 "pgcursus.partition_holders",
+                 "partition", name, NULL);
   }
 }
 

@@ -60,8 +60,8 @@ static void note_missing_standby(struct append *append) {
   if (append->standby_is_missing) return;
   append->standby_is_missing = true;
   report_event(REPORT_WARN,
-               "a synchronous standby is missing; publishes with acks=all wait until it is back or "
-               "synchronous_standby_names no longer asks for it",
+               "a synchronous standby is missing; appends with acks=all wait until it reconnects "
+               "or is removed from synchronous_standby_names",
                NULL);
 }
 
@@ -155,7 +155,7 @@ static struct append_result result_of_rows(const struct append_row *rows, unsign
   for (unsigned i = count; i-- > 0;) {
     if (!rows[i].has_result) {
       return (struct append_result){.status = APPEND_FAILED,
-                                    .reason = "the append function gave no answer"};
+                                    .reason = "the append function returned no result"};
     }
     if (row->status != 0 && rows[i].status == 0) row = &rows[i];
   }
@@ -195,7 +195,7 @@ static unsigned complete_items(struct append_connection *conn, const struct appe
     result.partition = is_elsewhere ? (int32_t)result.current : item->partition;
     if (result.status == APPEND_ENDING) {
       append_complete_failed(conn->append, item, APPEND_UNAVAILABLE,
-                             "the transaction is being changed for too long");
+                             "timed out waiting for a concurrent operation on the transaction");
     } else {
       append_complete(conn->append, item, &result);
     }
@@ -258,8 +258,8 @@ static void complete_rejected(struct append *append, struct append_item *item,
     append_complete(append, item, &result);
     return;
   }
-  report_event(REPORT_WARN, "PostgreSQL refused an append", "sqlstate", failure->sqlstate, "reason",
-               failure->message, NULL);
+  report_event(REPORT_WARN, "PostgreSQL rejected an append", "sqlstate", failure->sqlstate,
+               "reason", failure->message, NULL);
   append_complete_failed(append, item,
                          db_fault_is_retriable(failure->fault) ? APPEND_UNAVAILABLE : APPEND_FAILED,
                          failure->message);
@@ -282,8 +282,8 @@ static void batch_rolled_back(struct append_connection *conn, const struct db_fa
   }
   if (failure->call < batch->first_row_call && !is_server_wide(failure->fault)) {
     /* It failed before the first row, so no item caused it and it may persist. */
-    report_event(REPORT_WARN, "PostgreSQL refused a group of appends", "sqlstate",
-                 failure->sqlstate, "reason", failure->message, NULL);
+    report_event(REPORT_WARN, "PostgreSQL rejected an append batch", "sqlstate", failure->sqlstate,
+                 "reason", failure->message, NULL);
     metric_add(append->retries_total, count);
     requeue_items(append, items, count);
     pause_connection(append, items[0]);

@@ -47,7 +47,7 @@ static void renew_queue(struct append *append, struct order_queue *queue,
       item->revision = topic->revision;
     }
     if (item->maybe_appended && !is_current(item, topic)) {
-      append_complete_failed(append, item, APPEND_UNKNOWN, "the topic was emptied or deleted");
+      append_complete_failed(append, item, APPEND_UNKNOWN, "the topic was truncated or deleted");
     } else if (item->renewals == MAX_RENEWALS) {
       append_complete_failed(append, item, APPEND_UNAVAILABLE, "the topic keeps changing");
     } else if (is_current(item, topic) || item->on_renew == NULL || item->on_renew(item, topic)) {

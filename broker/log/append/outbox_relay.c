@@ -246,7 +246,7 @@ static void outbox_note_check(struct outbox *outbox, int64_t now) {
   if (outbox->delay_us > CHECK_INTERVAL_US) outbox->has_held = true;
   if (!outbox->found_true) return;
   report_event(REPORT_WARN,
-               "found staged records with transaction ids of another server; draining them now",
+               "found outbox records with transaction ids of another server; relaying them now",
                NULL);
   outbox->poll_us = now;
 }
@@ -274,8 +274,8 @@ static void outbox_report_drops(struct outbox *outbox) {
                    rejection->topic, "partition", partition, "records", number, NULL);
     } else {
       snprintf(number, sizeof number, "%" PRId32, rejection->append_status);
-      report_event(REPORT_ERROR, "append() rejected published records; they stay staged", "topic",
-                   rejection->topic, "partition", partition, "status", number, NULL);
+      report_event(REPORT_ERROR, "append() rejected published records; they stay in the outbox",
+                   "topic", rejection->topic, "partition", partition, "status", number, NULL);
     }
   }
 }
@@ -348,7 +348,7 @@ static void outbox_on_done(struct db_batch *batch, enum db_outcome outcome,
     if (outbox->has_lock) outbox_show_delay(outbox, now);
     if (outcome == DB_ROLLED_BACK && !outbox->is_closing) {
       report_event(REPORT_ERROR,
-                   "published records could not be moved into the log; they stay staged",
+                   "published records could not be moved into the log; they stay in the outbox",
                    "sqlstate", failure->sqlstate, "reason", failure->message, NULL);
     }
   }
@@ -377,8 +377,7 @@ struct outbox *outbox_open(const struct outbox_options *options) {
   outbox->batch.on_result = outbox_on_result;
   outbox->batch.on_done = outbox_on_done;
   outbox->active = metric_with(
-      metric_gauge("pgcursus_outbox_active",
-                   "1 on the node that moves published records into the log.", NULL, NULL),
+      metric_gauge("pgcursus_outbox_active", "1 if this broker runs the outbox relay.", NULL, NULL),
       NULL, NULL);
   outbox->delay = metric_with(
       metric_gauge("pgcursus_outbox_delay_seconds",
@@ -387,8 +386,7 @@ struct outbox *outbox_open(const struct outbox_options *options) {
       NULL, NULL);
   outbox->records = metric_with(
       metric_counter("pgcursus_outbox_records_total",
-                     "Records that SQL clients had published and this node moved into the log.",
-                     NULL, NULL),
+                     "Records that this broker relayed from the outbox to the log.", NULL, NULL),
       NULL, NULL);
   struct metric *dropped =
       metric_counter("pgcursus_outbox_dropped_records_total",

@@ -90,23 +90,23 @@ const char *produce_describe(const struct append_result *result) {
     case APPEND_UNKNOWN:
       return "the connection to PostgreSQL was lost: the records may have been stored";
     case APPEND_TIMED_OUT:
-      return "nothing was stored: there was no time left";
+      return "nothing was stored: the request timed out";
     case APPEND_TOO_FEW_REPLICAS:
       return "nothing was stored: too few replicas are in sync";
     case APPEND_STALE_EPOCH:
     case APPEND_FENCED:
-      return "the producer has begun anew since";
+      return "producer fenced: a newer producer epoch exists";
     case APPEND_OVERDUE:
-      return "the transaction has taken too long and was aborted";
+      return "the transaction timed out and was aborted";
     case APPEND_NO_TRANSACTION:
       return "the transactional id does not belong to this producer";
     case APPEND_NOT_OPEN:
       return "there is no open transaction";
     case APPEND_SEQUENCE_GAP:
     case APPEND_WRONG_FIRST_SEQUENCE:
-      return "the records do not follow the producer's last ones";
+      return "out of order sequence number";
     case APPEND_ORIGINAL_UNKNOWN:
-      return "the records were stored before, and nobody knows where any more";
+      return "duplicate sequence number: the original offset is no longer known";
     case APPEND_NO_PARTITION:
       return "the topic has no such partition";
     default:

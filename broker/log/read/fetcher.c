@@ -409,12 +409,12 @@ void fetcher_count_delivered(const struct visible *visible, int64_t end_offset) 
   if (records_total == NULL) {
     records_total =
         metric_with(metric_counter("pgcursus_records_delivered_total",
-                                   "Records delivered to consumers by this node.", NULL, NULL),
+                                   "Records delivered to consumers by this broker.", NULL, NULL),
                     NULL, NULL);
-    bytes_total =
-        metric_with(metric_counter("pgcursus_bytes_delivered_total",
-                                   "Their payloads and keys, as they are stored.", NULL, NULL),
-                    NULL, NULL);
+    bytes_total = metric_with(
+        metric_counter("pgcursus_bytes_delivered_total",
+                       "Payload and key bytes delivered to consumers, as stored.", NULL, NULL),
+        NULL, NULL);
   }
   for (unsigned i = 0; i < visible->part_count; i++) {
     const struct log_batch *batch = visible->parts[i].batch;

@@ -431,7 +431,7 @@ static void expire_readers(struct query *query) {
     if (request->deadline_us > now) {
       add_reader(query, request);
     } else {
-      fail_reader(request, READ_TIMED_OUT, "the request's time ran out");
+      fail_reader(request, READ_TIMED_OUT, "the request timed out");
     }
     request = next;
   }
@@ -535,7 +535,7 @@ struct read_pool *read_pool_open(const struct read_options *options) {
 void read_pool_close(struct read_pool *pool) {
   deferred_stop(&pool->deferred);
   ev_timer_stop(pool->options.database->loop, &pool->poll_timer);
-  fail_readers(pool->arrived, READ_UNAVAILABLE, "the node is stopping");
+  fail_readers(pool->arrived, READ_UNAVAILABLE, "the broker is shutting down");
   db_queue_close(pool->queue);
   db_array_release(&pool->poll.logs);
   db_array_release(&pool->poll.partitions);

@@ -115,7 +115,7 @@ void fetch_read_result(const PGresult *result, int64_t log_id, int32_t partition
         read_batches(result, row, log_id, partition, fetched->batches + fetched->batch_count);
     if (count == 0) {
       fetched->malformed = true;
-      report_event(REPORT_ERROR, "a row of record_batches is damaged", NULL);
+      report_event(REPORT_ERROR, "a row of record_batches is corrupt", NULL);
       return;
     }
     fetched->batch_count += count;

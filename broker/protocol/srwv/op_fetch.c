@@ -46,7 +46,7 @@ static void cached_fetcher_put(struct srwv_fetcher *cached) {
   unsigned count;
   struct srwv_fetcher *kept;
   if (client == NULL || cached->source.status != FETCHER_OK || cached->until_us == 0 ||
-      cached->is_hurried) {
+      cached->stops_waiting) {
     cached_fetcher_free(cached);
     return;
   }

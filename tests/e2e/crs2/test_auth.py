@@ -245,7 +245,7 @@ def empty_sasl(start_broker, database):
 
 
 def test_a_broker_without_users_starts_and_says_so(empty_sasl):
-    assert any("nobody can log in" in e.get("message", "") for e in empty_sasl[0].events())
+    assert any("no users exist" in e.get("message", "") for e in empty_sasl[0].events())
     assert not may_log_in(empty_sasl[0], "alice", "x")
 
 

@@ -450,7 +450,7 @@ def _configured(tmp_path, text):
 
 
 def _rejections(broker):
-    return {e["group"]: e["code"] for e in broker.events() if "of the configuration is not registered" in e["message"]}
+    return {e["group"]: e["code"] for e in broker.events() if "could not register static consumer group" in e["message"]}
 
 
 def test_groups_of_the_configuration_are_registered_before_clients_are_served(start_broker, database, tmp_path):

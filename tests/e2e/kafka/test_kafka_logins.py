@@ -324,8 +324,8 @@ def test_entries_decide_who_may_read_over_every_protocol(brokers, new_name):
         ],
     )["results"] == [
         {"error_code": 0, "error_message": None},
-        {"error_code": 42, "error_message": "a principal begins with User:"},
-        {"error_code": 42, "error_message": "an entry is about one thing: no part may be any"},
+        {"error_code": 42, "error_message": "invalid ACL principal: expected the form User:NAME"},
+        {"error_code": 42, "error_message": "invalid ACL entry: every field must have a specific, non-empty value"},
     ]
     assert not sees(), "one entry closes the topic to all others"
     admin.call(
@@ -458,7 +458,7 @@ def test_surgewave_clients_and_kafkas_share_their_entries(brokers, new_name):
         assert client.call("create_acls", entries=[entry, {**entry, "permission": 0}, {**entry, "operation": 12}])[
             "results"
         ] == [{"error_code": 0, "message": None}] + 2 * [
-            {"error_code": 2, "message": "an entry is about one thing: no part may be any"}
+            {"error_code": 2, "message": "invalid ACL entry: every field must have a specific, non-empty value"}
         ]
         kafka.call("create_acls", 3, creations=[kafka_acl])
         shown = [

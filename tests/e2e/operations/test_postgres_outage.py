@@ -260,7 +260,7 @@ def test_time_that_ends_while_a_partition_is_locked_is_surely_not_appended(start
         session.run("BEGIN; SELECT pgcursus.publish_now('t', NULL, 'held', 0)")
         with pytest.raises(BrokerError) as caught:
             client.publish("t", "blocked")
-        assert caught.value.retryable and "another transaction holds the partition" in str(caught.value)
+        assert caught.value.retryable and "partition locked by another transaction" in str(caught.value)
         session.run("ROLLBACK")
         assert client.publish("t", "after")["last_offset"] == 0
 

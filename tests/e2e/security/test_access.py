@@ -366,7 +366,7 @@ def test_a_node_that_lacks_the_setting_asks_for_logins_all_the_same(start_broker
         rejected(client, "LIST", {}, "authentication_required", command="LIST")
     add_user(database, "eve")
     later_broker = start_broker(database)
-    assert any("enable_sasl is off here" in event["message"] for event in later_broker.events())
+    assert any("enable_sasl is off" in event["message"] for event in later_broker.events())
     with later_broker.client() as client:
         rejected(client, "LIST", {}, "authentication_required", command="LIST")
         assert log_in(client, "eve").call("LIST").text == "OK count=1 topics=t"
@@ -395,5 +395,5 @@ def test_a_flood_of_guesses_delays_no_other_user(start_broker, database):
     assert rejections < len(guessers) * 20 / 2, "before most guesses were looked at"
     for client in guessers:
         client.close()
-    lines = [event for event in broker.events() if "login was refused" in event["message"]]
+    lines = [event for event in broker.events() if "authentication failed" in event["message"]]
     assert [(line["address"], line["principal"]) for line in lines] == [("127.0.0.1", "victim")], "once, not each time"

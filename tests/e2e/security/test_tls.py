@@ -231,7 +231,7 @@ def test_a_handshake_that_stalls_is_cut_off(bystander, tls_broker, ca):
         assert ends(sock)
         assert time.monotonic() - start > 1.9
     assert [e["reason"] for e in failures_of(tls_broker, peer, "closing a connection")] == [
-        "the handshake took too long"
+        "handshake timed out"
     ]
 
 

@@ -100,7 +100,7 @@ def test_a_lost_session_is_replaced_and_nobody_notices(brokers):
         "SELECT pg_terminate_backend(pid) FROM pg_locks"
         " WHERE locktype = 'advisory' AND (classid, objid, objsubid) = (1885823843, 2, 2)",
     )
-    wait_until(lambda: any("housekeeping session is lost" in e["message"] for e in leader.events()), what="the loss")
+    wait_until(lambda: any("lost the housekeeping connection" in e["message"] for e in leader.events()), what="the loss")
     leader, (other,) = leader_of(brokers)
     wait_until_removed(leader.dsn, leave_a_removed_log(other))
     with leader.client() as client:

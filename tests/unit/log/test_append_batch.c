@@ -134,9 +134,9 @@ static void answers_are_counted_from_the_first_row(void **state) {
   db_fixture_set_int4(result, 0, 0, 11);
   db_fixture_set_int8(result, 0, 5, 3);
   append_batch_read_result(&group, 0, result);
-  assert_false(group.rows[0].answered);
+  assert_false(group.rows[0].has_result);
   append_batch_read_result(&group, 1, result);
-  assert_true(group.rows[0].answered);
+  assert_true(group.rows[0].has_result);
   assert_int_equal(group.rows[0].status, 11);
   assert_int_equal(group.rows[0].current, 3);
   PQclear(result);
@@ -309,7 +309,7 @@ static void answers_find_their_rows(void **state) {
     }
     for (unsigned i = 0; i < 3; i++) {
       const struct append_row *row = &group.rows[i];
-      assert_true(row->answered);
+      assert_true(row->has_result);
       assert_int_equal(row->status, i + notes);
       assert_int_equal(row->base_offset, 100 * (i + notes));
       assert_int_equal(row->last_offset, row->base_offset + 4);
@@ -332,7 +332,7 @@ static void answers_that_make_no_sense_are_passed_over(void **state) {
   result = db_fixture_result(7); /* no row */
   append_batch_read_result(&group, 0, result);
   PQclear(result);
-  assert_false(group.rows[0].answered);
+  assert_false(group.rows[0].has_result);
 }
 
 /* ---- events ---- */
@@ -465,7 +465,7 @@ static void events_have_answers_of_their_own(void **state) {
     set_array(result, 8, 8, values, 3);
     append_batch_read_result(&group, 0, result);
     PQclear(result);
-    assert_int_equal(group.rows[0].answered, !wrong);
+    assert_int_equal(group.rows[0].has_result, !wrong);
     for (unsigned i = 0; !wrong && i < 3; i++) {
       assert_int_equal(group.rows[0].event_results[i].status, statuses[i]);
       assert_int_equal(group.rows[0].event_results[i].value, values[i]);
@@ -482,7 +482,7 @@ static void events_without_answers_share_their_rows(void **state) {
   db_fixture_set_int4(result, 0, 0, 2);
   append_batch_read_result(&group, 0, result);
   PQclear(result);
-  assert_true(group.rows[0].answered);
+  assert_true(group.rows[0].has_result);
   assert_int_equal(group.rows[0].status, 2);
   assert_null(group.rows[0].event_results);
 }

@@ -232,7 +232,8 @@ static void time_that_ends_while_a_partition_is_busy_is_surely_not_appended(void
   publish->item.deadline_us = LONG_AGO;
   run_until(publish->answers);
   assert_told(publish, APPEND_UNAVAILABLE);
-  assert_string_equal(publish->reason, "another transaction holds the partition for too long");
+  assert_string_equal(publish->reason,
+                      "timed out waiting for a partition locked by another transaction");
   answer_wait(true); /* the lock has to be given back nevertheless */
   assert_int_equal(waiting->sent[0].count, 1);
   assert_int_equal(waiting->sent[0].calls[0].statement, STATEMENT_KEEP_PARTITION);
