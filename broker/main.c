@@ -35,14 +35,14 @@ static void on_stop_signal(struct ev_loop *loop, ev_signal *watcher, int events)
   (void)loop;
   (void)events;
   service_notify_stopping();
-  node_drain(watcher->data);
+  broker_drain(watcher->data);
 }
 
 static void on_reload_signal(struct ev_loop *loop, ev_signal *watcher, int events) {
   (void)loop;
   (void)events;
   service_notify_reloading();
-  node_reload(watcher->data);
+  broker_reload(watcher->data);
   service_notify_ready(NULL);
 }
 
@@ -65,13 +65,13 @@ static int run(struct config *config) {
       "pgcursus_build_info", "Always 1. The label holds the broker's version.", "version", NULL);
   metric_set(metric_with(build, PGCURSUS_VERSION, NULL), 1);
   struct ev_loop *loop = ev_default_loop(EVFLAG_AUTO);
-  struct node *node = node_open(loop, config);
-  if (node == NULL) return EXIT_FAILURE;
+  struct broker_process *broker = broker_open(loop, config);
+  if (broker == NULL) return EXIT_FAILURE;
   ev_signal terminate, interrupt, reload;
   ev_signal_init(&terminate, on_stop_signal, SIGTERM);
   ev_signal_init(&interrupt, on_stop_signal, SIGINT);
   ev_signal_init(&reload, on_reload_signal, SIGHUP);
-  terminate.data = interrupt.data = reload.data = node;
+  terminate.data = interrupt.data = reload.data = broker;
   ev_signal_start(loop, &terminate);
   ev_signal_start(loop, &interrupt);
   ev_signal_start(loop, &reload);
@@ -84,7 +84,7 @@ static int run(struct config *config) {
   /* A second signal during the final cleanup must not cause a failure exit status. */
   signal(SIGTERM, SIG_IGN);
   signal(SIGINT, SIG_IGN);
-  node_close(node);
+  broker_close(broker);
   ev_loop_destroy(loop);
   report_write_repeats(true);
   report_event(REPORT_INFO, "stopped", NULL);

@@ -63,10 +63,10 @@
  * files, and extra sockets for parallel connection attempts. */
 #define OTHER_DESCRIPTORS 64u
 
-struct node {
+struct broker_process {
   union { /* first */
     struct services parts;
-    struct services; /* node->topics and the like */
+    struct services; /* allows broker->topics */
   };
   char *conninfo; /* a copy that survives reloads */
   struct database database;
@@ -93,136 +93,136 @@ struct node {
 
 /* ------------------------------------------------------------------ notifications */
 
-static void node_on_topic(void *owner, const char *name) {
-  struct node *node = owner;
-  int64_t log_id = topics_forget(node->topics, slice_text(name));
-  configured_groups_note_topic(node->configured_groups, slice_text(name));
-  if (log_id) wake_signal_log(node->wake, log_id);
+static void on_topic(void *owner, const char *name) {
+  struct broker_process *broker = owner;
+  int64_t log_id = topics_forget(broker->topics, slice_text(name));
+  configured_groups_note_topic(broker->configured_groups, slice_text(name));
+  if (log_id) wake_signal_log(broker->wake, log_id);
 }
 
 /* LOG: the log no longer belongs to a topic. */
-static void node_on_log(void *owner, const char *log_id) {
-  wake_signal_log(((struct node *)owner)->wake, strtoll(log_id, NULL, 10));
+static void on_log(void *owner, const char *log_id) {
+  wake_signal_log(((struct broker_process *)owner)->wake, strtoll(log_id, NULL, 10));
 }
 
 /* LOG PARTITION OFFSET: records below the offset were removed. */
-static void node_on_trimmed(void *owner, const char *text) {
+static void on_trimmed(void *owner, const char *text) {
   long long log_id, offset;
   int partition;
   if (sscanf(text, "%lld %d %lld", &log_id, &partition, &offset) != 3) return;
-  tail_cache_trim(((struct node *)owner)->cache, log_id, partition, offset);
+  tail_cache_trim(((struct broker_process *)owner)->cache, log_id, partition, offset);
 }
 
-static void node_on_group(void *owner, const char *name) {
-  heartbeats_forget_group(((struct node *)owner)->heartbeats, slice_text(name));
+static void on_group(void *owner, const char *name) {
+  heartbeats_forget_group(((struct broker_process *)owner)->heartbeats, slice_text(name));
 }
 
-static void node_on_nodes(void *owner, const char *rest) {
+static void on_brokers(void *owner, const char *rest) {
   (void)rest;
-  nodes_refresh(((struct node *)owner)->nodes);
+  nodes_refresh(((struct broker_process *)owner)->nodes);
 }
 
-static void node_on_users(void *owner, const char *rest) {
+static void on_users(void *owner, const char *rest) {
   (void)rest;
-  users_read_table(((struct node *)owner)->users);
+  users_read_table(((struct broker_process *)owner)->users);
 }
 
-static void node_on_acls(void *owner, const char *rest) {
+static void on_acls(void *owner, const char *rest) {
   (void)rest;
-  acls_read(((struct node *)owner)->acls);
+  acls_read(((struct broker_process *)owner)->acls);
 }
 
-static void node_on_quotas(void *owner, const char *rest) {
+static void on_quotas(void *owner, const char *rest) {
   (void)rest;
-  quotas_read(((struct node *)owner)->quotas);
+  quotas_read(((struct broker_process *)owner)->quotas);
 }
 
-static void node_on_staged(void *owner, const char *rest) {
+static void on_outbox(void *owner, const char *rest) {
   (void)rest;
-  outbox_wake(((struct node *)owner)->outbox);
+  outbox_wake(((struct broker_process *)owner)->outbox);
 }
 
 /* LOG PARTITION: the high watermark lags behind the log end offset. */
-static void node_on_unreplicated(void *owner, const char *text) {
+static void on_unreplicated(void *owner, const char *text) {
   long long log_id;
   int partition;
   if (sscanf(text, "%lld %d", &log_id, &partition) != 2) return;
-  watermarks_advance(((struct node *)owner)->watermarks, log_id, partition);
+  watermarks_advance(((struct broker_process *)owner)->watermarks, log_id, partition);
 }
 
 /* EPOCH: a new log epoch has begun, which changes the leader epoch of every partition. */
-static void node_on_epoch(void *owner, const char *epoch) {
-  struct node *node = owner;
-  append_set_log_epoch(node->append, (int32_t)strtol(epoch, NULL, 10));
-  topics_forget_all(node->topics);
-  tail_cache_clear(node->cache);
-  wake_signal_log(node->wake, 0);
+static void on_epoch(void *owner, const char *epoch) {
+  struct broker_process *broker = owner;
+  append_set_log_epoch(broker->append, (int32_t)strtol(epoch, NULL, 10));
+  topics_forget_all(broker->topics);
+  tail_cache_clear(broker->cache);
+  wake_signal_log(broker->wake, 0);
 }
 
-static const struct notification_handler node_news[] = {
-    {"topic ", node_on_topic}, /* a trailing space: arguments follow */
-    {"log ", node_on_log},
-    {"trimmed ", node_on_trimmed},
-    {"group ", node_on_group},
-    {"nodes", node_on_nodes},
-    {"users", node_on_users},
-    {"acls", node_on_acls},
-    {"quotas", node_on_quotas},
-    {"staged", node_on_staged},
-    {"unreplicated ", node_on_unreplicated},
-    {"epoch ", node_on_epoch},
+static const struct notification_handler notification_handlers[] = {
+    {"topic ", on_topic}, /* a trailing space: arguments follow */
+    {"log ", on_log},
+    {"trimmed ", on_trimmed},
+    {"group ", on_group},
+    {"nodes", on_brokers},
+    {"users", on_users},
+    {"acls", on_acls},
+    {"quotas", on_quotas},
+    {"staged", on_outbox},
+    {"unreplicated ", on_unreplicated},
+    {"epoch ", on_epoch},
     {NULL, NULL},
 };
 
-static void node_on_notify(void *owner, const char *kind, const char *payload) {
-  struct node *node = owner;
-  if (strcmp(kind, NOTIFY_APPEND) == 0) notifier_receive(node->notifier, payload);
+static void on_notify(void *owner, const char *kind, const char *payload) {
+  struct broker_process *broker = owner;
+  if (strcmp(kind, NOTIFY_APPEND) == 0) notifier_receive(broker->notifier, payload);
   if (strcmp(kind, NOTIFY_CONTROL) != 0) return;
-  notification_dispatch(node_news, node, payload);
-  front_ends_notify(&node->front_ends, payload);
+  notification_dispatch(notification_handlers, broker, payload);
+  front_ends_notify(&broker->front_ends, payload);
 }
 
 /* A lost connection may mean a failover, in which cached records written with acks=0 or 1 are lost
  * and their offsets reused. The cache is cleared on every loss, so no data from the old primary
  * survives the last old connection. */
-static void node_on_connection_loss(void *owner) {
-  tail_cache_clear(((struct node *)owner)->cache);
+static void on_connection_loss(void *owner) {
+  tail_cache_clear(((struct broker_process *)owner)->cache);
 }
 
-static void node_on_listen_change(void *owner, bool listening) {
-  struct node *node = owner;
-  tail_cache_set_listening(node->cache, listening);
-  topics_set_listening(node->topics, listening);
-  heartbeats_set_listening(node->heartbeats, listening);
-  users_set_listening(node->users, listening);
-  acls_set_listening(node->acls, listening);
-  quotas_set_listening(node->quotas, listening);
+static void on_listen_change(void *owner, bool listening) {
+  struct broker_process *broker = owner;
+  tail_cache_set_listening(broker->cache, listening);
+  topics_set_listening(broker->topics, listening);
+  heartbeats_set_listening(broker->heartbeats, listening);
+  users_set_listening(broker->users, listening);
+  acls_set_listening(broker->acls, listening);
+  quotas_set_listening(broker->quotas, listening);
   if (!listening) return;
   /* Notifications may have been missed while not listening. */
-  configured_groups_note_topic(node->configured_groups, slice_of(NULL, 0));
-  wake_signal_log(node->wake, 0);
+  configured_groups_note_topic(broker->configured_groups, slice_of(NULL, 0));
+  wake_signal_log(broker->wake, 0);
 }
 
 /* If authentication is required, clients must complete it within the handshake timeout. */
-static void limit_logins(struct node *node) {
-  if (node->listener == NULL) return;
-  int64_t timeout_ms = users_must_log_in(node->users) ? node->config->handshake_timeout_ms : 0;
-  listener_set_login_timeout(node->listener, timeout_ms);
+static void limit_logins(struct broker_process *broker) {
+  if (broker->listener == NULL) return;
+  int64_t timeout_ms = users_must_log_in(broker->users) ? broker->config->handshake_timeout_ms : 0;
+  listener_set_login_timeout(broker->listener, timeout_ms);
 }
 
-static void node_on_users_change(void *owner) {
-  struct node *node = owner;
-  limit_logins(node);
-  front_ends_check_users(&node->front_ends);
+static void on_users_change(void *owner) {
+  struct broker_process *broker = owner;
+  limit_logins(broker);
+  front_ends_check_users(&broker->front_ends);
 }
 
-static void node_on_acls_change(void *owner) {
-  front_ends_check_users(&((struct node *)owner)->front_ends);
+static void on_acls_change(void *owner) {
+  front_ends_check_users(&((struct broker_process *)owner)->front_ends);
 }
 
-static bool node_may_read(void *owner, const char *principal, const char *peer,
-                          const struct topic *topic) {
-  return access_may_read(&((struct node *)owner)->parts, principal, peer, topic);
+static bool may_read(void *owner, const char *principal, const char *peer,
+                     const struct topic *topic) {
+  return access_may_read(&((struct broker_process *)owner)->parts, principal, peer, topic);
 }
 
 /* ------------------------------------------------------------------ opening */
@@ -235,112 +235,112 @@ static unsigned count_connections(const struct config *config) {
 }
 
 /* Reserves descriptors for HTTP and PostgreSQL, and returns the limit for clients. */
-static unsigned share_descriptors(struct node *node) {
-  const struct config *config = node->config;
+static unsigned share_descriptors(struct broker_process *broker) {
+  const struct config *config = broker->config;
   unsigned reserved = count_connections(config) + 2 * HTTP_CONNECTIONS_MAX + OTHER_DESCRIPTORS;
   unsigned max = config->max_client_connections;
   descriptors_raise_limit();
   unsigned limit = descriptors_for_clients(reserved, max);
-  status_set_connections_max(node->status, limit && limit < max ? limit : max);
+  status_set_connections_max(broker->status, limit && limit < max ? limit : max);
   return limit;
 }
 
-static bool open_ports(struct node *node) {
-  const struct config *config = node->config;
+static bool open_ports(struct broker_process *broker) {
+  const struct config *config = broker->config;
   char *reason = NULL;
   const struct listener_options listener_options = {
       .host = config->listen.host ? config->listen.host : "",
       .port = config->listen.port,
       .max_connections = config->max_client_connections,
       .max_connections_per_address = config->max_connections_per_address,
-      .descriptor_limit = share_descriptors(node),
+      .descriptor_limit = share_descriptors(broker),
       .write_timeout_ms = config->write_timeout_ms,
-      .budget = node->budget,
-      .tls = node->tls,
+      .budget = broker->budget,
+      .tls = broker->tls,
       .on_accept = sniff_accept,
-      .context = &node->front_ends.sniff,
+      .context = &broker->front_ends.sniff,
   };
-  node->listener = listener_open(node->loop, &listener_options, &reason);
-  bool opened = node->listener && status_open_ports(node->status, &reason);
+  broker->listener = listener_open(broker->loop, &listener_options, &reason);
+  bool opened = broker->listener && status_open_ports(broker->status, &reason);
   if (reason) report_event(REPORT_ERROR, "cannot start", "reason", reason, NULL);
   free(reason);
   return opened;
 }
 
-static void open_control(struct node *node) {
-  const struct config *config = node->config;
-  node->control = control_open(&(struct control_options){
-      .database = &node->database,
+static void open_control(struct broker_process *broker) {
+  const struct config *config = broker->config;
+  broker->control = control_open(&(struct control_options){
+      .database = &broker->database,
       .connections = {[CONTROL_SERIALIZABLE] = config->control_connections,
                       [CONTROL_READ_COMMITTED] = config->transaction_connections,
                       [CONTROL_SNAPSHOT] = config->stream_connections},
       .lock_timeout_ms = config->append_lock_timeout_ms,
   });
-  node->stats = stats_open(node->control, config->metrics_max_series);
-  node->topics =
-      topics_create(&(struct topics_options){.loop = node->loop, .control = node->control});
-  const struct users_options users_options = {.loop = node->loop,
-                                              .control = node->control,
-                                              .workers = node->login_workers,
+  broker->stats = stats_open(broker->control, config->metrics_max_series);
+  broker->topics =
+      topics_create(&(struct topics_options){.loop = broker->loop, .control = broker->control});
+  const struct users_options users_options = {.loop = broker->loop,
+                                              .control = broker->control,
+                                              .workers = broker->login_workers,
                                               .is_enabled = config->enable_sasl,
-                                              .on_change = node_on_users_change,
-                                              .owner = node};
-  node->users = users_open(&users_options);
-  limit_logins(node);
-  users_set_configured(node->users, &config->sasl_users);
-  users_read_table(node->users);
-  const struct acls_options acls_options = {.loop = node->loop,
-                                            .control = node->control,
-                                            .on_change = node_on_acls_change,
-                                            .owner = node};
-  node->acls = acls_open(&acls_options);
-  acls_read(node->acls);
-  node->quotas = quotas_open(node->loop, node->control);
-  quotas_read(node->quotas);
+                                              .on_change = on_users_change,
+                                              .owner = broker};
+  broker->users = users_open(&users_options);
+  limit_logins(broker);
+  users_set_configured(broker->users, &config->sasl_users);
+  users_read_table(broker->users);
+  const struct acls_options acls_options = {.loop = broker->loop,
+                                            .control = broker->control,
+                                            .on_change = on_acls_change,
+                                            .owner = broker};
+  broker->acls = acls_open(&acls_options);
+  acls_read(broker->acls);
+  broker->quotas = quotas_open(broker->loop, broker->control);
+  quotas_read(broker->quotas);
   const struct listen_options listen_options = {
-      .database = &node->database,
-      .on_notify = node_on_notify,
-      .on_change = node_on_listen_change,
-      .owner = node,
+      .database = &broker->database,
+      .on_notify = on_notify,
+      .on_change = on_listen_change,
+      .owner = broker,
   };
-  node->listen = listen_open(&listen_options);
+  broker->listen = listen_open(&listen_options);
 }
 
-static void open_nodes(struct node *node) {
+static void open_nodes(struct broker_process *broker) {
   const struct nodes_options options = {
-      .database = &node->database,
-      .node_id = node->node_id,
-      .address = node->advertised,
-      .sessions = count_connections(node->config),
+      .database = &broker->database,
+      .node_id = broker->node_id,
+      .address = broker->advertised,
+      .sessions = count_connections(broker->config),
   };
-  node->nodes = nodes_open(&options);
+  broker->nodes = nodes_open(&options);
 }
 
-static bool node_has_listeners(void *owner) {
-  return nodes_has_others(((struct node *)owner)->nodes);
+static bool has_listeners(void *owner) {
+  return nodes_has_others(((struct broker_process *)owner)->nodes);
 }
 
-static void open_log(struct node *node) {
-  const struct config *config = node->config;
-  node->cache = tail_cache_create(config->tail_cache_bytes);
-  tail_cache_set_listening(node->cache, false);
-  node->health.on_loss = node_on_connection_loss;
-  node->health.owner = node;
-  node->wake = wake_create();
+static void open_log(struct broker_process *broker) {
+  const struct config *config = broker->config;
+  broker->cache = tail_cache_create(config->tail_cache_bytes);
+  tail_cache_set_listening(broker->cache, false);
+  broker->health.on_loss = on_connection_loss;
+  broker->health.owner = broker;
+  broker->wake = wake_create();
   const struct notifier_options notifier_options = {
-      .database = &node->database,
-      .wake = node->wake,
-      .has_listeners = node_has_listeners,
-      .owner = node,
+      .database = &broker->database,
+      .wake = broker->wake,
+      .has_listeners = has_listeners,
+      .owner = broker,
   };
-  node->notifier = notifier_open(&notifier_options);
-  node->watermarks = watermarks_open(&node->database, node->notifier);
+  broker->notifier = notifier_open(&notifier_options);
+  broker->watermarks = watermarks_open(&broker->database, broker->notifier);
   const struct append_options append_options = {
-      .database = &node->database,
-      .cache = node->cache,
-      .notifier = node->notifier,
-      .watermarks = node->watermarks,
-      .topics = node->topics,
+      .database = &broker->database,
+      .cache = broker->cache,
+      .notifier = broker->notifier,
+      .watermarks = broker->watermarks,
+      .topics = broker->topics,
       .connections = config->append_connections,
       .lock_wait_connections = config->append_lock_wait_connections,
       .batch_max_bytes = config->append_batch_max_bytes,
@@ -348,158 +348,159 @@ static void open_log(struct node *node) {
       .min_insync_replicas = (int)config->min_insync_replicas,
       .lock_timeout_ms = config->append_lock_timeout_ms,
   };
-  node->append = append_open(&append_options);
+  broker->append = append_open(&append_options);
   const struct outbox_options outbox_options = {
-      .database = &node->database,
-      .notifier = node->notifier,
+      .database = &broker->database,
+      .notifier = broker->notifier,
       .interval_ms = config->outbox_poll_interval_ms,
   };
-  node->outbox = outbox_open(&outbox_options);
+  broker->outbox = outbox_open(&outbox_options);
   const struct read_options read_options = {
-      .database = &node->database,
-      .cache = node->cache,
-      .wake = node->wake,
+      .database = &broker->database,
+      .cache = broker->cache,
+      .wake = broker->wake,
       .connections = config->read_connections,
       .poll_interval_ms = config->wait_poll_interval_ms,
   };
-  node->reads = read_pool_open(&read_options);
-  node->following = (struct fetcher_services){.loop = node->loop,
-                                              .reads = node->reads,
-                                              .topics = node->topics,
-                                              .wake = node->wake,
-                                              .budget = node->budget,
-                                              .may_read = node_may_read,
-                                              .owner = node};
-  node->fetcher = &node->following;
+  broker->reads = read_pool_open(&read_options);
+  broker->following = (struct fetcher_services){.loop = broker->loop,
+                                                .reads = broker->reads,
+                                                .topics = broker->topics,
+                                                .wake = broker->wake,
+                                                .budget = broker->budget,
+                                                .may_read = may_read,
+                                                .owner = broker};
+  broker->fetcher = &broker->following;
 }
 
-static void open_buckets(struct node *node) {
-  node->bucket_changes = bucket_changes_open(&node->database, node->notifier);
-  node->bucket_lookups = bucket_lookups_open(&node->database);
-  node->bucket_watch = bucket_watch_open(node->loop, node->control);
+static void open_buckets(struct broker_process *broker) {
+  broker->bucket_changes = bucket_changes_open(&broker->database, broker->notifier);
+  broker->bucket_lookups = bucket_lookups_open(&broker->database);
+  broker->bucket_watch = bucket_watch_open(broker->loop, broker->control);
 }
 
-static void open_housekeeping(struct node *node) {
+static void open_housekeeping(struct broker_process *broker) {
   const struct housekeeping_options options = {
-      .database = &node->database,
-      .config = node->config,
+      .database = &broker->database,
+      .config = broker->config,
       .tasks = housekeeping_tasks,
       .task_count = housekeeping_task_count,
   };
-  node->housekeeping = housekeeping_open(&options);
+  broker->housekeeping = housekeeping_open(&options);
 }
 
-static void open_groups(struct node *node) {
-  const struct config *config = node->config;
-  node->offset_commits = offset_commits_open(&node->database);
-  node->offset_lookups = offset_lookups_open(&node->database);
+static void open_groups(struct broker_process *broker) {
+  const struct config *config = broker->config;
+  broker->offset_commits = offset_commits_open(&broker->database);
+  broker->offset_lookups = offset_lookups_open(&broker->database);
   const struct heartbeats_options heartbeats_options = {
-      .database = &node->database,
+      .database = &broker->database,
       .session_timeout_ms = config->consumer_session_timeout_ms,
   };
-  node->heartbeats = heartbeats_open(&heartbeats_options);
-  node->group_topics = group_topics_create();
-  node->configured_groups =
-      configured_groups_open(node->database.loop, node->control, &config->static_consumer_groups);
+  broker->heartbeats = heartbeats_open(&heartbeats_options);
+  broker->group_topics = group_topics_create();
+  broker->configured_groups = configured_groups_open(broker->database.loop, broker->control,
+                                                     &config->static_consumer_groups);
 }
 
-static bool open_workers(struct node *node) {
+static bool open_workers(struct broker_process *broker) {
   /* After a failover all connections reconnect at once, and each may block on an unresponsive
    * host. */
-  const struct config *config = node->config;
-  struct database *database = &node->database;
+  const struct config *config = broker->config;
+  struct database *database = &broker->database;
   unsigned busy = 2 * config->append_connections + config->append_lock_wait_connections +
                   config->read_connections + config->control_connections;
   unsigned sessions = count_connections(config);
   database->connect_workers = worker_pool_start(
-      node->loop, sessions < CONNECT_THREADS_MAX ? sessions : CONNECT_THREADS_MAX);
-  database->bulk_workers = worker_pool_start(node->loop, busy);
-  node->workers = worker_pool_start(node->loop, config->worker_threads);
-  node->login_workers = worker_pool_start(node->loop, LOGIN_THREADS);
-  node->schema_workers = worker_pool_start(node->loop, SCHEMA_THREADS);
-  if (database->connect_workers && database->bulk_workers && node->workers && node->login_workers &&
-      node->schema_workers) {
+      broker->loop, sessions < CONNECT_THREADS_MAX ? sessions : CONNECT_THREADS_MAX);
+  database->bulk_workers = worker_pool_start(broker->loop, busy);
+  broker->workers = worker_pool_start(broker->loop, config->worker_threads);
+  broker->login_workers = worker_pool_start(broker->loop, LOGIN_THREADS);
+  broker->schema_workers = worker_pool_start(broker->loop, SCHEMA_THREADS);
+  if (database->connect_workers && database->bulk_workers && broker->workers &&
+      broker->login_workers && broker->schema_workers) {
     return true;
   }
   report_event(REPORT_ERROR, "cannot start", "reason", "a thread cannot be started", NULL);
   return false;
 }
 
-static void node_on_period(struct ev_loop *loop, ev_timer *timer, int events) {
-  const struct node *node = timer->data;
+static void on_period(struct ev_loop *loop, ev_timer *timer, int events) {
+  const struct broker_process *broker = timer->data;
   (void)loop;
   (void)events;
   report_write_repeats(false);
-  heap_end_period(node->budget->peak);
-  node->budget->peak = node->budget->used;
+  heap_end_period(broker->budget->peak);
+  broker->budget->peak = broker->budget->used;
 }
 
 /* Reports readiness once PostgreSQL is connected and the initial state is loaded. */
-static void node_on_startup_tick(struct ev_loop *loop, ev_timer *timer, int events) {
-  struct node *node = timer->data;
+static void on_startup_tick(struct ev_loop *loop, ev_timer *timer, int events) {
+  struct broker_process *broker = timer->data;
   (void)events;
-  if (node->draining) return;
-  bool is_ready = db_health_is_ready(&node->health) && users_are_read(node->users) &&
-                  acls_are_read(node->acls) && nodes_is_settled(node->nodes) &&
-                  configured_groups_are_settled(node->configured_groups);
+  if (broker->draining) return;
+  bool is_ready = db_health_is_ready(&broker->health) && users_are_read(broker->users) &&
+                  acls_are_read(broker->acls) && nodes_is_settled(broker->nodes) &&
+                  configured_groups_are_settled(broker->configured_groups);
   if (!is_ready) {
-    status_report_wait(node->status);
+    status_report_wait(broker->status);
     return;
   }
-  if (users_must_log_in(node->users)) security_warn_unencrypted(node->config, node->listener);
-  status_report_ready(node->status);
+  if (users_must_log_in(broker->users)) security_warn_unencrypted(broker->config, broker->listener);
+  status_report_ready(broker->status);
   ev_timer_stop(loop, timer);
-  ev_timer_init(timer, node_on_period, PERIOD_SECONDS, PERIOD_SECONDS);
+  ev_timer_init(timer, on_period, PERIOD_SECONDS, PERIOD_SECONDS);
   ev_timer_start(loop, timer);
 }
 
-struct node *node_open(struct ev_loop *loop, struct config *config) {
+struct broker_process *broker_open(struct ev_loop *loop, struct config *config) {
   heap_set_up();
-  struct node *node = memory_allocate_zeroed(1, sizeof *node);
-  node->loop = loop;
-  node->config = config;
-  node->conninfo = memory_copy_text(config->database);
-  node->database = (struct database){.loop = loop,
-                                     .conninfo = node->conninfo,
-                                     .application_name = node->application_name,
-                                     .health = &node->health,
-                                     .connect_timeout_ms = config->database_connect_timeout_ms,
-                                     .retry_max_ms = config->database_retry_max_ms,
-                                     .statement_timeout_ms = config->client_request_timeout_ms};
-  random_bytes((uint8_t *)&node->database.incarnation, sizeof node->database.incarnation);
-  node->budget = &node->memory;
-  node->memory.limit = config->request_memory_bytes;
-  node->database.primary = primary_create(&node->database);
-  const struct status_options status_options = {.parts = &node->parts,
-                                                .health = &node->health,
-                                                .listener = &node->listener,
-                                                .housekeeping = &node->housekeeping};
-  node->status = status_open(&status_options);
+  struct broker_process *broker = memory_allocate_zeroed(1, sizeof *broker);
+  broker->loop = loop;
+  broker->config = config;
+  broker->conninfo = memory_copy_text(config->database);
+  broker->database = (struct database){.loop = loop,
+                                       .conninfo = broker->conninfo,
+                                       .application_name = broker->application_name,
+                                       .health = &broker->health,
+                                       .connect_timeout_ms = config->database_connect_timeout_ms,
+                                       .retry_max_ms = config->database_retry_max_ms,
+                                       .statement_timeout_ms = config->client_request_timeout_ms};
+  random_bytes((uint8_t *)&broker->database.incarnation, sizeof broker->database.incarnation);
+  broker->budget = &broker->memory;
+  broker->memory.limit = config->request_memory_bytes;
+  broker->database.primary = primary_create(&broker->database);
+  const struct status_options status_options = {.parts = &broker->parts,
+                                                .health = &broker->health,
+                                                .listener = &broker->listener,
+                                                .housekeeping = &broker->housekeeping};
+  broker->status = status_open(&status_options);
   deferred_measure_iterations(loop);
-  if (!open_workers(node) || !security_open_tls(config, &node->tls) || !open_ports(node)) {
-    node_close(node);
+  if (!open_workers(broker) || !security_open_tls(config, &broker->tls) || !open_ports(broker)) {
+    broker_close(broker);
     return NULL;
   }
-  status_choose_names(node->status, &node->parts);
-  snprintf(node->application_name, sizeof node->application_name, "pgcursus %s", node->node_id);
-  open_control(node);
-  open_nodes(node);
-  open_log(node);
-  open_groups(node);
-  open_buckets(node);
-  open_housekeeping(node);
-  front_ends_open(&node->front_ends, node_protocols, &node->parts);
-  ev_timer_init(&node->timer, node_on_startup_tick, 0.01, 0.01);
-  node->timer.data = node;
-  ev_timer_start(loop, &node->timer);
-  return node;
+  status_choose_names(broker->status, &broker->parts);
+  snprintf(broker->application_name, sizeof broker->application_name, "pgcursus %s",
+           broker->node_id);
+  open_control(broker);
+  open_nodes(broker);
+  open_log(broker);
+  open_groups(broker);
+  open_buckets(broker);
+  open_housekeeping(broker);
+  front_ends_open(&broker->front_ends, broker_protocols, &broker->parts);
+  ev_timer_init(&broker->timer, on_startup_tick, 0.01, 0.01);
+  broker->timer.data = broker;
+  ev_timer_start(loop, &broker->timer);
+  return broker;
 }
 
 /* ------------------------------------------------------------------ reload and shutdown */
 
-void node_reload(struct node *node) {
+void broker_reload(struct broker_process *broker) {
   char *error = NULL;
-  struct config *config = config_reload(node->config, &error);
+  struct config *config = config_reload(broker->config, &error);
   if (config == NULL) {
     report_event(REPORT_ERROR, "invalid configuration; keeping the current one", "reason", error,
                  NULL);
@@ -507,22 +508,22 @@ void node_reload(struct node *node) {
     return;
   }
   status_report_config(config);
-  config_replace(node->config, config);
-  node->config = config;
-  front_ends_set_config(&node->front_ends, config);
-  housekeeping_set_config(node->housekeeping, config);
-  security_reload_tls(config, node->tls);
-  users_set_configured(node->users, &config->sasl_users);
-  users_read_table(node->users);
+  config_replace(broker->config, config);
+  broker->config = config;
+  front_ends_set_config(&broker->front_ends, config);
+  housekeeping_set_config(broker->housekeeping, config);
+  security_reload_tls(config, broker->tls);
+  users_set_configured(broker->users, &config->sasl_users);
+  users_read_table(broker->users);
   report_event(REPORT_INFO, "configuration reloaded", NULL);
 }
 
-static void node_on_drain_tick(struct ev_loop *loop, ev_timer *timer, int events) {
-  struct node *node = timer->data;
+static void on_drain_tick(struct ev_loop *loop, ev_timer *timer, int events) {
+  struct broker_process *broker = timer->data;
   (void)events;
-  bool overdue = clock_monotonic_us() > node->drain_deadline_us;
-  bool is_done = nodes_has_left(node->nodes) && front_ends_are_idle(&node->front_ends) &&
-                 status_is_idle(node->status);
+  bool overdue = clock_monotonic_us() > broker->drain_deadline_us;
+  bool is_done = nodes_has_left(broker->nodes) && front_ends_are_idle(&broker->front_ends) &&
+                 status_is_idle(broker->status);
   if (!is_done && !overdue) return;
   if (overdue)
     report_event(REPORT_WARN, "drain timeout expired with requests still in progress", NULL);
@@ -530,65 +531,65 @@ static void node_on_drain_tick(struct ev_loop *loop, ev_timer *timer, int events
   ev_break(loop, EVBREAK_ALL);
 }
 
-void node_drain(struct node *node) {
-  if (node->draining) return;
+void broker_drain(struct broker_process *broker) {
+  if (broker->draining) return;
   report_event(REPORT_INFO, "stopping", NULL);
-  node->draining = true;
-  status_set_stopping(node->status);
-  node->drain_deadline_us = clock_monotonic_us() + node->config->drain_timeout_ms * 1000;
-  nodes_leave(node->nodes);
-  listener_stop(node->listener);
-  front_ends_drain(&node->front_ends);
-  ev_timer_init(&node->drain_timer, node_on_drain_tick, 0., DRAIN_POLL_SECONDS);
-  node->drain_timer.data = node;
-  ev_timer_start(node->loop, &node->drain_timer);
+  broker->draining = true;
+  status_set_stopping(broker->status);
+  broker->drain_deadline_us = clock_monotonic_us() + broker->config->drain_timeout_ms * 1000;
+  nodes_leave(broker->nodes);
+  listener_stop(broker->listener);
+  front_ends_drain(&broker->front_ends);
+  ev_timer_init(&broker->drain_timer, on_drain_tick, 0., DRAIN_POLL_SECONDS);
+  broker->drain_timer.data = broker;
+  ev_timer_start(broker->loop, &broker->drain_timer);
 }
 
 /* Closes from the clients inwards, so that no component has callers left when it closes. */
-void node_close(struct node *node) {
-  node->health.stopping = true;
-  ev_timer_stop(node->loop, &node->timer);
-  ev_timer_stop(node->loop, &node->drain_timer);
-  if (node->listener) listener_close(node->listener);
-  tls_server_close(node->tls);
-  if (node->users) users_stop(node->users);
-  if (node->acls) acls_stop(node->acls);
-  if (node->quotas) quotas_stop(node->quotas);
-  if (node->configured_groups) configured_groups_stop(node->configured_groups);
-  if (node->login_workers) worker_pool_stop(node->login_workers);
-  if (node->schema_workers) worker_pool_stop(node->schema_workers);
-  if (node->workers) worker_pool_stop(node->workers);
-  if (node->database.bulk_workers) worker_pool_stop(node->database.bulk_workers);
+void broker_close(struct broker_process *broker) {
+  broker->health.stopping = true;
+  ev_timer_stop(broker->loop, &broker->timer);
+  ev_timer_stop(broker->loop, &broker->drain_timer);
+  if (broker->listener) listener_close(broker->listener);
+  tls_server_close(broker->tls);
+  if (broker->users) users_stop(broker->users);
+  if (broker->acls) acls_stop(broker->acls);
+  if (broker->quotas) quotas_stop(broker->quotas);
+  if (broker->configured_groups) configured_groups_stop(broker->configured_groups);
+  if (broker->login_workers) worker_pool_stop(broker->login_workers);
+  if (broker->schema_workers) worker_pool_stop(broker->schema_workers);
+  if (broker->workers) worker_pool_stop(broker->workers);
+  if (broker->database.bulk_workers) worker_pool_stop(broker->database.bulk_workers);
   /* Connecting threads read data owned by the components below. */
-  if (node->database.connect_workers) worker_pool_stop(node->database.connect_workers);
-  if (node->append) append_close(node->append);
-  if (node->bucket_changes) bucket_changes_close(node->bucket_changes);
-  if (node->bucket_lookups) bucket_lookups_close(node->bucket_lookups);
-  if (node->offset_commits) offset_commits_close(node->offset_commits);
-  if (node->offset_lookups) offset_lookups_close(node->offset_lookups);
-  if (node->outbox) outbox_close(node->outbox);
-  if (node->watermarks) watermarks_close(node->watermarks);
-  if (node->notifier) notifier_close(node->notifier);
-  if (node->nodes) nodes_close(node->nodes);
-  if (node->reads) read_pool_close(node->reads);
-  if (node->housekeeping) housekeeping_close(node->housekeeping);
-  if (node->listen) listen_close(node->listen);
-  if (node->heartbeats) heartbeats_close(node->heartbeats);
-  if (node->control) control_close(node->control);
-  bucket_watch_close(node->bucket_watch);
-  stats_close(node->stats);
-  status_close(node->status);
-  primary_free(node->database.primary);
-  users_close(node->users);
-  acls_close(node->acls);
-  quotas_close(node->quotas);
-  configured_groups_free(node->configured_groups);
-  group_topics_free(node->group_topics);
-  topics_free(node->topics);
-  wake_free(node->wake);
-  tail_cache_free(node->cache);
-  front_ends_close(&node->front_ends);
-  config_free(node->config);
-  free(node->conninfo);
-  free(node);
+  if (broker->database.connect_workers) worker_pool_stop(broker->database.connect_workers);
+  if (broker->append) append_close(broker->append);
+  if (broker->bucket_changes) bucket_changes_close(broker->bucket_changes);
+  if (broker->bucket_lookups) bucket_lookups_close(broker->bucket_lookups);
+  if (broker->offset_commits) offset_commits_close(broker->offset_commits);
+  if (broker->offset_lookups) offset_lookups_close(broker->offset_lookups);
+  if (broker->outbox) outbox_close(broker->outbox);
+  if (broker->watermarks) watermarks_close(broker->watermarks);
+  if (broker->notifier) notifier_close(broker->notifier);
+  if (broker->nodes) nodes_close(broker->nodes);
+  if (broker->reads) read_pool_close(broker->reads);
+  if (broker->housekeeping) housekeeping_close(broker->housekeeping);
+  if (broker->listen) listen_close(broker->listen);
+  if (broker->heartbeats) heartbeats_close(broker->heartbeats);
+  if (broker->control) control_close(broker->control);
+  bucket_watch_close(broker->bucket_watch);
+  stats_close(broker->stats);
+  status_close(broker->status);
+  primary_free(broker->database.primary);
+  users_close(broker->users);
+  acls_close(broker->acls);
+  quotas_close(broker->quotas);
+  configured_groups_free(broker->configured_groups);
+  group_topics_free(broker->group_topics);
+  topics_free(broker->topics);
+  wake_free(broker->wake);
+  tail_cache_free(broker->cache);
+  front_ends_close(&broker->front_ends);
+  config_free(broker->config);
+  free(broker->conninfo);
+  free(broker);
 }

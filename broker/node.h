@@ -5,25 +5,25 @@
 #include "config/config.h"
 
 struct ev_loop;
-struct node;
+struct broker_process;
 struct protocol;
 
 /* The supported protocols (server/front_end.h), NULL-terminated. Defined in protocols.c. */
-extern const struct protocol *const node_protocols[];
+extern const struct protocol *const broker_protocols[];
 
 /* Opens all components and takes ownership of `config`. On failure logs the reason and returns
  * NULL. */
-struct node *node_open(struct ev_loop *loop, struct config *config)
+struct broker_process *broker_open(struct ev_loop *loop, struct config *config)
     __attribute__((warn_unused_result));
 
 /* Stops accepting and lets requests in progress finish, within the drain timeout; then breaks the
  * loop. */
-void node_drain(struct node *node);
+void broker_drain(struct broker_process *broker);
 
 /* Reloads the configuration. */
-void node_reload(struct node *node);
+void broker_reload(struct broker_process *broker);
 
 /* Closes and frees everything. The event loop must have stopped. */
-void node_close(struct node *node);
+void broker_close(struct broker_process *broker);
 
 #endif

@@ -4,7 +4,7 @@
 #include "protocol/kafka/kafka.h"
 #include "protocol/srwv/srwv.h"
 
-const struct protocol *const node_protocols[] = {
+const struct protocol *const broker_protocols[] = {
     &crs2_protocol,
     &kafka_protocol,
     &srwv_protocol,

@@ -48,7 +48,7 @@ static void resume_deadline(struct connection *connection) {
   connection_arm_timer(connection);
 }
 
-/* Only a head that has the turn and has not begun its request can stall. */
+/* Only a head that has the grant and has not begun its request can stall. */
 static void watch_head(struct net_context *context) {
   ev_timer_stop(context->loop, &context->stall);
   if (!context->queue || admission_is_paused(context->queue)) return;

@@ -4,7 +4,7 @@
 
 extern const struct protocol toy_protocol;
 
-const struct protocol *const node_protocols[] = {
+const struct protocol *const broker_protocols[] = {
     &crs2_protocol,
     &toy_protocol,
     NULL,
