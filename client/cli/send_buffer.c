@@ -88,7 +88,7 @@ static void send_buffer_drop_stored(struct send_buffer *sender) {
     }
   }
   sender->count = kept;
-  sender->sent = sender->answered = 0;
+  sender->sent = sender->completed = 0;
 }
 
 bool send_buffer_is_unacked(const struct send_buffer *sender) {
@@ -108,7 +108,7 @@ uint64_t send_buffer_first_line(const struct send_buffer *sender) {
 
 uint64_t send_buffer_in_flight(const struct send_buffer *sender) {
   uint64_t records = 0;
-  for (size_t i = sender->answered; i < sender->sent; i++)
+  for (size_t i = sender->completed; i < sender->sent; i++)
     records += send_buffer_at(sender, i)->count;
   return records;
 }
@@ -133,7 +133,7 @@ static void send_buffer_note_failure(struct send_buffer *sender, size_t slot, bo
 static void send_buffer_lose_connection(struct send_buffer *sender, const char *reason) {
   bool is_unacked = send_buffer_is_unacked(sender);
   if (sender->count > 0 || is_unacked) {
-    send_buffer_note_failure(sender, sender->answered, !is_unacked, EXIT_UNUSABLE, reason);
+    send_buffer_note_failure(sender, sender->completed, !is_unacked, EXIT_UNUSABLE, reason);
   }
   pgcursus_close(sender->client);
   sender->client = NULL;
@@ -154,7 +154,7 @@ static void send_buffer_report(const struct send_buffer *sender, const char *the
 /* Once no more responses are expected, schedules a retry or fails. */
 static int send_buffer_handle_failure(struct send_buffer *sender, int64_t now) {
   if (!sender->failure.is_noted) return EXIT_DONE;
-  if (sender->client && sender->answered < sender->sent) return EXIT_DONE;
+  if (sender->client && sender->completed < sender->sent) return EXIT_DONE;
   bool is_first = sender->retry.give_up_at == 0;
   int64_t next = retry_after(&sender->retry, sender->cli->retry_ms, now);
   if (!sender->failure.is_retriable || next == 0 || cli_is_stopping()) {
@@ -240,7 +240,7 @@ static void send_buffer_send(struct send_buffer *sender, int64_t now) {
       sender->stored += batch->count;
       send_buffer_drop_first(sender);
     } else {
-      if (sender->answered == sender->sent++) sender->last_response_at = now;
+      if (sender->completed == sender->sent++) sender->last_response_at = now;
     }
   }
 }
@@ -248,13 +248,13 @@ static void send_buffer_send(struct send_buffer *sender, int64_t now) {
 /* ---- responses ------------------------------------------------------------------------------- */
 
 static void note_stored(struct send_buffer *sender) {
-  struct send_batch *batch = send_buffer_at(sender, sender->answered++);
+  struct send_batch *batch = send_buffer_at(sender, sender->completed++);
   batch->is_stored = true;
   sender->stored += batch->count;
   while (sender->count > 0 && send_buffer_at(sender, 0)->is_stored) {
     send_buffer_drop_first(sender);
     sender->sent--;
-    sender->answered--;
+    sender->completed--;
     if (sender->failure.is_noted) sender->failure.slot--;
     sender->retry = (struct retry){0};
   }
@@ -271,16 +271,16 @@ static void send_buffer_read_responses(struct send_buffer *sender, int64_t now) 
     } else if (result == PGCURSUS_REJECTED) {
       const struct pgcursus_error *error = pgcursus_last_error(sender->client);
       char *reason = explain_error(error);
-      send_buffer_note_failure(sender, sender->answered, error->retryable, EXIT_REJECTED, reason);
+      send_buffer_note_failure(sender, sender->completed, error->retryable, EXIT_REJECTED, reason);
       free(reason);
-      sender->answered++;
+      sender->completed++;
     } else {
       send_buffer_lose_connection(sender, pgcursus_problem(sender->client));
       return;
     }
     sender->last_response_at = now;
   }
-  bool awaits_responses = sender->client && sender->answered < sender->sent;
+  bool awaits_responses = sender->client && sender->completed < sender->sent;
   if (awaits_responses && now - sender->last_response_at > sender->cli->timeout_ms * 1000) {
     send_buffer_lose_connection(sender, "timed out waiting for a response");
   }

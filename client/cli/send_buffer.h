@@ -44,9 +44,9 @@ struct send_buffer {
   struct produce_txn txn;
 
   /* A ring in input order. The first `sent` batches were sent on this connection, and the first
-   * `answered` of those have a response. */
+   * `completed` of those have a response. */
   struct send_batch batches[SEND_BUFFER_BATCHES];
-  size_t first, count, sent, answered;
+  size_t first, count, sent, completed;
   size_t bytes; /* total of all batches */
   struct pgcursus_record *records;
   size_t record_room;

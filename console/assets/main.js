@@ -151,7 +151,7 @@ document.getElementById('theme').onclick = () => {
 };
 
 function showUser() {
-  show(document.getElementById('whose'), session.principal || session.node, session.principal && [' · ', h('button', {
+  show(document.getElementById('current-user'), session.principal || session.node, session.principal && [' · ', h('button', {
     type: 'button', class: 'link', async onclick() {
       await request('DELETE', '/session');
       location.assign('/console/');

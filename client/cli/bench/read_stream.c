@@ -53,20 +53,20 @@ static enum pgcursus_result send_event(struct bench *bench, struct pgcursus *cli
 
 /* Appends the missing events. */
 static int fill_stream(struct bench *bench, struct pgcursus *client) {
-  int64_t sent = 0, answered;
+  int64_t sent = 0, completed;
   int status = look_up_version(bench, &sent);
   size_t size = (size_t)bench->options.size;
   char *payload = memory_allocate(size);
   memset(payload, 'x', size);
-  answered = sent;
-  while (status == EXIT_DONE && answered < bench->options.batch) {
+  completed = sent;
+  while (status == EXIT_DONE && completed < bench->options.batch) {
     enum pgcursus_result result = PGCURSUS_OK;
-    if (sent < bench->options.batch && sent - answered < APPENDS_AHEAD) {
+    if (sent < bench->options.batch && sent - completed < APPENDS_AHEAD) {
       result = send_event(bench, client, ++sent, (struct pgcursus_bytes){payload, size});
     } else {
       struct pgcursus_reply reply;
       result = pgcursus_receive(client, &reply);
-      answered++;
+      completed++;
     }
     status = cli_report(client, result);
   }

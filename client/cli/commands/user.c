@@ -32,7 +32,7 @@ static int read_password_file(const char *path, char *password, size_t size) {
 }
 
 /* Prompts on the terminal with echo disabled. */
-static bool ask(FILE *terminal, const char *prompt, char *response, size_t size) {
+static bool prompt_hidden(FILE *terminal, const char *prompt, char *response, size_t size) {
   struct termios shown, hidden;
   bool is_terminal = tcgetattr(fileno(terminal), &shown) == 0;
   hidden = shown;
@@ -50,8 +50,8 @@ static int prompt_password(char *password, size_t size) {
   char again[MAX_PASSWORD_LENGTH + 2];
   FILE *terminal = fopen("/dev/tty", "r+");
   if (!terminal) return cli_error("cannot prompt for a password without a terminal");
-  bool read = ask(terminal, "Password: ", password, size) &&
-              ask(terminal, "Confirm password: ", again, sizeof again);
+  bool read = prompt_hidden(terminal, "Password: ", password, size) &&
+              prompt_hidden(terminal, "Confirm password: ", again, sizeof again);
   fclose(terminal);
   bool same = read && strcmp(password, again) == 0;
   explicit_bzero(again, sizeof again);

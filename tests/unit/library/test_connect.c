@@ -93,13 +93,13 @@ static void a_response_is_no_negotiation(void **state) {
   assert_fails(&fixture, "not a negotiation response");
 }
 
-static void an_error_status_is_a_refusal(void **state) {
+static void an_error_status_is_a_rejection(void **state) {
   (void)state;
   struct client_fixture fixture;
   client_fixture_open(&fixture);
   client_fixture_answer(&fixture, COMPRESSION_NONE, FRAME_NEGOTIATION_RESPONSE, COMMAND_NEGOTIATE,
                         FRAME_ERROR, 0, slice_text("xyz"));
-  assert_fails(&fixture, "refuses");
+  assert_fails(&fixture, "rejected");
 }
 
 static void an_unreachable_address_is_reported(void **state) {
@@ -127,7 +127,7 @@ int main(void) {
       cmocka_unit_test(a_silent_broker_times_out),
       cmocka_unit_test(something_else_is_no_broker),
       cmocka_unit_test(a_response_is_no_negotiation),
-      cmocka_unit_test(an_error_status_is_a_refusal),
+      cmocka_unit_test(an_error_status_is_a_rejection),
       cmocka_unit_test(an_unreachable_address_is_reported),
       cmocka_unit_test(compressions_have_names),
   };
