@@ -30,22 +30,23 @@ static const struct broker *brokers_find(const struct broker_list *brokers, int3
 }
 
 const struct broker_list *brokers_list(struct request *request) {
-  const struct front_end *node = request->front_end;
+  const struct front_end *front_end = request->front_end;
   struct broker_list *list = arena_allocate_zeroed(&request->arena, sizeof *list);
-  if (request->config->enabled_distribution) list->nodes = nodes_list(node->nodes, &request->arena);
+  if (request->config->enabled_distribution)
+    list->nodes = nodes_list(front_end->nodes, &request->arena);
   struct broker *brokers =
       arena_allocate(&request->arena, (list->nodes.count + 1) * sizeof *brokers);
   list->all = brokers;
   list->count = 1;
-  int32_t own_number = nodes_own_number(node->nodes);
-  brokers[0] = broker_of(own_number, node->advertised);
+  int32_t own_id = nodes_own_number(front_end->nodes);
+  brokers[0] = broker_of(own_id, front_end->advertised);
   for (size_t i = 0; i < list->nodes.count; i++) {
     const struct node_entry *entry = &list->nodes.entries[i];
     if (!entry->is_alive || brokers_find(list, entry->number)) continue;
     brokers[list->count++] = broker_of(entry->number, entry->address);
   }
   qsort(brokers, list->count, sizeof *brokers, compare_brokers);
-  list->own = brokers_find(list, own_number);
+  list->own = brokers_find(list, own_id);
   return list;
 }
 

@@ -27,27 +27,27 @@ static void fetcher_resume(struct fetcher *fetcher);
 /* Reserves memory for the fetched data and the read in flight until delivery. Otherwise concurrent
  * fetchers would all count the same free memory. */
 static void fetcher_reserve(struct fetcher *fetcher, size_t bytes) {
-  fetcher->node->budget->promised += bytes - fetcher->promised;
+  fetcher->services->budget->promised += bytes - fetcher->promised;
   fetcher->promised = bytes;
 }
 
 static size_t fetcher_room(const struct fetcher *fetcher) {
   size_t room = fetcher->max_bytes - fetcher->bytes;
-  size_t share = memory_budget_free(fetcher->node->budget) / 4;
+  size_t share = memory_budget_free(fetcher->services->budget) / 4;
   if (share < MIN_ROOM_BYTES) share = MIN_ROOM_BYTES;
   return room < share ? room : share;
 }
 
 static bool fetcher_is_full(const struct fetcher *fetcher) {
   return fetcher->records >= fetcher->max_records || fetcher->bytes >= fetcher->max_bytes ||
-         (fetcher->records > 0 && memory_budget_free(fetcher->node->budget) == 0);
+         (fetcher->records > 0 && memory_budget_free(fetcher->services->budget) == 0);
 }
 
 /* ------------------------------------------------------------------ waiting */
 
 static void fetcher_deliver(struct fetcher *fetcher) {
   fetcher->state = FETCHER_IDLE;
-  ev_timer_stop(fetcher->node->loop, &fetcher->timer);
+  ev_timer_stop(fetcher->services->loop, &fetcher->timer);
   fetcher_reserve(fetcher, 0);
   fetcher->on_ready(fetcher);
 }
@@ -56,11 +56,11 @@ static void fetcher_wait(struct fetcher *fetcher, int64_t until_us) {
   int64_t now = clock_monotonic_us();
   if (fetcher->waits_since_us == 0) fetcher->waits_since_us = now;
   fetcher->state = FETCHER_WAITING;
-  ev_timer_stop(fetcher->node->loop, &fetcher->timer);
+  ev_timer_stop(fetcher->services->loop, &fetcher->timer);
   if (until_us == FETCHER_FOREVER) return;
   int64_t left_us = until_us - now;
   ev_timer_set(&fetcher->timer, left_us > 0 ? (double)left_us / 1e6 : 0., 0.);
-  ev_timer_start(fetcher->node->loop, &fetcher->timer);
+  ev_timer_start(fetcher->services->loop, &fetcher->timer);
 }
 
 static void fetcher_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
@@ -100,7 +100,7 @@ static void fetcher_watch(struct fetcher_source *source) {
       source->known_end > source->next_offset ? source->known_end : source->next_offset;
   if (source->waiter.partition) return;
   source->waiter.on_wake = fetcher_on_wake;
-  wake_add(fetcher->node->wake, &source->waiter, source->topic->log_id, source->partition);
+  wake_add(fetcher->services->wake, &source->waiter, source->topic->log_id, source->partition);
 }
 
 /* ------------------------------------------------------------------ reading */
@@ -228,7 +228,7 @@ static void fetcher_on_read(struct read_request *read, const struct read_result 
                                                  [READ_TIMED_OUT] = FETCHER_TIMED_OUT,
                                                  [READ_FAILED] = FETCHER_FAILED};
   if (result->status == READ_STALE) {
-    topics_forget(fetcher->node->topics, slice_text(source->topic->name));
+    topics_forget(fetcher->services->topics, slice_text(source->topic->name));
     fetcher_reject(fetcher, FETCHER_TOPIC_GONE);
     return;
   }
@@ -276,7 +276,7 @@ static void fetcher_read(struct fetcher *fetcher) {
   };
   source->is_behind = source->was_woken = source->must_query = false;
   fetcher->state = FETCHER_READING;
-  read_submit(fetcher->node->reads, &fetcher->read);
+  read_submit(fetcher->services->reads, &fetcher->read);
 }
 
 /* ------------------------------------------------------------------ authorization */
@@ -284,7 +284,8 @@ static void fetcher_read(struct fetcher *fetcher) {
 static bool fetcher_may_read(const struct fetcher *fetcher, const struct topic *topic) {
   const struct topic *fetched = fetcher->sources[fetcher->current].topic;
   return topic && topic->log_id == fetched->log_id &&
-         fetcher->node->may_read(fetcher->node->owner, fetcher->principal, fetcher->peer, topic);
+         fetcher->services->may_read(fetcher->services->owner, fetcher->principal, fetcher->peer,
+                                     topic);
 }
 
 static void fetcher_on_topic(struct topic_load *load, enum control_status status,
@@ -306,7 +307,7 @@ static void fetcher_on_topic(struct topic_load *load, enum control_status status
  * access, but only a fresh one can deny it. */
 static void fetcher_authorize(struct fetcher *fetcher) {
   struct fetcher_source *source = &fetcher->sources[fetcher->current];
-  struct topics *topics = fetcher->node->topics;
+  struct topics *topics = fetcher->services->topics;
   struct slice name = slice_text(source->topic->name);
   /* The caller has just checked, but a streaming fetcher may have been delayed since. */
   bool was_checked = !source->was_read && fetcher->until_us != FETCHER_FOREVER;
@@ -452,7 +453,7 @@ void fetcher_stop_waiting(struct fetcher *fetcher) {
 
 void fetcher_end(struct fetcher *fetcher) {
   for (unsigned i = 0; i < fetcher->source_count; i++) {
-    wake_remove(fetcher->node->wake, &fetcher->sources[i].waiter);
+    wake_remove(fetcher->services->wake, &fetcher->sources[i].waiter);
     visible_release(&fetcher->sources[i].visible);
     topic_release(fetcher->sources[i].topic);
   }

@@ -89,7 +89,7 @@ struct fetcher_source {
 /* Set the public members and zero the rest. The struct and its sources must not move until
  * fetcher_end(). */
 struct fetcher {
-  const struct fetcher_services *node;
+  const struct fetcher_services *services;
   struct fetcher_source *sources;
   unsigned source_count;
   bool below_stable;   /* read only up to the last stable offset */

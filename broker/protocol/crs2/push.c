@@ -362,7 +362,7 @@ static void push_begin(struct reading *reading) {
   push->group = memory_copy_text(arena_copy_text(&call->arena, reading->group));
   push->source = *found;
   topic_retain(found->topic);
-  push->fetcher = (struct fetcher){.node = crs2->fetcher,
+  push->fetcher = (struct fetcher){.services = crs2->fetcher,
                                    .sources = &push->source,
                                    .source_count = 1,
                                    .below_stable = reading->fetcher.below_stable,

@@ -26,7 +26,7 @@ void *reading_create(struct call *call, size_t size, void (*on_found)(struct rea
   reading->call = call;
   reading->on_found = on_found;
   reading->request_bytes = call->charged;
-  reading->fetcher.node = call->crs2->fetcher;
+  reading->fetcher.services = call->crs2->fetcher;
   reading->fetcher.deadline_us = call->deadline_us;
   reading->fetcher.below_stable = reading->fetcher.only_committed =
       !slice_equals_text(call->arguments.isolation, "read_uncommitted");

@@ -303,7 +303,7 @@ static struct kafka_fetcher *cached_fetcher_create(struct kafka_call *call,
     fetcher->partitions[i] = wanted[i];
     topic_retain(wanted[i].topic);
   }
-  fetcher->node = call->front_end->fetcher;
+  fetcher->services = call->front_end->fetcher;
   fetcher->sources = fetcher->partitions;
   fetcher->source_count = count;
   fetcher->below_stable = below_stable;

@@ -144,7 +144,7 @@ static struct srwv_fetcher *cached_fetcher_create(struct srwv_call *call, struct
   struct srwv_fetcher *cached = memory_allocate_zeroed(1, sizeof *cached);
   cached->source = (struct fetcher_source){
       .topic = topic_retain(topic), .partition = request->partition, .offset = request->offset};
-  cached->node = call->front_end->fetcher;
+  cached->services = call->front_end->fetcher;
   cached->sources = &cached->source;
   cached->source_count = 1;
   cached->below_stable = cached->only_committed = true;

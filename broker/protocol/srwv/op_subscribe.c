@@ -349,7 +349,7 @@ static void subscription_begin(struct srwv_call *call, const struct fetcher_sour
   }
   int32_t max_bytes = request->max_bytes_per_push;
   subscription->fetcher =
-      (struct fetcher){.node = call->front_end->fetcher,
+      (struct fetcher){.services = call->front_end->fetcher,
                        .sources = subscription->sources,
                        .source_count = count,
                        .below_stable = true,

@@ -90,7 +90,7 @@ static void prepare(unsigned count, int64_t offset, int64_t until_us) {
     sources[i] = (struct fetcher_source){
         .topic = topic_retain(topic), .partition = (int32_t)i, .offset = offset};
   }
-  fetcher = (struct fetcher){.node = &node,
+  fetcher = (struct fetcher){.services = &node,
                              .sources = sources,
                              .source_count = count,
                              .below_stable = true,
