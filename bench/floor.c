@@ -140,7 +140,7 @@ static void create_topic(struct floor_run *run, PGconn *connection) {
   snprintf(partitions, sizeof partitions, "%ld", run->options.partitions);
   const char *const values[] = {run->options.topic, partitions};
   PGresult *result = query(connection,
-                           "SELECT log_id FROM pgcursus.create_topic($1, $2::int, NULL, NULL, "
+                           "SELECT log_id FROM pgcursus.upsert_topic($1, $2::int, NULL, NULL, "
                            "NULL, NULL, NULL, NULL, NULL, "
                            "NULL, NULL, NULL, NULL, NULL, 3, 'delete', 1000000, 1000000, 10000000)",
                            2, values);

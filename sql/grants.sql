@@ -1,4 +1,4 @@
--- All privileges on the schema, as a query that returns the missing GRANT and REVOKE statements.
+-- All privileges on both schemas, as a query that returns the missing GRANT and REVOKE statements.
 --
 -- A broker runs the query at startup, after applying functions and views, and executes the result as the schema's
 -- owner. This restores privileges after a restore without them, and keeps the grants that an administrator has made to
@@ -13,9 +13,10 @@
 -- pgcursus_owner or an explicit grant.
 
 WITH wanted (role, privilege, kind, names) AS (VALUES
-('pgcursus_broker', 'USAGE', 'SCHEMA', 'pgcursus'),
-('pgcursus_reader', 'USAGE', 'SCHEMA', 'pgcursus'),
-('pgcursus_writer', 'USAGE', 'SCHEMA', 'pgcursus'),
+-- Readers and writers use pgcursus_internal through the views and the SECURITY INVOKER functions.
+('pgcursus_broker', 'USAGE', 'SCHEMA', 'pgcursus, pgcursus_internal'),
+('pgcursus_reader', 'USAGE', 'SCHEMA', 'pgcursus, pgcursus_internal'),
+('pgcursus_writer', 'USAGE', 'SCHEMA', 'pgcursus, pgcursus_internal'),
 
 ('pgcursus_broker', 'SELECT', 'TABLE', 'pgcursus.schema_migrations, pgcursus.schema_files'),
 
@@ -35,7 +36,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus.append_transactional, pgcursus.lock_changes,
   pgcursus.init_producer_id, pgcursus.begin_transaction, pgcursus.add_crs2_transaction_offsets,
   pgcursus.end_transaction, pgcursus.transaction_status, pgcursus.list_transactions, pgcursus.transactional_id_of,
-  pgcursus.create_topic, pgcursus.topic_definition, pgcursus.describe_topic, pgcursus.list_topics,
+  pgcursus.upsert_topic, pgcursus.topic_definition, pgcursus.describe_topic, pgcursus.list_topics,
   pgcursus.register_group, pgcursus.register_configured_group, pgcursus.join_group, pgcursus.sync_group, pgcursus.leave_group,
   pgcursus.check_group_topic, pgcursus.group_topics, pgcursus.describe_group, pgcursus.list_groups, pgcursus.record_heartbeats,
   pgcursus.commit_offsets, pgcursus.validate_commit, pgcursus.committed_offsets, pgcursus.fetch_offset,
@@ -195,22 +196,24 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
             END AS prefix) p
     JOIN pg_roles r ON r.rolname IN (p.prefix || '_broker', p.prefix || '_reader', p.prefix || '_writer')
    WHERE n.nspname = 'pgcursus'
+), schemas AS (
+  SELECT n.oid, n.nspname, n.nspowner, n.nspacl FROM pg_namespace n WHERE n.nspname IN ('pgcursus', 'pgcursus_internal')
 ), objects (kind, name, identity, acl) AS (
   SELECT 'SCHEMA', n.nspname::text, n.nspname::text, coalesce(n.nspacl, acldefault('n', n.nspowner))
-    FROM pg_namespace n
-   WHERE n.nspname = 'pgcursus'
+    FROM schemas n
   UNION ALL
-  SELECT CASE c.relkind WHEN 'S' THEN 'SEQUENCE' ELSE 'TABLE' END, format('pgcursus.%I', c.relname),
-         format('pgcursus.%I', c.relname),
+  SELECT CASE c.relkind WHEN 'S' THEN 'SEQUENCE' ELSE 'TABLE' END, format('%I.%I', n.nspname, c.relname),
+         format('%I.%I', n.nspname, c.relname),
          coalesce(c.relacl, acldefault(CASE c.relkind WHEN 'S' THEN 's' ELSE 'r' END::"char", c.relowner))
     FROM pg_class c
-   WHERE c.relnamespace = to_regnamespace('pgcursus') AND c.relkind IN ('r', 'p', 'v', 'S')
+    JOIN schemas n ON n.oid = c.relnamespace
+   WHERE c.relkind IN ('r', 'p', 'v', 'S')
   UNION ALL
-  SELECT CASE p.prokind WHEN 'p' THEN 'PROCEDURE' ELSE 'FUNCTION' END, format('pgcursus.%I', p.proname),
+  SELECT CASE p.prokind WHEN 'p' THEN 'PROCEDURE' ELSE 'FUNCTION' END, format('%I.%I', n.nspname, p.proname),
          p.oid::regprocedure::text,
          coalesce(p.proacl, acldefault('f', p.proowner))
     FROM pg_proc p
-   WHERE p.pronamespace = to_regnamespace('pgcursus')
+    JOIN schemas n ON n.oid = p.pronamespace
 )
 SELECT format('REVOKE ALL ON %s %s FROM PUBLIC', o.kind, o.identity) AS statement
   FROM objects o

@@ -1,7 +1,7 @@
--- Creates the roles and the schema, and assigns ownership. Privileges are in grants.sql.
+-- Creates the roles and the two schemas, and assigns ownership. Privileges are in grants.sql.
 --
--- This file runs before all others, as the migrating user: a superuser or the owner of the database. The schema's owner
--- owns every object in it, and the owner's name determines the other roles:
+-- This file runs before all others, as the migrating user: a superuser or the owner of the database. The owner of schema
+-- pgcursus also owns pgcursus_internal and every object in both, and its name determines the other roles:
 --
 -- * pgcursus_owner: the roles are pgcursus_broker, pgcursus_reader and pgcursus_writer.
 -- * pgcursus_DATABASE_owner: the same with the database name. It is used when the plain names belong to another
@@ -20,6 +20,7 @@ DECLARE
   _owner  pg_roles;
   _prefix text;  -- NULL: no roles
   _role   text;
+  _schema text;
 BEGIN
   SELECT r.* INTO _owner
     FROM pg_namespace n
@@ -98,12 +99,13 @@ BEGIN
   END IF;
 
   -- IF NOT EXISTS would require CREATE on the database even if the schema exists.
-  IF to_regnamespace('pgcursus') IS NULL THEN
-    EXECUTE format('CREATE SCHEMA pgcursus AUTHORIZATION %I', _owner.rolname);
-  ELSIF (SELECT pg_get_userbyid(n.nspowner) <> _owner.rolname
-           FROM pg_namespace n WHERE n.nspname = 'pgcursus') THEN
-    EXECUTE format('ALTER SCHEMA pgcursus OWNER TO %I', _owner.rolname);
-  END IF;
+  FOREACH _schema IN ARRAY ARRAY['pgcursus', 'pgcursus_internal'] LOOP
+    IF to_regnamespace(_schema) IS NULL THEN
+      EXECUTE format('CREATE SCHEMA %I AUTHORIZATION %I', _schema, _owner.rolname);
+    ELSIF (SELECT pg_get_userbyid(n.nspowner) <> _owner.rolname FROM pg_namespace n WHERE n.nspname = _schema) THEN
+      EXECUTE format('ALTER SCHEMA %I OWNER TO %I', _schema, _owner.rolname);
+    END IF;
+  END LOOP;
 EXCEPTION WHEN insufficient_privilege THEN
   RAISE EXCEPTION USING ERRCODE = 'insufficient_privilege',
     MESSAGE = format('role "%s" may not install or upgrade pgcursus: %s', current_user, SQLERRM),
@@ -116,14 +118,15 @@ $$;
 -- them so that later files can change them.
 DO $$
 DECLARE
-  _owner  CONSTANT oid := (SELECT n.nspowner FROM pg_namespace n WHERE n.nspname = 'pgcursus');
-  _object record;
+  _schemas CONSTANT oid[] := ARRAY['pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace];
+  _owner   CONSTANT oid := (SELECT n.nspowner FROM pg_namespace n WHERE n.nspname = 'pgcursus');
+  _object  record;
 BEGIN
   FOR _object IN
     SELECT format('%s %s', CASE c.relkind WHEN 'v' THEN 'VIEW' WHEN 'm' THEN 'MATERIALIZED VIEW' WHEN 'S' THEN 'SEQUENCE'
                                           WHEN 'c' THEN 'TYPE' ELSE 'TABLE' END, c.oid::regclass) AS name
       FROM pg_class c
-     WHERE c.relnamespace = to_regnamespace('pgcursus')
+     WHERE c.relnamespace = ANY (_schemas)
        AND c.relkind IN ('r', 'p', 'v', 'm', 'S', 'c') AND c.relowner <> _owner
        AND NOT EXISTS (SELECT FROM pg_depend d  -- owned sequences follow their table
                         WHERE d.classid = 'pg_class'::regclass AND d.objid = c.oid
@@ -131,7 +134,7 @@ BEGIN
     UNION ALL
     SELECT format('ROUTINE %s', p.oid::regprocedure)
       FROM pg_proc p
-     WHERE p.pronamespace = to_regnamespace('pgcursus') AND p.proowner <> _owner
+     WHERE p.pronamespace = ANY (_schemas) AND p.proowner <> _owner
   LOOP
     EXECUTE format('ALTER %s OWNER TO %I', _object.name, pg_get_userbyid(_owner));
   END LOOP;

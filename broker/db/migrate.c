@@ -130,10 +130,12 @@ static void history_release(struct history *history) {
   *history = (struct history){0};
 }
 
-/* Returns whether the history exists, and whether ownership satisfies the rule in roles.sql. */
+/* Returns whether the history exists, whether the database predates the baseline, and whether
+ * ownership satisfies the rule in roles.sql. */
 static const char ownership_sql[] =
     "SELECT EXISTS (SELECT FROM pg_class c"
-    "                WHERE c.relnamespace = n.oid AND c.relname = 'schema_migrations'),"
+    "                WHERE c.relnamespace = i.oid AND c.relname = 'schema_migrations'),"
+    "       " SCHEMA_IS_PRE_BASELINE ","
     "       CASE WHEN r.rolname ~ '^pgcursus(_.+)?_owner$'"
     "            THEN (SELECT count(*) = 3 FROM pg_roles o"
     "                   WHERE left(o.rolname, -7) = left(r.rolname, -6)"
@@ -146,14 +148,17 @@ static const char ownership_sql[] =
     "                            ELSE md5(current_database()) END || '_owner')"
     "                      AND pg_has_role(r.oid, o.oid, 'MEMBER')))"
     "       END"
-    "       AND NOT EXISTS ("
+    "       AND i.nspowner = n.nspowner AND NOT EXISTS ("
     "         SELECT FROM (SELECT relowner FROM pg_class"
-    "                       WHERE relnamespace = n.oid AND relkind IN ('r', 'p', 'v', 'S', 'c')"
+    "                       WHERE relnamespace IN (n.oid, i.oid)"
+    "                         AND relkind IN ('r', 'p', 'v', 'S', 'c')"
     "                      UNION ALL"
-    "                      SELECT proowner FROM pg_proc WHERE pronamespace = n.oid) o (owner)"
+    "                      SELECT proowner FROM pg_proc"
+    "                       WHERE pronamespace IN (n.oid, i.oid)) o (owner)"
     "          WHERE o.owner <> n.nspowner)"
     "  FROM pg_namespace n"
     "  JOIN pg_roles r ON r.oid = n.nspowner"
+    "  LEFT JOIN pg_namespace i ON i.nspname = 'pgcursus_internal'"
     " WHERE n.nspname = 'pgcursus'";
 
 static bool history_read(struct migration *migration, struct history *history) {
@@ -162,8 +167,10 @@ static bool history_read(struct migration *migration, struct history *history) {
   PGresult *found = query(migration, ownership_sql, what);
   if (!found) return false;
   history->exists = PQntuples(found) == 1 && PQgetvalue(found, 0, 0)[0] == 't';
-  history->owned = PQntuples(found) == 1 && PQgetvalue(found, 0, 1)[0] == 't';
+  bool is_pre_baseline = PQntuples(found) == 1 && PQgetvalue(found, 0, 1)[0] == 't';
+  history->owned = PQntuples(found) == 1 && PQgetvalue(found, 0, 2)[0] == 't';
   PQclear(found);
+  if (is_pre_baseline) return fail(migration, SCHEMA_PRE_BASELINE_ERROR);
   if (!history->exists) return true;
   history->applied = query(
       migration, "SELECT version, name, checksum FROM pgcursus.schema_migrations ORDER BY version",
@@ -186,8 +193,6 @@ static bool check_history(struct migration *migration, const struct history *his
   for (int row = 0; row < PQntuples(history->applied); row++) {
     int version = atoi(PQgetvalue(history->applied, row, 0));
     const char *name = PQgetvalue(history->applied, row, 1);
-    if (strcmp(name, SCHEMA_PRE_BASELINE_FILE) == 0)
-      return fail(migration, SCHEMA_PRE_BASELINE_ERROR);
     if (version > schema_newest_version()) {
       const char *newest = PQgetvalue(history->applied, PQntuples(history->applied) - 1, 0);
       return fail(migration,

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Brings the schema `pgcursus` up to date with the embedded SQL files and logs what it applied.
+/* Brings both schemas up to date with the embedded SQL files and logs what it applied.
  * With `apply` false, only checks that it is up to date. A current schema is not written to.
  *
  * Several brokers may call this at once, also while others are running: one applies the changes and

@@ -11,8 +11,10 @@ enum { SCHEMA_CHECKSUM_SIZE = 65 };
 /* Migrations use this clause for large columns. It is removed for servers built without lz4. */
 #define SCHEMA_LZ4_CLAUSE " COMPRESSION lz4"
 
-/* Development builds before the baseline recorded this migration. They have no upgrade path. */
-#define SCHEMA_PRE_BASELINE_FILE "migrations/0001_schema_history.sql"
+/* Development builds before the baseline kept their history in the public schema. They have no
+ * upgrade path. */
+#define SCHEMA_IS_PRE_BASELINE \
+  "EXISTS (SELECT FROM pg_tables WHERE schemaname = 'pgcursus' AND tablename = 'schema_migrations')"
 #define SCHEMA_PRE_BASELINE_ERROR                                                                \
   "this database was created by a development build from before the schema baseline and cannot " \
   "be upgraded: use a new database, or run DROP SCHEMA pgcursus CASCADE, which deletes all topics"

@@ -13,7 +13,7 @@ static CONTROL_STATEMENT(lock_changes, .sql = "SELECT pgcursus.lock_changes($1,$
 #define SELECT_RESULT                                                                   \
   "SELECT refusal, refusal_fields, more, producer_id, producer_epoch, state, messages," \
   " participants, offsets, log_ids, partitions, end_offsets, aborted_id, abort_reason"  \
-  " FROM pgcursus."
+  " FROM pgcursus_internal."
 
 CONTROL_STATEMENT(transaction_init_producer, .sql = SELECT_RESULT "init_producer_id($1,$2,$3)",
                   .types = {DB_TEXT, DB_INT8, DB_INT4}, .isolation = CONTROL_READ_COMMITTED,

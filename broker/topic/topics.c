@@ -49,7 +49,7 @@ struct topics {
 
 CONTROL_STATEMENT(topic_create,
                   .sql = "SELECT " TOPIC_COLUMNS
-                         " FROM pgcursus.create_topic($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,"
+                         " FROM pgcursus.upsert_topic($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,"
                          "$12,$13,$14,$15,$16,$17,$18,$19)",
                   .types = {DB_TEXT, DB_INT4, DB_INT4, DB_BOOL, DB_BOOL, DB_BOOL, DB_INT8, DB_TEXT,
                             DB_INT8, DB_INT8, DB_TEXT, DB_TEXT, DB_TEXT_ARRAY, DB_TEXT_ARRAY,

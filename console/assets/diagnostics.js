@@ -58,7 +58,7 @@ const checks = [
     title: (rows) => `${plural(rows.length, 'table')} with many dead rows`,
     why: 'Autovacuum removes them, unless a long transaction prevents it.',
     item: (row) => h('li', { key: row.table }, h('p', null, h('strong', null, row.table), ` has ${number(row.dead)} dead and ${number(row.live)} live rows. Vacuumed `, ago(row.vacuumed_at), '.'),
-      h('div', { class: 'do' }, 'End long transactions first, then:', h('code', null, `VACUUM pgcursus.${row.table};`), copyButton(`VACUUM pgcursus.${row.table};`))),
+      h('div', { class: 'do' }, 'End long transactions first, then:', h('code', null, `VACUUM pgcursus_internal.${row.table};`), copyButton(`VACUUM pgcursus_internal.${row.table};`))),
   },
   {
     found: (all) => all.slots, isMild: true,

@@ -1,6 +1,6 @@
 -- help: the API functions that the current role may call, with descriptions and examples.
 --
--- Internal functions are omitted. psql's \df+ shows the same descriptions.
+-- psql's \df+ shows the same descriptions.
 --
 -- Columns:
 --   name         function name; an overloaded function has several rows
@@ -17,6 +17,5 @@ SELECT p.proname::text AS name,
   FROM pg_catalog.pg_proc p
  CROSS JOIN LATERAL obj_description(p.oid, 'pg_proc') AS d (description)
  WHERE p.pronamespace = 'pgcursus'::regnamespace
-   AND d.description ~ '\nExample:'
    AND has_function_privilege(p.oid, 'EXECUTE')
  ORDER BY p.proname, p.oid;

@@ -2,7 +2,7 @@
 
 SET search_path = pgcursus, public;
 
--- create_topic() with every field absent unless it is named.
+-- upsert_topic() with every field absent unless it is named.
 CREATE FUNCTION pg_temp.create_topic(
   _topic text, _partitions int DEFAULT NULL, _replication_factor int DEFAULT NULL,
   _idempotent boolean DEFAULT NULL, _event_sourcing boolean DEFAULT NULL,
@@ -18,7 +18,7 @@ RETURNS TABLE (
   retention_hours bigint, retention_bytes bigint, partitioner text, auth_policy text,
   read_acl text, write_acl text, revision bigint, lifecycle_epoch bigint)
 LANGUAGE sql AS $$
-  SELECT * FROM pgcursus.create_topic(
+  SELECT * FROM pgcursus.upsert_topic(
     _topic, _partitions, _replication_factor, _idempotent, _event_sourcing, _aggregate_replay,
     _min_in_sync_replicas, _cleanup_policy, _retention_hours, _retention_bytes, _partitioner,
     _auth_policy, _read_acl, _write_acl, 3, 'delete', _max_topics, _max_partitions_per_topic,

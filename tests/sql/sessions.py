@@ -156,7 +156,7 @@ def create_topic(topic, fields=""):
     absent.update(part.strip().split(" => ", 1) for part in fields.split(";") if part.strip())
     given = ", ".join(f"{name} => {value}" for name, value in absent.items())
     return (
-        f"SELECT revision FROM pgcursus.create_topic(_topic => '{topic}', {given}, _default_replication_factor => 3,"
+        f"SELECT revision FROM pgcursus.upsert_topic(_topic => '{topic}', {given}, _default_replication_factor => 3,"
         " _default_cleanup_policy => 'delete', _max_topics => 100, _max_partitions_per_topic => 100,"
         " _max_partitions => 1000)"
     )

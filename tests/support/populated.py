@@ -199,11 +199,11 @@ def empty_tables(dsn):
         row[0]
         for row in sql(
             dsn,
-            "SELECT relname FROM pg_class WHERE relkind = 'r' AND relnamespace = 'pgcursus'::regnamespace"
+            "SELECT relname FROM pg_class WHERE relkind = 'r' AND relnamespace = 'pgcursus_internal'::regnamespace"
             " AND oid NOT IN (SELECT inhrelid FROM pg_inherits)",
         )
     ]
-    rows = sql(dsn, "\n".join(f"SELECT '{name}', EXISTS (SELECT FROM pgcursus.{name});" for name in names))
+    rows = sql(dsn, "\n".join(f"SELECT '{name}', EXISTS (SELECT FROM pgcursus_internal.{name});" for name in names))
     return {name for name, has_rows in rows if has_rows == "f"}
 
 
@@ -220,7 +220,7 @@ def public_columns(dsn):
           FROM pg_class c
           JOIN pg_attribute a ON a.attrelid = c.oid
          WHERE c.relnamespace = 'pgcursus'::regnamespace AND c.relkind = 'v' AND a.attname <> 'age'
-           AND c.relname NOT IN ('batch_slice_guard', 'newest_batches', 'nodes', 'partition_holders', 'record_rows', 'stream_event_rows')
+           AND c.relname NOT IN ('nodes', 'partition_holders')
          GROUP BY c.relname""",
         )
     )
@@ -243,7 +243,8 @@ def broker_functions(dsn):
                            FROM unnest(p.proallargtypes, p.proargmodes) WITH ORDINALITY AS a (type, mode, place)
                           WHERE a.mode IN ('o', 't', 'b')), format_type(p.prorettype, NULL))
           FROM pg_proc p
-         WHERE p.pronamespace = 'pgcursus'::regnamespace AND has_function_privilege('pgcursus_broker', p.oid, 'EXECUTE')
+         WHERE p.pronamespace IN ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace)
+           AND has_function_privilege('pgcursus_broker', p.oid, 'EXECUTE')
          ORDER BY 1, 2""",
     )
 

@@ -275,7 +275,7 @@ def test_idle_housekeeping_does_not_wait_for_a_missing_standby(replicated, start
     replicated.standby.stop()
     wait_until(lambda: not sql(dsn, "SELECT 1 FROM pg_stat_replication"), what="a missing standby")
     for step in ("compact_logs(0.5, 1000, 1000)", "trim_offset_commits()"):
-        assert ["off"] in sql(dsn, f"BEGIN; SELECT FROM pgcursus.{step}; SHOW synchronous_commit; ROLLBACK")
+        assert ["off"] in sql(dsn, f"BEGIN; SELECT FROM pgcursus_internal.{step}; SHOW synchronous_commit; ROLLBACK")
 
 
 def test_a_broker_starts_after_a_crash_while_a_notifying_commit_waits_for_the_standby(pair, start_broker):

@@ -50,7 +50,7 @@ def test_a_broker_frozen_in_the_middle_of_a_transaction_loses_all_its_locks(data
             producer.send_payload("PUBLISH", crs2.encode_batch(batch))
             consumer.send("CONSUME", dict(topic="t", partition=1, offset=0, member="m"))
             wait_until(
-                lambda: count(database, "wait_event_type = 'Lock' AND query ~ 'pgcursus.(append|fetch_batches)[(]'")
+                lambda: count(database, "wait_event_type = 'Lock' AND query ~ 'pgcursus_internal.(append|fetch_batches)[(]'")
                 == 2,
                 what="a blocked append and fetch",
             )

@@ -129,7 +129,7 @@ def test_an_upgrade_that_has_to_wait_for_a_dump_stops_nobody(start_broker, datab
 def test_an_upgrade_holds_its_locks_for_few_round_trips(database, later_release, way):
     """Publishers wait meanwhile, and the database may be some milliseconds away."""
     assert migrate(BROKER, database)[0] == 0
-    sql(database, "REVOKE ALL ON ALL FUNCTIONS IN SCHEMA pgcursus FROM pgcursus_broker")  # as if they were new
+    sql(database, "REVOKE ALL ON ALL FUNCTIONS IN SCHEMA pgcursus, pgcursus_internal FROM pgcursus_broker")  # as if they were new
     port = int(re.search(r":(\d+)/", database).group(1))
     with Proxy(lambda: socket.create_connection(("127.0.0.1", port))) as proxy:
         distant = dsn_with(database, host="127.0.0.1", port=proxy.port, sslmode="disable")

@@ -85,7 +85,7 @@ REMOVALS = {
 
 
 @pytest.mark.parametrize(
-    "removal, slice_bytes",
+    "removal, table_bytes",
     [
         ("delete", 2 << 20),
         ("truncate", 256 << 20),

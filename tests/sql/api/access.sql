@@ -15,8 +15,8 @@ CREATE ROLE test_pool NOINHERIT IN ROLE test_head;
 CREATE ROLE test_admin IN ROLE pgcursus_owner;
 GRANT pgcursus_reader, pgcursus_writer TO test_user, test_team, test_head, test_admin;
 GRANT USAGE ON SCHEMA public TO pgcursus_reader;
-GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA pgcursus TO test_pool;
-GRANT USAGE ON SCHEMA pgcursus TO test_pool;
+GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA pgcursus, pgcursus_internal TO test_pool;
+GRANT USAGE ON SCHEMA pgcursus, pgcursus_internal TO test_pool;
 GRANT SELECT ON pgcursus.records, pgcursus.streams TO test_pool;
 
 -- The topics for which a statement, with %L for the topic, is not denied to a role.

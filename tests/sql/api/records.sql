@@ -8,7 +8,7 @@ SELECT log_id AS log FROM topic_definition('t') \gset
 CREATE FUNCTION pg_temp.columns_of(_relation text) RETURNS text LANGUAGE sql AS $$
   SELECT string_agg(a.attname || ' ' || format_type(a.atttypid, a.atttypmod), ', ' ORDER BY a.attnum)
     FROM pg_attribute a
-   WHERE a.attrelid = to_regclass('pgcursus.' || _relation) AND a.attnum > 0 AND NOT a.attisdropped
+   WHERE a.attrelid = to_regclass(_relation) AND a.attnum > 0 AND NOT a.attisdropped
 $$;
 SELECT is(pg_temp.columns_of('records'),
   'topic text, partition integer, offset bigint, key bytea, payload bytea, '

@@ -16,7 +16,7 @@ DECLARE
   _row  record;
 BEGIN
   LOOP
-    EXECUTE 'SELECT done, more FROM pgcursus.' || _step INTO _row;
+    EXECUTE 'SELECT done, more FROM pgcursus_internal.' || _step INTO _row;
     _done := _done + _row.done;
     EXIT WHEN NOT _row.more;
   END LOOP;

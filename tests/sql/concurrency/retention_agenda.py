@@ -27,7 +27,7 @@ def let_pass(time):
         "retention_schedule": ["due_at"],
     }.items():
         psql(
-            f"UPDATE pgcursus.{table} SET "
+            f"UPDATE pgcursus_internal.{table} SET "
             + ", ".join(f"{column} = {column} - interval '{time}'" for column in columns)
         )
     retain()

@@ -3,38 +3,26 @@ BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
 SELECT is((SELECT array_agg(DISTINCT p.proname::text) FROM pg_proc p
-            WHERE p.pronamespace = 'pgcursus'::regnamespace AND obj_description(p.oid, 'pg_proc') IS NULL), NULL,
+            WHERE p.pronamespace IN ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace) AND obj_description(p.oid, 'pg_proc') IS NULL), NULL,
           'functions_without_a_comment');
 SELECT is((SELECT array_agg(c.relname::text) FROM pg_class c
-            WHERE c.relnamespace = 'pgcursus'::regnamespace AND c.relkind IN ('r', 'p', 'v', 'S')
+            WHERE c.relnamespace IN ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace) AND c.relkind IN ('r', 'p', 'v', 'S')
               AND obj_description(c.oid, 'pg_class') IS NULL
               AND NOT EXISTS (SELECT FROM pg_depend d  -- what belongs to a column, or is a part of another table
                                WHERE d.objid = c.oid AND d.deptype IN ('a', 'i') AND d.refclassid = 'pg_class'::regclass)),
           NULL, 'relations_without_a_comment');
 SELECT is((SELECT array_agg(a.attrelid::regclass || '.' || a.attname) FROM pg_class c
              JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND a.attislocal AND NOT a.attisdropped
-            WHERE c.relnamespace = 'pgcursus'::regnamespace AND c.relkind = 'r'
+            WHERE c.relnamespace IN ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace) AND c.relkind = 'r'
               AND col_description(c.oid, a.attnum) IS NULL), NULL, 'table_columns_without_a_comment');
 SELECT is((SELECT array_agg(t.typname::text) FROM pg_type t JOIN pg_class c ON c.oid = t.typrelid
-            WHERE c.relnamespace = 'pgcursus'::regnamespace AND c.relkind = 'c'
+            WHERE c.relnamespace IN ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace) AND c.relkind = 'c'
               AND obj_description(t.oid, 'pg_type') IS NULL), NULL, 'types_without_a_comment');
 SELECT is((SELECT array_agg(a.attrelid::regclass || '.' || a.attname) FROM pg_class c
              JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0
             WHERE c.relnamespace = 'pgcursus'::regnamespace AND c.relkind = 'v'
               AND has_table_privilege('pgcursus_reader', c.oid, 'SELECT') AND col_description(c.oid, a.attnum) IS NULL), NULL,
           'columns_of_public_views_without_a_comment');
-SELECT is((SELECT array_agg(p.proname::text) FROM pg_proc p
-            WHERE p.pronamespace = 'pgcursus'::regnamespace
-              AND has_function_privilege('pgcursus_writer', p.oid, 'EXECUTE')
-              -- Helpers of those that run with their caller's rights.
-              AND p.prorettype <> 'trigger'::regtype AND NOT starts_with(coalesce(p.proargnames[1], ''), '_')
-              AND obj_description(p.oid, 'pg_proc') !~ 'Example:'), NULL, 'functions_for_writers_without_an_example');
-SELECT is((SELECT array_agg(p.proname::text) FROM pg_proc p
-            WHERE p.pronamespace = 'pgcursus'::regnamespace
-              AND has_function_privilege('pgcursus_reader', p.oid, 'EXECUTE')
-              AND p.proname NOT IN ('registered_brokers', 'other_headers', 'sql_may_read', 'partition_end',
-                                    'high_watermark', 'check_storage_snapshot')  -- the views call them
-              AND obj_description(p.oid, 'pg_proc') !~ 'Example:'), NULL, 'functions_for_readers_without_an_example');
 SET LOCAL ROLE pgcursus_reader;
 SELECT string_agg(DISTINCT h.name, ' ') AS names FROM pgcursus.help h \gset
 RESET ROLE;

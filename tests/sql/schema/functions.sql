@@ -8,7 +8,7 @@ SELECT p.oid, p.oid::regprocedure AS name, p.proname, l.lanname, p.prosecdef, p.
        p.proacl, p.prorettype,
        EXISTS (SELECT FROM pg_type t WHERE t.oid = ANY (p.proargtypes) AND t.typtype = 'p') AS takes_any_type
   FROM pg_proc p JOIN pg_language l ON l.oid = p.prolang
- WHERE p.pronamespace = 'pgcursus'::regnamespace;
+ WHERE p.pronamespace IN ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace);
 
 SELECT EXISTS (SELECT FROM pg_extension WHERE extname = 'plpgsql_check') AS has_check,
        (SELECT 'lz4' = ANY (enumvals) FROM pg_settings WHERE name = 'default_toast_compression') AS has_lz4 \gset
@@ -38,10 +38,10 @@ SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o, aclexplode(o.proacl) a
 SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o WHERE o.prosecdef AND o.takes_any_type), NULL,
           'no_cast_of_a_caller_s_type_runs_as_the_owner');
 SELECT is((SELECT array_agg(c.relname::text ORDER BY c.relname) FROM pg_class c
-            WHERE c.relnamespace = 'pgcursus'::regnamespace AND c.relkind IN ('r', 'v', 'S')
+            WHERE c.relnamespace IN ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace) AND c.relkind IN ('r', 'v', 'S')
               AND c.relowner <> 'pgcursus_owner'::regrole), NULL, 'the_owner_owns_every_relation');
 SELECT is((SELECT array_agg(c.relname::text) FROM pg_class c, aclexplode(c.relacl) a
-            WHERE c.relnamespace = 'pgcursus'::regnamespace AND a.grantee = 0), NULL,
+            WHERE c.relnamespace IN ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace) AND a.grantee = 0), NULL,
           'no_relation_is_open_to_the_public');
 SELECT is((SELECT count(*) FROM pg_index i WHERE i.indrelid = 'record_batches'::regclass), 2::bigint,
           'record_batches_has_two_indexes');
@@ -49,7 +49,7 @@ SELECT is((SELECT array_agg(a.attname::text) FROM pg_attribute a
             WHERE a.attrelid = 'record_batches'::regclass AND a.attnum > 0 AND a.attndims > 0
               AND a.attcompression <> CASE WHEN :'has_lz4' THEN 'l' ELSE '' END), NULL, 'array_columns_are_compressed_with_lz4');
 SELECT is((SELECT array_agg(c.relname::text) FROM pg_class c
-            WHERE c.relnamespace = 'pgcursus'::regnamespace AND c.relkind IN ('r', 'p')
+            WHERE c.relnamespace IN ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace) AND c.relkind IN ('r', 'p')
               AND NOT EXISTS (SELECT FROM pg_index i WHERE i.indrelid = c.oid AND i.indisprimary)), NULL,
           'every_table_can_be_published');
 SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o JOIN pg_proc p USING (oid)

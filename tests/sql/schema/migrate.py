@@ -107,9 +107,9 @@ with Session(uri) as holder:
 # Ordinary roles that own their databases: two that may create roles, with an installation each, and one that may not.
 def owner_of_all(uri):
     return psql(
-        "SELECT string_agg(DISTINCT pg_get_userbyid(o), ' ') FROM (SELECT relowner FROM pg_class WHERE relnamespace ="
-        " 'pgcursus'::regnamespace UNION ALL SELECT proowner FROM pg_proc WHERE pronamespace ="
-        " 'pgcursus'::regnamespace) x (o)",
+        "SELECT string_agg(DISTINCT pg_get_userbyid(o), ' ') FROM (SELECT relowner FROM pg_class WHERE relnamespace IN"
+        " ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace) UNION ALL SELECT proowner FROM pg_proc WHERE pronamespace IN"
+        " ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace)) x (o)",
         uri,
     )
 
@@ -167,7 +167,7 @@ for user in "tenant", "tenant", "postgres":
 equal(
     psql(
         "SELECT string_agg(DISTINCT grantee, ' ') FROM information_schema.role_table_grants"
-        " WHERE table_schema = 'pgcursus' AND grantee <> 'tenant'",
+        " WHERE table_schema IN ('pgcursus', 'pgcursus_internal') AND grantee <> 'tenant'",
         uri,
     ),
     "pgcursus_rented_reader",
@@ -199,8 +199,8 @@ ok(status == 0, "a_database_restored_without_owners_is_taken_over", output)
 equal(who_may_manage_users(uri), "", "and_closed_to_everybody_else")
 equal(
     psql(
-        "SELECT DISTINCT pg_get_userbyid(relowner) FROM pg_class WHERE relnamespace = 'pgcursus'::regnamespace"
-        " UNION SELECT DISTINCT pg_get_userbyid(proowner) FROM pg_proc WHERE pronamespace = 'pgcursus'::regnamespace",
+        "SELECT DISTINCT pg_get_userbyid(relowner) FROM pg_class WHERE relnamespace IN ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace)"
+        " UNION SELECT DISTINCT pg_get_userbyid(proowner) FROM pg_proc WHERE pronamespace IN ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace)",
         uri,
     ),
     "pgcursus_owner",
@@ -209,7 +209,7 @@ equal(
 equal(
     psql(
         "SELECT has_function_privilege('pgcursus_broker', oid, 'EXECUTE') FROM pg_proc WHERE proname = 'append'"
-        " AND pronamespace = 'pgcursus'::regnamespace",
+        " AND pronamespace IN ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace)",
         uri,
     ),
     "t",
@@ -265,9 +265,9 @@ equal((status, psql(SNAPSHOT, by_hand)), (0, before), "the_migrator_finds_nothin
 # A development database from before the baseline.
 uri = fresh("before_baseline")
 psql(
-    "CREATE SCHEMA pgcursus; CREATE TABLE pgcursus.schema_files (name text, checksum text);"
-    "CREATE TABLE pgcursus.schema_migrations (version int, name text, checksum text);"
-    "INSERT INTO pgcursus.schema_migrations"
+    "CREATE SCHEMA pgcursus; SET SCHEMA 'pgcursus'; CREATE TABLE schema_files (name text, checksum text);"
+    "CREATE TABLE schema_migrations (version int, name text, checksum text);"
+    "INSERT INTO schema_migrations"
     " VALUES (1, 'migrations/0001_schema_history.sql', 'x'), (63, 'migrations/0063_first_epoch.sql', 'x')",
     uri,
 )
@@ -306,7 +306,7 @@ equal(
 # Rows that came by logical replication, without their sequences.
 psql(
     "SELECT setval(oid::regclass, 1, false) FROM pg_class WHERE relkind = 'S'"
-    " AND relnamespace = 'pgcursus'::regnamespace",
+    " AND relnamespace IN ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace)",
     uri,
 )
 status, output = migrate(uri)

@@ -32,7 +32,7 @@ SELECT is(pg_temp.who_may($$SELECT pgcursus.append(1, NULL, 0, 1, 1, false, fals
   NULL, NULL, '{a}', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL)$$), 'broker',
           'only_brokers_append');
 SELECT is(pg_temp.who_may($$SELECT pgcursus.check_standbys()$$), 'broker', 'only_brokers_look_at_standbys');
-SELECT is(pg_temp.who_may($$SELECT pgcursus.create_topic('u', 1, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
+SELECT is(pg_temp.who_may($$SELECT pgcursus.upsert_topic('u', 1, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
   NULL, NULL, NULL, NULL, NULL, 3, 'delete', 10, 10, 10)$$), 'broker', 'only_brokers_create_topics');
 SELECT is(pg_temp.who_may($$SELECT * FROM pgcursus.records$$), 'reader', 'only_readers_see_records');
 SELECT is(pg_temp.who_may(format('SELECT * FROM pgcursus.%I', v)), 'reader', 'only_readers_see_' || v)
@@ -49,15 +49,15 @@ SELECT is(pg_temp.who_may($$SELECT pgcursus.publish('t', 'k', 'v')$$), 'writer',
 SELECT is(pg_temp.who_may($$SELECT * FROM pgcursus.schema_migrations, pgcursus.schema_files$$), 'broker',
           'brokers_see_the_schema_s_history');
 SELECT is(pg_temp.who_may($$DELETE FROM pgcursus.schema_migrations$$), NULL, 'nobody_rewrites_history');
-SELECT is(pg_temp.who_may(format('SELECT FROM pgcursus.%I', c.relname)), NULL,
+SELECT is(pg_temp.who_may(format('SELECT FROM pgcursus_internal.%I', c.relname)), NULL,
           'nobody_reads_the_table_' || c.relname)
   FROM pg_class c
- WHERE c.relnamespace = 'pgcursus'::regnamespace AND c.relkind = 'r'
+ WHERE c.relnamespace = 'pgcursus_internal'::regnamespace AND c.relkind = 'r'
    AND c.relname NOT IN ('schema_migrations', 'schema_files');
-SELECT is(pg_temp.who_may(format('DELETE FROM pgcursus.%I', c.relname)), NULL,
+SELECT is(pg_temp.who_may(format('DELETE FROM pgcursus_internal.%I', c.relname)), NULL,
           'nobody_deletes_from_the_table_' || c.relname)
   FROM pg_class c
- WHERE c.relnamespace = 'pgcursus'::regnamespace AND c.relkind = 'r';
+ WHERE c.relnamespace = 'pgcursus_internal'::regnamespace AND c.relkind = 'r';
 SELECT is(pg_temp.who_may($$SELECT * FROM pgcursus.login_users()$$), 'broker',
           'only_brokers_see_hashes');
 SELECT is(pg_temp.who_may($$SELECT * FROM pgcursus.list_users()$$), NULL,

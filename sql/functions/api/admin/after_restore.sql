@@ -2,6 +2,7 @@
 --
 -- Arguments: none.
 -- Returns:   the number of partitions.
+-- Example:   SELECT pgcursus.after_restore();
 -- Tables:    delegation_tokens (written), and as begin_log_epoch().
 --
 -- For administrators. Run it once after the restore, before the brokers start.

@@ -1,4 +1,4 @@
--- create_topic_in_sql: creates a topic.
+-- create_topic: creates a topic.
 --
 -- Arguments: topic;
 --            partitions;

@@ -2,6 +2,7 @@
 --
 -- Arguments: none.
 -- Returns:   one row per user, ordered bytewise by principal.
+-- Example:   SELECT * FROM pgcursus.list_users();
 -- Tables:    users (read).
 --
 -- For administrators.

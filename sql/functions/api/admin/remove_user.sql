@@ -2,6 +2,7 @@
 --
 -- Arguments: _principal  the user name.
 -- Returns:   false if the user does not exist.
+-- Example:   SELECT pgcursus.remove_user('billing');
 -- Tables:    users, delegation_tokens (written).
 --
 -- For administrators. Open connections of the user are rejected at their next request.

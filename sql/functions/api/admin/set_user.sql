@@ -7,6 +7,7 @@
 --              PBKDF2-HMAC-SHA512 (64 bytes); all NULL keeps an existing user's password;
 --            _replace      whether an existing user may be replaced.
 -- Returns:   true if the user was created.
+-- Example:   SELECT pgcursus.set_user('billing', '{topic.read,group}', NULL, NULL, NULL, true);
 -- Errors:    invalid_parameter_value; unique_violation if the user exists and _replace is false; no_data_found if a new
 --            user has no password.
 -- Tables:    users, delegation_tokens (written).

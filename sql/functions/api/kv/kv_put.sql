@@ -1,7 +1,7 @@
 -- kv_put: sets the value of a key.
 --
 -- Arguments: bucket, key;
---            value  of any type, converted by bytes_of(); text, json, jsonb and bytea are stored byte for byte;
+--            value  of any type, converted as in publish(); text, json, jsonb and bytea are stored byte for byte;
 --            expected_revision  write only if this is the key's current revision; 0: only if the key does not exist.
 -- Returns:   the revision of the change; NULL if expected_revision did not match and nothing was written.
 -- Example:   SELECT pgcursus.kv_put('settings', 'colour', 'red');

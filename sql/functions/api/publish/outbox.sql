@@ -61,7 +61,7 @@ BEGIN
     _roles := _roles || _role;
   END LOOP;
   FOREACH _step IN ARRAY ARRAY['collect', 'publish'] LOOP
-    EXECUTE format('CREATE TRIGGER %I AFTER %s ON %s FOR EACH ROW EXECUTE FUNCTION pgcursus.%s_rows(%L, %L, %L)',
+    EXECUTE format('CREATE TRIGGER %I AFTER %s ON %s FOR EACH ROW EXECUTE FUNCTION pgcursus_internal.%s_rows(%L, %L, %L)',
                    _prefix || _step, array_to_string(_events, ' OR '), outbox.source, _step, outbox.topic, _events, _roles);
     CONTINUE WHEN 'delete' <> ALL (_events);
     FOR _table IN
@@ -71,7 +71,7 @@ BEGIN
         FROM pg_partition_tree(outbox.source) p
         JOIN pg_class c ON c.oid = p.relid AND c.relkind IN ('r', 'p')
     LOOP
-      EXECUTE format('CREATE TRIGGER %I BEFORE TRUNCATE ON %s EXECUTE FUNCTION pgcursus.%s_rows(%L, %L, %L)',
+      EXECUTE format('CREATE TRIGGER %I BEFORE TRUNCATE ON %s EXECUTE FUNCTION pgcursus_internal.%s_rows(%L, %L, %L)',
                      _prefix || 'truncate_' || _step, _table, _step, outbox.topic, _events, _roles);
     END LOOP;
   END LOOP;

@@ -1,7 +1,7 @@
 -- publish: publishes one record in the caller's transaction. It reaches the log shortly after the commit.
 --
 -- Arguments: topic;
---            key          of any type, converted by bytes_of(); NULL: no key;
+--            key          of any type, stored as its JSON text, without quotes around a string; NULL: no key;
 --            payload      likewise; text, json, jsonb and bytea are stored byte for byte; NULL: a tombstone;
 --            partition    NULL: chosen by the topic's partitioner, or arbitrarily without a key or with round_robin;
 --            event_type, metadata, created_at  optional record attributes;

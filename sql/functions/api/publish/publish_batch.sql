@@ -1,7 +1,7 @@
 -- publish_batch: publishes an array of records, like one publish() call for each.
 --
 -- Arguments: topic;
---            keys, payloads  arrays of any type, converted by bytes_of(); keys may be NULL;
+--            keys, payloads  arrays of any type, converted as in publish(); keys may be NULL;
 --            partition       for all records; NULL: chosen by the topic's partitioner;
 --            the others      optional arrays of the arguments of publish(), one element per record.
 -- Returns:   the number of records.

@@ -3,10 +3,10 @@
 -- Arguments: _is_new    true: the topic must not exist; false: it must exist;
 --            _settings  keys from _configs and _others below; null restores the broker default, and omitted keys are
 --              unchanged;
---            the others  as in create_topic().
+--            the others  as in upsert_topic().
 -- Errors:    PC001 topic_exists {topic}, topic_not_found {topic}, topic_refused {topic, reason},
---            invalid_topic_policy {reason}, and as create_topic() and set_topic_configs().
--- Tables:    as create_topic() and set_topic_configs().
+--            invalid_topic_policy {reason}, and as upsert_topic() and set_topic_configs().
+-- Tables:    as upsert_topic() and set_topic_configs().
 CREATE OR REPLACE FUNCTION pgcursus.save_topic(
   _topic text, _is_new boolean, _settings jsonb, _default_replication_factor int, _default_cleanup_policy text,
   _max_topics bigint, _max_partitions_per_topic bigint, _max_partitions bigint)
@@ -36,7 +36,7 @@ BEGIN
     PERFORM raise_error('topic_refused', jsonb_build_object('topic', _topic, 'reason', 'the number of partitions must be at least 1'));
   END IF;
 
-  PERFORM pg_advisory_xact_lock(partition_lock_key(0, 0));  -- as in create_topic()
+  PERFORM pg_advisory_xact_lock(partition_lock_key(0, 0));  -- as in upsert_topic()
   IF EXISTS (SELECT FROM topic_definitions t WHERE t.name = _topic) THEN
     IF _is_new THEN
       PERFORM raise_error('topic_exists', jsonb_build_object('topic', _topic));
@@ -44,7 +44,7 @@ BEGIN
   ELSIF NOT _is_new THEN
     PERFORM raise_error('topic_not_found', jsonb_build_object('topic', _topic));
   END IF;
-  PERFORM FROM create_topic(
+  PERFORM FROM upsert_topic(
     _topic, (_settings ->> 'partitions')::int, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
     _settings ->> 'auth_policy',
     CASE WHEN _settings ? 'read_acl' THEN ARRAY(SELECT jsonb_array_elements_text(_settings -> 'read_acl')) END,

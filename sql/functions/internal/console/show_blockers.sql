@@ -56,7 +56,7 @@ AS $$
                    'table', s.relname, 'live', s.n_live_tup, 'dead', s.n_dead_tup,
                    'vacuumed_at', greatest(s.last_vacuum, s.last_autovacuum)) ORDER BY s.n_dead_tup DESC), '[]')
             FROM pg_stat_user_tables s
-           WHERE s.schemaname = 'pgcursus' AND s.n_dead_tup > 50000 AND s.n_dead_tup > s.n_live_tup / 2),
+           WHERE s.schemaname = 'pgcursus_internal' AND s.n_dead_tup > 50000 AND s.n_dead_tup > s.n_live_tup / 2),
          (SELECT coalesce(json_agg(json_build_object(
                    'slot', r.slot_name, 'kept_bytes', pg_wal_lsn_diff(pg_current_wal_lsn(), r.restart_lsn))
                    ORDER BY r.slot_name), '[]')

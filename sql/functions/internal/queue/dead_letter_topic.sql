@@ -6,7 +6,7 @@
 -- The name is the source's plus _suffix, shortened with a hash if necessary. The topic has one partition and a week of
 -- retention. It inherits the source's access rules, so that failed records do not become public.
 --
--- It does not take create_topic()'s global lock, because a worker's transaction may be long.
+-- It does not take upsert_topic()'s global lock, because a worker's transaction may be long.
 CREATE OR REPLACE FUNCTION pgcursus.dead_letter_topic(_log_id bigint, _suffix text)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE

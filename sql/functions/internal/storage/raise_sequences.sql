@@ -29,7 +29,7 @@ BEGIN
      UNION ALL
     SELECT d.objid::regclass, d.refobjid::regclass, a.attname
       FROM pg_depend d
-      JOIN pg_class c ON c.oid = d.objid AND c.relkind = 'S' AND c.relnamespace = 'pgcursus'::regnamespace
+      JOIN pg_class c ON c.oid = d.objid AND c.relkind = 'S' AND c.relnamespace = 'pgcursus_internal'::regnamespace
       JOIN pg_attribute a ON a.attrelid = d.refobjid AND a.attnum = d.refobjsubid
      WHERE d.classid = 'pg_class'::regclass AND d.refclassid = 'pg_class'::regclass AND d.deptype = 'i'
   LOOP

@@ -3,8 +3,8 @@
 -- Arguments: _topic; _partitions  the new count; _validate_only  validate only;
 --            _max_partitions_per_topic, _max_partitions  the broker's limits.
 -- Returns:   nothing.
--- Errors:    PC001 topic_not_found {topic}, topic_refused {topic, reason}, and as create_topic().
--- Tables:    as create_topic().
+-- Errors:    PC001 topic_not_found {topic}, topic_refused {topic, reason}, and as upsert_topic().
+-- Tables:    as upsert_topic().
 CREATE OR REPLACE FUNCTION pgcursus.add_partitions(
   _topic text, _partitions int, _validate_only boolean, _max_partitions_per_topic bigint, _max_partitions bigint)
 RETURNS void
@@ -22,7 +22,7 @@ BEGIN
       'topic', _topic, 'reason', format('topic already has %s partitions', _count)));
   END IF;
   BEGIN
-    PERFORM FROM create_topic(_topic, _partitions, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
+    PERFORM FROM upsert_topic(_topic, _partitions, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
                               NULL, 1, 'delete', 9223372036854775807, _max_partitions_per_topic, _max_partitions);
     IF _validate_only THEN
       RAISE EXCEPTION USING ERRCODE = 'PC003';  -- rolls back the block

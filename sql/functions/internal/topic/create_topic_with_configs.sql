@@ -1,10 +1,10 @@
 -- create_topic_with_configs: creates a topic from Kafka-style configs, and fails if it exists.
 --
 -- Arguments: _topic, _partitions, _replication_factor (NULL: the broker's default);
---            _columns, _configs  as set_topic_configs(); _validate_only  validate only; the rest as create_topic().
+--            _columns, _configs  as set_topic_configs(); _validate_only  validate only; the rest as upsert_topic().
 -- Returns:   as topic_definition().
--- Errors:    PC001 topic_exists {topic}, and as create_topic() and set_topic_configs().
--- Tables:    as create_topic().
+-- Errors:    PC001 topic_exists {topic}, and as upsert_topic() and set_topic_configs().
+-- Tables:    as upsert_topic().
 CREATE OR REPLACE FUNCTION pgcursus.create_topic_with_configs(
   _topic text, _partitions int, _replication_factor int, _columns jsonb, _configs jsonb, _validate_only boolean,
   _default_replication_factor int, _default_cleanup_policy text, _max_topics bigint,
@@ -18,12 +18,12 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
-  PERFORM pg_advisory_xact_lock(partition_lock_key(0, 0));  -- as create_topic()
+  PERFORM pg_advisory_xact_lock(partition_lock_key(0, 0));  -- as upsert_topic()
   IF EXISTS (SELECT FROM topic_definitions t WHERE t.name = _topic) THEN
     PERFORM raise_error('topic_exists', jsonb_build_object('topic', _topic));
   END IF;
   BEGIN
-    PERFORM FROM create_topic(_topic, _partitions, _replication_factor, NULL, NULL, NULL, NULL, NULL, NULL, NULL, 'murmur2',
+    PERFORM FROM upsert_topic(_topic, _partitions, _replication_factor, NULL, NULL, NULL, NULL, NULL, NULL, NULL, 'murmur2',
                               NULL, NULL, NULL, _default_replication_factor, _default_cleanup_policy, _max_topics,
                               _max_partitions_per_topic, _max_partitions);
     UPDATE topic_definitions t SET uses_configs = true WHERE t.name = _topic;

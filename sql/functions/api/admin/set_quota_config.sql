@@ -2,6 +2,7 @@
 --
 -- Arguments: _enforces  NULL: unchanged;
 --            _rates     as in set_client_quota().
+-- Example:   SELECT pgcursus.set_quota_config(false, '{}');
 -- Errors:    check_violation for an invalid rate.
 -- Tables:    cluster_settings (written), and as set_client_quota().
 CREATE OR REPLACE FUNCTION pgcursus.set_quota_config(_enforces boolean, _rates jsonb)

@@ -1,5 +1,6 @@
 -- waive_authentication: lets brokers without enable_sasl accept unauthenticated clients, as administrators, again.
 --
+-- Example:   SELECT pgcursus.waive_authentication();
 -- Tables:    cluster_settings (written).
 --
 -- For administrators. Disable enable_sasl on all brokers first, or one will require authentication again.

@@ -1,6 +1,8 @@
 -- remove_acl_entries: deletes ACL entries, given as one array per column of acl_entries.
 --
 -- Returns:   the 1-based array index of each entry that existed.
+-- Example:   SELECT pgcursus.remove_acl_entries('{topic}', '{orders}', '{literal}', '{User:role:analyst}', '{*}',
+--              '{read}', '{allow}');
 -- Errors:    as check_outboxes_work().
 -- Tables:    acl_entries (written).
 CREATE OR REPLACE FUNCTION pgcursus.remove_acl_entries(

@@ -1,6 +1,8 @@
 -- add_acl_entries: adds ACL entries, given as one array per column of acl_entries.
 --
 -- Returns:   the number of new entries; duplicates are ignored.
+-- Example:   SELECT pgcursus.add_acl_entries('{topic}', '{orders}', '{literal}', '{User:role:analyst}', '{*}',
+--              '{read}', '{allow}');
 -- Errors:    check_violation for an invalid entry; as check_outboxes_work().
 -- Tables:    acl_entries (written).
 CREATE OR REPLACE FUNCTION pgcursus.add_acl_entries(

@@ -2,6 +2,7 @@
 --
 -- Arguments: _rates  an object with producer_byte_rate, consumer_byte_rate or both; null removes a rate, so that a less
 --              specific quota applies.
+-- Example:   SELECT pgcursus.set_client_quota('billing', '', '{"producer_byte_rate": 1000000}');
 -- Errors:    check_violation for an invalid name or rate.
 -- Tables:    client_quotas (written).
 CREATE OR REPLACE FUNCTION pgcursus.set_client_quota(_principal text, _client_id text, _rates jsonb)

@@ -1,4 +1,4 @@
--- create_topic: creates a topic, or updates the given fields of an existing one.
+-- upsert_topic: creates a topic, or updates the given fields of an existing one.
 --
 -- Arguments: _topic ... _write_acl  the request, with each field already validated. NULL keeps the current value or
 --              takes the default. _cleanup_policy is canonical; an empty list clears an ACL;
@@ -12,7 +12,7 @@
 --
 -- An advisory lock serializes the callers. A request that changes anything increments the revision and notifies the
 -- brokers.
-CREATE OR REPLACE FUNCTION pgcursus.create_topic(
+CREATE OR REPLACE FUNCTION pgcursus.upsert_topic(
   _topic text, _partitions int, _replication_factor int, _idempotent boolean,
   _event_sourcing boolean, _aggregate_replay boolean, _min_in_sync_replicas bigint,
   _cleanup_policy text, _retention_hours bigint, _retention_bytes bigint, _partitioner text,

@@ -1,5 +1,6 @@
 -- list_acl_entries: lists all ACL entries in key order.
 --
+-- Example:   SELECT * FROM pgcursus.list_acl_entries();
 -- Tables:    acl_entries (read).
 --
 -- Brokers cache the result and reload it on an `acls` notification.
