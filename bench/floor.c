@@ -1,7 +1,7 @@
 /* pgcursus-floor: how fast PostgreSQL itself takes the broker's append calls on this machine.
  *
- * It calls pgcursus.append() as a broker's lane does (pipeline mode, prepared, binary, several
- * calls a Sync) from any number of connections, with nothing before or behind the calls.
+ * It calls pgcursus_internal.append() as a broker's lane does (pipeline mode, prepared, binary,
+ * several calls a Sync) from any number of connections, with nothing before or behind the calls.
  * `bench/run` compares the broker with it. It writes into a topic of its own and must never be
  * pointed at a database that matters. */
 #include <errno.h>
@@ -139,11 +139,12 @@ static void create_topic(struct floor_run *run, PGconn *connection) {
   char partitions[24];
   snprintf(partitions, sizeof partitions, "%ld", run->options.partitions);
   const char *const values[] = {run->options.topic, partitions};
-  PGresult *result = query(connection,
-                           "SELECT log_id FROM pgcursus.upsert_topic($1, $2::int, NULL, NULL, "
-                           "NULL, NULL, NULL, NULL, NULL, "
-                           "NULL, NULL, NULL, NULL, NULL, 3, 'delete', 1000000, 1000000, 10000000)",
-                           2, values);
+  PGresult *result =
+      query(connection,
+            "SELECT log_id FROM pgcursus_internal.upsert_topic($1, $2::int, NULL, NULL, "
+            "NULL, NULL, NULL, NULL, NULL, "
+            "NULL, NULL, NULL, NULL, NULL, 3, 'delete', 1000000, 1000000, 10000000)",
+            2, values);
   if (PQntuples(result) != 1) die("create_topic gave nothing");
   run->log_id = strtoll(PQgetvalue(result, 0, 0), NULL, 10);
   PQclear(result);
@@ -161,11 +162,12 @@ static void prepare_lane(struct floor_run *run, struct db_queue *lane, long inde
   const char *const values[] = {run->options.synchronous_commit};
   PQclear(query(lane->connection, "SELECT set_config('synchronous_commit', $1, false)", 1, values));
   if (index == 0) create_topic(run, lane->connection);
-  PGresult *result = PQprepare(
-      lane->connection, "append",
-      "SELECT * FROM pgcursus.append($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13,$14,$15,$16,"
-      "$17,$18,$19,$20,$21,$22,$23,$24,$25)",
-      PARAMETERS, types);
+  PGresult *result =
+      PQprepare(lane->connection, "append",
+                "SELECT * FROM "
+                "pgcursus_internal.append($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13,$14,$15,$16,"
+                "$17,$18,$19,$20,$21,$22,$23,$24,$25)",
+                PARAMETERS, types);
   if (PQresultStatus(result) != PGRES_COMMAND_OK) die("%s", PQerrorMessage(lane->connection));
   PQclear(result);
   build_call(run, &lane->call, (int32_t)(index % run->options.partitions));
@@ -302,7 +304,8 @@ static void report(struct floor_run *run) {
 
 static const char usage_text[] =
     "Usage: pgcursus-floor --database DSN [options]\n\n"
-    "  Calls pgcursus.append() as a broker does and prints how fast PostgreSQL takes it.\n\n"
+    "  Calls pgcursus_internal.append() as a broker does and prints how fast PostgreSQL takes "
+    "it.\n\n"
     "  --topic NAME              created when missing; default: floor\n"
     "  --partitions N            default: 4\n"
     "  --connections N           default: 1; connection i writes to partition i modulo N\n"

@@ -18,125 +18,125 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 ('pgcursus_reader', 'USAGE', 'SCHEMA', 'pgcursus, pgcursus_internal'),
 ('pgcursus_writer', 'USAGE', 'SCHEMA', 'pgcursus, pgcursus_internal'),
 
-('pgcursus_broker', 'SELECT', 'TABLE', 'pgcursus.schema_migrations, pgcursus.schema_files'),
+('pgcursus_broker', 'SELECT', 'TABLE', 'pgcursus_internal.schema_migrations, pgcursus_internal.schema_files'),
 
 -- Called by the public views.
-('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus.partition_end, pgcursus.high_watermark, pgcursus.check_storage_snapshot'),
+('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.partition_end, pgcursus_internal.high_watermark, pgcursus_internal.check_storage_snapshot'),
 
 -- Leader epochs and high watermarks.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus.check_log_epoch, pgcursus.leader_epochs, pgcursus.offsets_for_leader_epochs, pgcursus.await_replication,
-  pgcursus.advance_high_watermarks, pgcursus.hold_high_watermarks, pgcursus.find_unreplicated
+  pgcursus_internal.check_log_epoch, pgcursus_internal.leader_epochs, pgcursus_internal.offsets_for_leader_epochs, pgcursus_internal.await_replication,
+  pgcursus_internal.advance_high_watermarks, pgcursus_internal.hold_high_watermarks, pgcursus_internal.find_unreplicated
 '),
 
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus.append, pgcursus.check_standbys, pgcursus.fetch_batches, pgcursus.partition_ends, pgcursus.offset_at_time,
-  pgcursus.offset_appended_at,
-  pgcursus.await_partition, pgcursus.adopt_partition_lock, pgcursus.free_partitions,
-  pgcursus.append_transactional, pgcursus.lock_changes,
-  pgcursus.init_producer_id, pgcursus.begin_transaction, pgcursus.add_crs2_transaction_offsets,
-  pgcursus.end_transaction, pgcursus.transaction_status, pgcursus.list_transactions, pgcursus.transactional_id_of,
-  pgcursus.upsert_topic, pgcursus.topic_definition, pgcursus.describe_topic, pgcursus.list_topics,
-  pgcursus.register_group, pgcursus.register_configured_group, pgcursus.join_group, pgcursus.sync_group, pgcursus.leave_group,
-  pgcursus.check_group_topic, pgcursus.group_topics, pgcursus.describe_group, pgcursus.list_groups, pgcursus.record_heartbeats,
-  pgcursus.commit_offsets, pgcursus.validate_commit, pgcursus.committed_offsets, pgcursus.fetch_offset,
-  pgcursus.append_events, pgcursus.read_stream_page, pgcursus.stream_version, pgcursus.save_snapshot,
-  pgcursus.read_snapshot, pgcursus.aggregate_proof, pgcursus.aggregate_range
+  pgcursus_internal.append, pgcursus_internal.check_standbys, pgcursus_internal.fetch_batches, pgcursus_internal.partition_ends, pgcursus_internal.offset_at_time,
+  pgcursus_internal.offset_appended_at,
+  pgcursus_internal.await_partition, pgcursus_internal.adopt_partition_lock, pgcursus_internal.free_partitions,
+  pgcursus_internal.append_transactional, pgcursus_internal.lock_changes,
+  pgcursus_internal.init_producer_id, pgcursus_internal.begin_transaction, pgcursus_internal.add_crs2_transaction_offsets,
+  pgcursus_internal.end_transaction, pgcursus_internal.transaction_status, pgcursus_internal.list_transactions, pgcursus_internal.transactional_id_of,
+  pgcursus_internal.upsert_topic, pgcursus_internal.topic_definition, pgcursus_internal.describe_topic, pgcursus_internal.list_topics,
+  pgcursus_internal.register_group, pgcursus_internal.register_configured_group, pgcursus_internal.join_group, pgcursus_internal.sync_group, pgcursus_internal.leave_group,
+  pgcursus_internal.check_group_topic, pgcursus_internal.group_topics, pgcursus_internal.describe_group, pgcursus_internal.list_groups, pgcursus_internal.record_heartbeats,
+  pgcursus_internal.commit_offsets, pgcursus_internal.validate_commit, pgcursus_internal.committed_offsets, pgcursus_internal.fetch_offset,
+  pgcursus_internal.append_events, pgcursus_internal.read_stream_page, pgcursus_internal.stream_version, pgcursus_internal.save_snapshot,
+  pgcursus_internal.read_snapshot, pgcursus_internal.aggregate_proof, pgcursus_internal.aggregate_range
 '),
 
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus.alter_topic, pgcursus.delete_topic, pgcursus.truncate_topic
+  pgcursus_internal.alter_topic, pgcursus_internal.delete_topic, pgcursus_internal.truncate_topic
 '),
 
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus.classic_group_join_member, pgcursus.classic_group_sync_member, pgcursus.classic_group_sync_late, pgcursus.classic_group_record_heartbeat, pgcursus.classic_group_remove_members,
-  pgcursus.describe_groups_with_members, pgcursus.group_generation, pgcursus.list_group_offsets,
-  pgcursus.find_offsets, pgcursus.create_topic_with_configs, pgcursus.add_partitions, pgcursus.topic_of_log, pgcursus.record_rules,
-  pgcursus.preferred_leaders
+  pgcursus_internal.classic_group_join_member, pgcursus_internal.classic_group_sync_member, pgcursus_internal.classic_group_sync_late, pgcursus_internal.classic_group_record_heartbeat, pgcursus_internal.classic_group_remove_members,
+  pgcursus_internal.describe_groups_with_members, pgcursus_internal.group_generation, pgcursus_internal.list_group_offsets,
+  pgcursus_internal.find_offsets, pgcursus_internal.create_topic_with_configs, pgcursus_internal.add_partitions, pgcursus_internal.topic_of_log, pgcursus_internal.record_rules,
+  pgcursus_internal.preferred_leaders
 '),
 
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus.login_users, pgcursus.require_authentication, pgcursus.salt_secret, pgcursus.set_credential
+  pgcursus_internal.login_users, pgcursus_internal.require_authentication, pgcursus_internal.salt_secret, pgcursus_internal.set_credential
 '),
 
 -- Delegation tokens. The broker authorizes the client.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus.login_tokens, pgcursus.create_delegation_token, pgcursus.change_delegation_token,
-  pgcursus.list_delegation_tokens, pgcursus.expire_delegation_tokens
+  pgcursus_internal.login_tokens, pgcursus_internal.create_delegation_token, pgcursus_internal.change_delegation_token,
+  pgcursus_internal.list_delegation_tokens, pgcursus_internal.expire_delegation_tokens
 '),
 
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus.notify_brokers, pgcursus.listen_for_notifications,
-  pgcursus.register_broker, pgcursus.unregister_broker, pgcursus.registered_brokers,
-  pgcursus.cluster_state, pgcursus.cluster_partitions, pgcursus.elect_leader,
-  pgcursus.group_lag_stats, pgcursus.topic_size_stats, pgcursus.postgresql_stats
+  pgcursus_internal.notify_brokers, pgcursus_internal.listen_for_notifications,
+  pgcursus_internal.register_broker, pgcursus_internal.unregister_broker, pgcursus_internal.registered_brokers,
+  pgcursus_internal.cluster_state, pgcursus_internal.cluster_partitions, pgcursus_internal.elect_leader,
+  pgcursus_internal.group_lag_stats, pgcursus_internal.topic_size_stats, pgcursus_internal.postgresql_stats
 '),
 
 -- Configs, ACLs, quotas, offsets and transactions for Kafka and SRWV.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus.set_topic_configs, pgcursus.topic_configs, pgcursus.broker_number, pgcursus.cluster_id,
+  pgcursus_internal.set_topic_configs, pgcursus_internal.topic_configs, pgcursus_internal.broker_number, pgcursus_internal.cluster_id,
   pgcursus.list_acl_entries, pgcursus.add_acl_entries, pgcursus.remove_acl_entries,
-  pgcursus.list_client_quotas, pgcursus.set_client_quota, pgcursus.quota_config, pgcursus.set_quota_config,
-  pgcursus.commit_group_offsets, pgcursus.fetch_group_offsets, pgcursus.describe_members, pgcursus.remove_group,
-  pgcursus.init_producer_epoch, pgcursus.begin_next_transaction, pgcursus.end_producer_transaction, pgcursus.end_transaction_and_bump,
-  pgcursus.append_in_transaction, pgcursus.add_transaction_offsets,
-  pgcursus.list_transactional_ids, pgcursus.describe_transactional_ids, pgcursus.partition_producers,
-  pgcursus.expire_groups, pgcursus.trim_partitions, pgcursus.partition_sizes
+  pgcursus_internal.list_client_quotas, pgcursus.set_client_quota, pgcursus_internal.quota_config, pgcursus.set_quota_config,
+  pgcursus_internal.commit_group_offsets, pgcursus_internal.fetch_group_offsets, pgcursus_internal.describe_members, pgcursus_internal.remove_group,
+  pgcursus_internal.init_producer_epoch, pgcursus_internal.begin_next_transaction, pgcursus_internal.end_producer_transaction, pgcursus_internal.end_transaction_and_bump,
+  pgcursus_internal.append_in_transaction, pgcursus_internal.add_transaction_offsets,
+  pgcursus_internal.list_transactional_ids, pgcursus_internal.describe_transactional_ids, pgcursus_internal.partition_producers,
+  pgcursus_internal.expire_groups, pgcursus_internal.trim_partitions, pgcursus_internal.partition_sizes
 '),
 
 -- These run with the privileges of the broker's role.
-('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus.terminate_stalled_sessions, pgcursus.broker_sessions'),
+('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.terminate_stalled_sessions, pgcursus_internal.broker_sessions'),
 
 -- Transactions that must wait for the synchronous standbys.
-('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus.begin_durable_change, pgcursus.begin_durable_appends'),
+('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.begin_durable_change, pgcursus_internal.begin_durable_appends'),
 
 -- Maintenance on request.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus.compact_now, pgcursus.compaction_status, pgcursus.verify_logs
+  pgcursus_internal.compact_now, pgcursus_internal.compaction_status, pgcursus_internal.verify_logs
 '),
 
 -- Schema registry. The broker authorizes the client.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus.register_schema, pgcursus.import_schema, pgcursus.referenced_schemas, pgcursus.schemas_to_compare, pgcursus.find_schema,
-  pgcursus.schema_of_id, pgcursus.schema_id_of_guid, pgcursus.list_schemas, pgcursus.list_subjects,
-  pgcursus.list_subject_versions, pgcursus.list_schema_referrers,
-  pgcursus.delete_subject_versions, pgcursus.read_subject_settings, pgcursus.set_subject_settings
+  pgcursus_internal.register_schema, pgcursus_internal.import_schema, pgcursus_internal.referenced_schemas, pgcursus_internal.schemas_to_compare, pgcursus_internal.find_schema,
+  pgcursus_internal.schema_of_id, pgcursus_internal.schema_id_of_guid, pgcursus_internal.list_schemas, pgcursus_internal.list_subjects,
+  pgcursus_internal.list_subject_versions, pgcursus_internal.list_schema_referrers,
+  pgcursus_internal.delete_subject_versions, pgcursus_internal.read_subject_settings, pgcursus_internal.set_subject_settings
 '),
 ('pgcursus_reader', 'SELECT', 'TABLE', 'pgcursus.schemas, pgcursus.subjects'),
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus.schema_id_of'),
 
 -- SRWV cross-topic transactions.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus.begin_srwv_transaction, pgcursus.add_srwv_transaction_write, pgcursus.srwv_transaction_topics, pgcursus.commit_srwv_transaction,
-  pgcursus.abort_srwv_transaction, pgcursus.expire_srwv_transactions
+  pgcursus_internal.begin_srwv_transaction, pgcursus_internal.add_srwv_transaction_write, pgcursus_internal.srwv_transaction_topics, pgcursus_internal.commit_srwv_transaction,
+  pgcursus_internal.abort_srwv_transaction, pgcursus_internal.expire_srwv_transactions
 '),
 
 -- Share groups.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus.share_member_heartbeat, pgcursus.share_member_acquire, pgcursus.share_member_acknowledge, pgcursus.describe_share_groups,
-  pgcursus.queue_offsets, pgcursus.alter_queue_offsets, pgcursus.nack_record, pgcursus.set_queue_start, pgcursus.queue_settings_of,
-  pgcursus.share_member_release
+  pgcursus_internal.share_member_heartbeat, pgcursus_internal.share_member_acquire, pgcursus_internal.share_member_acknowledge, pgcursus_internal.describe_share_groups,
+  pgcursus_internal.queue_offsets, pgcursus_internal.alter_queue_offsets, pgcursus_internal.nack_record, pgcursus_internal.set_queue_start, pgcursus_internal.queue_settings_of,
+  pgcursus_internal.share_member_release
 '),
 
 -- The console. The broker authorizes the client.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus.show_topic, pgcursus.show_records, pgcursus.show_groups, pgcursus.show_group, pgcursus.show_server,
-  pgcursus.show_blockers, pgcursus.topic_ages, pgcursus.save_topic, pgcursus.reset_group_offsets, pgcursus.session_key
+  pgcursus_internal.show_topic, pgcursus_internal.show_records, pgcursus_internal.show_groups, pgcursus_internal.show_group, pgcursus_internal.show_server,
+  pgcursus_internal.show_blockers, pgcursus_internal.topic_ages, pgcursus_internal.save_topic, pgcursus_internal.reset_group_offsets, pgcursus_internal.session_key
 '),
 
 -- Housekeeping.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus.remove_old_logs, pgcursus.expire_group_members, pgcursus.trim_offset_commits,
-  pgcursus.abort_overdue_transactions, pgcursus.clean_transactions, pgcursus.wake_listeners,
-  pgcursus.expire_transactional_ids, pgcursus.expire_dead_brokers, pgcursus.retain_logs,
-  pgcursus.compact_logs, pgcursus.expire_producers, pgcursus.expire_published_keys,
-  pgcursus.maintain_storage_tables
+  pgcursus_internal.remove_old_logs, pgcursus_internal.expire_group_members, pgcursus_internal.trim_offset_commits,
+  pgcursus_internal.abort_overdue_transactions, pgcursus_internal.clean_transactions, pgcursus_internal.wake_listeners,
+  pgcursus_internal.expire_transactional_ids, pgcursus_internal.expire_dead_brokers, pgcursus_internal.retain_logs,
+  pgcursus_internal.compact_logs, pgcursus_internal.expire_producers, pgcursus_internal.expire_published_keys,
+  pgcursus_internal.maintain_storage_tables
 '),
 -- Key-value buckets.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus.change_bucket, pgcursus.find_entries, pgcursus.create_bucket, pgcursus.delete_bucket, pgcursus.list_buckets,
-  pgcursus.list_keys, pgcursus.entries_of_key, pgcursus.watch_start, pgcursus.changes_of_bucket, pgcursus.trim_buckets,
-  pgcursus.expire_buckets
+  pgcursus_internal.change_bucket, pgcursus_internal.find_entries, pgcursus.create_bucket, pgcursus.delete_bucket, pgcursus_internal.list_buckets,
+  pgcursus_internal.list_keys, pgcursus_internal.entries_of_key, pgcursus_internal.watch_start, pgcursus_internal.changes_of_bucket, pgcursus_internal.trim_buckets,
+  pgcursus_internal.expire_buckets
 '),
 ('pgcursus_reader', 'SELECT', 'TABLE', 'pgcursus.kv'),
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus.kv_get, pgcursus.kv_history, pgcursus.kv_changes, pgcursus.kv_listen'),
@@ -144,8 +144,8 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 
 -- Objects.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus.create_object_store, pgcursus.begin_object, pgcursus.append_to_object, pgcursus.finish_object, pgcursus.put_object,
-  pgcursus.find_object, pgcursus.read_object, pgcursus.delete_object, pgcursus.list_objects, pgcursus.remove_objects
+  pgcursus.create_object_store, pgcursus_internal.begin_object, pgcursus_internal.append_to_object, pgcursus_internal.finish_object, pgcursus_internal.put_object,
+  pgcursus_internal.find_object, pgcursus_internal.read_object, pgcursus_internal.delete_object, pgcursus_internal.list_objects, pgcursus_internal.remove_objects
 '),
 ('pgcursus_reader', 'SELECT', 'TABLE', 'pgcursus.objects'),
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus.object_get, pgcursus.object_parts'),
@@ -155,11 +155,11 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 
 -- The outbox relay.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus.relay_outbox_records, pgcursus.relay_held_records, pgcursus.set_relay_idle, pgcursus.check_outbox_delay
+  pgcursus_internal.relay_outbox_records, pgcursus_internal.relay_held_records, pgcursus_internal.set_relay_idle, pgcursus_internal.check_outbox_delay
 '),
 ('pgcursus_broker', 'EXECUTE', 'PROCEDURE', 'pgcursus.drain_outbox'),
 -- Broker startup.
-('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus.raise_sequences'),
+('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.raise_sequences'),
 
 ('pgcursus_reader', 'SELECT', 'TABLE', '
   pgcursus.topics, pgcursus.partitions, pgcursus.records,
@@ -171,7 +171,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus.records, pgcursus.text_of, pgcursus.json_of
 '),
 -- Called by the public views.
-('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus.registered_brokers, pgcursus.other_headers, pgcursus.sql_may_read'),
+('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.registered_brokers, pgcursus_internal.other_headers, pgcursus_internal.sql_may_read'),
 
 -- consume() and take() also require the privilege to call read().
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '
@@ -182,9 +182,9 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 '),
 -- Called by the SECURITY INVOKER functions, which accept any type or create triggers.
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '
-  pgcursus.bytes_of, pgcursus.bytes_of_each, pgcursus.enqueue_record, pgcursus.enqueue_record_batch, pgcursus.append_now,
-  pgcursus.append_batch_now, pgcursus.append_to_stream, pgcursus.put_value,
-  pgcursus.check_outbox, pgcursus.collect_rows, pgcursus.publish_rows
+  pgcursus_internal.bytes_of, pgcursus_internal.bytes_of_each, pgcursus_internal.enqueue_record, pgcursus_internal.enqueue_record_batch, pgcursus_internal.append_now,
+  pgcursus_internal.append_batch_now, pgcursus_internal.append_to_stream, pgcursus_internal.put_value,
+  pgcursus_internal.check_outbox, pgcursus_internal.collect_rows, pgcursus_internal.publish_rows
 ')
 ), roles (role, wanted) AS (
   SELECT r.rolname, 'pgcursus' || right(r.rolname, -length(p.prefix))

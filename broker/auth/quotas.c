@@ -13,8 +13,8 @@
 static CONTROL_STATEMENT(client_quotas,
                          .sql =
                              "SELECT q.principal, q.client_id, q.producer_byte_rate, "
-                             "q.consumer_byte_rate FROM pgcursus.quota_config() c "
-                             "JOIN pgcursus.list_client_quotas() q ON c.is_enforced",
+                             "q.consumer_byte_rate FROM pgcursus_internal.quota_config() c "
+                             "JOIN pgcursus_internal.list_client_quotas() q ON c.is_enforced",
                          .is_read_only = true);
 enum quota_column { QUOTA_PRINCIPAL, QUOTA_CLIENT_ID, QUOTA_RATES /* one for each direction */ };
 

@@ -22,10 +22,11 @@ static CONTROL_STATEMENT(
     login_users,
     .sql =
         "SELECT principal, u.permissions, u.salt, u.iterations, u.hash, u.salt_sha512,"
-        " u.iterations_sha512, u.hash_sha512, a.required, pgcursus.salt_secret(),"
+        " u.iterations_sha512, u.hash_sha512, a.required, pgcursus_internal.salt_secret(),"
         " t.owner, t.token, t.expires_ms"
-        " FROM pgcursus.require_authentication($1) a (required)"
-        " LEFT JOIN (pgcursus.login_users() u FULL JOIN pgcursus.login_tokens() t USING "
+        " FROM pgcursus_internal.require_authentication($1) a (required)"
+        " LEFT JOIN (pgcursus_internal.login_users() u FULL JOIN pgcursus_internal.login_tokens() "
+        "t USING "
         "(principal))"
         " ON true",
     .types = {DB_BOOL}, .is_repeatable = true, .skips_standby = true, );

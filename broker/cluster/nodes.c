@@ -31,27 +31,29 @@ static const char *const setup[] = {"SET statement_timeout = '5s'", "SET lock_ti
 enum { CONNECTIONS_COLUMN = 5, NUMBER_COLUMN, CLUSTER_COLUMN };
 
 CONTROL_STATEMENT(nodes_registered,
-                  .sql = "SELECT " NODE_COLUMNS " FROM pgcursus.registered_brokers()",
+                  .sql = "SELECT " NODE_COLUMNS " FROM pgcursus_internal.registered_brokers()",
                   .is_read_only = true);
 
 enum { STATEMENT_REGISTER, STATEMENT_LIST, STATEMENT_LEAVE, STATEMENT_TERMINATE };
 
 static const struct db_statement statements[] = {
     [STATEMENT_REGISTER] = {"register_broker",
-                            "SELECT pgcursus.register_broker($1, $2)",
+                            "SELECT pgcursus_internal.register_broker($1, $2)",
                             {DB_TEXT, DB_TEXT}},
     [STATEMENT_LIST] = {"registered_brokers",
                         "SELECT " NODE_COLUMNS ", current_setting('max_connections')::int"
                         " - current_setting('superuser_reserved_connections')::int"
-                        ", pgcursus.broker_number(address), pgcursus.cluster_id()"
-                        " FROM pgcursus.registered_brokers()",
+                        ", pgcursus_internal.broker_number(address), pgcursus_internal.cluster_id()"
+                        " FROM pgcursus_internal.registered_brokers()",
                         {0}},
-    [STATEMENT_LEAVE] = {"unregister_broker", "SELECT pgcursus.unregister_broker($1)", {DB_TEXT}},
+    [STATEMENT_LEAVE] = {"unregister_broker",
+                         "SELECT pgcursus_internal.unregister_broker($1)",
+                         {DB_TEXT}},
     /* Must run at most once per tick, because it measures time by counting its calls. */
-    [STATEMENT_TERMINATE] =
-        {"terminate_stalled_sessions",
-         "SELECT pid::text, application_name, error FROM pgcursus.terminate_stalled_sessions()",
-         {0}},
+    [STATEMENT_TERMINATE] = {"terminate_stalled_sessions",
+                             "SELECT pid::text, application_name, error FROM "
+                             "pgcursus_internal.terminate_stalled_sessions()",
+                             {0}},
 };
 
 struct nodes {

@@ -27,37 +27,36 @@ enum classic_column {
   CLASSIC_COLUMN_ASSIGNMENT,
 };
 
-static CONTROL_STATEMENT(classic_join,
-                         .sql = "SELECT " CLASSIC_COLUMNS
-                                " FROM pgcursus.classic_group_join_member($1, $2, $3, $4, $5, $6, "
-                                "$7, $8, $9, $10, $11, $12, $13, $14, "
-                                "$15, $16)",
-                         .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_INT4,
-                                   DB_INT4, DB_TEXT, DB_TEXT, DB_TEXT_ARRAY, DB_BYTEA_ARRAY,
-                                   DB_TEXT_ARRAY, DB_BOOL, DB_BOOL, DB_INT4},
-                         .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true,
-                         .is_exclusive = true);
+static CONTROL_STATEMENT(
+    classic_join,
+    .sql = "SELECT " CLASSIC_COLUMNS
+           " FROM pgcursus_internal.classic_group_join_member($1, $2, $3, $4, $5, $6, "
+           "$7, $8, $9, $10, $11, $12, $13, $14, "
+           "$15, $16)",
+    .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_INT4, DB_INT4, DB_TEXT,
+              DB_TEXT, DB_TEXT_ARRAY, DB_BYTEA_ARRAY, DB_TEXT_ARRAY, DB_BOOL, DB_BOOL, DB_INT4},
+    .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true);
 static CONTROL_STATEMENT(
     classic_sync,
     .sql = "SELECT " CLASSIC_COLUMNS
-           " FROM pgcursus.classic_group_sync_member($1, $2, $3, $4, $5, $6, $7, $8)",
+           " FROM pgcursus_internal.classic_group_sync_member($1, $2, $3, $4, $5, $6, $7, $8)",
     .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_TEXT, DB_TEXT, DB_TEXT_ARRAY, DB_BYTEA_ARRAY},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true);
 static CONTROL_STATEMENT(
     classic_sync_late,
     .sql = "SELECT " CLASSIC_COLUMNS
-           " FROM pgcursus.classic_group_sync_late($1, $2, $3, $4, $5, $6, $7, $8)",
+           " FROM pgcursus_internal.classic_group_sync_late($1, $2, $3, $4, $5, $6, $7, $8)",
     .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_TEXT, DB_TEXT, DB_TEXT_ARRAY, DB_BYTEA_ARRAY},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true);
 static CONTROL_STATEMENT(classic_heartbeat,
                          .sql =
                              "SELECT status, group_id, generation FROM "
-                             "pgcursus.classic_group_record_heartbeat($1, $2, $3, $4)",
+                             "pgcursus_internal.classic_group_record_heartbeat($1, $2, $3, $4)",
                          .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8},
                          .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true,
                          .skips_standby = true);
 static CONTROL_STATEMENT(classic_leave,
-                         .sql = "SELECT pgcursus.classic_group_remove_members($1, $2, $3)",
+                         .sql = "SELECT pgcursus_internal.classic_group_remove_members($1, $2, $3)",
                          .types = {DB_TEXT, DB_TEXT_ARRAY, DB_TEXT_ARRAY},
                          .isolation = CONTROL_READ_COMMITTED, .is_exclusive = true);
 
@@ -65,11 +64,11 @@ CONTROL_STATEMENT(classic_groups_describe,
                   .sql =
                       "SELECT name, state, protocol_type, protocol, member_format, member_id, "
                       "instance_id, client_id, client_host, metadata, assignment, topics, "
-                      "partitions, pgcursus.group_generation(name) FROM "
-                      "pgcursus.describe_groups_with_members($1) "
+                      "partitions, pgcursus_internal.group_generation(name) FROM "
+                      "pgcursus_internal.describe_groups_with_members($1) "
                       "ORDER BY name COLLATE \"C\", member_id",
                   .types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-CONTROL_STATEMENT(classic_group_delete, .sql = "SELECT pgcursus.remove_group($1)",
+CONTROL_STATEMENT(classic_group_delete, .sql = "SELECT pgcursus_internal.remove_group($1)",
                   .types = {DB_TEXT}, .is_exclusive = true);
 
 const char *classic_group_state_name(struct slice state) {

@@ -37,10 +37,12 @@ enum { STATEMENT_BEGIN, STATEMENT_COMMIT };
 
 /* A repeated commit writes nothing, and must still wait for the synchronous standbys. */
 static const struct db_statement statements[] = {
-    [STATEMENT_BEGIN] = {"begin_durable_change", "SELECT pgcursus.begin_durable_change()", {0}},
+    [STATEMENT_BEGIN] = {"begin_durable_change",
+                         "SELECT pgcursus_internal.begin_durable_change()",
+                         {0}},
     [STATEMENT_COMMIT] =
         {"commit_offsets",
-         "SELECT status, code, fields FROM pgcursus.commit_offsets($1,$2,$3,$4,$5,$6,$7)",
+         "SELECT status, code, fields FROM pgcursus_internal.commit_offsets($1,$2,$3,$4,$5,$6,$7)",
          {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_INT8, DB_INT4_ARRAY, DB_INT8_ARRAY}},
 };
 

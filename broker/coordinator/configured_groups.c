@@ -16,7 +16,7 @@
 #define RETRY_SECONDS 1.0 /* while PostgreSQL is unavailable */
 
 static CONTROL_STATEMENT(register_configured_group,
-                         .sql = "SELECT pgcursus.register_configured_group($1,$2,$3)",
+                         .sql = "SELECT pgcursus_internal.register_configured_group($1,$2,$3)",
                          .types = {DB_TEXT, DB_TEXT_ARRAY, DB_INT4_ARRAY}, .is_repeatable = true,
                          .skips_standby = true);
 

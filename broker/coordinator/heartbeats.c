@@ -48,7 +48,7 @@ struct heartbeats {
 
 static const struct db_statement statements[] = {
     {"record_heartbeats",
-     "SELECT current_generation, is_written FROM pgcursus.record_heartbeats($1,$2)",
+     "SELECT current_generation, is_written FROM pgcursus_internal.record_heartbeats($1,$2)",
      {DB_INT8_ARRAY, DB_TEXT_ARRAY}},
 };
 

@@ -8,13 +8,14 @@
 /* Retry interval while the group is being modified. */
 #define RETRY_MS 10
 
-static CONTROL_STATEMENT(commit_statement,
-                         .sql =
-                             "SELECT status, refusal FROM "
-                             "pgcursus.commit_group_offsets($1, $2, $3, $4, $5, $6, $7, $8, $9)",
-                         .types = {DB_TEXT, DB_TEXT, DB_INT8, DB_BOOL, DB_INT8_ARRAY, DB_INT4_ARRAY,
-                                   DB_INT8_ARRAY, DB_INT4_ARRAY, DB_TEXT_ARRAY},
-                         .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
+static CONTROL_STATEMENT(
+    commit_statement,
+    .sql =
+        "SELECT status, refusal FROM "
+        "pgcursus_internal.commit_group_offsets($1, $2, $3, $4, $5, $6, $7, $8, $9)",
+    .types = {DB_TEXT, DB_TEXT, DB_INT8, DB_BOOL, DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY,
+              DB_INT4_ARRAY, DB_TEXT_ARRAY},
+    .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
 enum { COMMIT_DONE, COMMIT_REJECTED, COMMIT_TRY_AGAIN }; /* status values in SQL */
 
 static enum classic_status commit_status(struct slice code) {

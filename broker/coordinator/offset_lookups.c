@@ -22,7 +22,7 @@ struct offset_lookups {
 
 static const struct db_statement statements[] = {
     {"committed_offsets",
-     "SELECT * FROM pgcursus.committed_offsets($1,$2,$3)",
+     "SELECT * FROM pgcursus_internal.committed_offsets($1,$2,$3)",
      {DB_TEXT_ARRAY, DB_INT8_ARRAY, DB_INT4_ARRAY}},
 };
 

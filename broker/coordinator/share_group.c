@@ -27,7 +27,8 @@ static CONTROL_STATEMENT(
     acquire_statement,
     .sql =
         "SELECT log_id, partition, delivery_count, first_offset, last_offset, wait_ms FROM "
-        "pgcursus.share_member_acquire($1, $2, $3, $4, $5, $6, $7, $8, $9) ORDER BY 1, 2, 4",
+        "pgcursus_internal.share_member_acquire($1, $2, $3, $4, $5, $6, $7, $8, $9) ORDER BY 1, 2, "
+        "4",
     .types = {DB_TEXT, DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT4, DB_INT8, DB_INT8, DB_BOOL,
               DB_INT4},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true,
@@ -41,46 +42,48 @@ enum acquire_column {
   ACQUIRE_WAIT_MS,
 };
 
-static CONTROL_STATEMENT(acknowledge_statement,
-                         .sql =
-                             "SELECT log_id, partition, is_settled FROM "
-                             "pgcursus.share_member_acknowledge($1, $2, $3, $4, $5, $6, $7, $8)",
-                         .types = {DB_TEXT, DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY,
-                                   DB_INT8_ARRAY, DB_TEXT_ARRAY, DB_INT8},
-                         .isolation = CONTROL_READ_COMMITTED);
+static CONTROL_STATEMENT(
+    acknowledge_statement,
+    .sql =
+        "SELECT log_id, partition, is_settled FROM "
+        "pgcursus_internal.share_member_acknowledge($1, $2, $3, $4, $5, $6, $7, $8)",
+    .types = {DB_TEXT, DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY, DB_INT8_ARRAY,
+              DB_TEXT_ARRAY, DB_INT8},
+    .isolation = CONTROL_READ_COMMITTED);
 
 static CONTROL_STATEMENT(release_statement,
-                         .sql = "SELECT pgcursus.share_member_release($1, $2, $3, $4)",
+                         .sql = "SELECT pgcursus_internal.share_member_release($1, $2, $3, $4)",
                          .types = {DB_TEXT, DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY},
                          .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
 
-static CONTROL_STATEMENT(heartbeat_statement,
-                         .sql =
-                             "SELECT status, epoch, topics FROM "
-                             "pgcursus.share_member_heartbeat($1, $2, $3, $4, $5, $6, $7, $8)",
-                         .types = {DB_TEXT, DB_TEXT, DB_INT8, DB_TEXT_ARRAY, DB_TEXT, DB_TEXT,
-                                   DB_TEXT, DB_INT4},
-                         .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true,
-                         .is_exclusive = true, .skips_standby = true);
+static CONTROL_STATEMENT(
+    heartbeat_statement,
+    .sql =
+        "SELECT status, epoch, topics FROM "
+        "pgcursus_internal.share_member_heartbeat($1, $2, $3, $4, $5, $6, $7, $8)",
+    .types = {DB_TEXT, DB_TEXT, DB_INT8, DB_TEXT_ARRAY, DB_TEXT, DB_TEXT, DB_TEXT, DB_INT4},
+    .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true,
+    .skips_standby = true);
 CONTROL_STATEMENT(queue_workers,
                   .sql =
                       "SELECT name, member_id, rack_id, client_id, client_host, topics, epoch "
-                      "FROM pgcursus.describe_share_groups($1)",
+                      "FROM pgcursus_internal.describe_share_groups($1)",
                   .types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 CONTROL_STATEMENT(queue_offsets,
                   .sql =
                       "SELECT topic, partition, start_offset, leader_epoch, log_id, lag FROM "
-                      "pgcursus.queue_offsets($1)",
+                      "pgcursus_internal.queue_offsets($1)",
                   .types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-CONTROL_STATEMENT(queue_move,
-                  .sql = "SELECT place, refusal FROM pgcursus.alter_queue_offsets($1, $2, $3, $4)",
-                  .types = {DB_TEXT, DB_TEXT_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY},
-                  .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true);
+CONTROL_STATEMENT(
+    queue_move,
+    .sql = "SELECT place, refusal FROM pgcursus_internal.alter_queue_offsets($1, $2, $3, $4)",
+    .types = {DB_TEXT, DB_TEXT_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY},
+    .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true);
 
 CONTROL_STATEMENT(queue_settings,
-                  .sql = "SELECT group_name, from_end FROM pgcursus.queue_settings_of($1)",
+                  .sql = "SELECT group_name, from_end FROM pgcursus_internal.queue_settings_of($1)",
                   .types = {DB_TEXT_ARRAY}, .is_read_only = true);
-CONTROL_STATEMENT(queue_set, .sql = "SELECT pgcursus.set_queue_start($1, $2)",
+CONTROL_STATEMENT(queue_set, .sql = "SELECT pgcursus_internal.set_queue_start($1, $2)",
                   .types = {DB_TEXT, DB_BOOL}, .is_repeatable = true, .is_exclusive = true);
 
 void share_heartbeat(struct request *request, const struct share_heartbeat *heartbeat,

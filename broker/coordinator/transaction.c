@@ -72,7 +72,7 @@ int64_t producer_new_id(void) {
 CONTROL_STATEMENT(producer_sessions,
                   .sql =
                       "SELECT transactional_id, producer, epoch, state FROM "
-                      "pgcursus.list_transactional_ids($1, $2, "
+                      "pgcursus_internal.list_transactional_ids($1, $2, "
                       "$3, $4)",
                   .types = {DB_TEXT_ARRAY, DB_INT8_ARRAY, DB_INT8, DB_TEXT},
                   .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
@@ -81,7 +81,8 @@ CONTROL_STATEMENT(
     producer_session_details,
     .sql =
         "SELECT transactional_id, producer, epoch, state, timeout_ms, begun_at, topics, "
-        "partitions FROM pgcursus.describe_transactional_ids($1) ORDER BY transactional_id COLLATE "
+        "partitions FROM pgcursus_internal.describe_transactional_ids($1) ORDER BY "
+        "transactional_id COLLATE "
         "\"C\"",
     .types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 

@@ -89,7 +89,8 @@ static bool prepare_all(const struct db_connect *connect, PGconn *pg,
  * standby returns, and each retry would add another. Its outcome was reported as unknown, so
  * cancelling is safe, but it makes the commit visible, so the high watermarks are held first. */
 static bool end_abandoned_wait(PGconn *pg, int process, const struct db_wait_limit *wait_limit) {
-  static const char *const steps[] = {"pgcursus.hold_high_watermarks", "pg_cancel_backend"};
+  static const char *const steps[] = {"pgcursus_internal.hold_high_watermarks",
+                                      "pg_cancel_backend"};
   for (size_t i = 0; process != 0 && i < sizeof steps / sizeof *steps; i++) {
     char sql[256];
     snprintf(sql, sizeof sql,
@@ -212,7 +213,7 @@ static bool set_up(const struct db_connect *connect, PGconn *pg, int lost_proces
   if (!run_sql(pg, keep_payloads_out_of_log, &wait_limit)) return false;
   if (!end_abandoned_wait(pg, lost_process, &wait_limit)) return false;
   if (!run_common_setup(pg, connect->database->statement_timeout_ms, &wait_limit)) return false;
-  if (!run_sql(pg, "SELECT pgcursus.check_log_epoch()", &wait_limit)) return false;
+  if (!run_sql(pg, "SELECT pgcursus_internal.check_log_epoch()", &wait_limit)) return false;
   for (const char *const *sql = connect->setup; sql && *sql; sql++) {
     if (!run_sql(pg, *sql, &wait_limit)) return false;
   }

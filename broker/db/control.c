@@ -17,7 +17,8 @@ extern const struct control_statement end_of_statements[] __asm__("__stop_contro
 
 CONTROL_STATEMENT(control_barrier, .sql = "SELECT", .isolation = CONTROL_READ_COMMITTED,
                   .is_repeatable = true);
-static CONTROL_STATEMENT(begin_durable_change, .sql = "SELECT pgcursus.begin_durable_change()");
+static CONTROL_STATEMENT(begin_durable_change,
+                         .sql = "SELECT pgcursus_internal.begin_durable_change()");
 
 /* The calls in one transaction, usually just one. Calls that declare their locks can share a batch,
  * because all locks are then acquired up front in the global lock order. */

@@ -27,7 +27,7 @@
 enum { LISTEN, PING, STATEMENT_COUNT };
 
 static const struct db_statement statements[STATEMENT_COUNT] = {
-    [LISTEN] = {"listen", "SELECT pgcursus.listen_for_notifications()", {0}},
+    [LISTEN] = {"listen", "SELECT pgcursus_internal.listen_for_notifications()", {0}},
     [PING] = {"ping",
               "SELECT (pg_notification_queue_usage() * 1000000)::int4, pg_backend_pid()",
               {0}},

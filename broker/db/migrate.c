@@ -135,7 +135,8 @@ static void history_release(struct history *history) {
 static const char ownership_sql[] =
     "SELECT EXISTS (SELECT FROM pg_class c"
     "                WHERE c.relnamespace = i.oid AND c.relname = 'schema_migrations'),"
-    "       " SCHEMA_IS_PRE_BASELINE ","
+    "       " SCHEMA_IS_PRE_BASELINE
+    ","
     "       CASE WHEN r.rolname ~ '^pgcursus(_.+)?_owner$'"
     "            THEN (SELECT count(*) = 3 FROM pg_roles o"
     "                   WHERE left(o.rolname, -7) = left(r.rolname, -6)"
@@ -173,10 +174,11 @@ static bool history_read(struct migration *migration, struct history *history) {
   if (is_pre_baseline) return fail(migration, SCHEMA_PRE_BASELINE_ERROR);
   if (!history->exists) return true;
   history->applied = query(
-      migration, "SELECT version, name, checksum FROM pgcursus.schema_migrations ORDER BY version",
+      migration,
+      "SELECT version, name, checksum FROM pgcursus_internal.schema_migrations ORDER BY version",
       what);
-  history->files =
-      query(migration, "SELECT name, checksum FROM pgcursus.schema_files ORDER BY name", what);
+  history->files = query(
+      migration, "SELECT name, checksum FROM pgcursus_internal.schema_files ORDER BY name", what);
   if (history->owned) history->grants = query(migration, embedded_grants.text, what);
   return migration->error[0] == '\0';
 }
@@ -286,10 +288,10 @@ static bool apply_migration(struct migration *migration, const struct embedded_f
   snprintf(version, sizeof version, "%d", schema_file_version(file));
   const char *const values[] = {file->name, version, checksum};
   return execute_file(migration, file) &&
-         record_applied(
-             migration,
-             "INSERT INTO pgcursus.schema_migrations (name, version, checksum) VALUES ($1, $2, $3)",
-             values, 3);
+         record_applied(migration,
+                        "INSERT INTO pgcursus_internal.schema_migrations (name, version, checksum) "
+                        "VALUES ($1, $2, $3)",
+                        values, 3);
 }
 
 /* Sends all functions in one query, because there are hundreds and publishers are waiting for the
@@ -526,8 +528,9 @@ static bool bring_up_to_date(struct migration *migration, const char *conninfo,
 
 /* Logical replication copies rows but not sequence values. */
 static bool raise_sequences(struct migration *migration) {
-  PGresult *raised = query(migration, "SELECT array_to_string(pgcursus.raise_sequences(), ', ')",
-                           "could not check the sequences");
+  PGresult *raised =
+      query(migration, "SELECT array_to_string(pgcursus_internal.raise_sequences(), ', ')",
+            "could not check the sequences");
   if (raised && !PQgetisnull(raised, 0, 0)) {
     report_event(REPORT_WARN, "advanced sequences that were behind the values in use", "sequences",
                  PQgetvalue(raised, 0, 0), NULL);

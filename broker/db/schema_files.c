@@ -39,8 +39,8 @@ const struct embedded_file *schema_current_file(size_t index) {
 char *schema_current_history(void) {
   struct buffer sql = {0};
   buffer_append_text(&sql,
-                     "DELETE FROM pgcursus.schema_files;\n"
-                     "INSERT INTO pgcursus.schema_files (name, checksum) VALUES");
+                     "DELETE FROM pgcursus_internal.schema_files;\n"
+                     "INSERT INTO pgcursus_internal.schema_files (name, checksum) VALUES");
   for (size_t i = 0; i < schema_current_count(); i++) {
     const struct embedded_file *file = schema_current_file(i);
     char checksum[SCHEMA_CHECKSUM_SIZE];

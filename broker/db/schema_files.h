@@ -13,8 +13,9 @@ enum { SCHEMA_CHECKSUM_SIZE = 65 };
 
 /* Development builds before the baseline kept their history in the public schema. They have no
  * upgrade path. */
-#define SCHEMA_IS_PRE_BASELINE \
-  "EXISTS (SELECT FROM pg_tables WHERE schemaname = 'pgcursus' AND tablename = 'schema_migrations')"
+#define SCHEMA_IS_PRE_BASELINE                                                   \
+  "EXISTS (SELECT FROM pg_tables WHERE schemaname = 'pgcursus' AND tablename = " \
+  "'schema_migrations')"
 #define SCHEMA_PRE_BASELINE_ERROR                                                                \
   "this database was created by a development build from before the schema baseline and cannot " \
   "be upgraded: use a new database, or run DROP SCHEMA pgcursus CASCADE, which deletes all topics"

@@ -37,8 +37,8 @@ static const char prologue[] =
     "  IF " SCHEMA_IS_PRE_BASELINE " THEN\n"
     "    RAISE EXCEPTION '" SCHEMA_PRE_BASELINE_ERROR "';\n"
     "  END IF;\n"
-    "  IF to_regclass('pgcursus.schema_migrations') IS NOT NULL THEN\n"
-    "    IF EXISTS (SELECT FROM pgcursus.schema_migrations WHERE version > %d) THEN\n"
+    "  IF to_regclass('pgcursus_internal.schema_migrations') IS NOT NULL THEN\n"
+    "    IF EXISTS (SELECT FROM pgcursus_internal.schema_migrations WHERE version > %d) THEN\n"
     "      RAISE EXCEPTION 'the schema of this database is newer than version %d';\n"
     "    END IF;\n"
     "  END IF;\n"
@@ -73,9 +73,10 @@ static void print_migration(FILE *out, const struct embedded_file *file) {
   print_title(out, file);
   fputs("DO " BLOCK_QUOTE "\nBEGIN\n  IF ", out);
   if (file == &embedded_migrations[0]) {
-    fputs("to_regclass('pgcursus.schema_migrations') IS NULL", out);
+    fputs("to_regclass('pgcursus_internal.schema_migrations') IS NULL", out);
   } else {
-    fprintf(out, "NOT EXISTS (SELECT FROM pgcursus.schema_migrations WHERE version = %d)", version);
+    fprintf(out, "NOT EXISTS (SELECT FROM pgcursus_internal.schema_migrations WHERE version = %d)",
+            version);
   }
   bool has_lz4 = strstr(file->text, SCHEMA_LZ4_CLAUSE) != NULL;
   fprintf(out, " THEN\n    EXECUTE %s" FILE_QUOTE "\n%s" FILE_QUOTE, has_lz4 ? "replace(" : "",
@@ -87,7 +88,7 @@ static void print_migration(FILE *out, const struct embedded_file *file) {
           out);
   }
   fprintf(out,
-          ";\n    INSERT INTO pgcursus.schema_migrations (version, name, checksum)\n"
+          ";\n    INSERT INTO pgcursus_internal.schema_migrations (version, name, checksum)\n"
           "    VALUES (%d, '%s', '%s');\n  END IF;\nEND\n" BLOCK_QUOTE ";\n",
           version, file->name, checksum);
 }

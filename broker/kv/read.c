@@ -31,7 +31,7 @@ struct bucket_lookups {
 static const struct db_statement statements[] = {
     {"find_entries",
      "SELECT has_bucket, revision, created_at, byte_count, value"
-     "  FROM pgcursus.find_entries($1,$2,$3)",
+     "  FROM pgcursus_internal.find_entries($1,$2,$3)",
      {DB_TEXT_ARRAY, DB_BYTEA_ARRAY, DB_INT4}},
 };
 

@@ -30,7 +30,7 @@ struct bucket_watch {
 static CONTROL_STATEMENT(changes_of_bucket,
                          .sql =
                              "SELECT revision, created_at, operation, key, value"
-                             "  FROM pgcursus.changes_of_bucket($1, $2, $3, $4)",
+                             "  FROM pgcursus_internal.changes_of_bucket($1, $2, $3, $4)",
                          .types = {DB_INT8, DB_INT8, DB_BYTEA, DB_INT4},
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 

@@ -48,7 +48,7 @@ struct bucket_changes {
 static const struct db_statement statements[] = {
     {"change_bucket",
      "SELECT status, bucket_id, first_revision, created_at, max_value_bytes"
-     "  FROM pgcursus.change_bucket($1,$2,$3,$4,$5)",
+     "  FROM pgcursus_internal.change_bucket($1,$2,$3,$4,$5)",
      {DB_TEXT, DB_BYTEA_ARRAY, DB_BYTEA_ARRAY, DB_INT4_ARRAY, DB_INT4}},
 };
 

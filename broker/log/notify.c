@@ -32,7 +32,7 @@ static const char *const setup[] = {"SET synchronous_commit = off", "SET stateme
                                     NULL};
 
 static const struct db_statement statements[] = {
-    {"notify_brokers", "SELECT pgcursus.notify_brokers($1, $2)", {DB_TEXT, DB_TEXT}}};
+    {"notify_brokers", "SELECT pgcursus_internal.notify_brokers($1, $2)", {DB_TEXT, DB_TEXT}}};
 
 struct end_key {
   int64_t log_id;

@@ -4,7 +4,7 @@
 #include "base/report.h"
 #include "log/notify.h"
 
-static CONTROL_STATEMENT(lock_changes, .sql = "SELECT pgcursus.lock_changes($1,$2,$3)",
+static CONTROL_STATEMENT(lock_changes, .sql = "SELECT pgcursus_internal.lock_changes($1,$2,$3)",
                          .types = {DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY},
                          .isolation = CONTROL_READ_COMMITTED);
 

@@ -25,10 +25,10 @@ enum { STATEMENT_AWAIT, STATEMENT_ADVANCE, STATEMENT_COUNT };
 static const struct db_statement statements[STATEMENT_COUNT] = {
     [STATEMENT_AWAIT] = {"await_replication",
                          "SELECT log_ids, partitions, versions, end_offsets"
-                         " FROM pgcursus.await_replication($1,$2)",
+                         " FROM pgcursus_internal.await_replication($1,$2)",
                          {DB_INT8_ARRAY, DB_INT4_ARRAY}},
     [STATEMENT_ADVANCE] = {"advance_high_watermarks",
-                           "SELECT pgcursus.advance_high_watermarks($1,$2,$3,$4)",
+                           "SELECT pgcursus_internal.advance_high_watermarks($1,$2,$3,$4)",
                            {DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY, DB_INT8_ARRAY}},
 };
 

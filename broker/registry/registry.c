@@ -21,61 +21,68 @@
 
 /* ------------------------------------------------------------------ statements */
 
-CONTROL_STATEMENT(find_schema, .sql = "SELECT * FROM pgcursus.find_schema($1,$2,$3,$4)",
+CONTROL_STATEMENT(find_schema, .sql = "SELECT * FROM pgcursus_internal.find_schema($1,$2,$3,$4)",
                   .types = {DB_TEXT, DB_INT4, DB_BYTEA, DB_BOOL}, .isolation = CONTROL_SNAPSHOT,
                   .is_read_only = true);
-CONTROL_STATEMENT(schema_of_id, .sql = "SELECT * FROM pgcursus.schema_of_id($1,$2)",
+CONTROL_STATEMENT(schema_of_id, .sql = "SELECT * FROM pgcursus_internal.schema_of_id($1,$2)",
                   .types = {DB_INT4, DB_BOOL}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-CONTROL_STATEMENT(schema_of_guid,
-                  .sql = "SELECT * FROM pgcursus.schema_of_id(pgcursus.schema_id_of_guid($1),true)",
-                  .types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-CONTROL_STATEMENT(list_schemas, .sql = "SELECT * FROM pgcursus.list_schemas($1,$2,$3,$4,$5)",
+CONTROL_STATEMENT(
+    schema_of_guid,
+    .sql =
+        "SELECT * FROM "
+        "pgcursus_internal.schema_of_id(pgcursus_internal.schema_id_of_guid($1),true)",
+    .types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+CONTROL_STATEMENT(list_schemas,
+                  .sql = "SELECT * FROM pgcursus_internal.list_schemas($1,$2,$3,$4,$5)",
                   .types = {DB_TEXT_ARRAY, DB_BOOL, DB_BOOL, DB_INT4, DB_INT4},
                   .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-CONTROL_STATEMENT(list_subjects, .sql = "SELECT * FROM pgcursus.list_subjects($1,$2,$3)",
+CONTROL_STATEMENT(list_subjects, .sql = "SELECT * FROM pgcursus_internal.list_subjects($1,$2,$3)",
                   .types = {DB_TEXT, DB_BOOL, DB_BOOL}, .isolation = CONTROL_SNAPSHOT,
                   .is_read_only = true);
 CONTROL_STATEMENT(list_subject_versions,
-                  .sql = "SELECT * FROM pgcursus.list_subject_versions($1,$2,$3)",
+                  .sql = "SELECT * FROM pgcursus_internal.list_subject_versions($1,$2,$3)",
                   .types = {DB_TEXT, DB_BOOL, DB_BOOL}, .isolation = CONTROL_SNAPSHOT,
                   .is_read_only = true);
 CONTROL_STATEMENT(list_schema_referrers,
-                  .sql = "SELECT * FROM pgcursus.list_schema_referrers($1,$2,$3)",
+                  .sql = "SELECT * FROM pgcursus_internal.list_schema_referrers($1,$2,$3)",
                   .types = {DB_TEXT, DB_INT4, DB_BOOL}, .isolation = CONTROL_SNAPSHOT,
                   .is_read_only = true);
-CONTROL_STATEMENT(read_subject_settings, .sql = "SELECT * FROM pgcursus.read_subject_settings($1)",
+CONTROL_STATEMENT(read_subject_settings,
+                  .sql = "SELECT * FROM pgcursus_internal.read_subject_settings($1)",
                   .types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 /* Modifying statements are serialized by a lock. */
 CONTROL_STATEMENT(delete_subject_versions,
-                  .sql = "SELECT * FROM pgcursus.delete_subject_versions($1,$2,$3,$4)",
+                  .sql = "SELECT * FROM pgcursus_internal.delete_subject_versions($1,$2,$3,$4)",
                   .types = {DB_TEXT, DB_INT4, DB_BOOL, DB_BOOL},
                   .isolation = CONTROL_READ_COMMITTED);
 CONTROL_STATEMENT(set_subject_settings,
-                  .sql = "SELECT * FROM pgcursus.set_subject_settings($1,$2::jsonb)",
+                  .sql = "SELECT * FROM pgcursus_internal.set_subject_settings($1,$2::jsonb)",
                   .types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED);
 
 /* Finding a schema acknowledges its registration, so this is not marked as read-only. */
 static CONTROL_STATEMENT(find_registered_schema,
-                         .sql = "SELECT * FROM pgcursus.find_schema($1,$2,$3,$4)",
+                         .sql = "SELECT * FROM pgcursus_internal.find_schema($1,$2,$3,$4)",
                          .types = {DB_TEXT, DB_INT4, DB_BYTEA, DB_BOOL},
                          .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
-static CONTROL_STATEMENT(register_schema,
-                         .sql = "SELECT * FROM pgcursus.register_schema($1,$2,$3,$4,$5,$6,$7,$8)",
-                         .types = {DB_TEXT, DB_INT8, DB_TEXT, DB_TEXT, DB_BYTEA, DB_TEXT_ARRAY,
-                                   DB_TEXT_ARRAY, DB_INT4_ARRAY},
-                         .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
-static CONTROL_STATEMENT(import_schema,
-                         .sql = "SELECT * FROM pgcursus.import_schema($1,$2,$3,$4,$5,$6,$7,$8,$9)",
-                         .types = {DB_TEXT, DB_INT4, DB_INT4, DB_TEXT, DB_TEXT, DB_BYTEA,
-                                   DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_INT4_ARRAY},
-                         .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
+static CONTROL_STATEMENT(
+    register_schema,
+    .sql = "SELECT * FROM pgcursus_internal.register_schema($1,$2,$3,$4,$5,$6,$7,$8)",
+    .types = {DB_TEXT, DB_INT8, DB_TEXT, DB_TEXT, DB_BYTEA, DB_TEXT_ARRAY, DB_TEXT_ARRAY,
+              DB_INT4_ARRAY},
+    .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
+static CONTROL_STATEMENT(
+    import_schema,
+    .sql = "SELECT * FROM pgcursus_internal.import_schema($1,$2,$3,$4,$5,$6,$7,$8,$9)",
+    .types = {DB_TEXT, DB_INT4, DB_INT4, DB_TEXT, DB_TEXT, DB_BYTEA, DB_TEXT_ARRAY, DB_TEXT_ARRAY,
+              DB_INT4_ARRAY},
+    .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
 enum registered_column { REGISTERED_ID, REGISTERED_VERSION, REGISTERED_GUID };
 static CONTROL_STATEMENT(referenced_schemas,
-                         .sql = "SELECT * FROM pgcursus.referenced_schemas($1,$2,$3)",
+                         .sql = "SELECT * FROM pgcursus_internal.referenced_schemas($1,$2,$3)",
                          .types = {DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_INT4_ARRAY},
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 static CONTROL_STATEMENT(schemas_to_compare,
-                         .sql = "SELECT * FROM pgcursus.schemas_to_compare($1,$2,$3)",
+                         .sql = "SELECT * FROM pgcursus_internal.schemas_to_compare($1,$2,$3)",
                          .types = {DB_TEXT, DB_INT4, DB_INT4}, .isolation = CONTROL_SNAPSHOT,
                          .is_read_only = true);
 enum earlier_column {

@@ -6,19 +6,19 @@ CONTROL_STATEMENT(partition_bounds,
                   .sql =
                       "SELECT earliest_offset, end_offset, stable_offset, found_offset, "
                       "found_time, leader_epoch, offset_epoch, is_catching_up FROM "
-                      "pgcursus.find_offsets($1, $2, $3)",
+                      "pgcursus_internal.find_offsets($1, $2, $3)",
                   .types = {DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY},
                   .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 CONTROL_STATEMENT(partition_epoch_ends,
                   .sql =
                       "SELECT current_epoch, leader_epoch, end_offset"
-                      " FROM pgcursus.offsets_for_leader_epochs($1, $2, $3)",
+                      " FROM pgcursus_internal.offsets_for_leader_epochs($1, $2, $3)",
                   .types = {DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY},
                   .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 CONTROL_STATEMENT(partition_trim,
                   .sql =
                       "SELECT earliest_offset, is_beyond FROM "
-                      "pgcursus.trim_partitions($1, $2, $3) ORDER BY place",
+                      "pgcursus_internal.trim_partitions($1, $2, $3) ORDER BY place",
                   .types = {DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY},
                   .isolation = CONTROL_READ_COMMITTED);
 

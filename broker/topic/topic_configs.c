@@ -11,7 +11,7 @@
 
 CONTROL_STATEMENT(topic_configs_read,
                   .sql =
-                      "SELECT t.topic, s.name, s.value FROM pgcursus.topic_configs($1) t "
+                      "SELECT t.topic, s.name, s.value FROM pgcursus_internal.topic_configs($1) t "
                       "LEFT JOIN LATERAL (SELECT * FROM (VALUES "
                       "('cleanup.policy', nullif(t.cleanup_policy, 'delete')), "
                       "('retention.ms', coalesce(t.retention_ms, "
@@ -36,9 +36,10 @@ CONTROL_STATEMENT(topic_configs_read,
                       "UNION ALL SELECT * FROM jsonb_each_text(t.configs)) s ON true "
                       "ORDER BY t.topic COLLATE \"C\"",
                   .types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-CONTROL_STATEMENT(topic_configs_set,
-                  .sql = "SELECT pgcursus.set_topic_configs($1, $2::jsonb, $3::jsonb, $4, $5, $6)",
-                  .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL, DB_BOOL});
+CONTROL_STATEMENT(
+    topic_configs_set,
+    .sql = "SELECT pgcursus_internal.set_topic_configs($1, $2::jsonb, $3::jsonb, $4, $5, $6)",
+    .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL, DB_BOOL});
 
 #define MAX_NUMBER_LENGTH 31
 #define LONG_MAX_TEXT "9223372036854775807"

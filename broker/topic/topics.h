@@ -25,10 +25,10 @@ extern const struct control_statement topic_create, topic_alter, topic_truncate,
   "topic, log_id, partition_count, replication_factor, idempotent, event_sourcing, "           \
   "aggregate_replay, min_in_sync_replicas, cleanup_policy, retention_hours, retention_bytes, " \
   "partitioner, auth_policy, read_acl, write_acl, revision, lifecycle_epoch, "
-#define TOPIC_COLUMNS                                                   \
-  TOPIC_BASE_COLUMNS                                                    \
-  "pgcursus.record_rules(log_id), pgcursus.preferred_leaders(log_id), " \
-  "pgcursus.leader_epochs(log_id)"
+#define TOPIC_COLUMNS                                                                     \
+  TOPIC_BASE_COLUMNS                                                                      \
+  "pgcursus_internal.record_rules(log_id), pgcursus_internal.preferred_leaders(log_id), " \
+  "pgcursus_internal.leader_epochs(log_id)"
 /* Omits the arrays, which would be repeated for every partition. Such a topic must not be
  * cached. */
 #define TOPIC_DESCRIBE_COLUMNS                                               \

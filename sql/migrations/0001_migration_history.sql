@@ -6,7 +6,7 @@
 -- CREATE statement, and the comment above or beside a column, into COMMENT ON.
 
 -- Applied migrations. The greatest version is the schema version.
-CREATE TABLE pgcursus.schema_migrations (
+CREATE TABLE pgcursus_internal.schema_migrations (
   version    int         NOT NULL PRIMARY KEY CHECK (version > 0),  -- Number in the file name.
   name       text        NOT NULL,                                  -- Path below sql/.
   -- SHA-256 of the file, in lower-case hex.
@@ -15,7 +15,7 @@ CREATE TABLE pgcursus.schema_migrations (
 );
 
 -- Applied role, function, view and grant files. They are applied again when one of them changes.
-CREATE TABLE pgcursus.schema_files (
+CREATE TABLE pgcursus_internal.schema_files (
   -- Path below sql/.
   name       text        NOT NULL PRIMARY KEY,
   -- SHA-256 of the file, in lower-case hex.

@@ -5,10 +5,10 @@
 -- of the old log later.
 
 -- Log IDs for topics and key-value buckets. partition_lock_key() has room for 32 bits.
-CREATE SEQUENCE pgcursus.log_ids AS bigint MAXVALUE 4294967295;
+CREATE SEQUENCE pgcursus_internal.log_ids AS bigint MAXVALUE 4294967295;
 
 -- Topics and their configuration; see the view topics. A NULL config is not set on the topic.
-CREATE TABLE pgcursus.topic_definitions (
+CREATE TABLE pgcursus_internal.topic_definitions (
   -- Unchanged by truncation.
   topic_id                  bigint      GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
   -- Topic name.
@@ -92,16 +92,16 @@ CREATE TABLE pgcursus.topic_definitions (
 );
 
 -- For compact_logs().
-CREATE INDEX topic_definitions_compacted ON pgcursus.topic_definitions (log_id)
+CREATE INDEX topic_definitions_compacted ON pgcursus_internal.topic_definitions (log_id)
  WHERE cleanup_policy <> 'delete';
 
 -- For wake_listeners(): listen() holds an advisory lock on the hash of the topic name.
-CREATE INDEX topic_definitions_listened ON pgcursus.topic_definitions (hashtext(name));
+CREATE INDEX topic_definitions_listened ON pgcursus_internal.topic_definitions (hashtext(name));
 
 -- Topic configs that have no column in topic_definitions; see topic_configs().
-CREATE TABLE pgcursus.topic_configs (
+CREATE TABLE pgcursus_internal.topic_configs (
   -- The topic.
-  topic_id bigint NOT NULL REFERENCES pgcursus.topic_definitions ON DELETE CASCADE,
+  topic_id bigint NOT NULL REFERENCES pgcursus_internal.topic_definitions ON DELETE CASCADE,
   -- Config name.
   key      text   COLLATE "C" NOT NULL CHECK (octet_length(key) BETWEEN 1 AND 249),
   -- Config value.
@@ -111,7 +111,7 @@ CREATE TABLE pgcursus.topic_configs (
 
 -- Partitions; see the view partitions. Administration and retention write these rows, appends never
 -- do.
-CREATE TABLE pgcursus.partition_states (
+CREATE TABLE pgcursus_internal.partition_states (
   -- Log ID.
   log_id          bigint NOT NULL,
   -- Partition number.
@@ -133,7 +133,7 @@ CREATE TABLE pgcursus.partition_states (
 
 -- Logs of deleted or truncated topics, until housekeeping has deleted their rows. The progress
 -- columns keep a step from rescanning rows that an earlier step deleted.
-CREATE TABLE pgcursus.removed_logs (
+CREATE TABLE pgcursus_internal.removed_logs (
   -- Log ID.
   log_id          bigint      NOT NULL PRIMARY KEY,
   -- When the topic was deleted or truncated.
@@ -153,16 +153,16 @@ CREATE TABLE pgcursus.removed_logs (
 
 -- Deleting a topic must work on a full disk, where a table cannot be extended. Allocate the first
 -- page now; vacuum_truncate = off keeps it.
-INSERT INTO pgcursus.removed_logs (log_id, partition_count) VALUES (-1, 0);
-DELETE FROM pgcursus.removed_logs WHERE log_id = -1;
+INSERT INTO pgcursus_internal.removed_logs (log_id, partition_count) VALUES (-1, 0);
+DELETE FROM pgcursus_internal.removed_logs WHERE log_id = -1;
 
 -- The number of topic deletions and truncations as of the reader's snapshot. If it differs from
 -- latest_log_removal, the snapshot may show a removed log; see check_log_not_removed().
-CREATE TABLE pgcursus.log_removals (
+CREATE TABLE pgcursus_internal.log_removals (
   id    boolean PRIMARY KEY DEFAULT true CHECK (id),  -- Limits the table to one row.
   total bigint  NOT NULL DEFAULT 0                    -- Deletions and truncations so far.
 );
-INSERT INTO pgcursus.log_removals DEFAULT VALUES;
+INSERT INTO pgcursus_internal.log_removals DEFAULT VALUES;
 
 -- The current value of log_removals.total, visible from any snapshot.
-CREATE SEQUENCE pgcursus.latest_log_removal;
+CREATE SEQUENCE pgcursus_internal.latest_log_removal;

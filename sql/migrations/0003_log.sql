@@ -12,7 +12,7 @@
 -- This is the hot path, so there are two indexes, no foreign keys and no CHECK constraints, which
 -- PostgreSQL parses again for every INSERT. append() validates instead. Fixed-width NOT NULL
 -- columns come first, so that their offsets in the tuple are constant.
-CREATE TABLE pgcursus.record_batches (
+CREATE TABLE pgcursus_internal.record_batches (
   log_id             bigint      NOT NULL,         -- Log ID.
   base_offset        bigint      NOT NULL,         -- First offset of the batch.
   last_offset        bigint      NOT NULL,         -- Last offset of the batch.
@@ -62,7 +62,7 @@ CREATE TABLE pgcursus.record_batches (
 
 -- The live state of idempotent producers.
 CREATE INDEX record_batches_producer
-    ON pgcursus.record_batches (log_id, partition, producer_id, producer_epoch, last_sequence)
+    ON pgcursus_internal.record_batches (log_id, partition, producer_id, producer_epoch, last_sequence)
  WHERE idempotent;
 
 -- The state of the storage tables record_batches_1 to record_batches_8.
@@ -71,7 +71,7 @@ CREATE INDEX record_batches_producer
 -- the newest storage table, and an empty one takes its place when it is large enough. Expired
 -- batches stay in their table until all of it can be truncated. Batches that are retained much
 -- longer than the rest move to record_batches itself. maintain_storage_tables() drives the rotation.
-CREATE TABLE pgcursus.storage_tables (
+CREATE TABLE pgcursus_internal.storage_tables (
   slice        int         PRIMARY KEY,          -- N in record_batches_N.
   -- In order: empty; newest (receives appends); closed; leaving (live batches are being moved out);
   -- spent (producer and transaction state is being saved); released (waiting for TRUNCATE).
@@ -99,36 +99,36 @@ DO $$
 BEGIN
   FOR _number IN 1 .. 8 LOOP
     EXECUTE format($ddl$
-      CREATE TABLE pgcursus.record_batches_%1$s (PRIMARY KEY (log_id, partition, base_offset))
-        INHERITS (pgcursus.record_batches)
+      CREATE TABLE pgcursus_internal.record_batches_%1$s (PRIMARY KEY (log_id, partition, base_offset))
+        INHERITS (pgcursus_internal.record_batches)
         WITH (autovacuum_vacuum_insert_threshold = -1,
               toast.autovacuum_vacuum_insert_threshold = -1,
               autovacuum_analyze_threshold = 2147483647,
               autovacuum_freeze_min_age = 0, toast.autovacuum_freeze_min_age = 0);
-      CREATE INDEX record_batches_%1$s_producer ON pgcursus.record_batches_%1$s
+      CREATE INDEX record_batches_%1$s_producer ON pgcursus_internal.record_batches_%1$s
         (log_id, partition, producer_id, producer_epoch, last_sequence) WHERE idempotent;
-      COMMENT ON TABLE pgcursus.record_batches_%1$s IS 'A storage table; see storage_tables.';
-      INSERT INTO pgcursus.storage_tables (slice) VALUES (%1$s)
+      COMMENT ON TABLE pgcursus_internal.record_batches_%1$s IS 'A storage table; see storage_tables.';
+      INSERT INTO pgcursus_internal.storage_tables (slice) VALUES (%1$s)
     $ddl$, _number);
   END LOOP;
 END
 $$;
-UPDATE pgcursus.storage_tables SET (state, opened_at) = ('newest', now() - interval '1 day')
+UPDATE pgcursus_internal.storage_tables SET (state, opened_at) = ('newest', now() - interval '1 day')
  WHERE slice = 1;
 
 -- The newest storage table under a fixed name. All appends insert here, and lookups of a log end
 -- offset or a producer's last sequence start here. An appending transaction holds a lock on the
 -- view, which blocks rotation until it ends.
-CREATE VIEW pgcursus.newest_batches AS SELECT * FROM pgcursus.record_batches_1;
+CREATE VIEW pgcursus_internal.newest_batches AS SELECT * FROM pgcursus_internal.record_batches_1;
 
 -- Disk space that housekeeping releases when the disk is full. Initially 2 MiB; see
 -- create_disk_reserve().
-CREATE MATERIALIZED VIEW pgcursus.disk_reserve WITH (fillfactor = 10, autovacuum_enabled = off) AS
+CREATE MATERIALIZED VIEW pgcursus_internal.disk_reserve WITH (fillfactor = 10, autovacuum_enabled = off) AS
 SELECT ''::char(420) AS filler FROM generate_series(1, 256);
 
 -- The last sequence number of each idempotent producer whose batches retention or compaction has
 -- removed. While the batches exist, the index record_batches_producer has this state.
-CREATE TABLE pgcursus.producer_states (
+CREATE TABLE pgcursus_internal.producer_states (
   log_id         bigint      NOT NULL,              -- Log ID.
   partition      int         NOT NULL,              -- Partition number.
   producer_id    text        COLLATE "C" NOT NULL,  -- Producer ID.
@@ -143,14 +143,14 @@ CREATE TABLE pgcursus.producer_states (
 -- Log epochs: periods without a crash, failover or restore, in which no log lost records. The
 -- leader epoch of a partition (KIP-101) is the current log epoch plus
 -- partition_states.leader_epoch. See begin_log_epoch().
-CREATE TABLE pgcursus.log_epochs (
+CREATE TABLE pgcursus_internal.log_epochs (
   epoch    int         PRIMARY KEY CHECK (epoch >= 0),     -- The greatest is the current one.
   began_at timestamptz NOT NULL DEFAULT clock_timestamp()  -- Start of the epoch.
 );
-INSERT INTO pgcursus.log_epochs (epoch) VALUES (0);
+INSERT INTO pgcursus_internal.log_epochs (epoch) VALUES (0);
 
 -- The log end offset of each partition at the end of each past log epoch. No row means 0.
-CREATE TABLE pgcursus.log_epoch_ends (
+CREATE TABLE pgcursus_internal.log_epoch_ends (
   log_id     bigint  NOT NULL,  -- Log ID.
   partition  int     NOT NULL,  -- Partition number.
   epoch      int     NOT NULL,  -- See log_epochs.
@@ -164,17 +164,17 @@ CREATE TABLE pgcursus.log_epoch_ends (
 -- One row that proves that nothing was lost in the current log epoch. PostgreSQL empties unlogged
 -- tables after crash recovery, promotion and point-in-time recovery, and a row restored from a dump
 -- has a different xmin or table OID.
-CREATE UNLOGGED TABLE pgcursus.log_epoch_marker (
+CREATE UNLOGGED TABLE pgcursus_internal.log_epoch_marker (
   -- OID of this table when the row was written.
-  table_oid  oid PRIMARY KEY DEFAULT 'pgcursus.log_epoch_marker'::regclass,
+  table_oid  oid PRIMARY KEY DEFAULT 'pgcursus_internal.log_epoch_marker'::regclass,
   -- Expected xmin of the row.
   written_by xid NOT NULL DEFAULT pg_current_xact_id()::xid
 );
-INSERT INTO pgcursus.log_epoch_marker DEFAULT VALUES;
+INSERT INTO pgcursus_internal.log_epoch_marker DEFAULT VALUES;
 
 -- High watermarks while synchronous_standby_names is set. The row with the greatest key is current,
 -- and a partition without a row has no limit. Rows are inserted and deleted, never updated.
-CREATE TABLE pgcursus.high_watermarks (
+CREATE TABLE pgcursus_internal.high_watermarks (
   -- Log ID.
   log_id         bigint NOT NULL,
   -- Partition number.
@@ -189,11 +189,11 @@ CREATE TABLE pgcursus.high_watermarks (
 );
 
 -- force_synchronous_commit() sets this sequence in order to write WAL. Its value is meaningless.
-CREATE SEQUENCE pgcursus.commit_barrier;
+CREATE SEQUENCE pgcursus_internal.commit_barrier;
 
 -- The result of append(), whose header describes the fields. A named type saves PostgreSQL from
 -- deriving the result columns on every call.
-CREATE TYPE pgcursus.append_result AS (
+CREATE TYPE pgcursus_internal.append_result AS (
   status         int,
   base_offset    bigint,
   last_offset    bigint,

@@ -9,7 +9,7 @@
 -- rows are left behind.
 
 -- Closed virtual segments.
-CREATE TABLE pgcursus.log_segments (
+CREATE TABLE pgcursus_internal.log_segments (
   log_id            bigint      NOT NULL,            -- Log ID.
   partition         int         NOT NULL,            -- Partition number.
   base_offset       bigint      NOT NULL,            -- First offset.
@@ -27,7 +27,7 @@ CREATE TABLE pgcursus.log_segments (
 
 -- The cleaner state of each partition: its active segment and the progress of retention and
 -- compaction.
-CREATE TABLE pgcursus.cleaner_states (
+CREATE TABLE pgcursus_internal.cleaner_states (
   log_id             bigint  NOT NULL,            -- Log ID.
   partition          int     NOT NULL,            -- Partition number.
   active_base        bigint  NOT NULL,            -- Base offset of the active segment.
@@ -60,7 +60,7 @@ CREATE TABLE pgcursus.cleaner_states (
 ) WITH (fillfactor = 50, vacuum_truncate = off);
 
 -- The offset map of compaction: the latest record of each key in the closed segments.
-CREATE TABLE pgcursus.latest_keys (
+CREATE TABLE pgcursus_internal.latest_keys (
   log_id        bigint NOT NULL,  -- Log ID.
   partition     int    NOT NULL,  -- Partition number.
   byte_count    int    NOT NULL,  -- Size of the record.
@@ -72,7 +72,7 @@ CREATE TABLE pgcursus.latest_keys (
 ) WITH (fillfactor = 80);
 
 -- For compaction: the latest record of each producer in the closed segments.
-CREATE TABLE pgcursus.latest_producers (
+CREATE TABLE pgcursus_internal.latest_producers (
   log_id        bigint NOT NULL,  -- Log ID.
   partition     int    NOT NULL,  -- Partition number.
   byte_count    int    NOT NULL,  -- Size of the record.
@@ -89,25 +89,25 @@ CREATE TABLE pgcursus.latest_producers (
 -- forward, such as the next append, inserts a row with schedule_retention(). Only retention deletes
 -- rows, and only those that it read together with the partition, so no entry is lost and no writer
 -- waits.
-CREATE TABLE pgcursus.retention_schedule (
+CREATE TABLE pgcursus_internal.retention_schedule (
   log_id    bigint      NOT NULL,  -- Log ID.
   partition int         NOT NULL,  -- Partition number.
   due_at    timestamptz NOT NULL,  -- -infinity: always due.
   PRIMARY KEY (log_id, partition, due_at)
 ) WITH (vacuum_truncate = off);
-CREATE INDEX retention_schedule_due ON pgcursus.retention_schedule (due_at, log_id, partition);
+CREATE INDEX retention_schedule_due ON pgcursus_internal.retention_schedule (due_at, log_id, partition);
 
 -- DeleteRecords inserts into these tables and must work on a full disk. Allocate their first pages,
 -- as for removed_logs.
-INSERT INTO pgcursus.cleaner_states
+INSERT INTO pgcursus_internal.cleaner_states
        (log_id, partition, active_base, measured_offset, removed_offset)
 VALUES (-1, 0, 0, 0, 0);
-INSERT INTO pgcursus.retention_schedule (log_id, partition, due_at) VALUES (-1, 0, 'infinity');
-DELETE FROM pgcursus.cleaner_states WHERE log_id = -1;
-DELETE FROM pgcursus.retention_schedule WHERE log_id = -1;
+INSERT INTO pgcursus_internal.retention_schedule (log_id, partition, due_at) VALUES (-1, 0, 'infinity');
+DELETE FROM pgcursus_internal.cleaner_states WHERE log_id = -1;
+DELETE FROM pgcursus_internal.retention_schedule WHERE log_id = -1;
 
 -- Where each housekeeping task that iterates over partitions resumes.
-CREATE TABLE pgcursus.housekeeping_progress (
+CREATE TABLE pgcursus_internal.housekeeping_progress (
   -- Task name.
   task               text        NOT NULL PRIMARY KEY,
   -- Log at which the next step starts.
@@ -128,5 +128,5 @@ CREATE TABLE pgcursus.housekeeping_progress (
   -- Rotation: when enlarging disk_reserve last failed.
   reserve_failed_at  timestamptz
 );
-INSERT INTO pgcursus.housekeeping_progress (task)
+INSERT INTO pgcursus_internal.housekeeping_progress (task)
 VALUES ('retention'), ('compaction'), ('producers'), ('slices');

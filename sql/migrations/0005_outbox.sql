@@ -6,7 +6,7 @@
 
 -- The outbox: published records that are not in the log yet. A row lives for milliseconds, so the
 -- table is vacuumed eagerly. VACUUM does not truncate it, because that would block publishers.
-CREATE TABLE pgcursus.outbox_records (
+CREATE TABLE pgcursus_internal.outbox_records (
   -- The order of publish() calls. The sequence must not cache values.
   id                bigint      GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
   xid               xid8        NOT NULL,     -- The publishing transaction.
@@ -35,15 +35,15 @@ CREATE TABLE pgcursus.outbox_records (
         autovacuum_vacuum_insert_threshold = -1,
         toast.vacuum_truncate = off, toast.autovacuum_vacuum_scale_factor = 0,
         toast.autovacuum_vacuum_threshold = 10000, toast.autovacuum_vacuum_cost_delay = 0);
-CREATE INDEX outbox_records_xid ON pgcursus.outbox_records (xid);
-CREATE INDEX outbox_records_held ON pgcursus.outbox_records (log_id, partition, id) WHERE is_held;
+CREATE INDEX outbox_records_xid ON pgcursus_internal.outbox_records (xid);
+CREATE INDEX outbox_records_held ON pgcursus_internal.outbox_records (log_id, partition, id) WHERE is_held;
 
 -- Payloads are compressed once, in the log.
-ALTER TABLE pgcursus.outbox_records ALTER payload SET STORAGE EXTERNAL;
+ALTER TABLE pgcursus_internal.outbox_records ALTER payload SET STORAGE EXTERNAL;
 
 -- The relay's progress: it has processed the outbox rows that are visible in `seen` and have an id
 -- up to `position`. Each step inserts a row and deletes the previous one.
-CREATE TABLE pgcursus.outbox_progress (
+CREATE TABLE pgcursus_internal.outbox_progress (
   -- The greatest is current.
   id                bigint      GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
   -- System identifier of the server that took the snapshot.
@@ -55,34 +55,34 @@ CREATE TABLE pgcursus.outbox_progress (
   -- Start time of that server. The snapshot is not valid after a restart.
   server_started_at timestamptz NOT NULL DEFAULT '-infinity'
 );
-INSERT INTO pgcursus.outbox_progress (system_id, seen, position)
+INSERT INTO pgcursus_internal.outbox_progress (system_id, seen, position)
 VALUES (0, pg_current_snapshot(), 0);
 
 -- 1 while the relay is idle and needs a notification, 0 while it polls. A sequence is visible at
 -- once from any snapshot.
-CREATE SEQUENCE pgcursus.outbox_relay_idle MINVALUE 0 MAXVALUE 1 START 0;
+CREATE SEQUENCE pgcursus_internal.outbox_relay_idle MINVALUE 0 MAXVALUE 1 START 0;
 
 -- Idempotency keys of recently published records.
-CREATE TABLE pgcursus.published_keys (
+CREATE TABLE pgcursus_internal.published_keys (
   log_id          bigint      NOT NULL,              -- Log ID.
   idempotency_key text        COLLATE "C" NOT NULL,  -- As passed to publish().
   record_id       bigint      NOT NULL,              -- The record's id in outbox_records.
   published_at    timestamptz NOT NULL DEFAULT clock_timestamp(),  -- Expiry counts from here.
   PRIMARY KEY (log_id, idempotency_key)
 );
-CREATE INDEX published_keys_published_at ON pgcursus.published_keys (published_at);
+CREATE INDEX published_keys_published_at ON pgcursus_internal.published_keys (published_at);
 
 -- Where the expiry of idempotency keys resumes.
-CREATE TABLE pgcursus.published_key_expiry (
+CREATE TABLE pgcursus_internal.published_key_expiry (
   id              boolean     PRIMARY KEY DEFAULT true CHECK (id),  -- Limits the table to one row.
   forgotten_until timestamptz NOT NULL DEFAULT '-infinity'          -- Older keys are deleted.
 );
-INSERT INTO pgcursus.published_key_expiry DEFAULT VALUES;
+INSERT INTO pgcursus_internal.published_key_expiry DEFAULT VALUES;
 
 -- The records that a transaction has published for each key of an outbox() table; see
 -- enqueue_row_change(). Only that transaction uses the row, and the relay deletes it with the key's
 -- records.
-CREATE UNLOGGED TABLE pgcursus.outbox_key_states (
+CREATE UNLOGGED TABLE pgcursus_internal.outbox_key_states (
   id           bytea   PRIMARY KEY,             -- Hash of the transaction, table, log and key.
   versions     jsonb   NOT NULL DEFAULT '{}',   -- Row versions seen for the key.
   last_id      bigint  NOT NULL DEFAULT 0,      -- The key's last record in outbox_records.
@@ -94,7 +94,7 @@ CREATE UNLOGGED TABLE pgcursus.outbox_key_states (
         autovacuum_vacuum_insert_threshold = -1, fillfactor = 80);
 
 -- The result of relaying the outbox records of one partition.
-CREATE TYPE pgcursus.relay_result AS (
+CREATE TYPE pgcursus_internal.relay_result AS (
   log_id          bigint,
   partition       int,
   end_offset      bigint,   -- New log end offset. NULL: nothing was appended.

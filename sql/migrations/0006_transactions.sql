@@ -8,7 +8,7 @@
 -- Transactional producers, one row per transactional ID; see current_producer(). A row is kept
 -- while its ID may be used again, because the epoch must keep increasing. The epoch is in the key
 -- only to make it a rising key; the advisory lock on the ID prevents a second row.
-CREATE TABLE pgcursus.producers (
+CREATE TABLE pgcursus_internal.producers (
   -- Transactional ID.
   transactional_id text        COLLATE "C" NOT NULL,
   -- Producer ID.
@@ -33,12 +33,12 @@ CREATE TABLE pgcursus.producers (
 
 -- The second condition keeps the planner from using the index for queries without a condition on
 -- the time.
-CREATE INDEX producers_changed_at ON pgcursus.producers (changed_at)
+CREATE INDEX producers_changed_at ON pgcursus_internal.producers (changed_at)
  WHERE NOT expired AND changed_at IS NOT NULL;
 
 -- Transactions; see the view transactions. The row of a finished transaction is kept while any
 -- record refers to it.
-CREATE TABLE pgcursus.transaction_states (
+CREATE TABLE pgcursus_internal.transaction_states (
   -- The short ID that record batches carry.
   transaction_id    bigint      GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
   -- Transactional ID.
@@ -75,12 +75,12 @@ CREATE TABLE pgcursus.transaction_states (
   timed_out         boolean     NOT NULL DEFAULT false,
   UNIQUE (transactional_id, producer_epoch)
 );
-CREATE INDEX transaction_states_unfinished ON pgcursus.transaction_states (transaction_id)
+CREATE INDEX transaction_states_unfinished ON pgcursus_internal.transaction_states (transaction_id)
  WHERE state IN ('open', 'prepare_commit', 'prepare_abort');
 
 -- The partitions that each transaction has written to. A marker can precede the final state,
 -- because the markers of a large transaction take several database transactions.
-CREATE TABLE pgcursus.transaction_partitions (
+CREATE TABLE pgcursus_internal.transaction_partitions (
   transaction_id   bigint  NOT NULL,     -- See transaction_states.
   log_id           bigint  NOT NULL,     -- Log ID.
   partition        int     NOT NULL,     -- Partition number.
@@ -95,12 +95,12 @@ CREATE TABLE pgcursus.transaction_partitions (
 
 -- The last stable offset of a partition is its least first_offset in this index.
 CREATE INDEX transaction_partitions_unresolved
-    ON pgcursus.transaction_partitions (log_id, partition, first_offset)
+    ON pgcursus_internal.transaction_partitions (log_id, partition, first_offset)
  WHERE NOT resolved;
 
 -- A lower bound of the last stable offset, at most one row per partition. Searches for open
 -- transactions start there and so skip the dead index entries that an old snapshot retains.
-CREATE TABLE pgcursus.stable_offset_floors (
+CREATE TABLE pgcursus_internal.stable_offset_floors (
   log_id        bigint NOT NULL,  -- Log ID.
   partition     int    NOT NULL,  -- Partition number.
   stable_offset bigint NOT NULL,  -- No open transaction starts below this offset.
@@ -109,7 +109,7 @@ CREATE TABLE pgcursus.stable_offset_floors (
 
 -- The records that unfinished CRS2 transactions have accepted, so that a retried request gets its
 -- original result.
-CREATE TABLE pgcursus.transaction_requests (
+CREATE TABLE pgcursus_internal.transaction_requests (
   transaction_id      bigint NOT NULL,  -- See transaction_states.
   log_id              bigint NOT NULL,  -- Log ID.
   partition           int    NOT NULL,  -- Partition number.
@@ -123,7 +123,7 @@ CREATE TABLE pgcursus.transaction_requests (
 );
 
 -- Pending offset commits of transactions, possibly for several groups.
-CREATE TABLE pgcursus.transaction_offsets (
+CREATE TABLE pgcursus_internal.transaction_offsets (
   transaction_id bigint NOT NULL,  -- See transaction_states.
   log_id         bigint NOT NULL,  -- Log ID.
   partition      int    NOT NULL,  -- Partition number.
@@ -135,12 +135,12 @@ CREATE TABLE pgcursus.transaction_offsets (
 );
 
 -- Finished transactions that may have no records left. clean_transactions() checks only these.
-CREATE TABLE pgcursus.removable_transactions (
+CREATE TABLE pgcursus_internal.removable_transactions (
   transaction_id bigint NOT NULL PRIMARY KEY  -- See transaction_states.
 );
 
 -- The progress of transaction housekeeping, in one row with a rising key; see latest_cleanup().
-CREATE TABLE pgcursus.transaction_cleanup (
+CREATE TABLE pgcursus_internal.transaction_cleanup (
   -- Requests and pending offsets are deleted up to this transaction.
   requests_done  bigint      NOT NULL,
   -- Position in removable_transactions.
@@ -158,13 +158,13 @@ CREATE TABLE pgcursus.transaction_cleanup (
   -- Greatest transaction_id visible at that time.
   last_seen_id   bigint      NOT NULL DEFAULT 0
 );
-INSERT INTO pgcursus.transaction_cleanup (requests_done, records_done, checked_at)
+INSERT INTO pgcursus_internal.transaction_cleanup (requests_done, records_done, checked_at)
 VALUES (0, 0, '-infinity');
 
 -- The result of the transaction functions; each sets the fields that apply. An error is returned
 -- rather than raised when the function's changes must commit, for example after it aborted a
 -- timed-out transaction.
-CREATE TYPE pgcursus.transaction_result AS (
+CREATE TYPE pgcursus_internal.transaction_result AS (
   refusal        text,     -- Error code, or NULL.
   refusal_fields text,     -- Error details as JSON.
   more           boolean,  -- Not finished: call again with the same arguments.
@@ -185,7 +185,7 @@ CREATE TYPE pgcursus.transaction_result AS (
 
 -- SRWV cross-topic transactions. Their writes are buffered in the database, not in the log, until
 -- the client commits through any broker.
-CREATE TABLE pgcursus.srwv_transactions (
+CREATE TABLE pgcursus_internal.srwv_transactions (
   transaction_id text        COLLATE "C" NOT NULL PRIMARY KEY,  -- The ID that the client uses.
   producer       text,                  -- The client's name, for diagnostics.
   deadline       timestamptz NOT NULL,  -- When it times out.
@@ -198,10 +198,10 @@ CREATE TABLE pgcursus.srwv_transactions (
   duration_ms    bigint,                -- Commit result: duration.
   reason         text                   -- Commit result: why it was rejected.
 );
-CREATE INDEX srwv_transactions_deadline ON pgcursus.srwv_transactions (deadline);
+CREATE INDEX srwv_transactions_deadline ON pgcursus_internal.srwv_transactions (deadline);
 
 -- The buffered writes of SRWV cross-topic transactions.
-CREATE TABLE pgcursus.srwv_transaction_writes (
+CREATE TABLE pgcursus_internal.srwv_transaction_writes (
   transaction_id text   COLLATE "C" NOT NULL,          -- See srwv_transactions.
   number         int    NOT NULL CHECK (number >= 1),  -- 1, 2, 3 ... within the transaction.
   log_id         bigint NOT NULL,                      -- Log ID.
@@ -213,4 +213,4 @@ CREATE TABLE pgcursus.srwv_transaction_writes (
 );
 
 -- Payloads are compressed once, in the log.
-ALTER TABLE pgcursus.srwv_transaction_writes ALTER payload SET STORAGE EXTERNAL;
+ALTER TABLE pgcursus_internal.srwv_transaction_writes ALTER payload SET STORAGE EXTERNAL;

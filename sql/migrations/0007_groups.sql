@@ -3,10 +3,10 @@
 
 -- Group IDs. A name gets a new one each time it is registered, so that state of an earlier group
 -- with that name is never used.
-CREATE SEQUENCE pgcursus.group_ids AS bigint;
+CREATE SEQUENCE pgcursus_internal.group_ids AS bigint;
 
 -- Consumer groups and share groups; see the view groups.
-CREATE TABLE pgcursus.group_definitions (
+CREATE TABLE pgcursus_internal.group_definitions (
   -- Group name.
   name               text        COLLATE "C" NOT NULL PRIMARY KEY,
   -- From group_ids.
@@ -52,7 +52,7 @@ CREATE TABLE pgcursus.group_definitions (
 -- Group members and their assignments. A broker-side assignment is a range of the group's
 -- partitions, so a rebalance writes one row per member. Only the key is indexed and pages have free
 -- space, so updates are HOT.
-CREATE TABLE pgcursus.group_members (
+CREATE TABLE pgcursus_internal.group_members (
   -- See group_definitions.
   group_id             bigint      NOT NULL,
   -- Member ID.
@@ -95,19 +95,19 @@ CREATE TABLE pgcursus.group_members (
 
 -- The latest heartbeat of each member. It has a rising key and is separate from group_members,
 -- which every offset commit reads.
-CREATE TABLE pgcursus.member_heartbeats (
+CREATE TABLE pgcursus_internal.member_heartbeats (
   group_id  bigint      NOT NULL,              -- See group_definitions.
   member_id text        COLLATE "C" NOT NULL,  -- Member ID.
   heartbeat_at   timestamptz NOT NULL,              -- Time of the heartbeat.
   PRIMARY KEY (group_id, member_id, heartbeat_at),
-  FOREIGN KEY (group_id, member_id) REFERENCES pgcursus.group_members
+  FOREIGN KEY (group_id, member_id) REFERENCES pgcursus_internal.group_members
     ON UPDATE CASCADE ON DELETE CASCADE
 );
 
 -- Committed offsets; see the view group_lag. A commit inserts a row, the greatest offset of a
 -- partition is current, and housekeeping deletes superseded rows. There is no CHECK constraint, as
 -- this is a hot path.
-CREATE TABLE pgcursus.offset_commits (
+CREATE TABLE pgcursus_internal.offset_commits (
   group_id     bigint      NOT NULL,  -- See group_definitions.
   log_id       bigint      NOT NULL,  -- Log ID.
   partition    int         NOT NULL,  -- Partition number.
@@ -119,17 +119,17 @@ CREATE TABLE pgcursus.offset_commits (
 );
 
 -- The key of offset_commits at which trim_offset_commits() resumes.
-CREATE TABLE pgcursus.offset_trim_progress (
+CREATE TABLE pgcursus_internal.offset_trim_progress (
   group_id    bigint  NOT NULL,                            -- See group_definitions.
   log_id      bigint  NOT NULL,                            -- Log ID.
   partition   int     NOT NULL,                            -- Partition number.
   next_offset bigint  NOT NULL,                            -- Committed offset.
   id          boolean PRIMARY KEY DEFAULT true CHECK (id)  -- Limits the table to one row.
 );
-INSERT INTO pgcursus.offset_trim_progress VALUES (0, 0, 0, 0);
+INSERT INTO pgcursus_internal.offset_trim_progress VALUES (0, 0, 0, 0);
 
 -- The result of check_commit_fence(): an error, or the IDs under which to store the commit.
-CREATE TYPE pgcursus.commit_fence AS (
+CREATE TYPE pgcursus_internal.commit_fence AS (
   code               text,   -- Error code, or NULL.
   fields             jsonb,  -- Error details.
   group_id           bigint,
@@ -138,7 +138,7 @@ CREATE TYPE pgcursus.commit_fence AS (
 );
 
 -- The result of commit_offsets().
-CREATE TYPE pgcursus.commit_result AS (
+CREATE TYPE pgcursus_internal.commit_result AS (
   status int,       -- 0 committed, 1 rejected, 2 rebalance in progress: retry.
   code   text,      -- Error code.
   fields text       -- Error details as a JSON object.
@@ -146,7 +146,7 @@ CREATE TYPE pgcursus.commit_result AS (
 
 -- One partition of a member's assignment. An empty assignment is one row with a NULL topic and
 -- partition.
-CREATE TYPE pgcursus.member_assignment AS (
+CREATE TYPE pgcursus_internal.member_assignment AS (
   group_id        bigint,
   generation      bigint,
   member_id       text,
@@ -156,7 +156,7 @@ CREATE TYPE pgcursus.member_assignment AS (
 );
 
 -- The response to a member of a classic group; classic_group_join_member() describes the fields.
-CREATE TYPE pgcursus.classic_group_response AS (
+CREATE TYPE pgcursus_internal.classic_group_response AS (
   status           text,
   wait_ms          int,
   member_id        text,
@@ -184,7 +184,7 @@ CREATE TYPE pgcursus.offset_reset AS (
 -- How far each share group (KIP-932) has acquired records in each partition. A change inserts a row
 -- with the next version and deletes the previous one. The table is small and written constantly, so
 -- it is vacuumed eagerly.
-CREATE TABLE pgcursus.queue_positions (
+CREATE TABLE pgcursus_internal.queue_positions (
   log_id      bigint      NOT NULL,                            -- Log ID.
   partition   int         NOT NULL,                            -- Partition number.
   group_id    bigint      NOT NULL,                            -- See group_definitions.
@@ -202,7 +202,7 @@ CREATE TABLE pgcursus.queue_positions (
 -- In-flight records of share groups: acquired, or available for redelivery. A row holds the records
 -- that one consumer acquired together, and is deleted when the last is acknowledged. No row starts
 -- within the range of another, so first_offset locates the row of any offset.
-CREATE TABLE pgcursus.queue_deliveries (
+CREATE TABLE pgcursus_internal.queue_deliveries (
   log_id         bigint         NOT NULL,     -- Log ID.
   partition      int            NOT NULL,     -- Partition number.
   group_id       bigint         NOT NULL,     -- See group_definitions.
@@ -216,17 +216,17 @@ CREATE TABLE pgcursus.queue_deliveries (
         autovacuum_vacuum_threshold = 5000, autovacuum_vacuum_cost_delay = 0,
         autovacuum_vacuum_insert_threshold = -1);
 CREATE INDEX queue_deliveries_waiting
-    ON pgcursus.queue_deliveries (log_id, partition, group_id, first_offset)
+    ON pgcursus_internal.queue_deliveries (log_id, partition, group_id, first_offset)
  WHERE leased_until IS NULL;
 
 -- Share group configs, which may be set before the group exists; see set_queue_start().
-CREATE TABLE pgcursus.queue_settings (
+CREATE TABLE pgcursus_internal.queue_settings (
   group_name text    COLLATE "C" NOT NULL PRIMARY KEY,  -- Group name.
   from_end   boolean NOT NULL                           -- share.auto.offset.reset is latest.
 );
 
 -- Negative acknowledgements from clients that do not use a share group; see nack_record().
-CREATE TABLE pgcursus.nack_retries (
+CREATE TABLE pgcursus_internal.nack_retries (
   log_id        bigint      NOT NULL,                            -- Log ID.
   partition     int         NOT NULL,                            -- Partition number.
   record_offset bigint      NOT NULL,                            -- Offset of the record.
@@ -234,7 +234,7 @@ CREATE TABLE pgcursus.nack_retries (
   nacked_at     timestamptz NOT NULL DEFAULT clock_timestamp(),  -- Time of the last one.
   PRIMARY KEY (log_id, partition, record_offset)
 );
-CREATE INDEX nack_retries_nacked_at ON pgcursus.nack_retries (nacked_at);
+CREATE INDEX nack_retries_nacked_at ON pgcursus_internal.nack_retries (nacked_at);
 
 -- A record, as take() returns it.
 CREATE TYPE pgcursus.queued_record AS (

@@ -3,7 +3,7 @@
 -- The index of event streams: the record for each version of each stream; see the view streams. The
 -- primary key is the optimistic concurrency check. Rows are never updated and outlive retention, so
 -- a stream keeps its version and its partition.
-CREATE TABLE pgcursus.stream_versions (
+CREATE TABLE pgcursus_internal.stream_versions (
   log_id        bigint NOT NULL,  -- Log ID.
   version       bigint NOT NULL,  -- Version within the stream.
   record_offset bigint NOT NULL,  -- Offset of the record.
@@ -16,12 +16,12 @@ CREATE TABLE pgcursus.stream_versions (
   PRIMARY KEY (log_id, stream_key, version)
 ) WITH (autovacuum_freeze_min_age = 0);
 CREATE UNIQUE INDEX stream_versions_event_key
-    ON pgcursus.stream_versions (log_id, partition, event_key)
+    ON pgcursus_internal.stream_versions (log_id, partition, event_key)
  WHERE event_key IS NOT NULL;
 
 -- Events appended by open transactions. No other producer may append to the stream until the
 -- transaction ends.
-CREATE TABLE pgcursus.stream_reservations (
+CREATE TABLE pgcursus_internal.stream_reservations (
   log_id         bigint NOT NULL,  -- Log ID.
   stream_key     bytea  NOT NULL,  -- As in stream_versions.
   version        bigint NOT NULL,  -- The reserved version.
@@ -31,10 +31,10 @@ CREATE TABLE pgcursus.stream_reservations (
   byte_count     int    NOT NULL,  -- As in stream_versions.
   PRIMARY KEY (log_id, stream_key)
 );
-CREATE INDEX stream_reservations_transaction ON pgcursus.stream_reservations (transaction_id);
+CREATE INDEX stream_reservations_transaction ON pgcursus_internal.stream_reservations (transaction_id);
 
 -- The latest snapshot of each stream.
-CREATE TABLE pgcursus.stream_snapshots (
+CREATE TABLE pgcursus_internal.stream_snapshots (
   log_id     bigint      NOT NULL,                            -- Log ID.
   stream_key bytea       NOT NULL,                            -- As in stream_versions.
   version    bigint      NOT NULL CHECK (version >= 0),       -- The last version that it includes.
@@ -44,7 +44,7 @@ CREATE TABLE pgcursus.stream_snapshots (
 );
 
 -- The result of append_events(), whose header describes the fields.
-CREATE TYPE pgcursus.append_events_result AS (
+CREATE TYPE pgcursus_internal.append_events_result AS (
   status         int,
   base_offset    bigint,
   last_offset    bigint,
@@ -57,7 +57,7 @@ CREATE TYPE pgcursus.append_events_result AS (
 );
 
 -- Events of one stream as parallel arrays, in version order.
-CREATE TYPE pgcursus.stream_events AS (
+CREATE TYPE pgcursus_internal.stream_events AS (
   event_count     int,
   versions        bigint[],
   offsets         bigint[],
@@ -73,7 +73,7 @@ CREATE TYPE pgcursus.stream_events AS (
 );
 
 -- The result of aggregate_proof(), whose header describes the fields.
-CREATE TYPE pgcursus.stream_proof AS (
+CREATE TYPE pgcursus_internal.stream_proof AS (
   earliest_sequence bigint,
   latest_sequence   bigint,
   first_offset      bigint,
@@ -101,7 +101,7 @@ CREATE TYPE pgcursus.stream_event AS (
 );
 
 -- Key-value buckets; see the view kv.
-CREATE TABLE pgcursus.kv_buckets (
+CREATE TABLE pgcursus_internal.kv_buckets (
   -- Bucket name.
   name            text        COLLATE "C" NOT NULL PRIMARY KEY,
   -- From log_ids, so that watchers are woken like fetchers and writers can lock
@@ -119,7 +119,7 @@ CREATE TABLE pgcursus.kv_buckets (
 
 -- The change log of each bucket. The latest entry of a key is its current state. Writers only
 -- insert; housekeeping deletes superseded entries.
-CREATE TABLE pgcursus.kv_entries (
+CREATE TABLE pgcursus_internal.kv_entries (
   bucket_id  bigint      NOT NULL,         -- See kv_buckets.
   -- Starts at 1. The greatest revision of a bucket always has a row.
   revision   bigint      NOT NULL,
@@ -131,10 +131,10 @@ CREATE TABLE pgcursus.kv_entries (
   value      bytea       COMPRESSION lz4,  -- The value of a put.
   PRIMARY KEY (bucket_id, revision)
 );
-CREATE INDEX kv_entries_key ON pgcursus.kv_entries (bucket_id, key, revision);
+CREATE INDEX kv_entries_key ON pgcursus_internal.kv_entries (bucket_id, key, revision);
 
 -- The cleaner state of each bucket. A row without a bucket marks entries that must be deleted.
-CREATE TABLE pgcursus.kv_cleaner_states (
+CREATE TABLE pgcursus_internal.kv_cleaner_states (
   -- See kv_buckets.
   bucket_id          bigint NOT NULL PRIMARY KEY,
   -- Entries superseded up to this revision are deleted.
@@ -146,10 +146,10 @@ CREATE TABLE pgcursus.kv_cleaner_states (
   -- No entry expires earlier. NULL: none ever does.
   expires_at         timestamptz
 );
-CREATE INDEX kv_cleaner_states_expires_at ON pgcursus.kv_cleaner_states (expires_at);
+CREATE INDEX kv_cleaner_states_expires_at ON pgcursus_internal.kv_cleaner_states (expires_at);
 
 -- The result of change_bucket(), whose header describes the fields.
-CREATE TYPE pgcursus.kv_change AS (
+CREATE TYPE pgcursus_internal.kv_change AS (
   status          int,
   bucket_id       bigint,
   first_revision  bigint,
@@ -158,7 +158,7 @@ CREATE TYPE pgcursus.kv_change AS (
 );
 
 -- Object stores.
-CREATE TABLE pgcursus.object_stores (
+CREATE TABLE pgcursus_internal.object_stores (
   name       text        COLLATE "C" NOT NULL PRIMARY KEY,     -- Store name.
   store_id   bigint      GENERATED ALWAYS AS IDENTITY UNIQUE,  -- Store ID.
   created_at timestamptz NOT NULL DEFAULT clock_timestamp()    -- Creation time.
@@ -167,7 +167,7 @@ CREATE TABLE pgcursus.object_stores (
 -- Versions of objects; see the view objects. An upload writes chunks under a new object_id, and its
 -- last step replaces the current version. Readers see one complete version, and no transaction
 -- spans the upload.
-CREATE TABLE pgcursus.object_versions (
+CREATE TABLE pgcursus_internal.object_versions (
   -- ID of this version.
   object_id    bigint      GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
   -- See object_stores.
@@ -185,13 +185,13 @@ CREATE TABLE pgcursus.object_versions (
   -- Time of the last state change or chunk.
   touched_at   timestamptz NOT NULL DEFAULT clock_timestamp()
 );
-CREATE UNIQUE INDEX object_versions_current ON pgcursus.object_versions (store_id, name)
+CREATE UNIQUE INDEX object_versions_current ON pgcursus_internal.object_versions (store_id, name)
  WHERE state = 'current';
-CREATE INDEX object_versions_touched_at ON pgcursus.object_versions (touched_at)
+CREATE INDEX object_versions_touched_at ON pgcursus_internal.object_versions (touched_at)
  WHERE state <> 'current';
 
 -- The contents of objects.
-CREATE TABLE pgcursus.object_chunks (
+CREATE TABLE pgcursus_internal.object_chunks (
   object_id bigint NOT NULL,  -- See object_versions.
   position  bigint NOT NULL,  -- Byte offset within the object.
   data      bytea  NOT NULL,  -- At most 128 KiB.
@@ -199,11 +199,11 @@ CREATE TABLE pgcursus.object_chunks (
 );
 
 -- Large objects are usually compressed already, and uncompressed values can be read in part.
-ALTER TABLE pgcursus.object_chunks ALTER data SET STORAGE EXTERNAL;
+ALTER TABLE pgcursus_internal.object_chunks ALTER data SET STORAGE EXTERNAL;
 
 -- Registered schemas; see the view schemas. Records refer to a schema by its ID, so an ID is never
 -- changed or reused.
-CREATE TABLE pgcursus.schema_texts (
+CREATE TABLE pgcursus_internal.schema_texts (
   -- Schema ID.
   schema_id     int         PRIMARY KEY,
   -- Schema format.
@@ -217,42 +217,42 @@ CREATE TABLE pgcursus.schema_texts (
   -- A hash that is the same in every registry. Newer serializers send it in a record header.
   guid          text        COLLATE "C" NOT NULL
 );
-CREATE INDEX schema_texts_fingerprint ON pgcursus.schema_texts (fingerprint);
-CREATE INDEX schema_texts_guid ON pgcursus.schema_texts (guid);
+CREATE INDEX schema_texts_fingerprint ON pgcursus_internal.schema_texts (fingerprint);
+CREATE INDEX schema_texts_guid ON pgcursus_internal.schema_texts (guid);
 
 -- The versions of each subject; see the view schemas.
-CREATE TABLE pgcursus.subject_versions (
+CREATE TABLE pgcursus_internal.subject_versions (
   -- Usually TOPIC-key or TOPIC-value.
   subject       text        COLLATE "C" NOT NULL CHECK (octet_length(subject) BETWEEN 1 AND 1000),
   -- Never reused.
   version       int         NOT NULL CHECK (version > 0),
   -- The schema.
-  schema_id     int         NOT NULL REFERENCES pgcursus.schema_texts,
+  schema_id     int         NOT NULL REFERENCES pgcursus_internal.schema_texts,
   -- Soft-deleted. Records may still use the schema.
   is_deleted    boolean     NOT NULL DEFAULT false,
   -- Registration time.
   registered_at timestamptz NOT NULL DEFAULT now(),
   PRIMARY KEY (subject, version)
 );
-CREATE INDEX subject_versions_schema ON pgcursus.subject_versions (schema_id);
+CREATE INDEX subject_versions_schema ON pgcursus_internal.subject_versions (schema_id);
 
 -- References from schemas to subject versions. The foreign key is deferred so that a subject whose
 -- versions refer to each other can be deleted as a whole.
-CREATE TABLE pgcursus.schema_references (
+CREATE TABLE pgcursus_internal.schema_references (
   -- The referring schema.
-  schema_id int  NOT NULL REFERENCES pgcursus.schema_texts ON DELETE CASCADE,
+  schema_id int  NOT NULL REFERENCES pgcursus_internal.schema_texts ON DELETE CASCADE,
   place     int  NOT NULL,              -- Index in its list of references.
   name      text NOT NULL,              -- The name that its text uses.
   subject   text COLLATE "C" NOT NULL,  -- Referenced subject.
   version   int  NOT NULL,              -- Referenced version.
   PRIMARY KEY (schema_id, place),
-  FOREIGN KEY (subject, version) REFERENCES pgcursus.subject_versions DEFERRABLE INITIALLY DEFERRED
+  FOREIGN KEY (subject, version) REFERENCES pgcursus_internal.subject_versions DEFERRABLE INITIALLY DEFERRED
 );
-CREATE INDEX schema_references_version ON pgcursus.schema_references (subject, version);
+CREATE INDEX schema_references_version ON pgcursus_internal.schema_references (subject, version);
 
 -- Subject configuration; see the view subjects. The row '' holds the global defaults, and every
 -- change to the registry locks it first.
-CREATE TABLE pgcursus.subject_settings (
+CREATE TABLE pgcursus_internal.subject_settings (
   -- Subject name, or ''.
   subject       text   COLLATE "C" PRIMARY KEY CHECK (octet_length(subject) <= 1000),
   -- Compatibility level. NULL: the global default.
@@ -266,5 +266,5 @@ CREATE TABLE pgcursus.subject_settings (
   -- Incremented by any change that can affect a compatibility check.
   revision      bigint NOT NULL DEFAULT 0
 );
-INSERT INTO pgcursus.subject_settings (subject, compatibility, mode)
+INSERT INTO pgcursus_internal.subject_settings (subject, compatibility, mode)
 VALUES ('', 'BACKWARD', 'READWRITE');

@@ -3,13 +3,13 @@
 
 -- The cluster ID, from which topic IDs are also derived. A copy of the database keeps it; see
 -- cluster_id().
-CREATE TABLE pgcursus.cluster_identity (
+CREATE TABLE pgcursus_internal.cluster_identity (
   id uuid NOT NULL PRIMARY KEY DEFAULT gen_random_uuid()  -- Cluster ID.
 );
-INSERT INTO pgcursus.cluster_identity DEFAULT VALUES;
+INSERT INTO pgcursus_internal.cluster_identity DEFAULT VALUES;
 
 -- Settings and secrets that all brokers share, in one row.
-CREATE TABLE pgcursus.cluster_settings (
+CREATE TABLE pgcursus_internal.cluster_settings (
   -- Limits the table to one row.
   is_only                 boolean PRIMARY KEY DEFAULT true CHECK (is_only),
   -- Prefix of the brokers' notification channels. It is secret because any role can LISTEN and
@@ -27,12 +27,12 @@ CREATE TABLE pgcursus.cluster_settings (
   -- Whether client quotas apply; see set_quota_config().
   enforces_quotas         boolean NOT NULL DEFAULT true
 );
-INSERT INTO pgcursus.cluster_settings DEFAULT VALUES;
+INSERT INTO pgcursus_internal.cluster_settings DEFAULT VALUES;
 
 -- Registered brokers; see the view nodes. A broker is alive while its connection holds the advisory
 -- lock (1885823844, lock_key), so a crash is visible at once and no heartbeat is written. A broker
 -- deletes its row at shutdown; housekeeping expires the row of one that crashed.
-CREATE TABLE pgcursus.broker_registrations (
+CREATE TABLE pgcursus_internal.broker_registrations (
   -- The broker's configured ID.
   node_id    text        COLLATE "C" NOT NULL PRIMARY KEY
                          CHECK (octet_length(node_id) BETWEEN 1 AND 300),
@@ -43,14 +43,14 @@ CREATE TABLE pgcursus.broker_registrations (
 );
 
 -- Numeric broker IDs for Kafka and SRWV. A number belongs to its advertised address permanently.
-CREATE TABLE pgcursus.broker_numbers (
+CREATE TABLE pgcursus_internal.broker_numbers (
   address text COLLATE "C" NOT NULL PRIMARY KEY,    -- Advertised host:port.
   number  int  NOT NULL UNIQUE CHECK (number >= 1)  -- Broker ID.
 );
 
 -- Users, in addition to those in the brokers' configuration; see list_users(). Passwords are stored
 -- only as hashes.
-CREATE TABLE pgcursus.users (
+CREATE TABLE pgcursus_internal.users (
   -- User name.
   principal         text        COLLATE "C" PRIMARY KEY,
   -- Coarse permissions; see also acl_entries.
@@ -78,7 +78,7 @@ CREATE TABLE pgcursus.users (
 );
 
 -- Delegation tokens (KIP-48); see create_delegation_token().
-CREATE TABLE pgcursus.delegation_tokens (
+CREATE TABLE pgcursus_internal.delegation_tokens (
   -- Token ID, used as the user name.
   token_id   text        COLLATE "C" PRIMARY KEY CHECK (token_id ~ '^token-[0-9a-f-]{36}$'),
   -- The secret. It is stored in clear text because the owner can retrieve it, and is valid for days
@@ -98,12 +98,12 @@ CREATE TABLE pgcursus.delegation_tokens (
   ends_at    timestamptz NOT NULL,
   CHECK (expires_at <= ends_at)
 );
-CREATE INDEX delegation_tokens_owner ON pgcursus.delegation_tokens (owner);
-CREATE INDEX delegation_tokens_expires_at ON pgcursus.delegation_tokens (expires_at);
+CREATE INDEX delegation_tokens_owner ON pgcursus_internal.delegation_tokens (owner);
+CREATE INDEX delegation_tokens_expires_at ON pgcursus_internal.delegation_tokens (expires_at);
 
 -- Kafka ACLs, which apply in addition to user permissions and topic policies; see
 -- list_acl_entries().
-CREATE TABLE pgcursus.acl_entries (
+CREATE TABLE pgcursus_internal.acl_entries (
   -- Resource type.
   resource_type text NOT NULL
                      CHECK (resource_type IN ('topic', 'group', 'cluster', 'transactional_id',
@@ -128,7 +128,7 @@ CREATE TABLE pgcursus.acl_entries (
 
 -- Client quotas, enforced per broker; see set_client_quota(). For each rate, the most specific
 -- matching row applies.
-CREATE TABLE pgcursus.client_quotas (
+CREATE TABLE pgcursus_internal.client_quotas (
   -- User. '': not part of the entity. '*': the default user.
   principal          text   COLLATE "C" NOT NULL CHECK (octet_length(principal) <= 1000),
   -- Client ID. '': not part of the entity. '*': the default client ID.

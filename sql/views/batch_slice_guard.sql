@@ -5,5 +5,5 @@
 --   * Housekeeping locks it to wait for overlapping SQL transactions (lock_storage_guard()). Appends and fetches by
 --     brokers do not use it, so they continue meanwhile.
 -- A view must name it in its own query, so that PostgreSQL locks it before the planner locks the storage tables.
-CREATE OR REPLACE VIEW pgcursus.batch_slice_guard AS
-SELECT WHERE pgcursus.check_storage_snapshot();
+CREATE OR REPLACE VIEW pgcursus_internal.batch_slice_guard AS
+SELECT WHERE pgcursus_internal.check_storage_snapshot();

@@ -25,48 +25,48 @@ SELECT g.name AS "group",
        coalesce(undecided.first_offset, bounds.end_offset) AS stable_offset,
        greatest(bounds.end_offset - greatest(coalesce(done.committed, 0), p.earliest_offset), 0) AS lag,
        done.committed_at
-  FROM pgcursus.group_definitions g
+  FROM pgcursus_internal.group_definitions g
   CROSS JOIN LATERAL (
     SELECT t.topic, n.partition, row_number() OVER (ORDER BY t.place, n.partition) - 1 AS position
       FROM unnest(g.topics, g.partition_counts) WITH ORDINALITY AS t (topic, partitions, place)
      CROSS JOIN LATERAL generate_series(0, t.partitions - 1) AS n (partition)) x
-  JOIN pgcursus.topic_definitions t ON t.name = x.topic
+  JOIN pgcursus_internal.topic_definitions t ON t.name = x.topic
   -- LIMIT forces one index lookup per partition. The planner expects thousands of partitions per group and would
   -- otherwise scan the table for each group.
  CROSS JOIN LATERAL (
     SELECT s.*
-      FROM pgcursus.partition_states s
+      FROM pgcursus_internal.partition_states s
      WHERE s.log_id = t.log_id AND s.partition = x.partition
      LIMIT 1) p
- CROSS JOIN LATERAL pgcursus.partition_end(p.log_id, p.partition) AS bounds (end_offset)
+ CROSS JOIN LATERAL pgcursus_internal.partition_end(p.log_id, p.partition) AS bounds (end_offset)
   LEFT JOIN LATERAL (
     SELECT u.first_offset
-      FROM pgcursus.transaction_partitions u
+      FROM pgcursus_internal.transaction_partitions u
      WHERE u.log_id = p.log_id AND u.partition = p.partition AND NOT u.resolved
        AND u.first_offset >= coalesce((SELECT f.stable_offset
-                                         FROM pgcursus.stable_offset_floors f
+                                         FROM pgcursus_internal.stable_offset_floors f
                                         WHERE f.log_id = p.log_id AND f.partition = p.partition
                                         ORDER BY f.stable_offset DESC
                                         LIMIT 1), 0)
      ORDER BY u.first_offset
      LIMIT 1) undecided ON true
-  LEFT JOIN pgcursus.group_members m
+  LEFT JOIN pgcursus_internal.group_members m
     ON m.group_id = g.group_id AND x.position >= m.first_position
    AND x.position < m.first_position + m.position_count
   LEFT JOIN LATERAL (
     (SELECT o.next_offset AS committed, o.committed_at
-       FROM pgcursus.offset_commits o
+       FROM pgcursus_internal.offset_commits o
       WHERE o.group_id = g.group_id AND o.log_id = p.log_id AND o.partition = p.partition
       ORDER BY o.next_offset DESC
       LIMIT 1)
      UNION ALL  -- a group has rows in only one of the two
     (SELECT coalesce((SELECT lower(d.offsets)
-                        FROM pgcursus.queue_deliveries d
+                        FROM pgcursus_internal.queue_deliveries d
                        WHERE d.log_id = p.log_id AND d.partition = p.partition AND d.group_id = g.group_id
                        ORDER BY d.first_offset
                        LIMIT 1), q.next_offset), q.moved_at
-       FROM pgcursus.queue_positions q
+       FROM pgcursus_internal.queue_positions q
       WHERE q.log_id = p.log_id AND q.partition = p.partition AND q.group_id = g.group_id
       ORDER BY q.version DESC
       LIMIT 1)) done ON true
- WHERE g.registered AND EXISTS (SELECT FROM pgcursus.batch_slice_guard);
+ WHERE g.registered AND EXISTS (SELECT FROM pgcursus_internal.batch_slice_guard);

@@ -27,7 +27,7 @@ SELECT g.name AS "group",
        g.registration_epoch,
        g.registered_at,
        g.group_id
-  FROM pgcursus.group_definitions g
-  CROSS JOIN LATERAL (SELECT count(*) AS n FROM pgcursus.group_members m
+  FROM pgcursus_internal.group_definitions g
+  CROSS JOIN LATERAL (SELECT count(*) AS n FROM pgcursus_internal.group_members m
                        WHERE m.group_id = g.group_id) members
  WHERE g.registered;

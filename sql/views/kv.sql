@@ -19,14 +19,14 @@ SELECT b.name AS bucket,
        e.created_at,
        pgcursus.text_of(c.value) AS value_text,
        pgcursus.json_of(c.value) AS value_json
-  FROM pgcursus.kv_buckets b
-  JOIN pgcursus.kv_entries e USING (bucket_id)
+  FROM pgcursus_internal.kv_buckets b
+  JOIN pgcursus_internal.kv_entries e USING (bucket_id)
  CROSS JOIN LATERAL (  -- prevents a leak; see records.sql
    SELECT CASE WHEN b.bucket_id = e.bucket_id THEN coalesce(e.whole_key, e.key) END AS key,
           CASE WHEN b.bucket_id = e.bucket_id THEN e.value END AS value) c
- WHERE pgcursus.sql_may_read('_kv_' || b.name, 'open', NULL)
+ WHERE pgcursus_internal.sql_may_read('_kv_' || b.name, 'open', NULL)
    AND e.operation = 0
    AND (b.ttl IS NULL OR e.created_at > statement_timestamp() - b.ttl)
    AND NOT EXISTS (SELECT
-                     FROM pgcursus.kv_entries n
+                     FROM pgcursus_internal.kv_entries n
                     WHERE n.bucket_id = e.bucket_id AND n.key = e.key AND n.revision > e.revision);

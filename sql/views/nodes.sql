@@ -10,4 +10,4 @@
 --   alive       whether the broker is connected to the database
 CREATE OR REPLACE VIEW pgcursus.nodes AS
 SELECT n.node_id, n.address, n.started_at, n.last_seen, n.is_alive AS alive
-  FROM pgcursus.registered_brokers() n;
+  FROM pgcursus_internal.registered_brokers() n;

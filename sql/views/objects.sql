@@ -14,6 +14,6 @@ SELECT s.name AS store,
        v.byte_count AS bytes,
        v.content_type,
        v.touched_at AS created_at
-  FROM pgcursus.object_stores s
-  JOIN pgcursus.object_versions v USING (store_id)
- WHERE pgcursus.sql_may_read('_obj_' || s.name, 'open', NULL) AND v.state = 'current';
+  FROM pgcursus_internal.object_stores s
+  JOIN pgcursus_internal.object_versions v USING (store_id)
+ WHERE pgcursus_internal.sql_may_read('_obj_' || s.name, 'open', NULL) AND v.state = 'current';

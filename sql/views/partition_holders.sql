@@ -25,17 +25,17 @@ WITH locks AS MATERIALIZED (
 ), held (key, topic, partition, "group") AS (
   SELECT DISTINCT l.key, t.name, (l.key & 65535)::int, NULL
     FROM locks l
-    JOIN (SELECT d.name, d.log_id FROM pgcursus.topic_definitions d
+    JOIN (SELECT d.name, d.log_id FROM pgcursus_internal.topic_definitions d
            UNION ALL
-          SELECT '_kv_' || b.name, b.bucket_id FROM pgcursus.kv_buckets b) t ON t.log_id = (l.key >> 16) & 4294967295
+          SELECT '_kv_' || b.name, b.bucket_id FROM pgcursus_internal.kv_buckets b) t ON t.log_id = (l.key >> 16) & 4294967295
    WHERE l.granted AND l.key >> 48 IN (0, 28771)
    UNION ALL
   -- Inlines consumer_lock_key(), which readers may not execute.
   SELECT hashtextextended(format('%s/%s/%s', g.group_id, p.log_id, p.partition), 1) | (-9223372036854775808)::bigint,
          t.name, p.partition, g.name
-    FROM pgcursus.group_definitions g
-    JOIN pgcursus.topic_definitions t ON t.name = ANY (g.topics)
-    JOIN pgcursus.partition_states p USING (log_id)
+    FROM pgcursus_internal.group_definitions g
+    JOIN pgcursus_internal.topic_definitions t ON t.name = ANY (g.topics)
+    JOIN pgcursus_internal.partition_states p USING (log_id)
    WHERE g.registered AND EXISTS (SELECT FROM locks l WHERE l.key < 0 AND l.is_exclusive)
 )
 SELECT p.topic,

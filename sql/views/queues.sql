@@ -11,22 +11,22 @@ CREATE OR REPLACE VIEW pgcursus.queues AS
 SELECT g.name AS "group",
        t.name AS topic,
        p.partition,
-       greatest(pgcursus.partition_end(p.log_id, p.partition)
+       greatest(pgcursus_internal.partition_end(p.log_id, p.partition)
                   - greatest((SELECT q.next_offset
-                                FROM pgcursus.queue_positions q
+                                FROM pgcursus_internal.queue_positions q
                                WHERE q.log_id = p.log_id AND q.partition = p.partition AND q.group_id = g.group_id
                                ORDER BY q.version DESC
                                LIMIT 1), p.earliest_offset), 0) + coalesce(d.waiting, 0) AS waiting,
        coalesce(d.taken, 0) AS taken,
        d.lease_ends
-  FROM pgcursus.group_definitions g
-  JOIN pgcursus.topic_definitions t ON t.name = ANY (g.topics)
-  JOIN pgcursus.partition_states p ON p.log_id = t.log_id
+  FROM pgcursus_internal.group_definitions g
+  JOIN pgcursus_internal.topic_definitions t ON t.name = ANY (g.topics)
+  JOIN pgcursus_internal.partition_states p ON p.log_id = t.log_id
  CROSS JOIN LATERAL (
     SELECT sum(upper(o) - lower(o)) FILTER (WHERE x.leased_until > clock_timestamp()) AS taken,
            sum(upper(o) - lower(o)) FILTER (WHERE (x.leased_until > clock_timestamp()) IS NOT TRUE) AS waiting,
            min(x.leased_until) FILTER (WHERE x.leased_until > clock_timestamp()) AS lease_ends
-      FROM pgcursus.queue_deliveries x
+      FROM pgcursus_internal.queue_deliveries x
      CROSS JOIN LATERAL unnest(x.offsets) AS o
      WHERE x.log_id = p.log_id AND x.partition = p.partition AND x.group_id = g.group_id) d
- WHERE g.registered AND g.selector = 'queue' AND EXISTS (SELECT FROM pgcursus.batch_slice_guard);
+ WHERE g.registered AND g.selector = 'queue' AND EXISTS (SELECT FROM pgcursus_internal.batch_slice_guard);

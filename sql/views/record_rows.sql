@@ -3,7 +3,7 @@
 -- Internal; the basis of the view records and of read(). One malformed record must not fail a query, so a
 -- schema_version outside the range of int becomes NULL, and a timestamp outside the years 1 to 9999 becomes the append
 -- time. So does -1, Kafka's value for "no timestamp".
-CREATE OR REPLACE VIEW pgcursus.record_rows AS
+CREATE OR REPLACE VIEW pgcursus_internal.record_rows AS
 SELECT b.log_id,
        b.partition,
        b.base_offset,
@@ -36,12 +36,12 @@ SELECT b.log_id,
        r.aggregate_version,
        r.metadata,
        CASE WHEN r.headers IS NOT NULL
-            THEN pgcursus.other_headers(r.headers, r.event_type, r.schema_version, r.aggregate_version, r.metadata)
+            THEN pgcursus_internal.other_headers(r.headers, r.event_type, r.schema_version, r.aggregate_version, r.metadata)
        END AS headers,
        b.append_delays IS NOT NULL AS is_merged,
        b.appended_at AS row_appended_at
-  FROM pgcursus.record_batches b
-  LEFT JOIN pgcursus.transaction_states x USING (transaction_id)
+  FROM pgcursus_internal.record_batches b
+  LEFT JOIN pgcursus_internal.transaction_states x USING (transaction_id)
  CROSS JOIN LATERAL (
     -- Set-returning functions take half as long in a select list as in FROM. LIMIT lowers the planner's default
     -- estimate of 1,000 records per batch.

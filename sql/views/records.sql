@@ -37,11 +37,11 @@ WITH retained AS NOT MATERIALIZED (
          CASE WHEN t.log_id = r.log_id THEN r.event_type END AS event_type,
          CASE WHEN t.log_id = r.log_id THEN r.metadata END AS metadata,
          CASE WHEN t.log_id = r.log_id THEN r.headers END AS headers
-    FROM pgcursus.record_rows r
-    JOIN pgcursus.topic_definitions t USING (log_id)
-    JOIN pgcursus.partition_states p
+    FROM pgcursus_internal.record_rows r
+    JOIN pgcursus_internal.topic_definitions t USING (log_id)
+    JOIN pgcursus_internal.partition_states p
       ON p.log_id = r.log_id AND p.partition = r.partition AND r."offset" >= p.earliest_offset
-   WHERE pgcursus.sql_may_read(t.name, t.auth_policy, t.read_acl) AND EXISTS (SELECT FROM pgcursus.batch_slice_guard)
+   WHERE pgcursus_internal.sql_may_read(t.name, t.auth_policy, t.read_acl) AND EXISTS (SELECT FROM pgcursus_internal.batch_slice_guard)
 )
 SELECT r.topic,
        r.partition,

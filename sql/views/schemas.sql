@@ -16,7 +16,7 @@ CREATE OR REPLACE VIEW pgcursus.schemas WITH (security_barrier) AS
 SELECT v.subject::text AS subject,
        v.version,
        NOT EXISTS (SELECT
-                     FROM pgcursus.subject_versions n
+                     FROM pgcursus_internal.subject_versions n
                     WHERE n.subject = v.subject AND n.version > v.version AND NOT n.is_deleted) AS is_latest,
        v.schema_id,
        t.schema_type,
@@ -24,11 +24,11 @@ SELECT v.subject::text AS subject,
        r.refers_to,
        v.registered_at,
        t.guid
-  FROM pgcursus.subject_versions v
-  JOIN pgcursus.schema_texts t USING (schema_id)
+  FROM pgcursus_internal.subject_versions v
+  JOIN pgcursus_internal.schema_texts t USING (schema_id)
  CROSS JOIN LATERAL (
    SELECT json_agg(json_build_object('name', r.name, 'subject', r.subject, 'version', r.version) ORDER BY r.place) AS refers_to
-     FROM pgcursus.schema_references r
+     FROM pgcursus_internal.schema_references r
     WHERE r.schema_id = v.schema_id) r
  WHERE NOT v.is_deleted
-   AND pgcursus.sql_may_read('_schema_' || v.subject, 'open', '{}');
+   AND pgcursus_internal.sql_may_read('_schema_' || v.subject, 'open', '{}');

@@ -2,7 +2,7 @@
 --
 -- Internal; used by the functions that read streams. version and stream_key come from stream_versions, the event's
 -- attributes from its batch.
-CREATE OR REPLACE VIEW pgcursus.stream_event_rows AS
+CREATE OR REPLACE VIEW pgcursus_internal.stream_event_rows AS
 SELECT v.log_id,
        v.stream_key,
        v.version,
@@ -20,6 +20,6 @@ SELECT v.log_id,
        b.metadata[i.i] AS metadata,
        b.event_ids[i.i] AS event_id,
        b.payload_digests[i.i] AS payload_digest
-  FROM pgcursus.stream_versions v
-  JOIN pgcursus.record_batches b USING (log_id, partition, base_offset)
+  FROM pgcursus_internal.stream_versions v
+  JOIN pgcursus_internal.record_batches b USING (log_id, partition, base_offset)
  CROSS JOIN LATERAL (SELECT (v.record_offset - v.base_offset)::int + 1) AS i (i);

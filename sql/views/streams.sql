@@ -22,14 +22,14 @@ SELECT t.name AS topic,
        s.version AS snapshot_version,
        s.saved_at AS snapshot_at,
        t.log_id
-  FROM pgcursus.topic_definitions t
+  FROM pgcursus_internal.topic_definitions t
   JOIN (SELECT DISTINCT ON (l.log_id, l.stream_key) l.*
-          FROM pgcursus.stream_versions l
+          FROM pgcursus_internal.stream_versions l
          ORDER BY l.log_id, l.stream_key, l.version DESC) v USING (log_id)
-  LEFT JOIN pgcursus.record_batches b
+  LEFT JOIN pgcursus_internal.record_batches b
     ON b.log_id = v.log_id AND b.partition = v.partition AND b.base_offset = v.base_offset
    AND b.record_count > 0
-   AND b.base_offset >= (SELECT p.earliest_offset FROM pgcursus.partition_states p
+   AND b.base_offset >= (SELECT p.earliest_offset FROM pgcursus_internal.partition_states p
                           WHERE p.log_id = v.log_id AND p.partition = v.partition)
-  LEFT JOIN pgcursus.stream_snapshots s ON s.log_id = v.log_id AND s.stream_key = v.stream_key
- WHERE pgcursus.sql_may_read(t.name, t.auth_policy, t.read_acl) AND EXISTS (SELECT FROM pgcursus.batch_slice_guard);
+  LEFT JOIN pgcursus_internal.stream_snapshots s ON s.log_id = v.log_id AND s.stream_key = v.stream_key
+ WHERE pgcursus_internal.sql_may_read(t.name, t.auth_policy, t.read_acl) AND EXISTS (SELECT FROM pgcursus_internal.batch_slice_guard);

@@ -17,9 +17,9 @@ SELECT v.subject::text AS subject,
        coalesce(s.mode, a.mode) AS mode,
        v.changed_at
   FROM (SELECT u.subject, count(*) AS versions, max(u.version) AS latest_version, max(u.registered_at) AS changed_at
-          FROM pgcursus.subject_versions u
+          FROM pgcursus_internal.subject_versions u
          WHERE NOT u.is_deleted
          GROUP BY u.subject) v
-  JOIN pgcursus.subject_settings a ON a.subject = ''
-  LEFT JOIN pgcursus.subject_settings s ON s.subject = v.subject
- WHERE pgcursus.sql_may_read('_schema_' || v.subject, 'open', '{}');
+  JOIN pgcursus_internal.subject_settings a ON a.subject = ''
+  LEFT JOIN pgcursus_internal.subject_settings s ON s.subject = v.subject
+ WHERE pgcursus_internal.sql_may_read('_schema_' || v.subject, 'open', '{}');

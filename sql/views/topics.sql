@@ -51,13 +51,13 @@ SELECT t.name AS topic,
          WHERE p.topic = t.name) AS records_bound,
        (SELECT sum(coalesce(u.closed_bytes + u.active_bytes, 0) + coalesce(
                  (SELECT sum(b.byte_count)
-                    FROM pgcursus.record_batches b
+                    FROM pgcursus_internal.record_batches b
                    WHERE b.log_id = p.log_id AND b.partition = p.partition
                      AND b.base_offset >= coalesce(u.measured_offset, p.earliest_offset)), 0))::bigint
-          FROM pgcursus.partition_states p
-          LEFT JOIN pgcursus.cleaner_states u USING (log_id, partition)
+          FROM pgcursus_internal.partition_states p
+          LEFT JOIN pgcursus_internal.cleaner_states u USING (log_id, partition)
          WHERE p.log_id = t.log_id) AS bytes,
        t.retention_ms,
        t.max_batch_bytes
-  FROM pgcursus.topic_definitions t
- WHERE EXISTS (SELECT FROM pgcursus.batch_slice_guard);
+  FROM pgcursus_internal.topic_definitions t
+ WHERE EXISTS (SELECT FROM pgcursus_internal.batch_slice_guard);

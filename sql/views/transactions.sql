@@ -37,11 +37,11 @@ SELECT t.transactional_id,
        touched.partitions AS touched,
        touched.holds_back,
        t.session_epoch
-  FROM pgcursus.transaction_states t
+  FROM pgcursus_internal.transaction_states t
   LEFT JOIN LATERAL (
-    SELECT (SELECT count(*) FROM pgcursus.transaction_requests r
+    SELECT (SELECT count(*) FROM pgcursus_internal.transaction_requests r
              WHERE r.transaction_id = t.transaction_id) AS messages,
-           (SELECT count(*) FROM pgcursus.transaction_offsets o
+           (SELECT count(*) FROM pgcursus_internal.transaction_offsets o
              WHERE o.transaction_id = t.transaction_id) AS offsets) counts ON t.state = 'open'
   CROSS JOIN LATERAL (
     SELECT CASE WHEN t.state = 'open' THEN counts.messages ELSE t.message_count END AS messages) counted
@@ -50,8 +50,8 @@ SELECT t.transactional_id,
                               ORDER BY d.name, p.partition), '{}') AS partitions,
            coalesce(sum(CASE WHEN p.resolved THEN 0 ELSE b.end_offset - b.stable_offset END), 0)::bigint
              AS holds_back
-      FROM pgcursus.transaction_partitions p
-      LEFT JOIN pgcursus.topic_definitions d USING (log_id)
+      FROM pgcursus_internal.transaction_partitions p
+      LEFT JOIN pgcursus_internal.topic_definitions d USING (log_id)
       LEFT JOIN pgcursus.partitions b
         ON NOT p.resolved AND b.log_id = p.log_id AND b.partition = p.partition
      WHERE p.transaction_id = t.transaction_id) touched;

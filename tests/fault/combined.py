@@ -157,7 +157,7 @@ class Round:
         self.drained = time.monotonic()
         with self.cluster.connect() as session:
             for what, query in {
-                "staged records": "SELECT count(*) FROM pgcursus.outbox_records HAVING count(*) > 0",
+                "staged records": "SELECT count(*) FROM pgcursus_internal.outbox_records HAVING count(*) > 0",
                 "jobs": "SELECT partition, waiting, taken FROM pgcursus.queues WHERE waiting + taken > 0",
                 "lag": f"""SELECT "group", partition, lag FROM pgcursus.group_lag
                             WHERE "group" IN ('transformers', '{rules.EXACTLY_ONCE_GROUP}') AND lag > 0""",
@@ -336,7 +336,7 @@ class Run:
                         before_offset=self.audits[-1].logs[topic, number].end,
                     ),
                 )
-        sizes = """SELECT slice, state, pg_total_relation_size('pgcursus.record_batches_' || slice) FROM pgcursus.storage_tables"""
+        sizes = """SELECT slice, state, pg_total_relation_size('pgcursus_internal.record_batches_' || slice) FROM pgcursus_internal.storage_tables"""
         wait_for(
             "disk space is freed",
             lambda: [

@@ -287,7 +287,7 @@ def work(world):
         client.call("CREATE", topic="pair", partitions=2)
         client.call("REGISTER_GROUP", group=SEVERAL, topics="t,u")
     # Offsets are committed here without reading: the topics look as if so many records had been there and were removed.
-    harness.sql(world.dsn, "UPDATE pgcursus.partition_states SET end_offset = 1::bigint << 60")
+    harness.sql(world.dsn, "UPDATE pgcursus_internal.partition_states SET end_offset = 1::bigint << 60")
     slowest_join = crowd(world)
     workers, pair = [Worker(world, n, n < 2) for n in range(world.options.members)], Pair(world)
     threads = world.start([w.run for w in workers] + [pair.run, pair.watch])

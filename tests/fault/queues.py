@@ -23,8 +23,8 @@ RETRYABLE = 1, 13, 21  # the broker cannot say now, or does not know
 GONE = 10, 15, 16  # the member, or its lease
 
 # Time goes by for some of the leases, so that nobody has to wait for it.
-PASS = """UPDATE pgcursus.queue_deliveries SET leased_until = now() WHERE leased_until > now() AND random() < {share};
-          UPDATE pgcursus.queue_positions SET next_expiry = now() WHERE next_expiry > now();"""
+PASS = """UPDATE pgcursus_internal.queue_deliveries SET leased_until = now() WHERE leased_until > now() AND random() < {share};
+          UPDATE pgcursus_internal.queue_positions SET next_expiry = now() WHERE next_expiry > now();"""
 
 
 class Party(stage.Client):
@@ -182,7 +182,7 @@ def work(world):
         harness.sql(
             world.dsn,
             f"SELECT (SELECT coalesce(sum(end_offset), 0) FROM pgcursus.partitions"
-            f" WHERE topic = '{TOPIC}.dlq') + (SELECT count(*) FROM pgcursus.outbox_records)",
+            f" WHERE topic = '{TOPIC}.dlq') + (SELECT count(*) FROM pgcursus_internal.outbox_records)",
         )[0][0]
     )
     log = world.history

@@ -45,7 +45,7 @@ APPENDED, DUPLICATE, STALE_EPOCH, GAP = 0, 1, 5, 6
 # The arguments that append() and append_in_transaction() share.
 APPEND_ARGUMENTS = """
     _log_id => %(log_id)s, _revision => NULL, _partition => %(partition)s, _record_count => %(count)s,
-    _byte_count => pgcursus.byte_count_of(%(payloads)s::bytea[], %(keys)s::bytea[]), _idempotent => %(producer)s::text IS NOT NULL,
+    _byte_count => pgcursus_internal.byte_count_of(%(payloads)s::bytea[], %(keys)s::bytea[]), _idempotent => %(producer)s::text IS NOT NULL,
     _require_isr => false, _min_insync => 1, _strict => false, _producer_id => %(producer)s, _producer_epoch => %(epoch)s,
     _first_sequence => %(first)s, _last_sequence => %(first)s::bigint + %(count)s - 1, _payloads => %(payloads)s,
     _keys => %(keys)s, _timestamps => %(timestamps)s::bigint[], _sequences => NULL, _producer_ids => NULL,

@@ -1,6 +1,6 @@
 -- What the tests share: short ways to call the functions of the protocol, gone with the session.
 
-SET search_path = pgcursus, public;
+SET search_path = pgcursus_internal, pgcursus, public;
 
 -- upsert_topic() with every field absent unless it is named.
 CREATE FUNCTION pg_temp.create_topic(
@@ -18,7 +18,7 @@ RETURNS TABLE (
   retention_hours bigint, retention_bytes bigint, partitioner text, auth_policy text,
   read_acl text, write_acl text, revision bigint, lifecycle_epoch bigint)
 LANGUAGE sql AS $$
-  SELECT * FROM pgcursus.upsert_topic(
+  SELECT * FROM pgcursus_internal.upsert_topic(
     _topic, _partitions, _replication_factor, _idempotent, _event_sourcing, _aggregate_replay,
     _min_in_sync_replicas, _cleanup_policy, _retention_hours, _retention_bytes, _partitioner,
     _auth_policy, _read_acl, _write_acl, 3, 'delete', _max_topics, _max_partitions_per_topic,
@@ -37,11 +37,11 @@ CREATE FUNCTION pg_temp.append(
   _producer_ids text[] DEFAULT NULL, _producer_epochs bigint[] DEFAULT NULL,
   _event_ids text[] DEFAULT NULL, _payload_digests text[] DEFAULT NULL, _headers jsonb[] DEFAULT NULL,
   _whole boolean DEFAULT false)
-RETURNS pgcursus.append_result
+RETURNS pgcursus_internal.append_result
 LANGUAGE sql AS $$
   SELECT a.*
-    FROM pgcursus.append(
-           coalesce(_log_id, (SELECT t.log_id FROM pgcursus.topic_definition(_topic) t)), _revision,
+    FROM pgcursus_internal.append(
+           coalesce(_log_id, (SELECT t.log_id FROM pgcursus_internal.topic_definition(_topic) t)), _revision,
            _partition, cardinality(_payloads),
            (SELECT coalesce(sum(octet_length(p)), 0)::int FROM unnest(_payloads || _keys) p),
            coalesce(_idempotent, _producer IS NOT NULL), _require_isr, _min_insync, _strict,
@@ -53,12 +53,12 @@ LANGUAGE sql AS $$
               FROM unnest(_keys) WITH ORDINALITY u(k, n)),
            _timestamps, _sequences, _producer_ids, _producer_epochs, NULL, _schema_versions, NULL,
            _metadata, _event_ids, _payload_digests, NULL,
-           (SELECT array_agg(pgcursus.header_block(h) ORDER BY n) FROM unnest(_headers) WITH ORDINALITY u(h, n)),
+           (SELECT array_agg(pgcursus_internal.header_block(h) ORDER BY n) FROM unnest(_headers) WITH ORDINALITY u(h, n)),
            _whole) a
 $$;
 
 -- What append() said, as 'status base-last' or 'status current/expected'.
-CREATE FUNCTION pg_temp.outcome(_result pgcursus.append_result) RETURNS text
+CREATE FUNCTION pg_temp.outcome(_result pgcursus_internal.append_result) RETURNS text
 LANGUAGE sql AS $$
   SELECT CASE (_result).status
            WHEN 0 THEN format('appended %s-%s', (_result).base_offset, (_result).last_offset)
@@ -111,7 +111,7 @@ END
 $$;
 
 -- A member's assignment as 'generation member: topic:Pn ...', the member without its digits.
-CREATE FUNCTION pg_temp.assigned(_rows pgcursus.member_assignment[]) RETURNS text
+CREATE FUNCTION pg_temp.assigned(_rows pgcursus_internal.member_assignment[]) RETURNS text
 LANGUAGE sql AS $$
   SELECT format('%s %s:%s', min(r.generation), regexp_replace(min(r.member_id), '-[0-9]{4}$', ''),
                 coalesce(' ' || string_agg(r.topic || ':P' || r.partition, ' ' ORDER BY n), ''))
@@ -121,14 +121,14 @@ $$;
 CREATE FUNCTION pg_temp.join_group(_group text, _member text, _topic text DEFAULT NULL,
                                    _session_timeout_ms bigint DEFAULT 30000) RETURNS text
 LANGUAGE sql AS $$
-  SELECT pg_temp.assigned(array_agg(j)) FROM pgcursus.join_group(_group, _member, _topic, _session_timeout_ms) j
+  SELECT pg_temp.assigned(array_agg(j)) FROM pgcursus_internal.join_group(_group, _member, _topic, _session_timeout_ms) j
 $$;
 
 -- The whole id of the only member whose id begins like this.
 CREATE FUNCTION pg_temp.member(_group text, _base text) RETURNS text
 LANGUAGE sql AS $$
-  SELECT m.member_id FROM pgcursus.group_members m
-    JOIN pgcursus.group_definitions g USING (group_id)
+  SELECT m.member_id FROM pgcursus_internal.group_members m
+    JOIN pgcursus_internal.group_definitions g USING (group_id)
    WHERE g.name = _group AND m.member_id LIKE _base || '-____'
 $$;
 
@@ -139,10 +139,10 @@ LANGUAGE sql AS $$
     FROM (SELECT s.member_id, regexp_replace(s.member_id, '-[0-9]{4}$', '') || ':' ||
                  coalesce(' ' || string_agg(s.topic || ':P' || s.partition, ' '
                                             ORDER BY s.topic COLLATE "C", s.partition), '') AS line
-            FROM pgcursus.describe_group(_group) s WHERE s.member_id IS NOT NULL GROUP BY s.member_id) s
+            FROM pgcursus_internal.describe_group(_group) s WHERE s.member_id IS NOT NULL GROUP BY s.member_id) s
 $$;
 CREATE FUNCTION pg_temp.generation(_group text) RETURNS bigint
-LANGUAGE sql AS $$ SELECT g.generation FROM pgcursus.group_definitions g WHERE g.name = _group $$;
+LANGUAGE sql AS $$ SELECT g.generation FROM pgcursus_internal.group_definitions g WHERE g.name = _group $$;
 
 -- commit_offsets(): 'committed', 'busy', or the refusal as JSON.
 CREATE FUNCTION pg_temp.commit_offsets(_group text, _topic text, _member text, _generation bigint,
@@ -150,10 +150,10 @@ CREATE FUNCTION pg_temp.commit_offsets(_group text, _topic text, _member text, _
 LANGUAGE sql AS $$
   SELECT CASE c.status WHEN 0 THEN 'committed' WHEN 2 THEN 'busy'
                        ELSE (jsonb_build_object('code', c.code) || c.fields::jsonb)::text END
-    FROM pgcursus.commit_offsets(_group, _topic, _member, _generation, _epoch, _partitions, _offsets) c
+    FROM pgcursus_internal.commit_offsets(_group, _topic, _member, _generation, _epoch, _partitions, _offsets) c
 $$;
 CREATE FUNCTION pg_temp.committed(_group text, _topic text, _partition int DEFAULT 0) RETURNS bigint
-LANGUAGE sql AS $$ SELECT f.next_offset FROM pgcursus.fetch_offset(_group, _topic, _partition) f $$;
+LANGUAGE sql AS $$ SELECT f.next_offset FROM pgcursus_internal.fetch_offset(_group, _topic, _partition) f $$;
 
 -- append_events() to a topic by name: texts, one event each; the partition of the first key unless it is
 -- given. With event ids it is a topic with aggregate_replay, and digests are right unless given.
@@ -163,18 +163,18 @@ CREATE FUNCTION pg_temp.append_events(
   _sequence bigint DEFAULT NULL, _epoch bigint DEFAULT 0, _revision bigint DEFAULT NULL,
   _require_isr boolean DEFAULT false, _min_insync int DEFAULT 1, _event_types text[] DEFAULT NULL,
   _metadata text[] DEFAULT NULL, _log_id bigint DEFAULT NULL)
-RETURNS pgcursus.append_events_result
+RETURNS pgcursus_internal.append_events_result
 LANGUAGE sql AS $$
   SELECT a.*
-    FROM (SELECT t.log_id, t.partition_count FROM pgcursus.topic_definition(_topic) t) t,
+    FROM (SELECT t.log_id, t.partition_count FROM pgcursus_internal.topic_definition(_topic) t) t,
          LATERAL (SELECT array_agg(convert_to(k, 'UTF8') ORDER BY n) AS keys,
                          array_agg(convert_to(coalesce(_payloads[n], k || _versions[n]), 'UTF8')
                                    ORDER BY n) AS payloads
                     FROM unnest(_keys) WITH ORDINALITY u(k, n)) e,
-         LATERAL pgcursus.append_events(
+         LATERAL pgcursus_internal.append_events(
            coalesce(_log_id, t.log_id), _revision,
-           coalesce(_partition, pgcursus.partition_of_key(e.keys[1], t.partition_count)),
-           pgcursus.byte_count_of(e.payloads, e.keys), _require_isr, _min_insync, e.keys, _versions,
+           coalesce(_partition, pgcursus_internal.partition_of_key(e.keys[1], t.partition_count)),
+           pgcursus_internal.byte_count_of(e.payloads, e.keys), _require_isr, _min_insync, e.keys, _versions,
            e.payloads, _event_types, NULL, _metadata,
            CASE WHEN _event_id IS NOT NULL THEN ARRAY[_event_id] END,
            CASE WHEN _event_id IS NOT NULL THEN ARRAY[encode(sha256(e.payloads[1]), 'hex')] END,
@@ -182,7 +182,7 @@ LANGUAGE sql AS $$
 $$;
 
 -- What append_events() said, as 'appended base-last', or 'status value' of each event, or of the call.
-CREATE FUNCTION pg_temp.events_outcome(_result pgcursus.append_events_result) RETURNS text
+CREATE FUNCTION pg_temp.events_outcome(_result pgcursus_internal.append_events_result) RETURNS text
 LANGUAGE sql AS $$
   SELECT CASE WHEN (_result).status <> 0
               THEN format('call %s %s/%s', (_result).status, (_result).current_value,

@@ -11,7 +11,7 @@ DECLARE
 BEGIN
   steps := 0;
   LOOP
-    SELECT * INTO _step FROM pgcursus.retain_logs(_hours, _bytes, _segment_bytes, _roll_ms);
+    SELECT * INTO _step FROM pgcursus_internal.retain_logs(_hours, _bytes, _segment_bytes, _roll_ms);
     _sum := ARRAY[_sum[1] + _step.done, _sum[2] + _step.records, _sum[3] + _step.bytes];
     steps := steps + 1;
     EXIT WHEN NOT _step.more OR steps > 1000;
@@ -34,7 +34,7 @@ DECLARE
   _steps int := 0;
 BEGIN
   LOOP
-    SELECT * INTO _step FROM pgcursus.compact_logs(_ratio, _segment_bytes, _roll_ms);
+    SELECT * INTO _step FROM pgcursus_internal.compact_logs(_ratio, _segment_bytes, _roll_ms);
     _sum := ARRAY[_sum[1] + _step.done, _sum[2] + _step.records, _sum[3] + _step.bytes];
     _steps := _steps + 1;
     EXIT WHEN NOT _step.more OR _steps > 1000;
@@ -49,9 +49,9 @@ LANGUAGE sql AS $$
   SELECT concat_ws(' ', string_agg(format('%s-%s:%s', s.base_offset, s.end_offset, s.byte_count), ' '
                                    ORDER BY s.base_offset),
                    format('%s+%s', u.active_base, u.active_bytes))
-    FROM pgcursus.topic_definition(_topic) t
-    JOIN pgcursus.cleaner_states u ON u.log_id = t.log_id AND u.partition = _partition
-    LEFT JOIN pgcursus.log_segments s ON s.log_id = t.log_id AND s.partition = _partition
+    FROM pgcursus_internal.topic_definition(_topic) t
+    JOIN pgcursus_internal.cleaner_states u ON u.log_id = t.log_id AND u.partition = _partition
+    LEFT JOIN pgcursus_internal.log_segments s ON s.log_id = t.log_id AND s.partition = _partition
    GROUP BY u.active_base, u.active_bytes
 $$;
 
@@ -59,16 +59,16 @@ $$;
 CREATE FUNCTION pg_temp.bounds(_topic text, _partition int DEFAULT 0) RETURNS text
 LANGUAGE sql AS $$
   SELECT format('%s-%s', d.earliest_offset, d.end_offset)
-    FROM pgcursus.describe_topic(_topic, _partition) d
+    FROM pgcursus_internal.describe_topic(_topic, _partition) d
 $$;
 
 -- Makes what is stored of a topic, from one offset to another, older.
 CREATE FUNCTION pg_temp.age(_topic text, _age interval, _from bigint DEFAULT 0,
                             _to bigint DEFAULT 1000000) RETURNS void
 LANGUAGE sql AS $$
-  UPDATE pgcursus.record_batches b
+  UPDATE pgcursus_internal.record_batches b
      SET appended_at = b.appended_at - _age
-   WHERE b.log_id = (SELECT t.log_id FROM pgcursus.topic_definition(_topic) t)
+   WHERE b.log_id = (SELECT t.log_id FROM pgcursus_internal.topic_definition(_topic) t)
      AND b.base_offset >= _from AND b.base_offset < _to
 $$;
 
@@ -76,29 +76,29 @@ CREATE FUNCTION pg_temp.batches(_topic text, _partition int DEFAULT 0) RETURNS t
 LANGUAGE sql AS $$
   SELECT string_agg(format('%s-%s:%s', b.base_offset, b.last_offset, b.record_count), ' '
                     ORDER BY b.base_offset)
-    FROM pgcursus.record_batches b
-   WHERE b.log_id = (SELECT t.log_id FROM pgcursus.topic_definition(_topic) t)
+    FROM pgcursus_internal.record_batches b
+   WHERE b.log_id = (SELECT t.log_id FROM pgcursus_internal.topic_definition(_topic) t)
      AND b.partition = _partition
 $$;
 
 -- Moves every stored time back, as if that much time had passed. A negative interval is a clock that steps back.
 CREATE FUNCTION pg_temp.let_pass(_time interval) RETURNS void
 LANGUAGE sql AS $$
-  UPDATE pgcursus.record_batches SET appended_at = appended_at - _time;
-  UPDATE pgcursus.record_batches SET max_timestamp = max_timestamp - extract(epoch FROM _time) * 1000
+  UPDATE pgcursus_internal.record_batches SET appended_at = appended_at - _time;
+  UPDATE pgcursus_internal.record_batches SET max_timestamp = max_timestamp - extract(epoch FROM _time) * 1000
    WHERE max_timestamp BETWEEN 0 AND 1e15;
-  UPDATE pgcursus.log_segments SET last_appended_at = last_appended_at - _time, ahead_since = ahead_since - _time;
-  UPDATE pgcursus.cleaner_states SET active_since = active_since - _time, last_appended_at = last_appended_at - _time,
+  UPDATE pgcursus_internal.log_segments SET last_appended_at = last_appended_at - _time, ahead_since = ahead_since - _time;
+  UPDATE pgcursus_internal.cleaner_states SET active_since = active_since - _time, last_appended_at = last_appended_at - _time,
                                  deleted_since = deleted_since - _time, last_deleted_at = last_deleted_at - _time;
-  UPDATE pgcursus.latest_keys SET deleted_at = deleted_at - _time;
-  UPDATE pgcursus.retention_schedule SET due_at = due_at - _time;
-  UPDATE pgcursus.housekeeping_progress SET reviewed_at = reviewed_at - _time;
+  UPDATE pgcursus_internal.latest_keys SET deleted_at = deleted_at - _time;
+  UPDATE pgcursus_internal.retention_schedule SET due_at = due_at - _time;
+  UPDATE pgcursus_internal.housekeeping_progress SET reviewed_at = reviewed_at - _time;
 $$;
 
 -- A topic of one partition as CreateTopics makes it, and a change of its configs.
 CREATE FUNCTION pg_temp.make(_topic text, _columns jsonb DEFAULT '{}') RETURNS void
 LANGUAGE sql AS $$
-  SELECT FROM pgcursus.create_topic_with_configs(_topic, 1, 1, _columns, '{}', false, 1, 'delete', 1000, 10, 1000)
+  SELECT FROM pgcursus_internal.create_topic_with_configs(_topic, 1, 1, _columns, '{}', false, 1, 'delete', 1000, 10, 1000)
 $$;
 CREATE FUNCTION pg_temp.alter(_topic text, _columns jsonb) RETURNS void
-LANGUAGE sql AS $$ SELECT pgcursus.set_topic_configs(_topic, _columns, '{}', 'delete', false, false) $$;
+LANGUAGE sql AS $$ SELECT pgcursus_internal.set_topic_configs(_topic, _columns, '{}', 'delete', false, false) $$;

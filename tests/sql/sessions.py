@@ -63,7 +63,7 @@ class Session:
         self.answers = []
         self.changed = threading.Condition()
         threading.Thread(target=self._read, daemon=True).start()
-        self.pid = int(self.run("SET search_path = pgcursus, public; SELECT pg_backend_pid()"))
+        self.pid = int(self.run("SET search_path = pgcursus_internal, pgcursus, public; SELECT pg_backend_pid()"))
 
     def _read(self):
         lines = []
@@ -156,7 +156,7 @@ def create_topic(topic, fields=""):
     absent.update(part.strip().split(" => ", 1) for part in fields.split(";") if part.strip())
     given = ", ".join(f"{name} => {value}" for name, value in absent.items())
     return (
-        f"SELECT revision FROM pgcursus.upsert_topic(_topic => '{topic}', {given}, _default_replication_factor => 3,"
+        f"SELECT revision FROM pgcursus_internal.upsert_topic(_topic => '{topic}', {given}, _default_replication_factor => 3,"
         " _default_cleanup_policy => 'delete', _max_topics => 100, _max_partitions_per_topic => 100,"
         " _max_partitions => 1000)"
     )
@@ -164,10 +164,10 @@ def create_topic(topic, fields=""):
 
 def append(topic, payload, log="NULL", producer="NULL", sequence="NULL"):
     """The statement that appends one record to partition 0; answers status|base_offset."""
-    log_id = f"(SELECT log_id FROM pgcursus.topic_definition('{topic}'))" if log == "NULL" else log
+    log_id = f"(SELECT log_id FROM pgcursus_internal.topic_definition('{topic}'))" if log == "NULL" else log
     idempotent = "false" if producer == "NULL" else "true"
     return (
-        f"SELECT status, base_offset FROM pgcursus.append({log_id}, NULL, 0, 1, {len(payload)}, {idempotent}, false,"
+        f"SELECT status, base_offset FROM pgcursus_internal.append({log_id}, NULL, 0, 1, {len(payload)}, {idempotent}, false,"
         f" 1, false, {producer}, 1, {sequence}, {sequence}, ARRAY['{payload}'::bytea], NULL, NULL, NULL, NULL, NULL,"
         " NULL, NULL, NULL, NULL, NULL, NULL)"
     )

@@ -9,7 +9,7 @@ DECLARE
 BEGIN
   LOOP
     SELECT coalesce(sum(d.record_count), 0) AS records, coalesce(bool_or(d.more), false) AS more INTO _found
-      FROM pgcursus.relay_outbox_records() d;
+      FROM pgcursus_internal.relay_outbox_records() d;
     _total := _total + _found.records;
     EXIT WHEN NOT _found.more;
   END LOOP;

@@ -6,14 +6,14 @@ $$;
 
 CREATE FUNCTION pg_temp.init(_id text, _batch int DEFAULT 200) RETURNS text LANGUAGE sql AS $$
   SELECT CASE WHEN a.more THEN 'more' ELSE format('%s %s', a.producer_id, a.producer_epoch) END
-    FROM pgcursus.init_producer_id(_id, 100000, _batch) a
+    FROM pgcursus_internal.init_producer_id(_id, 100000, _batch) a
 $$;
 
 -- The statement, for pg_temp.refusal().
 CREATE FUNCTION pg_temp.begin_of(_id text, _epoch bigint, _producer text DEFAULT NULL,
                                  _timeout bigint DEFAULT 60000)
 RETURNS text LANGUAGE sql AS $$
-  SELECT format('SELECT pgcursus.begin_transaction(%L, %L, %s, %s)', _id,
+  SELECT format('SELECT pgcursus_internal.begin_transaction(%L, %L, %s, %s)', _id,
                 coalesce(_producer, pg_temp.producer(_id)), _epoch, _timeout)
 $$;
 
@@ -30,8 +30,8 @@ RETURNS text LANGUAGE sql AS $$
            WHEN 15 THEN format('capacity %s', a.expected_value)
            ELSE pg_temp.outcome(a)
          END
-    FROM pgcursus.append_transactional(
-           coalesce(_log_id, (SELECT log_id FROM pgcursus.topic_definition(_topic))), NULL, _partition,
+    FROM pgcursus_internal.append_transactional(
+           coalesce(_log_id, (SELECT log_id FROM pgcursus_internal.topic_definition(_topic))), NULL, _partition,
            1, _id, pg_temp.producer(_id), _epoch, coalesce(_requested, _partition), _number,
            ARRAY[convert_to(_payload, 'UTF8')],
            CASE WHEN _key IS NOT NULL THEN ARRAY[convert_to(_key, 'UTF8')] END,
@@ -45,14 +45,14 @@ RETURNS text LANGUAGE sql AS $$
               WHEN a.more THEN format('more %s', a.state)
               ELSE format('%s %s %s', a.state, a.messages, a.offsets)
          END
-    FROM pgcursus.end_transaction(_id, pg_temp.producer(_id), _epoch, _commit, _principal, _batch) a
+    FROM pgcursus_internal.end_transaction(_id, pg_temp.producer(_id), _epoch, _commit, _principal, _batch) a
 $$;
 
 CREATE FUNCTION pg_temp.status(_id text, _batch int DEFAULT 200) RETURNS text LANGUAGE sql AS $$
   SELECT CASE WHEN a.more THEN format('more %s', a.state)
               ELSE format('%s %s %s %s', a.state, a.messages, a.participants, a.offsets)
          END
-    FROM pgcursus.transaction_status(_id, _batch) a
+    FROM pgcursus_internal.transaction_status(_id, _batch) a
 $$;
 
 CREATE FUNCTION pg_temp.stable(_topic text, _partition int) RETURNS text LANGUAGE sql AS $$

@@ -138,12 +138,12 @@ def populate(broker):
         sql(
             broker.dsn,
             """
-            SELECT pgcursus.set_topic_configs('plain', '{}', '{"color": "red"}', 'delete', false, false),
+            SELECT pgcursus_internal.set_topic_configs('plain', '{}', '{"color": "red"}', 'delete', false, false),
                    pgcursus.add_acl_entries('{topic}', '{plain}', '{literal}', '{User:billing}', '{*}', '{read}', '{allow}'),
                    pgcursus.set_client_quota('billing', '', '{"producer_byte_rate": 1000000}'),
-                   pgcursus.broker_number('broker:9000'),
-                   pgcursus.register_schema('plain-key', 0, 'AVRO', '"int"', 'int', '{}', '{}', '{}'),
-                   pgcursus.register_schema('plain-value', 0, 'AVRO', '"key"', 'key', '{key}', '{plain-key}', '{1}')""",
+                   pgcursus_internal.broker_number('broker:9000'),
+                   pgcursus_internal.register_schema('plain-key', 0, 'AVRO', '"int"', 'int', '{}', '{}', '{}'),
+                   pgcursus_internal.register_schema('plain-value', 0, 'AVRO', '"key"', 'key', '{key}', '{plain-key}', '{1}')""",
         )
         sql(
             broker.dsn,
@@ -152,7 +152,7 @@ def populate(broker):
         )
         sql(
             broker.dsn,
-            "SELECT pgcursus.take('workers', 'numbered', 1, '1 h'), pgcursus.set_queue_start('workers', false)",
+            "SELECT pgcursus.take('workers', 'numbered', 1, '1 h'), pgcursus_internal.set_queue_start('workers', false)",
         )
         client.call("JOIN_GROUP", topic="plain", group="readers", member="m")
         client.call("COMMIT_OFFSET", partition=0, offset=2, **membership_of(broker.dsn, "readers"))
@@ -165,7 +165,7 @@ def populate(broker):
             run_transaction(broker, client, name, topic, result)
         sql(
             broker.dsn,
-            """SET search_path = pgcursus;
+            """SET search_path = pgcursus_internal, pgcursus;
                          SELECT store_heartbeat(group_id, member_id) FROM group_members;
                          SELECT raise_stable_floor(log_id, 0) FROM topic_definition('plain')""",
         )
@@ -184,13 +184,13 @@ def populate(broker):
     )
     sql(
         broker.dsn,
-        "SELECT pgcursus.create_delegation_token('token-' || gen_random_uuid(), sha256('t'), 'billing', 'billing', '{}', 0)",
+        "SELECT pgcursus_internal.create_delegation_token('token-' || gen_random_uuid(), sha256('t'), 'billing', 'billing', '{}', 0)",
     )
     transient = {"removed_logs", "outbox_records", "outbox_key_states"}
     after_replication_events = {"high_watermarks", "log_epoch_ends"}
     wait_until(lambda: empty_tables(broker.dsn) <= transient | after_replication_events, what="rows in every table")
     broker.kill()
-    sql(broker.dsn, "SELECT pgcursus.delete_topic('gone', false); SELECT pgcursus.publish('plain', 'k', 'staged', 1)")
+    sql(broker.dsn, "SELECT pgcursus_internal.delete_topic('gone', false); SELECT pgcursus.publish('plain', 'k', 'staged', 1)")
 
 
 def empty_tables(dsn):
@@ -229,7 +229,7 @@ def public_columns(dsn):
 def shown(dsn, columns):
     """The rows of these columns of the views, and what users are known by."""
     queries = {view: f"SELECT {names} FROM pgcursus.{view}" for view, names in columns.items()}
-    queries["users"] = "SELECT principal, permissions, salt, iterations, hash FROM pgcursus.users"
+    queries["users"] = "SELECT principal, permissions, salt, iterations, hash FROM pgcursus_internal.users"
     return {name: sorted(sql(dsn, query)) for name, query in queries.items()}
 
 

@@ -22,7 +22,7 @@ static CONTROL_STATEMENT(
     show_server,
     .sql =
         "SELECT version, address, database, started_at, synchronous_standbys, standbys"
-        " FROM pgcursus.show_server()",
+        " FROM pgcursus_internal.show_server()",
     .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 
 /* ------------------------------------------------------------------ response sections */

@@ -17,15 +17,15 @@
 #include "server/access.h"
 #include "topic/topics.h"
 
-static CONTROL_STATEMENT(save_topic,
-                         .sql = "SELECT pgcursus.save_topic($1,$2,$3::jsonb,$4,$5,$6,$7,$8)",
-                         .types = {DB_TEXT, DB_BOOL, DB_TEXT, DB_INT4, DB_TEXT, DB_INT8, DB_INT8,
-                                   DB_INT8});
-static CONTROL_STATEMENT(topic_ages,
-                         .sql = "SELECT topic, oldest_at, newest_at FROM pgcursus.topic_ages($1)",
-                         .types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+static CONTROL_STATEMENT(
+    save_topic, .sql = "SELECT pgcursus_internal.save_topic($1,$2,$3::jsonb,$4,$5,$6,$7,$8)",
+    .types = {DB_TEXT, DB_BOOL, DB_TEXT, DB_INT4, DB_TEXT, DB_INT8, DB_INT8, DB_INT8});
+static CONTROL_STATEMENT(
+    topic_ages, .sql = "SELECT topic, oldest_at, newest_at FROM pgcursus_internal.topic_ages($1)",
+    .types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 
-static CONTROL_STATEMENT(show_groups, .sql = "SELECT * FROM pgcursus.show_groups($1,$2,$3)",
+static CONTROL_STATEMENT(show_groups,
+                         .sql = "SELECT * FROM pgcursus_internal.show_groups($1,$2,$3)",
                          .types = {DB_TEXT, DB_TEXT, DB_INT4}, .isolation = CONTROL_SNAPSHOT,
                          .is_read_only = true);
 

@@ -17,7 +17,8 @@
 #define COOKIE "pgcursus"
 #define SESSION_SECONDS (12LL * 3600)
 
-static CONTROL_STATEMENT(session_key, .sql = "SELECT pgcursus.session_key()", .is_read_only = true);
+static CONTROL_STATEMENT(session_key, .sql = "SELECT pgcursus_internal.session_key()",
+                         .is_read_only = true);
 
 /* ------------------------------------------------------------------ cookies */
 

@@ -12,19 +12,21 @@
       DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_BYTEA_ARRAY, DB_INT8, DB_BOOL
 
 const struct db_statement append_statements[APPEND_STATEMENT_COUNT] = {
-    [STATEMENT_APPEND] = {.name = "append",
-                          .sql = "SELECT status, base_offset, last_offset, appended_count, "
-                                 "appended_at, current_value, expected_value FROM "
-                                 "pgcursus.append($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13,$14,"
-                                 "$15,$16,$17,$18,$19,$20,$21,$22,$23,$24,$25,"
-                                 "_headers => $26, _max_timestamp => $27, _whole => $28)",
-                          .types = {APPEND_TYPES}},
+    [STATEMENT_APPEND] =
+        {.name = "append",
+         .sql = "SELECT status, base_offset, last_offset, appended_count, "
+                "appended_at, current_value, expected_value FROM "
+                "pgcursus_internal.append($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13,$14,"
+                "$15,$16,$17,$18,$19,$20,$21,$22,$23,$24,$25,"
+                "_headers => $26, _max_timestamp => $27, _whole => $28)",
+         .types = {APPEND_TYPES}},
     [STATEMENT_NOTE_STANDBYS] = {.name = "begin_durable_appends",
-                                 .sql = "SELECT pgcursus.begin_durable_appends()"},
+                                 .sql = "SELECT pgcursus_internal.begin_durable_appends()"},
     [STATEMENT_APPEND_TRANSACTIONAL] =
         {.name = "append_transactional",
          .sql = "SELECT status, base_offset, last_offset, appended_count, appended_at, "
-                "current_value, expected_value FROM pgcursus.append_transactional($1,$2,$3,$4,$5,"
+                "current_value, expected_value FROM "
+                "pgcursus_internal.append_transactional($1,$2,$3,$4,$5,"
                 "$6,$7,$8,$9,$10,$11,$12,$13,$14,$15)",
          .types = {DB_INT8, DB_INT8, DB_INT4, DB_INT4, DB_TEXT, DB_TEXT, DB_INT8, DB_INT4, DB_INT8,
                    DB_BYTEA_ARRAY, DB_BYTEA_ARRAY, DB_TEXT_ARRAY, DB_INT8_ARRAY, DB_INT8_ARRAY,
@@ -32,7 +34,8 @@ const struct db_statement append_statements[APPEND_STATEMENT_COUNT] = {
     [STATEMENT_APPEND_IN_TRANSACTION] =
         {.name = "append_in_transaction",
          .sql = "SELECT status, base_offset, last_offset, appended_count, appended_at, "
-                "current_value, expected_value FROM pgcursus.append_in_transaction($29,$30,$1,$2,"
+                "current_value, expected_value FROM "
+                "pgcursus_internal.append_in_transaction($29,$30,$1,$2,"
                 "$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13,$14,$15,$16,$17,$18,$19,$20,$21,$22,$23,$24,"
                 "$25,$26,$27,$28)",
          .types = {APPEND_TYPES, DB_TEXT, DB_BOOL}},
@@ -41,21 +44,22 @@ const struct db_statement append_statements[APPEND_STATEMENT_COUNT] = {
          .sql =
              "SELECT status, base_offset, last_offset, appended_count, appended_at, current_value, "
              "expected_value, event_statuses, event_values FROM "
-             "pgcursus.append_events($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13,$14,$15,$16,$17)",
+             "pgcursus_internal.append_events($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13,$14,$15,$"
+             "16,$17)",
          .types = {DB_INT8, DB_INT8, DB_INT4, DB_INT4, DB_BOOL, DB_INT4, DB_BYTEA_ARRAY,
                    DB_INT8_ARRAY, DB_BYTEA_ARRAY, DB_TEXT_ARRAY, DB_INT8_ARRAY, DB_TEXT_ARRAY,
                    DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT, DB_INT8, DB_INT8}},
     [STATEMENT_AWAIT_PARTITION] = {.name = "await_partition",
-                                   .sql = "SELECT pgcursus.await_partition($1,$2)",
+                                   .sql = "SELECT pgcursus_internal.await_partition($1,$2)",
                                    .types = {DB_INT8, DB_INT4}},
     [STATEMENT_KEEP_PARTITION] = {.name = "adopt_partition_lock",
-                                  .sql = "SELECT pgcursus.adopt_partition_lock($1,$2,$3)",
+                                  .sql = "SELECT pgcursus_internal.adopt_partition_lock($1,$2,$3)",
                                   .types = {DB_INT8, DB_INT4, DB_BOOL}},
     [STATEMENT_RELEASE_PARTITIONS] = {.name = "release_partitions",
                                       .sql = "SELECT pg_advisory_unlock_all(), "
                                              "set_config('idle_session_timeout', '0', false)"},
     [STATEMENT_FREE_PARTITIONS] = {.name = "free_partitions",
-                                   .sql = "SELECT pgcursus.free_partitions($1,$2)",
+                                   .sql = "SELECT pgcursus_internal.free_partitions($1,$2)",
                                    .types = {DB_INT8_ARRAY, DB_INT4_ARRAY}},
 };
 

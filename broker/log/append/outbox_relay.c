@@ -54,15 +54,17 @@ enum column {
 
 static const struct db_statement statements[] = {
     [TAKE_LOCK] = {"outbox_lock", "SELECT pg_try_advisory_lock(1885823843, 4)", {0}},
-    [RELAY] = {"outbox_drain", "SELECT " COLUMNS " FROM pgcursus.relay_outbox_records()", {0}},
+    [RELAY] = {"outbox_drain",
+               "SELECT " COLUMNS " FROM pgcursus_internal.relay_outbox_records()",
+               {0}},
     [RELAY_HELD] = {"outbox_drain_held",
-                    "SELECT " COLUMNS " FROM pgcursus.relay_held_records($1, $2)",
+                    "SELECT " COLUMNS " FROM pgcursus_internal.relay_held_records($1, $2)",
                     {DB_INT8, DB_INT4}},
     [CHECK] = {"outbox_check",
-               "SELECT delay_us, was_missed FROM pgcursus.check_outbox_delay()",
+               "SELECT delay_us, was_missed FROM pgcursus_internal.check_outbox_delay()",
                {0}},
-    [GO_IDLE] = {"outbox_rest", "SELECT pgcursus.set_relay_idle(true)", {0}},
-    [WAKE_UP] = {"outbox_wake_up", "SELECT pgcursus.set_relay_idle(false)", {0}},
+    [GO_IDLE] = {"outbox_rest", "SELECT pgcursus_internal.set_relay_idle(true)", {0}},
+    [WAKE_UP] = {"outbox_wake_up", "SELECT pgcursus_internal.set_relay_idle(false)", {0}},
 };
 
 /* Records of one partition that were not appended. */

@@ -17,11 +17,12 @@ const struct db_statement read_statements[READ_STATEMENT_COUNT] = {
          " producer_ids, producer_epochs, event_types, schema_versions, aggregate_versions,"
          " metadata, event_ids, payload_digests, headers, batch_epoch, log_end_offset, log_epoch,"
          " coalesce(known_epoch_end, 9223372036854775807) FROM "
-         "pgcursus.fetch_batches($1,$2,$3,$4,$5,$6,$7,$8)",
+         "pgcursus_internal.fetch_batches($1,$2,$3,$4,$5,$6,$7,$8)",
          {DB_INT8, DB_INT4, DB_INT8, DB_INT8, DB_INT8, DB_INT8, DB_BOOL, DB_INT4}},
-    [STATEMENT_ENDS] = {"ends",
-                        "SELECT log_id, partition, end_offset FROM pgcursus.partition_ends($1,$2)",
-                        {DB_INT8_ARRAY, DB_INT4_ARRAY}},
+    [STATEMENT_ENDS] =
+        {"ends",
+         "SELECT log_id, partition, end_offset FROM pgcursus_internal.partition_ends($1,$2)",
+         {DB_INT8_ARRAY, DB_INT4_ARRAY}},
 };
 
 enum fetch_column {

@@ -13,7 +13,8 @@
 /* ------------------------------------------------------------------ responses */
 
 /* The append result has only the number of the transaction that reserved the stream. */
-static CONTROL_STATEMENT(transactional_id_of, .sql = "SELECT pgcursus.transactional_id_of($1)",
+static CONTROL_STATEMENT(transactional_id_of,
+                         .sql = "SELECT pgcursus_internal.transactional_id_of($1)",
                          .types = {DB_INT8}, .is_read_only = true);
 
 static void respond_reserved(struct call *call, const PGresult *rows) {

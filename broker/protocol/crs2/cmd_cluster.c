@@ -19,13 +19,13 @@
 #define STATUS_PARTITION_BYTES 240
 #define STATUS_REPLICA_BYTES 20
 
-static CONTROL_STATEMENT(cluster_state,
-                         .sql = "SELECT wal_position, leader FROM pgcursus.cluster_state()",
-                         .is_read_only = true);
+static CONTROL_STATEMENT(
+    cluster_state, .sql = "SELECT wal_position, leader FROM pgcursus_internal.cluster_state()",
+    .is_read_only = true);
 static CONTROL_STATEMENT(cluster_partitions,
                          .sql =
                              "SELECT topic, partition, leader_epoch, preferred_node, end_offset"
-                             " FROM pgcursus.cluster_partitions()",
+                             " FROM pgcursus_internal.cluster_partitions()",
                          .is_read_only = true);
 enum cluster_partition_column {
   CLUSTER_PARTITION_TOPIC,
@@ -37,7 +37,7 @@ enum cluster_partition_column {
 static CONTROL_STATEMENT(elect_leader,
                          .sql =
                              "SELECT previous_leader, leader, leader_epoch, changed"
-                             " FROM pgcursus.elect_leader($1,$2,$3,$4,$5)",
+                             " FROM pgcursus_internal.elect_leader($1,$2,$3,$4,$5)",
                          .types = {DB_TEXT, DB_INT4, DB_TEXT, DB_TEXT, DB_INT8});
 
 /* Results of the earlier queries of CLUSTER_STATUS. */

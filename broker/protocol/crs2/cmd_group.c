@@ -13,19 +13,20 @@
 
 #define ASSIGNMENT_COLUMNS "group_id, generation, member_id, is_subscription, topic, partition"
 
-static CONTROL_STATEMENT(register_group, .sql = "SELECT pgcursus.register_group($1,$2,$3)",
+static CONTROL_STATEMENT(register_group, .sql = "SELECT pgcursus_internal.register_group($1,$2,$3)",
                          .types = {DB_TEXT, DB_TEXT, DB_TEXT}, .is_exclusive = true);
 static CONTROL_STATEMENT(join_group,
                          .sql = "SELECT " ASSIGNMENT_COLUMNS
-                                " FROM pgcursus.join_group($1,$2,$3,$4)",
+                                " FROM pgcursus_internal.join_group($1,$2,$3,$4)",
                          .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8}, .is_exclusive = true);
 static CONTROL_STATEMENT(sync_group,
                          .sql = "SELECT " ASSIGNMENT_COLUMNS
-                                " FROM pgcursus.sync_group($1,$2,$3,$4)",
+                                " FROM pgcursus_internal.sync_group($1,$2,$3,$4)",
                          .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8}, .is_repeatable = true);
-static CONTROL_STATEMENT(leave_group, .sql = "SELECT pgcursus.leave_group($1,$2,$3,$4)",
+static CONTROL_STATEMENT(leave_group, .sql = "SELECT pgcursus_internal.leave_group($1,$2,$3,$4)",
                          .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8}, .is_exclusive = true);
-static CONTROL_STATEMENT(check_group_topic, .sql = "SELECT pgcursus.check_group_topic($1,$2)",
+static CONTROL_STATEMENT(check_group_topic,
+                         .sql = "SELECT pgcursus_internal.check_group_topic($1,$2)",
                          .types = {DB_TEXT, DB_TEXT}, .is_read_only = true);
 
 /* One row per partition. A member without partitions has one row with a NULL topic and

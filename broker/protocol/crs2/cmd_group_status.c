@@ -16,9 +16,9 @@ static CONTROL_STATEMENT(
     .sql =
         "SELECT selector, selector_text, topics, generation, member_count, partition_count,"
         " last_rebalance, member_id, last_heartbeat, topic, partition"
-        " FROM pgcursus.describe_group($1)",
+        " FROM pgcursus_internal.describe_group($1)",
     .types = {DB_TEXT}, .is_read_only = true);
-static CONTROL_STATEMENT(list_groups, .sql = "SELECT name FROM pgcursus.list_groups()",
+static CONTROL_STATEMENT(list_groups, .sql = "SELECT name FROM pgcursus_internal.list_groups()",
                          .is_read_only = true);
 
 /* describe_group() returns one row per member and partition. */

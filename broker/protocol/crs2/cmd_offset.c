@@ -16,7 +16,7 @@
 
 static CONTROL_STATEMENT(
     fetch_offset,
-    .sql = "SELECT next_offset, registration_epoch FROM pgcursus.fetch_offset($1,$2,$3)",
+    .sql = "SELECT next_offset, registration_epoch FROM pgcursus_internal.fetch_offset($1,$2,$3)",
     .types = {DB_TEXT, DB_TEXT, DB_INT4}, .is_read_only = true);
 enum fetch_offset_column { FETCH_NEXT_OFFSET, FETCH_REGISTRATION_EPOCH };
 
@@ -98,7 +98,7 @@ static void submit_commit(struct call *call, const int32_t *partitions, const in
 }
 
 static CONTROL_STATEMENT(validate_commit,
-                         .sql = "SELECT pgcursus.validate_commit($1,$2,$3,$4,$5,$6,$7)",
+                         .sql = "SELECT pgcursus_internal.validate_commit($1,$2,$3,$4,$5,$6,$7)",
                          .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_INT8, DB_INT4, DB_INT8},
                          .is_repeatable = true, .skips_standby = true);
 

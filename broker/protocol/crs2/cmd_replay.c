@@ -16,15 +16,16 @@
 
 static CONTROL_STATEMENT(aggregate_proof,
                          .sql = "SELECT " PROOF_COLUMNS
-                                " FROM pgcursus.aggregate_proof($1,$2,$3,$4)",
+                                " FROM pgcursus_internal.aggregate_proof($1,$2,$3,$4)",
                          .types = {DB_INT8, DB_INT4, DB_BYTEA, DB_INT8},
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-static CONTROL_STATEMENT(aggregate_range,
-                         .sql = "SELECT " PROOF_COLUMNS
-                                ", range_count, sequences, offsets, event_ids, event_types,"
-                                " payloads FROM pgcursus.aggregate_range($1,$2,$3,$4,$5,$6,$7)",
-                         .types = {DB_INT8, DB_INT4, DB_BYTEA, DB_INT8, DB_INT8, DB_INT8, DB_INT8},
-                         .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+static CONTROL_STATEMENT(
+    aggregate_range,
+    .sql = "SELECT " PROOF_COLUMNS
+           ", range_count, sequences, offsets, event_ids, event_types,"
+           " payloads FROM pgcursus_internal.aggregate_range($1,$2,$3,$4,$5,$6,$7)",
+    .types = {DB_INT8, DB_INT4, DB_BYTEA, DB_INT8, DB_INT8, DB_INT8, DB_INT8},
+    .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 enum proof_column {
   PROOF_EARLIEST_SEQUENCE,
   PROOF_LATEST_SEQUENCE,

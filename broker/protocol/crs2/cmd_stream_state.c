@@ -11,7 +11,7 @@ static void respond_version(struct aggregate *aggregate, const PGresult *rows) {
   call_reply_format(aggregate->call, "OK version=%lld", (long long)db_get_int8(rows, 0, 0));
 }
 
-static CONTROL_STATEMENT(stream_version, .sql = "SELECT pgcursus.stream_version($1,$2)",
+static CONTROL_STATEMENT(stream_version, .sql = "SELECT pgcursus_internal.stream_version($1,$2)",
                          .types = {DB_INT8, DB_BYTEA}, .isolation = CONTROL_SNAPSHOT,
                          .is_read_only = true);
 
@@ -38,7 +38,8 @@ static size_t json_length(struct slice payload) {
   return length;
 }
 
-static CONTROL_STATEMENT(save_snapshot, .sql = "SELECT pgcursus.save_snapshot($1,$2,$3,$4)",
+static CONTROL_STATEMENT(save_snapshot,
+                         .sql = "SELECT pgcursus_internal.save_snapshot($1,$2,$3,$4)",
                          .types = {DB_INT8, DB_BYTEA, DB_INT8, DB_BYTEA});
 
 static bool set_snapshot(struct aggregate *aggregate, struct db_value *values) {
@@ -59,10 +60,9 @@ void handle_save_snapshot(struct call *call) {
 
 /* ------------------------------------------------------------------ READ_SNAPSHOT */
 
-static CONTROL_STATEMENT(read_snapshot,
-                         .sql = "SELECT version, payload FROM pgcursus.read_snapshot($1,$2)",
-                         .types = {DB_INT8, DB_BYTEA}, .isolation = CONTROL_SNAPSHOT,
-                         .is_read_only = true);
+static CONTROL_STATEMENT(
+    read_snapshot, .sql = "SELECT version, payload FROM pgcursus_internal.read_snapshot($1,$2)",
+    .types = {DB_INT8, DB_BYTEA}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 
 static void respond_snapshot(struct aggregate *aggregate, const PGresult *rows) {
   if (PQntuples(rows) == 0) {

@@ -111,7 +111,7 @@ static CONTROL_STATEMENT(
     list_transactions,
     .sql =
         "SELECT transactional_id, producer_id, producer_epoch, state, age_ms, messages, offsets,"
-        " holds_back, touched FROM pgcursus.list_transactions($1)",
+        " holds_back, touched FROM pgcursus_internal.list_transactions($1)",
     .types = {DB_INT8}, .is_read_only = true);
 enum transaction_list_column {
   TRANSACTION_LIST_ID,

@@ -212,13 +212,14 @@ void kafka_handle_txn_offset_commit(struct kafka_call *call) {
 
 /* ------------------------------------------------------------------ OffsetFetch */
 
-static CONTROL_STATEMENT(fetch_group_offsets,
-                         .sql =
-                             "SELECT topic, log_id, partition, next_offset, leader_epoch, "
-                             "metadata, is_staged FROM pgcursus.fetch_group_offsets($1, $2, $3) "
-                             "ORDER BY topic COLLATE \"C\", partition",
-                         .types = {DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY},
-                         .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+static CONTROL_STATEMENT(
+    fetch_group_offsets,
+    .sql =
+        "SELECT topic, log_id, partition, next_offset, leader_epoch, "
+        "metadata, is_staged FROM pgcursus_internal.fetch_group_offsets($1, $2, $3) "
+        "ORDER BY topic COLLATE \"C\", partition",
+    .types = {DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY}, .isolation = CONTROL_SNAPSHOT,
+    .is_read_only = true);
 enum position_column {
   POSITION_TOPIC,
   POSITION_LOG_ID,

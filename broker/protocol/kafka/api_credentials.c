@@ -17,7 +17,7 @@ enum scram_mechanism { SCRAM_SHA256 = 1, SCRAM_SHA512 = 2 };
 static CONTROL_STATEMENT(user_credentials,
                          .sql =
                              "SELECT principal, iterations, CASE WHEN hash_sha512 IS NOT NULL THEN "
-                             "iterations_sha512 END FROM pgcursus.login_users() "
+                             "iterations_sha512 END FROM pgcursus_internal.login_users() "
                              "WHERE $1 IS NULL OR principal = ANY ($1) "
                              "ORDER BY principal COLLATE \"C\"",
                          .types = {DB_TEXT_ARRAY}, .is_read_only = true);
@@ -91,7 +91,7 @@ void kafka_handle_describe_user_scram_credentials(struct kafka_call *call) {
 /* ------------------------------------------------------------------ AlterUserScramCredentials */
 
 static CONTROL_STATEMENT(set_credential,
-                         .sql = "SELECT pgcursus.set_credential($1, $2, $3, $4, $5)",
+                         .sql = "SELECT pgcursus_internal.set_credential($1, $2, $3, $4, $5)",
                          .types = {DB_TEXT, DB_BOOL, DB_BYTEA, DB_INT4, DB_BYTEA},
                          .is_repeatable = true);
 

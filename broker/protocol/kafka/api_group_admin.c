@@ -81,7 +81,7 @@ void kafka_handle_delete_groups(struct kafka_call *call) {
 static CONTROL_STATEMENT(group_subscriptions,
                          .sql =
                              "SELECT member_id, member_format, protocol_type, metadata FROM "
-                             "pgcursus.describe_groups_with_members(ARRAY[$1])",
+                             "pgcursus_internal.describe_groups_with_members(ARRAY[$1])",
                          .types = {DB_TEXT}, .is_read_only = true);
 enum group_subscriptions_column {
   SUBSCRIPTION_MEMBER,
@@ -95,7 +95,8 @@ static CONTROL_STATEMENT(
     remove_offsets,
     .sql =
         "SELECT c.status FROM (SELECT cardinality($2) AS count) n, LATERAL "
-        "pgcursus.commit_group_offsets($1, NULL, NULL, true, $2, $3, array_fill(-1::bigint, "
+        "pgcursus_internal.commit_group_offsets($1, NULL, NULL, true, $2, $3, "
+        "array_fill(-1::bigint, "
         "ARRAY[n.count]), array_fill(NULL::int, ARRAY[n.count]), array_fill(NULL::text, "
         "ARRAY[n.count])) c",
     .types = {DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY}, .isolation = CONTROL_READ_COMMITTED,

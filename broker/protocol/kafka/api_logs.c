@@ -111,12 +111,12 @@ void kafka_handle_delete_records(struct kafka_call *call) {
 
 /* ------------------------------------------------------------------ DescribeLogDirs */
 
-static CONTROL_STATEMENT(partition_sizes,
-                         .sql =
-                             "SELECT topic, partition, byte_count FROM "
-                             "pgcursus.partition_sizes($1) ORDER BY topic COLLATE \"C\", partition",
-                         .types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT,
-                         .is_read_only = true);
+static CONTROL_STATEMENT(
+    partition_sizes,
+    .sql =
+        "SELECT topic, partition, byte_count FROM "
+        "pgcursus_internal.partition_sizes($1) ORDER BY topic COLLATE \"C\", partition",
+    .types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 enum partition_sizes_column { SIZE_TOPIC, SIZE_PARTITION, SIZE_BYTES };
 
 static void sizes_add(const PGresult *rows, int row,

@@ -13,7 +13,7 @@
 static CONTROL_STATEMENT(listed_quotas,
                          .sql =
                              "SELECT principal, client_id, producer_byte_rate, consumer_byte_rate "
-                             "FROM pgcursus.list_client_quotas()",
+                             "FROM pgcursus_internal.list_client_quotas()",
                          .is_read_only = true);
 static CONTROL_STATEMENT(set_client_quota,
                          .sql = "SELECT pgcursus.set_client_quota($1, $2, $3::jsonb)",

@@ -185,7 +185,7 @@ static CONTROL_STATEMENT(partition_producers,
                              "SELECT w.place, p.producer, p.epoch, p.last_sequence, p.appended_at, "
                              "p.first_offset FROM unnest($1, $2) WITH ORDINALITY "
                              "AS w (log_id, partition, place) CROSS JOIN LATERAL "
-                             "pgcursus.partition_producers(w.log_id, w.partition) p "
+                             "pgcursus_internal.partition_producers(w.log_id, w.partition) p "
                              "ORDER BY w.place",
                          .types = {DB_INT8_ARRAY, DB_INT4_ARRAY}, .isolation = CONTROL_SNAPSHOT,
                          .is_read_only = true);

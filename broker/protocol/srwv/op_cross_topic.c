@@ -14,29 +14,30 @@
 #define MAX_WRITES 10000
 #define ID_LENGTH 32
 
-static CONTROL_STATEMENT(cross_begin, .sql = "SELECT pgcursus.begin_srwv_transaction($1, $2)",
+static CONTROL_STATEMENT(cross_begin,
+                         .sql = "SELECT pgcursus_internal.begin_srwv_transaction($1, $2)",
                          .types = {DB_TEXT, DB_INT8}, .isolation = CONTROL_READ_COMMITTED);
 
 /* Pipelined writes are batched into one database transaction, in order. */
-static CONTROL_STATEMENT(cross_lock, .sql = "SELECT pgcursus.lock_changes($1, $2, $3)",
+static CONTROL_STATEMENT(cross_lock, .sql = "SELECT pgcursus_internal.lock_changes($1, $2, $3)",
                          .types = {DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY},
                          .isolation = CONTROL_READ_COMMITTED);
-static CONTROL_STATEMENT(cross_write,
-                         .sql =
-                             "SELECT state, writes FROM "
-                             "pgcursus.add_srwv_transaction_write($1, $2, $3, $4, $5, $6, $7)",
-                         .types = {DB_TEXT, DB_INT8, DB_INT4, DB_BYTEA, DB_BYTEA, DB_INT4, DB_INT8},
-                         .isolation = CONTROL_READ_COMMITTED, .is_exclusive = true,
-                         .lock = &cross_lock, .locks = {1});
+static CONTROL_STATEMENT(
+    cross_write,
+    .sql =
+        "SELECT state, writes FROM "
+        "pgcursus_internal.add_srwv_transaction_write($1, $2, $3, $4, $5, $6, $7)",
+    .types = {DB_TEXT, DB_INT8, DB_INT4, DB_BYTEA, DB_BYTEA, DB_INT4, DB_INT8},
+    .isolation = CONTROL_READ_COMMITTED, .is_exclusive = true, .lock = &cross_lock, .locks = {1});
 
 static CONTROL_STATEMENT(srwv_transaction_topics,
-                         .sql = "SELECT topic FROM pgcursus.srwv_transaction_topics($1)",
+                         .sql = "SELECT topic FROM pgcursus_internal.srwv_transaction_topics($1)",
                          .types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 static CONTROL_STATEMENT(cross_commit,
                          .sql =
                              "SELECT state, topics, records, duration_ms, reason, log_ids, "
                              "partitions, end_offsets FROM "
-                             "pgcursus.commit_srwv_transaction($1, $2, $3)",
+                             "pgcursus_internal.commit_srwv_transaction($1, $2, $3)",
                          .types = {DB_TEXT, DB_TEXT, DB_INT4}, .isolation = CONTROL_READ_COMMITTED,
                          .is_repeatable = true);
 enum commit_column {
@@ -50,7 +51,7 @@ enum commit_column {
   COMMIT_END_OFFSETS,
 };
 
-static CONTROL_STATEMENT(cross_abort, .sql = "SELECT pgcursus.abort_srwv_transaction($1)",
+static CONTROL_STATEMENT(cross_abort, .sql = "SELECT pgcursus_internal.abort_srwv_transaction($1)",
                          .types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
                          .is_repeatable = true);
 

@@ -12,12 +12,12 @@
 /* Threshold for groups_with_high_lag, in records. */
 #define HIGH_LAG 1000
 
-static CONTROL_STATEMENT(list_group_offsets,
-                         .sql =
-                             "SELECT name, state, member_count, topic, partition, committed, "
-                             "earliest_offset, stable_offset FROM pgcursus.list_group_offsets($1)",
-                         .types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT,
-                         .is_read_only = true);
+static CONTROL_STATEMENT(
+    list_group_offsets,
+    .sql =
+        "SELECT name, state, member_count, topic, partition, committed, "
+        "earliest_offset, stable_offset FROM pgcursus_internal.list_group_offsets($1)",
+    .types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 enum group_positions_column {
   POSITION_GROUP,
   POSITION_STATE,

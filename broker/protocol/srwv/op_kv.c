@@ -53,7 +53,7 @@ static CONTROL_STATEMENT(
     .types = {DB_TEXT, DB_INT4, DB_INT4, DB_INT8}, .isolation = CONTROL_READ_COMMITTED);
 static CONTROL_STATEMENT(delete_bucket, .sql = "SELECT pgcursus.delete_bucket($1)",
                          .types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED);
-static CONTROL_STATEMENT(list_buckets, .sql = "SELECT * FROM pgcursus.list_buckets()",
+static CONTROL_STATEMENT(list_buckets, .sql = "SELECT * FROM pgcursus_internal.list_buckets()",
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 
 static void kv_on_changed(struct request *request, const struct control_result *result) {
@@ -118,12 +118,12 @@ struct kv_get {
   struct srwv_call *call;
 };
 
-static CONTROL_STATEMENT(find_long_entry,
-                         .sql =
-                             "SELECT has_bucket, revision, created_at, value"
-                             "  FROM pgcursus.find_entries(ARRAY[$1], ARRAY[$2], 2147483647)",
-                         .types = {DB_TEXT, DB_BYTEA}, .isolation = CONTROL_SNAPSHOT,
-                         .is_read_only = true);
+static CONTROL_STATEMENT(
+    find_long_entry,
+    .sql =
+        "SELECT has_bucket, revision, created_at, value"
+        "  FROM pgcursus_internal.find_entries(ARRAY[$1], ARRAY[$2], 2147483647)",
+    .types = {DB_TEXT, DB_BYTEA}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 
 static void kv_get_respond(struct srwv_call *call, const struct bucket_entry *entry) {
   const struct srwv_kv_get_request *request = call->body;
@@ -200,7 +200,7 @@ static CONTROL_STATEMENT(
     put_long_value,
     .sql =
         "SELECT status, bucket_id, first_revision, created_at, max_value_bytes"
-        "  FROM pgcursus.change_bucket($1, ARRAY[$2], ARRAY[$3], ARRAY[0], 20)",
+        "  FROM pgcursus_internal.change_bucket($1, ARRAY[$2], ARRAY[$3], ARRAY[0], 20)",
     .types = {DB_TEXT, DB_BYTEA, DB_BYTEA}, .isolation = CONTROL_READ_COMMITTED,
     .is_exclusive = true);
 
@@ -299,13 +299,15 @@ void srwv_handle_kv_purge(struct srwv_call *call) {
 /* ------------------------------------------------------------------ KvListKeys, KvHistory */
 
 /* Exclusive, so that concurrent listings of a large bucket cannot occupy all connections. */
-static CONTROL_STATEMENT(list_keys, .sql = "SELECT * FROM pgcursus.list_keys($1, $2)",
+static CONTROL_STATEMENT(list_keys, .sql = "SELECT * FROM pgcursus_internal.list_keys($1, $2)",
                          .types = {DB_TEXT, DB_INT8}, .isolation = CONTROL_SNAPSHOT,
                          .is_read_only = true, .is_exclusive = true);
-static CONTROL_STATEMENT(
-    entries_of_key,
-    .sql = "SELECT revision, created_at, operation, value FROM pgcursus.entries_of_key($1, $2, $3)",
-    .types = {DB_TEXT, DB_BYTEA, DB_INT8}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+static CONTROL_STATEMENT(entries_of_key,
+                         .sql =
+                             "SELECT revision, created_at, operation, value FROM "
+                             "pgcursus_internal.entries_of_key($1, $2, $3)",
+                         .types = {DB_TEXT, DB_BYTEA, DB_INT8}, .isolation = CONTROL_SNAPSHOT,
+                         .is_read_only = true);
 
 /* Computes the encoded size of a list, with `more` bytes per row in addition to `column`, and
  * charges it to the request. If the query failed, responds and returns false. */

@@ -227,7 +227,7 @@ static void watch_on_event(struct client_push *push, enum push_event event) {
 
 /* ------------------------------------------------------------------ KvWatch */
 
-static CONTROL_STATEMENT(watch_start, .sql = "SELECT * FROM pgcursus.watch_start($1)",
+static CONTROL_STATEMENT(watch_start, .sql = "SELECT * FROM pgcursus_internal.watch_start($1)",
                          .types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 
 static void watch_begin(struct srwv_call *call, int64_t bucket_id, int64_t revision) {

@@ -12,7 +12,7 @@
 static CONTROL_STATEMENT(nack_record,
                          .sql =
                              "SELECT is_routed, retry_count FROM "
-                             "pgcursus.nack_record($1, $2, $3, $4, $5, $6)",
+                             "pgcursus_internal.nack_record($1, $2, $3, $4, $5, $6)",
                          .types = {DB_INT8, DB_INT4, DB_INT8, DB_INT4, DB_TEXT, DB_BYTEA},
                          .isolation = CONTROL_READ_COMMITTED);
 

@@ -57,7 +57,7 @@ static CONTROL_STATEMENT(create_object_store, .sql = "SELECT pgcursus.create_obj
 /* Statements that change an object are exclusive on its name, which is therefore parameter 1. An
  * application may lock an object for a long time, and its waiters then occupy only one
  * connection. */
-static CONTROL_STATEMENT(delete_object, .sql = "SELECT pgcursus.delete_object($2, $1)",
+static CONTROL_STATEMENT(delete_object, .sql = "SELECT pgcursus_internal.delete_object($2, $1)",
                          .types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
                          .is_exclusive = true);
 
@@ -83,16 +83,17 @@ void srwv_handle_obj_delete_object(struct srwv_call *call) {
 
 /* ------------------------------------------------------------------ ObjPutObject */
 
-static CONTROL_STATEMENT(put_object, .sql = "SELECT pgcursus.put_object($2, $1, $3, $4)",
+static CONTROL_STATEMENT(put_object, .sql = "SELECT pgcursus_internal.put_object($2, $1, $3, $4)",
                          .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_BYTEA},
                          .isolation = CONTROL_READ_COMMITTED, .is_exclusive = true);
-static CONTROL_STATEMENT(begin_object, .sql = "SELECT pgcursus.begin_object($1, $2, $3)",
+static CONTROL_STATEMENT(begin_object, .sql = "SELECT pgcursus_internal.begin_object($1, $2, $3)",
                          .types = {DB_TEXT, DB_TEXT, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
                          .is_repeatable = true); /* abandoned uploads are cleaned up */
-static CONTROL_STATEMENT(append_to_object, .sql = "SELECT pgcursus.append_to_object($1, $2, $3)",
+static CONTROL_STATEMENT(append_to_object,
+                         .sql = "SELECT pgcursus_internal.append_to_object($1, $2, $3)",
                          .types = {DB_INT8, DB_INT8, DB_BYTEA}, .isolation = CONTROL_READ_COMMITTED,
                          .is_repeatable = true);
-static CONTROL_STATEMENT(finish_object, .sql = "SELECT pgcursus.finish_object($2, $3)",
+static CONTROL_STATEMENT(finish_object, .sql = "SELECT pgcursus_internal.finish_object($2, $3)",
                          .types = {DB_TEXT, DB_INT8, DB_INT8}, .isolation = CONTROL_READ_COMMITTED,
                          .is_repeatable = true, .is_exclusive = true);
 
@@ -185,11 +186,12 @@ void srwv_handle_obj_put_object(struct srwv_call *call) {
 
 /* ------------------------------------------------------------------ ObjGetObjectInfo */
 
-static CONTROL_STATEMENT(
-    find_object,
-    .sql =
-        "SELECT object_id, byte_count, content_type, created_at FROM pgcursus.find_object($1, $2)",
-    .types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+static CONTROL_STATEMENT(find_object,
+                         .sql =
+                             "SELECT object_id, byte_count, content_type, created_at FROM "
+                             "pgcursus_internal.find_object($1, $2)",
+                         .types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_SNAPSHOT,
+                         .is_read_only = true);
 enum find_object_column { FOUND_ID, FOUND_BYTES, FOUND_TYPE, FOUND_CREATED_AT };
 
 static void object_on_info(struct request *base, const struct control_result *result) {
@@ -224,7 +226,8 @@ void srwv_handle_obj_get_object_info(struct srwv_call *call) {
  * slow reads restart. */
 #define MAX_READ_ATTEMPTS 3
 
-static CONTROL_STATEMENT(read_object, .sql = "SELECT * FROM pgcursus.read_object($1, $2, $3)",
+static CONTROL_STATEMENT(read_object,
+                         .sql = "SELECT * FROM pgcursus_internal.read_object($1, $2, $3)",
                          .types = {DB_INT8, DB_INT8, DB_INT4}, .isolation = CONTROL_SNAPSHOT,
                          .is_read_only = true);
 
@@ -368,7 +371,8 @@ void srwv_handle_obj_get_object(struct srwv_call *call) {
 
 static CONTROL_STATEMENT(
     list_objects,
-    .sql = "SELECT name, byte_count, content_type, created_at FROM pgcursus.list_objects($1)",
+    .sql =
+        "SELECT name, byte_count, content_type, created_at FROM pgcursus_internal.list_objects($1)",
     .types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true, .is_exclusive = true);
 
 static void list_objects_on_done(struct request *request, const struct control_result *result) {

@@ -9,7 +9,7 @@
 static CONTROL_STATEMENT(quota_config,
                          .sql =
                              "SELECT is_enforced, producer_byte_rate, consumer_byte_rate FROM "
-                             "pgcursus.quota_config()",
+                             "pgcursus_internal.quota_config()",
                          .is_read_only = true);
 static CONTROL_STATEMENT(set_quota_config, .sql = "SELECT pgcursus.set_quota_config($1, $2::jsonb)",
                          .types = {DB_BOOL, DB_TEXT}, .is_repeatable = true);

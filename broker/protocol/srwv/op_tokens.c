@@ -11,16 +11,17 @@
 static CONTROL_STATEMENT(create_delegation_token,
                          .sql =
                              "SELECT issued_ms, expires_ms, ends_ms FROM "
-                             "pgcursus.create_delegation_token($1, $2, $3, $4, $5, $6)",
+                             "pgcursus_internal.create_delegation_token($1, $2, $3, $4, $5, $6)",
                          .types = {DB_TEXT, DB_BYTEA, DB_TEXT, DB_TEXT, DB_TEXT_ARRAY, DB_INT8});
 static CONTROL_STATEMENT(change_delegation_token,
-                         .sql = "SELECT pgcursus.change_delegation_token($1, $2, $3)",
+                         .sql = "SELECT pgcursus_internal.change_delegation_token($1, $2, $3)",
                          .types = {DB_BYTEA, DB_TEXT, DB_INT8});
-static CONTROL_STATEMENT(list_delegation_tokens,
-                         .sql =
-                             "SELECT token_id, hmac, owner, requester, issued_ms, expires_ms, "
-                             "ends_ms, renewers FROM pgcursus.list_delegation_tokens($1, $2)",
-                         .types = {DB_TEXT, DB_TEXT_ARRAY}, .is_read_only = true);
+static CONTROL_STATEMENT(
+    list_delegation_tokens,
+    .sql =
+        "SELECT token_id, hmac, owner, requester, issued_ms, expires_ms, "
+        "ends_ms, renewers FROM pgcursus_internal.list_delegation_tokens($1, $2)",
+    .types = {DB_TEXT, DB_TEXT_ARRAY}, .is_read_only = true);
 
 #define DAY_MS INT64_C(86400000)
 #define HMAC_SIZE 32

@@ -166,8 +166,8 @@ int cmd_group_delete(struct cli *cli, int argc, char **argv) {
   if (!database) return status;
   for (int i = 0; i < words && status == EXIT_DONE; i++) {
     const char *values[] = {argv[i]};
-    PGresult *result =
-        database_change(database, "SELECT pgcursus.remove_group($1::text)", 1, values, NULL, NULL);
+    PGresult *result = database_change(database, "SELECT pgcursus_internal.remove_group($1::text)",
+                                       1, values, NULL, NULL);
     if (PQresultStatus(result) == PGRES_TUPLES_OK) {
       status = print_deleted(cli, argv[i]);
     } else {

@@ -149,8 +149,8 @@ def test_what_retention_took_cannot_be_compared(client, matches, broker):
     append(client, matches, "k", 1)
     sql(
         broker.dsn,
-        "DELETE FROM pgcursus.record_batches WHERE log_id ="
-        f" (SELECT log_id FROM pgcursus.topic_definition('{matches}'))",
+        "DELETE FROM pgcursus_internal.record_batches WHERE log_id ="
+        f" (SELECT log_id FROM pgcursus_internal.topic_definition('{matches}'))",
     )
     rejected(client, "APPEND_STREAM", fields_of(matches, "k", 1), "aggregate_proof_unavailable", sequence="1")
 
@@ -262,8 +262,8 @@ def test_incomplete_proofs(client, matches, broker):
     found = unproven(client, "not_found", matches, "nobody")
     assert (found["event_count"], "first_offset" in found, found["sequence_complete"]) == (0, False, False)
 
-    log = f"log_id = (SELECT log_id FROM pgcursus.topic_definition('{matches}')) AND partition = 3"
-    sql(broker.dsn, f"UPDATE pgcursus.record_batches SET payloads = ARRAY['x'::bytea] WHERE {log} AND base_offset = 2")
+    log = f"log_id = (SELECT log_id FROM pgcursus_internal.topic_definition('{matches}')) AND partition = 3"
+    sql(broker.dsn, f"UPDATE pgcursus_internal.record_batches SET payloads = ARRAY['x'::bytea] WHERE {log} AND base_offset = 2")
     found = unproven(client, "identity_conflict", matches, "match-42")
     assert (found["event_count"], found["last_offset"], found["retention_complete_from_sequence_one"]) == (2, 1, False)
     unproven(
@@ -278,9 +278,9 @@ def test_incomplete_proofs(client, matches, broker):
     )
     sql(
         broker.dsn,
-        f"UPDATE pgcursus.record_batches SET payloads = ARRAY['match-42-3'::bytea]" f" WHERE {log} AND base_offset = 2",
+        f"UPDATE pgcursus_internal.record_batches SET payloads = ARRAY['match-42-3'::bytea]" f" WHERE {log} AND base_offset = 2",
     )
-    sql(broker.dsn, f"DELETE FROM pgcursus.record_batches WHERE {log} AND base_offset = 1")
+    sql(broker.dsn, f"DELETE FROM pgcursus_internal.record_batches WHERE {log} AND base_offset = 1")
     assert unproven(client, "sequence_gap", matches, "match-42")["latest_retained_sequence"] == 1
     unproven(
         client,
@@ -292,7 +292,7 @@ def test_incomplete_proofs(client, matches, broker):
         from_sequence=1,
         to_sequence=1,
     )
-    sql(broker.dsn, f"UPDATE pgcursus.partition_states SET earliest_offset = 2 WHERE {log}")
+    sql(broker.dsn, f"UPDATE pgcursus_internal.partition_states SET earliest_offset = 2 WHERE {log}")
     found = unproven(client, "retention_gap", matches, "match-42")
     assert (found["earliest_retained_sequence"], found["first_offset"]) == (3, 2)
     for kind in ("retention_gap", "not_found"):

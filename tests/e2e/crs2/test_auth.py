@@ -389,7 +389,7 @@ def test_tokens_are_nowhere_to_be_read(start_broker, database, users_file, manag
         client.call("LIST", principal="root", auth_token="root-token")
     log = broker.log_text()
     assert secret not in log and "root-token" not in log
-    assert secret not in str(sql(database, "SELECT * FROM pgcursus.users"))
+    assert secret not in str(sql(database, "SELECT * FROM pgcursus_internal.users"))
     shown = subprocess.run(
         [BROKER, "check-config", "--enable-sasl", "--sasl-users", users_file],
         capture_output=True,

@@ -55,8 +55,8 @@ def test_only_what_is_committed_is_shown(client, filled, new_name):
 def test_what_retention_has_removed_is_passed_over(client, filled, shared):
     sql(
         shared.dsn,
-        f"""UPDATE pgcursus.partition_states SET earliest_offset = 7
-                         WHERE log_id = (SELECT log_id FROM pgcursus.topic_definitions WHERE name = '{filled}')""",
+        f"""UPDATE pgcursus_internal.partition_states SET earliest_offset = 7
+                         WHERE log_id = (SELECT log_id FROM pgcursus_internal.topic_definitions WHERE name = '{filled}')""",
     )
     assert browse(client, filled) == ([7, 8, 9], page(10, False, earliest=7))
 

@@ -83,7 +83,7 @@ def test_no_refusal_is_made_from_what_a_node_remembers(client, new_name, broker)
     rejected(client, "STREAM_VERSION", dict(topic=name, key="k"), "event_sourcing_not_enabled", topic=name)
     sql(
         broker.dsn,
-        f"UPDATE pgcursus.topic_definitions SET event_sourcing = true, revision = revision + 1"
+        f"UPDATE pgcursus_internal.topic_definitions SET event_sourcing = true, revision = revision + 1"
         f" WHERE name = '{name}'",
     )
     assert append(client, name, "k", 1) == "OK version=1 offset=0 partition=0"
@@ -272,7 +272,7 @@ def test_two_that_begin_a_stream_in_different_partitions_have_one_winner(client,
         session.run("BEGIN")
         session.run(
             f"""
-            SELECT status FROM pgcursus.append_events((SELECT log_id FROM pgcursus.topic_definition('{topic}')), NULL,
+            SELECT status FROM pgcursus_internal.append_events((SELECT log_id FROM pgcursus_internal.topic_definition('{topic}')), NULL,
                 {1 - mine}, 2, false, 1, ARRAY['key'::bytea], ARRAY[1::bigint], ARRAY['x'::bytea], NULL, NULL, NULL, NULL,
                 NULL, NULL, NULL, NULL)"""
         )
@@ -324,11 +324,11 @@ def test_an_event_is_readable_while_an_older_transaction_is_open(client, second_
     sql(
         broker.dsn,
         f"""
-        WITH t AS (INSERT INTO pgcursus.transaction_states (transactional_id, producer_id, producer_epoch, state,
+        WITH t AS (INSERT INTO pgcursus_internal.transaction_states (transactional_id, producer_id, producer_epoch, state,
                                                             deadline)
                    VALUES ('{events}', 'p', 0, 'open', now() + interval '1 hour') RETURNING transaction_id)
-        INSERT INTO pgcursus.transaction_partitions (transaction_id, log_id, partition, first_offset)
-        SELECT t.transaction_id, d.log_id, {partition}, 1 FROM t, pgcursus.topic_definition('{events}') d""",
+        INSERT INTO pgcursus_internal.transaction_partitions (transaction_id, log_id, partition, first_offset)
+        SELECT t.transaction_id, d.log_id, {partition}, 1 FROM t, pgcursus_internal.topic_definition('{events}') d""",
     )
     append(client, events, "k", 2)
     for connection in (client, second_client):
@@ -449,7 +449,7 @@ def test_what_retention_took_is_told(client, events, broker):
         append(client, events, "k", version)
     sql(
         broker.dsn,
-        f"DELETE FROM pgcursus.record_batches b USING pgcursus.topic_definition('{events}') t"
+        f"DELETE FROM pgcursus_internal.record_batches b USING pgcursus_internal.topic_definition('{events}') t"
         " WHERE b.log_id = t.log_id AND b.base_offset < 2",
     )
     rejected(client, "READ_STREAM", dict(topic=events, key="k"), "stream_index_failed", reason=Text("1 to 3"))
@@ -559,7 +559,7 @@ def test_history_of_what_retention_left(client, events, broker):
 
     sql(
         broker.dsn,
-        f"DELETE FROM pgcursus.record_batches b USING pgcursus.topic_definition('{events}') t"
+        f"DELETE FROM pgcursus_internal.record_batches b USING pgcursus_internal.topic_definition('{events}') t"
         " WHERE b.log_id = t.log_id AND b.base_offset < 2",
     )
     assert history() == ([3], "partial", False)

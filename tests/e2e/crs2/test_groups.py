@@ -364,11 +364,11 @@ def test_heartbeats_of_one_node_are_written_together(start_broker, database):
         for _ in range(3):
             for member in members:
                 client.call("HEARTBEAT", group="g", member=member, topic="t", generation=20)
-        sql(database, "UPDATE pgcursus.member_heartbeats SET heartbeat_at = '2020-01-01'")
+        sql(database, "UPDATE pgcursus_internal.member_heartbeats SET heartbeat_at = '2020-01-01'")
         for member in members:
             client.call("HEARTBEAT", group="g", member=member, topic="t", generation=20)
         wait_until(
-            lambda: sql(database, "SELECT count(*) FROM pgcursus.member_heartbeats WHERE heartbeat_at > '2021-01-01'")
+            lambda: sql(database, "SELECT count(*) FROM pgcursus_internal.member_heartbeats WHERE heartbeat_at > '2021-01-01'")
             == [["20"]],
             within=5 * SLOWNESS,
             what="renewal of every member",
@@ -393,7 +393,7 @@ def test_silent_members_expire_together_and_beating_ones_stay(start_broker, data
         # Both have been silent for equally long.
         sql(
             database,
-            f"UPDATE pgcursus.group_members SET last_heartbeat = clock_timestamp() - interval '4 s'"
+            f"UPDATE pgcursus_internal.group_members SET last_heartbeat = clock_timestamp() - interval '4 s'"
             f" WHERE member_id <> '{survivor}'",
         )
         generations = set()

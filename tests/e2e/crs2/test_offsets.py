@@ -305,7 +305,7 @@ def test_superseded_offsets_are_removed(start_broker, database):
         for offset in range(1, 40):
             own.batch(f"P0:{offset},P1:{offset}")
         wait_until(
-            lambda: sql(database, "SELECT count(*) FROM pgcursus.offset_commits") == [["2"]],
+            lambda: sql(database, "SELECT count(*) FROM pgcursus_internal.offset_commits") == [["2"]],
             within=15 * SLOWNESS,
             what="removal of superseded offsets",
         )
@@ -364,7 +364,7 @@ def test_a_committed_zero_counts(consumer):
 def test_the_default_group_has_offsets_too(client, make_topic, shared):
     topic = make_topic(partitions=2)
     fill(client, topic, 3)
-    sql(shared.dsn, "SELECT pgcursus.register_group('default-group', 'pattern', '*')")
+    sql(shared.dsn, "SELECT pgcursus_internal.register_group('default-group', 'pattern', '*')")
     try:
         joined = client.call("JOIN_GROUP", group="default-group", member="m").ok_fields
         client.call(
@@ -381,7 +381,7 @@ def test_the_default_group_has_offsets_too(client, make_topic, shared):
             more = {} if group is None else {"group": group}
             assert [r.offset for r in client.consume(topic, 0, 0, member=f"m{group}", **more).records] == [2]
     finally:
-        sql(shared.dsn, "DELETE FROM pgcursus.group_definitions WHERE name = 'default-group'")
+        sql(shared.dsn, "DELETE FROM pgcursus_internal.group_definitions WHERE name = 'default-group'")
 
 
 def test_every_topic_of_a_pattern_has_its_own_offset(client, new_name):
@@ -413,13 +413,13 @@ def test_an_offset_that_was_removed_is_out_of_range(consumer, broker):
     consumer.commit(0, 2)
     sql(
         broker.dsn,
-        "UPDATE pgcursus.partition_states SET earliest_offset = 4 WHERE partition = 0 AND log_id ="
-        f" (SELECT log_id FROM pgcursus.topic_definitions WHERE name = '{consumer.topic}')",
+        "UPDATE pgcursus_internal.partition_states SET earliest_offset = 4 WHERE partition = 0 AND log_id ="
+        f" (SELECT log_id FROM pgcursus_internal.topic_definitions WHERE name = '{consumer.topic}')",
     )
     sql(
         broker.dsn,
-        "DELETE FROM pgcursus.record_batches WHERE last_offset < 4 AND partition = 0 AND log_id ="
-        f" (SELECT log_id FROM pgcursus.topic_definitions WHERE name = '{consumer.topic}')",
+        "DELETE FROM pgcursus_internal.record_batches WHERE last_offset < 4 AND partition = 0 AND log_id ="
+        f" (SELECT log_id FROM pgcursus_internal.topic_definitions WHERE name = '{consumer.topic}')",
     )
     with pytest.raises(crs2.BrokerError) as caught:
         consumer.consume(offset=5)

@@ -327,7 +327,7 @@ def test_keys_go_where_clients_of_other_protocols_send_them(client, make_topic, 
     topic = make_topic(partitions=12)
     sql(
         broker.dsn,
-        f"UPDATE pgcursus.topic_definitions SET partitioner = 'murmur2', revision = 2 WHERE name = '{topic}'",
+        f"UPDATE pgcursus_internal.topic_definitions SET partitioner = 'murmur2', revision = 2 WHERE name = '{topic}'",
     )
     for key in ("a", "ab", "abc", "key-1"):
         client.publish(topic, "x", partition=None, key=key)

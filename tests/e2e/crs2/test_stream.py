@@ -183,7 +183,7 @@ def test_a_log_that_is_gone_closes_the_stream_as_removed(broker, client, topic, 
         assert stream.payloads(1) == [b"a"]
         sql(
             shared.dsn,
-            f"UPDATE pgcursus.topic_definitions SET log_id = nextval('pgcursus.log_ids') WHERE name = '{topic}'",
+            f"UPDATE pgcursus_internal.topic_definitions SET log_id = nextval('pgcursus_internal.log_ids') WHERE name = '{topic}'",
         )
         assert stream.end() == {"reason": "removed", "offset": "1"}
 
@@ -193,8 +193,8 @@ def test_an_offset_below_the_earliest_closes_the_stream(broker, client, topic, s
         client.publish(topic, f"{n}")
     sql(
         shared.dsn,
-        f"""UPDATE pgcursus.partition_states SET earliest_offset = 2
-                         WHERE log_id = (SELECT log_id FROM pgcursus.topic_definitions WHERE name = '{topic}')""",
+        f"""UPDATE pgcursus_internal.partition_states SET earliest_offset = 2
+                         WHERE log_id = (SELECT log_id FROM pgcursus_internal.topic_definitions WHERE name = '{topic}')""",
     )
     with Stream(broker, topic, offset=1) as stream:
         assert stream.end() == {
@@ -255,14 +255,14 @@ def test_nothing_from_an_open_transaction_on_is_pushed(broker, second_client, to
     sql(
         shared.dsn,
         f"""
-        INSERT INTO pgcursus.transaction_states (transactional_id, producer_id, producer_epoch, state, deadline)
+        INSERT INTO pgcursus_internal.transaction_states (transactional_id, producer_id, producer_epoch, state, deadline)
         VALUES ('{topic}', 'p', 1, 'open', 'infinity');
-        INSERT INTO pgcursus.transaction_partitions (transaction_id, log_id, partition, first_offset)
-        SELECT x.transaction_id, t.log_id, 0, 1 FROM pgcursus.transaction_states x, pgcursus.topic_definitions t
+        INSERT INTO pgcursus_internal.transaction_partitions (transaction_id, log_id, partition, first_offset)
+        SELECT x.transaction_id, t.log_id, 0, 1 FROM pgcursus_internal.transaction_states x, pgcursus_internal.topic_definitions t
          WHERE x.transactional_id = '{topic}' AND t.name = '{topic}';
-        UPDATE pgcursus.record_batches b SET transaction_id = x.transaction_id
-          FROM pgcursus.transaction_partitions x WHERE (b.log_id, b.base_offset) = (x.log_id, 1)
-           AND x.transaction_id = (SELECT transaction_id FROM pgcursus.transaction_states
+        UPDATE pgcursus_internal.record_batches b SET transaction_id = x.transaction_id
+          FROM pgcursus_internal.transaction_partitions x WHERE (b.log_id, b.base_offset) = (x.log_id, 1)
+           AND x.transaction_id = (SELECT transaction_id FROM pgcursus_internal.transaction_states
                                     WHERE transactional_id = '{topic}')""",
     )
     with Stream(broker, topic, group="c") as committed, Stream(
@@ -276,9 +276,9 @@ def test_nothing_from_an_open_transaction_on_is_pushed(broker, second_client, to
         sql(
             shared.dsn,
             f"""
-            UPDATE pgcursus.transaction_partitions SET resolved = true WHERE transaction_id =
-              (SELECT transaction_id FROM pgcursus.transaction_states WHERE transactional_id = '{topic}');
-            UPDATE pgcursus.transaction_states SET state = 'committed' WHERE transactional_id = '{topic}'""",
+            UPDATE pgcursus_internal.transaction_partitions SET resolved = true WHERE transaction_id =
+              (SELECT transaction_id FROM pgcursus_internal.transaction_states WHERE transactional_id = '{topic}');
+            UPDATE pgcursus_internal.transaction_states SET state = 'committed' WHERE transactional_id = '{topic}'""",
         )
         second_client.publish(topic, "e")
         assert committed.payloads(4) == [b"t", b"c", b"d", b"e"]

@@ -284,7 +284,7 @@ def test_what_postgresql_refuses_is_named_and_changes_nothing(start_broker, data
             """
             CREATE FUNCTION public.fail() RETURNS trigger LANGUAGE plpgsql AS
               $$BEGIN RAISE EXCEPTION 'the disk is made of cheese'; END$$;
-            CREATE TRIGGER fail BEFORE INSERT OR UPDATE OR DELETE ON pgcursus.topic_definitions
+            CREATE TRIGGER fail BEFORE INSERT OR UPDATE OR DELETE ON pgcursus_internal.topic_definitions
               FOR EACH ROW EXECUTE FUNCTION public.fail()""",
         )
         why = Text("made of cheese")
@@ -308,7 +308,7 @@ def test_what_postgresql_refuses_is_named_and_changes_nothing(start_broker, data
               $$BEGIN RAISE EXCEPTION 'no space left on device' USING ERRCODE = 'disk_full'; END$$""",
         )
         rejected(client, "DELETE", {"topic": "t"}, "delete_topic_failed", topic="t", reason=Text("no space left"))
-        sql(database, "DROP TRIGGER fail ON pgcursus.topic_definitions")
+        sql(database, "DROP TRIGGER fail ON pgcursus_internal.topic_definitions")
         assert revision(client, "t") == (1, 1) and len(client.consume("t").records) == 1
         assert client.publish("t", "y")["last_offset"] == 1
 
@@ -522,7 +522,7 @@ def test_no_record_outlives_its_log_and_none_acknowledged_later_is_lost(broker, 
         lambda: sql(
             broker.dsn,
             """
-        SELECT count(*) FROM pgcursus.removed_logs""",
+        SELECT count(*) FROM pgcursus_internal.removed_logs""",
         )
         == [["0"]],
         20 * SLOWNESS,

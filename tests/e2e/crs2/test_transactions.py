@@ -953,7 +953,7 @@ def test_a_full_disk_is_worth_another_try(start_broker, database):
         )
         harness.sql(
             database,
-            "CREATE TRIGGER full_disk BEFORE INSERT ON pgcursus.transaction_states"
+            "CREATE TRIGGER full_disk BEFORE INSERT ON pgcursus_internal.transaction_states"
             " EXECUTE FUNCTION pgcursus.full_disk()",
         )
         rejected(client, "BEGIN_TXN", txn.session, "transaction_sync_failed", reason="no space left on device")
@@ -972,7 +972,7 @@ def test_a_commit_whose_answer_is_lost_is_never_called_refused(start_broker, dat
             proxy.drop_response_to(b"\0transaction_end\0")  # the call, not its preparation by some new session
             client.send("END_TXN", txn.session | {"result": "commit"})
             assert proxy.triggered.wait(10 * harness.SLOWNESS)
-            state = "SELECT state FROM pgcursus.transaction_states"
+            state = "SELECT state FROM pgcursus_internal.transaction_states"
             harness.wait_until(lambda: harness.sql(database, state) == [["committed"]], what="the commit")
             proxy.cut(mute=True)
             with pytest.raises(BrokerError) as caught:

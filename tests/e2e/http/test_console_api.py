@@ -165,7 +165,7 @@ def test_a_group_is_moved_as_the_preview_said(api, client, make_topic, new_name)
 def test_a_broker_that_stops_answers_first(start_broker, database):
     broker = start_broker(database)
     with concurrent.futures.ThreadPoolExecutor() as pool, SqlSession(database) as session:
-        session.run("BEGIN; LOCK TABLE pgcursus.group_members")
+        session.run("BEGIN; LOCK TABLE pgcursus_internal.group_members")
         requested = pool.submit(Api(broker).request, "GET", "/api/v1/groups/any")
         wait_until(lambda: sql(database, "SELECT 1 FROM pg_locks WHERE NOT granted"), what="a request that waits")
         broker.terminate()

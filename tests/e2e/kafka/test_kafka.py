@@ -154,7 +154,7 @@ def test_a_transactional_id_has_one_producer_in_all_protocols(broker, topic):
 def test_transactions_of_version_2_go_on_when_the_epoch_is_exhausted(broker, topic):
     client = kafka_wire.Client(broker.listen)
     first = client.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=60000)["producer_id"]
-    sql(broker.dsn, f"UPDATE pgcursus.producers SET session_epoch = 32765 WHERE transactional_id = '{topic}'")
+    sql(broker.dsn, f"UPDATE pgcursus_internal.producers SET session_epoch = 32765 WHERE transactional_id = '{topic}'")
 
     def produce(value, producer_id, producer_epoch):
         batch = dict(
@@ -252,7 +252,7 @@ def test_a_node_that_has_just_started_does_not_send_clients_away(start_broker, d
 
     with SqlSession(database) as session:
         session.run("BEGIN")
-        session.run("LOCK TABLE pgcursus.broker_numbers")
+        session.run("LOCK TABLE pgcursus_internal.broker_numbers")
         start_broker(database, wait=False, listen=address)
         client = wait_until(connect, what="a connection")
         response = client.call(
@@ -295,7 +295,7 @@ def test_a_commit_does_not_wait_for_ever(start_broker, database):
     commit = dict(group_id="g", topics=[{"name": "t", "partitions": [{"partition_index": 0, "committed_offset": 0}]}])
     with SqlSession(database) as session:
         session.run("BEGIN")
-        session.run("SELECT FROM pgcursus.lock_group('g')")
+        session.run("SELECT FROM pgcursus_internal.lock_group('g')")
         response = client.call("offset_commit", 2, **commit)
         assert response["topics"][0]["partitions"][0]["error_code"] == 15
         session.run("ROLLBACK")

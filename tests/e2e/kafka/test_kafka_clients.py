@@ -177,7 +177,7 @@ def test_a_transactional_producer_goes_on_when_its_epoch_is_exhausted(libraries,
 
     zombie = start()
     write(zombie, b"zombie")
-    sql(broker.dsn, f"UPDATE pgcursus.producers SET session_epoch = 32765 WHERE transactional_id = '{topic}'")
+    sql(broker.dsn, f"UPDATE pgcursus_internal.producers SET session_epoch = 32765 WHERE transactional_id = '{topic}'")
     producer = start()
     write(producer, b"before")
     producer.commit_transaction(10 * SLOWNESS)
@@ -191,7 +191,7 @@ def test_a_transactional_producer_goes_on_when_its_epoch_is_exhausted(libraries,
     wait_until(lambda: producer.poll(0) >= 0 and "requires epoch bump" in caplog.text, what="an abortable error")
     producer.abort_transaction(10 * SLOWNESS)
     write(producer, b"after")
-    assert sql(broker.dsn, f"SELECT epoch FROM pgcursus.describe_transactional_ids(ARRAY['{topic}'])") == [
+    assert sql(broker.dsn, f"SELECT epoch FROM pgcursus_internal.describe_transactional_ids(ARRAY['{topic}'])") == [
         ["0"]
     ], "as the zombie's"
     with pytest.raises(KafkaException):

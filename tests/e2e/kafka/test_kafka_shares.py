@@ -99,7 +99,7 @@ def test_only_what_counts_is_handed_out(admin, broker, topic, group):
 def test_a_member_that_was_forgotten_waits_until_it_has_joined_again(admin, broker, second_broker, topic, group):
     ann = Member(broker, group, topic).heartbeat()
     assert ann.fetch() == []
-    sql(broker.dsn, f"DELETE FROM pgcursus.group_members WHERE member_id = '{ann.id}'")
+    sql(broker.dsn, f"DELETE FROM pgcursus_internal.group_members WHERE member_id = '{ann.id}'")
     produce(admin, topic, "a")
     ann.begin(wait_ms=30000)
     time.sleep(0.1)

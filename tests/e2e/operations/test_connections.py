@@ -482,7 +482,7 @@ def test_requests_that_are_sent_ahead_cost_bounded_memory(start_broker, database
         clients.append(one)
         threads.append(threading.Thread(target=send, args=(one, session)))
     with SqlSession(database) as blocker:
-        blocker.run("BEGIN; LOCK TABLE pgcursus.record_batches IN ACCESS EXCLUSIVE MODE;")
+        blocker.run("BEGIN; LOCK TABLE pgcursus_internal.record_batches IN ACCESS EXCLUSIVE MODE;")
         for thread in threads:
             thread.start()
         wait_until(lambda: broker.metric(used) > limit // 2, what="memory in use")
@@ -503,7 +503,7 @@ def test_requests_that_are_sent_ahead_cost_bounded_memory(start_broker, database
 
 def lock_of(dsn, topic, partition):
     log_id = sql(dsn, f"SELECT log_id FROM pgcursus.partitions WHERE topic = '{topic}' LIMIT 1")[0][0]
-    return f"pg_advisory_lock(pgcursus.partition_lock_key({log_id}, {partition}))"
+    return f"pg_advisory_lock(pgcursus_internal.partition_lock_key({log_id}, {partition}))"
 
 
 def refuses_connections(broker):

@@ -52,9 +52,9 @@ def settings_at_writes(database, names):
         GRANT INSERT ON public.seen TO PUBLIC;
         CREATE FUNCTION public.see() RETURNS trigger LANGUAGE plpgsql AS
           $$ BEGIN INSERT INTO public.seen VALUES (json_build_object({values})); RETURN NULL; END $$;
-        CREATE TRIGGER see AFTER INSERT ON pgcursus.topic_definitions FOR EACH ROW EXECUTE FUNCTION public.see();
-        CREATE TRIGGER see AFTER INSERT ON pgcursus.record_batches_1 FOR EACH ROW EXECUTE FUNCTION public.see();
-        CREATE TRIGGER see AFTER INSERT ON pgcursus.users FOR EACH ROW EXECUTE FUNCTION public.see()""",
+        CREATE TRIGGER see AFTER INSERT ON pgcursus_internal.topic_definitions FOR EACH ROW EXECUTE FUNCTION public.see();
+        CREATE TRIGGER see AFTER INSERT ON pgcursus_internal.record_batches_1 FOR EACH ROW EXECUTE FUNCTION public.see();
+        CREATE TRIGGER see AFTER INSERT ON pgcursus_internal.users FOR EACH ROW EXECUTE FUNCTION public.see()""",
     )
     return lambda: [json.loads(row[0]) for row in sql(database, "SELECT settings FROM public.seen")]
 
@@ -91,7 +91,7 @@ def test_a_silent_member_expires_whatever_the_date_style(database, start_broker)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
         client.call("JOIN_GROUP", topic="t", group="g", member="m")
-    wait_until(lambda: sql(database, "SELECT count(*) FROM pgcursus.group_members") == [["0"]], what="the expiry")
+    wait_until(lambda: sql(database, "SELECT count(*) FROM pgcursus_internal.group_members") == [["0"]], what="the expiry")
     assert "PostgreSQL is not available" not in broker.log_text()
 
 

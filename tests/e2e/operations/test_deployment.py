@@ -73,7 +73,7 @@ def test_a_large_publish_to_a_frozen_primary_is_not_waited_for(pair, start_broke
     broker = start_broker(dsn, append_lock_timeout_ms=60000)
     with broker.client(timeout=20 * SLOWNESS) as client, SqlSession(dsn) as holder:
         client.call("CREATE", topic="t", partitions=1)
-        holder.run("BEGIN; LOCK TABLE pgcursus.record_batches IN SHARE MODE")
+        holder.run("BEGIN; LOCK TABLE pgcursus_internal.record_batches IN SHARE MODE")
         client.send("PUBLISH", dict(topic="t", partition=0, message=b"x" * (3 << 20), producerId="p", acks="1"))
         waiting = "SELECT 1 FROM pg_stat_activity WHERE application_name LIKE 'pgcursus%' AND wait_event_type = 'Lock'"
         wait_until(lambda: sql(dsn, waiting), 20 * SLOWNESS, what="a publish that waits inside PostgreSQL")

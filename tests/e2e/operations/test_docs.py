@@ -56,7 +56,7 @@ class Checkout:
         wait_until(
             lambda: sql(
                 self.dsn,
-                """SELECT FROM pgcursus.outbox_records
+                """SELECT FROM pgcursus_internal.outbox_records
                                              UNION ALL
                                             SELECT FROM pg_stat_activity
                                              WHERE datname = current_database() AND state LIKE 'idle in transaction%'""",
@@ -155,7 +155,7 @@ def test_the_statements_of_the_security_guide_leave_a_working_broker(start_broke
     page = (DOCS / "operations/security.md").read_text()
     sql(
         database,
-        re.search(r"(?s)DO \$\$.*?END \$\$;", page)[0] + re.search("`(UPDATE pgcursus.cluster_settings .*?)`", page)[1],
+        re.search(r"(?s)DO \$\$.*?END \$\$;", page)[0] + re.search("`(UPDATE pgcursus_internal.cluster_settings .*?)`", page)[1],
     )
     sql(database, "CREATE ROLE security_admin;" + "".join(re.findall("GRANT .* TO security_admin;", page)))
     with pytest.raises(RuntimeError, match="permission denied"):

@@ -150,7 +150,7 @@ def test_a_broker_advances_the_high_watermark_of_its_own_appends(replicated, sta
         producer.produce("b", acks=1)
         producer.produce("c")
         assert values(consumer.fetch(offset)) == ["a", "b", "c"], "acks=all covers all earlier records at once"
-    assert int(sql(dsn, "SELECT count(*) FROM pgcursus.high_watermarks")[0][0]) <= 2
+    assert int(sql(dsn, "SELECT count(*) FROM pgcursus_internal.high_watermarks")[0][0]) <= 2
 
 
 def test_the_high_watermark_does_not_fall_in_a_failover(pair, start_broker):
@@ -259,7 +259,7 @@ def test_cleanup_stops_at_the_high_watermark(replicated, start_broker, config):
         for end in range(2, 8):
             partition.produce("unreplicated", key="k", acks=1)
             wait_until(
-                lambda: sql(dsn, "SELECT measured_offset FROM pgcursus.cleaner_states") == [[str(end)]],
+                lambda: sql(dsn, "SELECT measured_offset FROM pgcursus_internal.cleaner_states") == [[str(end)]],
                 what="a cleanup pass",
             )
         assert partition.list_offset()["offset"] == 1
@@ -314,7 +314,7 @@ def test_an_aggregate_proof_stops_at_the_high_watermark(replicated, start_broker
             " event_type => 'x', payload => 'v'::text, event_id => 'e', producer_id => 'p', sequence => 1, producer_epoch => 0)",
         )
     assert sql(
-        dsn, "SELECT proof_hwm, status FROM pgcursus.topic_definitions, pgcursus.aggregate_proof(log_id, 0, 'k', NULL)"
+        dsn, "SELECT proof_hwm, status FROM pgcursus_internal.topic_definitions, pgcursus_internal.aggregate_proof(log_id, 0, 'k', NULL)"
     ) == [["0", "not_found"]]
 
 
@@ -434,7 +434,7 @@ def test_a_consumer_of_a_truncated_topic_learns_that_its_epoch_ended_at_offset_0
     deployment.freeze(broker)
     sql(
         database,
-        "SELECT pgcursus.truncate_topic('t', 1);"
+        "SELECT pgcursus_internal.truncate_topic('t', 1);"
         "SELECT pgcursus.publish_now('t', key => 'k', payload => 'new-' || n) FROM generate_series(1, 3) n",
     )
     deployment.thaw(broker)
@@ -487,7 +487,7 @@ def test_a_restored_dump_has_a_later_epoch_than_its_origin_ever_had(cluster, dat
     lost_epoch = partition.epoch()
     assert [batch["leader_epoch"] for batch in partition.fetch()["records"]] == [0, lost_epoch]
     wait_until(
-        lambda: sql(database, "SELECT clock_timestamp() - max(began_at) > '1 s' FROM pgcursus.log_epochs") == [["t"]],
+        lambda: sql(database, "SELECT clock_timestamp() - max(began_at) > '1 s' FROM pgcursus_internal.log_epochs") == [["t"]],
         what="the next second, which is the unit of epochs",
     )
 

@@ -45,7 +45,7 @@ def test_a_broker_frozen_in_the_middle_of_a_transaction_loses_all_its_locks(data
         producer.publish("t", b"x" * (16 << 20), 1, acks="all")
         with SqlSession(database) as blocker:
             # More than the sockets hold, in both directions, so that neither transfer can finish.
-            blocker.run("BEGIN; LOCK TABLE pgcursus.record_batches")
+            blocker.run("BEGIN; LOCK TABLE pgcursus_internal.record_batches")
             batch = crs2.Batch("t", 0, records=[crs2.Record(b"y" * (1 << 20))] * 24)
             producer.send_payload("PUBLISH", crs2.encode_batch(batch))
             consumer.send("CONSUME", dict(topic="t", partition=1, offset=0, member="m"))
@@ -80,9 +80,9 @@ def test_a_broker_frozen_in_the_middle_of_a_transaction_loses_all_its_locks(data
 
 def test_a_frozen_migrator_loses_its_locks_and_starts_over(database, start_broker):
     migrate(database)
-    sql(database, "DELETE FROM pgcursus.schema_files")
+    sql(database, "DELETE FROM pgcursus_internal.schema_files")
     with SqlSession(database) as blocker:
-        blocker.run("BEGIN; LOCK TABLE pgcursus.schema_files IN SHARE MODE")
+        blocker.run("BEGIN; LOCK TABLE pgcursus_internal.schema_files IN SHARE MODE")
         frozen = start_broker(database, wait=False)
         wait_until(
             lambda: "is blocked by another transaction" in frozen.log_text(), what="a migration that has the lock"

@@ -18,7 +18,7 @@ def run(*arguments, **environment):
 
 
 def version_of(dsn):
-    return sql(dsn, "SELECT max(version), count(*) FROM pgcursus.schema_migrations")[0]
+    return sql(dsn, "SELECT max(version), count(*) FROM pgcursus_internal.schema_migrations")[0]
 
 
 def test_migrate_prepares_a_database_and_may_be_repeated(database):
@@ -58,7 +58,7 @@ def test_a_node_that_waits_for_the_schema_stops_at_once_and_reloads_later(start_
 
 def test_a_node_refuses_a_schema_newer_than_itself(database):
     assert run("migrate", "--database", database).returncode == 0
-    sql(database, "INSERT INTO pgcursus.schema_migrations (version, name, checksum) VALUES (9999, 'future', 'x')")
+    sql(database, "INSERT INTO pgcursus_internal.schema_migrations (version, name, checksum) VALUES (9999, 'future', 'x')")
     for arguments in (("migrate",), (), ("--no-migrate",)):
         done = run(*arguments, "--database", database, "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0")
         assert done.returncode not in (0, -6, -11)
@@ -93,7 +93,7 @@ def test_payloads_stay_out_of_postgresql_s_log(start_broker, cluster, database):
         client.call("CREATE", topic="t", partitions=1)
         client.publish("t", "a secret")
     log = (cluster.directory / "data" / "server.log").read_text()
-    assert "pgcursus.append(" in log and b"a secret".hex() not in log
+    assert "pgcursus_internal.append(" in log and b"a secret".hex() not in log
 
 
 def test_an_unknown_setting_is_an_error_that_names_the_nearest(database):

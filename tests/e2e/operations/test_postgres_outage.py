@@ -160,7 +160,7 @@ def test_a_topic_that_waits_to_be_created_outlives_the_configuration_it_came_wit
     broker = start_broker(database, control_connections=1, log_cleanup_policy="compact")
     clients = [broker.client() for _ in range(3)]
     with SqlSession(database) as other:
-        other.run("BEGIN; LOCK TABLE pgcursus.topic_definitions IN ACCESS EXCLUSIVE MODE")
+        other.run("BEGIN; LOCK TABLE pgcursus_internal.topic_definitions IN ACCESS EXCLUSIVE MODE")
         for number, client in enumerate(clients):
             client.send("CREATE", dict(topic=f"t{number}"))
         waiting = "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query ~ 'create_topic'"

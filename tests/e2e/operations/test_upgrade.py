@@ -24,10 +24,10 @@ RELEASE_DUMPS = sorted(ROOT.glob("tests/vectors/schema-*.sql.xz"))
 
 ADDED = {
     "migrations/9000_nothing.sql": "-- Only a later number.\n",
-    "migrations/9001_column.sql": "ALTER TABLE pgcursus.record_batches ADD COLUMN later int;\n",
+    "migrations/9001_column.sql": "ALTER TABLE pgcursus_internal.record_batches ADD COLUMN later int;\n",
     "functions/zz_last.sql": "DO $$ BEGIN ASSERT to_regclass('public.obstacle') IS NULL; END $$;\n",
-    "functions/partition_ends_later.sql": "CREATE OR REPLACE FUNCTION pgcursus.partition_ends(_log_ids bigint[], _partitions int[], _later int)"
-    " RETURNS int LANGUAGE sql SECURITY DEFINER SET search_path = pgcursus, pg_catalog, pg_temp"
+    "functions/partition_ends_later.sql": "CREATE OR REPLACE FUNCTION pgcursus_internal.partition_ends(_log_ids bigint[], _partitions int[], _later int)"
+    " RETURNS int LANGUAGE sql SECURITY DEFINER SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp"
     " AS 'SELECT _later';\n",
 }
 
@@ -73,7 +73,7 @@ def test_an_upgrade_is_all_or_nothing_and_old_nodes_go_on(start_broker, database
     brokers = [start_broker(database) for _ in range(2)]
     with brokers[0].client() as client:
         client.call("CREATE", topic="t", partitions=2)
-    history = "SELECT * FROM pgcursus.schema_migrations ORDER BY version"
+    history = "SELECT * FROM pgcursus_internal.schema_migrations ORDER BY version"
     before = sql(database, history)
     with Load(brokers, "t", 2) as load:
         load.wait_for_acks(20)

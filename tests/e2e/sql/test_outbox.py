@@ -45,7 +45,7 @@ def test_a_published_record_wakes_consumers_of_every_node(database, start_broker
                 assert [r.payload for r in client.response(request).batch.records] == [b"record %d" % number]
             if number == 1:
                 wait_until(
-                    lambda: sql(database, "SELECT last_value FROM pgcursus.outbox_relay_idle") == [["1"]],
+                    lambda: sql(database, "SELECT last_value FROM pgcursus_internal.outbox_relay_idle") == [["1"]],
                     what="a drainer that rests",
                 )
 
@@ -98,7 +98,7 @@ def test_the_delay_is_the_age_of_the_oldest_staged_record(database, start_broker
         holder.run("BEGIN; SELECT pgcursus.publish_now('t', 'k', 'first')")
         sql(
             database,
-            "SELECT pgcursus.publish('t', 'k', 'old'); UPDATE pgcursus.outbox_records SET staged_at = now() - '1 hour'::interval",
+            "SELECT pgcursus.publish('t', 'k', 'old'); UPDATE pgcursus_internal.outbox_records SET staged_at = now() - '1 hour'::interval",
         )
         broker = start_broker(database)
         wait_until(lambda: broker.metric("pgcursus_outbox_delay_seconds") >= 3600, what="a delay older than the broker")
@@ -107,7 +107,7 @@ def test_the_delay_is_the_age_of_the_oldest_staged_record(database, start_broker
     # As if it were loaded from a dump while the broker runs.
     sql(
         database,
-        "BEGIN; SELECT pgcursus.publish('t', 'k', 'foreign'); UPDATE pgcursus.outbox_records SET xid = '9000000000'; COMMIT",
+        "BEGIN; SELECT pgcursus.publish('t', 'k', 'foreign'); UPDATE pgcursus_internal.outbox_records SET xid = '9000000000'; COMMIT",
     )
     with broker.client() as client:
         wait_until(
@@ -179,7 +179,7 @@ def test_records_are_moved_once_and_in_order_while_nodes_die(database, start_bro
         stop.set()
         for publisher in publishers:
             publisher.join(60 * harness.SLOWNESS)
-    wait_until(lambda: sql(database, "SELECT count(*) FROM pgcursus.outbox_records") == [["0"]], what="all moved")
+    wait_until(lambda: sql(database, "SELECT count(*) FROM pgcursus_internal.outbox_records") == [["0"]], what="all moved")
     rows = sql(database, "SELECT partition, convert_from(payload, 'UTF8') FROM pgcursus.records ORDER BY 1, \"offset\"")
     assert sorted(payload for _, payload in rows) == sorted(payload for list_ in committed for payload in list_)
     last_seen = {}

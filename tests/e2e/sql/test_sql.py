@@ -184,8 +184,8 @@ def test_the_writer_role_may_publish_and_the_reader_may_read_and_no_more(shared,
     assert sql(shared.dsn, "SET ROLE pgcursus_reader; SELECT count(*) >= 1 FROM pgcursus.records") == [["t"]]
     for role, text in (
         ("reader", f"SELECT pgcursus.publish_now('{topic}', NULL, 'x'::bytea)"),
-        ("reader", "DELETE FROM pgcursus.record_batches"),
-        ("writer", "INSERT INTO pgcursus.schema_files VALUES ('x', 'y')"),
+        ("reader", "DELETE FROM pgcursus_internal.record_batches"),
+        ("writer", "INSERT INTO pgcursus_internal.schema_files VALUES ('x', 'y')"),
     ):
         with pytest.raises(RuntimeError, match="permission denied"):
             sql(shared.dsn, f"SET ROLE pgcursus_{role}; {text}")

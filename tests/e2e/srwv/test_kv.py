@@ -161,13 +161,13 @@ def test_who_lists_a_large_bucket_leaves_a_session_for_others(broker, first, mak
     bucket = make_bucket()
     sql(
         broker.dsn,
-        "INSERT INTO pgcursus.kv_entries (bucket_id, revision, created_at, operation, key, value)"
+        "INSERT INTO pgcursus_internal.kv_entries (bucket_id, revision, created_at, operation, key, value)"
         " SELECT b.bucket_id, n, now(), 0, convert_to(n::text, 'UTF8'), ''"
-        f" FROM pgcursus.kv_buckets b, generate_series(1, 100000) n WHERE b.name = '{bucket}'",
+        f" FROM pgcursus_internal.kv_buckets b, generate_series(1, 100000) n WHERE b.name = '{bucket}'",
     )
     for _ in range(6):
         first.begin("kv_list_keys", bucket=bucket)
     busy = (
-        "SELECT count(*) FROM pg_stat_activity WHERE state = 'active' AND query LIKE '/* broker %pgcursus.list_keys%'"
+        "SELECT count(*) FROM pg_stat_activity WHERE state = 'active' AND query LIKE '/* broker %pgcursus_internal.list_keys%'"
     )
     assert max(sql(broker.dsn, (busy + ";\n") * 50)) == ["1"]

@@ -131,7 +131,7 @@ def test_aborts_that_discard_records_are_logged_and_counted(database, start_brok
         client.call("end_txn", commit=True, **begin(client, "replaced"))
         begin(client, "late")
         put(client, "t", b"discarded")
-    sql(database, "UPDATE pgcursus.transaction_states SET deadline = now() WHERE state = 'open'")
+    sql(database, "UPDATE pgcursus_internal.transaction_states SET deadline = now() WHERE state = 'open'")
     wait_until(lambda: counts()[1], what="the timeout")
     assert counts() == [1, 1]
     assert [
@@ -178,7 +178,7 @@ def test_what_is_wrong_with_a_transaction_is_told(broker, first, topic, new_name
     assert errors(first.call("txn_offset_commit", **session, **stage(-1, topic, group))) == [[8]]
 
     put(first, topic, b"late")
-    sql(broker.dsn, f"UPDATE pgcursus.transaction_states SET deadline = now() WHERE transactional_id = '{name}'")
+    sql(broker.dsn, f"UPDATE pgcursus_internal.transaction_states SET deadline = now() WHERE transactional_id = '{name}'")
     assert first.error_code("produce", topic=topic, records=[(None, b"later")]) == TIMED_OUT
     assert first.error_code("end_txn", commit=True, **session) == TIMED_OUT
     assert first.call("end_txn", commit=False, **session) == {"error_code": 0}, "its owner has heard"
@@ -278,7 +278,7 @@ def test_what_is_wrong_with_a_cross_topic_transaction_is_told(broker, first, mak
     first.call("cross_topic_txn_abort", transaction_id=aborted)
     assert first.error_code("cross_topic_txn_commit", transaction_id=aborted) == 101
     write(first, transaction, topic, b"x")
-    sql(broker.dsn, f"UPDATE pgcursus.srwv_transactions SET deadline = now() WHERE transaction_id = '{transaction}'")
+    sql(broker.dsn, f"UPDATE pgcursus_internal.srwv_transactions SET deadline = now() WHERE transaction_id = '{transaction}'")
     assert first.error_code("cross_topic_txn_add_write", transaction_id=transaction, topic=topic, value=b"") == 102
     assert first.error_code("cross_topic_txn_commit", transaction_id=transaction) == 102
     assert seen(first, topic) == []

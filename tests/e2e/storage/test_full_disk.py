@@ -74,11 +74,11 @@ def retrying_producer(broker):
 
 
 TRIM = (
-    "SELECT pgcursus.trim_partitions(ARRAY[log_id], '{{0}}', ARRAY[{}]) FROM pgcursus.partitions WHERE topic = 'large'"
+    "SELECT pgcursus_internal.trim_partitions(ARRAY[log_id], '{{0}}', ARRAY[{}]) FROM pgcursus.partitions WHERE topic = 'large'"
 )
 REMOVALS = {
-    "delete": "SELECT pgcursus.delete_topic('large', false)",
-    "truncate": "SELECT pgcursus.truncate_topic('large', 1)",
+    "delete": "SELECT pgcursus_internal.delete_topic('large', false)",
+    "truncate": "SELECT pgcursus_internal.truncate_topic('large', 1)",
     "delete_records": TRIM.format("end_offset"),
     "delete_records_within_a_batch": TRIM.format("end_offset - 1"),
 }
@@ -98,7 +98,7 @@ def test_removing_a_topic_s_records_frees_a_full_disk(small_database, start_brok
     # VACUUM would give the deleted rows' space to the retrying producer, and leave too many records to move.
     sql(
         small_database,
-        "ALTER TABLE pgcursus.record_batches_1 SET (autovacuum_enabled = off, toast.autovacuum_enabled = off)",
+        "ALTER TABLE pgcursus_internal.record_batches_1 SET (autovacuum_enabled = off, toast.autovacuum_enabled = off)",
     )
     # PostgreSQL may refuse a new session on a full disk.
     with broker.client() as client, SqlSession(small_database) as administrator:
@@ -115,7 +115,7 @@ def test_removing_a_topic_s_records_frees_a_full_disk(small_database, start_brok
         wait_until(lambda: publish(client, "tiny", 100000), what="an append")
         assert [r.offset for r in client.consume_all("tiny", 0, 0)] == list(range(acknowledged + 2))
     wait_until(
-        lambda: sql(small_database, "SELECT pg_relation_size(to_regclass('pgcursus.disk_reserve'))")
+        lambda: sql(small_database, "SELECT pg_relation_size(to_regclass('pgcursus_internal.disk_reserve'))")
         == [[str(2 << 20)]],
         what="a new reserve",
     )

@@ -46,9 +46,9 @@ def leave_a_removed_log(broker, records=50):
         broker.dsn,
         """
         BEGIN;
-        INSERT INTO pgcursus.removed_logs (log_id, partition_count)
-          SELECT log_id, partition_count FROM pgcursus.topic_definitions WHERE name = 'gone' RETURNING log_id;
-        DELETE FROM pgcursus.topic_definitions WHERE name = 'gone';
+        INSERT INTO pgcursus_internal.removed_logs (log_id, partition_count)
+          SELECT log_id, partition_count FROM pgcursus_internal.topic_definitions WHERE name = 'gone' RETURNING log_id;
+        DELETE FROM pgcursus_internal.topic_definitions WHERE name = 'gone';
         COMMIT;""",
     )[0][0]
 
@@ -57,9 +57,9 @@ def rows_of_log(dsn, log):
     return int(
         sql(
             dsn,
-            f"""SELECT (SELECT count(*) FROM pgcursus.record_batches WHERE log_id = {log})
-                                 + (SELECT count(*) FROM pgcursus.partition_states WHERE log_id = {log})
-                                 + (SELECT count(*) FROM pgcursus.removed_logs)""",
+            f"""SELECT (SELECT count(*) FROM pgcursus_internal.record_batches WHERE log_id = {log})
+                                 + (SELECT count(*) FROM pgcursus_internal.partition_states WHERE log_id = {log})
+                                 + (SELECT count(*) FROM pgcursus_internal.removed_logs)""",
         )[0][0]
     )
 
@@ -113,8 +113,8 @@ def test_a_step_that_fails_is_counted_named_and_tried_again(brokers):
         client.call("CREATE", topic="alive", partitions=1)
     sql(
         leader.dsn,
-        "INSERT INTO pgcursus.removed_logs (log_id, partition_count)"
-        " SELECT log_id, 1 FROM pgcursus.topic_definitions WHERE name = 'alive'",
+        "INSERT INTO pgcursus_internal.removed_logs (log_id, partition_count)"
+        " SELECT log_id, 1 FROM pgcursus_internal.topic_definitions WHERE name = 'alive'",
     )
     wait_until(
         lambda: (metric(leader, "pgcursus_housekeeping_errors_total", "removed_logs") or 0) >= 2, 10 * harness.SLOWNESS
@@ -122,9 +122,9 @@ def test_a_step_that_fails_is_counted_named_and_tried_again(brokers):
     assert any(e["message"] == "a housekeeping step failed" and e["task"] == "removed_logs" for e in leader.events())
     with other.client() as client:
         client.publish("alive", b"still here")
-    sql(leader.dsn, "DELETE FROM pgcursus.topic_definitions WHERE name = 'alive'")
+    sql(leader.dsn, "DELETE FROM pgcursus_internal.topic_definitions WHERE name = 'alive'")
     wait_until(
-        lambda: sql(leader.dsn, "SELECT count(*) FROM pgcursus.record_batches") == [["0"]],
+        lambda: sql(leader.dsn, "SELECT count(*) FROM pgcursus_internal.record_batches") == [["0"]],
         10 * harness.SLOWNESS,
         what="the step that succeeds at last",
     )

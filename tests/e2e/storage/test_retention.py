@@ -144,7 +144,7 @@ def test_a_partition_that_lost_everything_knows_its_end_its_producers_and_its_co
         assert client.consume(topic, 0, 5).records == []
         assert sql(database, "SELECT committed, lag FROM pgcursus.group_lag WHERE \"group\" = 'g'") == [["2", "0"]]
         wait_until(
-            lambda: sql(database, "SELECT sum(record_count) FROM pgcursus.record_batches") == [["0"]],
+            lambda: sql(database, "SELECT sum(record_count) FROM pgcursus_internal.record_batches") == [["0"]],
             30 * harness.SLOWNESS,
             what="removal of the rows",
         )
@@ -265,7 +265,7 @@ def test_nothing_that_is_retained_is_lost_while_the_keeper_dies(brokers, new_nam
             wait_until(
                 lambda: sql(
                     other.dsn,
-                    "SELECT count(*) FROM pgcursus.cleaner_states u JOIN pgcursus.partition_states p"
+                    "SELECT count(*) FROM pgcursus_internal.cleaner_states u JOIN pgcursus_internal.partition_states p"
                     " USING (log_id, partition) WHERE u.closed_bytes + u.active_bytes > 2000"
                     " AND u.closed_bytes > 0",
                 )
@@ -304,7 +304,7 @@ def test_small_rows_that_outlive_their_slice_are_merged_and_no_client_can_tell(d
         before = responses(broker)
         assert numbers(before[0]) == list(range(7, 30)) and all(before)
         client.publish_batch(Batch("passing", records=[Record(os.urandom(1 << 18)) for _ in range(5)]))
-        wait_until(lambda: sql(database, "SELECT pgcursus.newest_batches_table()") == [["2"]], what="the next slice")
+        wait_until(lambda: sql(database, "SELECT pgcursus_internal.newest_batches_table()") == [["2"]], what="the next slice")
         client.call("DELETE", topic="passing")
-    wait_until(lambda: sql(database, "SELECT record_count FROM pgcursus.record_batches") == [["30"]], what="one row")
+    wait_until(lambda: sql(database, "SELECT record_count FROM pgcursus_internal.record_batches") == [["30"]], what="one row")
     assert responses(start_broker(database)) == before

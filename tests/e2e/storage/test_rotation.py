@@ -8,7 +8,7 @@ import harness
 from harness import SqlSession, dsn_with, sql, wait_until
 
 OLD_SNAPSHOT = "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT pg_export_snapshot()"
-LOG = "(SELECT log_id FROM pgcursus.topic_definition('kept'))"
+LOG = "(SELECT log_id FROM pgcursus_internal.topic_definition('kept'))"
 # Each finds 3 in a snapshot from before the records have moved.
 READERS = [
     "SELECT count(*) FROM pgcursus.read('kept', 0)",
@@ -17,7 +17,7 @@ READERS = [
     "SELECT count(*) FROM pgcursus.records('kept')",
     "SELECT count(*) FROM pgcursus.read_stream('kept', 'k')",
     "SELECT pgcursus.offset_at('kept', 0, 'infinity')",
-    f"SELECT count(base_offset) FROM pgcursus.fetch_batches({LOG}, 0, 0, 9, 999)",
+    f"SELECT count(base_offset) FROM pgcursus_internal.fetch_batches({LOG}, 0, 0, 9, 999)",
     "SELECT count(*) FROM pgcursus.records",
     "SELECT max(version) FROM pgcursus.streams WHERE last_event_at IS NOT NULL",
     "SELECT end_offset FROM pgcursus.partitions",
@@ -66,9 +66,9 @@ def source(primary):
 
 def advance_rotation(dsn):
     """Runs the steps of slice 1 as far as they go, and returns its state."""
-    step = """UPDATE pgcursus.storage_tables SET due_at = '-infinity' WHERE due_at < 'infinity';
-              SELECT FROM pgcursus.maintain_storage_tables(1e9::bigint, 0, 168, -1, 1e9::bigint, 1e9::bigint);"""
-    return sql(dsn, step * 10 + "SELECT state FROM pgcursus.storage_tables WHERE slice = 1")[-1][0]
+    step = """UPDATE pgcursus_internal.storage_tables SET due_at = '-infinity' WHERE due_at < 'infinity';
+              SELECT FROM pgcursus_internal.maintain_storage_tables(1e9::bigint, 0, 168, -1, 1e9::bigint, 1e9::bigint);"""
+    return sql(dsn, step * 10 + "SELECT state FROM pgcursus_internal.storage_tables WHERE slice = 1")[-1][0]
 
 
 def replica_of(dsn, standby):
@@ -125,7 +125,7 @@ def test_a_standby_with_feedback_keeps_its_records(primary, standby, source, slo
         replica_of(source, standby)
         assert results(reader) == ["3"] * len(READERS)
         dump = subprocess.run(
-            ["pg_dump", "--snapshot", snapshot, "--inserts", "-a", "-t", "pgcursus.record_batches*", replica],
+            ["pg_dump", "--snapshot", snapshot, "--inserts", "-a", "-t", "pgcursus_internal.record_batches*", replica],
             check=True,
             capture_output=True,
             text=True,

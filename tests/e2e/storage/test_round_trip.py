@@ -441,8 +441,8 @@ def delete_records(broker, log):
     """Cuts the log in the middle of a stored row, and returns the records that remain."""
     [[offset]] = sql(
         broker.dsn,
-        f"""SELECT min(b.base_offset) + 1 FROM pgcursus.record_batches b
-                                       JOIN pgcursus.topic_definition('{log.topic}') USING (log_id) WHERE b.record_count > 2""",
+        f"""SELECT min(b.base_offset) + 1 FROM pgcursus_internal.record_batches b
+                                       JOIN pgcursus_internal.topic_definition('{log.topic}') USING (log_id) WHERE b.record_count > 2""",
     )
     with contextlib.closing(kafka_wire.Client(broker.listen)) as kafka:
         response = kafka.call(
@@ -473,7 +473,7 @@ def test_records_come_back_after_their_rows_were_moved_merged_and_cut(database, 
     )
     log = Log(broker, "kept").fill()
     wait_until(
-        lambda: sql(database, "SELECT max(measured_offset) > %d FROM pgcursus.cleaner_states" % max(log.records))
+        lambda: sql(database, "SELECT max(measured_offset) > %d FROM pgcursus_internal.cleaner_states" % max(log.records))
         == [["t"]],
         what="the segment, within which rows are merged",
     )
@@ -482,10 +482,10 @@ def test_records_come_back_after_their_rows_were_moved_merged_and_cut(database, 
         client.publish_batch(
             crs2client.Batch("passing", records=[crs2client.Record(os.urandom(1 << 18)) for _ in range(5)])
         )
-        wait_until(lambda: sql(database, "SELECT pgcursus.newest_batches_table()") == [["2"]], what="the next slice")
+        wait_until(lambda: sql(database, "SELECT pgcursus_internal.newest_batches_table()") == [["2"]], what="the next slice")
         client.call("DELETE", topic="passing")
     wait_until(
-        lambda: sql(database, "SELECT 1 FROM pgcursus.record_batches WHERE append_delays IS NOT NULL"),
+        lambda: sql(database, "SELECT 1 FROM pgcursus_internal.record_batches WHERE append_delays IS NOT NULL"),
         30 * SLOWNESS,
         what="merged rows",
     )
@@ -502,7 +502,7 @@ def test_records_come_back_after_compaction(database, start_broker):
         tail_cache_bytes=0,
     )
     log = Log(broker, "latest", "compact").fill(rounds=3)
-    sql(database, "SELECT pgcursus.compact_logs(0.001, 1, 604800000);" * 200)
+    sql(database, "SELECT pgcursus_internal.compact_logs(0.001, 1, 604800000);" * 200)
     left = offsets_in(broker, log.topic)
     newest = {record.key: offset for offset, record in sorted(log.records.items())}
     assert set(newest.values()) <= set(left) and len(left) < len(log.records) / 2

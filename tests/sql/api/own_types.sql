@@ -20,7 +20,7 @@ SELECT pgcursus.publish('t', x, x), pgcursus.publish('t', x, 'mallory'),
        pgcursus.kv_put('b', 'k', x)
   FROM pg_temp.traps, pgcursus.publish_batch_now('t', ARRAY[x], ARRAY[x]) \g /dev/null
 RESET ROLE;
-SET search_path = pgcursus, public;
+SET search_path = pgcursus_internal, pgcursus, public;
 SELECT pg_temp.drain() \g /dev/null
 SELECT is(array_agg(text_of(r.key) || ' ' || r.payload_text), array_fill('mallory mallory'::text, '{9}'),
           'casts_run_as_who_publishes')

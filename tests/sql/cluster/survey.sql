@@ -7,30 +7,30 @@ SELECT count(*) FROM pg_temp.create_topic('a', 2) \g /dev/null
 SELECT count(*) FROM pg_temp.create_topic('b', 1) \g /dev/null
 SELECT count(pg_temp.append('a', ARRAY['0123456789', '0123456789'])) FROM generate_series(1, 3) \g /dev/null
 SELECT count(*) FROM pg_temp.append('b', ARRAY['x']) \g /dev/null
-SELECT pgcursus.register_group('g', 'topic', 'a') \g /dev/null
+SELECT pgcursus_internal.register_group('g', 'topic', 'a') \g /dev/null
 
-SELECT results_eq($$SELECT "group", topic, partition, lag, total FROM pgcursus.group_lag_stats(10)$$,
+SELECT results_eq($$SELECT "group", topic, partition, lag, total FROM pgcursus_internal.group_lag_stats(10)$$,
                   $$VALUES ('g', 'a', 0, 6::bigint, 2::bigint), ('g', 'a', 1, 0, 2)$$,
                   'a_group_that_has_never_committed_lags_by_everything');
-UPDATE pgcursus.record_batches SET appended_at = clock_timestamp() - (6 - base_offset) * interval '1 hour';
+UPDATE pgcursus_internal.record_batches SET appended_at = clock_timestamp() - (6 - base_offset) * interval '1 hour';
 SELECT pgcursus.commit_offset('g', 'a', 0, 3) \g /dev/null
-SELECT results_eq('SELECT lag, round(waits_seconds / 3600) FROM pgcursus.group_lag_stats(10)',
+SELECT results_eq('SELECT lag, round(waits_seconds / 3600) FROM pgcursus_internal.group_lag_stats(10)',
                   $$VALUES (3::bigint, 4::float8), (0, 0)$$,
                   'the_wait_is_that_of_the_first_record_not_read');
-SELECT results_eq('SELECT partition, total FROM pgcursus.group_lag_stats(1)', 'VALUES (0, 2::bigint)',
+SELECT results_eq('SELECT partition, total FROM pgcursus_internal.group_lag_stats(1)', 'VALUES (0, 2::bigint)',
                   'where_there_are_too_many_those_that_lag_most_are_shown');
 
-SELECT results_eq('SELECT topic, partitions, records, bytes, record_bytes FROM pgcursus.topic_size_stats()',
+SELECT results_eq('SELECT topic, partitions, records, bytes, record_bytes FROM pgcursus_internal.topic_size_stats()',
                   $$VALUES ('a', 2, 6::bigint, 60::bigint, 10::float8), ('b', 1, 1, 1, 1)$$,
                   'what_retention_has_not_counted_is_estimated_by_the_last_row');
-SELECT count(*) FROM pgcursus.retain_logs(168, -1, 1 << 30, 604800000) \g /dev/null
+SELECT count(*) FROM pgcursus_internal.retain_logs(168, -1, 1 << 30, 604800000) \g /dev/null
 SELECT count(*) FROM pg_temp.append('a', ARRAY['01234']) \g /dev/null
-SELECT results_eq('SELECT records, bytes FROM pgcursus.topic_size_stats() LIMIT 1', $$VALUES (7::bigint, 65::bigint)$$,
+SELECT results_eq('SELECT records, bytes FROM pgcursus_internal.topic_size_stats() LIMIT 1', $$VALUES (7::bigint, 65::bigint)$$,
                   'and_added_to_what_it_has');
 
 SELECT ok(connections >= 1 AND connections_maximum > connections AND database_bytes > 1000000
           AND standby_delay_seconds = 0 AND slot_bytes = 0, 'the_server_tells_how_much_of_it_is_in_use')
-  FROM pgcursus.postgresql_stats();
+  FROM pgcursus_internal.postgresql_stats();
 
 SELECT * FROM finish();
 ROLLBACK;

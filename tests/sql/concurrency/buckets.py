@@ -7,7 +7,7 @@ import sys
 from sessions import Session, equal, finish, ok, psql, wait_until_blocked
 
 psql("SELECT pgcursus.create_bucket('a', 9), pgcursus.create_bucket('b')")
-NODE = "SELECT status, first_revision FROM pgcursus.change_bucket('{}', '{{k}}', '{{node}}', '{{0}}', 20)"
+NODE = "SELECT status, first_revision FROM pgcursus_internal.change_bucket('{}', '{{k}}', '{{node}}', '{{0}}', 20)"
 
 with Session() as one, Session() as two, Session() as node:
     one.run("BEGIN; SELECT pgcursus.kv_put('a', 'k', 'one')")
@@ -35,12 +35,12 @@ with Session() as one, Session() as two, Session() as node:
     node.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM pgcursus.kv")
     one.run("SELECT pgcursus.kv_put('a', 'l', ''), pgcursus.kv_purge('a', 'l'), pgcursus.kv_put('a', 'k', 'three')")
     one.run(
-        "UPDATE pgcursus.kv_entries SET created_at = created_at - interval '2 minutes'; SELECT pgcursus.trim_buckets()"
+        "UPDATE pgcursus_internal.kv_entries SET created_at = created_at - interval '2 minutes'; SELECT pgcursus_internal.trim_buckets()"
     )
     equal(
         one.run(
-            "SELECT string_agg(revision::text, ' ' ORDER BY revision) FROM pgcursus.kv_entries"
-            " WHERE bucket_id = (SELECT bucket_id FROM pgcursus.kv_buckets WHERE name = 'a')"
+            "SELECT string_agg(revision::text, ' ' ORDER BY revision) FROM pgcursus_internal.kv_entries"
+            " WHERE bucket_id = (SELECT bucket_id FROM pgcursus_internal.kv_buckets WHERE name = 'a')"
         ),
         "1 2 5",
         "a_purge_has_gone",

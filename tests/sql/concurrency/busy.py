@@ -7,7 +7,7 @@ import sys
 from sessions import Session, append, create_topic, equal, finish, ok, psql, wait_until_blocked
 
 psql(create_topic("t", "_partitions => 4; _event_sourcing => true"))
-log_id = psql("SELECT log_id FROM pgcursus.topic_definition('t')")
+log_id = psql("SELECT log_id FROM pgcursus_internal.topic_definition('t')")
 
 
 def add(partition, payload="x"):
@@ -46,9 +46,9 @@ with Session() as holder, Session() as node, Session() as waiter, Session() as o
     holder.run("ROLLBACK")
 
     # A transaction that is being changed.
-    epoch = psql("SELECT producer_epoch FROM pgcursus.init_producer_id('tx', 100000, 200)")
-    producer = psql("SELECT producer_id FROM pgcursus.producers")
-    psql(f"SELECT * FROM pgcursus.begin_transaction('tx', '{producer}', {epoch}, 60000)")
+    epoch = psql("SELECT producer_epoch FROM pgcursus_internal.init_producer_id('tx', 100000, 200)")
+    producer = psql("SELECT producer_id FROM pgcursus_internal.producers")
+    psql(f"SELECT * FROM pgcursus_internal.begin_transaction('tx', '{producer}', {epoch}, 60000)")
     holder.run("BEGIN; SELECT lock_changes('{tx}', '{}', '{}')")
     node.run("BEGIN")
     equal(node.run(add_transactional(epoch, 1, 3)), "20", "a_transaction_that_is_being_changed_is_not_waited_for")

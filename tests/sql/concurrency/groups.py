@@ -11,25 +11,25 @@ psql("SELECT pgcursus.publish_now('t', NULL, 'x', p) FROM generate_series(0, 3) 
 
 
 def join(name, group="g"):
-    return f"SELECT max(generation) FROM pgcursus.join_group('{group}', '{name}', 't', 30000)"
+    return f"SELECT max(generation) FROM pgcursus_internal.join_group('{group}', '{name}', 't', 30000)"
 
 
 def member(name, group="g"):
     return psql(
-        "SELECT member_id FROM pgcursus.group_members m JOIN pgcursus.group_definitions g USING (group_id)"
+        "SELECT member_id FROM pgcursus_internal.group_members m JOIN pgcursus_internal.group_definitions g USING (group_id)"
         f" WHERE g.name = '{group}' AND member_id LIKE '{name}-%'"
     )
 
 
 def commit(who, generation, partition, offset, group="g"):
     return (
-        f"SELECT status, code FROM pgcursus.commit_offsets('{group}', 't', '{who}', {generation}, NULL,"
+        f"SELECT status, code FROM pgcursus_internal.commit_offsets('{group}', 't', '{who}', {generation}, NULL,"
         f" ARRAY[{partition}], ARRAY[{offset}::bigint])"
     )
 
 
 def committed(partition, group="g"):
-    return psql(f"SELECT next_offset FROM pgcursus.fetch_offset('{group}', 't', {partition})")
+    return psql(f"SELECT next_offset FROM pgcursus_internal.fetch_offset('{group}', 't', {partition})")
 
 
 psql(join("a"))
@@ -70,46 +70,46 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     # A heartbeat waits for nobody.
     second.run("BEGIN")
     second.run(join("0"))
-    group_id = psql("SELECT group_id FROM pgcursus.group_definitions WHERE name = 'g'")
+    group_id = psql("SELECT group_id FROM pgcursus_internal.group_definitions WHERE name = 'g'")
     equal(
-        first.run(f"SELECT current_generation, is_written FROM pgcursus.record_heartbeats(ARRAY[{group_id}], ARRAY['{a}'])"),
+        first.run(f"SELECT current_generation, is_written FROM pgcursus_internal.record_heartbeats(ARRAY[{group_id}], ARRAY['{a}'])"),
         "4|f",
         "a_heartbeat_does_not_wait_for_a_rebalance",
     )
     second.run("ROLLBACK")
     equal(
-        first.run(f"SELECT current_generation, is_written FROM pgcursus.record_heartbeats(ARRAY[{group_id}], ARRAY['{a}'])"),
+        first.run(f"SELECT current_generation, is_written FROM pgcursus_internal.record_heartbeats(ARRAY[{group_id}], ARRAY['{a}'])"),
         "4|t",
         "and_is_written_when_it_comes_again",
     )
 
     # One that comes at the last moment counts.
     psql(join("z", "late"))
-    psql("UPDATE pgcursus.group_members SET last_heartbeat = '2020-01-01' WHERE member_id LIKE 'z-%'")
+    psql("UPDATE pgcursus_internal.group_members SET last_heartbeat = '2020-01-01' WHERE member_id LIKE 'z-%'")
     first.run(
         "BEGIN; SELECT record_heartbeats(ARRAY[group_id], ARRAY[member_id]) FROM group_members WHERE member_id LIKE 'z-%'"
     )
-    second.send("BEGIN ISOLATION LEVEL READ COMMITTED; SELECT done FROM pgcursus.expire_group_members(600000); COMMIT")
+    second.send("BEGIN ISOLATION LEVEL READ COMMITTED; SELECT done FROM pgcursus_internal.expire_group_members(600000); COMMIT")
     ok(wait_until_blocked(observer, second), "a_sweep_waits_for_a_heartbeat_that_is_being_written")
     first.run("COMMIT")
     equal(second.answer(), "0", "and_its_member_stays")
     psql(
-        "DELETE FROM pgcursus.group_members WHERE member_id LIKE 'z-%'; DELETE FROM pgcursus.group_definitions WHERE name = 'late'"
+        "DELETE FROM pgcursus_internal.group_members WHERE member_id LIKE 'z-%'; DELETE FROM pgcursus_internal.group_definitions WHERE name = 'late'"
     )
 
     # A sweep leaves a group alone that a transaction holds.
     psql(
-        "UPDATE pgcursus.group_members SET last_heartbeat = '2020-01-01'; UPDATE pgcursus.member_heartbeats SET heartbeat_at = '2020-01-01'"
+        "UPDATE pgcursus_internal.group_members SET last_heartbeat = '2020-01-01'; UPDATE pgcursus_internal.member_heartbeats SET heartbeat_at = '2020-01-01'"
     )
     first.run("BEGIN")
     first.run(commit(a, 4, 0, 12))
-    equal(second.run("SELECT done FROM pgcursus.expire_group_members(1000)"), "0", "a_sweep_does_not_wait_for_commits")
+    equal(second.run("SELECT done FROM pgcursus_internal.expire_group_members(1000)"), "0", "a_sweep_does_not_wait_for_commits")
     first.run("COMMIT")
-    equal(second.run("SELECT done FROM pgcursus.expire_group_members(1000)"), "1", "and_finds_the_group_the_next_time")
+    equal(second.run("SELECT done FROM pgcursus_internal.expire_group_members(1000)"), "1", "and_finds_the_group_the_next_time")
 
     # Registration and growth: the group has every partition, whichever comes first.
     second.run("BEGIN")
-    second.run("SELECT pgcursus.register_group('fresh', 'topic', 't')")
+    second.run("SELECT pgcursus_internal.register_group('fresh', 'topic', 't')")
     third.send(create_topic("t", "_partitions => 6"))
     ok(wait_until_blocked(observer, third), "growth_waits_for_a_registration")
     second.run("COMMIT")
@@ -118,7 +118,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
         answer = third.run(create_topic("t", "_partitions => 6"))
     equal(answer, "2", "the_topic_grows")
     equal(
-        psql("SELECT string_agg(partition_counts::text, ' ' ORDER BY name) FROM pgcursus.group_definitions"),
+        psql("SELECT string_agg(partition_counts::text, ' ' ORDER BY name) FROM pgcursus_internal.group_definitions"),
         "{6} {6}",
         "every_group_has_the_new_partitions",
     )
@@ -127,7 +127,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     psql(join("x", "snap"))
     x = member("x", "snap")
     second.run("BEGIN ISOLATION LEVEL REPEATABLE READ")
-    second.run("SELECT count(*) FROM pgcursus.group_definitions")
+    second.run("SELECT count(*) FROM pgcursus_internal.group_definitions")
     psql(join("y", "snap"))
     ok(
         "could not serialize" in second.run(f"SELECT pgcursus.commit_offset('snap', 't', 0, 5, '{x}', 1)"),
@@ -140,7 +140,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     psql("SELECT pgcursus.commit_offset('sql', 't', 0, 1)")
     for isolation in ("READ COMMITTED", "SERIALIZABLE"):
         second.run("BEGIN")
-        second.run("SELECT FROM pgcursus.lock_group('sql')")
+        second.run("SELECT FROM pgcursus_internal.lock_group('sql')")
         first.run(f"BEGIN ISOLATION LEVEL {isolation}")
         first.send("SELECT pgcursus.commit_offset('sql', 't', 0, 2)")
         if isolation == "SERIALIZABLE":
@@ -155,7 +155,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
 
     # A transaction that ends frees the row first: whoever has waited for it is not refused in between.
     second.run("BEGIN")
-    second.run("SELECT pg_advisory_xact_lock(pgcursus.group_lock_key('sql'))")
+    second.run("SELECT pg_advisory_xact_lock(pgcursus_internal.group_lock_key('sql'))")
     first.run("BEGIN ISOLATION LEVEL REPEATABLE READ")
     first.send("SELECT pgcursus.commit_offset('sql', 't', 0, 3)")
     ok(wait_until_blocked(observer, first), "above_read_committed_a_commit_waits_for_the_lock_behind_the_row")
@@ -166,15 +166,15 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     # A member of a group that is being registered again waits at the row as well, and not with the lock in hand.
     psql(
         create_topic("w") + ";" + join("m", "again").replace("'t'", "'w'") + ";"
-        "DELETE FROM pgcursus.group_members m USING pgcursus.group_definitions g"
-        " WHERE m.group_id = g.group_id AND g.name = 'again'; SELECT pgcursus.delete_topic('w', false)"
+        "DELETE FROM pgcursus_internal.group_members m USING pgcursus_internal.group_definitions g"
+        " WHERE m.group_id = g.group_id AND g.name = 'again'; SELECT pgcursus_internal.delete_topic('w', false)"
     )
     second.run("BEGIN")
-    second.run("SELECT FROM pgcursus.group_definitions WHERE name = 'again' FOR UPDATE")
+    second.run("SELECT FROM pgcursus_internal.group_definitions WHERE name = 'again' FOR UPDATE")
     first.run("BEGIN ISOLATION LEVEL REPEATABLE READ")
     first.send("SELECT pgcursus.commit_offset('again', 't', 0, 3, 'm-1', 1)")
     ok(wait_until_blocked(observer, first), "a_commit_to_a_group_that_is_gone_waits_for_the_row")
-    equal(second.run("SELECT pg_try_advisory_xact_lock(pgcursus.group_lock_key('again'))"), "t", "without_the_lock")
+    equal(second.run("SELECT pg_try_advisory_xact_lock(pgcursus_internal.group_lock_key('again'))"), "t", "without_the_lock")
     second.run("ROLLBACK")
     ok("group_not_found" in first.answer(), "and_is_refused_then")
     first.run("ROLLBACK")
@@ -196,8 +196,8 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     ok(wait_until_blocked(observer, second), "a_reset_waits_for_a_commit_in_progress")
     first.run("COMMIT")
     equal(second.answer(), "9|1", "and_counts_it")
-    equal(psql("SELECT * FROM pgcursus.trim_offset_commits()"), "0|f", "trimming_passes_by")
+    equal(psql("SELECT * FROM pgcursus_internal.trim_offset_commits()"), "0|f", "trimming_passes_by")
     second.run("COMMIT")
-    psql("SELECT * FROM pgcursus.trim_offset_commits()")
+    psql("SELECT * FROM pgcursus_internal.trim_offset_commits()")
     equal(committed(0, "sql"), "1", "what_was_set_is_kept")
 finish()

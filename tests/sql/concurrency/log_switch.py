@@ -7,7 +7,7 @@ import sys
 from sessions import Session, append, create_topic, equal, finish, ok, psql, wait_until_blocked
 
 psql(create_topic("t", "_partitions => 1"))
-log = int(psql("SELECT log_id FROM pgcursus.topic_definition('t')"))
+log = int(psql("SELECT log_id FROM pgcursus_internal.topic_definition('t')"))
 new_log = log + 1000
 switch = (
     f"SELECT pg_advisory_xact_lock(partition_lock_key({log}, 0));"

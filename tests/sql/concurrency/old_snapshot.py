@@ -9,7 +9,7 @@ from sessions import Session, create_topic, equal, finish, ok, pages, psql
 psql(create_topic("t", "_partitions => 1"))
 psql(
     """
-SET search_path = pgcursus;
+SET search_path = pgcursus_internal, pgcursus;
 SELECT join_group('g', 'm', 't', 30000);
 CREATE FUNCTION public.begin_one(_id text, _timeout_ms int) RETURNS transaction_result LANGUAGE plpgsql AS $$
 DECLARE
@@ -22,7 +22,7 @@ BEGIN
 END
 $$"""
 )
-GROUP, MEMBER = psql("SELECT group_id, member_id FROM pgcursus.group_members").split("|")
+GROUP, MEMBER = psql("SELECT group_id, member_id FROM pgcursus_internal.group_members").split("|")
 CALLS = {
     "a_heartbeat": f"record_heartbeats('{{{GROUP}}}', '{{{MEMBER}}}')",
     "a_workers_heartbeat": "share_member_heartbeat('q', 'w', 1, NULL, NULL, NULL, NULL, 600000)",

@@ -13,7 +13,7 @@ WORKERS, PARTITIONS, RECORDS = 10, 2, 500  # records in each partition
 
 psql(create_topic("t", f"_partitions => {PARTITIONS}"))
 psql(
-    "SELECT pgcursus.append_record((SELECT log_id FROM pgcursus.topic_definition('t')), p, NULL, concat(p, '-', n)::bytea, NULL,"
+    "SELECT pgcursus_internal.append_record((SELECT log_id FROM pgcursus_internal.topic_definition('t')), p, NULL, concat(p, '-', n)::bytea, NULL,"
     f" NULL, NULL) FROM generate_series(0, {PARTITIONS - 1}) p, generate_series(1, {RECORDS}) n"
 )
 psql("CREATE TABLE results (job text)")

@@ -13,8 +13,8 @@ from sessions import DAEMON, ROOT, create_topic, equal, finish, psql
 TOOL = str(ROOT / "tools" / "private-postgres")
 APPEND = (
     "SELECT status, CASE WHEN status <> 0 THEN current_value END, CASE WHEN status <> 0 THEN expected_value END"
-    " FROM pgcursus.append((SELECT log_id FROM"
-    " pgcursus.topic_definition('{topic}')), NULL, 0, 1, 1, false, true, {minimum}, false, NULL, NULL, NULL, NULL,"
+    " FROM pgcursus_internal.append((SELECT log_id FROM"
+    " pgcursus_internal.topic_definition('{topic}')), NULL, 0, 1, 1, false, true, {minimum}, false, NULL, NULL, NULL, NULL,"
     " '{{a}}', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL)"
 )
 
@@ -45,7 +45,7 @@ def ask_for(names):
 def held_back(names, expected):
     """What append() says of acks=all when the group has looked at the standbys before."""
     ask_for(names)
-    group = "SET synchronous_commit = local; BEGIN; SELECT pgcursus.check_standbys(); " + APPEND + "; ROLLBACK"
+    group = "SET synchronous_commit = local; BEGIN; SELECT pgcursus_internal.check_standbys(); " + APPEND + "; ROLLBACK"
     return settled(lambda: psql(group.format(topic="t", minimum=1), uri).strip(), expected)
 
 
@@ -55,7 +55,7 @@ def compacted(names):
     removed, more = 0, "t"
     while more == "t":
         step = psql(
-            "SET synchronous_commit = local;" " SELECT records, more FROM pgcursus.compact_logs(0.1, 5, 604800000)", uri
+            "SET synchronous_commit = local;" " SELECT records, more FROM pgcursus_internal.compact_logs(0.1, 5, 604800000)", uri
         )
         removed, more = removed + int(step.split("|")[0]), step.split("|")[1]
     return removed

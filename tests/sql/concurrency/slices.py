@@ -14,12 +14,12 @@ CREATE TABLE public.race (who text PRIMARY KEY, done bigint NOT NULL DEFAULT 0, 
 
 CREATE PROCEDURE public.appends(_topic text, _producer text, _count int) LANGUAGE plpgsql AS $$
 DECLARE
-  _log    bigint := (SELECT log_id FROM pgcursus.topic_definition(_topic));
-  _result pgcursus.append_result;
+  _log    bigint := (SELECT log_id FROM pgcursus_internal.topic_definition(_topic));
+  _result pgcursus_internal.append_result;
 BEGIN
   INSERT INTO public.race (who) VALUES (_producer);
   FOR _n IN 1 .. _count LOOP
-    _result := pgcursus.append(_log, NULL, 0, 1, 200, true, false, 1, false, _producer, 1, _n, _n,
+    _result := pgcursus_internal.append(_log, NULL, 0, 1, 200, true, false, 1, false, _producer, 1, _n, _n,
                                ARRAY[convert_to(rpad(_producer || ' ' || _n, 200), 'UTF8')], NULL, NULL, NULL, NULL, NULL,
                                NULL, NULL, NULL, NULL, NULL, NULL);
     UPDATE public.race SET done = _n, problem = CASE WHEN _result.status <> 0 THEN _result::text END
@@ -34,7 +34,7 @@ $$;
 -- Reads on from the earliest offset until the writers have ended: offsets without a hole, each producer's numbers too.
 CREATE PROCEDURE public.reads(_topic text, _reader text, _records int) LANGUAGE plpgsql AS $$
 DECLARE
-  _log      bigint := (SELECT log_id FROM pgcursus.topic_definition(_topic));
+  _log      bigint := (SELECT log_id FROM pgcursus_internal.topic_definition(_topic));
   _next     bigint := 0;
   _seen     jsonb := '{}';
   _ended    boolean := false;
@@ -44,7 +44,7 @@ BEGIN
   INSERT INTO public.race (who) VALUES (_reader);
   COMMIT;
   LOOP
-    FOR _batch IN SELECT * FROM pgcursus.fetch_batches(_log, 0, _next, _records, 100000) LOOP
+    FOR _batch IN SELECT * FROM pgcursus_internal.fetch_batches(_log, 0, _next, _records, 100000) LOOP
       IF _next < _batch.earliest_offset THEN
         _next := _batch.earliest_offset;
         _seen := '{}';
@@ -80,12 +80,12 @@ DECLARE
 BEGIN
   INSERT INTO public.race (who) VALUES ('janitor');
   WHILE (SELECT count(*) < 2 FROM public.race WHERE done = -1) LOOP
-    PERFORM pgcursus.retain_logs(168, 20000, 2000, 604800000);
+    PERFORM pgcursus_internal.retain_logs(168, 20000, 2000, 604800000);
     COMMIT;
-    PERFORM pgcursus.maintain_storage_tables(40000, 0, 168, 20000, 2000, 604800000);
+    PERFORM pgcursus_internal.maintain_storage_tables(40000, 0, 168, 20000, 2000, 604800000);
     COMMIT;
-    UPDATE pgcursus.storage_tables SET due_at = '-infinity' WHERE due_at < 'infinity';
-    IF _n = 0 OR _n % 4 = 0 AND (SELECT min(slice) % 2 = 0 FROM pgcursus.storage_tables WHERE state = 'newest') THEN
+    UPDATE pgcursus_internal.storage_tables SET due_at = '-infinity' WHERE due_at < 'infinity';
+    IF _n = 0 OR _n % 4 = 0 AND (SELECT min(slice) % 2 = 0 FROM pgcursus_internal.storage_tables WHERE state = 'newest') THEN
       PERFORM pgcursus.publish_now('kept', NULL, convert_to(_n::text, 'UTF8'), 0);
     END IF;
     COMMIT;

@@ -14,7 +14,7 @@ def join(group, topic):
 
 
 def log_of(topic):
-    return psql(f"SELECT log_id FROM pgcursus.topic_definition('{topic}')")
+    return psql(f"SELECT log_id FROM pgcursus_internal.topic_definition('{topic}')")
 
 
 with Session() as first, Session() as second, Session() as observer:
@@ -23,7 +23,7 @@ with Session() as first, Session() as second, Session() as observer:
         if case == "a_new_group":
             psql(create_topic("t", "_partitions => 2"))
         else:
-            psql("DELETE FROM pgcursus.group_members")
+            psql("DELETE FROM pgcursus_internal.group_members")
         first.run(SERIALIZABLE)
         first.run(join(group, "t"))
         second.send("SELECT delete_topic('t', false)")
@@ -32,7 +32,7 @@ with Session() as first, Session() as second, Session() as observer:
         ok("topic_in_use" in second.answer(), f"and_is_blocked_by_it_{case}")
 
     # A member that joins while the topic is being deleted.
-    psql("DELETE FROM pgcursus.group_members")
+    psql("DELETE FROM pgcursus_internal.group_members")
     second.run("BEGIN")
     equal(second.run("SELECT delete_topic('t', false)"), "t", "without_members_the_topic_is_deleted")
     first.send(SERIALIZABLE + ";" + join("g1", "t"))
@@ -56,7 +56,7 @@ with Session() as first, Session() as second, Session() as observer:
     ok(wait_until_blocked(observer, second), "truncation_waits_for_a_transaction_that_appends")
     first.run("COMMIT")
     ok("topic_in_use" in second.answer(), "and_is_blocked_by_it")
-    psql("UPDATE pgcursus.transaction_states SET state = 'aborted'")
+    psql("UPDATE pgcursus_internal.transaction_states SET state = 'aborted'")
 
     # An append that waits for the truncation, and a second truncation of the same revision.
     second.run("BEGIN")
@@ -89,7 +89,7 @@ with Session() as first, Session() as second, Session() as observer:
     # A transaction of SQL whose snapshot is older than the switch of the log, at each level that has one.
     for level in ("REPEATABLE READ", "SERIALIZABLE"):
         for number, change in enumerate(
-            ("SELECT revision FROM pgcursus.truncate_topic('t', 1)", "SELECT pgcursus.delete_topic('t', false)")
+            ("SELECT revision FROM pgcursus_internal.truncate_topic('t', 1)", "SELECT pgcursus_internal.delete_topic('t', false)")
         ):
             psql(create_topic("t", "_partitions => 1"))
             first.run(f"BEGIN ISOLATION LEVEL {level}")
@@ -100,7 +100,7 @@ with Session() as first, Session() as second, Session() as observer:
                 f"publish_never_goes_to_a_log_that_is_gone_{level}_{number}",
             )
             first.run("ROLLBACK")
-            psql("SELECT pgcursus.delete_topic('t', true)")
+            psql("SELECT pgcursus_internal.delete_topic('t', true)")
         psql(create_topic("t", "_partitions => 1"))
         first.run(f"BEGIN ISOLATION LEVEL {level}")
         first.run("SELECT count(*) FROM topics")
@@ -112,5 +112,5 @@ with Session() as first, Session() as second, Session() as observer:
         )
         psql(create_topic("t", "_retention_hours => 4"))
         first.run("COMMIT")
-        psql("SELECT pgcursus.delete_topic('t', false)")
+        psql("SELECT pgcursus_internal.delete_topic('t', false)")
 finish()

@@ -30,7 +30,7 @@ def add(name, epoch, number, partition=0, requested=None):
 
 
 def producer(name):
-    return psql(f"SELECT producer_id FROM pgcursus.producers WHERE transactional_id = '{name}'")
+    return psql(f"SELECT producer_id FROM pgcursus_internal.producers WHERE transactional_id = '{name}'")
 
 
 def start(session, name):
@@ -40,7 +40,7 @@ def start(session, name):
 
 
 psql(create_topic("t", "_partitions => 3"))
-LOG = psql("SELECT log_id FROM pgcursus.topic_definition('t')")
+LOG = psql("SELECT log_id FROM pgcursus_internal.topic_definition('t')")
 
 with Session() as first, Session() as second, Session() as third, Session() as observer:
     # An append in flight, then the end: the end waits, and its marker is behind the record.
@@ -52,7 +52,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     first.run("COMMIT")
     equal(second.answer(), "committed", "and_commits_it")
     equal(
-        psql("SELECT string_agg(kind::text, ' ' ORDER BY base_offset) FROM pgcursus.record_batches"),
+        psql("SELECT string_agg(kind::text, ' ' ORDER BY base_offset) FROM pgcursus_internal.record_batches"),
         "0 1",
         "the_marker_is_last",
     )
@@ -86,7 +86,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     ok("producer_fenced" in second.answer(), "and_is_fenced")
     equal(
         psql(
-            f"SELECT state FROM pgcursus.transaction_states WHERE transactional_id = 'a' AND producer_epoch = {epoch}"
+            f"SELECT state FROM pgcursus_internal.transaction_states WHERE transactional_id = 'a' AND producer_epoch = {epoch}"
         ),
         "aborted",
         "the_new_session_has_aborted_it",
@@ -144,8 +144,8 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     equal(second.run(add("c", epoch, 1, 1, -1)).split("|")[0], "1", "to_find_what_was_done")
 
     # A commit of offsets under a rebalance.
-    psql("SELECT FROM pgcursus.join_group('g', 'm', 't', 30000)")
-    member = psql("SELECT member_id FROM pgcursus.group_members")
+    psql("SELECT FROM pgcursus_internal.join_group('g', 'm', 't', 30000)")
+    member = psql("SELECT member_id FROM pgcursus_internal.group_members")
     second.run(
         f"SELECT refusal FROM add_crs2_transaction_offsets('c', '{producer('c')}', {epoch}, 'g', 't', '{member}', 1, '{{0}}', '{{5}}',"
         " 10000, 200)"
@@ -161,17 +161,17 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     )
     first.run("COMMIT")
     second.answer()
-    equal(psql("SELECT max(next_offset) >= 5 FROM pgcursus.offset_commits"), "t", "the_offset_is_committed")
+    equal(psql("SELECT max(next_offset) >= 5 FROM pgcursus_internal.offset_commits"), "t", "the_offset_is_committed")
 
     # Two transactions are overdue, and somebody holds a partition of the first.
     for partition, name in enumerate(("held", "free")):
         third.run(add(name, start(third, name), 1, partition))
         psql(
-            f"UPDATE pgcursus.transaction_states SET deadline = now() - interval '{2 - partition} s'"
+            f"UPDATE pgcursus_internal.transaction_states SET deadline = now() - interval '{2 - partition} s'"
             f" WHERE transactional_id = '{name}'"
         )
     states = (
-        "SELECT string_agg(state, ' ' ORDER BY transaction_id) FROM pgcursus.transaction_states"
+        "SELECT string_agg(state, ' ' ORDER BY transaction_id) FROM pgcursus_internal.transaction_states"
         " WHERE transactional_id IN ('held', 'free')"
     )
     overdue = "SELECT done, more FROM abort_overdue_transactions(200)"

@@ -13,7 +13,7 @@ WORKERS, PARTITIONS, RECORDS = 10, 4, 400  # records in each partition
 
 psql(create_topic("t", f"_partitions => {PARTITIONS}"))
 psql(
-    "SELECT pgcursus.append_record((SELECT log_id FROM pgcursus.topic_definition('t')), p, NULL, n::text::bytea, NULL,"
+    "SELECT pgcursus_internal.append_record((SELECT log_id FROM pgcursus_internal.topic_definition('t')), p, NULL, n::text::bytea, NULL,"
     f" NULL, NULL) FROM generate_series(0, {PARTITIONS - 1}) p, generate_series(1, {RECORDS}) n"
 )
 psql("CREATE TABLE results (place serial, partition int, record bigint)")
@@ -98,7 +98,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     equal(second.run(TAKE), "2:2 2:3", "also_after_a_savepoint")
 
     # Members and workers of one group exclude each other.
-    third.send("SELECT count(*) FROM pgcursus.join_group('h', 'm', 't', 30000)")
+    third.send("SELECT count(*) FROM pgcursus_internal.join_group('h', 'm', 't', 30000)")
     ok(wait_until_blocked(observer, third), "a_member_joins_when_the_workers_are_done")
     equal(first.run(TAKE), "", "workers_do_not_wait_for_it")
     second.run("COMMIT")

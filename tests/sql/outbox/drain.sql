@@ -45,8 +45,8 @@ SELECT is((SELECT count(*) FROM outbox_records), 0::bigint, 'nothing_stays_behin
 -- After a restore, the stored transaction ids belong to another history, even if the system identifier is the same.
 CREATE FUNCTION pg_temp.stage_foreign(_first int) RETURNS void LANGUAGE sql AS $$
   SELECT pgcursus.publish('u', n, n) FROM generate_series(_first, _first + 1) n;
-  UPDATE pgcursus.outbox_records SET xid = CASE id % 2 WHEN 0 THEN '3' ELSE '9000000000' END::xid8;
-  UPDATE pgcursus.outbox_progress
+  UPDATE pgcursus_internal.outbox_records SET xid = CASE id % 2 WHEN 0 THEN '3' ELSE '9000000000' END::xid8;
+  UPDATE pgcursus_internal.outbox_progress
      SET (system_id, server_started_at, seen, position) =
          (SELECT system_identifier, pg_postmaster_start_time(), pg_current_snapshot(), 9223372036854775807
             FROM pg_control_system());

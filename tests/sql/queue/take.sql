@@ -20,11 +20,11 @@ CREATE FUNCTION pg_temp.receipts(_label text, VARIADIC _offsets bigint[]) RETURN
   'SELECT array_agg(h.receipt) FROM had h WHERE h.label = _label AND h."offset" = ANY (_offsets)';
 -- A lease runs out: for tests time goes by here.
 CREATE FUNCTION pg_temp.expire() RETURNS void LANGUAGE sql AS $$
-  UPDATE pgcursus.queue_deliveries SET leased_until = now() - interval '1 s' WHERE leased_until IS NOT NULL;
-  UPDATE pgcursus.queue_positions SET next_expiry = now() - interval '1 s';
+  UPDATE pgcursus_internal.queue_deliveries SET leased_until = now() - interval '1 s' WHERE leased_until IS NOT NULL;
+  UPDATE pgcursus_internal.queue_positions SET next_expiry = now() - interval '1 s';
 $$;
 CREATE FUNCTION pg_temp.left_over() RETURNS text LANGUAGE sql AS
-  $$SELECT string_agg(format('%s*%s', d.offsets, d.delivery_count), ' ' ORDER BY d.first_offset) FROM pgcursus.queue_deliveries d$$;
+  $$SELECT string_agg(format('%s*%s', d.offsets, d.delivery_count), ' ' ORDER BY d.first_offset) FROM pgcursus_internal.queue_deliveries d$$;
 
 SELECT is(pg_temp.got('ann', 2), '0:a:1 1:b:1', 'the_earliest_come_first');
 SELECT is(pg_temp.got('bob', 3), '2:c:1 3:d:1 4:e:1', 'nobody_else_gets_them');
@@ -154,7 +154,7 @@ SELECT delete_topic('t', false) \g /dev/null
 SELECT throws_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('ann', 5))$$, '55000', NULL, 'nor_are_those_of_one_that_is_gone');
 SELECT is((SELECT count(*) FROM groups WHERE "group" = 'g'), 0::bigint, 'and_ends_with_its_last_one');
 SELECT remove_group('h') \g /dev/null
-DO $$BEGIN WHILE (SELECT more FROM pgcursus.remove_old_logs()) LOOP END LOOP; END$$;
+DO $$BEGIN WHILE (SELECT more FROM pgcursus_internal.remove_old_logs()) LOOP END LOOP; END$$;
 SELECT is((SELECT count(*) FROM queue_positions) + (SELECT count(*) FROM queue_deliveries), 0::bigint, 'nothing_is_left_behind');
 SELECT * FROM finish();
 ROLLBACK;

@@ -327,8 +327,8 @@ BEGIN
                            _producer_ids => ARRAY['p' || floor(random() * 20)::int, NULL],
                            _producer_epochs => '{0,0}', _idempotent => false);
     CASE floor(random() * 4)::int
-      WHEN 0 THEN PERFORM pgcursus.retain_logs(168, -1, 200, 604800000);
-      WHEN 1 THEN PERFORM pgcursus.compact_logs(0.2, 200, 604800000);
+      WHEN 0 THEN PERFORM pgcursus_internal.retain_logs(168, -1, 200, 604800000);
+      WHEN 1 THEN PERFORM pgcursus_internal.compact_logs(0.2, 200, 604800000);
       ELSE NULL;
     END CASE;
     IF _n % 20 = 0 THEN

@@ -33,7 +33,7 @@ INSERT INTO producer_states SELECT 3, 0, 'producer ' || n, 1, 1, 1, '-infinity' 
 DO $$
 BEGIN
   FOR _step IN 1 .. 100 LOOP
-    EXIT WHEN NOT (SELECT f.more FROM pgcursus.expire_producers(1800000) f);
+    EXIT WHEN NOT (SELECT f.more FROM pgcursus_internal.expire_producers(1800000) f);
   END LOOP;
 END
 $$;

@@ -21,7 +21,7 @@ SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o
             WHERE o.proowner <> 'pgcursus_owner'::regrole), NULL, 'the_owner_owns_every_function');
 SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o
             WHERE o.prosecdef
-              AND NOT 'search_path=pgcursus, pg_catalog, pg_temp' = ANY (o.proconfig)), NULL,
+              AND NOT 'search_path=pgcursus_internal, pgcursus, pg_catalog, pg_temp' = ANY (o.proconfig)), NULL,
           'security_definer_functions_pin_the_search_path');
 SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o, aclexplode(o.proacl) a
             WHERE a.grantee = 0), NULL, 'no_function_is_open_to_the_public');

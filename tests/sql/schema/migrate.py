@@ -8,7 +8,7 @@ from sessions import DAEMON, Session, create_topic, database, equal, finish, ok,
 
 SNAPSHOT = (
     "SELECT md5(string_agg(t::text, ',' ORDER BY t::text)) FROM (SELECT version::text, checksum, applied_at"
-    " FROM pgcursus.schema_migrations UNION ALL SELECT name, checksum, applied_at FROM pgcursus.schema_files) t"
+    " FROM pgcursus_internal.schema_migrations UNION ALL SELECT name, checksum, applied_at FROM pgcursus_internal.schema_files) t"
 )
 
 
@@ -53,14 +53,14 @@ equal(sum(output.count("migrations_applied") for output, _ in outputs), 1, "one_
 
 uri = fresh("changed")
 migrate(uri)
-psql("UPDATE pgcursus.schema_migrations SET checksum = repeat('0', 64) WHERE version = 2", uri)
+psql("UPDATE pgcursus_internal.schema_migrations SET checksum = repeat('0', 64) WHERE version = 2", uri)
 status, output = migrate(uri)
 ok(status != 0 and "migrations/0002_topics.sql" in output, "a_changed_migration_is_refused_by_name", output)
 
 uri = fresh("newer")
 migrate(uri)
-psql("INSERT INTO pgcursus.schema_migrations VALUES (9999, 'migrations/9999_future.sql', 'x')", uri)
-psql("UPDATE pgcursus.schema_files SET checksum = 'future'", uri)
+psql("INSERT INTO pgcursus_internal.schema_migrations VALUES (9999, 'migrations/9999_future.sql', 'x')", uri)
+psql("UPDATE pgcursus_internal.schema_files SET checksum = 'future'", uri)
 before = psql(SNAPSHOT, uri)
 status, output = migrate(uri)
 ok(status != 0 and "9999" in output and "newer" in output, "a_newer_schema_is_refused", output)
@@ -71,11 +71,11 @@ uri = fresh("older")
 migrate(uri)
 psql(create_topic("t"), uri)
 psql(
-    "CREATE OR REPLACE FUNCTION pgcursus.list_topics() RETURNS TABLE (topic text, auth_policy text, read_acl text,"
+    "CREATE OR REPLACE FUNCTION pgcursus_internal.list_topics() RETURNS TABLE (topic text, auth_policy text, read_acl text,"
     " log_id bigint, partition_count int, revision bigint) LANGUAGE sql AS"
     " $$ SELECT 'old', '', '', 1::bigint, 1, 1::bigint $$;"
-    "UPDATE pgcursus.schema_files SET checksum = 'old' WHERE name LIKE '%/list_topics.sql';"
-    "INSERT INTO pgcursus.schema_files VALUES ('functions/topic/gone.sql', 'x')",
+    "UPDATE pgcursus_internal.schema_files SET checksum = 'old' WHERE name LIKE '%/list_topics.sql';"
+    "INSERT INTO pgcursus_internal.schema_files VALUES ('functions/topic/gone.sql', 'x')",
     uri,
 )
 with Session(uri) as node, Session(uri) as dump:
@@ -86,7 +86,7 @@ with Session(uri) as node, Session(uri) as dump:
     node.run("COMMIT")
     equal(node.run("SELECT topic FROM list_topics()"), "t", "running_nodes_see_the_new_functions")
 equal(
-    psql("SELECT count(*) FROM pgcursus.schema_files WHERE name LIKE '%gone%' OR checksum = 'old'", uri),
+    psql("SELECT count(*) FROM pgcursus_internal.schema_files WHERE name LIKE '%gone%' OR checksum = 'old'", uri),
     "0",
     "an_upgrade_re_applies_functions_and_forgets_those_that_are_gone",
 )
@@ -139,10 +139,10 @@ for user in "first", "second":
 for user, other in ("first", "second"), ("second", "first"):
     foreign = as_user(database(other), f"{user}_installer")
     ok(
-        not may("SELECT * FROM pgcursus.record_batches", foreign)
+        not may("SELECT * FROM pgcursus_internal.record_batches", foreign)
         and not may("SELECT * FROM pgcursus.records", foreign)
-        and not may("SELECT * FROM pgcursus.login_users()", foreign)
-        and not may(f"SET ROLE pgcursus_{other}_owner; SELECT * FROM pgcursus.record_batches", foreign),
+        and not may("SELECT * FROM pgcursus_internal.login_users()", foreign)
+        and not may(f"SET ROLE pgcursus_{other}_owner; SELECT * FROM pgcursus_internal.record_batches", foreign),
         f"the_{user}_installation_s_owner_sees_nothing_of_the_{other}",
     )
 psql("CREATE ROLE node LOGIN IN ROLE pgcursus_first_broker; CREATE ROLE analyst LOGIN IN ROLE pgcursus_first_reader")
@@ -153,7 +153,7 @@ equal(
     [True, False],
     "readers_read_their_own_installation_only",
 )
-psql("UPDATE pgcursus.schema_files SET checksum = 'old' WHERE name = 'grants.sql'", database("first"))
+psql("UPDATE pgcursus_internal.schema_files SET checksum = 'old' WHERE name = 'grants.sql'", database("first"))
 status, output = migrate(as_user(database("first"), "node"))
 ok(status != 0, "and_cannot_change_one_that_is_not", output)
 status, output = migrate(database("first"))
@@ -219,20 +219,20 @@ equal(psql("SELECT pgcursus.publish_now('t', NULL, 'w', 0) >= 0", uri), "t", "an
 
 # Owners are right, privileges are not: what a restore by the owner leaves.
 psql(
-    "GRANT EXECUTE ON FUNCTION pgcursus.login_users TO public; REVOKE SELECT ON pgcursus.topics FROM pgcursus_reader;"
+    "GRANT EXECUTE ON FUNCTION pgcursus_internal.login_users TO public; REVOKE SELECT ON pgcursus.topics FROM pgcursus_reader;"
     "GRANT EXECUTE ON FUNCTION pgcursus.list_users TO stranger",
     uri,
 )
 done = subprocess.run([DAEMON, "--no-migrate", "--database", uri], capture_output=True, text=True, timeout=60)
 ok(
-    done.returncode != 0 and "pgcursus.login_users" in done.stderr,
+    done.returncode != 0 and "pgcursus_internal.login_users" in done.stderr,
     "a_node_that_may_not_mend_privileges_refuses_them",
     done.stderr,
 )
 migrate(uri)
 equal(
     psql(
-        "SELECT has_function_privilege('stranger', 'pgcursus.login_users()', 'EXECUTE'),"
+        "SELECT has_function_privilege('stranger', 'pgcursus_internal.login_users()', 'EXECUTE'),"
         " has_function_privilege('stranger', 'pgcursus.list_users()', 'EXECUTE'),"
         " has_table_privilege('pgcursus_reader', 'pgcursus.topics', 'SELECT')",
         uri,
@@ -312,7 +312,7 @@ psql(
 status, output = migrate(uri)
 ok(status == 0 and "log_ids" in output, "sequences_behind_the_numbers_in_use_are_raised", output)
 equal(
-    psql(create_topic("u") + "; SELECT count(DISTINCT log_id) FROM pgcursus.topic_definitions", uri),
+    psql(create_topic("u") + "; SELECT count(DISTINCT log_id) FROM pgcursus_internal.topic_definitions", uri),
     "1\n2",
     "a_new_topic_gets_a_log_of_its_own",
 )

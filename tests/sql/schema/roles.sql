@@ -24,21 +24,21 @@ CREATE FUNCTION pg_temp.who_may(_statement text) RETURNS text LANGUAGE sql AS $$
    WHERE pg_temp.may(r, _statement)
 $$;
 
-SELECT is(pg_temp.who_may($$SELECT * FROM pgcursus.topic_definition('t')$$), 'broker',
+SELECT is(pg_temp.who_may($$SELECT * FROM pgcursus_internal.topic_definition('t')$$), 'broker',
           'only_brokers_call_the_protocol_s_functions');
-SELECT is(pg_temp.who_may($$SELECT * FROM pgcursus.fetch_batches(1, 0, 0, 1, 1)$$), 'broker',
+SELECT is(pg_temp.who_may($$SELECT * FROM pgcursus_internal.fetch_batches(1, 0, 0, 1, 1)$$), 'broker',
           'only_brokers_fetch');
-SELECT is(pg_temp.who_may($$SELECT pgcursus.append(1, NULL, 0, 1, 1, false, false, 1, false, NULL, NULL,
+SELECT is(pg_temp.who_may($$SELECT pgcursus_internal.append(1, NULL, 0, 1, 1, false, false, 1, false, NULL, NULL,
   NULL, NULL, '{a}', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL)$$), 'broker',
           'only_brokers_append');
-SELECT is(pg_temp.who_may($$SELECT pgcursus.check_standbys()$$), 'broker', 'only_brokers_look_at_standbys');
-SELECT is(pg_temp.who_may($$SELECT pgcursus.upsert_topic('u', 1, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
+SELECT is(pg_temp.who_may($$SELECT pgcursus_internal.check_standbys()$$), 'broker', 'only_brokers_look_at_standbys');
+SELECT is(pg_temp.who_may($$SELECT pgcursus_internal.upsert_topic('u', 1, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
   NULL, NULL, NULL, NULL, NULL, 3, 'delete', 10, 10, 10)$$), 'broker', 'only_brokers_create_topics');
 SELECT is(pg_temp.who_may($$SELECT * FROM pgcursus.records$$), 'reader', 'only_readers_see_records');
 SELECT is(pg_temp.who_may(format('SELECT * FROM pgcursus.%I', v)), 'reader', 'only_readers_see_' || v)
   FROM unnest('{topics,partitions,partition_holders,groups,group_lag,queues,transactions,streams,nodes,help}'::text[]) v;
 SELECT is(pg_temp.who_may($$SELECT * FROM pgcursus.read('t', 0)$$), 'reader', 'only_readers_read');
-SELECT is(pg_temp.who_may($$SELECT pgcursus.register_group('g', 'topic', 't')$$), 'broker',
+SELECT is(pg_temp.who_may($$SELECT pgcursus_internal.register_group('g', 'topic', 't')$$), 'broker',
           'only_brokers_register_groups');
 SELECT is(pg_temp.who_may($$SELECT pgcursus.commit_offset('g', 't', 0, 1)$$), 'writer',
           'only_writers_commit_offsets');
@@ -46,9 +46,9 @@ SELECT is(pg_temp.who_may($$SELECT * FROM pgcursus.consume('g', 't')$$), NULL, '
 SELECT is(pg_temp.who_may($$SELECT * FROM pgcursus.read_json('t', 0), pgcursus.offset_at('t', 0, now())$$), 'reader',
           'only_readers_read_json');
 SELECT is(pg_temp.who_may($$SELECT pgcursus.publish('t', 'k', 'v')$$), 'writer', 'only_writers_publish');
-SELECT is(pg_temp.who_may($$SELECT * FROM pgcursus.schema_migrations, pgcursus.schema_files$$), 'broker',
+SELECT is(pg_temp.who_may($$SELECT * FROM pgcursus_internal.schema_migrations, pgcursus_internal.schema_files$$), 'broker',
           'brokers_see_the_schema_s_history');
-SELECT is(pg_temp.who_may($$DELETE FROM pgcursus.schema_migrations$$), NULL, 'nobody_rewrites_history');
+SELECT is(pg_temp.who_may($$DELETE FROM pgcursus_internal.schema_migrations$$), NULL, 'nobody_rewrites_history');
 SELECT is(pg_temp.who_may(format('SELECT FROM pgcursus_internal.%I', c.relname)), NULL,
           'nobody_reads_the_table_' || c.relname)
   FROM pg_class c
@@ -58,7 +58,7 @@ SELECT is(pg_temp.who_may(format('DELETE FROM pgcursus_internal.%I', c.relname))
           'nobody_deletes_from_the_table_' || c.relname)
   FROM pg_class c
  WHERE c.relnamespace = 'pgcursus_internal'::regnamespace AND c.relkind = 'r';
-SELECT is(pg_temp.who_may($$SELECT * FROM pgcursus.login_users()$$), 'broker',
+SELECT is(pg_temp.who_may($$SELECT * FROM pgcursus_internal.login_users()$$), 'broker',
           'only_brokers_see_hashes');
 SELECT is(pg_temp.who_may($$SELECT * FROM pgcursus.list_users()$$), NULL,
           'only_administrators_list_users');
@@ -66,7 +66,7 @@ SELECT is(pg_temp.who_may($$SELECT pgcursus.remove_user('a')$$), NULL,
           'only_administrators_remove_users');
 SELECT is(pg_temp.who_may($$SELECT pgcursus.set_user('a', '{*}', NULL, NULL, NULL)$$), NULL,
           'only_administrators_set_users');
-SELECT is(pg_temp.who_may($$SELECT nextval('pgcursus.log_ids')$$), NULL, 'nobody_draws_log_ids');
+SELECT is(pg_temp.who_may($$SELECT nextval('pgcursus_internal.log_ids')$$), NULL, 'nobody_draws_log_ids');
 SELECT is(pg_temp.who_may($$CREATE TABLE pgcursus.mine (a int)$$), NULL, 'nobody_creates_in_the_schema');
 SELECT * FROM finish();
 ROLLBACK;

@@ -66,7 +66,7 @@ BEGIN
   removed := 0;
   steps := 0;
   LOOP
-    SELECT * INTO _step FROM pgcursus.remove_old_logs();
+    SELECT * INTO _step FROM pgcursus_internal.remove_old_logs();
     removed := removed + _step.done;
     steps := steps + 1;
     EXIT WHEN NOT _step.more OR steps > 1000;

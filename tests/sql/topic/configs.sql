@@ -66,6 +66,6 @@ SELECT pg_temp.set_configs('t', '{"retention_ms": -1}', '{"n": "1"}', true) \g /
 SELECT is(pg_temp.configs('t'), '(delete,-1,0,0,,,"{""n"": ""1""}")', 'replacing_takes_back_what_is_not_given');
 SELECT is((SELECT string_agg(c.topic, ' ') FROM topic_configs('{t,nope,e}') c), 't e', 'several_topics_keep_their_order');
 SELECT delete_topic('t', false) \g /dev/null
-SELECT is((SELECT count(*) FROM pgcursus.topic_configs), 0::bigint, 'they_go_with_the_topic');
+SELECT is((SELECT count(*) FROM pgcursus_internal.topic_configs), 0::bigint, 'they_go_with_the_topic');
 SELECT * FROM finish();
 ROLLBACK;

@@ -48,7 +48,7 @@ SELECT pg_temp.init('b') \g /dev/null
 SELECT pg_temp.refusal(pg_temp.begin_of('b', 1)), pg_temp.add('b', 1, 't', 1, 1, 'x') \g /dev/null
 VACUUM ANALYZE transaction_partitions, transaction_states, record_batches;
 CREATE FUNCTION pg_temp.cost(_from bigint, _known bigint) RETURNS int LANGUAGE sql AS $$
-  SELECT pg_temp.buffers(format('SELECT * FROM pgcursus.fetch_batches(%s, 0, %s, 1, 1000, %s, true)',
+  SELECT pg_temp.buffers(format('SELECT * FROM pgcursus_internal.fetch_batches(%s, 0, %s, 1, 1000, %s, true)',
                                 (SELECT log_id FROM topic_definition('t')), _from, _known))
 $$;
 SELECT pg_temp.cost(4, 0) AS before \gset

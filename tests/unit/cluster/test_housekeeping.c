@@ -34,7 +34,8 @@ static void a_task_has_a_setting_for_each_parameter_and_no_other(void **state) {
       snprintf(place, sizeof place, "$%u", j);
       assert_int_equal(strstr(task->statement, place) != NULL, j <= settings);
     }
-    const char *columns = task->counts_removed ? "SELECT done, more, records, bytes FROM pgcursus_internal."
+    const char *columns = task->counts_removed
+                              ? "SELECT done, more, records, bytes FROM pgcursus_internal."
                           : task->on_committed ? "SELECT done, more, "
                                                : "SELECT done, more FROM pgcursus_internal.";
     assert_non_null(strstr(task->statement, columns));

@@ -558,7 +558,7 @@ static int64_t stable_end(const struct model *model) {
   return model->first_open < 0 ? model->end : model->first_open;
 }
 
-/* As pgcursus.fetch_batches() does it. */
+/* As pgcursus_internal.fetch_batches() does it. */
 static void answer_from(struct model *model) {
   if (session->in_flight == 0) return;
   int64_t offset = asked_offset(), stable = stable_end(model);

@@ -10,7 +10,7 @@ CREATE OR REPLACE FUNCTION pgcursus.add_acl_entries(
   _operations text[], _permissions text[])
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _outboxes CONSTANT oid[] := working_outboxes();

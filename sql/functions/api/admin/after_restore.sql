@@ -13,7 +13,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.after_restore()
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   LOCK TABLE log_epoch_marker IN EXCLUSIVE MODE;

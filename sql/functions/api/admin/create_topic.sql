@@ -19,7 +19,7 @@ CREATE OR REPLACE FUNCTION pgcursus.create_topic(
   topic text, partitions int DEFAULT 1, settings jsonb DEFAULT '{}', if_not_exists boolean DEFAULT false)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _max_count CONSTANT bigint := 2147483647::bigint;

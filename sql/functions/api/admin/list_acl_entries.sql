@@ -9,7 +9,7 @@ RETURNS TABLE (
   resource_type text, resource_name text, pattern_type text, principal text, host text, operation text,
   permission text)
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT a.resource_type, a.resource_name, a.pattern_type, a.principal, a.host, a.operation, a.permission
     FROM acl_entries a

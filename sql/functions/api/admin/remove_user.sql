@@ -9,7 +9,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.remove_user(_principal text)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   PERFORM force_synchronous_commit();

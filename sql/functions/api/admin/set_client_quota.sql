@@ -8,7 +8,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.set_client_quota(_principal text, _client_id text, _rates jsonb)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _quota client_quotas;

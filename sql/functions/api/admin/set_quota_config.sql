@@ -8,7 +8,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.set_quota_config(_enforces boolean, _rates jsonb)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   UPDATE cluster_settings s SET enforces_quotas = _enforces WHERE s.enforces_quotas <> _enforces;

@@ -18,7 +18,7 @@ CREATE OR REPLACE FUNCTION pgcursus.set_user(
   _replace boolean DEFAULT false)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _granted text[];

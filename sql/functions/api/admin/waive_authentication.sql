@@ -7,7 +7,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.waive_authentication()
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   UPDATE cluster_settings s SET requires_authentication = false WHERE s.requires_authentication;

@@ -20,7 +20,7 @@ CREATE OR REPLACE FUNCTION pgcursus.commit_offset(
   generation bigint DEFAULT NULL)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _topic             topic_definitions;

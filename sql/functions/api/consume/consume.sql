@@ -27,7 +27,7 @@ CREATE OR REPLACE FUNCTION pgcursus.consume(
   "group" text, topic text, max_records int DEFAULT 100, max_bytes bigint DEFAULT 16777216)
 RETURNS SETOF pgcursus.log_record
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 -- See read() for these settings.
 SET enable_seqscan = off
 SET enable_bitmapscan = off

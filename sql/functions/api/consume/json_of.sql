@@ -10,7 +10,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.json_of(_bytes bytea)
 RETURNS jsonb
 LANGUAGE plpgsql IMMUTABLE STRICT SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   RETURN text_of(_bytes)::jsonb;

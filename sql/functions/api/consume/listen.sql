@@ -13,7 +13,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.listen(topic text)
 RETURNS text
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _topic   text := (readable_topic(listen.topic, NULL)).name;

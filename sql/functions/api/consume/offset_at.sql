@@ -11,7 +11,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.offset_at(topic text, partition int, since timestamptz)
 RETURNS bigint
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _log_id bigint := (readable_topic(offset_at.topic, coalesce(offset_at.partition, -1))).log_id;

@@ -19,7 +19,7 @@ CREATE OR REPLACE FUNCTION pgcursus.read(
   isolation text DEFAULT 'read_committed')
 RETURNS SETOF pgcursus.log_record
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 -- Force an ordered index scan whatever the statistics say, so that reading stops at the limit. JIT compilation would
 -- take longer than the query.
 SET enable_seqscan = off

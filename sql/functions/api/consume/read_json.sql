@@ -10,7 +10,7 @@ CREATE OR REPLACE FUNCTION pgcursus.read_json(
   since timestamptz DEFAULT NULL)
 RETURNS TABLE ("offset" bigint, "timestamp" timestamptz, key text, payload jsonb, event_type text, headers jsonb, raw bytea)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   RETURN QUERY

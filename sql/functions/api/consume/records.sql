@@ -19,7 +19,7 @@ RETURNS TABLE (
   is_control boolean, event_type text, schema_version int, aggregate_version bigint, metadata text, headers jsonb,
   payload_text text, payload_json jsonb)
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET jit = off
 AS $$
   SELECT r.*, text_of(r.payload), json_of(r.payload)

@@ -21,7 +21,7 @@ CREATE OR REPLACE FUNCTION pgcursus.reset_offset(
   preview boolean DEFAULT false)
 RETURNS SETOF pgcursus.offset_reset
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _group  group_definitions;

@@ -8,7 +8,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.text_of(_bytes bytea)
 RETURNS text
 LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT CASE WHEN encode(_bytes, 'hex') ~ ('^(?:0[1-9a-f]|[1-7].|(?:c[2-9a-f]|d.)[89ab].'
                                             '|(?:e0[ab].|e[1-9abcef][89ab].|ed[89].)[89ab].'

@@ -10,7 +10,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.delete_bucket(bucket text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _bucket_id bigint;

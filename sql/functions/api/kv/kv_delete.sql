@@ -8,7 +8,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.kv_delete(bucket text, key text)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   RETURN change_key(kv_delete.bucket, kv_delete.key, '', 1);

@@ -8,7 +8,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.kv_get(bucket text, key text)
 RETURNS bytea
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$

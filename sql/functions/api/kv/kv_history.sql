@@ -8,7 +8,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.kv_history(bucket text, key text)
 RETURNS TABLE (revision bigint, operation text, value bytea, created_at timestamptz)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _found kv_buckets := bucket_for_role(kv_history.bucket, 'read');

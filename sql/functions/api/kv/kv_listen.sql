@@ -10,7 +10,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.kv_listen(bucket text)
 RETURNS text
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _source  text := '_kv_' || (bucket_for_role(kv_listen.bucket, 'read')).name;

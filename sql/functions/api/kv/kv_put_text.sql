@@ -4,6 +4,6 @@ RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  RETURN pgcursus.put_value(bucket, key, pgcursus.bytes_of(value), expected_revision);
+  RETURN pgcursus_internal.put_value(bucket, key, pgcursus_internal.bytes_of(value), expected_revision);
 END
 $$;

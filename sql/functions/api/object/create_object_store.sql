@@ -10,7 +10,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.create_object_store(store text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   PERFORM force_synchronous_commit();

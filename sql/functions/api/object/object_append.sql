@@ -9,7 +9,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.object_append(upload bigint, data bytea)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   RETURN append_to_object(object_append.upload, upload_for_role(object_append.upload), coalesce(object_append.data, ''));

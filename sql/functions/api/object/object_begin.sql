@@ -8,7 +8,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.object_begin(store text, name text, content_type text DEFAULT NULL)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   RETURN begin_object(store_for_role(object_begin.store, 'write'), object_begin.name, object_begin.content_type);

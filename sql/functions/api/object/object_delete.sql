@@ -8,7 +8,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.object_delete(store text, name text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   PERFORM delete_object(store_for_role(object_delete.store, 'write'), object_delete.name);

@@ -8,7 +8,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.object_finish(upload bigint)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _byte_count bigint := upload_for_role(object_finish.upload);

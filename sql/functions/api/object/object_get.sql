@@ -8,7 +8,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.object_get(store text, name text)
 RETURNS bytea
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _store text := store_for_role(object_get.store, 'read');

@@ -10,19 +10,19 @@ LANGUAGE plpgsql
 AS $$
 DECLARE
   _more       boolean := true;  -- relay_outbox_records() has more to move
-  _step       pgcursus.relay_result[];
-  _result     pgcursus.relay_result;
-  _held       pgcursus.relay_result;  -- the last result of relay_held_records()
-  _first_busy pgcursus.relay_result;  -- the first partition that stayed held
+  _step       pgcursus_internal.relay_result[];
+  _result     pgcursus_internal.relay_result;
+  _held       pgcursus_internal.relay_result;  -- the last result of relay_held_records()
+  _first_busy pgcursus_internal.relay_result;  -- the first partition that stayed held
 BEGIN
-  PERFORM pgcursus.check_outbox_delay();
+  PERFORM pgcursus_internal.check_outbox_delay();
   COMMIT;
   LOOP
     IF _more THEN
-      _step := ARRAY(SELECT d FROM pgcursus.relay_outbox_records() d);
+      _step := ARRAY(SELECT d FROM pgcursus_internal.relay_outbox_records() d);
       _more := coalesce(_step[1].more, false);
     ELSE
-      _step := ARRAY(SELECT d FROM pgcursus.relay_held_records(coalesce(_held.log_id, 0), coalesce(_held.partition, 0)) d);
+      _step := ARRAY(SELECT d FROM pgcursus_internal.relay_held_records(coalesce(_held.log_id, 0), coalesce(_held.partition, 0)) d);
       EXIT WHEN cardinality(_step) = 0;
       _held := _step[1];
     END IF;

@@ -47,7 +47,7 @@ BEGIN
       MESSAGE = format('cannot publish deletes of table "%s" because it has no primary key', outbox.source),
       HINT = 'Name a unique column with the argument "key".';
   END IF;
-  PERFORM pgcursus.check_outbox(outbox.source, outbox.topic, ARRAY[outbox.key, outbox.payload, outbox.headers]);
+  PERFORM pgcursus_internal.check_outbox(outbox.source, outbox.topic, ARRAY[outbox.key, outbox.payload, outbox.headers]);
   PERFORM pgcursus.remove_outbox(outbox.source, outbox.topic);
 
   FOR _role, _column IN
@@ -56,7 +56,7 @@ BEGIN
      WHERE c.name <> ''
   LOOP
     EXECUTE format(
-      'CREATE TRIGGER %I AFTER UPDATE OF %I ON %s FOR EACH ROW WHEN (false) EXECUTE FUNCTION pgcursus.publish_rows(%L, %L)',
+      'CREATE TRIGGER %I AFTER UPDATE OF %I ON %s FOR EACH ROW WHEN (false) EXECUTE FUNCTION pgcursus_internal.publish_rows(%L, %L)',
       _prefix || _role, _column, outbox.source, outbox.topic, _role);
     _roles := _roles || _role;
   END LOOP;

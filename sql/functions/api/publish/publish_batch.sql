@@ -17,7 +17,7 @@ RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  RETURN pgcursus.enqueue_record_batch(topic, pgcursus.bytes_of_each(keys), pgcursus.bytes_of_each(payloads), partition, event_types,
+  RETURN pgcursus_internal.enqueue_record_batch(topic, pgcursus_internal.bytes_of_each(keys), pgcursus_internal.bytes_of_each(payloads), partition, event_types,
                               metadata, created_at, headers, idempotency_keys);
 END
 $$;

@@ -17,7 +17,7 @@ AS $$
 BEGIN
   RETURN QUERY
   SELECT a.*
-    FROM pgcursus.append_batch_now(topic, pgcursus.bytes_of_each(keys), pgcursus.bytes_of_each(payloads), partition,
+    FROM pgcursus_internal.append_batch_now(topic, pgcursus_internal.bytes_of_each(keys), pgcursus_internal.bytes_of_each(payloads), partition,
                                    event_types, metadata, created_at, headers) a;
 END
 $$;

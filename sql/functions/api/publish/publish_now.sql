@@ -16,7 +16,7 @@ RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  RETURN pgcursus.append_now(topic, pgcursus.bytes_of(key), pgcursus.bytes_of(payload), partition, event_type, metadata,
+  RETURN pgcursus_internal.append_now(topic, pgcursus_internal.bytes_of(key), pgcursus_internal.bytes_of(payload), partition, event_type, metadata,
                              created_at, headers);
 END
 $$;

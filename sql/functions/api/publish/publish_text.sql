@@ -7,7 +7,7 @@ RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  RETURN pgcursus.enqueue_record(topic, pgcursus.bytes_of(key), pgcursus.bytes_of(payload), partition, event_type, metadata,
+  RETURN pgcursus_internal.enqueue_record(topic, pgcursus_internal.bytes_of(key), pgcursus_internal.bytes_of(payload), partition, event_type, metadata,
                                created_at, headers, idempotency_key);
 END
 $$;

@@ -19,7 +19,7 @@ BEGIN
   FOR _trigger IN
     SELECT t.tgname, t.tgrelid::regclass AS source
       FROM pg_trigger t
-     WHERE t.tgfoid IN ('pgcursus.collect_rows()'::regprocedure, 'pgcursus.publish_rows()'::regprocedure)
+     WHERE t.tgfoid IN ('pgcursus_internal.collect_rows()'::regprocedure, 'pgcursus_internal.publish_rows()'::regprocedure)
        AND (t.tgrelid = remove_outbox.source
             OR (t.tgparentid = 0 AND t.tgrelid IN (SELECT p.relid FROM pg_partition_tree(remove_outbox.source) p)
                 -- Keep a partition's own outbox to another topic.

@@ -8,7 +8,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.reject(VARIADIC receipts text[])
 RETURNS void
 LANGUAGE sql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT acknowledge_receipts(receipts, 'reject', NULL)
 $$;

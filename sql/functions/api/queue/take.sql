@@ -22,7 +22,7 @@ CREATE OR REPLACE FUNCTION pgcursus.take(
   max_bytes bigint DEFAULT 16777216)
 RETURNS SETOF pgcursus.queued_record
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_bitmapscan = off

@@ -9,7 +9,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.read_stream(topic text, key bytea, from_version bigint DEFAULT 1)
 RETURNS SETOF pgcursus.stream_event
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET enable_hashjoin = off

@@ -3,12 +3,12 @@
 -- Returns:   the record's offset.
 -- Errors:    as publish_now().
 -- Tables:    topic_definitions, partition_states (locked, above READ COMMITTED), and as append().
-CREATE OR REPLACE FUNCTION pgcursus.append_now(
+CREATE OR REPLACE FUNCTION pgcursus_internal.append_now(
   _topic text, _key bytea, _payload bytea, _partition int, _event_type text, _metadata text,
   _created_at timestamptz, _headers jsonb)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _is_read_committed CONSTANT boolean := current_setting('transaction_isolation') = 'read committed';

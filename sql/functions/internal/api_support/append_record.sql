@@ -2,12 +2,12 @@
 --
 -- Errors:    as append().
 -- Tables:    as append().
-CREATE OR REPLACE FUNCTION pgcursus.append_record(
+CREATE OR REPLACE FUNCTION pgcursus_internal.append_record(
   _log_id bigint, _partition int, _key bytea, _payload bytea, _event_type text, _metadata text,
   _timestamp timestamptz, _headers bytea DEFAULT NULL)
-RETURNS pgcursus.append_result
+RETURNS pgcursus_internal.append_result
 LANGUAGE sql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT a.*
     FROM append(

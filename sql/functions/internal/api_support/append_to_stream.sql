@@ -2,12 +2,12 @@
 --
 -- Errors:    as append_stream().
 -- Tables:    as append_stream().
-CREATE OR REPLACE FUNCTION pgcursus.append_to_stream(
+CREATE OR REPLACE FUNCTION pgcursus_internal.append_to_stream(
   _topic_name text, _key bytea, _expected_version bigint, _event_type text, _payload bytea, _metadata text,
   _schema_version bigint, _event_id text, _producer_id text, _sequence bigint, _producer_epoch bigint)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _topic     topic_definitions;

@@ -5,7 +5,7 @@
 --
 -- It may call user-defined casts, so it must run with the caller's privileges. The output formats are pinned because a
 -- key's bytes select its partition and must not depend on session settings.
-CREATE OR REPLACE FUNCTION pgcursus.bytes_of(_value anyelement)
+CREATE OR REPLACE FUNCTION pgcursus_internal.bytes_of(_value anyelement)
 RETURNS bytea
 LANGUAGE plpgsql STABLE
 SET TimeZone = 'UTC'

@@ -1,5 +1,5 @@
 -- bytes_of_json: the overload of bytes_of() for json, which preserves whitespace.
-CREATE OR REPLACE FUNCTION pgcursus.bytes_of(_value json)
+CREATE OR REPLACE FUNCTION pgcursus_internal.bytes_of(_value json)
 RETURNS bytea
 LANGUAGE sql STABLE
 AS $$

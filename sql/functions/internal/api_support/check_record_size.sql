@@ -4,7 +4,7 @@
 -- Errors:    invalid_parameter_value.
 --
 -- A record must fit in one 64 MiB frame together with its other fields.
-CREATE OR REPLACE FUNCTION pgcursus.check_record_size(_bytes int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_record_size(_bytes int)
 RETURNS void
 LANGUAGE plpgsql IMMUTABLE
 AS $$

@@ -5,10 +5,10 @@
 -- Tables:    partition_states, storage_tables (locked, above READ COMMITTED).
 --
 -- The locks prevent removal from the partition until the transaction ends.
-CREATE OR REPLACE FUNCTION pgcursus.check_snapshot(_log_id bigint, _partition int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_snapshot(_log_id bigint, _partition int)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   IF current_setting('transaction_isolation') <> 'read committed' THEN

@@ -1,11 +1,11 @@
 -- fail_append_stream: raises the append_stream() error for a rejected result of append_events().
 --
 -- Errors:    as append_stream().
-CREATE OR REPLACE FUNCTION pgcursus.fail_append_stream(
-  _result pgcursus.append_events_result, _expected_version bigint, _topic text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.fail_append_stream(
+  _result pgcursus_internal.append_events_result, _expected_version bigint, _topic text)
 RETURNS void
 LANGUAGE plpgsql IMMUTABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   CASE coalesce(_result.event_statuses[1], _result.status)

@@ -2,10 +2,10 @@
 --
 -- Errors:    invalid_parameter_value for a topic that the group does not consume; object_in_use if the group has
 --            members and the caller is not one; otherwise object_not_in_prerequisite_state.
-CREATE OR REPLACE FUNCTION pgcursus.fail_commit(_group text, _fence pgcursus.commit_fence)
+CREATE OR REPLACE FUNCTION pgcursus_internal.fail_commit(_group text, _fence pgcursus_internal.commit_fence)
 RETURNS void
 LANGUAGE plpgsql IMMUTABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   RAISE EXCEPTION USING

@@ -1,10 +1,10 @@
 -- murmur2: computes the 32-bit MurmurHash2 of a key without its sign bit, as Kafka's default partitioner does.
 --
 -- The products have at most 63 bits and fit in a bigint.
-CREATE OR REPLACE FUNCTION pgcursus.murmur2(_key bytea)
+CREATE OR REPLACE FUNCTION pgcursus_internal.murmur2(_key bytea)
 RETURNS bigint
 LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _mask       CONSTANT bigint := x'ffffffff'::bigint;

@@ -3,7 +3,7 @@
 -- The hash is kept as two unsigned 32-bit halves, because bigint arithmetic raises an error on overflow. To multiply by
 -- the prime 2^40 + 435 modulo 2^64, the low half times 435 carries into the high half, to which the low half shifted
 -- left by 8 (40 - 32) is added.
-CREATE OR REPLACE FUNCTION pgcursus.partition_of_key(_key bytea, _partition_count int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.partition_of_key(_key bytea, _partition_count int)
 RETURNS int
 LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE
 AS $$

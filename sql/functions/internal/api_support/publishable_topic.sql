@@ -2,8 +2,8 @@
 --
 -- Errors:    as topic_for_role(); feature_not_supported for an aggregate_replay topic.
 -- Tables:    topic_definitions (read).
-CREATE OR REPLACE FUNCTION pgcursus.publishable_topic(_topic text, _partition int, _role name)
-RETURNS pgcursus.topic_definitions
+CREATE OR REPLACE FUNCTION pgcursus_internal.publishable_topic(_topic text, _partition int, _role name)
+RETURNS pgcursus_internal.topic_definitions
 LANGUAGE plpgsql STABLE
 AS $$
 DECLARE

@@ -2,8 +2,8 @@
 --
 -- Errors:    undefined_object for an unknown topic; invalid_parameter_value for an unknown partition.
 -- Tables:    topic_definitions (read).
-CREATE OR REPLACE FUNCTION pgcursus.topic_with_partition(_topic text, _partition int)
-RETURNS pgcursus.topic_definitions
+CREATE OR REPLACE FUNCTION pgcursus_internal.topic_with_partition(_topic text, _partition int)
+RETURNS pgcursus_internal.topic_definitions
 LANGUAGE plpgsql STABLE
 AS $$
 DECLARE

@@ -3,10 +3,10 @@
 -- Errors:    as readable_topic(); insufficient_privilege if the role may not execute read();
 --            object_not_in_prerequisite_state above READ COMMITTED.
 -- Tables:    topic_definitions (read).
-CREATE OR REPLACE FUNCTION pgcursus.worker_topic(_topic text)
-RETURNS pgcursus.topic_definitions
+CREATE OR REPLACE FUNCTION pgcursus_internal.worker_topic(_topic text)
+RETURNS pgcursus_internal.topic_definitions
 LANGUAGE plpgsql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   IF current_setting('transaction_isolation') <> 'read committed' THEN

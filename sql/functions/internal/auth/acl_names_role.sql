@@ -2,7 +2,7 @@
 --
 -- Returns:   true if the list contains `*`, or `role:NAME` for _role or a role from which it inherits.
 -- Tables:    pg_roles (read).
-CREATE OR REPLACE FUNCTION pgcursus.acl_names_role(_acl text[], _role name)
+CREATE OR REPLACE FUNCTION pgcursus_internal.acl_names_role(_acl text[], _role name)
 RETURNS boolean
 LANGUAGE sql STABLE PARALLEL RESTRICTED
 AS $$

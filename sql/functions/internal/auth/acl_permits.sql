@@ -6,7 +6,7 @@
 --
 -- The rules are those of broker/auth/acls.c. Role NAME is the principal `User:role:NAME`. Host-specific entries do not
 -- apply to SQL clients. Members of the schema's owner role are exempt from entries.
-CREATE OR REPLACE FUNCTION pgcursus.acl_permits(_topic text, _operation text, _role name)
+CREATE OR REPLACE FUNCTION pgcursus_internal.acl_permits(_topic text, _operation text, _role name)
 RETURNS boolean
 LANGUAGE sql STABLE PARALLEL RESTRICTED
 AS $$
@@ -16,9 +16,9 @@ AS $$
               THEN coalesce(bool_and(e.permission = 'allow')
                               FILTER (WHERE e.host = '*' AND e.operation IN ('all', _operation)
                                         AND e.principal LIKE 'User:%'
-                                        AND pgcursus.acl_names_role(ARRAY[substr(e.principal, 6)], _role)), false)
+                                        AND pgcursus_internal.acl_names_role(ARRAY[substr(e.principal, 6)], _role)), false)
          END
-    FROM pgcursus.acl_entries e
+    FROM pgcursus_internal.acl_entries e
    WHERE e.resource_type = 'topic'
      AND CASE WHEN e.pattern_type = 'prefixed' THEN starts_with(_topic, e.resource_name)
               ELSE e.resource_name IN ('*', _topic) END

@@ -4,10 +4,10 @@
 --            _period_ms  the new validity from now, capped by the maximum lifetime; 0 or less expires it immediately.
 -- Returns:   the expiry time in Unix milliseconds; NULL if the requester has no such token.
 -- Tables:    delegation_tokens (written).
-CREATE OR REPLACE FUNCTION pgcursus.change_delegation_token(_hmac bytea, _requester text, _period_ms bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.change_delegation_token(_hmac bytea, _requester text, _period_ms bigint)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _expires_at timestamptz;

@@ -5,7 +5,7 @@
 --            _shown      its description for the message: 'bucket "settings"'.
 -- Errors:    insufficient_privilege.
 -- Tables:    as acl_permits().
-CREATE OR REPLACE FUNCTION pgcursus.check_role_access(_resource text, _operation text, _shown text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_role_access(_resource text, _operation text, _shown text)
 RETURNS void
 LANGUAGE plpgsql STABLE
 AS $$

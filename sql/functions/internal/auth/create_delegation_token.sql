@@ -3,11 +3,11 @@
 -- Arguments: _lifetime_ms  the maximum lifetime, at most 7 days; 0 or less: 7 days.
 -- Returns:   its times in Unix milliseconds; no row if the owner already has 1,000 tokens.
 -- Tables:    delegation_tokens (written).
-CREATE OR REPLACE FUNCTION pgcursus.create_delegation_token(
+CREATE OR REPLACE FUNCTION pgcursus_internal.create_delegation_token(
   _token_id text, _hmac bytea, _owner text, _requester text, _renewers text[], _lifetime_ms bigint)
 RETURNS TABLE (issued_ms bigint, expires_ms bigint, ends_ms bigint)
 LANGUAGE sql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   WITH added AS (
     INSERT INTO delegation_tokens (token_id, hmac, owner, requester, renewers, issued_at, expires_at, ends_at)

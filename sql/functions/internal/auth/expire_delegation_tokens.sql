@@ -2,9 +2,9 @@
 --
 -- Returns:   done  the number of tokens deleted; more  always false.
 -- Tables:    delegation_tokens (written).
-CREATE OR REPLACE FUNCTION pgcursus.expire_delegation_tokens(OUT done bigint, OUT more boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.expire_delegation_tokens(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   DELETE FROM delegation_tokens d WHERE d.expires_at <= now();

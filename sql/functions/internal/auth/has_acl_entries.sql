@@ -1,12 +1,12 @@
 -- has_acl_entries: tests whether any ACL entry matches a topic. If so, its auth_policy does not apply.
 --
 -- Tables:    acl_entries (read).
-CREATE OR REPLACE FUNCTION pgcursus.has_acl_entries(_topic text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.has_acl_entries(_topic text)
 RETURNS boolean
 LANGUAGE sql STABLE
 AS $$
   SELECT EXISTS (SELECT
-                   FROM pgcursus.acl_entries e
+                   FROM pgcursus_internal.acl_entries e
                   WHERE e.resource_type = 'topic'
                     AND CASE WHEN e.pattern_type = 'prefixed' THEN starts_with(_topic, e.resource_name)
                              ELSE e.resource_name IN ('*', _topic) END)

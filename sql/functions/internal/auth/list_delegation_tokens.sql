@@ -3,11 +3,11 @@
 -- Arguments: _requester  NULL: an administrator;
 --            _owners     a filter; NULL: all owners.
 -- Tables:    delegation_tokens (read).
-CREATE OR REPLACE FUNCTION pgcursus.list_delegation_tokens(_requester text, _owners text[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.list_delegation_tokens(_requester text, _owners text[])
 RETURNS TABLE (
   token_id text, hmac bytea, owner text, requester text, renewers text[], issued_ms bigint, expires_ms bigint, ends_ms bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT d.token_id, d.hmac, d.owner, d.requester, d.renewers, unix_ms(d.issued_at), unix_ms(d.expires_at), unix_ms(d.ends_at)
     FROM delegation_tokens d

@@ -1,10 +1,10 @@
 -- quota_config: returns whether quotas are enforced, and the default rates (NULL: unlimited).
 --
 -- Tables:    cluster_settings, client_quotas (read).
-CREATE OR REPLACE FUNCTION pgcursus.quota_config()
+CREATE OR REPLACE FUNCTION pgcursus_internal.quota_config()
 RETURNS TABLE (is_enforced boolean, producer_byte_rate bigint, consumer_byte_rate bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT s.enforces_quotas, q.producer_byte_rate, q.consumer_byte_rate
     FROM cluster_settings s

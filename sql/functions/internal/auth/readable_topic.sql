@@ -2,10 +2,10 @@
 --
 -- Errors:    as topic_with_partition() and check_storage_snapshot(); insufficient_privilege unless sql_may_read().
 -- Tables:    topic_definitions, batch_slice_guard (read).
-CREATE OR REPLACE FUNCTION pgcursus.readable_topic(_topic text, _partition int)
-RETURNS pgcursus.topic_definitions
+CREATE OR REPLACE FUNCTION pgcursus_internal.readable_topic(_topic text, _partition int)
+RETURNS pgcursus_internal.topic_definitions
 LANGUAGE plpgsql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _found topic_definitions := topic_with_partition(_topic, _partition);

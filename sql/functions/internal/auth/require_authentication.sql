@@ -5,10 +5,10 @@
 --
 -- Once one broker has enabled SASL, all brokers require it until waive_authentication(). A misconfigured broker
 -- therefore cannot grant administrator access to every client.
-CREATE OR REPLACE FUNCTION pgcursus.require_authentication(_by_node boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.require_authentication(_by_node boolean)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   IF _by_node THEN

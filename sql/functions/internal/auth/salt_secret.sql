@@ -1,10 +1,10 @@
 -- salt_secret: returns the cluster-wide secret from which brokers derive salts for principals that have none.
 --
 -- Tables:    cluster_settings (read).
-CREATE OR REPLACE FUNCTION pgcursus.salt_secret()
+CREATE OR REPLACE FUNCTION pgcursus_internal.salt_secret()
 RETURNS uuid
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT s.salt_secret FROM cluster_settings s
 $$;

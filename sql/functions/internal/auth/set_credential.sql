@@ -5,11 +5,11 @@
 -- Tables:    users, delegation_tokens (written).
 --
 -- The other mechanism keeps the old password. Delegation tokens are revoked, as in set_user().
-CREATE OR REPLACE FUNCTION pgcursus.set_credential(
+CREATE OR REPLACE FUNCTION pgcursus_internal.set_credential(
   _principal text, _is_sha512 boolean, _salt bytea, _iterations int, _hash bytea)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   IF _is_sha512 THEN

@@ -4,10 +4,10 @@
 --
 -- The result is the broker's for the principal `role:NAME`, but members of the schema's owner role may read everything.
 -- Every function and view that exposes records calls it. GRANT separately controls access to those objects.
-CREATE OR REPLACE FUNCTION pgcursus.sql_may_read(_topic text, _auth_policy text, _read_acl text[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.sql_may_read(_topic text, _auth_policy text, _read_acl text[])
 RETURNS boolean
 LANGUAGE plpgsql STABLE SECURITY DEFINER PARALLEL RESTRICTED
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   RETURN pg_has_role(sql_role(), current_user, 'USAGE')

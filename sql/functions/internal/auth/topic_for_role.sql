@@ -2,8 +2,8 @@
 --
 -- Errors:    as topic_with_partition(); insufficient_privilege unless role_may_write().
 -- Tables:    topic_definitions (read).
-CREATE OR REPLACE FUNCTION pgcursus.topic_for_role(_topic text, _partition int, _role name)
-RETURNS pgcursus.topic_definitions
+CREATE OR REPLACE FUNCTION pgcursus_internal.topic_for_role(_topic text, _partition int, _role name)
+RETURNS pgcursus_internal.topic_definitions
 LANGUAGE plpgsql STABLE
 AS $$
 DECLARE

@@ -2,9 +2,9 @@
 --
 -- Errors:    as topic_for_role().
 -- Tables:    topic_definitions (read).
-CREATE OR REPLACE FUNCTION pgcursus.writable_topic(_topic text, _partition int)
-RETURNS pgcursus.topic_definitions
+CREATE OR REPLACE FUNCTION pgcursus_internal.writable_topic(_topic text, _partition int)
+RETURNS pgcursus_internal.topic_definitions
 LANGUAGE sql STABLE
 AS $$
-  SELECT pgcursus.topic_for_role(_topic, _partition, pgcursus.sql_role())
+  SELECT pgcursus_internal.topic_for_role(_topic, _partition, pgcursus_internal.sql_role())
 $$;

@@ -1,10 +1,10 @@
 -- classic_group_add_subscription: records a member's subscription and protocol type in a locked group, for monitoring.
 --
 -- Tables:    group_definitions (written), topic_definitions (read).
-CREATE OR REPLACE FUNCTION pgcursus.classic_group_add_subscription(_g pgcursus.group_definitions, _topics text[], _type text)
-RETURNS pgcursus.group_definitions
+CREATE OR REPLACE FUNCTION pgcursus_internal.classic_group_add_subscription(_g pgcursus_internal.group_definitions, _topics text[], _type text)
+RETURNS pgcursus_internal.group_definitions
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   IF _g.protocol_type = _type AND _g.topics @> coalesce(_topics, '{}') THEN

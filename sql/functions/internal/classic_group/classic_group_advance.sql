@@ -5,10 +5,10 @@
 -- The join phase ends when all members have joined or the rebalance timeout expires. Members that missed it are
 -- removed, but static members (KIP-345) stay until their session times out. Members that miss the sync deadline are
 -- removed and the others rejoin. The first request after a deadline, on any broker, performs the transition.
-CREATE OR REPLACE FUNCTION pgcursus.classic_group_advance(_g pgcursus.group_definitions)
-RETURNS pgcursus.group_definitions
+CREATE OR REPLACE FUNCTION pgcursus_internal.classic_group_advance(_g pgcursus_internal.group_definitions)
+RETURNS pgcursus_internal.group_definitions
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _is_late boolean := clock_timestamp() >= _g.phase_deadline;

@@ -4,10 +4,10 @@
 -- Tables:    group_definitions (written), and as begin_rebalance().
 --
 -- A group that was empty keeps emptied_at until the join completes.
-CREATE OR REPLACE FUNCTION pgcursus.classic_group_begin_join(_g pgcursus.group_definitions, _first_wait_ms int)
-RETURNS pgcursus.group_definitions
+CREATE OR REPLACE FUNCTION pgcursus_internal.classic_group_begin_join(_g pgcursus_internal.group_definitions, _first_wait_ms int)
+RETURNS pgcursus_internal.group_definitions
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   IF _first_wait_ms IS NULL THEN

@@ -3,10 +3,10 @@
 -- Tables:    group_definitions, group_members (written).
 --
 -- At least one member must have joined. The leader is kept if it has rejoined; otherwise the oldest member leads.
-CREATE OR REPLACE FUNCTION pgcursus.classic_group_complete_join(_g pgcursus.group_definitions)
-RETURNS pgcursus.group_definitions
+CREATE OR REPLACE FUNCTION pgcursus_internal.classic_group_complete_join(_g pgcursus_internal.group_definitions)
+RETURNS pgcursus_internal.group_definitions
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _leader  text;

@@ -13,13 +13,13 @@
 -- Tables:    group_definitions, group_members (written).
 --
 -- Runs at READ COMMITTED, so statements after the lock see the previous holder's changes.
-CREATE OR REPLACE FUNCTION pgcursus.classic_group_join_member(
+CREATE OR REPLACE FUNCTION pgcursus_internal.classic_group_join_member(
   _group text, _member text, _new_member text, _instance text, _client_id text, _client_host text,
   _session_ms int, _rebalance_ms int, _format text, _type text, _protocols text[], _metadata bytea[],
   _topics text[], _needs_id boolean, _skips boolean, _first_wait_ms int)
-RETURNS pgcursus.classic_group_response
+RETURNS pgcursus_internal.classic_group_response
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _g           group_definitions := lock_group(_group);

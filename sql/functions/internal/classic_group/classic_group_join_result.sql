@@ -3,10 +3,10 @@
 -- Returns:   status is done, wait or unknown_member. Only the leader receives the member list, with itself first and
 --            then by join time, because some assignors depend on that order.
 -- Tables:    group_members (read).
-CREATE OR REPLACE FUNCTION pgcursus.classic_group_join_result(_g pgcursus.group_definitions, _m pgcursus.group_members)
-RETURNS pgcursus.classic_group_response
+CREATE OR REPLACE FUNCTION pgcursus_internal.classic_group_join_result(_g pgcursus_internal.group_definitions, _m pgcursus_internal.group_members)
+RETURNS pgcursus_internal.classic_group_response
 LANGUAGE plpgsql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _result classic_group_response;

@@ -2,11 +2,11 @@
 --
 -- Returns:   NULL if valid; otherwise unknown_group, unknown_member, fenced_instance or wrong_generation.
 -- Tables:    group_members (read).
-CREATE OR REPLACE FUNCTION pgcursus.classic_group_member_error(
-  _g pgcursus.group_definitions, _member text, _instance text, _generation bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.classic_group_member_error(
+  _g pgcursus_internal.group_definitions, _member text, _instance text, _generation bigint)
 RETURNS text
 LANGUAGE sql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT CASE
            WHEN _g.registered IS NOT TRUE THEN 'unknown_group'

@@ -3,11 +3,11 @@
 -- Returns:   status  NULL on success; rebalancing if the member must rejoin (the heartbeat still counts); or as
 --            classic_group_member_error().
 -- Tables:    group_definitions (read), group_members (locked), member_heartbeats (written).
-CREATE OR REPLACE FUNCTION pgcursus.classic_group_record_heartbeat(
+CREATE OR REPLACE FUNCTION pgcursus_internal.classic_group_record_heartbeat(
   _group text, _member text, _instance text, _generation bigint, OUT status text, OUT group_id bigint,
   OUT generation bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _g group_definitions;

@@ -7,10 +7,10 @@
 --
 -- Conversion keeps the ID, generation and offsets, so an application can switch protocols with a restart. A queue has
 -- no committed offsets to carry over.
-CREATE OR REPLACE FUNCTION pgcursus.classic_group_register(_current pgcursus.group_definitions, _group text, _format text)
-RETURNS pgcursus.group_definitions
+CREATE OR REPLACE FUNCTION pgcursus_internal.classic_group_register(_current pgcursus_internal.group_definitions, _group text, _format text)
+RETURNS pgcursus_internal.group_definitions
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   IF _current.registered IS NOT TRUE THEN

@@ -2,10 +2,10 @@
 --
 -- Returns:   one status per member: NULL on success, unknown_group, unknown_member or fenced_instance.
 -- Tables:    group_definitions, group_members (written).
-CREATE OR REPLACE FUNCTION pgcursus.classic_group_remove_members(_group text, _members text[], _instances text[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.classic_group_remove_members(_group text, _members text[], _instances text[])
 RETURNS text[]
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _g        group_definitions := lock_group(_group);

@@ -1,7 +1,7 @@
 -- classic_group_retry_ms: returns the milliseconds after which a waiting member's request must be retried.
 --
 -- That is the phase deadline or a third of the session timeout, if sooner: each retry counts as a heartbeat.
-CREATE OR REPLACE FUNCTION pgcursus.classic_group_retry_ms(_g pgcursus.group_definitions, _m pgcursus.group_members)
+CREATE OR REPLACE FUNCTION pgcursus_internal.classic_group_retry_ms(_g pgcursus_internal.group_definitions, _m pgcursus_internal.group_members)
 RETURNS int
 LANGUAGE sql STABLE
 AS $$

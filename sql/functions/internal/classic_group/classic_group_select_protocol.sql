@@ -3,10 +3,10 @@
 -- Tables:    group_members (read).
 --
 -- Each member votes for its preferred protocol among those that all support. The leader breaks ties.
-CREATE OR REPLACE FUNCTION pgcursus.classic_group_select_protocol(_group_id bigint, _leader_id text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.classic_group_select_protocol(_group_id bigint, _leader_id text)
 RETURNS text
 LANGUAGE sql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   WITH voters AS (
     SELECT m.member_id, m.protocols

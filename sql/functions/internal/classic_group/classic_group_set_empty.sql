@@ -1,10 +1,10 @@
 -- classic_group_set_empty: marks a locked classic group as empty and increments its generation. Its offsets are kept.
 --
 -- Tables:    group_definitions (written).
-CREATE OR REPLACE FUNCTION pgcursus.classic_group_set_empty(_g pgcursus.group_definitions)
-RETURNS pgcursus.group_definitions
+CREATE OR REPLACE FUNCTION pgcursus_internal.classic_group_set_empty(_g pgcursus_internal.group_definitions)
+RETURNS pgcursus_internal.group_definitions
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   UPDATE group_definitions g

@@ -1,11 +1,11 @@
 -- classic_group_supports_protocols: tests whether a member shares a protocol with all other members of a locked group.
 --
 -- Tables:    group_members (read).
-CREATE OR REPLACE FUNCTION pgcursus.classic_group_supports_protocols(
-  _g pgcursus.group_definitions, _member text, _instance text, _type text, _protocols text[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.classic_group_supports_protocols(
+  _g pgcursus_internal.group_definitions, _member text, _instance text, _type text, _protocols text[])
 RETURNS boolean
 LANGUAGE plpgsql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _shared text[] := _protocols;

@@ -3,12 +3,12 @@
 -- Tables:    as classic_group_sync_member().
 --
 -- It never returns rebalancing; the member learns of the rebalance from its next heartbeat.
-CREATE OR REPLACE FUNCTION pgcursus.classic_group_sync_late(
+CREATE OR REPLACE FUNCTION pgcursus_internal.classic_group_sync_late(
   _group text, _member text, _instance text, _generation bigint, _type text, _protocol text,
   _members text[], _assignments bytea[])
-RETURNS pgcursus.classic_group_response
+RETURNS pgcursus_internal.classic_group_response
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _g      group_definitions := lock_group(_group);

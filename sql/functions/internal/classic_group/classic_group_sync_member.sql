@@ -4,12 +4,12 @@
 --            _members, _assignments  parallel arrays, from the leader.
 -- Returns:   status is done, wait (as in classic_group_join_member()), inconsistent, rebalancing, or as classic_group_member_error().
 -- Tables:    group_definitions, group_members (written).
-CREATE OR REPLACE FUNCTION pgcursus.classic_group_sync_member(
+CREATE OR REPLACE FUNCTION pgcursus_internal.classic_group_sync_member(
   _group text, _member text, _instance text, _generation bigint, _type text, _protocol text,
   _members text[], _assignments bytea[])
-RETURNS pgcursus.classic_group_response
+RETURNS pgcursus_internal.classic_group_response
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _g      group_definitions := lock_group(_group);

@@ -5,12 +5,12 @@
 --            encoding of metadata and assignment. If it is NULL, the broker assigns partitions, and topics and
 --            partitions hold the assignment.
 -- Tables:    group_definitions, group_members (read).
-CREATE OR REPLACE FUNCTION pgcursus.describe_groups_with_members(_groups text[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.describe_groups_with_members(_groups text[])
 RETURNS TABLE (
   name text, state text, protocol_type text, protocol text, member_format text, member_id text, instance_id text,
   client_id text, client_host text, metadata bytea, assignment bytea, topics text[], partitions int[])
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT g.name, group_state(g),
          CASE g.selector WHEN 'members' THEN g.protocol_type WHEN 'queue' THEN 'share' ELSE 'consumer' END,

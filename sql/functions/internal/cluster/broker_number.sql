@@ -2,10 +2,10 @@
 --
 -- Errors:    serialization_failure above READ COMMITTED if another ID is allocated concurrently.
 -- Tables:    broker_numbers (read, written).
-CREATE OR REPLACE FUNCTION pgcursus.broker_number(_address text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.broker_number(_address text)
 RETURNS int
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _number int;

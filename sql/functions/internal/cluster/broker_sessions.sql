@@ -6,10 +6,10 @@
 -- A broker prefixes each statement with a comment that holds its incarnation and the backend's PID
 -- (broker/db/connect.c). A reused PID, a restarted broker or a statement pasted into psql therefore cannot be mistaken
 -- for it.
-CREATE OR REPLACE FUNCTION pgcursus.broker_sessions()
+CREATE OR REPLACE FUNCTION pgcursus_internal.broker_sessions()
 RETURNS TABLE (pid int, incarnation text, activity text, application_name text, wait_event_type text)
 LANGUAGE sql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT a.pid, t.tag[1], a.pid || ' ' || extract(epoch FROM a.query_start), a.application_name, a.wait_event_type
     FROM pg_stat_activity a

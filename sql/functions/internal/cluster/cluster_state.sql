@@ -3,9 +3,9 @@
 -- Returns:   wal_position  the current WAL position in bytes;
 --            leader        the housekeeping leader; NULL if there is none or the owner lacks pg_read_all_stats.
 -- Tables:    broker_registrations, pg_locks, pg_stat_activity (read).
-CREATE OR REPLACE FUNCTION pgcursus.cluster_state(OUT wal_position bigint, OUT leader text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.cluster_state(OUT wal_position bigint, OUT leader text)
 LANGUAGE sql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT pg_wal_lsn_diff(pg_current_wal_lsn(), '0/0')::bigint,
          (SELECT n.node_id

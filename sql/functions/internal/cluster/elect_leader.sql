@@ -6,11 +6,11 @@
 -- Errors:    PC001 partition_not_found {topic, partition}; leader_election_rejected {topic, partition, broker, reason}
 --            if the broker is unknown or not alive, or the epoch has changed.
 -- Tables:    topic_definitions, broker_registrations (read), partition_states (written).
-CREATE OR REPLACE FUNCTION pgcursus.elect_leader(
+CREATE OR REPLACE FUNCTION pgcursus_internal.elect_leader(
   _topic text, _partition int, _broker text, _leader text, _leader_epoch bigint)
 RETURNS TABLE (previous_leader text, leader text, leader_epoch bigint, changed boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _state    record;

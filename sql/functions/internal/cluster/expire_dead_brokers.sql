@@ -4,9 +4,9 @@
 -- Tables:    broker_registrations (written).
 --
 -- A broker that registers again either locks its row first and is seen as alive, or finds it deleted and retries.
-CREATE OR REPLACE FUNCTION pgcursus.expire_dead_brokers(_expiration_ms bigint, OUT done bigint, OUT more boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.expire_dead_brokers(_expiration_ms bigint, OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _changed bigint;

@@ -4,10 +4,10 @@
 -- Returns:   waits_seconds  the age of the first unread record, or 0;
 --            total          the number of rows without the limit.
 -- Tables:    topic_definitions, record_batches, and as the view group_lag (read).
-CREATE OR REPLACE FUNCTION pgcursus.group_lag_stats(_max_count int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.group_lag_stats(_max_count int)
 RETURNS TABLE ("group" text, topic text, partition int, lag bigint, waits_seconds float8, total bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET jit = off
 AS $$
   SELECT l."group", l.topic, l.partition, l.lag,

@@ -3,10 +3,10 @@
 -- Tables:    cluster_settings (read).
 --
 -- It is a function so that the secret channel name does not appear in pg_stat_activity.
-CREATE OR REPLACE FUNCTION pgcursus.listen_for_notifications()
+CREATE OR REPLACE FUNCTION pgcursus_internal.listen_for_notifications()
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _channel text;

@@ -1,7 +1,7 @@
 -- live_broker_keys: returns the lock_key of every live broker.
 --
 -- Tables:    pg_locks (read).
-CREATE OR REPLACE FUNCTION pgcursus.live_broker_keys()
+CREATE OR REPLACE FUNCTION pgcursus_internal.live_broker_keys()
 RETURNS int[]
 LANGUAGE sql VOLATILE
 AS $$

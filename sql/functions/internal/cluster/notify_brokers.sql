@@ -3,10 +3,10 @@
 -- Arguments: _kind     'control' (an event name and its subject) or 'append' (log end offsets);
 --            _payload  less than 8,000 bytes.
 -- Tables:    cluster_settings (read).
-CREATE OR REPLACE FUNCTION pgcursus.notify_brokers(_kind text, _payload text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.notify_brokers(_kind text, _payload text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   PERFORM pg_notify(s.channel || '_' || _kind, _payload) FROM cluster_settings s;

@@ -5,11 +5,11 @@
 --            database_bytes         NULL if the owner lacks the privilege;
 --            standby_delay_seconds  the highest replay lag; needs pg_read_all_stats;
 --            slot_bytes             WAL retained for the oldest replication slot.
-CREATE OR REPLACE FUNCTION pgcursus.postgresql_stats(
+CREATE OR REPLACE FUNCTION pgcursus_internal.postgresql_stats(
   OUT connections int, OUT connections_maximum int, OUT database_bytes bigint, OUT standby_delay_seconds float8,
   OUT slot_bytes bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT (SELECT count(*)::int
             FROM pg_stat_activity a

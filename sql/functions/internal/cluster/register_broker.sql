@@ -5,10 +5,10 @@
 -- Tables:    broker_registrations (read, written), pg_locks (read).
 --
 -- The broker is alive for as long as this connection holds its session-level advisory lock.
-CREATE OR REPLACE FUNCTION pgcursus.register_broker(_node_id text, _address text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.register_broker(_node_id text, _address text)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _lock_key int;

@@ -16,10 +16,10 @@
 -- the high watermarks of its partitions, and the next call terminates it. A running backend is never terminated.
 --
 -- It runs with the caller's privileges, because a role may terminate its own sessions and the schema's owner may not.
-CREATE OR REPLACE FUNCTION pgcursus.terminate_stalled_sessions()
+CREATE OR REPLACE FUNCTION pgcursus_internal.terminate_stalled_sessions()
 RETURNS TABLE (pid int, application_name text, error text)
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   -- Per activity: the number of calls for which it has been unchanged, and for which it has waited for the client.

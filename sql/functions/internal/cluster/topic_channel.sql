@@ -3,10 +3,10 @@
 -- Tables:    cluster_settings (read).
 --
 -- The name is a hash, so it does not reveal the brokers' secret channel.
-CREATE OR REPLACE FUNCTION pgcursus.topic_channel(_topic text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.topic_channel(_topic text)
 RETURNS text
 LANGUAGE sql STABLE
 AS $$
   SELECT 'pgcursus_' || encode(sha256(convert_to(s.channel || ' ' || _topic, 'UTF8')), 'hex')::char(32)
-    FROM pgcursus.cluster_settings s
+    FROM pgcursus_internal.cluster_settings s
 $$;

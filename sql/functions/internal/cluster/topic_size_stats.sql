@@ -8,12 +8,12 @@
 -- Tables:    topic_definitions, partition_states, cleaner_states, record_batches (read).
 --
 -- It reads only the last batch of each partition.
-CREATE OR REPLACE FUNCTION pgcursus.topic_size_stats()
+CREATE OR REPLACE FUNCTION pgcursus_internal.topic_size_stats()
 RETURNS TABLE (
   topic text, partitions int, records bigint, bytes bigint, appended bigint, record_bytes float8, cleanup_policy text,
   auth_policy text, read_acl text, retention_ms bigint, retention_bytes bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET jit = off
 AS $$
   SELECT t.name, t.partition_count, s.records, s.bytes, s.appended, s.record_bytes, t.cleanup_policy, t.auth_policy,

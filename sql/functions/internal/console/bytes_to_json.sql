@@ -1,7 +1,7 @@
 -- bytes_to_json: renders a key or payload as JSON for the console, truncated to _max_count characters.
 --
 -- Returns:   a string if the bytes are text, otherwise {"base64": "..."}.
-CREATE OR REPLACE FUNCTION pgcursus.bytes_to_json(_bytes bytea, _max_count int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.bytes_to_json(_bytes bytea, _max_count int)
 RETURNS json
 LANGUAGE sql IMMUTABLE STRICT
 AS $$

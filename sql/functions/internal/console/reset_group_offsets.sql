@@ -2,11 +2,11 @@
 --
 -- Errors:    PC001 offsets_refused {reason}.
 -- Tables:    as reset_offset().
-CREATE OR REPLACE FUNCTION pgcursus.reset_group_offsets(
+CREATE OR REPLACE FUNCTION pgcursus_internal.reset_group_offsets(
   _group text, _topic text, _partition int, _target text, _force boolean, _preview boolean)
 RETURNS SETOF pgcursus.offset_reset
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _hint text;

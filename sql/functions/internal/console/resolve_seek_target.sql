@@ -4,10 +4,10 @@
 --            _at  a target as in reset_offset().
 -- Errors:    PC001 offsets_refused {reason} for an invalid target.
 -- Tables:    as offset_appended_at().
-CREATE OR REPLACE FUNCTION pgcursus.resolve_seek_target(_log_id bigint, _earliest bigint[], _latest bigint[], _at text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.resolve_seek_target(_log_id bigint, _earliest bigint[], _latest bigint[], _at text)
 RETURNS bigint[]
 LANGUAGE plpgsql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _time timestamptz;

@@ -7,12 +7,12 @@
 -- Errors:    PC001 topic_exists {topic}, topic_not_found {topic}, topic_refused {topic, reason},
 --            invalid_topic_policy {reason}, and as upsert_topic() and set_topic_configs().
 -- Tables:    as upsert_topic() and set_topic_configs().
-CREATE OR REPLACE FUNCTION pgcursus.save_topic(
+CREATE OR REPLACE FUNCTION pgcursus_internal.save_topic(
   _topic text, _is_new boolean, _settings jsonb, _default_replication_factor int, _default_cleanup_policy text,
   _max_topics bigint, _max_partitions_per_topic bigint, _max_partitions bigint)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _configs CONSTANT text[] := ARRAY['cleanup_policy', 'retention_ms', 'retention_bytes', 'min_in_sync_replicas',

@@ -10,12 +10,12 @@
 -- Tables:    record_batches (read).
 --
 -- It scans in chunks. Without a filter it reads no more batches than it needs.
-CREATE OR REPLACE FUNCTION pgcursus.search_partition(
+CREATE OR REPLACE FUNCTION pgcursus_internal.search_partition(
   _log_id bigint, _partition int, _from bigint, _to bigint, _is_back boolean, _max_count int, _key bytea, _text bytea,
   _deadline timestamptz,
   OUT base_offsets bigint[], OUT offsets bigint[], OUT times timestamptz[], OUT reached bigint, OUT searched bigint)
 LANGUAGE plpgsql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off

@@ -2,12 +2,12 @@
 --
 -- Tables:    cluster_settings (read).
 --
--- To end all console sessions, run `UPDATE pgcursus.cluster_settings SET session_key = DEFAULT` and restart the
+-- To end all console sessions, run `UPDATE pgcursus_internal.cluster_settings SET session_key = DEFAULT` and restart the
 -- brokers.
-CREATE OR REPLACE FUNCTION pgcursus.session_key()
+CREATE OR REPLACE FUNCTION pgcursus_internal.session_key()
 RETURNS bytea
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT s.session_key FROM cluster_settings s
 $$;

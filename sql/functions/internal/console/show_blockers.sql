@@ -11,11 +11,11 @@
 -- Tables:    removed_logs, and as the views partition_holders and transactions (read).
 --
 -- It exposes other sessions' queries, so it is for administrators only.
-CREATE OR REPLACE FUNCTION pgcursus.show_blockers(
+CREATE OR REPLACE FUNCTION pgcursus_internal.show_blockers(
   OUT holders json, OUT transactions json, OUT sessions json, OUT waits json, OUT tables json, OUT slots json,
   OUT keeper text, OUT removed_logs bigint)
 LANGUAGE sql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET jit = off
 AS $$
   SELECT (SELECT coalesce(json_agg(json_build_object(
@@ -63,5 +63,5 @@ AS $$
             FROM pg_replication_slots r
            WHERE NOT r.active AND pg_wal_lsn_diff(pg_current_wal_lsn(), r.restart_lsn) > 67108864),
          (SELECT s.leader FROM cluster_state() s),
-         (SELECT count(*) FROM pgcursus.removed_logs r)
+         (SELECT count(*) FROM pgcursus_internal.removed_logs r)
 $$;

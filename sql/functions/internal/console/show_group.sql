@@ -3,12 +3,12 @@
 -- Returns:   parts        a JSON array of partitions with member, committed offset, lag and queue counts;
 --            member_list  a JSON array of members.
 -- Tables:    group_members, and as the views groups, group_lag and queues (read).
-CREATE OR REPLACE FUNCTION pgcursus.show_group(_group text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.show_group(_group text)
 RETURNS TABLE (
   "group" text, generation bigint, selector text, selector_text text, topics json, last_rebalance timestamptz,
   registered_at timestamptz, parts json, member_list json)
 LANGUAGE sql STABLE SECURITY DEFINER ROWS 1
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET jit = off
 AS $$
   SELECT g."group", g.generation, g.selector, g.selector_text, to_json(g.topics), g.last_rebalance, g.registered_at,

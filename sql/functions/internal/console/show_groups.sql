@@ -6,12 +6,12 @@
 --            total        the number of groups without the limit;
 --            taken        the number of leased records; NULL unless the group is a queue.
 -- Tables:    topic_definitions, record_batches, and as the views groups, group_lag and queues (read).
-CREATE OR REPLACE FUNCTION pgcursus.show_groups(_hidden text, _search text, _max_count int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.show_groups(_hidden text, _search text, _max_count int)
 RETURNS TABLE (
   "group" text, members bigint, topics json, partitions bigint, lag bigint, waits_since timestamptz,
   committed_at timestamptz, total bigint, taken bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET jit = off
 AS $$
   SELECT g."group", g.members, to_json(g.topics), g.partitions, l.lag, l.waits_since, l.committed_at,

@@ -17,12 +17,12 @@
 -- The broker has authorized the client. A search stops after about 300 ms and resumes with the cursor. The broker
 -- buffers the whole result, so each field is limited to an equal share of 16 MiB: longer text is truncated and longer
 -- headers are omitted.
-CREATE OR REPLACE FUNCTION pgcursus.show_records(
+CREATE OR REPLACE FUNCTION pgcursus_internal.show_records(
   _topic text, _partition int, _at text, _cursor text, _is_back boolean, _max_count int, _key text, _text text,
   _max_characters int,
   OUT records json, OUT older text, OUT newer text, OUT searched bigint, OUT is_end boolean)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET jit = off
 AS $$

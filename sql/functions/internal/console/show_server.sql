@@ -2,11 +2,11 @@
 --
 -- Returns:   address   host:port; NULL for a Unix-domain socket;
 --            standbys  a JSON array; NULL if the owner lacks pg_read_all_stats.
-CREATE OR REPLACE FUNCTION pgcursus.show_server(
+CREATE OR REPLACE FUNCTION pgcursus_internal.show_server(
   OUT version text, OUT address text, OUT database text, OUT started_at timestamptz, OUT synchronous_standbys text,
   OUT standbys json)
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT current_setting('server_version'), host(inet_server_addr()) || ':' || inet_server_port(), current_database(),
          pg_postmaster_start_time(), nullif(current_setting('synchronous_standby_names'), ''),

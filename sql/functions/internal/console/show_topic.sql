@@ -3,14 +3,14 @@
 -- Returns:   parts    a JSON array of partitions;
 --            readers  a JSON array of consumer groups, highest lag first.
 -- Tables:    topic_definitions, and as the views partitions and group_lag (read).
-CREATE OR REPLACE FUNCTION pgcursus.show_topic(_topic text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.show_topic(_topic text)
 RETURNS TABLE (
   topic text, partitions int, replication_factor int, idempotent boolean, event_sourcing boolean,
   aggregate_replay boolean, min_in_sync_replicas int, cleanup_policy text, retention_ms bigint, retention_bytes bigint,
   partitioner text, auth_policy text, read_acl json, write_acl json, revision bigint, created_at timestamptz,
   parts json, readers json)
 LANGUAGE sql STABLE SECURITY DEFINER ROWS 1
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET jit = off
 AS $$
   SELECT t.name, t.partition_count, t.replication_factor, t.idempotent, t.event_sourcing, t.aggregate_replay,

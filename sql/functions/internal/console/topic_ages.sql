@@ -1,10 +1,10 @@
 -- topic_ages: returns the append times of the oldest and newest record of each topic in a comma-separated list.
 --
 -- Tables:    topic_definitions, partition_states, record_batches (read).
-CREATE OR REPLACE FUNCTION pgcursus.topic_ages(_topics text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.topic_ages(_topics text)
 RETURNS TABLE (topic text, oldest_at timestamptz, newest_at timestamptz)
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET jit = off
 AS $$
   SELECT t.name, min(ends.oldest_at), max(ends.newest_at)

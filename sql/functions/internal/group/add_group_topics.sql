@@ -5,10 +5,10 @@
 --
 -- An unknown group is created, and an empty group of another type is converted and keeps its offsets. It never waits,
 -- so the caller may already hold the group lock in shared mode.
-CREATE OR REPLACE FUNCTION pgcursus.add_group_topics(_group text, _topics text[])
-RETURNS pgcursus.group_definitions
+CREATE OR REPLACE FUNCTION pgcursus_internal.add_group_topics(_group text, _topics text[])
+RETURNS pgcursus_internal.group_definitions
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _current group_definitions;

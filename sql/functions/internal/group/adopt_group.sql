@@ -4,11 +4,11 @@
 -- Tables:    group_members, topic_definitions (read), group_definitions (written).
 --
 -- The offsets and generation are kept, so an application can switch protocols with a restart.
-CREATE OR REPLACE FUNCTION pgcursus.adopt_group(
-  _group pgcursus.group_definitions, _selector text, _selector_text text, _topics text[])
-RETURNS pgcursus.group_definitions
+CREATE OR REPLACE FUNCTION pgcursus_internal.adopt_group(
+  _group pgcursus_internal.group_definitions, _selector text, _selector_text text, _topics text[])
+RETURNS pgcursus_internal.group_definitions
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   IF EXISTS (SELECT FROM group_members m WHERE m.group_id = _group.group_id) THEN

@@ -2,10 +2,10 @@
 --
 -- Returns:   one row per partition, in order; one row without topic and partition if it has none.
 -- Tables:    group_definitions, group_members (read).
-CREATE OR REPLACE FUNCTION pgcursus.assignment_of(_group text, _member text, _topic text)
-RETURNS SETOF pgcursus.member_assignment
+CREATE OR REPLACE FUNCTION pgcursus_internal.assignment_of(_group text, _member text, _topic text)
+RETURNS SETOF pgcursus_internal.member_assignment
 LANGUAGE plpgsql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   RETURN QUERY

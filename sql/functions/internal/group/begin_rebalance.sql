@@ -4,10 +4,10 @@
 --
 -- The deadline is the members' longest rebalance timeout. A rebalance in progress continues, and restarts only if no
 -- member joined in time. Brokers are always notified, because the loss of a member may have completed it.
-CREATE OR REPLACE FUNCTION pgcursus.begin_rebalance(_group text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.begin_rebalance(_group text)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _generation bigint;

@@ -2,10 +2,10 @@
 --
 -- Errors:    PC001 as require_group_topic().
 -- Tables:    group_definitions (read).
-CREATE OR REPLACE FUNCTION pgcursus.check_group_topic(_group text, _topic text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_group_topic(_group text, _topic text)
 RETURNS void
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _found group_definitions;

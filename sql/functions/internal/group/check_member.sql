@@ -3,11 +3,11 @@
 -- Errors:    PC001 group_not_found {group}, member_not_found {member, group}, wrong_generation
 --            {current, requested, group, member}.
 -- Tables:    group_members (read).
-CREATE OR REPLACE FUNCTION pgcursus.check_member(
-  _group pgcursus.group_definitions, _name text, _member text, _generation bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_member(
+  _group pgcursus_internal.group_definitions, _name text, _member text, _generation bigint)
 RETURNS void
 LANGUAGE plpgsql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   IF _group.registered IS NOT TRUE THEN

@@ -4,13 +4,13 @@
 --            yield one row with NULLs.
 -- Errors:    PC001 group_not_found {group}.
 -- Tables:    group_definitions, group_members (read).
-CREATE OR REPLACE FUNCTION pgcursus.describe_group(_group text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.describe_group(_group text)
 RETURNS TABLE (
   selector text, selector_text text, topics text, generation bigint, member_count bigint,
   partition_count bigint, last_rebalance timestamptz, member_id text, last_heartbeat timestamptz, topic text,
   partition int)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 #variable_conflict use_column
 BEGIN

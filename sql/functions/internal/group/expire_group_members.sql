@@ -7,10 +7,10 @@
 --
 -- Each group is rechecked under its lock and rebalanced once, so concurrent calls are safe. A locked group is skipped
 -- until the next call. A queue is processed without its advisory lock, which some worker nearly always holds.
-CREATE OR REPLACE FUNCTION pgcursus.expire_group_members(_session_timeout_ms bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.expire_group_members(_session_timeout_ms bigint)
 RETURNS TABLE (done bigint, more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _limit    CONSTANT int := 20;

@@ -6,9 +6,9 @@
 --
 -- Other group types are registered explicitly and never expire. Locked groups, and groups with offsets pending in an
 -- open transaction, are skipped.
-CREATE OR REPLACE FUNCTION pgcursus.expire_groups(_retention_ms bigint, OUT done bigint, OUT more boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.expire_groups(_retention_ms bigint, OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _limit CONSTANT int := 20;

@@ -1,10 +1,10 @@
 -- group_generation: returns a group's generation; NULL if the group does not exist.
 --
 -- Tables:    group_definitions (read).
-CREATE OR REPLACE FUNCTION pgcursus.group_generation(_group text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.group_generation(_group text)
 RETURNS bigint
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT g.generation FROM group_definitions g WHERE g.name = _group AND g.registered
 $$;

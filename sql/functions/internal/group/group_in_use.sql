@@ -1,10 +1,10 @@
 -- group_in_use: returns the first group that has members and a broker-side assignment on a topic, or NULL.
 --
 -- Tables:    group_definitions, group_members (read).
-CREATE OR REPLACE FUNCTION pgcursus.group_in_use(_topic text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.group_in_use(_topic text)
 RETURNS text
 LANGUAGE sql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT g.name
     FROM group_definitions g

@@ -3,10 +3,10 @@
 -- Tables:    group_definitions, topic_definitions (read).
 --
 -- Brokers use it for authorization: access to a group requires read access to all its topics.
-CREATE OR REPLACE FUNCTION pgcursus.group_topics(_group text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.group_topics(_group text)
 RETURNS TABLE (topic text, log_id bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off  -- a scan would conflict with every other group's changes
 AS $$
   SELECT t.name, t.log_id

@@ -4,10 +4,10 @@
 -- Tables:    group_definitions, group_members (written).
 --
 -- Groups with members are rebalanced, except classic groups, whose members react to the metadata change themselves.
-CREATE OR REPLACE FUNCTION pgcursus.grow_groups(_topic text, _partition_count int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.grow_groups(_topic text, _partition_count int)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _name    text;

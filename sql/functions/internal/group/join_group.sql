@@ -7,11 +7,11 @@
 -- Errors:    PC001 topic_needed, topic_not_assigned_to_group, topic_not_found {topic},
 --            no_member_id {reason}, also as adopt_group(); serialization_failure.
 -- Tables:    group_definitions, group_members (written), topic_definitions (locked).
-CREATE OR REPLACE FUNCTION pgcursus.join_group(
+CREATE OR REPLACE FUNCTION pgcursus_internal.join_group(
   _group text, _member text, _topic text, _session_timeout_ms bigint)
-RETURNS SETOF pgcursus.member_assignment
+RETURNS SETOF pgcursus_internal.member_assignment
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off  -- a scan would conflict with every other group's changes
 AS $$
 DECLARE

@@ -1,7 +1,7 @@
 -- last_heartbeat_time: returns the time of a member's last heartbeat or rebalance request.
 --
 -- Tables:    member_heartbeats (read).
-CREATE OR REPLACE FUNCTION pgcursus.last_heartbeat_time(_m pgcursus.group_members)
+CREATE OR REPLACE FUNCTION pgcursus_internal.last_heartbeat_time(_m pgcursus_internal.group_members)
 RETURNS timestamptz
 LANGUAGE plpgsql STABLE
 AS $$

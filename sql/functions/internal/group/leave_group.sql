@@ -2,11 +2,11 @@
 --
 -- Errors:    PC001 as require_group_topic() and check_member(); serialization_failure.
 -- Tables:    group_definitions, group_members (written).
-CREATE OR REPLACE FUNCTION pgcursus.leave_group(
+CREATE OR REPLACE FUNCTION pgcursus_internal.leave_group(
   _group text, _member text, _topic text, _generation bigint)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off  -- a scan would conflict with every other group's changes
 AS $$
 DECLARE

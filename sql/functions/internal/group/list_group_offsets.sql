@@ -3,12 +3,12 @@
 -- Returns:   one row per committed offset, in order, as in the view group_lag; one row without a topic for a group that
 --            has none.
 -- Tables:    group_definitions, group_members (read), and as group_lag.
-CREATE OR REPLACE FUNCTION pgcursus.list_group_offsets(_groups text[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.list_group_offsets(_groups text[])
 RETURNS TABLE (
   name text, state text, member_count int, topic text, partition int, committed bigint, earliest_offset bigint,
   stable_offset bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT g.name, group_state(g), (SELECT count(*)::int FROM group_members m WHERE m.group_id = g.group_id), l.topic,
          l.partition, l.committed, l.earliest_offset, l.stable_offset

@@ -1,10 +1,10 @@
 -- list_groups: lists the names of the registered groups in bytewise order.
 --
 -- Tables:    group_definitions (read).
-CREATE OR REPLACE FUNCTION pgcursus.list_groups()
+CREATE OR REPLACE FUNCTION pgcursus_internal.list_groups()
 RETURNS TABLE (name text)
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT g.name FROM group_definitions g WHERE g.registered ORDER BY g.name
 $$;

@@ -6,10 +6,10 @@
 --
 -- The row is locked before the advisory lock. Writers thus queue on the row, and offset commits can take the shared
 -- lock between two of them.
-CREATE OR REPLACE FUNCTION pgcursus.lock_group(_group text)
-RETURNS pgcursus.group_definitions
+CREATE OR REPLACE FUNCTION pgcursus_internal.lock_group(_group text)
+RETURNS pgcursus_internal.group_definitions
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _found group_definitions;

@@ -1,5 +1,5 @@
 -- matches_pattern: matches a topic name against a pattern with the wildcards `*` and `?`.
-CREATE OR REPLACE FUNCTION pgcursus.matches_pattern(_name text, _pattern text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.matches_pattern(_name text, _pattern text)
 RETURNS boolean
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
 AS $$

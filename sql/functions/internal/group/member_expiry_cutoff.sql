@@ -4,10 +4,10 @@
 --            heartbeats may have been lost.
 --
 -- Two seconds of grace are added: brokers write heartbeats up to a second late, and lose the last ones when they fail.
-CREATE OR REPLACE FUNCTION pgcursus.member_expiry_cutoff(_session_timeout_ms bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.member_expiry_cutoff(_session_timeout_ms bigint)
 RETURNS timestamptz
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _timeout interval := _session_timeout_ms * interval '1 ms';

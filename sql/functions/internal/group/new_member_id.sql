@@ -4,10 +4,10 @@
 -- Tables:    group_members (read).
 --
 -- The digits are derived from the generation, so an ID is not reused within 10,000 generations.
-CREATE OR REPLACE FUNCTION pgcursus.new_member_id(_group_id bigint, _generation bigint, _base text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.new_member_id(_group_id bigint, _generation bigint, _base text)
 RETURNS text
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _id text;

@@ -1,5 +1,5 @@
 -- partitions_in_range: maps a range of indexes in a group's concatenated partition list to topics and partitions.
-CREATE OR REPLACE FUNCTION pgcursus.partitions_in_range(
+CREATE OR REPLACE FUNCTION pgcursus_internal.partitions_in_range(
   _topics text[], _partition_counts int[], _first int, _count int)
 RETURNS TABLE (topic text, partition int)
 LANGUAGE sql IMMUTABLE

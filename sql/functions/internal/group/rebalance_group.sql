@@ -5,10 +5,10 @@
 --
 -- Range assignment: with n partitions and m members, both sorted, each member gets n/m consecutive partitions and the
 -- first n mod m members one more.
-CREATE OR REPLACE FUNCTION pgcursus.rebalance_group(_group text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.rebalance_group(_group text)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _group_id   bigint;

@@ -6,10 +6,10 @@
 --
 -- It never waits, so it cannot deadlock with a rebalance. A broker with a stale cached generation learns the new one
 -- here.
-CREATE OR REPLACE FUNCTION pgcursus.record_heartbeats(_group_ids bigint[], _members text[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.record_heartbeats(_group_ids bigint[], _members text[])
 RETURNS TABLE (current_generation bigint, is_written boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 100
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _heartbeat record;

@@ -3,11 +3,11 @@
 -- Arguments: _partitions  the required partition count of each topic; 0: any.
 -- Errors:    as register_group(); PC001 group_differs {reason} if a partition count differs.
 -- Tables:    as register_group().
-CREATE OR REPLACE FUNCTION pgcursus.register_configured_group(
+CREATE OR REPLACE FUNCTION pgcursus_internal.register_configured_group(
   _group text, _topics text[], _partitions int[])
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 AS $$
 DECLARE

@@ -5,10 +5,10 @@
 -- Errors:    PC001 as resolve_subscription() and adopt_group(); group_differs {reason} when the group is
 --            registered differently; serialization_failure.
 -- Tables:    group_definitions (written), topic_definitions (locked).
-CREATE OR REPLACE FUNCTION pgcursus.register_group(_group text, _selector text, _selector_text text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.register_group(_group text, _selector text, _selector_text text)
 RETURNS text
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off  -- a scan would conflict with every other group's changes
 AS $$
 DECLARE

@@ -3,10 +3,10 @@
 -- Tables:    group_members (written), member_heartbeats (read).
 --
 -- The caller rebalances. _session_timeout_ms is the default for members without their own.
-CREATE OR REPLACE FUNCTION pgcursus.remove_expired_members(_group_id bigint, _session_timeout_ms bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.remove_expired_members(_group_id bigint, _session_timeout_ms bigint)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _before  timestamptz := member_expiry_cutoff(_session_timeout_ms);

@@ -2,10 +2,10 @@
 --
 -- Errors:    PC001 group_not_found {group}, group_in_use {group}: it has members; serialization_failure.
 -- Tables:    group_definitions (written), group_members (read).
-CREATE OR REPLACE FUNCTION pgcursus.remove_group(_group text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.remove_group(_group text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _current group_definitions := lock_group(_group);

@@ -2,10 +2,10 @@
 --
 -- Errors:    PC001 topic_needed if _topic is NULL and the group is unknown or has a single topic;
 --            topic_not_assigned_to_group, with wrong_topic_fields().
-CREATE OR REPLACE FUNCTION pgcursus.require_group_topic(_group pgcursus.group_definitions, _topic text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.require_group_topic(_group pgcursus_internal.group_definitions, _topic text)
 RETURNS void
 LANGUAGE plpgsql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   IF _topic IS NULL THEN

@@ -3,11 +3,11 @@
 -- Errors:    PC001 invalid_subscription {reason} if a pattern matches nothing; topic_not_found {topic}; group_differs
 --            {reason} for a duplicate topic.
 -- Tables:    topic_definitions (locked).
-CREATE OR REPLACE FUNCTION pgcursus.resolve_subscription(
+CREATE OR REPLACE FUNCTION pgcursus_internal.resolve_subscription(
   _group text, _selector text, _selector_text text)
 RETURNS text[]
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _named   text[];

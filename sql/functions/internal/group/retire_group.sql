@@ -4,10 +4,10 @@
 --
 -- The row stays, with an incremented registration epoch. The offsets belong to the old group ID and become invisible;
 -- trim_offset_commits() deletes them.
-CREATE OR REPLACE FUNCTION pgcursus.retire_group(_group text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.retire_group(_group text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _gone group_definitions;

@@ -5,10 +5,10 @@
 --
 -- The caller has checked group_in_use(). Classic groups, and queues with members or other topics, only lose the topic.
 -- A queue's state for the topic is removed with its log.
-CREATE OR REPLACE FUNCTION pgcursus.retire_groups(_topic text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.retire_groups(_topic text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _name    text;

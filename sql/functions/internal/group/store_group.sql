@@ -5,12 +5,12 @@
 -- Returns:   the new row, with generation 0 and no members or offsets.
 -- Errors:    serialization_failure if the name is registered concurrently.
 -- Tables:    group_definitions (written), topic_definitions (read).
-CREATE OR REPLACE FUNCTION pgcursus.store_group(
-  _current pgcursus.group_definitions, _group text, _selector text, _selector_text text,
+CREATE OR REPLACE FUNCTION pgcursus_internal.store_group(
+  _current pgcursus_internal.group_definitions, _group text, _selector text, _selector_text text,
   _topics text[])
-RETURNS pgcursus.group_definitions
+RETURNS pgcursus_internal.group_definitions
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _stored group_definitions;

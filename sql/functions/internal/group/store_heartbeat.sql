@@ -1,7 +1,7 @@
 -- store_heartbeat: records a heartbeat. The caller holds the member's row lock, at READ COMMITTED.
 --
 -- Tables:    member_heartbeats (written).
-CREATE OR REPLACE FUNCTION pgcursus.store_heartbeat(_group_id bigint, _member text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.store_heartbeat(_group_id bigint, _member text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$

@@ -4,8 +4,8 @@
 -- Tables:    kv_buckets (read), and as acl_permits().
 --
 -- In ACLs a bucket is the topic _kv_NAME.
-CREATE OR REPLACE FUNCTION pgcursus.bucket_for_role(_bucket text, _operation text)
-RETURNS pgcursus.kv_buckets
+CREATE OR REPLACE FUNCTION pgcursus_internal.bucket_for_role(_bucket text, _operation text)
+RETURNS pgcursus_internal.kv_buckets
 LANGUAGE plpgsql STABLE
 AS $$
 DECLARE

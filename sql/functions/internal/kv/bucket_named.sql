@@ -2,8 +2,8 @@
 --
 -- Errors:    bucket_not_found.
 -- Tables:    kv_buckets (read).
-CREATE OR REPLACE FUNCTION pgcursus.bucket_named(_bucket text)
-RETURNS pgcursus.kv_buckets
+CREATE OR REPLACE FUNCTION pgcursus_internal.bucket_named(_bucket text)
+RETURNS pgcursus_internal.kv_buckets
 LANGUAGE plpgsql STABLE
 AS $$
 DECLARE

@@ -10,11 +10,11 @@
 --
 -- A broker batches its clients' writes into one call. It runs at READ COMMITTED, so statements after the lock see the
 -- previous holder's changes.
-CREATE OR REPLACE FUNCTION pgcursus.change_bucket(
+CREATE OR REPLACE FUNCTION pgcursus_internal.change_bucket(
   _bucket text, _keys bytea[], _values bytea[], _operations int[], _timeout_ms int)
-RETURNS pgcursus.kv_change
+RETURNS pgcursus_internal.kv_change
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$

@@ -6,7 +6,7 @@
 -- Errors:    as bucket_for_role(); invalid_parameter_value for an invalid key or value; serialization_failure above
 --            READ COMMITTED.
 -- Tables:    kv_cleaner_states (locked, above READ COMMITTED), and as change_bucket().
-CREATE OR REPLACE FUNCTION pgcursus.change_key(_bucket text, _key text, _value bytea, _operation int, _expected bigint DEFAULT NULL)
+CREATE OR REPLACE FUNCTION pgcursus_internal.change_key(_bucket text, _key text, _value bytea, _operation int, _expected bigint DEFAULT NULL)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$

@@ -6,11 +6,11 @@
 --            last revision, which is below _after if a failover lost changes.
 -- Errors:    bucket_not_found.
 -- Tables:    kv_buckets, kv_entries (read).
-CREATE OR REPLACE FUNCTION pgcursus.changes_of_bucket(
+CREATE OR REPLACE FUNCTION pgcursus_internal.changes_of_bucket(
   _bucket_id bigint, _after bigint, _key bytea, _max_bytes int)
 RETURNS TABLE (revision bigint, created_at timestamptz, operation smallint, key bytea, value bytea)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$

@@ -4,10 +4,10 @@
 -- Returns:   operation is 0 for a put and 1 for a delete.
 -- Errors:    bucket_not_found.
 -- Tables:    kv_buckets, kv_entries (read).
-CREATE OR REPLACE FUNCTION pgcursus.entries_of_key(_bucket text, _key bytea, _max_bytes bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.entries_of_key(_bucket text, _key bytea, _max_bytes bigint)
 RETURNS TABLE (revision bigint, created_at timestamptz, operation smallint, value bytea)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$

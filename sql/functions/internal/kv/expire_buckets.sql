@@ -5,9 +5,9 @@
 --
 -- Reads already ignore expired entries. This step writes the deletes that histories and watchers see, and removes keys
 -- that have been deleted for the TTL and at least a minute. An idle bucket is checked once per TTL.
-CREATE OR REPLACE FUNCTION pgcursus.expire_buckets(OUT done bigint, OUT more boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.expire_buckets(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _bucket     record;

@@ -3,10 +3,10 @@
 -- Arguments: _max_bytes  for a larger value only the size is returned.
 -- Returns:   one row per key, in order; the entry's columns are NULL if the key does not exist.
 -- Tables:    kv_buckets, kv_entries (read).
-CREATE OR REPLACE FUNCTION pgcursus.find_entries(_buckets text[], _keys bytea[], _max_bytes int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.find_entries(_buckets text[], _keys bytea[], _max_bytes int)
 RETURNS TABLE (has_bucket boolean, revision bigint, created_at timestamptz, byte_count int, value bytea)
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 10
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$

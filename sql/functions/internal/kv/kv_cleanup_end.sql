@@ -3,7 +3,7 @@
 -- Tables:    kv_entries (read).
 --
 -- The step starts after _from and covers at most _max_rows entries and about 8 MiB of values, none newer than _before.
-CREATE OR REPLACE FUNCTION pgcursus.kv_cleanup_end(_bucket_id bigint, _from bigint, _before timestamptz, _max_rows int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.kv_cleanup_end(_bucket_id bigint, _from bigint, _before timestamptz, _max_rows int)
 RETURNS bigint
 LANGUAGE sql STABLE
 AS $$
@@ -11,7 +11,7 @@ AS $$
     FROM (SELECT e.revision, e.created_at,
                  sum(octet_length(e.value)) OVER (ORDER BY e.revision) - octet_length(e.value) AS bytes_before
             FROM (SELECT n.revision, n.created_at, n.value
-                    FROM pgcursus.kv_entries n
+                    FROM pgcursus_internal.kv_entries n
                    WHERE n.bucket_id = _bucket_id AND n.revision > _from
                    ORDER BY n.revision
                    LIMIT _max_rows) e) w

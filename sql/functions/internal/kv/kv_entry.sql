@@ -1,13 +1,13 @@
 -- kv_entry: returns the current entry of a short_key(); no row if it is missing, deleted or expired.
 --
 -- Tables:    kv_entries (read).
-CREATE OR REPLACE FUNCTION pgcursus.kv_entry(_bucket_id bigint, _ttl interval, _key bytea)
+CREATE OR REPLACE FUNCTION pgcursus_internal.kv_entry(_bucket_id bigint, _ttl interval, _key bytea)
 RETURNS TABLE (revision bigint, created_at timestamptz, value bytea)
 LANGUAGE sql STABLE ROWS 1
 AS $$
   SELECT e.revision, e.created_at, e.value
     FROM (SELECT n.revision, n.created_at, n.value, n.operation
-            FROM pgcursus.kv_entries n
+            FROM pgcursus_internal.kv_entries n
            WHERE n.bucket_id = _bucket_id AND n.key = _key
            ORDER BY n.revision DESC
            LIMIT 1) e

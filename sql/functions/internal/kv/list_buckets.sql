@@ -1,10 +1,10 @@
 -- list_buckets: lists the bucket names in bytewise order.
 --
 -- Tables:    kv_buckets (read).
-CREATE OR REPLACE FUNCTION pgcursus.list_buckets()
+CREATE OR REPLACE FUNCTION pgcursus_internal.list_buckets()
 RETURNS SETOF text
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT b.name FROM kv_buckets b ORDER BY b.name
 $$;

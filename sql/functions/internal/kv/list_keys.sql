@@ -2,10 +2,10 @@
 --
 -- Errors:    bucket_not_found.
 -- Tables:    kv_buckets, kv_entries (read).
-CREATE OR REPLACE FUNCTION pgcursus.list_keys(_bucket text, _max_bytes bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.list_keys(_bucket text, _max_bytes bigint)
 RETURNS SETOF bytea
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _found kv_buckets := bucket_named(_bucket);

@@ -6,7 +6,7 @@
 --
 -- Brokers hold the lock for milliseconds, but an application holds it for its whole transaction. Brokers therefore wait
 -- only briefly, so that other buckets are not blocked.
-CREATE OR REPLACE FUNCTION pgcursus.lock_bucket(_bucket_id bigint, _timeout_ms int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.lock_bucket(_bucket_id bigint, _timeout_ms int)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 AS $$

@@ -4,10 +4,10 @@
 -- Tables:    kv_entries (written).
 --
 -- The caller holds the bucket's lock.
-CREATE OR REPLACE FUNCTION pgcursus.remove_deleted_keys(_bucket_id bigint, _from bigint, _upto bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.remove_deleted_keys(_bucket_id bigint, _from bigint, _upto bigint)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET enable_hashjoin = off

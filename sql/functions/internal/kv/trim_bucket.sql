@@ -5,10 +5,10 @@
 --
 -- A purge entry is deleted too. The bucket's last entry is kept until a later step, because the next revision is
 -- derived from it.
-CREATE OR REPLACE FUNCTION pgcursus.trim_bucket(_bucket_id bigint, _max_history int, _from bigint, _upto bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.trim_bucket(_bucket_id bigint, _max_history int, _from bigint, _upto bigint)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET enable_hashjoin = off

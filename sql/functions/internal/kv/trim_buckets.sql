@@ -5,9 +5,9 @@
 --
 -- Superseded entries are kept for a minute, for lagging watchers. A step starts at a random bucket and proceeds in
 -- random order, so that no bucket starves.
-CREATE OR REPLACE FUNCTION pgcursus.trim_buckets(OUT done bigint, OUT more boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.trim_buckets(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _before timestamptz := clock_timestamp() - interval '1 minute';

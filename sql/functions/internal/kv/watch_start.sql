@@ -2,9 +2,9 @@
 --
 -- Errors:    bucket_not_found.
 -- Tables:    kv_buckets, kv_entries (read).
-CREATE OR REPLACE FUNCTION pgcursus.watch_start(_bucket text, OUT bucket_id bigint, OUT revision bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.watch_start(_bucket text, OUT bucket_id bigint, OUT revision bigint)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   bucket_id := (bucket_named(_bucket)).bucket_id;

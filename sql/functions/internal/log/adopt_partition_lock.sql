@@ -6,11 +6,11 @@
 -- Returns:   nothing.
 -- Errors:    none.
 -- Tables:    none.
-CREATE OR REPLACE FUNCTION pgcursus.adopt_partition_lock(
+CREATE OR REPLACE FUNCTION pgcursus_internal.adopt_partition_lock(
   _log_id bigint, _partition int, _wait_for_replicas boolean)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   PERFORM pg_advisory_xact_lock(partition_lock_key(_log_id, _partition));

@@ -33,7 +33,7 @@
 -- At READ COMMITTED each statement of a VOLATILE function takes a new snapshot, so statements after the partition lock
 -- see the commit of its previous holder. The lock is held until the commit is visible, so offsets are dense and become
 -- visible in order. No row is updated or locked.
-CREATE OR REPLACE FUNCTION pgcursus.append(
+CREATE OR REPLACE FUNCTION pgcursus_internal.append(
   _log_id bigint, _revision bigint, _partition int, _record_count int, _byte_count int,
   _idempotent boolean, _require_isr boolean, _min_insync int, _strict boolean,
   _producer_id text, _producer_epoch bigint, _first_sequence bigint, _last_sequence bigint,
@@ -42,9 +42,9 @@ CREATE OR REPLACE FUNCTION pgcursus.append(
   _schema_versions bigint[], _aggregate_versions bigint[], _metadata text[],
   _event_ids text[], _payload_digests text[], _transaction_id bigint DEFAULT NULL,
   _headers bytea[] DEFAULT NULL, _whole boolean DEFAULT false, _max_timestamp bigint DEFAULT NULL)
-RETURNS pgcursus.append_result
+RETURNS pgcursus_internal.append_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _status           int := 0;
@@ -194,7 +194,7 @@ BEGIN
     RETURN ROW(_status, NULL, _last_offset, 0, NULL, _current_value, _expected_value)::append_result;
   END IF;
 
-  IF to_regclass('pgcursus.disk_reserve') IS NULL THEN
+  IF to_regclass('pgcursus_internal.disk_reserve') IS NULL THEN
     PERFORM fail_disk_full();
   END IF;
   IF _base_offset < _earliest_offset THEN

@@ -4,7 +4,7 @@
 -- Returns:   the time.
 -- Errors:    none.
 -- Tables:    none.
-CREATE OR REPLACE FUNCTION pgcursus.append_time(_appended_at timestamptz, _delay bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.append_time(_appended_at timestamptz, _delay bigint)
 RETURNS timestamptz
 LANGUAGE sql STABLE
 AS $$

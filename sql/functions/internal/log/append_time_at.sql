@@ -4,13 +4,13 @@
 -- Returns:   the time; no row if no batch starts at or before the offset.
 -- Errors:    none.
 -- Tables:    record_batches (read).
-CREATE OR REPLACE FUNCTION pgcursus.append_time_at(_log_id bigint, _partition int, _offset bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.append_time_at(_log_id bigint, _partition int, _offset bigint)
 RETURNS TABLE (appended_at timestamptz)
 LANGUAGE sql STABLE ROWS 1
 AS $$
-  SELECT pgcursus.append_time(b.appended_at, b.append_delays[coalesce(width_bucket(b.delta, b.offset_deltas), b.delta + 1)])
+  SELECT pgcursus_internal.append_time(b.appended_at, b.append_delays[coalesce(width_bucket(b.delta, b.offset_deltas), b.delta + 1)])
     FROM (SELECT r.appended_at, r.append_delays, r.offset_deltas, (least(_offset, r.last_offset) - r.base_offset)::int AS delta
-            FROM pgcursus.record_batches r
+            FROM pgcursus_internal.record_batches r
            WHERE r.log_id = _log_id AND r.partition = _partition AND r.base_offset <= _offset
            ORDER BY r.base_offset DESC
            LIMIT 1) b

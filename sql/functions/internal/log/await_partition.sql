@@ -7,10 +7,10 @@
 --
 -- The broker then sends its queued appends in a transaction that starts with adopt_partition_lock(). The lock queue is
 -- fair, so waiters do not starve. If the broker hangs or is cut off in between, idle_session_timeout releases the lock.
-CREATE OR REPLACE FUNCTION pgcursus.await_partition(_log_id bigint, _partition int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.await_partition(_log_id bigint, _partition int)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _was_free boolean := pg_try_advisory_lock(partition_lock_key(_log_id, _partition));

@@ -8,10 +8,10 @@
 -- Tables:    as force_synchronous_commit().
 --
 -- Unlike begin_durable_change() it lets the transaction continue, so that append() can report too few in-sync replicas.
-CREATE OR REPLACE FUNCTION pgcursus.begin_durable_appends()
+CREATE OR REPLACE FUNCTION pgcursus_internal.begin_durable_appends()
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   IF current_setting('synchronous_standby_names') = '' THEN

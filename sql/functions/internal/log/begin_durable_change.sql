@@ -8,10 +8,10 @@
 --
 -- Without the error the commit would block inside PostgreSQL, holding its locks and a connection that reads and appends
 -- with acks=1 need.
-CREATE OR REPLACE FUNCTION pgcursus.begin_durable_change()
+CREATE OR REPLACE FUNCTION pgcursus_internal.begin_durable_change()
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   PERFORM check_standbys();

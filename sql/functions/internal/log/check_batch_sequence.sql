@@ -12,12 +12,12 @@
 -- A sequence counts as earlier or as wrapped, whichever is nearer. An earlier batch is a duplicate only if it is found
 -- in the log or in producer_states: an unknown producer may start at any sequence, so earlier ones may never have been
 -- stored.
-CREATE OR REPLACE FUNCTION pgcursus.check_batch_sequence(
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_batch_sequence(
   _log_id bigint, _partition int, _producer_id text, _producer_epoch bigint, _known_sequence bigint,
   _first_sequence bigint, _record_count int,
   OUT status int, OUT last_offset bigint, OUT got_value bigint, OUT expected_value bigint)
 LANGUAGE plpgsql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _ahead bigint := (_first_sequence - _known_sequence - 1) & 2147483647;

@@ -7,13 +7,13 @@
 -- Tables:    none.
 --
 -- The slow path of append(), used only if the batch does not simply continue the sequence.
-CREATE OR REPLACE FUNCTION pgcursus.check_sequences(
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_sequences(
   _last_known bigint, _record_count int, _first_sequence bigint, _last_sequence bigint,
   _sequences bigint[],
   OUT status int, OUT keep boolean[], OUT kept_count int, OUT got_value bigint,
   OUT expected_value bigint)
 LANGUAGE plpgsql IMMUTABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _consecutive boolean := _last_sequence - _first_sequence = _record_count - 1;

@@ -8,10 +8,10 @@
 --
 -- It runs once per append batch. With a check per row, a producer's second record could be appended after its first was
 -- rejected.
-CREATE OR REPLACE FUNCTION pgcursus.check_standbys()
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_standbys()
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _names  text := current_setting('synchronous_standby_names');

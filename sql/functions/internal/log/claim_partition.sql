@@ -7,10 +7,10 @@
 -- Tables:    offset_commits, partition_states, record_batches, transaction_partitions (read).
 --
 -- The offsets are read under the lock, because another worker may have just committed.
-CREATE OR REPLACE FUNCTION pgcursus.claim_partition(
+CREATE OR REPLACE FUNCTION pgcursus_internal.claim_partition(
   _group_id bigint, _log_id bigint, _partition int, OUT from_offset bigint, OUT end_offset bigint)
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   IF NOT pg_try_advisory_xact_lock(consumer_lock_key(_group_id, _log_id, _partition)) THEN

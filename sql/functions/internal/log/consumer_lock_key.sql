@@ -4,7 +4,7 @@
 -- Returns:   a negative key, as group_lock_key(). The lock is never waited for, so it is not part of the lock order.
 -- Errors:    none.
 -- Tables:    none.
-CREATE OR REPLACE FUNCTION pgcursus.consumer_lock_key(_group_id bigint, _log_id bigint, _partition int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.consumer_lock_key(_group_id bigint, _log_id bigint, _partition int)
 RETURNS bigint
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
 AS $$

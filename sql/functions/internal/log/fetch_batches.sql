@@ -27,7 +27,7 @@
 --
 -- STABLE, so every statement uses the caller's snapshot. The first loop reads no array column; only returned rows are
 -- detoasted, as they are sent.
-CREATE OR REPLACE FUNCTION pgcursus.fetch_batches(
+CREATE OR REPLACE FUNCTION pgcursus_internal.fetch_batches(
   _log_id bigint, _partition int, _from_offset bigint, _max_records bigint, _max_bytes bigint,
   _known_stable bigint DEFAULT 0, _committed boolean DEFAULT false, _known_epoch int DEFAULT -1)
 RETURNS TABLE (
@@ -41,7 +41,7 @@ RETURNS TABLE (
   payload_digests text[], metadata text[], transactional_id text, headers bytea[], append_delays bigint[],
   batch_epoch int, log_end_offset bigint, log_epoch int, known_epoch_end bigint)
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 8
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_bitmapscan = off

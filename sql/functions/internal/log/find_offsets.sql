@@ -9,12 +9,12 @@
 --            is_catching_up  the high watermark is below the end of an earlier epoch, so it may once have been higher.
 -- Errors:    none.
 -- Tables:    partition_states, record_batches, transaction_partitions (read).
-CREATE OR REPLACE FUNCTION pgcursus.find_offsets(_log_ids bigint[], _partitions int[], _times bigint[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.find_offsets(_log_ids bigint[], _partitions int[], _times bigint[])
 RETURNS TABLE (
   place int, earliest_offset bigint, end_offset bigint, stable_offset bigint, found_offset bigint, found_time bigint,
   leader_epoch int, offset_epoch int, is_catching_up boolean)
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT q.place::int, p.earliest_offset, ends.high_watermark, least(undecided.first_offset, ends.committed_limit),
          found.found_offset, time_of_record(q.log_id, q.partition, found.found_offset),

@@ -11,11 +11,11 @@
 -- transaction has an id and has written WAL (RecordTransactionCommit()), and setval() causes both. It leaves no dead
 -- row, blocks no other transaction and is invisible to logical decoding. WAL is replicated in order, so the wait covers
 -- every commit that this transaction has seen.
-CREATE OR REPLACE FUNCTION pgcursus.force_synchronous_commit()
+CREATE OR REPLACE FUNCTION pgcursus_internal.force_synchronous_commit()
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  PERFORM pg_catalog.setval('pgcursus.commit_barrier', 1);
+  PERFORM pg_catalog.setval('pgcursus_internal.commit_barrier', 1);
 END
 $$;

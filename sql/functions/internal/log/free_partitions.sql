@@ -4,10 +4,10 @@
 -- Returns:   their array indexes, from 1.
 -- Errors:    none.
 -- Tables:    none.
-CREATE OR REPLACE FUNCTION pgcursus.free_partitions(_log_ids bigint[], _partitions int[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.free_partitions(_log_ids bigint[], _partitions int[])
 RETURNS SETOF int
 LANGUAGE sql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT p.place::int
     FROM unnest(_log_ids, _partitions) WITH ORDINALITY AS p (log_id, partition, place)

@@ -5,10 +5,10 @@
 --            NULL if there are no headers.
 -- Errors:    invalid_parameter_value if _headers is not an object or the base64 is invalid.
 -- Tables:    none.
-CREATE OR REPLACE FUNCTION pgcursus.header_block(_headers jsonb)
+CREATE OR REPLACE FUNCTION pgcursus_internal.header_block(_headers jsonb)
 RETURNS bytea
 LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   IF jsonb_typeof(_headers) <> 'object' THEN

@@ -5,10 +5,10 @@
 --            the last value wins. A key that is not valid text is shown in base64.
 -- Errors:    none: a truncated block is decoded as far as it goes.
 -- Tables:    none.
-CREATE OR REPLACE FUNCTION pgcursus.headers_of(_block bytea)
+CREATE OR REPLACE FUNCTION pgcursus_internal.headers_of(_block bytea)
 RETURNS jsonb
 LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _at     int := 5;

@@ -4,10 +4,10 @@
 -- Returns:   1 for the primary, plus the streaming synchronous standbys, which are visible only with pg_read_all_stats.
 -- Errors:    none.
 -- Tables:    none.
-CREATE OR REPLACE FUNCTION pgcursus.in_sync_replicas()
+CREATE OR REPLACE FUNCTION pgcursus_internal.in_sync_replicas()
 RETURNS int
 LANGUAGE sql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT 1 + count(*)::int
     FROM pg_stat_get_wal_senders() w

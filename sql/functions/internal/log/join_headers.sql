@@ -4,7 +4,7 @@
 -- Returns:   the combined block.
 -- Errors:    none.
 -- Tables:    none.
-CREATE OR REPLACE FUNCTION pgcursus.join_headers(_headers bytea, _more bytea)
+CREATE OR REPLACE FUNCTION pgcursus_internal.join_headers(_headers bytea, _more bytea)
 RETURNS bytea
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
 AS $$

@@ -4,10 +4,10 @@
 -- Returns:   the shorter array; NULL for NULL.
 -- Errors:    none.
 -- Tables:    none.
-CREATE OR REPLACE FUNCTION pgcursus.keep_elements(_values anyarray, _keep boolean[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.keep_elements(_values anyarray, _keep boolean[])
 RETURNS anyarray
 LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT array_agg(e.value ORDER BY e.n)
     FROM unnest(_values) WITH ORDINALITY AS e(value, n)

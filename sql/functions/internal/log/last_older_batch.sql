@@ -9,10 +9,10 @@
 --
 -- A function rather than a subquery, so that the older tables are locked and scanned only if the newest has no row of
 -- the partition.
-CREATE OR REPLACE FUNCTION pgcursus.last_older_batch(
+CREATE OR REPLACE FUNCTION pgcursus_internal.last_older_batch(
   _log_id bigint, _partition int, OUT end_offset bigint, OUT peak_timestamp bigint, OUT record_bytes float8)
 LANGUAGE plpgsql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_bitmapscan = off

@@ -11,16 +11,16 @@
 -- by partition, so one value is enough. It does wait briefly for the outbox relay (spin_for_partition_lock()).
 --
 -- A single expression without a SET clause, so that PostgreSQL inlines it.
-CREATE OR REPLACE FUNCTION pgcursus.lock_partition(_log_id bigint, _partition int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.lock_partition(_log_id bigint, _partition int)
 RETURNS boolean
 LANGUAGE sql VOLATILE
 AS $$
   SELECT CASE coalesce(current_setting('pgcursus.busy_partition', true), '')
-           WHEN '' THEN pg_advisory_xact_lock(pgcursus.partition_lock_key(_log_id, _partition)) IS NOT NULL
-           WHEN pgcursus.partition_lock_key(_log_id, _partition)::text THEN false
-           ELSE pg_try_advisory_xact_lock(pgcursus.partition_lock_key(_log_id, _partition))
-                OR pgcursus.spin_for_partition_lock(pgcursus.partition_lock_key(_log_id, _partition))
+           WHEN '' THEN pg_advisory_xact_lock(pgcursus_internal.partition_lock_key(_log_id, _partition)) IS NOT NULL
+           WHEN pgcursus_internal.partition_lock_key(_log_id, _partition)::text THEN false
+           ELSE pg_try_advisory_xact_lock(pgcursus_internal.partition_lock_key(_log_id, _partition))
+                OR pgcursus_internal.spin_for_partition_lock(pgcursus_internal.partition_lock_key(_log_id, _partition))
                 OR set_config('pgcursus.busy_partition',
-                              pgcursus.partition_lock_key(_log_id, _partition)::text, true) IS NULL
+                              pgcursus_internal.partition_lock_key(_log_id, _partition)::text, true) IS NULL
          END
 $$;

@@ -4,7 +4,7 @@
 -- Returns:   Unix milliseconds; at least -1, as in Kafka, so that subtracting the current time cannot overflow.
 -- Errors:    none.
 -- Tables:    none.
-CREATE OR REPLACE FUNCTION pgcursus.max_timestamp_of(_timestamps bigint[], _appended_at timestamptz)
+CREATE OR REPLACE FUNCTION pgcursus_internal.max_timestamp_of(_timestamps bigint[], _appended_at timestamptz)
 RETURNS bigint
 LANGUAGE plpgsql STABLE
 AS $$

@@ -4,7 +4,7 @@
 -- Returns:   NULL when the next row is the first of its 65536 offsets. A row without a peak may contain any timestamp.
 -- Errors:    none.
 -- Tables:    none.
-CREATE OR REPLACE FUNCTION pgcursus.next_peak(_base_offset bigint, _last_offset bigint, _peak_timestamp bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.next_peak(_base_offset bigint, _last_offset bigint, _peak_timestamp bigint)
 RETURNS bigint
 LANGUAGE sql IMMUTABLE
 AS $$

@@ -4,11 +4,11 @@
 -- Returns:   the offset; _end when nothing was appended since.
 -- Errors:    none.
 -- Tables:    record_batches (read).
-CREATE OR REPLACE FUNCTION pgcursus.offset_appended_at(
+CREATE OR REPLACE FUNCTION pgcursus_internal.offset_appended_at(
   _log_id bigint, _partition int, _earliest bigint, _end bigint, _time timestamptz)
 RETURNS bigint
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _low    bigint := _earliest;

@@ -9,10 +9,10 @@
 -- Timestamps are not ordered by offset, so a binary search is impossible. Instead, the last row of each block of 65536
 -- offsets stores the block's maximum (peak_timestamp), and one index lookup skips the block. A block without that value
 -- is scanned.
-CREATE OR REPLACE FUNCTION pgcursus.offset_at_timestamp(_log_id bigint, _partition int, _unix_ms numeric)
+CREATE OR REPLACE FUNCTION pgcursus_internal.offset_at_timestamp(_log_id bigint, _partition int, _unix_ms numeric)
 RETURNS bigint
 LANGUAGE plpgsql STABLE STRICT
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 -- Use the index even if the statistics say that the table is small.
 SET enable_seqscan = off
 SET enable_bitmapscan = off

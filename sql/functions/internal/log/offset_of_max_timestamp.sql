@@ -6,10 +6,10 @@
 -- Tables:    partition_states, record_batches (read).
 --
 -- Searches backwards, so that peak_timestamp rules out most earlier blocks; see offset_at_timestamp().
-CREATE OR REPLACE FUNCTION pgcursus.offset_of_max_timestamp(_log_id bigint, _partition int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.offset_of_max_timestamp(_log_id bigint, _partition int)
 RETURNS bigint
 LANGUAGE plpgsql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$

@@ -7,11 +7,11 @@
 -- Tables:    record_batches, producer_states (read).
 --
 -- An idempotent row has consecutive sequences, and keeps its offset and sequence ranges when it is compacted.
-CREATE OR REPLACE FUNCTION pgcursus.original_offset(
+CREATE OR REPLACE FUNCTION pgcursus_internal.original_offset(
   _log_id bigint, _partition int, _producer_id text, _producer_epoch bigint, _sequence bigint)
 RETURNS bigint
 LANGUAGE plpgsql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _batch record;

@@ -4,11 +4,11 @@
 -- Returns:   as headers_of(); NULL when no header remains. headers_to_json() in the broker does the same.
 -- Errors:    none.
 -- Tables:    none.
-CREATE OR REPLACE FUNCTION pgcursus.other_headers(
+CREATE OR REPLACE FUNCTION pgcursus_internal.other_headers(
   _block bytea, _event_type text, _schema_version bigint, _aggregate_version bigint, _metadata text)
 RETURNS jsonb
 LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _headers jsonb := headers_of(_block);

@@ -6,10 +6,10 @@
 -- Tables:    as partition_tail().
 --
 -- SECURITY DEFINER and granted to readers because the public views call it.
-CREATE OR REPLACE FUNCTION pgcursus.partition_end(_log_id bigint, _partition int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.partition_end(_log_id bigint, _partition int)
 RETURNS bigint
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 -- The plan is cached, and may have been made while the tables were small.
 SET enable_seqscan = off
 SET enable_bitmapscan = off

@@ -7,10 +7,10 @@
 -- Tables:    topic_definitions, partition_states, record_batches, kv_buckets, kv_entries (read).
 --
 -- The broker polls with it for all its delayed fetches at once.
-CREATE OR REPLACE FUNCTION pgcursus.partition_ends(_log_ids bigint[], _partitions int[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.partition_ends(_log_ids bigint[], _partitions int[])
 RETURNS TABLE (log_id bigint, partition int, end_offset bigint)
 LANGUAGE sql STABLE SECURITY DEFINER ROWS 100
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT w.log_id, w.partition,
          CASE WHEN EXISTS (SELECT FROM topic_definitions t WHERE t.log_id = w.log_id)

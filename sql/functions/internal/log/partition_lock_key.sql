@@ -5,7 +5,7 @@
 --            partition. Keys therefore sort in lock order, by (log, partition).
 -- Errors:    none.
 -- Tables:    none.
-CREATE OR REPLACE FUNCTION pgcursus.partition_lock_key(_log_id bigint, _partition int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.partition_lock_key(_log_id bigint, _partition int)
 RETURNS bigint
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
 AS $$

@@ -21,33 +21,33 @@
 --
 -- PostgreSQL inlines this function into the calling query, which a SET clause would prevent. For a partition that has
 -- no row in the newest storage table, each use of a column searches the older tables again.
-CREATE OR REPLACE FUNCTION pgcursus.partition_tail(_log_id bigint, _partition int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.partition_tail(_log_id bigint, _partition int)
 RETURNS TABLE (
   earliest_offset bigint, end_offset bigint, peak_timestamp bigint, appended_at timestamptz, record_bytes float8,
   high_watermark bigint, committed_limit bigint, first_epoch int)
 LANGUAGE sql STABLE ROWS 1
 AS $$
   SELECT p.earliest_offset, e.end_offset,
-         CASE WHEN l.last_offset IS NULL THEN (pgcursus.last_older_batch(_log_id, _partition)).peak_timestamp
-              ELSE pgcursus.next_peak(l.base_offset, l.last_offset, l.peak_timestamp) END,
+         CASE WHEN l.last_offset IS NULL THEN (pgcursus_internal.last_older_batch(_log_id, _partition)).peak_timestamp
+              ELSE pgcursus_internal.next_peak(l.base_offset, l.last_offset, l.peak_timestamp) END,
          l.appended_at,
          coalesce(l.byte_count::float8 / (l.last_offset - l.base_offset + 1),
-                  (pgcursus.last_older_batch(_log_id, _partition)).record_bytes),
+                  (pgcursus_internal.last_older_batch(_log_id, _partition)).record_bytes),
          greatest(p.earliest_offset,
-                  least(e.end_offset, CASE WHEN e.has_standbys THEN pgcursus.replication_limit(_log_id, _partition, false) END)),
+                  least(e.end_offset, CASE WHEN e.has_standbys THEN pgcursus_internal.replication_limit(_log_id, _partition, false) END)),
          greatest(p.earliest_offset,
-                  least(e.end_offset, CASE WHEN e.has_standbys THEN pgcursus.replication_limit(_log_id, _partition, true) END)),
+                  least(e.end_offset, CASE WHEN e.has_standbys THEN pgcursus_internal.replication_limit(_log_id, _partition, true) END)),
          p.first_epoch
-    FROM pgcursus.partition_states p
+    FROM pgcursus_internal.partition_states p
     LEFT JOIN (
          SELECT b.base_offset, b.last_offset, b.byte_count, b.peak_timestamp, b.appended_at
-           FROM pgcursus.newest_batches b
+           FROM pgcursus_internal.newest_batches b
           WHERE b.log_id = _log_id AND b.partition = _partition
           ORDER BY b.base_offset DESC
           LIMIT 1) l ON true
    CROSS JOIN LATERAL (
          SELECT greatest(p.end_offset,
-                         coalesce(l.last_offset + 1, (pgcursus.last_older_batch(_log_id, _partition)).end_offset)) AS end_offset,
+                         coalesce(l.last_offset + 1, (pgcursus_internal.last_older_batch(_log_id, _partition)).end_offset)) AS end_offset,
                 current_setting('synchronous_standby_names') <> '' AS has_standbys) e
    WHERE p.log_id = _log_id AND p.partition = _partition
 $$;

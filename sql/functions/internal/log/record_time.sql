@@ -4,7 +4,7 @@
 -- Returns:   Unix milliseconds: the producer's timestamp if there is one, else the append time.
 -- Errors:    none.
 -- Tables:    none.
-CREATE OR REPLACE FUNCTION pgcursus.record_time(_unix_ms bigint, _appended_at timestamptz)
+CREATE OR REPLACE FUNCTION pgcursus_internal.record_time(_unix_ms bigint, _appended_at timestamptz)
 RETURNS bigint
 LANGUAGE sql STABLE
 AS $$

@@ -7,7 +7,7 @@
 --
 -- The relay holds its locks for a few milliseconds and does not block, so retrying is faster than joining the lock
 -- queue. Other holders are not waited for: an application may hold a partition for minutes.
-CREATE OR REPLACE FUNCTION pgcursus.spin_for_partition_lock(_key bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.spin_for_partition_lock(_key bigint)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 AS $$

@@ -4,10 +4,10 @@
 -- Returns:   Unix milliseconds; NULL when there is no such record.
 -- Errors:    none.
 -- Tables:    record_batches (read).
-CREATE OR REPLACE FUNCTION pgcursus.time_of_record(_log_id bigint, _partition int, _offset bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.time_of_record(_log_id bigint, _partition int, _offset bigint)
 RETURNS bigint
 LANGUAGE sql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT record_time(b.timestamps[b.n], append_time(b.appended_at, b.append_delays[b.n]))
     FROM (SELECT r.timestamps, r.appended_at, r.append_delays,

@@ -7,10 +7,10 @@
 --
 -- Registering takes the lock exclusively, because the group is invisible to other transactions until the commit. Lock
 -- order: the topic's row, the group's row, the group's advisory lock.
-CREATE OR REPLACE FUNCTION pgcursus.try_lock_group(_group text, _topic text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.try_lock_group(_group text, _topic text)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _current group_definitions;

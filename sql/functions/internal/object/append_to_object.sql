@@ -2,10 +2,10 @@
 --
 -- Errors:    object_not_found if the upload is not in progress.
 -- Tables:    object_versions, object_chunks (written).
-CREATE OR REPLACE FUNCTION pgcursus.append_to_object(_object_id bigint, _position bigint, _data bytea)
+CREATE OR REPLACE FUNCTION pgcursus_internal.append_to_object(_object_id bigint, _position bigint, _data bytea)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _chunk CONSTANT int := 131072;

@@ -2,10 +2,10 @@
 --
 -- Errors:    store_not_found; object_refused, with a reason.
 -- Tables:    object_stores (read), object_versions (written).
-CREATE OR REPLACE FUNCTION pgcursus.begin_object(_store text, _name text, _content_type text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.begin_object(_store text, _name text, _content_type text)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _store_id  bigint := store_named(_store);

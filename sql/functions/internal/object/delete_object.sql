@@ -2,10 +2,10 @@
 --
 -- Errors:    store_not_found, object_not_found.
 -- Tables:    object_stores (read), object_versions (written).
-CREATE OR REPLACE FUNCTION pgcursus.delete_object(_store text, _name text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.delete_object(_store text, _name text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _store_id bigint := store_named(_store);

@@ -2,10 +2,10 @@
 --
 -- Errors:    store_not_found, object_not_found.
 -- Tables:    object_stores, object_versions (read).
-CREATE OR REPLACE FUNCTION pgcursus.find_object(
+CREATE OR REPLACE FUNCTION pgcursus_internal.find_object(
   _store text, _name text, OUT object_id bigint, OUT byte_count bigint, OUT content_type text, OUT created_at timestamptz)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _store_id bigint := store_named(_store);

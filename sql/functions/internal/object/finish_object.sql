@@ -6,10 +6,10 @@
 -- Tables:    object_versions (written), object_chunks (read).
 --
 -- It is idempotent. Readers of the replaced object have a minute to finish.
-CREATE OR REPLACE FUNCTION pgcursus.finish_object(_object_id bigint, _byte_count bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.finish_object(_object_id bigint, _byte_count bigint)
 RETURNS timestamptz
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _version object_versions;

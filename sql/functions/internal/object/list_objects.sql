@@ -2,10 +2,10 @@
 --
 -- Errors:    store_not_found.
 -- Tables:    object_stores, object_versions (read).
-CREATE OR REPLACE FUNCTION pgcursus.list_objects(_store text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.list_objects(_store text)
 RETURNS TABLE (name text, byte_count bigint, content_type text, created_at timestamptz)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _store_id bigint := store_named(_store);

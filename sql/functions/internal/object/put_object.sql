@@ -2,10 +2,10 @@
 --
 -- Errors:    as begin_object() and finish_object().
 -- Tables:    as begin_object(), append_to_object() and finish_object().
-CREATE OR REPLACE FUNCTION pgcursus.put_object(_store text, _name text, _content_type text, _data bytea)
+CREATE OR REPLACE FUNCTION pgcursus_internal.put_object(_store text, _name text, _content_type text, _data bytea)
 RETURNS timestamptz
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _object_id bigint := begin_object(_store, _name, _content_type);

@@ -2,10 +2,10 @@
 --
 -- Returns:   no rows once housekeeping has started to remove the object.
 -- Tables:    object_versions, object_chunks (read).
-CREATE OR REPLACE FUNCTION pgcursus.read_object(_object_id bigint, _position bigint, _chunks int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.read_object(_object_id bigint, _position bigint, _chunks int)
 RETURNS SETOF bytea
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT c.data
     FROM object_chunks c

@@ -6,9 +6,9 @@
 --
 -- An object that needs several steps is marked `removing` by the first. From then on it cannot be appended to, finished
 -- or read, and is due regardless of the clock.
-CREATE OR REPLACE FUNCTION pgcursus.remove_objects(OUT done bigint, OUT more boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.remove_objects(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _max_count CONSTANT int := 64;  -- limits both objects and chunks (8 MiB)

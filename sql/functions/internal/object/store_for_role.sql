@@ -4,7 +4,7 @@
 -- Tables:    object_stores (read), and as acl_permits().
 --
 -- In ACLs a store is the topic _obj_NAME.
-CREATE OR REPLACE FUNCTION pgcursus.store_for_role(_store text, _operation text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.store_for_role(_store text, _operation text)
 RETURNS text
 LANGUAGE plpgsql STABLE
 AS $$

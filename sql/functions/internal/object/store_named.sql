@@ -2,7 +2,7 @@
 --
 -- Errors:    store_not_found.
 -- Tables:    object_stores (read).
-CREATE OR REPLACE FUNCTION pgcursus.store_named(_store text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.store_named(_store text)
 RETURNS bigint
 LANGUAGE plpgsql STABLE
 AS $$

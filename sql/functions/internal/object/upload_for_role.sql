@@ -4,7 +4,7 @@
 -- Tables:    object_stores, object_versions, object_chunks (read), and as acl_permits(); object_versions (locked).
 --
 -- The row lock waits for a concurrent append, so that its bytes are counted.
-CREATE OR REPLACE FUNCTION pgcursus.upload_for_role(_upload bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.upload_for_role(_upload bigint)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$

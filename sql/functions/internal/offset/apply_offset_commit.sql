@@ -2,11 +2,11 @@
 --
 -- Returns:   NULL on success; otherwise the result of offset_commit_error(), and nothing is stored.
 -- Tables:    offset_commits (written), and as offset_commit_error().
-CREATE OR REPLACE FUNCTION pgcursus.apply_offset_commit(
-  _fence pgcursus.commit_fence, _group text, _topic text, _partitions int[], _offsets bigint[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.apply_offset_commit(
+  _fence pgcursus_internal.commit_fence, _group text, _topic text, _partitions int[], _offsets bigint[])
 RETURNS jsonb
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _group_id  bigint := _fence.group_id;

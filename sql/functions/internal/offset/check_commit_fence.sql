@@ -10,12 +10,12 @@
 -- The caller holds group_lock_key() in shared mode, so the result stays valid until the transaction ends. Above READ
 -- COMMITTED the snapshot may predate that lock, so the row is locked too. Such a caller must lock the row before the
 -- advisory lock, or it can deadlock with lock_group().
-CREATE OR REPLACE FUNCTION pgcursus.check_commit_fence(
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_commit_fence(
   _group text, _topic text, _member text, _generation bigint, _partitions int[],
   _registration_epoch bigint DEFAULT NULL)
-RETURNS pgcursus.commit_fence
+RETURNS pgcursus_internal.commit_fence
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _fence     commit_fence;

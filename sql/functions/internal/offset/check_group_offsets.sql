@@ -4,11 +4,11 @@
 -- Tables:    topic_definitions, group_definitions, group_members (read), and as add_group_topics().
 --
 -- It takes the group's advisory lock in shared mode, so the result stays valid until the transaction ends.
-CREATE OR REPLACE FUNCTION pgcursus.check_group_offsets(
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_group_offsets(
   _group text, _member text, _generation bigint, _force boolean, _log_ids bigint[], _partitions int[],
   OUT status int, OUT refusal text, OUT fields text, OUT unknown int[], OUT group_id bigint, OUT phase text)
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _current     group_definitions;

@@ -5,10 +5,10 @@
 -- Tables:    group_definitions, group_members, topic_definitions (read).
 --
 -- The caller holds the group's advisory lock and, above READ COMMITTED, its row lock.
-CREATE OR REPLACE FUNCTION pgcursus.check_standalone_commit(_group text, _topic text)
-RETURNS pgcursus.commit_fence
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_standalone_commit(_group text, _topic text)
+RETURNS pgcursus_internal.commit_fence
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _current group_definitions;

@@ -12,12 +12,12 @@
 -- Tables:    as check_group_offsets() and store_group_offsets().
 --
 -- Like commit_offsets(), it runs at READ COMMITTED and never waits for a group.
-CREATE OR REPLACE FUNCTION pgcursus.commit_group_offsets(
+CREATE OR REPLACE FUNCTION pgcursus_internal.commit_group_offsets(
   _group text, _member text, _generation bigint, _force boolean, _log_ids bigint[], _partitions int[],
   _offsets bigint[], _leader_epochs int[], _metadata text[],
   OUT status int, OUT refusal text, OUT fields text, OUT unknown int[])
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _checked record := check_group_offsets(_group, _member, _generation, _force, _log_ids, _partitions);

@@ -4,12 +4,12 @@
 -- Tables:    as check_commit_fence() and apply_offset_commit().
 --
 -- Runs at READ COMMITTED. It never waits for a group: during a rebalance the status tells the caller to retry.
-CREATE OR REPLACE FUNCTION pgcursus.commit_offsets(
+CREATE OR REPLACE FUNCTION pgcursus_internal.commit_offsets(
   _group text, _topic text, _member text, _generation bigint, _registration_epoch bigint,
   _partitions int[], _offsets bigint[])
-RETURNS pgcursus.commit_result
+RETURNS pgcursus_internal.commit_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _fence commit_fence;

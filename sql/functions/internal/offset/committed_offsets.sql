@@ -4,11 +4,11 @@
 -- Tables:    group_definitions, offset_commits (read), and as queue_start().
 --
 -- It inlines committed_offset(), which would run one query per element.
-CREATE OR REPLACE FUNCTION pgcursus.committed_offsets(
+CREATE OR REPLACE FUNCTION pgcursus_internal.committed_offsets(
   _groups text[], _log_ids bigint[], _partitions int[])
 RETURNS SETOF bigint
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 10
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   RETURN QUERY

@@ -5,11 +5,11 @@
 --            pending (KIP-447).
 -- Tables:    group_definitions, offset_commits, topic_definitions, transaction_offsets, transaction_states,
 --            transaction_cleanup (read).
-CREATE OR REPLACE FUNCTION pgcursus.fetch_group_offsets(_group text, _log_ids bigint[], _partitions int[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.fetch_group_offsets(_group text, _log_ids bigint[], _partitions int[])
 RETURNS TABLE (
   topic text, log_id bigint, partition int, next_offset bigint, leader_epoch int, metadata text, is_staged boolean)
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   WITH the_group AS MATERIALIZED (
     SELECT g.group_id FROM group_definitions g WHERE g.name = _group AND g.registered

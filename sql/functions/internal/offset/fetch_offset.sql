@@ -3,10 +3,10 @@
 -- Returns:   next_offset is NULL if there is none or the partition does not exist. For a queue, queue_start().
 -- Errors:    PC001 group_not_found {group}, topic_not_assigned_to_group.
 -- Tables:    group_definitions, topic_definitions, offset_commits (read).
-CREATE OR REPLACE FUNCTION pgcursus.fetch_offset(
+CREATE OR REPLACE FUNCTION pgcursus_internal.fetch_offset(
   _group text, _topic text, _partition int, OUT next_offset bigint, OUT registration_epoch bigint)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _current group_definitions;

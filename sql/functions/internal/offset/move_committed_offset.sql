@@ -4,11 +4,11 @@
 --
 -- The highest stored offset is the committed one, so higher rows are deleted. The lock on offset_trim_progress keeps
 -- trim_offset_commits() from deleting the same rows in another order, which could deadlock.
-CREATE OR REPLACE FUNCTION pgcursus.move_committed_offset(
+CREATE OR REPLACE FUNCTION pgcursus_internal.move_committed_offset(
   _group_id bigint, _log_id bigint, _partition int, _offset bigint)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   PERFORM FROM offset_trim_progress FOR SHARE;

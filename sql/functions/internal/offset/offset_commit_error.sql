@@ -3,11 +3,11 @@
 -- Returns:   NULL if all are valid; otherwise {code, fields} for the first invalid one: offset_regression below the
 --            committed offset, or offset_out_of_range beyond the log end, which would silently skip records.
 -- Tables:    offset_commits, partition_states, record_batches (read).
-CREATE OR REPLACE FUNCTION pgcursus.offset_commit_error(
-  _fence pgcursus.commit_fence, _group text, _topic text, _partitions int[], _offsets bigint[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.offset_commit_error(
+  _fence pgcursus_internal.commit_fence, _group text, _topic text, _partitions int[], _offsets bigint[])
 RETURNS jsonb
 LANGUAGE plpgsql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 -- The cached plan must use the index even if the table was small when it was planned.
 SET enable_seqscan = off
 SET enable_bitmapscan = off

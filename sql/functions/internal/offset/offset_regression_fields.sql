@@ -1,5 +1,5 @@
 -- offset_regression_fields: builds the fields of the error offset_regression.
-CREATE OR REPLACE FUNCTION pgcursus.offset_regression_fields(
+CREATE OR REPLACE FUNCTION pgcursus_internal.offset_regression_fields(
   _group text, _topic text, _partition int, _current bigint, _offset bigint)
 RETURNS jsonb
 LANGUAGE sql IMMUTABLE PARALLEL SAFE

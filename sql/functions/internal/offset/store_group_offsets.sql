@@ -4,11 +4,11 @@
 --
 -- Moving an offset backward works as in move_committed_offset(). An unchanged offset is rewritten once a day, so that
 -- expire_groups() sees the group as active.
-CREATE OR REPLACE FUNCTION pgcursus.store_group_offsets(
+CREATE OR REPLACE FUNCTION pgcursus_internal.store_group_offsets(
   _group_id bigint, _log_ids bigint[], _partitions int[], _offsets bigint[], _leader_epochs int[], _metadata text[])
 RETURNS void
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   PERFORM

@@ -8,10 +8,10 @@
 --
 -- No new pass starts while a snapshot can still see the rows that the last one deleted: it would rescan them and free
 -- nothing. The session remembers the last transaction that deleted rows.
-CREATE OR REPLACE FUNCTION pgcursus.trim_offset_commits()
+CREATE OR REPLACE FUNCTION pgcursus_internal.trim_offset_commits()
 RETURNS TABLE (done bigint, more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _limit CONSTANT int := 4000;

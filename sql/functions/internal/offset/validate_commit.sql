@@ -3,12 +3,12 @@
 -- Arguments: _offset  NULL: check only the membership.
 -- Errors:    PC001 with the error codes of commit_offsets(); serialization_failure.
 -- Tables:    as check_commit_fence() and offset_commit_error().
-CREATE OR REPLACE FUNCTION pgcursus.validate_commit(
+CREATE OR REPLACE FUNCTION pgcursus_internal.validate_commit(
   _group text, _topic text, _member text, _generation bigint, _registration_epoch bigint,
   _partition int, _offset bigint)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _fence commit_fence;

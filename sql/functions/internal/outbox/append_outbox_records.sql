@@ -10,8 +10,8 @@
 -- Records with a used idempotency key are dropped, as are those of a truncated or deleted topic; the result counts
 -- both. Records that append() rejects for another reason are held. Batches are about 256 KiB, like a broker's. Building
 -- them is most of the work, so it happens before the partitions are locked.
-CREATE OR REPLACE FUNCTION pgcursus.append_outbox_records(_ids bigint[], _are_locked boolean DEFAULT true)
-RETURNS SETOF pgcursus.relay_result
+CREATE OR REPLACE FUNCTION pgcursus_internal.append_outbox_records(_ids bigint[], _are_locked boolean DEFAULT true)
+RETURNS SETOF pgcursus_internal.relay_result
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE

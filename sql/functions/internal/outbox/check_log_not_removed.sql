@@ -8,7 +8,7 @@
 --
 -- Only a row lock can see past the snapshot. It is released at once, by rolling back a subtransaction, so that a long
 -- transaction that has published does not block the truncation or deletion of the topic.
-CREATE OR REPLACE FUNCTION pgcursus.check_log_not_removed(_log_id bigint, _topic text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_log_not_removed(_log_id bigint, _topic text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$

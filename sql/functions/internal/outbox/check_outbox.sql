@@ -6,10 +6,10 @@
 --            outbox.
 -- Errors:    as outbox_topic(); undefined_column.
 -- Tables:    topic_definitions (locked).
-CREATE OR REPLACE FUNCTION pgcursus.check_outbox(_source regclass, _topic text, _columns text[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_outbox(_source regclass, _topic text, _columns text[])
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _missing text;

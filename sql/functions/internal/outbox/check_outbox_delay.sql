@@ -9,9 +9,9 @@
 --
 -- It reads the table by id and so does not depend on transaction ids. Unlike the relay, it has to step over every
 -- deleted row that an old snapshot keeps, so the caller limits how often it runs.
-CREATE OR REPLACE FUNCTION pgcursus.check_outbox_delay(OUT delay_us bigint, OUT was_missed boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_outbox_delay(OUT delay_us bigint, OUT was_missed boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$

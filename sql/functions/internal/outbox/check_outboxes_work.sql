@@ -4,7 +4,7 @@
 -- Returns:   nothing.
 -- Errors:    PC001 topic_in_use {topic, reason}. The reason names the tables.
 -- Tables:    as working_outboxes().
-CREATE OR REPLACE FUNCTION pgcursus.check_outboxes_work(_before oid[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_outboxes_work(_before oid[])
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$

@@ -10,7 +10,7 @@
 --
 -- Conversion to JSON calls the casts of the columns' types, which can be any user's code. This part therefore runs with
 -- the rights of the role that writes the rows. That role may have no rights in the schema, so nothing there is called.
-CREATE OR REPLACE FUNCTION pgcursus.collect_rows()
+CREATE OR REPLACE FUNCTION pgcursus_internal.collect_rows()
 RETURNS trigger
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp

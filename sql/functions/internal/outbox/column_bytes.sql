@@ -8,7 +8,7 @@
 --
 -- The type json accepts values that jsonb and the JSON operators reject: \u0000, lone surrogates, huge numbers. So the
 -- value is parsed only if it is a string made from text, or where its own text can serve instead.
-CREATE OR REPLACE FUNCTION pgcursus.column_bytes(_value text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.column_bytes(_value text)
 RETURNS bytea
 LANGUAGE plpgsql STABLE STRICT
 AS $$

@@ -5,7 +5,7 @@
 --            pgcursus-invalid-headers, so that the application's write succeeds and nothing is lost.
 -- Errors:    none.
 -- Tables:    none.
-CREATE OR REPLACE FUNCTION pgcursus.column_headers(_json text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.column_headers(_json text)
 RETURNS bytea
 LANGUAGE plpgsql STABLE STRICT
 AS $$

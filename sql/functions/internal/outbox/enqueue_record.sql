@@ -6,12 +6,12 @@
 -- Tables:    topic_definitions, acl_entries, outbox_relay_idle (read), outbox_records (written).
 --
 -- Applications call it once per record, and each statement costs as much as the insert, so it has as few as possible.
-CREATE OR REPLACE FUNCTION pgcursus.enqueue_record(
+CREATE OR REPLACE FUNCTION pgcursus_internal.enqueue_record(
   _topic text, _key bytea, _payload bytea, _partition int, _event_type text, _metadata text,
   _created_at timestamptz, _headers jsonb, _idempotency_key text)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _log_id      bigint;

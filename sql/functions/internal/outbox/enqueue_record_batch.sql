@@ -4,12 +4,12 @@
 -- Returns:   as publish_batch().
 -- Errors:    as publish_batch().
 -- Tables:    as enqueue_records().
-CREATE OR REPLACE FUNCTION pgcursus.enqueue_record_batch(
+CREATE OR REPLACE FUNCTION pgcursus_internal.enqueue_record_batch(
   _topic text, _keys bytea[], _payloads bytea[], _partition int, _event_types text[], _metadata text[],
   _created_at timestamptz[], _headers jsonb[], _idempotency_keys text[])
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _ids bigint[] := enqueue_records(publishable_topic(_topic, _partition, sql_role()), _keys, _payloads, _partition,

@@ -5,8 +5,8 @@
 -- Returns:   the ids in outbox_records, in array order; NULL without records.
 -- Errors:    invalid_parameter_value for arrays that differ in length, and as publish().
 -- Tables:    outbox_records (written).
-CREATE OR REPLACE FUNCTION pgcursus.enqueue_records(
-  _found pgcursus.topic_definitions, _keys bytea[], _payloads bytea[], _partition int, _event_types text[],
+CREATE OR REPLACE FUNCTION pgcursus_internal.enqueue_records(
+  _found pgcursus_internal.topic_definitions, _keys bytea[], _payloads bytea[], _partition int, _event_types text[],
   _metadata text[], _created_at timestamptz[], _headers jsonb[], _idempotency_keys text[])
 RETURNS bigint[]
 LANGUAGE plpgsql VOLATILE

@@ -19,8 +19,8 @@
 --
 -- The state is read by INSERT ... ON CONFLICT and updated by ctid. Unlike an index scan these take no predicate locks,
 -- which would make unrelated SERIALIZABLE transactions of the application fail.
-CREATE OR REPLACE FUNCTION pgcursus.enqueue_row_change(
-  _topic pgcursus.topic_definitions, _table regclass, _events text[], _key bytea, _old text, _new text, _payload bytea,
+CREATE OR REPLACE FUNCTION pgcursus_internal.enqueue_row_change(
+  _topic pgcursus_internal.topic_definitions, _table regclass, _events text[], _key bytea, _old text, _new text, _payload bytea,
   _headers bytea)
 RETURNS void
 LANGUAGE plpgsql VOLATILE

@@ -8,8 +8,8 @@
 -- Tables:    outbox_records (written).
 --
 -- All records of a key go to one partition, even with the round_robin partitioner or an empty key.
-CREATE OR REPLACE FUNCTION pgcursus.enqueue_trigger_record(
-  _topic pgcursus.topic_definitions, _id bigint, _key bytea, _payload bytea, _headers bytea, _key_state_id bytea)
+CREATE OR REPLACE FUNCTION pgcursus_internal.enqueue_trigger_record(
+  _topic pgcursus_internal.topic_definitions, _id bigint, _key bytea, _payload bytea, _headers bytea, _key_state_id bytea)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$

@@ -4,9 +4,9 @@
 -- Returns:   done  rows removed; more  whether there are more to remove.
 -- Errors:    none.
 -- Tables:    published_keys, published_key_expiry (written).
-CREATE OR REPLACE FUNCTION pgcursus.expire_published_keys(_ttl_ms bigint, OUT done bigint, OUT more boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.expire_published_keys(_ttl_ms bigint, OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$

@@ -4,7 +4,7 @@
 -- Returns:   nothing.
 -- Errors:    none.
 -- Tables:    none.
-CREATE OR REPLACE FUNCTION pgcursus.notify_relay()
+CREATE OR REPLACE FUNCTION pgcursus_internal.notify_relay()
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$

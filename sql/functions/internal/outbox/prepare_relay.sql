@@ -4,7 +4,7 @@
 -- Returns:   false while a synchronous standby is unavailable: the commit would block while holding partition locks.
 -- Errors:    object_not_in_prerequisite_state above READ COMMITTED, where concurrent commits are invisible.
 -- Tables:    none.
-CREATE OR REPLACE FUNCTION pgcursus.prepare_relay()
+CREATE OR REPLACE FUNCTION pgcursus_internal.prepare_relay()
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 AS $$

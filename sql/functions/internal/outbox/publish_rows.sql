@@ -7,10 +7,10 @@
 -- Tables:    as enqueue_row_change().
 --
 -- It publishes with the rights of the table's owner, regardless of the role that writes the rows.
-CREATE OR REPLACE FUNCTION pgcursus.publish_rows()
+CREATE OR REPLACE FUNCTION pgcursus_internal.publish_rows()
 RETURNS trigger
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET array_nulls = on
 SET debug_print_plan = off  -- it would expose the rows to the client
 AS $$

@@ -7,10 +7,10 @@
 --
 -- It holds no other partition while it waits, so it blocks no other append. The lock queue is fair, so it gets the lock
 -- even if brokers append continuously.
-CREATE OR REPLACE FUNCTION pgcursus.relay_held_records(_after_log_id bigint, _after_partition int)
-RETURNS SETOF pgcursus.relay_result
+CREATE OR REPLACE FUNCTION pgcursus_internal.relay_held_records(_after_log_id bigint, _after_partition int)
+RETURNS SETOF pgcursus_internal.relay_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$

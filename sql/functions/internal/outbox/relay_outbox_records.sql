@@ -9,10 +9,10 @@
 -- Exactly once: the delete and the append share a transaction, and one session relays at a time. In order: committed
 -- records move in id order, and a transaction that has seen a record publishes with a greater id. The step hardly waits
 -- for locks and is bounded by records, bytes and partitions, so it delays appends only briefly.
-CREATE OR REPLACE FUNCTION pgcursus.relay_outbox_records()
-RETURNS SETOF pgcursus.relay_result
+CREATE OR REPLACE FUNCTION pgcursus_internal.relay_outbox_records()
+RETURNS SETOF pgcursus_internal.relay_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 -- Use the indexes even if the statistics say that the table is empty.
 SET enable_seqscan = off
 SET enable_bitmapscan = off

@@ -11,8 +11,8 @@
 -- position is 0, and the relay reads every outbox record in id order, whatever its transaction id.
 --
 -- The table is written only when records are moved. A session that has polled since then has a newer snapshot.
-CREATE OR REPLACE FUNCTION pgcursus.relay_position()
-RETURNS pgcursus.outbox_progress
+CREATE OR REPLACE FUNCTION pgcursus_internal.relay_position()
+RETURNS pgcursus_internal.outbox_progress
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE

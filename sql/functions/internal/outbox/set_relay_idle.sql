@@ -8,10 +8,10 @@
 -- A publisher reads outbox_relay_idle after its insert, and holds a lock on the table until it commits. This function
 -- sets the flag, then checks for that lock, then for committed records, so it misses no publisher. A transaction that
 -- has run NOTIFY cannot be prepared, so the relay always polls if prepared transactions are enabled.
-CREATE OR REPLACE FUNCTION pgcursus.set_relay_idle(_idle boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.set_relay_idle(_idle boolean)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _may_idle boolean := _idle AND current_setting('max_prepared_transactions') = '0';

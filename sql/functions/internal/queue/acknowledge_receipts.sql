@@ -3,10 +3,10 @@
 -- Errors:    invalid_parameter_value for an invalid receipt; insufficient_privilege if the role may not read the topic;
 --            object_not_in_prerequisite_state if the caller no longer holds a record.
 -- Tables:    topic_definitions, group_definitions (read), and as acknowledge_records().
-CREATE OR REPLACE FUNCTION pgcursus.acknowledge_receipts(_receipts text[], _outcome text, _lease_ms bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.acknowledge_receipts(_receipts text[], _outcome text, _lease_ms bigint)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _batch record;

@@ -9,12 +9,12 @@
 --
 -- The caller holds the group's lock in shared mode, which prevents an offset reset. An expired lease stays valid until
 -- another worker polls the partition, so slightly late work is not wasted.
-CREATE OR REPLACE FUNCTION pgcursus.acknowledge_records(
+CREATE OR REPLACE FUNCTION pgcursus_internal.acknowledge_records(
   _group_id bigint, _log_id bigint, _partition int, _holder text, _firsts bigint[], _lasts bigint[], _outcomes text[],
   _lease_ms bigint)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$

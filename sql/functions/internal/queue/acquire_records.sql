@@ -9,12 +9,12 @@
 -- Tables:    queue_positions, queue_deliveries (written), partition_states, record_batches, transaction_states (read).
 --
 -- The caller holds lock_queue() and the partition's consumer_lock_key().
-CREATE OR REPLACE FUNCTION pgcursus.acquire_records(
+CREATE OR REPLACE FUNCTION pgcursus_internal.acquire_records(
   _group_id bigint, _log_id bigint, _partition int, _holder text, _max_count bigint, _max_bytes bigint, _until timestamptz,
   _from_end boolean)
 RETURNS TABLE (offsets int8multirange, delivery_count int, byte_count bigint)
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 #variable_conflict use_column
 DECLARE

@@ -6,10 +6,10 @@
 -- Errors:    PC001 group_not_found {group}, group_in_use {group} while it has workers; serialization_failure: try
 --            again.
 -- Tables:    group_definitions, queue_positions, queue_deliveries (written), group_members, partition_states (read).
-CREATE OR REPLACE FUNCTION pgcursus.alter_queue_offsets(_group text, _topics text[], _partitions int[], _offsets bigint[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.alter_queue_offsets(_group text, _topics text[], _partitions int[], _offsets bigint[])
 RETURNS TABLE (place int, refusal text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _g       group_definitions;

@@ -1,10 +1,10 @@
 -- await_queue_lock: waits up to _timeout_ms for a queue's lock on a partition; false on timeout.
 --
 -- The lock queue makes the wait fair. The timeout keeps a long transaction from blocking other workers.
-CREATE OR REPLACE FUNCTION pgcursus.await_queue_lock(_group_id bigint, _log_id bigint, _partition int, _timeout_ms int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.await_queue_lock(_group_id bigint, _log_id bigint, _partition int, _timeout_ms int)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _before text := current_setting('lock_timeout');

@@ -9,11 +9,11 @@
 -- A copy keeps everything except the offset and the producer. Copies go through the outbox, so the caller never waits
 -- for the dead-letter partition. A broker that commits immediately (pgcursus.ends_soon) appends them directly if the
 -- partition is free, so that its client can read them at once.
-CREATE OR REPLACE FUNCTION pgcursus.copy_dead_letters(
+CREATE OR REPLACE FUNCTION pgcursus_internal.copy_dead_letters(
   _log_id bigint, _partition int, _offsets int8multirange, _suffix text, _headers bytea)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off  -- the cost of a disabled scan would trigger JIT

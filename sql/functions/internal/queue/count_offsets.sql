@@ -1,5 +1,5 @@
 -- count_offsets: returns the number of offsets in a bounded multirange.
-CREATE OR REPLACE FUNCTION pgcursus.count_offsets(_offsets int8multirange)
+CREATE OR REPLACE FUNCTION pgcursus_internal.count_offsets(_offsets int8multirange)
 RETURNS bigint
 LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE
 AS $$

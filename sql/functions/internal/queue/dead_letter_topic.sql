@@ -7,10 +7,10 @@
 -- retention. It inherits the source's access rules, so that failed records do not become public.
 --
 -- It does not take upsert_topic()'s global lock, because a worker's transaction may be long.
-CREATE OR REPLACE FUNCTION pgcursus.dead_letter_topic(_log_id bigint, _suffix text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.dead_letter_topic(_log_id bigint, _suffix text)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _topic topic_definitions;

@@ -1,11 +1,11 @@
 -- describe_share_groups: lists the members of queues, in order; an empty queue has one row without member_id.
 --
 -- Tables:    group_definitions, group_members (read).
-CREATE OR REPLACE FUNCTION pgcursus.describe_share_groups(_groups text[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.describe_share_groups(_groups text[])
 RETURNS TABLE (name text, member_id text, rack_id text, client_id text, client_host text, topics text[],
                epoch bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT g.name, m.member_id, m.rack_id, m.client_id, m.client_host, m.topics, g.generation
     FROM group_definitions g

@@ -5,10 +5,10 @@
 --
 -- Runs at READ COMMITTED. Lock order: topics, the group's row and, for a new queue only, its advisory lock. Workers
 -- hold an existing queue's advisory lock for whole transactions, and members must be able to join meanwhile.
-CREATE OR REPLACE FUNCTION pgcursus.ensure_queue(_group text, _topics text[])
-RETURNS pgcursus.group_definitions
+CREATE OR REPLACE FUNCTION pgcursus_internal.ensure_queue(_group text, _topics text[])
+RETURNS pgcursus_internal.group_definitions
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _current group_definitions;

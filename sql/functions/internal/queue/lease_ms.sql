@@ -1,7 +1,7 @@
 -- lease_ms: validates a lease duration and converts it to milliseconds.
 --
 -- Errors:    invalid_parameter_value unless it is between 1 millisecond and 365 days.
-CREATE OR REPLACE FUNCTION pgcursus.lease_ms(_lease interval)
+CREATE OR REPLACE FUNCTION pgcursus_internal.lease_ms(_lease interval)
 RETURNS bigint
 LANGUAGE plpgsql IMMUTABLE
 AS $$

@@ -5,10 +5,10 @@
 -- Tables:    group_definitions (read), and as ensure_queue().
 --
 -- It needs READ COMMITTED, so that later statements see the state as of the lock.
-CREATE OR REPLACE FUNCTION pgcursus.lock_queue(_group text, _topics text[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.lock_queue(_group text, _topics text[])
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _group_id bigint;

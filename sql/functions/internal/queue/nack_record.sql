@@ -8,11 +8,11 @@
 -- Tables:    nack_retries (written), and as copy_dead_letters().
 --
 -- The count also resets after five minutes without a failure.
-CREATE OR REPLACE FUNCTION pgcursus.nack_record(
+CREATE OR REPLACE FUNCTION pgcursus_internal.nack_record(
   _log_id bigint, _partition int, _offset bigint, _max_count int, _suffix text, _headers bytea,
   OUT is_routed boolean, OUT retry_count int)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _forgotten timestamptz := clock_timestamp() - interval '5 minutes';

@@ -2,10 +2,10 @@
 --
 -- Errors:    PC001 group_not_found {group}.
 -- Tables:    group_definitions, topic_definitions, partition_states, queue_positions, queue_deliveries (read).
-CREATE OR REPLACE FUNCTION pgcursus.queue_offsets(_group text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.queue_offsets(_group text)
 RETURNS TABLE (topic text, partition int, start_offset bigint, leader_epoch bigint, log_id bigint, lag bigint)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _g group_definitions;

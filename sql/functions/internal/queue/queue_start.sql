@@ -1,14 +1,14 @@
 -- queue_start: returns a queue's first unacknowledged offset in a partition; NULL before the first delivery.
 --
 -- Tables:    queue_positions, queue_deliveries (read).
-CREATE OR REPLACE FUNCTION pgcursus.queue_start(_group_id bigint, _log_id bigint, _partition int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.queue_start(_group_id bigint, _log_id bigint, _partition int)
 RETURNS bigint
 LANGUAGE sql STABLE
 AS $$
   SELECT coalesce((SELECT lower(d.offsets)
-                     FROM pgcursus.queue_deliveries d
+                     FROM pgcursus_internal.queue_deliveries d
                     WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
                     ORDER BY d.first_offset
                     LIMIT 1),
-                  (SELECT q.next_offset FROM pgcursus.queue_position(_group_id, _log_id, _partition) q))
+                  (SELECT q.next_offset FROM pgcursus_internal.queue_position(_group_id, _log_id, _partition) q))
 $$;

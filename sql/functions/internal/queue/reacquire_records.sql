@@ -5,11 +5,11 @@
 --
 -- Records that were delivered five times are dead-lettered instead, a limited number per call, so that they cannot
 -- stall the queue. Records removed by retention or compaction are dropped.
-CREATE OR REPLACE FUNCTION pgcursus.reacquire_records(
+CREATE OR REPLACE FUNCTION pgcursus_internal.reacquire_records(
   _group_id bigint, _log_id bigint, _partition int, _holder text, _max_count bigint, _max_bytes bigint, _until timestamptz)
 RETURNS TABLE (offsets int8multirange, delivery_count int, byte_count bigint)
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 #variable_conflict use_column
 DECLARE

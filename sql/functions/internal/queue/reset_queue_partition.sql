@@ -4,10 +4,10 @@
 -- Tables:    queue_positions, queue_deliveries (written).
 --
 -- The caller holds lock_group().
-CREATE OR REPLACE FUNCTION pgcursus.reset_queue_partition(_group_id bigint, _log_id bigint, _partition int, _offset bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.reset_queue_partition(_group_id bigint, _log_id bigint, _partition int, _offset bigint)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _version bigint := (SELECT q.version FROM queue_position(_group_id, _log_id, _partition) q);

@@ -2,10 +2,10 @@
 --
 -- Arguments: _from_end  true: the log end; false: the log start; NULL: as the worker requests.
 -- Tables:    queue_settings (written).
-CREATE OR REPLACE FUNCTION pgcursus.set_queue_start(_group text, _from_end boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.set_queue_start(_group text, _from_end boolean)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   IF _from_end IS NULL THEN

@@ -4,12 +4,12 @@
 -- Returns:   one row per partition, in order, with the result of acknowledge_records().
 -- Errors:    PC001 group_not_found {group}; and as acknowledge_records().
 -- Tables:    group_definitions (read), and as acknowledge_records().
-CREATE OR REPLACE FUNCTION pgcursus.share_member_acknowledge(
+CREATE OR REPLACE FUNCTION pgcursus_internal.share_member_acknowledge(
   _group text, _member text, _log_ids bigint[], _partitions int[], _firsts bigint[], _lasts bigint[], _outcomes text[],
   _lease_ms bigint)
 RETURNS TABLE (log_id bigint, partition int, is_settled boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 #variable_conflict use_column
 DECLARE

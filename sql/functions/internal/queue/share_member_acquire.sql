@@ -6,13 +6,13 @@
 -- Tables:    group_members, queue_settings (read), and as lock_queue() and take_records().
 --
 -- The commit is asynchronous. If a crash loses the lease, the records are redelivered and the acknowledgement fails.
-CREATE OR REPLACE FUNCTION pgcursus.share_member_acquire(
+CREATE OR REPLACE FUNCTION pgcursus_internal.share_member_acquire(
   _group text, _member text, _log_ids bigint[], _partitions int[], _max_count int, _max_bytes bigint, _lease_ms bigint,
   _from_end boolean, _timeout_ms int)
 RETURNS TABLE (
   log_id bigint, partition int, first_offset bigint, last_offset bigint, delivery_count int, wait_ms bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _group_id bigint;

@@ -10,11 +10,11 @@
 -- Tables:    group_definitions, group_members, member_heartbeats, queue_deliveries (written), topic_definitions (read).
 --
 -- Every member may acquire from all partitions of its topics, so there is no assignment to wait for.
-CREATE OR REPLACE FUNCTION pgcursus.share_member_heartbeat(
+CREATE OR REPLACE FUNCTION pgcursus_internal.share_member_heartbeat(
   _group text, _member text, _epoch bigint, _topics text[], _rack_id text, _client_id text, _client_host text,
   _session_ms int, OUT status text, OUT epoch bigint, OUT topics text[])
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _g group_definitions;

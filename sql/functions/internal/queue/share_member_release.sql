@@ -1,11 +1,11 @@
 -- share_member_release: releases all records that a share consumer holds in the given partitions.
 --
 -- Tables:    group_definitions (read), queue_deliveries (written).
-CREATE OR REPLACE FUNCTION pgcursus.share_member_release(
+CREATE OR REPLACE FUNCTION pgcursus_internal.share_member_release(
   _group text, _member text, _log_ids bigint[], _partitions int[])
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   PERFORM pg_advisory_xact_lock_shared(group_lock_key(_group));

@@ -3,10 +3,10 @@
 -- Tables:    queue_positions (written).
 --
 -- The caller holds the partition's consumer_lock_key() or lock_group().
-CREATE OR REPLACE FUNCTION pgcursus.store_queue_position(_position pgcursus.queue_positions)
+CREATE OR REPLACE FUNCTION pgcursus_internal.store_queue_position(_position pgcursus_internal.queue_positions)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   DELETE FROM queue_positions q

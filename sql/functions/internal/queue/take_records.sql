@@ -10,12 +10,12 @@
 --
 -- The caller holds lock_queue(), which also keeps the topics' logs from being replaced. Partitions are tried in random
 -- order to reduce contention.
-CREATE OR REPLACE FUNCTION pgcursus.take_records(
+CREATE OR REPLACE FUNCTION pgcursus_internal.take_records(
   _group_id bigint, _log_ids bigint[], _partitions int[], _holder text, _max_count bigint, _max_bytes bigint,
   _lease_ms bigint, _from_end boolean, _timeout_ms int)
 RETURNS TABLE (log_id bigint, partition int, offsets int8multirange, delivery_count int, wait_ms bigint)
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_bitmapscan = off

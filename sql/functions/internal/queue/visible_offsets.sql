@@ -5,11 +5,11 @@
 --            next_offset  where the next scan starts;
 --            byte_count   estimated from each batch's average record size.
 -- Tables:    record_batches, partition_states, transaction_states (read); payloads are not read.
-CREATE OR REPLACE FUNCTION pgcursus.visible_offsets(
+CREATE OR REPLACE FUNCTION pgcursus_internal.visible_offsets(
   _log_id bigint, _partition int, _from bigint, _end bigint, _max_count bigint, _max_bytes bigint,
   OUT offsets int8multirange, OUT next_offset bigint, OUT byte_count bigint)
 LANGUAGE plpgsql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_bitmapscan = off

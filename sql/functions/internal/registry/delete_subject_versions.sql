@@ -8,11 +8,11 @@
 -- Tables:    subject_settings, subject_versions, schema_texts, schema_references (written).
 --
 -- A subject without versions loses its settings but keeps its last version number.
-CREATE OR REPLACE FUNCTION pgcursus.delete_subject_versions(
+CREATE OR REPLACE FUNCTION pgcursus_internal.delete_subject_versions(
   _subject text, _version int, _is_permanent boolean, _at_once boolean)
 RETURNS SETOF int
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _fields   jsonb;

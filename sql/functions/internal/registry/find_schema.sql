@@ -4,10 +4,10 @@
 -- Returns:   one row; refers_to is as in references_of().
 -- Errors:    PC001 subject_not_found {subject}, version_not_found {subject, version}, schema_not_found {subject}.
 -- Tables:    subject_versions, schema_texts, schema_references (read).
-CREATE OR REPLACE FUNCTION pgcursus.find_schema(_subject text, _version int, _fingerprint bytea, _with_deleted boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.find_schema(_subject text, _version int, _fingerprint bytea, _with_deleted boolean)
 RETURNS TABLE (schema_id int, version int, schema_type text, schema_text text, refers_to text, guid text)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   RETURN QUERY

@@ -6,11 +6,11 @@
 -- Tables:    subject_settings, schema_texts, schema_references, subject_versions (written).
 --
 -- Compatibility is not checked, because existing records must remain readable.
-CREATE OR REPLACE FUNCTION pgcursus.import_schema(
+CREATE OR REPLACE FUNCTION pgcursus_internal.import_schema(
   _subject text, _schema_id int, _version int, _schema_type text, _schema_text text, _fingerprint bytea,
   _names text[], _subjects text[], _versions int[], OUT schema_id int, OUT version int, OUT guid text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   PERFORM lock_subject(_subject, '{IMPORT}');

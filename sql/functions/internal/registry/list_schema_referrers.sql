@@ -2,10 +2,10 @@
 --
 -- Errors:    as find_schema().
 -- Tables:    schema_references, subject_versions (read).
-CREATE OR REPLACE FUNCTION pgcursus.list_schema_referrers(_subject text, _version int, _with_deleted boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.list_schema_referrers(_subject text, _version int, _with_deleted boolean)
 RETURNS SETOF int
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT r.schema_id
     FROM find_schema(_subject, _version, NULL, _with_deleted) f

@@ -3,12 +3,12 @@
 -- Arguments: _limit  negative: no limit.
 -- Returns:   rows as in find_schema(), by subject and version; at most 1,000 rows and about 8 MiB of schema text.
 -- Tables:    subject_versions, schema_texts, schema_references (read).
-CREATE OR REPLACE FUNCTION pgcursus.list_schemas(
+CREATE OR REPLACE FUNCTION pgcursus_internal.list_schemas(
   _subjects text[], _with_deleted boolean, _only_latest boolean, _offset int, _limit int)
 RETURNS TABLE (
   schema_id int, version int, schema_type text, schema_text text, refers_to text, guid text, subject text)
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT c.schema_id, c.version, t.schema_type, t.schema_text, references_of(c.schema_id)::text, t.guid, c.subject
     FROM (

@@ -2,10 +2,10 @@
 --
 -- Errors:    PC001 subject_not_found {subject} if none matches.
 -- Tables:    subject_versions (read).
-CREATE OR REPLACE FUNCTION pgcursus.list_subject_versions(_subject text, _with_deleted boolean, _only_deleted boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.list_subject_versions(_subject text, _with_deleted boolean, _only_deleted boolean)
 RETURNS SETOF int
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   RETURN QUERY

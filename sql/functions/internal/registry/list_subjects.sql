@@ -1,10 +1,10 @@
 -- list_subjects: lists the subjects with a prefix, in bytewise order. A subject is deleted if all its versions are.
 --
 -- Tables:    subject_versions (read).
-CREATE OR REPLACE FUNCTION pgcursus.list_subjects(_prefix text, _with_deleted boolean, _only_deleted boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.list_subjects(_prefix text, _with_deleted boolean, _only_deleted boolean)
 RETURNS SETOF text
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT v.subject
     FROM subject_versions v

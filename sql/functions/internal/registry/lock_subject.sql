@@ -5,10 +5,10 @@
 -- Tables:    subject_settings (locked, written).
 --
 -- All subjects share one lock, because changes are rare and schemas may reference other subjects.
-CREATE OR REPLACE FUNCTION pgcursus.lock_subject(
+CREATE OR REPLACE FUNCTION pgcursus_internal.lock_subject(
   _subject text, _modes text[], OUT compatibility text, OUT mode text, OUT revision bigint)
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   PERFORM FROM subject_settings s WHERE s.subject = '' FOR UPDATE;

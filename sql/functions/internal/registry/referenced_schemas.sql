@@ -4,10 +4,10 @@
 -- Tables:    schema_texts, schema_references, subject_versions (read).
 --
 -- Soft-deleted versions are included, because records may have been written with them.
-CREATE OR REPLACE FUNCTION pgcursus.referenced_schemas(_names text[], _subjects text[], _versions int[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.referenced_schemas(_names text[], _subjects text[], _versions int[])
 RETURNS TABLE (name text, schema_text text)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _missing jsonb;

@@ -6,11 +6,11 @@
 -- Errors:    PC001 subject_changed {subject}: repeat the compatibility check; mode_forbids {subject, mode};
 --            reference_not_found {name, subject, version}.
 -- Tables:    subject_settings, schema_texts, schema_references, subject_versions (written).
-CREATE OR REPLACE FUNCTION pgcursus.register_schema(
+CREATE OR REPLACE FUNCTION pgcursus_internal.register_schema(
   _subject text, _revision bigint, _schema_type text, _schema_text text, _fingerprint bytea,
   _names text[], _subjects text[], _versions int[], OUT schema_id int, OUT version int, OUT guid text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _current bigint;

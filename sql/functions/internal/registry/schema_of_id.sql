@@ -4,12 +4,12 @@
 -- Returns:   last_schema_id is the highest ID ever assigned.
 -- Errors:    PC001 schema_not_found {schema_id}.
 -- Tables:    schema_texts, schema_references, subject_versions, subject_settings (read).
-CREATE OR REPLACE FUNCTION pgcursus.schema_of_id(_schema_id int, _with_deleted boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.schema_of_id(_schema_id int, _with_deleted boolean)
 RETURNS TABLE (
   schema_type text, schema_text text, refers_to text, subjects text[], versions int[], last_schema_id int, schema_id int,
   guid text)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   RETURN QUERY

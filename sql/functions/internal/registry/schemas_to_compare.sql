@@ -6,12 +6,12 @@
 --            import_texts are the result of referenced_schemas().
 -- Errors:    PC001 version_not_found {subject, version}.
 -- Tables:    subject_settings, subject_versions, schema_texts, schema_references (read).
-CREATE OR REPLACE FUNCTION pgcursus.schemas_to_compare(_subject text, _version int, _below int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.schemas_to_compare(_subject text, _version int, _below int)
 RETURNS TABLE (
   compatibility text, revision bigint, version int, schema_type text, schema_text text, import_names text[],
   import_texts text[])
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _rules record;

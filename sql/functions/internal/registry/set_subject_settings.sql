@@ -5,10 +5,10 @@
 -- Returns:   the subject's previous overrides.
 -- Errors:    check_violation for an invalid value.
 -- Tables:    subject_settings (written).
-CREATE OR REPLACE FUNCTION pgcursus.set_subject_settings(
+CREATE OR REPLACE FUNCTION pgcursus_internal.set_subject_settings(
   _subject text, _settings jsonb, OUT compatibility text, OUT mode text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _changed subject_settings;

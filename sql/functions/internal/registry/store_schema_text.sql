@@ -3,11 +3,11 @@
 -- Tables:    schema_texts, schema_references (written).
 --
 -- The caller holds lock_subject(). The GUID is an MD5 hash of the text and references, as in other registries.
-CREATE OR REPLACE FUNCTION pgcursus.store_schema_text(
+CREATE OR REPLACE FUNCTION pgcursus_internal.store_schema_text(
   _schema_id int, _schema_type text, _schema_text text, _fingerprint bytea, _names text[], _subjects text[], _versions int[])
 RETURNS void
 LANGUAGE sql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   INSERT INTO schema_texts (schema_id, schema_type, fingerprint, schema_text, guid)
   SELECT _schema_id, _schema_type, _fingerprint, _schema_text,

@@ -2,10 +2,10 @@
 --
 -- Returns:   also a revision; a compatibility check remains valid while it is unchanged.
 -- Tables:    subject_settings (read).
-CREATE OR REPLACE FUNCTION pgcursus.subject_rules(
+CREATE OR REPLACE FUNCTION pgcursus_internal.subject_rules(
   _subject text, OUT compatibility text, OUT mode text, OUT revision bigint)
 LANGUAGE sql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT coalesce(s.compatibility, a.compatibility), coalesce(s.mode, a.mode), a.revision + coalesce(s.revision, 0)
     FROM subject_settings a

@@ -7,11 +7,11 @@
 --
 -- The version stays, so a limit that an append has set or lifted in the meantime takes precedence. The commit waits for
 -- the standbys too, or a failover could take back a high watermark that clients have seen.
-CREATE OR REPLACE FUNCTION pgcursus.advance_high_watermarks(
+CREATE OR REPLACE FUNCTION pgcursus_internal.advance_high_watermarks(
   _log_ids bigint[], _partitions int[], _versions bigint[], _end_offsets bigint[])
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   -- A row that is locked is being replaced by another transaction.

@@ -9,11 +9,11 @@
 -- Tables:    high_watermarks (read), and as partition_tail().
 --
 -- Two steps, because a commit whose wait is cancelled becomes visible all the same.
-CREATE OR REPLACE FUNCTION pgcursus.await_replication(
+CREATE OR REPLACE FUNCTION pgcursus_internal.await_replication(
   _log_ids bigint[], _partitions int[],
   OUT log_ids bigint[], OUT partitions int[], OUT versions bigint[], OUT end_offsets bigint[])
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   SELECT array_agg(q.log_id), array_agg(q.partition), array_agg(w.version), array_agg(t.end_offset)

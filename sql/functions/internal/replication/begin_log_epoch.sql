@@ -7,10 +7,10 @@
 --
 -- A restore takes the table of epochs back too, so adding one could repeat an epoch that clients have seen. The epoch
 -- is therefore at least the number of seconds since 2026, which fits Kafka's int32 until 2089.
-CREATE OR REPLACE FUNCTION pgcursus.begin_log_epoch()
+CREATE OR REPLACE FUNCTION pgcursus_internal.begin_log_epoch()
 RETURNS int
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _old CONSTANT int := log_epoch();

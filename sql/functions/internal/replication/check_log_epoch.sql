@@ -7,10 +7,10 @@
 -- Tables:    log_epoch_marker (locked), and as begin_log_epoch().
 --
 -- The commit does not wait for a standby. A standby that has any later commit has this one too.
-CREATE OR REPLACE FUNCTION pgcursus.check_log_epoch()
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_log_epoch()
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   IF log_epoch_is_over() THEN

@@ -7,18 +7,18 @@
 --                        truncated after _leader_epoch.
 -- Errors:    none.
 -- Tables:    log_epochs, log_epoch_ends, partition_states (read).
-CREATE OR REPLACE FUNCTION pgcursus.end_of_epoch(
+CREATE OR REPLACE FUNCTION pgcursus_internal.end_of_epoch(
   _log_id bigint, _partition int, _leader_epoch int, OUT epoch int, OUT end_offset bigint)
 LANGUAGE plpgsql STABLE
 AS $$
 BEGIN
-  epoch := (SELECT max(e.epoch) FROM pgcursus.log_epochs e WHERE e.epoch <= _leader_epoch);
-  IF _leader_epoch < (SELECT p.first_epoch FROM pgcursus.partition_states p
+  epoch := (SELECT max(e.epoch) FROM pgcursus_internal.log_epochs e WHERE e.epoch <= _leader_epoch);
+  IF _leader_epoch < (SELECT p.first_epoch FROM pgcursus_internal.partition_states p
                        WHERE p.log_id = _log_id AND p.partition = _partition) THEN
     end_offset := 0;
-  ELSIF epoch < pgcursus.log_epoch() THEN
+  ELSIF epoch < pgcursus_internal.log_epoch() THEN
     end_offset := (SELECT coalesce(min(e.end_offset), 0)
-                     FROM pgcursus.log_epoch_ends e
+                     FROM pgcursus_internal.log_epoch_ends e
                     WHERE e.log_id = _log_id AND e.partition = _partition AND e.epoch = end_of_epoch.epoch);
   END IF;
 END

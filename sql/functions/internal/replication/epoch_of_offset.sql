@@ -4,14 +4,14 @@
 -- Returns:   the epoch; the current one for an offset at or beyond the end.
 -- Errors:    none.
 -- Tables:    log_epoch_ends, log_epochs (read).
-CREATE OR REPLACE FUNCTION pgcursus.epoch_of_offset(_log_id bigint, _partition int, _offset bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.epoch_of_offset(_log_id bigint, _partition int, _offset bigint)
 RETURNS int
 LANGUAGE plpgsql STABLE
 AS $$
 BEGIN
   RETURN coalesce((SELECT min(e.epoch)
-                     FROM pgcursus.log_epoch_ends e
+                     FROM pgcursus_internal.log_epoch_ends e
                     WHERE e.log_id = _log_id AND e.partition = _partition AND e.end_offset > _offset),
-                  pgcursus.log_epoch());
+                  pgcursus_internal.log_epoch());
 END
 $$;

@@ -7,9 +7,9 @@
 -- Tables:    high_watermarks (read; cleared while there are no synchronous standbys), and as partition_tail().
 --
 -- The session remembers the last partition that it checked, so that nothing is written.
-CREATE OR REPLACE FUNCTION pgcursus.find_unreplicated(OUT done bigint, OUT more boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.find_unreplicated(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _last CONSTANT bigint[] := nullif(current_setting('pgcursus.last_watermark', true), '')::bigint[];

@@ -7,10 +7,10 @@
 -- Tables:    as partition_tail().
 --
 -- SECURITY DEFINER and granted to readers because the view partitions calls it.
-CREATE OR REPLACE FUNCTION pgcursus.high_watermark(_log_id bigint, _partition int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.high_watermark(_log_id bigint, _partition int)
 RETURNS bigint
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET plan_cache_mode = force_generic_plan

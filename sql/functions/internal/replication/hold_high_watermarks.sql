@@ -8,10 +8,10 @@
 --
 -- The backend still holds the locks of its partitions. Its transaction may have lifted their limits with the next
 -- version, so this takes the one after. It may also end transactions, so read_committed consumers keep their limit too.
-CREATE OR REPLACE FUNCTION pgcursus.hold_high_watermarks(_pid int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.hold_high_watermarks(_pid int)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   PERFORM set_config('synchronous_commit', 'local', true);

@@ -6,12 +6,12 @@
 -- Tables:    high_watermarks (read).
 --
 -- PostgreSQL inlines this function into the calling query, which a SET clause would prevent.
-CREATE OR REPLACE FUNCTION pgcursus.latest_watermark(_log_id bigint, _partition int)
-RETURNS SETOF pgcursus.high_watermarks
+CREATE OR REPLACE FUNCTION pgcursus_internal.latest_watermark(_log_id bigint, _partition int)
+RETURNS SETOF pgcursus_internal.high_watermarks
 LANGUAGE sql STABLE ROWS 1
 AS $$
   SELECT w.*
-    FROM pgcursus.high_watermarks w
+    FROM pgcursus_internal.high_watermarks w
    WHERE w.log_id = _log_id AND w.partition = _partition
    ORDER BY w.version DESC, w.high_watermark DESC
    LIMIT 1

@@ -6,10 +6,10 @@
 -- Tables:    partition_states, log_epochs (read).
 --
 -- VOLATILE, so that it sees the partitions that the calling statement has just created.
-CREATE OR REPLACE FUNCTION pgcursus.leader_epochs(_log_id bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.leader_epochs(_log_id bigint)
 RETURNS int[]
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   RETURN ARRAY(SELECT ((SELECT log_epoch()) + p.leader_epoch)::int

@@ -4,11 +4,11 @@
 -- Returns:   0 until the first crash, failover or restore.
 -- Errors:    none.
 -- Tables:    log_epochs (read).
-CREATE OR REPLACE FUNCTION pgcursus.log_epoch()
+CREATE OR REPLACE FUNCTION pgcursus_internal.log_epoch()
 RETURNS int
 LANGUAGE plpgsql STABLE
 AS $$
 BEGIN
-  RETURN (SELECT max(e.epoch) FROM pgcursus.log_epochs e);
+  RETURN (SELECT max(e.epoch) FROM pgcursus_internal.log_epochs e);
 END
 $$;

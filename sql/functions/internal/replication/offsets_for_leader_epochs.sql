@@ -8,10 +8,10 @@
 --            The last two are -1 when the requested epoch is above the current one.
 -- Errors:    none.
 -- Tables:    partition_states (read), and as end_of_epoch() and partition_end().
-CREATE OR REPLACE FUNCTION pgcursus.offsets_for_leader_epochs(_log_ids bigint[], _partitions int[], _leader_epochs bigint[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.offsets_for_leader_epochs(_log_ids bigint[], _partitions int[], _leader_epochs bigint[])
 RETURNS TABLE (current_epoch int, leader_epoch int, end_offset bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT c.epoch::int,
          CASE WHEN q.epoch > c.epoch THEN -1 ELSE least(q.epoch, e.epoch + p.leader_epoch) END::int,

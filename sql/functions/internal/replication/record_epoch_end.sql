@@ -5,18 +5,18 @@
 -- Returns:   nothing.
 -- Errors:    none.
 -- Tables:    log_epoch_marker, log_epochs (read), log_epoch_ends (written).
-CREATE OR REPLACE FUNCTION pgcursus.record_epoch_end(_log_id bigint, _partition int, _end_offset bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.record_epoch_end(_log_id bigint, _partition int, _end_offset bigint)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  IF NOT pgcursus.log_epoch_is_over() THEN
+  IF NOT pgcursus_internal.log_epoch_is_over() THEN
     RETURN;
   END IF;
   -- Checked again, in the snapshot that reads the epoch: a broker may have begun the next one.
-  INSERT INTO pgcursus.log_epoch_ends (log_id, partition, epoch, by_append, end_offset)
-  SELECT _log_id, _partition, pgcursus.log_epoch(), true, _end_offset
-   WHERE pgcursus.log_epoch_is_over()
+  INSERT INTO pgcursus_internal.log_epoch_ends (log_id, partition, epoch, by_append, end_offset)
+  SELECT _log_id, _partition, pgcursus_internal.log_epoch(), true, _end_offset
+   WHERE pgcursus_internal.log_epoch_is_over()
       ON CONFLICT DO NOTHING;
 END
 $$;

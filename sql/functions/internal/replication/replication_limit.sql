@@ -4,7 +4,7 @@
 -- Returns:   the offset, which may be beyond the end; NULL: no limit.
 -- Errors:    none.
 -- Tables:    high_watermarks (read).
-CREATE OR REPLACE FUNCTION pgcursus.replication_limit(_log_id bigint, _partition int, _read_committed boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.replication_limit(_log_id bigint, _partition int, _read_committed boolean)
 RETURNS bigint
 LANGUAGE plpgsql STABLE
 SET enable_seqscan = off
@@ -12,6 +12,6 @@ SET enable_bitmapscan = off
 AS $$
 BEGIN
   RETURN (SELECT least(w.high_watermark, CASE WHEN _read_committed THEN w.stable_offset END)
-            FROM pgcursus.latest_watermark(_log_id, _partition) w);
+            FROM pgcursus_internal.latest_watermark(_log_id, _partition) w);
 END
 $$;

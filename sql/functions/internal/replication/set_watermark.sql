@@ -9,7 +9,7 @@
 -- A transaction that does not wait for the standbys sets a limit before its records, unless there is one already. A
 -- transaction that waits lifts the limit: it becomes visible when the standbys have it, and with it all earlier
 -- commits.
-CREATE OR REPLACE FUNCTION pgcursus.set_watermark(_log_id bigint, _partition int, _end_offset bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.set_watermark(_log_id bigint, _partition int, _end_offset bigint)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 SET enable_seqscan = off
@@ -22,15 +22,15 @@ DECLARE
   _has_limit   boolean;
 BEGIN
   SELECT coalesce(max(w.version), 0), coalesce(max(w.high_watermark) < _no_limit, false) INTO _version, _has_limit
-    FROM pgcursus.latest_watermark(_log_id, _partition) w;
+    FROM pgcursus_internal.latest_watermark(_log_id, _partition) w;
   IF _has_limit <> _needs_limit THEN
     -- Earlier versions too: advance_high_watermarks() may have added a row to one after it was superseded.
-    DELETE FROM pgcursus.high_watermarks w
+    DELETE FROM pgcursus_internal.high_watermarks w
      WHERE w.ctid = ANY (ARRAY(SELECT o.ctid
-                                 FROM pgcursus.high_watermarks o
+                                 FROM pgcursus_internal.high_watermarks o
                                 WHERE o.log_id = _log_id AND o.partition = _partition AND o.version >= _version - 2
                                   FOR UPDATE SKIP LOCKED));
-    INSERT INTO pgcursus.high_watermarks (log_id, partition, version, high_watermark)
+    INSERT INTO pgcursus_internal.high_watermarks (log_id, partition, version, high_watermark)
     VALUES (_log_id, _partition, _version + 1, CASE WHEN _needs_limit THEN _end_offset ELSE _no_limit END)
         ON CONFLICT DO NOTHING;
   END IF;

@@ -5,13 +5,13 @@
 --            or the limits do not apply to it.
 -- Errors:    none.
 -- Tables:    none.
-CREATE OR REPLACE FUNCTION pgcursus.active_expiry(
-  _cleaner pgcursus.cleaner_states, _period interval, _by_record_time boolean, _size_limit bigint, _size_is_floor boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.active_expiry(
+  _cleaner pgcursus_internal.cleaner_states, _period interval, _by_record_time boolean, _size_limit bigint, _size_is_floor boolean)
 RETURNS timestamptz
 LANGUAGE sql STABLE
 AS $$
   SELECT CASE WHEN _cleaner.active_since IS NULL THEN NULL
               WHEN _size_is_floor AND _size_limit = 0 THEN '-infinity'
               WHEN _by_record_time
-              THEN _cleaner.last_appended_at + pgcursus.bounded_interval(_cleaner.timestamp_lead_ms) + _period END
+              THEN _cleaner.last_appended_at + pgcursus_internal.bounded_interval(_cleaner.timestamp_lead_ms) + _period END
 $$;

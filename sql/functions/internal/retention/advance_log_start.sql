@@ -8,10 +8,10 @@
 --
 -- The rows below are no longer read and are deleted later. end_offset is raised too, so that it survives their
 -- deletion.
-CREATE OR REPLACE FUNCTION pgcursus.advance_log_start(_cleaner pgcursus.cleaner_states, _earliest bigint)
-RETURNS pgcursus.cleaner_states
+CREATE OR REPLACE FUNCTION pgcursus_internal.advance_log_start(_cleaner pgcursus_internal.cleaner_states, _earliest bigint)
+RETURNS pgcursus_internal.cleaner_states
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   UPDATE partition_states p

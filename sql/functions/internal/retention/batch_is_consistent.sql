@@ -4,10 +4,10 @@
 -- Returns:   false if its columns disagree about the number, size or offsets of the records.
 -- Errors:    data_corrupted when PostgreSQL cannot read it.
 -- Tables:    none.
-CREATE OR REPLACE FUNCTION pgcursus.batch_is_consistent(_batch pgcursus.record_batches)
+CREATE OR REPLACE FUNCTION pgcursus_internal.batch_is_consistent(_batch pgcursus_internal.record_batches)
 RETURNS boolean
 LANGUAGE sql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT _batch.record_count > 0
      AND byte_count_of(_batch.payloads, _batch.keys) = _batch.byte_count

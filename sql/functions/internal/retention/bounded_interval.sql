@@ -4,7 +4,7 @@
 -- Returns:   the interval, at most a century. A century stands for "never".
 -- Errors:    none.
 -- Tables:    none.
-CREATE OR REPLACE FUNCTION pgcursus.bounded_interval(_ms bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.bounded_interval(_ms bigint)
 RETURNS interval
 LANGUAGE sql IMMUTABLE
 AS $$

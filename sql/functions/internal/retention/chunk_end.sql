@@ -5,11 +5,11 @@
 --            and 2 MiB; NULL if the range is empty.
 -- Errors:    none.
 -- Tables:    record_batches (read).
-CREATE OR REPLACE FUNCTION pgcursus.chunk_end(
+CREATE OR REPLACE FUNCTION pgcursus_internal.chunk_end(
   _log_id bigint, _partition int, _from bigint, _to bigint, _max_records int)
 RETURNS bigint
 LANGUAGE sql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT max(c.last_offset) + 1
     FROM (SELECT b.last_offset, b.byte_count, b.record_count,

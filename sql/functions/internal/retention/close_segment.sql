@@ -4,10 +4,10 @@
 -- Returns:   the state with an empty active segment.
 -- Errors:    none.
 -- Tables:    log_segments (written).
-CREATE OR REPLACE FUNCTION pgcursus.close_segment(_cleaner pgcursus.cleaner_states)
-RETURNS pgcursus.cleaner_states
+CREATE OR REPLACE FUNCTION pgcursus_internal.close_segment(_cleaner pgcursus_internal.cleaner_states)
+RETURNS pgcursus_internal.cleaner_states
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   IF _cleaner.active_since IS NULL THEN

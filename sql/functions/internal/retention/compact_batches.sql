@@ -16,11 +16,11 @@
 --
 -- The partition's last record is always kept, so that consumers reach the end offset. A partly compacted row keeps its
 -- offset and sequence ranges, which lookups and duplicate detection depend on.
-CREATE OR REPLACE FUNCTION pgcursus.compact_batches(
-  _cleaner pgcursus.cleaner_states, _before timestamptz, OUT cleaner pgcursus.cleaner_states, OUT done bigint, OUT records bigint,
+CREATE OR REPLACE FUNCTION pgcursus_internal.compact_batches(
+  _cleaner pgcursus_internal.cleaner_states, _before timestamptz, OUT cleaner pgcursus_internal.cleaner_states, OUT done bigint, OUT records bigint,
   OUT bytes bigint)
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _segment     log_segments := segment_at(_cleaner.log_id, _cleaner.partition, _cleaner.pass_offset);

@@ -7,11 +7,11 @@
 -- Tables:    housekeeping_progress (written), topic_definitions (read), and as compact_partition().
 --
 -- It does nothing while a synchronous standby is unavailable. Time limit and locking are as in retain_logs().
-CREATE OR REPLACE FUNCTION pgcursus.compact_logs(
+CREATE OR REPLACE FUNCTION pgcursus_internal.compact_logs(
   _dirty_ratio double precision, _segment_bytes bigint, _roll_ms bigint,
   OUT done bigint, OUT more boolean, OUT records bigint, OUT bytes bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$

@@ -10,12 +10,12 @@
 --
 -- It rolls the active segment first and ignores the dirty ratio, but honours min.compaction.lag.ms and
 -- delete.retention.ms. Unlike compact_logs(), it retries a locked partition in the next step.
-CREATE OR REPLACE FUNCTION pgcursus.compact_now(
+CREATE OR REPLACE FUNCTION pgcursus_internal.compact_now(
   _log_id bigint, _partition int, _age_ms bigint, _segment_bytes bigint, _roll_ms bigint,
   OUT next_log_id bigint, OUT next_partition int, OUT more boolean, OUT records bigint, OUT bytes bigint,
   OUT segments bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$

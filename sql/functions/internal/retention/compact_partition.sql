@@ -11,11 +11,11 @@
 -- offset are left to retention. Indexing stops at the last stable offset, and at the high watermark: a failover may
 -- lose later records after consumers have skipped the ones that they replaced. Both indexing and the pass stop at
 -- segments younger than min.compaction.lag.ms, since the lag may have been raised after indexing.
-CREATE OR REPLACE FUNCTION pgcursus.compact_partition(
-  _topic pgcursus.topic_definitions, _partition int, _dirty_ratio double precision, _segment_bytes bigint, _roll_ms bigint,
+CREATE OR REPLACE FUNCTION pgcursus_internal.compact_partition(
+  _topic pgcursus_internal.topic_definitions, _partition int, _dirty_ratio double precision, _segment_bytes bigint, _roll_ms bigint,
   OUT is_finished boolean, OUT done bigint, OUT records bigint, OUT bytes bigint)
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _log_id           CONSTANT bigint := _topic.log_id;

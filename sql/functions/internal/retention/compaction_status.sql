@@ -4,10 +4,10 @@
 -- Returns:   one row per compacted topic; segment_count includes active segments; byte_count as partition_sizes().
 -- Errors:    none.
 -- Tables:    topic_definitions, log_segments (read), and as partition_sizes().
-CREATE OR REPLACE FUNCTION pgcursus.compaction_status(_topics text[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.compaction_status(_topics text[])
 RETURNS TABLE (topic text, partition_count int, cleanup_policy text, segment_count bigint, byte_count bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT t.name, t.partition_count, t.cleanup_policy,
          t.partition_count + (SELECT count(*) FROM log_segments s WHERE s.log_id = t.log_id),

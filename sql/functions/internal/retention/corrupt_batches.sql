@@ -4,10 +4,10 @@
 -- Returns:   their base offsets.
 -- Errors:    none: a row that PostgreSQL cannot read counts as corrupt, and is located by bisection.
 -- Tables:    record_batches (read).
-CREATE OR REPLACE FUNCTION pgcursus.corrupt_batches(_log_id bigint, _partition int, _from bigint, _to bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.corrupt_batches(_log_id bigint, _partition int, _from bigint, _to bigint)
 RETURNS bigint[]
 LANGUAGE plpgsql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _middle bigint := (_from + _to) / 2;

@@ -7,10 +7,10 @@
 --
 -- The log start offset must be on a row boundary. If compaction has left no record to keep, the row stays unchanged
 -- below the log start offset. The caller saves the producer's state with save_producer_states() first.
-CREATE OR REPLACE FUNCTION pgcursus.cut_batch(_log_id bigint, _partition int, _base_offset bigint, _to bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.cut_batch(_log_id bigint, _partition int, _base_offset bigint, _to bigint)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _cut record;

@@ -5,7 +5,7 @@
 -- Returns:   true or false.
 -- Errors:    none.
 -- Tables:    none.
-CREATE OR REPLACE FUNCTION pgcursus.exceeds_size_limit(
+CREATE OR REPLACE FUNCTION pgcursus_internal.exceeds_size_limit(
   _partition_bytes bigint, _segment_bytes bigint, _size_limit bigint, _size_is_floor boolean)
 RETURNS boolean
 LANGUAGE sql IMMUTABLE

@@ -8,9 +8,9 @@
 -- Generated ids ("producer N" from a broker, and those of pgcursus produce) are never reused. A producer that was idle
 -- for that long must restart its sequence. An id chosen by a client is kept as long as its log, because its sequence
 -- must continue.
-CREATE OR REPLACE FUNCTION pgcursus.expire_producers(_ttl_ms bigint, OUT done bigint, OUT more boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.expire_producers(_ttl_ms bigint, OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$

@@ -4,7 +4,7 @@
 -- Returns:   true when its last append is in the future and ahead_since does not say since when, or the reverse.
 -- Errors:    none.
 -- Tables:    none.
-CREATE OR REPLACE FUNCTION pgcursus.has_clock_stepped(_segment pgcursus.log_segments, _now timestamptz)
+CREATE OR REPLACE FUNCTION pgcursus_internal.has_clock_stepped(_segment pgcursus_internal.log_segments, _now timestamptz)
 RETURNS boolean
 LANGUAGE sql IMMUTABLE
 AS $$

@@ -9,10 +9,10 @@
 -- Rows are indexed in offset order, so a new entry always supersedes the existing one. Transactional records are
 -- compacted only if they are idempotent (Kafka's); the others, and markers, are never removed and supersede nothing. A
 -- producer whose state save_producer_states() preserves for long enough does not need its latest record kept.
-CREATE OR REPLACE FUNCTION pgcursus.index_latest(_cleaner pgcursus.cleaner_states, _stable bigint)
-RETURNS pgcursus.cleaner_states
+CREATE OR REPLACE FUNCTION pgcursus_internal.index_latest(_cleaner pgcursus_internal.cleaner_states, _stable bigint)
+RETURNS pgcursus_internal.cleaner_states
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _from    bigint := _cleaner.indexed_offset;

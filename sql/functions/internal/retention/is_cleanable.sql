@@ -4,10 +4,10 @@
 -- Returns:   true when all records of that segment are at least as old as the lag.
 -- Errors:    none.
 -- Tables:    log_segments (read), and as record_clock_step().
-CREATE OR REPLACE FUNCTION pgcursus.is_cleanable(_topic pgcursus.topic_definitions, _partition int, _offset bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.is_cleanable(_topic pgcursus_internal.topic_definitions, _partition int, _offset bigint)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _now     CONSTANT timestamptz := clock_timestamp();

@@ -4,7 +4,7 @@
 -- Returns:   true if an append must call schedule_retention().
 -- Errors:    none.
 -- Tables:    none.
-CREATE OR REPLACE FUNCTION pgcursus.is_partition_idle(_appended_at timestamptz, _now timestamptz)
+CREATE OR REPLACE FUNCTION pgcursus_internal.is_partition_idle(_appended_at timestamptz, _now timestamptz)
 RETURNS boolean
 LANGUAGE sql IMMUTABLE
 AS $$

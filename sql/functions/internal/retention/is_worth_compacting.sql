@@ -9,11 +9,11 @@
 --
 -- As a topic config the ratio is the share of bytes that no pass has seen yet. For the other topics it is the share
 -- of removable bytes: the newest record of each key stays, and so does the newest of each producer.
-CREATE OR REPLACE FUNCTION pgcursus.is_worth_compacting(
-  _topic pgcursus.topic_definitions, _cleaner pgcursus.cleaner_states, _dirty_ratio double precision)
+CREATE OR REPLACE FUNCTION pgcursus_internal.is_worth_compacting(
+  _topic pgcursus_internal.topic_definitions, _cleaner pgcursus_internal.cleaner_states, _dirty_ratio double precision)
 RETURNS boolean
 LANGUAGE plpgsql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _now       CONSTANT timestamptz := clock_timestamp();

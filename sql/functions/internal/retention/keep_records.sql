@@ -7,11 +7,11 @@
 -- Tables:    record_batches (written).
 --
 -- Offsets and sequences no longer follow from the array index, so they are stored explicitly.
-CREATE OR REPLACE FUNCTION pgcursus.keep_records(
+CREATE OR REPLACE FUNCTION pgcursus_internal.keep_records(
   _log_id bigint, _partition int, _base_offset bigint, _keep boolean[], _removed_bytes bigint)
 RETURNS void
 LANGUAGE sql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   UPDATE record_batches b
      SET record_count = cardinality(array_positions(_keep, true)),

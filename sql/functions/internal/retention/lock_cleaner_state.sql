@@ -5,10 +5,10 @@
 --            earliest  the log start offset.
 -- Errors:    none.
 -- Tables:    partition_states (locked), cleaner_states (read, written).
-CREATE OR REPLACE FUNCTION pgcursus.lock_cleaner_state(
-  _log_id bigint, _partition int, OUT cleaner pgcursus.cleaner_states, OUT earliest bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.lock_cleaner_state(
+  _log_id bigint, _partition int, OUT cleaner pgcursus_internal.cleaner_states, OUT earliest bigint)
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   SELECT p.earliest_offset INTO earliest

@@ -12,11 +12,11 @@
 --
 -- A record timestamp counts up to message.timestamp.after.max.ms ahead of its append. Only Kafka producers are held to
 -- that limit, and one wrong timestamp from another client must not block retention.
-CREATE OR REPLACE FUNCTION pgcursus.measure_segments(
-  _topic pgcursus.topic_definitions, _cleaner pgcursus.cleaner_states, _segment_bytes bigint, _roll_ms bigint,
-  OUT cleaner pgcursus.cleaner_states, OUT is_complete boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.measure_segments(
+  _topic pgcursus_internal.topic_definitions, _cleaner pgcursus_internal.cleaner_states, _segment_bytes bigint, _roll_ms bigint,
+  OUT cleaner pgcursus_internal.cleaner_states, OUT is_complete boolean)
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _limit   CONSTANT int := 1000;

@@ -4,10 +4,10 @@
 -- Returns:   one row per partition; byte_count  uncompressed payloads and keys.
 -- Errors:    none.
 -- Tables:    topic_definitions, partition_states, cleaner_states, record_batches (read).
-CREATE OR REPLACE FUNCTION pgcursus.partition_sizes(_topics text[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.partition_sizes(_topics text[])
 RETURNS TABLE (topic text, partition int, byte_count bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT t.name, p.partition,
          (coalesce(u.closed_bytes + u.active_bytes, 0)

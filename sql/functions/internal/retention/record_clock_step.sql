@@ -9,10 +9,10 @@
 -- After the clock has stepped back, a segment can lie years in the future and would block all later ones. It is at
 -- least as old as the time since that was noticed, so segment_time() counts from then. last_appended_at is kept,
 -- because the clock may be wrong now rather than before: when it is corrected, the segment must not look years old.
-CREATE OR REPLACE FUNCTION pgcursus.record_clock_step(_segment pgcursus.log_segments)
+CREATE OR REPLACE FUNCTION pgcursus_internal.record_clock_step(_segment pgcursus_internal.log_segments)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _now CONSTANT timestamptz := clock_timestamp();

@@ -11,11 +11,11 @@
 --
 -- The partition's last row is kept, without records, until another follows. Otherwise every lookup of the log end
 -- offset would scan the dead index entries that an old snapshot keeps.
-CREATE OR REPLACE FUNCTION pgcursus.remove_retired_batches(
-  _cleaner pgcursus.cleaner_states, _earliest bigint, OUT cleaner pgcursus.cleaner_states, OUT done bigint,
+CREATE OR REPLACE FUNCTION pgcursus_internal.remove_retired_batches(
+  _cleaner pgcursus_internal.cleaner_states, _earliest bigint, OUT cleaner pgcursus_internal.cleaner_states, OUT done bigint,
   OUT records bigint, OUT bytes bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _end             bigint := _earliest;

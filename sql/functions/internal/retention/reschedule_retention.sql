@@ -6,7 +6,7 @@
 -- Returns:   nothing.
 -- Errors:    none.
 -- Tables:    retention_schedule (written).
-CREATE OR REPLACE FUNCTION pgcursus.reschedule_retention(
+CREATE OR REPLACE FUNCTION pgcursus_internal.reschedule_retention(
   _log_id bigint, _partition int, _planned timestamptz[], _due_at timestamptz)
 RETURNS void
 LANGUAGE plpgsql VOLATILE

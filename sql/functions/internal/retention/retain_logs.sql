@@ -12,11 +12,11 @@
 --
 -- A step runs for about 20 ms plus at most one chunk. It takes no lock that appends, reads or offset commits need, and
 -- leaves a locked partition to the next pass. It commits asynchronously: work lost in a crash is repeated.
-CREATE OR REPLACE FUNCTION pgcursus.retain_logs(
+CREATE OR REPLACE FUNCTION pgcursus_internal.retain_logs(
   _hours bigint, _bytes bigint, _segment_bytes bigint, _roll_ms bigint,
   OUT done bigint, OUT more boolean, OUT records bigint, OUT bytes bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET enable_memoize = off  -- no partition occurs twice

@@ -6,12 +6,12 @@
 -- Errors:    none.
 -- Tables:    partition_states, record_batches, cleaner_states, log_segments (read, written), and as the
 --            functions it calls.
-CREATE OR REPLACE FUNCTION pgcursus.retain_partition(
-  _topic pgcursus.topic_definitions, _partition int, _hours bigint, _bytes bigint,
+CREATE OR REPLACE FUNCTION pgcursus_internal.retain_partition(
+  _topic pgcursus_internal.topic_definitions, _partition int, _hours bigint, _bytes bigint,
   _segment_bytes bigint, _roll_ms bigint,
   OUT is_finished boolean, OUT done bigint, OUT records bigint, OUT bytes bigint)
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _cleaner  cleaner_states;

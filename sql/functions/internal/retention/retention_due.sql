@@ -9,7 +9,7 @@
 --
 -- Starting a query costs far more than checking a partition, so this function has no SET clause and PostgreSQL inlines
 -- it.
-CREATE OR REPLACE FUNCTION pgcursus.retention_due(
+CREATE OR REPLACE FUNCTION pgcursus_internal.retention_due(
   _log_id bigint, _partition int, _hours bigint, _bytes bigint, _roll_ms bigint, _now timestamptz)
 RETURNS TABLE (work_at timestamptz, appended_at timestamptz, planned timestamptz[])
 LANGUAGE sql STABLE ROWS 1
@@ -19,32 +19,32 @@ AS $$
                     OR (u.removed_offset < p.earliest_offset AND (l.base_offset > u.removed_offset OR l.record_count > 0))
                     OR (u.active_since IS NOT NULL AND u.last_appended_at > _now)
                     OR (oldest.byte_count IS NOT NULL
-                        AND (pgcursus.exceeds_size_limit(u.closed_bytes + u.active_bytes, oldest.byte_count,
+                        AND (pgcursus_internal.exceeds_size_limit(u.closed_bytes + u.active_bytes, oldest.byte_count,
                                                          r.size_limit, r.size_is_floor)
-                             OR pgcursus.has_clock_stepped(oldest.segment, _now)))
+                             OR pgcursus_internal.has_clock_stepped(oldest.segment, _now)))
                   THEN '-infinity'
-                  ELSE least(pgcursus.roll_time(t, u, _roll_ms),
-                             pgcursus.active_expiry(u, r.period, r.by_record_time, r.size_limit, r.size_is_floor),
-                             pgcursus.segment_time(oldest.segment, r.by_record_time, _now) + r.period)
+                  ELSE least(pgcursus_internal.roll_time(t, u, _roll_ms),
+                             pgcursus_internal.active_expiry(u, r.period, r.by_record_time, r.size_limit, r.size_is_floor),
+                             pgcursus_internal.segment_time(oldest.segment, r.by_record_time, _now) + r.period)
              END),
          max(l.appended_at),
          ARRAY(SELECT a.due_at
-                 FROM pgcursus.retention_schedule a
+                 FROM pgcursus_internal.retention_schedule a
                 WHERE a.log_id = _log_id AND a.partition = _partition
                 ORDER BY a.due_at)
-    FROM pgcursus.partition_states p
-    JOIN pgcursus.topic_definitions t USING (log_id)
+    FROM pgcursus_internal.partition_states p
+    JOIN pgcursus_internal.topic_definitions t USING (log_id)
    CROSS JOIN (
          SELECT b.base_offset, b.last_offset, b.record_count, b.appended_at
-           FROM pgcursus.record_batches b
+           FROM pgcursus_internal.record_batches b
           WHERE b.log_id = _log_id AND b.partition = _partition
           ORDER BY b.base_offset DESC
           LIMIT 1) l
-    LEFT JOIN pgcursus.cleaner_states u ON u.log_id = _log_id AND u.partition = _partition
-    LEFT JOIN LATERAL pgcursus.retention_rules(t, _hours, _bytes) r ON true
+    LEFT JOIN pgcursus_internal.cleaner_states u ON u.log_id = _log_id AND u.partition = _partition
+    LEFT JOIN LATERAL pgcursus_internal.retention_rules(t, _hours, _bytes) r ON true
     LEFT JOIN LATERAL (
          SELECT s AS segment, s.byte_count
-           FROM pgcursus.log_segments s
+           FROM pgcursus_internal.log_segments s
           WHERE s.log_id = _log_id AND s.partition = _partition AND s.base_offset >= p.earliest_offset
           ORDER BY s.base_offset
           LIMIT 1) oldest ON t.cleanup_policy <> 'compact'

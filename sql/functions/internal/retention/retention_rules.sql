@@ -14,11 +14,11 @@
 --
 -- A limit has the meaning of the interface that set it; an inherited one, of the interface that created the topic.
 -- PostgreSQL inlines this function into the calling query, which a SET clause would prevent.
-CREATE OR REPLACE FUNCTION pgcursus.retention_rules(_topic pgcursus.topic_definitions, _hours bigint, _bytes bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.retention_rules(_topic pgcursus_internal.topic_definitions, _hours bigint, _bytes bigint)
 RETURNS TABLE (period interval, by_record_time boolean, size_limit bigint, size_is_floor boolean)
 LANGUAGE sql IMMUTABLE ROWS 1
 AS $$
-  SELECT pgcursus.bounded_interval(
+  SELECT pgcursus_internal.bounded_interval(
            CASE WHEN _topic.retention_ms IS NOT NULL THEN nullif(_topic.retention_ms, -1)
                 ELSE least(coalesce(nullif(_topic.retention_hours, 0), _hours), 876600) * 3600000 END),
          _topic.retention_ms IS NOT NULL OR (_topic.retention_hours = 0 AND _topic.uses_configs),

@@ -9,11 +9,11 @@
 --
 -- It never passes the last stable offset or the high watermark. If the limits are Kafka topic configs, an active
 -- segment that has expired as a whole is rolled and removed too.
-CREATE OR REPLACE FUNCTION pgcursus.retire_segments(
-  _topic pgcursus.topic_definitions, _cleaner pgcursus.cleaner_states, _earliest bigint, _hours bigint, _bytes bigint,
-  _is_measured boolean, OUT cleaner pgcursus.cleaner_states, OUT earliest bigint, OUT more boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.retire_segments(
+  _topic pgcursus_internal.topic_definitions, _cleaner pgcursus_internal.cleaner_states, _earliest bigint, _hours bigint, _bytes bigint,
+  _is_measured boolean, OUT cleaner pgcursus_internal.cleaner_states, OUT earliest bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _limit CONSTANT int := 200;

@@ -7,16 +7,16 @@
 --
 -- In a compacted topic max.compaction.lag.ms also limits the age (KIP-354). The jitter is a hash of the segment's
 -- position, so every caller computes the same time.
-CREATE OR REPLACE FUNCTION pgcursus.roll_time(
-  _topic pgcursus.topic_definitions, _cleaner pgcursus.cleaner_states, _roll_ms bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.roll_time(
+  _topic pgcursus_internal.topic_definitions, _cleaner pgcursus_internal.cleaner_states, _roll_ms bigint)
 RETURNS timestamptz
 LANGUAGE sql STABLE
 AS $$
-  SELECT _cleaner.active_since + pgcursus.bounded_interval(least(
+  SELECT _cleaner.active_since + pgcursus_internal.bounded_interval(least(
            coalesce(_topic.segment_ms, _roll_ms)
            - CASE WHEN _topic.segment_jitter_ms > 0
                   THEN abs(hashint8extended(_cleaner.active_base,
-                                            pgcursus.partition_lock_key(_cleaner.log_id, _cleaner.partition))
+                                            pgcursus_internal.partition_lock_key(_cleaner.log_id, _cleaner.partition))
                            % least(_topic.segment_jitter_ms, coalesce(_topic.segment_ms, _roll_ms)))
                   ELSE 0 END,
            CASE WHEN _topic.cleanup_policy <> 'delete' THEN _topic.max_compaction_lag_ms END))

@@ -6,10 +6,10 @@
 -- Tables:    record_batches (read), producer_states (written).
 --
 -- An idempotent row has consecutive sequences, so last_offset corresponds to last_sequence.
-CREATE OR REPLACE FUNCTION pgcursus.save_producer_states(_log_id bigint, _partition int, _bases bigint[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.save_producer_states(_log_id bigint, _partition int, _bases bigint[])
 RETURNS void
 LANGUAGE sql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   INSERT INTO producer_states AS s (
     log_id, partition, producer_id, producer_epoch, last_sequence, last_offset)

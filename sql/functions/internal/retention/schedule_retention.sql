@@ -4,7 +4,7 @@
 -- Returns:   nothing.
 -- Errors:    none.
 -- Tables:    retention_schedule (written).
-CREATE OR REPLACE FUNCTION pgcursus.schedule_retention(_log_id bigint, _partition int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.schedule_retention(_log_id bigint, _partition int)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$

@@ -4,10 +4,10 @@
 -- Returns:   its row; NULL when there is none.
 -- Errors:    none.
 -- Tables:    log_segments (read).
-CREATE OR REPLACE FUNCTION pgcursus.segment_at(_log_id bigint, _partition int, _offset bigint)
-RETURNS pgcursus.log_segments
+CREATE OR REPLACE FUNCTION pgcursus_internal.segment_at(_log_id bigint, _partition int, _offset bigint)
+RETURNS pgcursus_internal.log_segments
 LANGUAGE sql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT s.*
     FROM (SELECT c.*

@@ -4,10 +4,10 @@
 -- Returns:   nothing.
 -- Errors:    none.
 -- Tables:    cleaner_states (written).
-CREATE OR REPLACE FUNCTION pgcursus.store_cleaner_state(_cleaner pgcursus.cleaner_states)
+CREATE OR REPLACE FUNCTION pgcursus_internal.store_cleaner_state(_cleaner pgcursus_internal.cleaner_states)
 RETURNS void
 LANGUAGE sql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   UPDATE cleaner_states u
      SET (active_base, measured_offset, active_bytes, active_since, last_appended_at, closed_bytes,

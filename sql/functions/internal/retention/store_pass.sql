@@ -4,7 +4,7 @@
 -- Returns:   nothing.
 -- Errors:    none.
 -- Tables:    housekeeping_progress (written).
-CREATE OR REPLACE FUNCTION pgcursus.store_pass(_pass pgcursus.housekeeping_progress, _more boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.store_pass(_pass pgcursus_internal.housekeeping_progress, _more boolean)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$

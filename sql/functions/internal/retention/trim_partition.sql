@@ -10,10 +10,10 @@
 --
 -- It never passes the last stable offset, because ending a transaction relies on its records. A split segment's size is
 -- prorated by offsets, which is accurate enough for scheduling retention and compaction.
-CREATE OR REPLACE FUNCTION pgcursus.trim_partition(
+CREATE OR REPLACE FUNCTION pgcursus_internal.trim_partition(
   _log_id bigint, _partition int, _offset bigint, OUT earliest_offset bigint, OUT is_beyond boolean)
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _end     bigint;

@@ -6,10 +6,10 @@
 -- Tables:    as trim_partition().
 --
 -- Requires READ COMMITTED: it may wait for housekeeping, and must then see its changes.
-CREATE OR REPLACE FUNCTION pgcursus.trim_partitions(_log_ids bigint[], _partitions int[], _offsets bigint[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.trim_partitions(_log_ids bigint[], _partitions int[], _offsets bigint[])
 RETURNS TABLE (place int, earliest_offset bigint, is_beyond boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _wanted record;

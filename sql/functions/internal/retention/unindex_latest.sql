@@ -5,11 +5,11 @@
 -- Returns:   the new state, for store_cleaner_state().
 -- Errors:    none.
 -- Tables:    record_batches (read), latest_keys, latest_producers (written).
-CREATE OR REPLACE FUNCTION pgcursus.unindex_latest(
-  _cleaner pgcursus.cleaner_states, _from bigint, _to bigint)
-RETURNS pgcursus.cleaner_states
+CREATE OR REPLACE FUNCTION pgcursus_internal.unindex_latest(
+  _cleaner pgcursus_internal.cleaner_states, _from bigint, _to bigint)
+RETURNS pgcursus_internal.cleaner_states
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _bytes bigint;

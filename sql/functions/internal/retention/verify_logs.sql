@@ -10,12 +10,12 @@
 -- Tables:    topic_definitions, partition_states, cleaner_states, record_batches (read).
 --
 -- Gaps are allowed in compacted partitions. The rows and the log start offset are read in one snapshot.
-CREATE OR REPLACE FUNCTION pgcursus.verify_logs(_topic text, _only int, _log_id bigint, _partition int, _offset bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.verify_logs(_topic text, _only int, _log_id bigint, _partition int, _offset bigint)
 RETURNS TABLE (
   log_id bigint, partition int, next_offset bigint, topic text, is_last boolean, batch_count bigint, byte_count bigint,
   broken_offsets bigint[], broken_bytes bigint[])
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$

@@ -4,10 +4,10 @@
 -- Returns:   nothing.
 -- Errors:    as srwv_transaction_state().
 -- Tables:    srwv_transactions, srwv_transaction_writes (written).
-CREATE OR REPLACE FUNCTION pgcursus.abort_srwv_transaction(_transaction_id text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.abort_srwv_transaction(_transaction_id text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   IF srwv_transaction_state(_transaction_id) IN ('open', 'timed_out') THEN

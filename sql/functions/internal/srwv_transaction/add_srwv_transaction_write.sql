@@ -6,11 +6,11 @@
 --            writes  the number of buffered records.
 -- Errors:    as srwv_transaction_state().
 -- Tables:    srwv_transaction_writes (read, written), and as srwv_transaction_state().
-CREATE OR REPLACE FUNCTION pgcursus.add_srwv_transaction_write(
+CREATE OR REPLACE FUNCTION pgcursus_internal.add_srwv_transaction_write(
   _transaction_id text, _log_id bigint, _partition int, _key bytea, _payload bytea, _max_writes int, _max_bytes bigint,
   OUT state text, OUT writes int)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _byte_total bigint;

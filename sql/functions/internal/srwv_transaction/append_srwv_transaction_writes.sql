@@ -4,7 +4,7 @@
 -- Returns:   one row per appended batch, in partition and offset order.
 -- Errors:    lock_not_available if not enough replicas are in sync: retry.
 -- Tables:    srwv_transaction_writes, and as append() (written).
-CREATE OR REPLACE FUNCTION pgcursus.append_srwv_transaction_writes(_transaction_id text, _min_insync int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.append_srwv_transaction_writes(_transaction_id text, _min_insync int)
 RETURNS TABLE (log_id bigint, partition int, end_offset bigint, record_count int)
 LANGUAGE plpgsql VOLATILE
 AS $$

@@ -4,10 +4,10 @@
 -- Returns:   its id: 32 random hexadecimal digits.
 -- Errors:    none.
 -- Tables:    srwv_transactions (written).
-CREATE OR REPLACE FUNCTION pgcursus.begin_srwv_transaction(_producer text, _timeout_ms bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.begin_srwv_transaction(_producer text, _timeout_ms bigint)
 RETURNS text
 LANGUAGE sql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   INSERT INTO srwv_transactions (transaction_id, producer, deadline)
   VALUES (replace(gen_random_uuid()::text, '-', ''), _producer, clock_timestamp() + _timeout_ms * interval '1 millisecond')

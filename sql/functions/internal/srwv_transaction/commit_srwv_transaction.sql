@@ -9,12 +9,12 @@
 --            transaction stays open.
 -- Tables:    srwv_transactions, srwv_transaction_writes (read, written), and as lock_srwv_transaction_partitions() and
 --            append_srwv_transaction_writes().
-CREATE OR REPLACE FUNCTION pgcursus.commit_srwv_transaction(
+CREATE OR REPLACE FUNCTION pgcursus_internal.commit_srwv_transaction(
   _transaction_id text, _error text, _min_insync int,
   OUT state text, OUT topics int, OUT records int, OUT duration_ms bigint, OUT reason text,
   OUT log_ids bigint[], OUT partitions int[], OUT end_offsets bigint[])
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _begun_at CONSTANT timestamptz := clock_timestamp();

@@ -8,9 +8,9 @@
 -- It waits a minute past the deadline, so that a late client gets the timeout error. An open transaction is first
 -- marked as timed out, under its lock: a commit that is still running, or that follows a clock step, must not find only
 -- some of its writes.
-CREATE OR REPLACE FUNCTION pgcursus.expire_srwv_transactions(OUT done bigint, OUT more boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.expire_srwv_transactions(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _limit     CONSTANT int := 1000;

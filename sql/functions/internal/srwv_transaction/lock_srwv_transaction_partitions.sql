@@ -6,7 +6,7 @@
 -- Tables:    srwv_transaction_writes, topic_definitions (read).
 --
 -- The locks also prevent truncation and deletion of the topics.
-CREATE OR REPLACE FUNCTION pgcursus.lock_srwv_transaction_partitions(_transaction_id text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.lock_srwv_transaction_partitions(_transaction_id text)
 RETURNS text
 LANGUAGE plpgsql VOLATILE
 AS $$

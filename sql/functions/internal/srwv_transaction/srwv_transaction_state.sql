@@ -5,7 +5,7 @@
 --            clock is set back.
 -- Errors:    lock_not_available after lock_timeout.
 -- Tables:    srwv_transactions (read, written).
-CREATE OR REPLACE FUNCTION pgcursus.srwv_transaction_state(_transaction_id text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.srwv_transaction_state(_transaction_id text)
 RETURNS text
 LANGUAGE plpgsql VOLATILE
 AS $$

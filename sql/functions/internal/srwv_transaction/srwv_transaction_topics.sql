@@ -4,10 +4,10 @@
 -- Returns:   their names, without topics that have since been truncated or deleted.
 -- Errors:    none.
 -- Tables:    srwv_transaction_writes, topic_definitions (read).
-CREATE OR REPLACE FUNCTION pgcursus.srwv_transaction_topics(_transaction_id text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.srwv_transaction_topics(_transaction_id text)
 RETURNS TABLE (topic text)
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT t.name
     FROM topic_definitions t

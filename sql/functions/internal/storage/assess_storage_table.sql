@@ -10,10 +10,10 @@
 -- shrunk for a quarter of its age, so retention is not about to remove them; or no table is empty and the newest
 -- exceeds its share by at least their size. This avoids moving records that would soon expire, and moves less than is
 -- appended.
-CREATE OR REPLACE FUNCTION pgcursus.assess_storage_table(_storage pgcursus.storage_tables, _retention_delay interval)
+CREATE OR REPLACE FUNCTION pgcursus_internal.assess_storage_table(_storage pgcursus_internal.storage_tables, _retention_delay interval)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _now      timestamptz := clock_timestamp();

@@ -10,10 +10,10 @@
 -- TRUNCATE is not MVCC-safe (PostgreSQL manual, "Caveats" in "Concurrency Control"). truncate_storage_table() waits for
 -- the snapshots that the primary knows. This check covers the others: those on a standby without feedback, and those
 -- that were imported. TRUNCATE gives a table a new file, so the snapshot's pg_class row then names the old one.
-CREATE OR REPLACE FUNCTION pgcursus.check_storage_snapshot()
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_storage_snapshot()
 RETURNS boolean
 LANGUAGE plpgsql STABLE SECURITY DEFINER PARALLEL RESTRICTED
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _table name;

@@ -8,10 +8,10 @@
 -- The reserve is disk space that housekeeping can release (free_disk_space()). It is a materialized view because
 -- pg_dump and logical replication do not copy its contents, and because dropping it needs no free space, which TRUNCATE
 -- does. The fill factor gives each short row a page of its own, so it writes little WAL.
-CREATE OR REPLACE FUNCTION pgcursus.create_disk_reserve(_bytes bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.create_disk_reserve(_bytes bigint)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET default_tablespace = ''
 AS $$
 BEGIN

@@ -4,10 +4,10 @@
 -- Returns:   bytes: a sixteenth of the largest storage table, rounded down to a power of two, from 2 MiB to 64 MiB.
 -- Errors:    none.
 -- Tables:    storage_tables (read).
-CREATE OR REPLACE FUNCTION pgcursus.disk_reserve_target()
+CREATE OR REPLACE FUNCTION pgcursus_internal.disk_reserve_target()
 RETURNS bigint
 LANGUAGE sql VOLATILE
 AS $$
-  SELECT 1::bigint << least(26, floor(log(2, greatest(2097152, max(pgcursus.storage_table_size(s.slice)) / 16)))::int)
-    FROM pgcursus.storage_tables s
+  SELECT 1::bigint << least(26, floor(log(2, greatest(2097152, max(pgcursus_internal.storage_table_size(s.slice)) / 16)))::int)
+    FROM pgcursus_internal.storage_tables s
 $$;

@@ -4,7 +4,7 @@
 -- Returns:   never.
 -- Errors:    disk_full.
 -- Tables:    none.
-CREATE OR REPLACE FUNCTION pgcursus.fail_disk_full()
+CREATE OR REPLACE FUNCTION pgcursus_internal.fail_disk_full()
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$

@@ -9,10 +9,10 @@
 -- disk this function searches for tables that hold mostly deleted records. If there is one, it releases the reserve;
 -- the following calls rotate the newest table and start the moves, without the usual delays. When the disk has room
 -- again or nothing is left to do, it recreates the reserve.
-CREATE OR REPLACE FUNCTION pgcursus.free_disk_space()
+CREATE OR REPLACE FUNCTION pgcursus_internal.free_disk_space()
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _min_gain   CONSTANT bigint := 262144::bigint;

@@ -6,7 +6,7 @@
 -- Tables:    none.
 --
 -- SQL cannot query the file system, so it writes a temporary file. That changes no catalog and writes no WAL.
-CREATE OR REPLACE FUNCTION pgcursus.is_disk_full()
+CREATE OR REPLACE FUNCTION pgcursus_internal.is_disk_full()
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 SET work_mem = '64kB'

@@ -4,8 +4,8 @@
 -- Returns:   the combined row; a single row is returned unchanged.
 -- Errors:    none.
 -- Tables:    none.
-CREATE OR REPLACE FUNCTION pgcursus.join_batches(_batches pgcursus.record_batches[])
-RETURNS pgcursus.record_batches
+CREATE OR REPLACE FUNCTION pgcursus_internal.join_batches(_batches pgcursus_internal.record_batches[])
+RETURNS pgcursus_internal.record_batches
 LANGUAGE plpgsql STABLE
 AS $$
 DECLARE

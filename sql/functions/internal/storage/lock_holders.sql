@@ -4,7 +4,7 @@
 -- Returns:   their virtual transaction ids; an empty array when there is none.
 -- Errors:    none.
 -- Tables:    pg_locks (read).
-CREATE OR REPLACE FUNCTION pgcursus.lock_holders(_relation regclass)
+CREATE OR REPLACE FUNCTION pgcursus_internal.lock_holders(_relation regclass)
 RETURNS text[]
 LANGUAGE sql VOLATILE
 AS $$

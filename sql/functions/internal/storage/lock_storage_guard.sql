@@ -13,10 +13,10 @@
 -- That is useless while a long transaction holds the guard. So the first attempt is brief and records the holders, and
 -- a later attempt waits only once all of them have ended. A wait that times out is not repeated for a minute. The
 -- timeout is below the statement_timeout of the housekeeping connection.
-CREATE OR REPLACE FUNCTION pgcursus.lock_storage_guard()
+CREATE OR REPLACE FUNCTION pgcursus_internal.lock_storage_guard()
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET lock_timeout = '100ms'
 AS $$
 DECLARE

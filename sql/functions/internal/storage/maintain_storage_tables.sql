@@ -15,11 +15,11 @@
 --
 -- A step that fails on a full disk releases the disk reserve and is repeated; see free_disk_space(). A move that is too
 -- large for the reserve is postponed instead.
-CREATE OR REPLACE FUNCTION pgcursus.maintain_storage_tables(
+CREATE OR REPLACE FUNCTION pgcursus_internal.maintain_storage_tables(
   _slice_bytes bigint, _retention_ms bigint, _hours bigint, _bytes bigint, _segment_bytes bigint, _roll_ms bigint,
   OUT done bigint, OUT more boolean, OUT records bigint, OUT bytes bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET lock_timeout = '100ms'
 AS $$
 DECLARE

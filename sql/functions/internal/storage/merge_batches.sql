@@ -11,8 +11,8 @@
 -- A merged row keeps the invariants of record_batches: it lies in one measured segment and one peak_timestamp block,
 -- and has at most one idempotent producer, with consecutive sequences. Transactional rows are not merged, nor are those
 -- of event-sourced and compacted topics, which access single records.
-CREATE OR REPLACE FUNCTION pgcursus.merge_batches(_batches pgcursus.record_batches[])
-RETURNS SETOF pgcursus.record_batches
+CREATE OR REPLACE FUNCTION pgcursus_internal.merge_batches(_batches pgcursus_internal.record_batches[])
+RETURNS SETOF pgcursus_internal.record_batches
 LANGUAGE plpgsql STABLE STRICT
 AS $$
 DECLARE

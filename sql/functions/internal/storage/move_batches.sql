@@ -9,10 +9,10 @@
 -- Every snapshot sees a record in exactly one of the two tables. Compaction and publishers above READ COMMITTED lock
 -- the partition's row in partition_states; such a partition is skipped until the next assess_storage_table(). The
 -- topic's row is locked too, or a concurrent log removal could miss the moved rows.
-CREATE OR REPLACE FUNCTION pgcursus.move_batches(_storage pgcursus.storage_tables)
+CREATE OR REPLACE FUNCTION pgcursus_internal.move_batches(_storage pgcursus_internal.storage_tables)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$

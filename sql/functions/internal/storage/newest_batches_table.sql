@@ -4,10 +4,10 @@
 -- Returns:   its number.
 -- Errors:    none.
 -- Tables:    storage_tables (read).
-CREATE OR REPLACE FUNCTION pgcursus.newest_batches_table()
+CREATE OR REPLACE FUNCTION pgcursus_internal.newest_batches_table()
 RETURNS int
 LANGUAGE sql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT s.slice
     FROM storage_tables s

@@ -4,10 +4,10 @@
 -- Returns:   bytes on disk; 0 while a table is empty.
 -- Errors:    none.
 -- Tables:    storage_tables (read).
-CREATE OR REPLACE FUNCTION pgcursus.newest_table_excess()
+CREATE OR REPLACE FUNCTION pgcursus_internal.newest_table_excess()
 RETURNS bigint
 LANGUAGE sql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT CASE WHEN bool_or(s.state = 'empty') THEN 0
               ELSE greatest(0, max(n.byte_count) - (sum(s.byte_count) + max(n.byte_count)) / count(*))::bigint

@@ -10,7 +10,7 @@
 -- through its WAL sender or its slot. There is one exception. A long write transaction, in any database, gives every
 -- new snapshot its id as xmin; so a session does not count if it started after the release and has the current xmin.
 -- Without pg_read_all_stats the start is unknown, and the session counts.
-CREATE OR REPLACE FUNCTION pgcursus.old_snapshots(_storage pgcursus.storage_tables)
+CREATE OR REPLACE FUNCTION pgcursus_internal.old_snapshots(_storage pgcursus_internal.storage_tables)
 RETURNS SETOF text
 LANGUAGE plpgsql VOLATILE
 AS $$

@@ -6,7 +6,7 @@
 -- Tables:    storage_tables (written).
 --
 -- Retries back off to one a minute: each leaves a dead row version that the same old snapshot keeps.
-CREATE OR REPLACE FUNCTION pgcursus.postpone_truncation(_storage pgcursus.storage_tables, _pause interval)
+CREATE OR REPLACE FUNCTION pgcursus_internal.postpone_truncation(_storage pgcursus_internal.storage_tables, _pause interval)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$

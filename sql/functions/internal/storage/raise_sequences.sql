@@ -7,10 +7,10 @@
 --
 -- Logical replication does not copy sequences. A log or group with a reused id would see another one's records or
 -- offsets.
-CREATE OR REPLACE FUNCTION pgcursus.raise_sequences()
+CREATE OR REPLACE FUNCTION pgcursus_internal.raise_sequences()
 RETURNS text[]
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _use    record;

@@ -6,10 +6,10 @@
 -- Tables:    disk_reserve (dropped).
 --
 -- Appends fail until it exists again (fail_disk_full()); producers that retry would otherwise take the space.
-CREATE OR REPLACE FUNCTION pgcursus.release_disk_reserve()
+CREATE OR REPLACE FUNCTION pgcursus_internal.release_disk_reserve()
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   IF to_regclass('disk_reserve') IS NULL THEN

@@ -9,10 +9,10 @@
 --
 -- Unlike save_producer_states() it also saves producers that have later rows elsewhere; the older state is harmless. It
 -- reads every row once, so it scans in page order.
-CREATE OR REPLACE FUNCTION pgcursus.release_storage_table(
-  _storage pgcursus.storage_tables, OUT done bigint, OUT records bigint, OUT bytes bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.release_storage_table(
+  _storage pgcursus_internal.storage_tables, OUT done bigint, OUT records bigint, OUT bytes bigint)
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _table    text := format('record_batches_%s', _storage.slice);

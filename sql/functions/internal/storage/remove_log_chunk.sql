@@ -6,10 +6,10 @@
 -- Tables:    partition_states (written), and as the functions it calls.
 --
 -- Each chunk resumes at a saved index position, so that it does not rescan dead entries that an old snapshot keeps.
-CREATE OR REPLACE FUNCTION pgcursus.remove_log_chunk(
-  _log pgcursus.removed_logs, OUT removed bigint, OUT next pgcursus.removed_logs)
+CREATE OR REPLACE FUNCTION pgcursus_internal.remove_log_chunk(
+  _log pgcursus_internal.removed_logs, OUT removed bigint, OUT next pgcursus_internal.removed_logs)
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _after_partition int := _log.partition + 1;

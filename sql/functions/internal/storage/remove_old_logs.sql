@@ -7,10 +7,10 @@
 --
 -- A step runs for about 20 ms plus at most one chunk, so that it does not delay appends. It commits asynchronously:
 -- work lost in a crash is repeated. A concurrent caller takes another log.
-CREATE OR REPLACE FUNCTION pgcursus.remove_old_logs()
+CREATE OR REPLACE FUNCTION pgcursus_internal.remove_old_logs()
 RETURNS TABLE (done bigint, more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _deadline timestamptz := clock_timestamp() + interval '20 ms';

@@ -5,10 +5,10 @@
 -- Errors:    none.
 -- Tables:    producer_states, latest_keys, latest_producers, log_segments, cleaner_states, queue_positions,
 --            queue_deliveries, nack_retries, stable_offset_floors, retention_schedule (written).
-CREATE OR REPLACE FUNCTION pgcursus.remove_partition_rows(_log_id bigint, _partition int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.remove_partition_rows(_log_id bigint, _partition int)
 RETURNS bigint
 LANGUAGE sql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   WITH producers AS (
     DELETE FROM producer_states p

@@ -8,10 +8,10 @@
 --
 -- Rows in closed storage tables are left for truncation. Rows in the newest are deleted now, so that deleting a topic
 -- frees space on a full disk.
-CREATE OR REPLACE FUNCTION pgcursus.remove_record_batches(
+CREATE OR REPLACE FUNCTION pgcursus_internal.remove_record_batches(
   _log_id bigint, _partition int, _from_offset bigint, OUT removed bigint, OUT next_offset bigint)
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   SELECT max(c.base_offset) + 1 INTO next_offset

@@ -5,10 +5,10 @@
 --            next_key  where to continue.
 -- Errors:    none.
 -- Tables:    stream_snapshots (written).
-CREATE OR REPLACE FUNCTION pgcursus.remove_stream_snapshots(
+CREATE OR REPLACE FUNCTION pgcursus_internal.remove_stream_snapshots(
   _log_id bigint, _from_key bytea, OUT removed bigint, OUT next_key bytea)
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   -- Appending a zero byte gives the next possible key.

@@ -4,11 +4,11 @@
 -- Returns:   removed  rows deleted, at most 500; next_key, next_version  where to continue.
 -- Errors:    none.
 -- Tables:    stream_versions (written).
-CREATE OR REPLACE FUNCTION pgcursus.remove_stream_versions(
+CREATE OR REPLACE FUNCTION pgcursus_internal.remove_stream_versions(
   _log_id bigint, _from_key bytea, _from_version bigint,
   OUT removed bigint, OUT next_key bytea, OUT next_version bigint)
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   SELECT c.stream_key, c.version + 1 INTO next_key, next_version

@@ -5,10 +5,10 @@
 --            table a day deletes row by row, and VACUUM reclaims the space.
 -- Errors:    none.
 -- Tables:    storage_tables (read).
-CREATE OR REPLACE FUNCTION pgcursus.removes_by_truncation()
+CREATE OR REPLACE FUNCTION pgcursus_internal.removes_by_truncation()
 RETURNS boolean
 LANGUAGE sql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT bool_or(s.closed_at IS NOT NULL OR s.opened_at > clock_timestamp() - interval '1 day') IS TRUE
     FROM storage_tables s

@@ -8,10 +8,10 @@
 -- raise_sequences() also calls it before a broker starts serving, because logical replication does not copy views. A
 -- view that points at an empty table comes from a pg_dump that raced with a rotation. It is left alone: appends may go
 -- there, and rotate_storage_table() records the rotation.
-CREATE OR REPLACE FUNCTION pgcursus.repoint_newest_batches()
+CREATE OR REPLACE FUNCTION pgcursus_internal.repoint_newest_batches()
 RETURNS void
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _newest int := (SELECT s.slice FROM storage_tables s WHERE s.state = 'newest');

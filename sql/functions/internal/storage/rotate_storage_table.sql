@@ -8,10 +8,10 @@
 -- The newest table grows until it has its share of the total size, so all tables end up about equally large, whatever
 -- the write rate and retention. Replacing the view waits for running appends and blocks new ones, up to the
 -- lock_timeout of maintain_storage_tables(). SQL sessions hold the view for longer, so they are locked out first.
-CREATE OR REPLACE FUNCTION pgcursus.rotate_storage_table(_slice_bytes bigint, _force boolean DEFAULT false)
+CREATE OR REPLACE FUNCTION pgcursus_internal.rotate_storage_table(_slice_bytes bigint, _force boolean DEFAULT false)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _shown  int := newest_batches_table();

@@ -7,10 +7,10 @@
 -- Tables:    the storage table (read), and as storage_table_partitions().
 --
 -- Unlike assess_storage_table() it counts rows, so it does not depend on retention having measured them.
-CREATE OR REPLACE FUNCTION pgcursus.storage_table_live_bytes(_storage int, _limit bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.storage_table_live_bytes(_storage int, _limit bigint)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$

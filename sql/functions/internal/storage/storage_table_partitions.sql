@@ -5,10 +5,10 @@
 --            needed_bytes  estimated from the segments; 1 TiB if they are not measured yet; 0 if nothing is retained.
 -- Errors:    none.
 -- Tables:    the storage table, topic_definitions, partition_states, cleaner_states, log_segments (read).
-CREATE OR REPLACE FUNCTION pgcursus.storage_table_partitions(_storage int, _log_id bigint, _partition int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.storage_table_partitions(_storage int, _log_id bigint, _partition int)
 RETURNS TABLE (log_id bigint, partition int, earliest bigint, needed_bytes bigint)
 LANGUAGE plpgsql VOLATILE ROWS 500
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET enable_hashjoin = off

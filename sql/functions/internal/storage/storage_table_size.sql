@@ -4,9 +4,9 @@
 -- Returns:   bytes.
 -- Errors:    none.
 -- Tables:    none.
-CREATE OR REPLACE FUNCTION pgcursus.storage_table_size(_storage int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.storage_table_size(_storage int)
 RETURNS bigint
 LANGUAGE sql VOLATILE
 AS $$
-  SELECT pg_total_relation_size(format('pgcursus.record_batches_%s', _storage)::regclass)
+  SELECT pg_total_relation_size(format('pgcursus_internal.record_batches_%s', _storage)::regclass)
 $$;

@@ -8,7 +8,7 @@
 --
 -- Acquiring the guard delays SQL sessions, so each acquisition is used for all the work that needs it. Otherwise
 -- rotation, which comes first, could use every one.
-CREATE OR REPLACE FUNCTION pgcursus.truncate_released_tables(_min_age interval)
+CREATE OR REPLACE FUNCTION pgcursus_internal.truncate_released_tables(_min_age interval)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$

@@ -11,10 +11,10 @@
 --
 -- TRUNCATE waits for the brokers' running queries, and blocks new ones, up to the lock_timeout of
 -- maintain_storage_tables(). It is then retried later; pg_dump may hold its locks for hours.
-CREATE OR REPLACE FUNCTION pgcursus.truncate_storage_table(_storage pgcursus.storage_tables)
+CREATE OR REPLACE FUNCTION pgcursus_internal.truncate_storage_table(_storage pgcursus_internal.storage_tables)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   _storage.released_xid := least(_storage.released_xid, pg_current_xact_id()::text::bigint);

@@ -4,10 +4,10 @@
 -- Returns:   nothing.
 -- Errors:    none.
 -- Tables:    storage_tables (written).
-CREATE OR REPLACE FUNCTION pgcursus.update_storage_table(_storage pgcursus.storage_tables)
+CREATE OR REPLACE FUNCTION pgcursus_internal.update_storage_table(_storage pgcursus_internal.storage_tables)
 RETURNS void
 LANGUAGE sql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   UPDATE storage_tables s
      SET (state, opened_at, closed_at, byte_count, due_at, needed_bytes, needed_since, scanned_bytes, log_id,

@@ -7,9 +7,9 @@
 --
 -- Appends do not notify, because NOTIFY serializes the commits of all transactions that use it. The offsets of the last
 -- check are kept in a session setting to avoid writes, so a new session first notifies every listener once.
-CREATE OR REPLACE FUNCTION pgcursus.wake_listeners(OUT done bigint, OUT more boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.wake_listeners(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _listened int[];

@@ -11,11 +11,11 @@
 -- Tables:    stream_versions, record_batches, partition_states, transaction_partitions (read).
 --
 -- It checks the records themselves rather than the index, and recomputes the digests. STABLE, so it uses one snapshot.
-CREATE OR REPLACE FUNCTION pgcursus.aggregate_proof(
+CREATE OR REPLACE FUNCTION pgcursus_internal.aggregate_proof(
   _log_id bigint, _partition int, _key bytea, _expected_last_sequence bigint)
-RETURNS pgcursus.stream_proof
+RETURNS pgcursus_internal.stream_proof
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET enable_hashjoin = off

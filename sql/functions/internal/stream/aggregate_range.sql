@@ -6,7 +6,7 @@
 --            if the proof is incomplete or the range too large.
 -- Errors:    PC001 stale_log.
 -- Tables:    as aggregate_proof() and read_stream_page().
-CREATE OR REPLACE FUNCTION pgcursus.aggregate_range(
+CREATE OR REPLACE FUNCTION pgcursus_internal.aggregate_range(
   _log_id bigint, _partition int, _key bytea, _from_sequence bigint, _to_sequence bigint,
   _max_records bigint, _max_bytes bigint)
 RETURNS TABLE (
@@ -15,7 +15,7 @@ RETURNS TABLE (
   proof_hwm bigint, status text, diagnostic text, range_count int, sequences bigint[],
   offsets bigint[], event_ids text[], event_types text[], payloads bytea[])
 LANGUAGE sql STABLE SECURITY DEFINER ROWS 1
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT p.*, CASE WHEN r.last_version = w.last_sequence THEN r.event_count ELSE 0 END, r.versions,
          r.offsets, r.event_ids, r.event_types, r.payloads

@@ -24,14 +24,14 @@
 --
 -- A rejected event does not affect the others. Versions are checked under the partition lock. Conflicts between two
 -- partitions are caught by the primary key of stream_versions.
-CREATE OR REPLACE FUNCTION pgcursus.append_events(
+CREATE OR REPLACE FUNCTION pgcursus_internal.append_events(
   _log_id bigint, _revision bigint, _partition int, _byte_count int, _require_isr boolean,
   _min_insync int, _keys bytea[], _versions bigint[], _payloads bytea[], _event_types text[],
   _schema_versions bigint[], _metadata text[], _event_ids text[], _payload_digests text[],
   _producer_id text, _producer_epoch bigint, _sequence bigint)
-RETURNS pgcursus.append_events_result
+RETURNS pgcursus_internal.append_events_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 -- The plan is cached, and may have been made while the tables were small.
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off

@@ -4,10 +4,10 @@
 -- Returns:   nothing.
 -- Errors:    PC001 stale_log: the broker reloads the topic's definition and retries.
 -- Tables:    topic_definitions (read).
-CREATE OR REPLACE FUNCTION pgcursus.check_current_log(_log_id bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_current_log(_log_id bigint)
 RETURNS void
 LANGUAGE plpgsql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   IF NOT EXISTS (SELECT FROM topic_definitions t WHERE t.log_id = _log_id) THEN

@@ -9,11 +9,11 @@
 --
 -- An event id can be reused once retention has removed its event. It is then cleared from the old row of the unique
 -- index.
-CREATE OR REPLACE FUNCTION pgcursus.check_replay_event(
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_replay_event(
   _log_id bigint, _partition int, _key bytea, _version bigint, _event_id text,
   _payload_digest text, OUT status int, OUT value bigint)
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _current  bigint;

@@ -4,7 +4,7 @@
 -- Returns:   all of them.
 -- Errors:    none.
 -- Tables:    none.
-CREATE OR REPLACE FUNCTION pgcursus.expand_run(_numbers bigint[], _count int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.expand_run(_numbers bigint[], _count int)
 RETURNS bigint[]
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
 AS $$

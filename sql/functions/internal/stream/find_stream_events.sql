@@ -7,12 +7,12 @@
 --
 -- A row has at most one event of a stream (append_events()). So if the range has as many events as offsets, each is a
 -- row of its own and the version index, half of the work, is not needed.
-CREATE OR REPLACE FUNCTION pgcursus.find_stream_events(
+CREATE OR REPLACE FUNCTION pgcursus_internal.find_stream_events(
   _log_id bigint, _partition int, _stream_key bytea, _first_version bigint, _last_version bigint,
   _earliest_offset bigint)
-RETURNS pgcursus.stream_events
+RETURNS pgcursus_internal.stream_events
 LANGUAGE plpgsql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_bitmapscan = off

@@ -4,10 +4,10 @@
 -- Returns:   version and payload; no row when there is none.
 -- Errors:    PC001 stale_log.
 -- Tables:    stream_snapshots (read).
-CREATE OR REPLACE FUNCTION pgcursus.read_snapshot(_log_id bigint, _key bytea)
+CREATE OR REPLACE FUNCTION pgcursus_internal.read_snapshot(_log_id bigint, _key bytea)
 RETURNS TABLE (version bigint, payload bytea)
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 1
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 #variable_conflict use_column
 BEGIN

@@ -18,7 +18,7 @@
 --
 -- STABLE, so it uses one database snapshot. Events of open transactions are not in stream_versions yet. Rows are kept
 -- small because one with 10,000 events takes nearly twice as long, mostly for allocating memory.
-CREATE OR REPLACE FUNCTION pgcursus.read_stream_page(
+CREATE OR REPLACE FUNCTION pgcursus_internal.read_stream_page(
   _log_id bigint, _key bytea, _from_version bigint, _to_version bigint, _use_snapshot boolean,
   _max_events bigint, _max_bytes bigint, _event_overhead int)
 RETURNS TABLE (
@@ -29,7 +29,7 @@ RETURNS TABLE (
   sequences bigint[], event_types text[], schema_versions bigint[], metadata text[],
   event_ids text[], payload_digests text[])
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 1
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 -- Use the indexes even if the statistics say that the tables are small.
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off

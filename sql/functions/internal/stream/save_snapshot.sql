@@ -7,11 +7,11 @@
 -- Tables:    stream_versions (read), stream_snapshots (written).
 --
 -- One statement compares and replaces the row, so the later version wins between concurrent callers.
-CREATE OR REPLACE FUNCTION pgcursus.save_snapshot(
+CREATE OR REPLACE FUNCTION pgcursus_internal.save_snapshot(
   _log_id bigint, _key bytea, _version bigint, _payload bytea)
 RETURNS int
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _current   bigint;

@@ -7,7 +7,7 @@
 -- Tables:    none.
 --
 -- Not declared STRICT, which would prevent inlining and make PostgreSQL parse the body in every calling query.
-CREATE OR REPLACE FUNCTION pgcursus.short_key(_key bytea)
+CREATE OR REPLACE FUNCTION pgcursus_internal.short_key(_key bytea)
 RETURNS bytea
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
 AS $$

@@ -5,12 +5,12 @@
 -- Returns:   the retained events; the arrays are NULL if there are none.
 -- Errors:    none.
 -- Tables:    stream_versions, record_batches (read).
-CREATE OR REPLACE FUNCTION pgcursus.stream_events(
+CREATE OR REPLACE FUNCTION pgcursus_internal.stream_events(
   _log_id bigint, _partition int, _stream_key bytea, _first_version bigint, _last_version bigint,
   _earliest_offset bigint)
-RETURNS pgcursus.stream_events
+RETURNS pgcursus_internal.stream_events
 LANGUAGE plpgsql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_bitmapscan = off

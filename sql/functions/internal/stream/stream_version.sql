@@ -4,10 +4,10 @@
 -- Returns:   the version; 0 for an unknown key.
 -- Errors:    PC001 stale_log.
 -- Tables:    stream_versions (read).
-CREATE OR REPLACE FUNCTION pgcursus.stream_version(_log_id bigint, _key bytea)
+CREATE OR REPLACE FUNCTION pgcursus_internal.stream_version(_log_id bigint, _key bytea)
 RETURNS bigint
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   PERFORM check_current_log(_log_id);

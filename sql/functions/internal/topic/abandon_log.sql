@@ -8,10 +8,10 @@
 -- The cost does not depend on the log's size. Producer states, event streams and pending transactional offsets are
 -- keyed by log, so they become unreachable. The two notifications make brokers drop the cached definition and complete
 -- delayed fetches.
-CREATE OR REPLACE FUNCTION pgcursus.abandon_log(_topic pgcursus.topic_definitions)
+CREATE OR REPLACE FUNCTION pgcursus_internal.abandon_log(_topic pgcursus_internal.topic_definitions)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _total bigint;

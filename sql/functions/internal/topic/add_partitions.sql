@@ -5,11 +5,11 @@
 -- Returns:   nothing.
 -- Errors:    PC001 topic_not_found {topic}, topic_refused {topic, reason}, and as upsert_topic().
 -- Tables:    as upsert_topic().
-CREATE OR REPLACE FUNCTION pgcursus.add_partitions(
+CREATE OR REPLACE FUNCTION pgcursus_internal.add_partitions(
   _topic text, _partitions int, _validate_only boolean, _max_partitions_per_topic bigint, _max_partitions bigint)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _count int;

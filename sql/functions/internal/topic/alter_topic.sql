@@ -8,14 +8,14 @@
 -- Tables:    topic_definitions (read, written).
 --
 -- The revision is incremented, and the brokers are notified, only if the value changes.
-CREATE OR REPLACE FUNCTION pgcursus.alter_topic(_topic text, _min_in_sync_replicas bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.alter_topic(_topic text, _min_in_sync_replicas bigint)
 RETURNS TABLE (
   topic text, log_id bigint, partition_count int, replication_factor int, idempotent boolean,
   event_sourcing boolean, aggregate_replay boolean, min_in_sync_replicas int, cleanup_policy text,
   retention_hours bigint, retention_bytes bigint, partitioner text, auth_policy text,
   read_acl text, write_acl text, revision bigint, lifecycle_epoch bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _current topic_definitions;

@@ -7,10 +7,10 @@
 --
 -- Deletion leaves no such reference, but a restored or repaired database may have one, which the new topic must not
 -- inherit. Transactions refer to log ids, which are never reused.
-CREATE OR REPLACE FUNCTION pgcursus.check_no_leftovers(_topic text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_no_leftovers(_topic text)
 RETURNS void
 LANGUAGE plpgsql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _group text;

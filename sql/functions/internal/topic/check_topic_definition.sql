@@ -8,11 +8,11 @@
 --            (negative retention, compaction of an event-sourced topic), topic_refused
 --            (replay without its flags).
 -- Tables:    as check_no_leftovers().
-CREATE OR REPLACE FUNCTION pgcursus.check_topic_definition(
-  _current pgcursus.topic_definitions, _wanted pgcursus.topic_definitions, _given_minimum bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_topic_definition(
+  _current pgcursus_internal.topic_definitions, _wanted pgcursus_internal.topic_definitions, _given_minimum bigint)
 RETURNS void
 LANGUAGE plpgsql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _changed text;

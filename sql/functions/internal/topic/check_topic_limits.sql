@@ -5,12 +5,12 @@
 -- Returns:   nothing.
 -- Errors:    PC001 topic_refused {topic, reason}.
 -- Tables:    topic_definitions (read).
-CREATE OR REPLACE FUNCTION pgcursus.check_topic_limits(
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_topic_limits(
   _topic text, _new_topic boolean, _partitions int, _added int,
   _max_topics bigint, _max_partitions_per_topic bigint, _max_partitions bigint)
 RETURNS void
 LANGUAGE plpgsql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   -- A partition's lock key has 16 bits for its number.

@@ -4,10 +4,10 @@
 -- Returns:   nothing.
 -- Errors:    PC001 topic_in_use {topic, reason}.
 -- Tables:    as group_in_use() and unfinished_transaction().
-CREATE OR REPLACE FUNCTION pgcursus.check_topic_unused(_topic text, _log_id bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_topic_unused(_topic text, _log_id bigint)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _group          text := group_in_use(_topic);

@@ -5,7 +5,7 @@
 -- Returns:   as topic_definition().
 -- Errors:    PC001 topic_exists {topic}, and as upsert_topic() and set_topic_configs().
 -- Tables:    as upsert_topic().
-CREATE OR REPLACE FUNCTION pgcursus.create_topic_with_configs(
+CREATE OR REPLACE FUNCTION pgcursus_internal.create_topic_with_configs(
   _topic text, _partitions int, _replication_factor int, _columns jsonb, _configs jsonb, _validate_only boolean,
   _default_replication_factor int, _default_cleanup_policy text, _max_topics bigint,
   _max_partitions_per_topic bigint, _max_partitions bigint)
@@ -15,7 +15,7 @@ RETURNS TABLE (
   retention_hours bigint, retention_bytes bigint, partitioner text, auth_policy text,
   read_acl text, write_acl text, revision bigint, lifecycle_epoch bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   PERFORM pg_advisory_xact_lock(partition_lock_key(0, 0));  -- as upsert_topic()

@@ -8,10 +8,10 @@
 --
 -- Runs at READ COMMITTED (lock_topic()). Usage is also checked before lock_log(), so that a rejected request does not
 -- block producers.
-CREATE OR REPLACE FUNCTION pgcursus.delete_topic(_topic text, _if_exists boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.delete_topic(_topic text, _if_exists boolean)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _current  topic_definitions := lock_topic(_topic);

@@ -6,7 +6,7 @@
 --            for an unknown topic.
 -- Errors:    none.
 -- Tables:    topic_definitions, partition_states, record_batches (read).
-CREATE OR REPLACE FUNCTION pgcursus.describe_topic(_topic text, _partition int DEFAULT NULL)
+CREATE OR REPLACE FUNCTION pgcursus_internal.describe_topic(_topic text, _partition int DEFAULT NULL)
 RETURNS TABLE (
   topic text, log_id bigint, partition_count int, replication_factor int, idempotent boolean,
   event_sourcing boolean, aggregate_replay boolean, min_in_sync_replicas int, cleanup_policy text,
@@ -15,7 +15,7 @@ RETURNS TABLE (
   partition int, leader_epoch bigint, earliest_offset bigint, end_offset bigint, preferred_node text,
   high_watermark bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT t.*, p.partition, (SELECT log_epoch()) + p.leader_epoch, p.earliest_offset, e.end_offset, p.preferred_node,
          e.high_watermark

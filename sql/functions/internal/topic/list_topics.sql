@@ -4,12 +4,12 @@
 -- Returns:   one row per topic, in bytewise order of names.
 -- Errors:    none.
 -- Tables:    topic_definitions (read).
-CREATE OR REPLACE FUNCTION pgcursus.list_topics()
+CREATE OR REPLACE FUNCTION pgcursus_internal.list_topics()
 RETURNS TABLE (
   topic text, auth_policy text, read_acl text, log_id bigint, partition_count int,
   revision bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT t.name, t.auth_policy, array_to_string(t.read_acl, ','), t.log_id, t.partition_count,
          t.revision

@@ -6,10 +6,10 @@
 -- Tables:    none.
 --
 -- An append that waited for one of these locks sees this transaction's commit.
-CREATE OR REPLACE FUNCTION pgcursus.lock_log(_log_id bigint, _partition_count int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.lock_log(_log_id bigint, _partition_count int)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   FOR _partition IN 0 .. _partition_count - 1 LOOP

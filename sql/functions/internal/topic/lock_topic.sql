@@ -7,10 +7,10 @@
 --
 -- Requires READ COMMITTED, so that later statements see the commits of earlier lock holders. The short lock_timeout
 -- also applies to the caller's later locks, because other sessions queue behind the ones already held.
-CREATE OR REPLACE FUNCTION pgcursus.lock_topic(_topic text)
-RETURNS pgcursus.topic_definitions
+CREATE OR REPLACE FUNCTION pgcursus_internal.lock_topic(_topic text)
+RETURNS pgcursus_internal.topic_definitions
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _found topic_definitions;

@@ -6,10 +6,10 @@
 -- Tables:    partition_states (read).
 --
 -- VOLATILE, so that it sees the partitions that the calling statement has just created.
-CREATE OR REPLACE FUNCTION pgcursus.preferred_leaders(_log_id bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.preferred_leaders(_log_id bigint)
 RETURNS text[]
 LANGUAGE sql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT CASE WHEN count(p.preferred_node) > 0 THEN array_agg(coalesce(p.preferred_node, '') ORDER BY p.partition) END
     FROM partition_states p

@@ -21,11 +21,11 @@
 -- Tables:    topic_definitions, topic_configs (read, written).
 --
 -- The revision is incremented, and the brokers are notified, only if something changes.
-CREATE OR REPLACE FUNCTION pgcursus.set_topic_configs(
+CREATE OR REPLACE FUNCTION pgcursus_internal.set_topic_configs(
   _topic text, _columns jsonb, _configs jsonb, _default_cleanup_policy text, _replace boolean, _validate_only boolean)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _defaults CONSTANT jsonb := jsonb '{"cleanup_policy": null, "retention_ms": null, "retention_bytes": null,

@@ -5,11 +5,11 @@
 -- Errors:    serialization_failure if another session created the topic after the caller's snapshot; as
 --            check_outboxes_work().
 -- Tables:    topic_definitions, retention_schedule (written).
-CREATE OR REPLACE FUNCTION pgcursus.store_topic_definition(
-  _wanted pgcursus.topic_definitions, _is_new boolean)
-RETURNS pgcursus.topic_definitions
+CREATE OR REPLACE FUNCTION pgcursus_internal.store_topic_definition(
+  _wanted pgcursus_internal.topic_definitions, _is_new boolean)
+RETURNS pgcursus_internal.topic_definitions
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _stored   topic_definitions;

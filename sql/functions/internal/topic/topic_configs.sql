@@ -6,7 +6,7 @@
 --            and in retention_bytes unless retention_bytes_is_floor.
 -- Errors:    none.
 -- Tables:    topic_definitions, topic_configs (read).
-CREATE OR REPLACE FUNCTION pgcursus.topic_configs(_topics text[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.topic_configs(_topics text[])
 RETURNS TABLE (
   topic text, cleanup_policy text, retention_ms bigint, retention_hours bigint, retention_bytes bigint,
   min_in_sync_replicas int, max_batch_bytes int, configs jsonb, stamps_on_append boolean, max_ahead_ms bigint,
@@ -14,7 +14,7 @@ RETURNS TABLE (
   segment_ms bigint, segment_bytes int, segment_jitter_ms bigint, min_compaction_lag_ms bigint,
   max_compaction_lag_ms bigint, min_cleanable_dirty_ratio numeric)
 LANGUAGE sql STABLE SECURITY DEFINER ROWS 1
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT t.name, t.cleanup_policy, t.retention_ms, t.retention_hours, t.retention_bytes, t.min_in_sync_replicas,
          t.max_batch_bytes,

@@ -4,14 +4,14 @@
 -- Returns:   one row, or none when there is no such topic (`__consumer_offsets` never is one).
 -- Errors:    none.
 -- Tables:    topic_definitions (read).
-CREATE OR REPLACE FUNCTION pgcursus.topic_definition(_topic text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.topic_definition(_topic text)
 RETURNS TABLE (
   topic text, log_id bigint, partition_count int, replication_factor int, idempotent boolean,
   event_sourcing boolean, aggregate_replay boolean, min_in_sync_replicas int, cleanup_policy text,
   retention_hours bigint, retention_bytes bigint, partitioner text, auth_policy text,
   read_acl text, write_acl text, revision bigint, lifecycle_epoch bigint)
 LANGUAGE sql STABLE SECURITY DEFINER ROWS 1
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT t.name, t.log_id, t.partition_count, t.replication_factor, t.idempotent,
          t.event_sourcing, t.aggregate_replay, t.min_in_sync_replicas, t.cleanup_policy,

@@ -4,10 +4,10 @@
 -- Returns:   the name, or NULL.
 -- Errors:    none.
 -- Tables:    topic_definitions (read).
-CREATE OR REPLACE FUNCTION pgcursus.topic_of_log(_log_id bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.topic_of_log(_log_id bigint)
 RETURNS text
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT t.name FROM topic_definitions t WHERE t.log_id = _log_id
 $$;

@@ -4,10 +4,10 @@
 -- Returns:   the transactional id of an open or prepared transaction with records or offsets in the log, or NULL.
 -- Errors:    none.
 -- Tables:    transaction_states, transaction_partitions, transaction_offsets (read).
-CREATE OR REPLACE FUNCTION pgcursus.unfinished_transaction(_log_id bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.unfinished_transaction(_log_id bigint)
 RETURNS text
 LANGUAGE sql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT s.transactional_id
     FROM transaction_states s

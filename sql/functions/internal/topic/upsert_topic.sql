@@ -12,7 +12,7 @@
 --
 -- An advisory lock serializes the callers. A request that changes anything increments the revision and notifies the
 -- brokers.
-CREATE OR REPLACE FUNCTION pgcursus.upsert_topic(
+CREATE OR REPLACE FUNCTION pgcursus_internal.upsert_topic(
   _topic text, _partitions int, _replication_factor int, _idempotent boolean,
   _event_sourcing boolean, _aggregate_replay boolean, _min_in_sync_replicas bigint,
   _cleanup_policy text, _retention_hours bigint, _retention_bytes bigint, _partitioner text,
@@ -25,7 +25,7 @@ RETURNS TABLE (
   retention_hours bigint, retention_bytes bigint, partitioner text, auth_policy text,
   read_acl text, write_acl text, revision bigint, lifecycle_epoch bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _current topic_definitions;

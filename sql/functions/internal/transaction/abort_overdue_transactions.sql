@@ -12,10 +12,10 @@
 --
 -- A transaction that began in the future shows that the clock was set back. Its timeout restarts, so that it does not
 -- block read_committed consumers until the clock has caught up.
-CREATE OR REPLACE FUNCTION pgcursus.abort_overdue_transactions(
+CREATE OR REPLACE FUNCTION pgcursus_internal.abort_overdue_transactions(
   _batch int, OUT done bigint, OUT more boolean, OUT aborted_id text, OUT abort_reason text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _from        transaction_cleanup := (SELECT c FROM latest_cleanup() c);

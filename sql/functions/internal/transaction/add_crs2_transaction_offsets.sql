@@ -11,13 +11,13 @@
 --            offset_commit_error() and end_overdue().
 --
 -- The group, member and offsets are checked again at commit. Ordinary offset commits are not blocked meanwhile.
-CREATE OR REPLACE FUNCTION pgcursus.add_crs2_transaction_offsets(
+CREATE OR REPLACE FUNCTION pgcursus_internal.add_crs2_transaction_offsets(
   _transactional_id text, _producer_id text, _producer_epoch bigint, _group text, _topic text,
   _member text, _generation bigint, _partitions int[], _offsets bigint[], _max_offsets bigint,
   _batch int)
-RETURNS pgcursus.transaction_result
+RETURNS pgcursus_internal.transaction_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _transaction transaction_states;

@@ -10,13 +10,13 @@
 -- Tables:    transaction_states, transaction_offsets (read, written), and as check_group_offsets() and end_overdue().
 --
 -- Partitions that no longer exist are skipped, here and at commit. Nothing else is rechecked at commit.
-CREATE OR REPLACE FUNCTION pgcursus.add_transaction_offsets(
+CREATE OR REPLACE FUNCTION pgcursus_internal.add_transaction_offsets(
   _transactional_id text, _producer bigint, _epoch bigint, _may_begin boolean, _group text, _member text,
   _generation bigint, _force boolean, _log_ids bigint[], _partitions int[], _offsets bigint[], _leader_epochs int[],
   _metadata text[], _max_offsets bigint, _batch int)
-RETURNS pgcursus.transaction_result
+RETURNS pgcursus_internal.transaction_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _producer_row producers;

@@ -14,7 +14,7 @@
 -- Tables:    producers (read), transaction_states, transaction_partitions (read, written), and as append().
 --
 -- Batches are deduplicated by session_epoch, so a producer's sequences continue from one transaction to the next.
-CREATE OR REPLACE FUNCTION pgcursus.append_in_transaction(
+CREATE OR REPLACE FUNCTION pgcursus_internal.append_in_transaction(
   _transactional_id text, _may_begin boolean,
   _log_id bigint, _revision bigint, _partition int, _record_count int, _byte_count int,
   _idempotent boolean, _require_isr boolean, _min_insync int, _strict boolean,
@@ -23,9 +23,9 @@ CREATE OR REPLACE FUNCTION pgcursus.append_in_transaction(
   _producer_ids text[], _producer_epochs bigint[], _event_types text[],
   _schema_versions bigint[], _aggregate_versions bigint[], _metadata text[],
   _event_ids text[], _payload_digests text[], _headers bytea[], _max_timestamp bigint, _whole boolean)
-RETURNS pgcursus.append_result
+RETURNS pgcursus_internal.append_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _known  record;

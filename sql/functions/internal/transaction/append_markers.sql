@@ -9,8 +9,8 @@
 --
 -- Readers build the control record from the stored kind, transaction and producer epoch, which is also the coordinator
 -- epoch.
-CREATE OR REPLACE FUNCTION pgcursus.append_markers(
-  _transaction pgcursus.transaction_states, _log_ids bigint[], _partitions int[], _commit boolean,
+CREATE OR REPLACE FUNCTION pgcursus_internal.append_markers(
+  _transaction pgcursus_internal.transaction_states, _log_ids bigint[], _partitions int[], _commit boolean,
   _resolved boolean)
 RETURNS bigint[]
 LANGUAGE plpgsql VOLATILE

@@ -26,14 +26,14 @@
 --
 -- It takes the transaction's advisory lock shared, and ending the transaction takes it exclusively. The stored sequence
 -- counts the transaction's records in the partition, under the partition lock.
-CREATE OR REPLACE FUNCTION pgcursus.append_transactional(
+CREATE OR REPLACE FUNCTION pgcursus_internal.append_transactional(
   _log_id bigint, _revision bigint, _partition int, _min_insync int, _transactional_id text,
   _producer_id text, _producer_epoch bigint, _requested_partition int, _client_sequence bigint,
   _payloads bytea[], _keys bytea[], _event_types text[], _schema_versions bigint[],
   _aggregate_versions bigint[], _metadata text[])
-RETURNS pgcursus.append_result
+RETURNS pgcursus_internal.append_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _known         record;
@@ -163,7 +163,7 @@ BEGIN
     RETURN ROW(_status, NULL, NULL, 0, NULL, _current, _expected)::append_result;
   END IF;
 
-  IF to_regclass('pgcursus.disk_reserve') IS NULL THEN
+  IF to_regclass('pgcursus_internal.disk_reserve') IS NULL THEN
     PERFORM fail_disk_full();
   END IF;
   IF _known.end_offset < _known.earliest_offset THEN

@@ -7,11 +7,11 @@
 --            abort or reinitialize before it can begin another transaction.
 -- Errors:    PC001: as check_producer_epoch(); transaction_committing {transactional_id}.
 -- Tables:    producers, transaction_states (read, written), and as end_overdue().
-CREATE OR REPLACE FUNCTION pgcursus.begin_next_transaction(
+CREATE OR REPLACE FUNCTION pgcursus_internal.begin_next_transaction(
   _transactional_id text, _producer bigint, _epoch bigint, _batch int)
-RETURNS pgcursus.transaction_result
+RETURNS pgcursus_internal.transaction_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _producer_row producers;

@@ -5,11 +5,11 @@
 -- Errors:    PC001: epoch_not_found {reason} for a future epoch; those of transaction_of_epoch();
 --            producer_reinitialization_required {transactional_id, epoch} if the epoch already has a transaction.
 -- Tables:    producers (read), transaction_states (read, written).
-CREATE OR REPLACE FUNCTION pgcursus.begin_transaction(
+CREATE OR REPLACE FUNCTION pgcursus_internal.begin_transaction(
   _transactional_id text, _producer_id text, _producer_epoch bigint, _timeout_ms bigint)
-RETURNS pgcursus.transaction_result
+RETURNS pgcursus_internal.transaction_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _result transaction_result;

@@ -7,8 +7,8 @@
 --            check_pending_offsets().
 --
 -- Only topic policies are rechecked. The broker checked the ACL entries when it accepted the records and offsets.
-CREATE OR REPLACE FUNCTION pgcursus.check_commit(
-  _transaction pgcursus.transaction_states, _principal text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_commit(
+  _transaction pgcursus_internal.transaction_states, _principal text)
 RETURNS text
 LANGUAGE plpgsql VOLATILE
 AS $$

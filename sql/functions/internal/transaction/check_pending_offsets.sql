@@ -6,7 +6,7 @@
 -- Tables:    transaction_offsets, topic_definitions (read), and as check_commit_fence().
 --
 -- Takes the group's lock, shared, so that the fence holds until the decision is committed.
-CREATE OR REPLACE FUNCTION pgcursus.check_pending_offsets(_transaction pgcursus.transaction_states)
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_pending_offsets(_transaction pgcursus_internal.transaction_states)
 RETURNS text
 LANGUAGE plpgsql VOLATILE
 AS $$

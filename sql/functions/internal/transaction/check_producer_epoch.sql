@@ -5,10 +5,10 @@
 -- Returns:   the row of producers.
 -- Errors:    PC001: producer_not_found {reason}, producer_fenced {transactional_id, current_epoch, requested_epoch}.
 -- Tables:    producers (read).
-CREATE OR REPLACE FUNCTION pgcursus.check_producer_epoch(_transactional_id text, _producer bigint, _epoch bigint)
-RETURNS pgcursus.producers
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_producer_epoch(_transactional_id text, _producer bigint, _epoch bigint)
+RETURNS pgcursus_internal.producers
 LANGUAGE plpgsql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _producer_row producers;

@@ -6,7 +6,7 @@
 -- Tables:    stream_versions, stream_reservations (read).
 --
 -- The caller holds the partition lock.
-CREATE OR REPLACE FUNCTION pgcursus.check_reservation(
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_reservation(
   _log_id bigint, _partition int, _key bytea, _version bigint, OUT status int, OUT value bigint)
 LANGUAGE plpgsql STABLE
 AS $$

@@ -16,9 +16,9 @@
 -- first phase if they have no marker.
 --
 -- A transaction stays in the view `transactions` for a minute after it began. Only operators depend on that.
-CREATE OR REPLACE FUNCTION pgcursus.clean_transactions(OUT done bigint, OUT more boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.clean_transactions(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _limit   CONSTANT int := 200;

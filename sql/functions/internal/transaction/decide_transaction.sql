@@ -20,9 +20,9 @@
 --
 -- Another caller may finish an abort that takes several steps. So the first step sets timed_out, and the producer can
 -- begin no further transaction until it has received the outcome of an abort (end_producer_transaction()).
-CREATE OR REPLACE FUNCTION pgcursus.decide_transaction(
-  _transaction pgcursus.transaction_states, _commit boolean, _batch int)
-RETURNS pgcursus.transaction_result
+CREATE OR REPLACE FUNCTION pgcursus_internal.decide_transaction(
+  _transaction pgcursus_internal.transaction_states, _commit boolean, _batch int)
+RETURNS pgcursus_internal.transaction_result
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE

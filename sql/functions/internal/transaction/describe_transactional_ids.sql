@@ -7,12 +7,12 @@
 --            partitions.
 -- Errors:    none.
 -- Tables:    producers, transaction_states, transaction_partitions, topic_definitions (read).
-CREATE OR REPLACE FUNCTION pgcursus.describe_transactional_ids(_transactional_ids text[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.describe_transactional_ids(_transactional_ids text[])
 RETURNS TABLE (
   transactional_id text, producer bigint, epoch bigint, state text, timeout_ms int, begun_at timestamptz,
   topics text[], partitions int[])
 LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT p.transactional_id, producer_number(p.producer_id, coalesce(p.session_epoch, p.producer_epoch)),
          coalesce(p.session_epoch, p.producer_epoch) % 32768,

@@ -4,9 +4,9 @@
 -- Returns:   as force_abort(); NULL if there was nothing to do. An abort in progress is continued.
 -- Errors:    none of its own.
 -- Tables:    as decide_transaction().
-CREATE OR REPLACE FUNCTION pgcursus.end_overdue(
-  _transaction pgcursus.transaction_states, _batch int)
-RETURNS pgcursus.transaction_result
+CREATE OR REPLACE FUNCTION pgcursus_internal.end_overdue(
+  _transaction pgcursus_internal.transaction_states, _batch int)
+RETURNS pgcursus_internal.transaction_result
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE

@@ -6,11 +6,11 @@
 --            {transactional_id}.
 -- Errors:    as end_transaction() and check_producer_epoch().
 -- Tables:    transaction_states (written), and as end_transaction().
-CREATE OR REPLACE FUNCTION pgcursus.end_producer_transaction(
+CREATE OR REPLACE FUNCTION pgcursus_internal.end_producer_transaction(
   _transactional_id text, _producer bigint, _epoch bigint, _commit boolean, _principal text, _batch int)
-RETURNS pgcursus.transaction_result
+RETURNS pgcursus_internal.transaction_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _producer_row producers;

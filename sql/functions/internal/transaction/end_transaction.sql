@@ -8,12 +8,12 @@
 -- Errors:    PC001: producer_not_found {reason}, producer_fenced {...}, commit_refused
 --            {state, reason}.
 -- Tables:    as decide_transaction() and check_commit().
-CREATE OR REPLACE FUNCTION pgcursus.end_transaction(
+CREATE OR REPLACE FUNCTION pgcursus_internal.end_transaction(
   _transactional_id text, _producer_id text, _producer_epoch bigint, _commit boolean,
   _principal text, _batch int)
-RETURNS pgcursus.transaction_result
+RETURNS pgcursus_internal.transaction_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _transaction transaction_states;

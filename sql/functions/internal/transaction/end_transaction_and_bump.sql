@@ -8,11 +8,11 @@
 --
 -- With one epoch per transaction, a delayed request cannot join the next one. A retry with the old epoch gets the same
 -- result. If ending takes several commits, the first fences that epoch for everything but such a retry.
-CREATE OR REPLACE FUNCTION pgcursus.end_transaction_and_bump(
+CREATE OR REPLACE FUNCTION pgcursus_internal.end_transaction_and_bump(
   _transactional_id text, _producer bigint, _epoch bigint, _commit boolean, _principal text, _batch int)
-RETURNS pgcursus.transaction_result
+RETURNS pgcursus_internal.transaction_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _producer_row producers;

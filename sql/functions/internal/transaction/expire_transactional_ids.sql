@@ -7,10 +7,10 @@
 --
 -- The producer id and epoch are kept, so that a returning producer gets a higher epoch. An id with an unfinished
 -- transaction does not expire.
-CREATE OR REPLACE FUNCTION pgcursus.expire_transactional_ids(
+CREATE OR REPLACE FUNCTION pgcursus_internal.expire_transactional_ids(
   _expiration_ms bigint, OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _limit CONSTANT int := 50;

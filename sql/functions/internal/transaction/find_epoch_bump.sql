@@ -7,12 +7,12 @@
 -- Tables:    producers (read).
 --
 -- Without settings, so that PostgreSQL inlines the query.
-CREATE OR REPLACE FUNCTION pgcursus.find_epoch_bump(_transactional_id text, _producer bigint, _epoch bigint)
-RETURNS SETOF pgcursus.producers
+CREATE OR REPLACE FUNCTION pgcursus_internal.find_epoch_bump(_transactional_id text, _producer bigint, _epoch bigint)
+RETURNS SETOF pgcursus_internal.producers
 LANGUAGE sql STABLE ROWS 1
 AS $$
   SELECT p.*
-    FROM pgcursus.current_producer(_transactional_id) p
+    FROM pgcursus_internal.current_producer(_transactional_id) p
    WHERE NOT p.expired AND p.previous_epoch % 32768 = _epoch
-     AND pgcursus.producer_number(p.producer_id, p.previous_epoch) = _producer
+     AND pgcursus_internal.producer_number(p.producer_id, p.previous_epoch) = _producer
 $$;

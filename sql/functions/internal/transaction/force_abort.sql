@@ -6,8 +6,8 @@
 --            broker logs and counts.
 -- Errors:    none of its own.
 -- Tables:    as decide_transaction().
-CREATE OR REPLACE FUNCTION pgcursus.force_abort(_transaction pgcursus.transaction_states, _reason text, _batch int)
-RETURNS pgcursus.transaction_result
+CREATE OR REPLACE FUNCTION pgcursus_internal.force_abort(_transaction pgcursus_internal.transaction_states, _reason text, _batch int)
+RETURNS pgcursus_internal.transaction_result
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE

@@ -8,11 +8,11 @@
 -- Tables:    producers (written), and as init_producer_id().
 --
 -- A retry with the same producer id and epoch gets the same result (KIP-360).
-CREATE OR REPLACE FUNCTION pgcursus.init_producer_epoch(
+CREATE OR REPLACE FUNCTION pgcursus_internal.init_producer_epoch(
   _transactional_id text, _producer bigint, _epoch bigint, _timeout_ms int, _max_ids bigint, _batch int)
-RETURNS pgcursus.transaction_result
+RETURNS pgcursus_internal.transaction_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _producer_row producers;

@@ -9,11 +9,11 @@
 --
 -- If the abort takes several commits, the first fences the previous producer, even if this call is never repeated, and
 -- the last bumps the epoch. An expired id continues from its old epoch.
-CREATE OR REPLACE FUNCTION pgcursus.init_producer_id(
+CREATE OR REPLACE FUNCTION pgcursus_internal.init_producer_id(
   _transactional_id text, _max_ids bigint, _batch int, _max_epoch bigint DEFAULT 2147483647)
-RETURNS pgcursus.transaction_result
+RETURNS pgcursus_internal.transaction_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _producer_row producers;

@@ -6,12 +6,12 @@
 -- Tables:    record_batches (read).
 --
 -- Each record of a CRS2 transaction is a row of its own.
-CREATE OR REPLACE FUNCTION pgcursus.is_same_record(
+CREATE OR REPLACE FUNCTION pgcursus_internal.is_same_record(
   _log_id bigint, _partition int, _record_offset bigint, _payload bytea, _key bytea,
   _event_type text, _schema_version bigint, _aggregate_version bigint, _metadata text)
 RETURNS boolean
 LANGUAGE sql STABLE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT coalesce((
     SELECT (b.payloads[1], b.keys[1], b.event_types[1], b.schema_versions[1],

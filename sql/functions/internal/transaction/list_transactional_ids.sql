@@ -6,11 +6,11 @@
 -- Returns:   producer, epoch  as check_producer_epoch(); state  as in transaction_states, or empty if none has begun.
 -- Errors:    PC001: invalid_pattern {reason}.
 -- Tables:    producers, transaction_states (read).
-CREATE OR REPLACE FUNCTION pgcursus.list_transactional_ids(
+CREATE OR REPLACE FUNCTION pgcursus_internal.list_transactional_ids(
   _states text[], _producers bigint[], _least_age_ms bigint, _pattern text)
 RETURNS TABLE (transactional_id text, producer bigint, state text, epoch bigint)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   RETURN QUERY

@@ -4,12 +4,12 @@
 -- Returns:   rows of the view transactions, with the age in milliseconds.
 -- Errors:    none.
 -- Tables:    the view transactions.
-CREATE OR REPLACE FUNCTION pgcursus.list_transactions(_limit bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.list_transactions(_limit bigint)
 RETURNS TABLE (
   transactional_id text, producer_id text, producer_epoch bigint, state text, age_ms bigint,
   messages bigint, offsets bigint, holds_back bigint, touched text[])
 LANGUAGE sql STABLE SECURITY DEFINER ROWS 10
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT x.transactional_id, x.producer_id, x.producer_epoch, x.state,
          floor(extract(epoch FROM x.age) * 1000)::bigint, x.messages, x.offsets, x.holds_back,

@@ -9,11 +9,11 @@
 --
 -- The lock order is transactional ids, groups, partitions (docs/internals/locking.md). Each operation follows it, but
 -- several in one database transaction would not.
-CREATE OR REPLACE FUNCTION pgcursus.lock_changes(
+CREATE OR REPLACE FUNCTION pgcursus_internal.lock_changes(
   _transactional_ids text[], _ending text[], _groups text[])
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _group_keys     bigint[];

@@ -9,19 +9,19 @@
 -- lock precedes the partition's in the lock order.
 --
 -- A single expression without a SET clause, so that PostgreSQL inlines it.
-CREATE OR REPLACE FUNCTION pgcursus.lock_transaction(
+CREATE OR REPLACE FUNCTION pgcursus_internal.lock_transaction(
   _transactional_id text, _log_id bigint, _partition int, _exclusive boolean)
 RETURNS boolean
 LANGUAGE sql VOLATILE
 AS $$
   SELECT CASE WHEN coalesce(current_setting('pgcursus.busy_partition', true), '') = '' THEN
-                CASE WHEN _exclusive THEN pg_advisory_xact_lock(pgcursus.transaction_lock_key(_transactional_id))
-                     ELSE pg_advisory_xact_lock_shared(pgcursus.transaction_lock_key(_transactional_id))
+                CASE WHEN _exclusive THEN pg_advisory_xact_lock(pgcursus_internal.transaction_lock_key(_transactional_id))
+                     ELSE pg_advisory_xact_lock_shared(pgcursus_internal.transaction_lock_key(_transactional_id))
                 END IS NOT NULL
-              ELSE CASE WHEN _exclusive THEN pg_try_advisory_xact_lock(pgcursus.transaction_lock_key(_transactional_id))
-                        ELSE pg_try_advisory_xact_lock_shared(pgcursus.transaction_lock_key(_transactional_id))
+              ELSE CASE WHEN _exclusive THEN pg_try_advisory_xact_lock(pgcursus_internal.transaction_lock_key(_transactional_id))
+                        ELSE pg_try_advisory_xact_lock_shared(pgcursus_internal.transaction_lock_key(_transactional_id))
                    END
                    OR set_config('pgcursus.busy_partition',
-                                 pgcursus.partition_lock_key(_log_id, _partition)::text, true) IS NULL
+                                 pgcursus_internal.partition_lock_key(_log_id, _partition)::text, true) IS NULL
          END
 $$;

@@ -8,7 +8,7 @@
 -- session_epoch never wraps. Clients see it as two numbers: the remainder of a division by 32768 is their 16-bit epoch,
 -- and the quotient goes into their producer id (producer_number()). As in Kafka, epoch 32767 is not given out: 32766 is
 -- followed by a new producer id with epoch 0 (KIP-360, KIP-890).
-CREATE OR REPLACE FUNCTION pgcursus.next_session_epoch(_session_epoch bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.next_session_epoch(_session_epoch bigint)
 RETURNS bigint
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
 AS $$

@@ -4,10 +4,10 @@
 -- Returns:   the transaction's id.
 -- Errors:    none.
 -- Tables:    producers, transaction_states (written).
-CREATE OR REPLACE FUNCTION pgcursus.open_transaction(_transactional_id text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.open_transaction(_transactional_id text)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _transaction_id bigint;

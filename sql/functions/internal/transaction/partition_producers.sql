@@ -7,10 +7,10 @@
 -- Tables:    newest_batches, transaction_partitions (read).
 --
 -- A loose index scan: it visits each producer rather than each batch.
-CREATE OR REPLACE FUNCTION pgcursus.partition_producers(_log_id bigint, _partition int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.partition_producers(_log_id bigint, _partition int)
 RETURNS TABLE (producer bigint, epoch bigint, last_sequence bigint, appended_at timestamptz, first_offset bigint)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _producer_id    text := '';

@@ -9,7 +9,7 @@
 -- A transactional producer's number is 63 bits of the digits in its id, changed each time the 16-bit epoch is exhausted
 -- (next_session_epoch()), so that no pair of number and epoch is given out twice. Other producers have the number that
 -- a broker has given out.
-CREATE OR REPLACE FUNCTION pgcursus.producer_number(_producer_id text, _session_epoch bigint DEFAULT 0)
+CREATE OR REPLACE FUNCTION pgcursus_internal.producer_number(_producer_id text, _session_epoch bigint DEFAULT 0)
 RETURNS bigint
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
 AS $$

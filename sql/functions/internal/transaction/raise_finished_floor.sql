@@ -11,8 +11,8 @@
 -- A transaction is invisible until its first commit, although a later id may be visible already. The session that
 -- inserts it locks transaction_states before it draws the id. So each call records the greatest visible id and then the
 -- sessions that hold this lock. Once they have all ended, no further transaction can appear at or below that id.
-CREATE OR REPLACE FUNCTION pgcursus.raise_finished_floor()
-RETURNS pgcursus.transaction_cleanup
+CREATE OR REPLACE FUNCTION pgcursus_internal.raise_finished_floor()
+RETURNS pgcursus_internal.transaction_cleanup
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE

@@ -4,7 +4,7 @@
 -- Returns:   nothing.
 -- Errors:    none.
 -- Tables:    stable_offset_floors (written), topic_definitions, transaction_partitions (read).
-CREATE OR REPLACE FUNCTION pgcursus.raise_stable_floor(_log_id bigint, _partition int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.raise_stable_floor(_log_id bigint, _partition int)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$

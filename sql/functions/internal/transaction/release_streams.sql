@@ -6,7 +6,7 @@
 -- Tables:    stream_reservations, stream_versions (written).
 --
 -- Each transactional event is a row of its own in record_batches.
-CREATE OR REPLACE FUNCTION pgcursus.release_streams(_transaction_id bigint, _commit boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.release_streams(_transaction_id bigint, _commit boolean)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$

@@ -4,7 +4,7 @@
 -- Returns:   a negative key; partition keys are positive. A hash collision only makes two ids wait for each other.
 -- Errors:    none.
 -- Tables:    none.
-CREATE OR REPLACE FUNCTION pgcursus.transaction_lock_key(_transactional_id text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.transaction_lock_key(_transactional_id text)
 RETURNS bigint
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
 AS $$

@@ -7,9 +7,9 @@
 -- Tables:    producers, transaction_states (read).
 --
 -- The caller holds the transactional id's lock exclusively, so the row cannot change concurrently.
-CREATE OR REPLACE FUNCTION pgcursus.transaction_of_epoch(
+CREATE OR REPLACE FUNCTION pgcursus_internal.transaction_of_epoch(
   _transactional_id text, _producer_id text, _producer_epoch bigint)
-RETURNS pgcursus.transaction_states
+RETURNS pgcursus_internal.transaction_states
 LANGUAGE plpgsql STABLE
 AS $$
 DECLARE

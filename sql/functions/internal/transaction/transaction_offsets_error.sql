@@ -6,8 +6,8 @@
 -- Returns:   NULL, or the reason for rejecting them; <id> stands for the transactional id.
 -- Errors:    none.
 -- Tables:    transaction_offsets (read).
-CREATE OR REPLACE FUNCTION pgcursus.transaction_offsets_error(
-  _transaction pgcursus.transaction_states, _state text, _group_id bigint, _member text,
+CREATE OR REPLACE FUNCTION pgcursus_internal.transaction_offsets_error(
+  _transaction pgcursus_internal.transaction_states, _state text, _group_id bigint, _member text,
   _generation bigint, _log_id bigint, _partitions int[], _offsets bigint[], _max_offsets bigint)
 RETURNS text
 LANGUAGE plpgsql STABLE

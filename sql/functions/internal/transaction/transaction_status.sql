@@ -5,10 +5,10 @@
 --            transaction is being aborted.
 -- Errors:    PC001: producer_not_found {reason}.
 -- Tables:    producers (read), and as decide_transaction().
-CREATE OR REPLACE FUNCTION pgcursus.transaction_status(_transactional_id text, _batch int)
-RETURNS pgcursus.transaction_result
+CREATE OR REPLACE FUNCTION pgcursus_internal.transaction_status(_transactional_id text, _batch int)
+RETURNS pgcursus_internal.transaction_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus, pg_catalog, pg_temp
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _producer_row producers;
