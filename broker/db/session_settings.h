@@ -1,6 +1,6 @@
 /* The PostgreSQL settings that pgcursus depends on. The database is shared with an application, so
  * every session of the broker, the migrator and the CLI sets them itself.
- * docs/operations/runbook.md lists them for operators. */
+ * docs/operations/sizing.md lists them for operators. */
 #ifndef PGCURSUS_DB_SESSION_SETTINGS_H
 #define PGCURSUS_DB_SESSION_SETTINGS_H
 

@@ -1,4 +1,4 @@
-# Alerts for brokers that Prometheus scrapes as job "pgcursus". docs/operations/runbook.md says what each means and what to do.
+# Alerts for brokers that Prometheus scrapes as job "pgcursus". docs/operations/monitoring.md explains each alert.
 # promtool check rules alerts.yaml; promtool test rules alerts_test.yaml
 
 groups:

@@ -349,5 +349,5 @@ def test_what_is_watched_exists(broker, client, file):
 
 def test_every_alert_is_explained():
     names = re.findall(r"alert: (\w+)", (ROOT / "deploy" / "prometheus" / "alerts.yaml").read_text())
-    page = (ROOT / "docs/operations/runbook.md").read_text()
+    page = (ROOT / "docs/operations/monitoring.md").read_text()
     assert names and [name for name in names if f"| {name} |" not in page] == []
